@@ -161,7 +161,7 @@ async fn write_questions(
     loop {
         match tokio::time::timeout(IDLE / 2, asking.recv_many(&mut batch, BATCH)).await {
             Ok(0) => return Ok(()),
-            Ok(_) => {}
+            Ok(_) => gather(asking, &mut batch).await,
             Err(_) if waiting.lock().is_empty() => return Ok(()),
             Err(_) => continue,
         }
@@ -181,6 +181,14 @@ async fn write_questions(
         }
         write(io, &mut buffer, stall).await?;
     }
+}
+
+/// Lets the tasks that are ready run first, and adds what they have to say to the batch. Tokio runs a task that was just woken
+/// before all others, so each frame would else leave in a packet of its own.
+async fn gather<T>(queue: &mut mpsc::Receiver<T>, batch: &mut Vec<T>) {
+    tokio::task::yield_now().await;
+    let room = BATCH.saturating_sub(batch.len());
+    batch.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(room));
 }
 
 /// Answers what a peer asks on a line that it opened, until it ends.
@@ -228,6 +236,7 @@ pub(super) async fn serve(
         let mut batch = Vec::with_capacity(BATCH);
         let mut buffer = Vec::new();
         while answered.recv_many(&mut batch, BATCH).await > 0 {
+            gather(&mut answered, &mut batch).await;
             for (id, status, body, _share) in batch.drain(..) {
                 put_frame(&mut buffer, id, status, &[], &body);
                 if buffer.len() >= PIECE_BYTES {
