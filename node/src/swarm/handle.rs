@@ -124,7 +124,8 @@ impl Handle {
             let _busy = self.inner.counters.in_flight.clone();
             self.attempt(to, Protocol::Call(service), |stream| calls::call(stream, body, limits)).await
         };
-        tokio::time::timeout(deadline, calling).await.unwrap_or(Err(PeerError::TimedOut))
+        // Boxed, or each call by line would carry the kilobytes of this future along.
+        tokio::time::timeout(deadline, Box::pin(calling)).await.unwrap_or(Err(PeerError::TimedOut))
     }
 
     /// Puts a chunk and its references on a member's disk. If it has the chunk, no byte of it is sent.
@@ -290,7 +291,8 @@ impl Handle {
         let patience = limits.allowance(background, bytes.max(64 << 20));
         let _turn = tokio::time::timeout(patience, queued).await.map_err(|_| PeerError::TimedOut)?;
         let _busy = self.inner.counters.in_flight.clone();
-        let running = self.attempt(to, Protocol::Transfer, run);
+        // Boxed, or each small chunk would carry the kilobytes of this future along.
+        let running = Box::pin(self.attempt(to, Protocol::Transfer, run));
         let allowed = limits.allowance(background, bytes) + limits.answer;
         tokio::time::timeout(allowed, running).await.unwrap_or(Err(PeerError::TimedOut))
     }
