@@ -126,7 +126,11 @@ pub(super) fn insert_row(
         )?
         .execute(params![text, now, path, packed])?;
     }
-    insert_references(db, id, dots)?;
+    match dots {
+        // The new row has it.
+        [_] if inserted > 0 => forget_chunk(db, "unreferenced", id)?,
+        dots => insert_references(db, id, dots)?,
+    }
     Ok(inserted > 0)
 }
 
