@@ -23,6 +23,7 @@ use http_body_util::StreamBody;
 use hyper::body::{Frame, Incoming};
 use kepler_protocol::access::Caller;
 use parking_lot::Mutex;
+use sync_wrapper::SyncWrapper;
 use warp::http::request::Parts;
 use warp::http::{HeaderValue, Method, Request, StatusCode, header};
 use warp::reply::{Reply as _, Response};
@@ -86,7 +87,7 @@ async fn answer(services: Arc<dyn Services>, caller: &Caller, head: Parts, body:
     };
     // A list of what there is that breaks off must not look whole: others would delete the rest.
     let whole = (status == StatusCode::MULTI_STATUS).then(|| trouble.clone());
-    let mut response = warp::reply::stream(Pieces { body: Mutex::new(body), whole }).into_response();
+    let mut response = warp::reply::stream(Pieces { body: SyncWrapper::new(body), whole }).into_response();
     *response.headers_mut() = headers;
     let refused = status.is_client_error() || status.is_server_error();
     *response.status_mut() = trouble.get().filter(|_| refused).unwrap_or(status);
@@ -102,7 +103,7 @@ async fn answer(services: Arc<dyn Services>, caller: &Caller, head: Parts, body:
 
 /// The body of an answer, which several threads may know: warp asks for that, and only one ever reads it.
 struct Pieces {
-    body: Mutex<dav_server::body::Body>,
+    body: SyncWrapper<dav_server::body::Body>,
     /// What must not have happened by its end.
     whole: Option<Trouble>,
 }

@@ -13,6 +13,7 @@ use futures::stream::FuturesOrdered;
 use kepler_protocol::chunk::{Chunk, ChunkId, Codec, SMALL_BYTES};
 use kepler_protocol::manifest::{Node, Walk};
 use kepler_protocol::version::{Content, Dot, Version};
+use sync_wrapper::SyncStream;
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -43,6 +44,14 @@ impl Service {
     /// The verified bytes of `range` of a file.
     pub(super) fn read_range(&self, content: &Content, dot: Dot, mut range: Range<u64>) -> ByteStream {
         let (service, content) = (self.clone(), content.clone());
+        if content.root.codec() == Codec::Raw && content.size <= SMALL_BYTES as u64 && !range.is_empty() {
+            // One piece, with nothing to read ahead: tasks and a channel would cost more than its bytes.
+            return Box::pin(SyncStream::new(futures::stream::once(async move {
+                let leaf = Walk::new(content.root, content.size, range)?.poll_leaf();
+                let Some(leaf) = leaf else { return Ok(Bytes::new()) };
+                Ok(leaf.slice(&service.chunks.fetch(leaf.id, Some(dot)).await?)?)
+            })));
+        }
         self.stream(|client| async move {
             let mut ahead = READ_AHEAD;
             while let Some(next) = service.send_range(&content, dot, range.clone(), ahead, &client).await? {
