@@ -27,7 +27,7 @@ const PATIENCE: Duration = Duration::from_millis(300);
 const WITHIN: Duration = Duration::from_millis(900);
 
 /// Between the beginnings of two rounds, for each member: so many questions a second at most, however many listings.
-const BETWEEN: Duration = Duration::from_millis(1);
+const BETWEEN: Duration = Duration::from_micros(100);
 
 /// What an answer says of what its sender has seen, in encoded bytes.
 const SEEN_BYTES: usize = 256 << 10;
