@@ -15,6 +15,9 @@ pub(super) const RESERVATION: Duration = Duration::from_secs(5);
 /// How long a recorded vote is kept.
 const VOTE_KEPT: Duration = Duration::from_secs(600);
 
+/// Votes that end within this time are forgotten together: each would else cost a commit of its own.
+const VOTES_GATHERED: Duration = Duration::from_secs(1);
+
 /// The most reservations that stand at one time, and the most votes that are remembered.
 const MAX_RECORDS: usize = 100_000;
 
@@ -98,7 +101,7 @@ impl Fence {
 
     pub fn poll_timeout(&self) -> Option<Instant> {
         let reservation = self.expiries.first().map(|(at, _)| *at);
-        let vote = self.vote_expiries.first().map(|(at, _)| *at);
+        let vote = self.vote_expiries.first().map(|(at, _)| *at + VOTES_GATHERED);
         reservation.into_iter().chain(vote).min()
     }
 
