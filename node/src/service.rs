@@ -102,10 +102,12 @@ pub trait Files: Send + Sync + 'static {
         precondition: Precondition,
         durability: api::Durability,
     ) -> Result<(), WriteError>;
-    /// Copies the head of `from` to `to`, of which `precondition` must hold, then deletes the old name.
+    /// Copies the head of `from` to `to`, of which `precondition` must hold, then deletes the old name. With a `version`,
+    /// any other head counts as not found.
     async fn rename(
         &self,
         from: Name,
+        version: Option<Dot>,
         to: Name,
         precondition: Precondition,
         durability: api::Durability,

@@ -62,14 +62,14 @@ pub(super) async fn compose(mut call: Call) -> Result<Response, Failure> {
 /// `POST /v1/move`
 pub(super) async fn rename(mut call: Call) -> Result<Response, Failure> {
     let (raw, to, durability) = copy_request(&mut call).await?;
-    let (Source::Name(from, None), _) = raw.source()? else {
-        return Err(Failure::bad_parameter("a move takes no version and no cid: copy does"));
+    let (Source::Name(from, version), _) = raw.source()? else {
+        return Err(Failure::bad_parameter("a move takes no cid: copy does"));
     };
     if from == to {
         return Err(same_name());
     }
     let precondition = precondition(&*call.services, &call.headers, &to).await?;
-    receipt_response(&call.services.rename(from, to, precondition, durability).await?)
+    receipt_response(&call.services.rename(from, version, to, precondition, durability).await?)
 }
 
 fn same_name() -> Failure {

@@ -171,6 +171,7 @@ impl Files for Guarded {
     async fn rename(
         &self,
         from: Name,
+        version: Option<Dot>,
         to: Name,
         precondition: Precondition,
         durability: Durability,
@@ -179,7 +180,7 @@ impl Files for Guarded {
         self.reads(&from)?;
         self.writes(&from)?;
         self.writes(&to)?;
-        self.told(self.services.rename(from, to, precondition, durability).await)
+        self.told(self.services.rename(from, version, to, precondition, durability).await)
     }
 
     async fn stat(&self, name: &Name) -> Result<api::Stat, ReadError> {

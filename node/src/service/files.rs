@@ -108,12 +108,14 @@ impl Files for Service {
     async fn rename(
         &self,
         from: Name,
+        version: Option<Dot>,
         to: Name,
         precondition: Precondition,
         durability: api::Durability,
     ) -> Result<api::Receipt, WriteError> {
         let service = self.clone();
-        self.to_its_end(async move { service.relocate(from, to, precondition, durability).await }).await
+        self.to_its_end(async move { service.relocate(from, version, to, precondition, durability).await })
+            .await
     }
 
     async fn stat(&self, name: &Name) -> Result<api::Stat, ReadError> {
@@ -257,11 +259,12 @@ impl Service {
     async fn relocate(
         &self,
         from: Name,
+        version: Option<Dot>,
         to: Name,
         precondition: Precondition,
         durability: api::Durability,
     ) -> Result<api::Receipt, WriteError> {
-        let found = self.find(&from, Consistency::Majority).await?;
+        let (_, found) = self.survivor(&from, version, Consistency::Majority).await?;
         self.relocate_found(&found.survivors, &from, to, precondition, durability).await
     }
 

@@ -152,7 +152,7 @@ impl DavFileSystem for Tree {
                 return self.work(FolderWork::Move { from: folder(&from)?, to: folder(&to)? }).await;
             }
             let (from, to) = (parsed(&from)?, parsed(&to)?);
-            let moved = self.services.rename(from, to, self.of_new_place(), Durability::Quorum).await;
+            let moved = self.services.rename(from, None, to, self.of_new_place(), Durability::Quorum).await;
             moved.map(drop).map_err(|error| self.trouble.unwritten(error))
         }
         .boxed()

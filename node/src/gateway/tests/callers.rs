@@ -74,7 +74,7 @@ async fn allowed(caller: Caller, granted: CancellationToken) -> String {
             Err(WriteError::Denied(_) | WriteError::Read(_))
         ),
         !matches!(services.begin_upload(new).await, Err(WriteError::Denied(_))),
-        services.rename(photo.clone(), name("inbox/e"), none, QUORUM).await.is_ok(),
+        services.rename(photo.clone(), None, name("inbox/e"), none, QUORUM).await.is_ok(),
         services.delete(&letter, None, none, QUORUM).await.is_ok(),
         services.delete(&photo, None, none, QUORUM).await.is_ok(),
         services.forget(BTreeSet::new(), false).await.is_ok(),

@@ -219,8 +219,9 @@ async fn listing_copying_moving_and_stat_speak_json() {
     ] {
         assert_eq!(gateway.post("/v1/copy", body).await.problem(), problem, "{body}");
     }
-    let refused =
-        gateway.post("/v1/move", r#"{"from":"e","to":"f","version":"node-a.00000000000000ab.1"}"#).await;
+    let refused = gateway
+        .post("/v1/move", r#"{"to":"f","cid":"bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku"}"#)
+        .await;
     assert_eq!(refused.problem(), p(400, "bad-parameter"));
     let long = format!("{{\"from\":\"{}\"}}", "x".repeat(70_000));
     assert_eq!(gateway.post("/v1/copy", &long).await.problem(), p(413, "too-large"));

@@ -264,11 +264,12 @@ impl Files for Fake {
     async fn rename(
         &self,
         from: Name,
+        version: Option<Dot>,
         to: Name,
         precondition: Precondition,
         durability: api::Durability,
     ) -> Result<api::Receipt, WriteError> {
-        let pieces = vec![Piece::Whole(Source::Name(from.clone(), None))];
+        let pieces = vec![Piece::Whole(Source::Name(from.clone(), version))];
         let copy = WriteRequest { name: to, pieces, description: None, precondition, durability, sums: None };
         let receipt = self.write(copy).await?;
         self.files.lock().unwrap().remove(&from);
