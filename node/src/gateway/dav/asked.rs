@@ -53,6 +53,7 @@ fn place(path: &str) -> Option<String> {
 pub(super) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, StatusCode> {
     let from = place(head.uri.path()).ok_or(StatusCode::BAD_REQUEST)?;
     let said = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok());
+    tree.path.clone_from(&from);
     tree.unchanged = said("if-match").is_some() || said("if").is_some();
     tree.keeps = said("overwrite").is_some_and(|said| said.eq_ignore_ascii_case("f"));
     let many = |range: &str| range.contains(',') || range.split(['=', '-']).any(|number| number.len() > 18);
@@ -71,6 +72,9 @@ pub(super) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, S
         // The library reads a whole address in another way. A path it takes as it is.
         let path = HeaderValue::from_str(path.as_str()).map_err(|_| StatusCode::BAD_REQUEST)?;
         head.headers.insert("destination", path);
+    }
+    if moves || head.method == Method::DELETE {
+        tree.keep_parent().await;
     }
     if is_much {
         // All of it is an answer too.

@@ -222,12 +222,16 @@ impl DavFileSystem for Tree {
         async move {
             let status = self.services.status().await.map_err(|error| self.trouble.unread(error))?;
             let storage = status.storage;
-            let free = storage.free.saturating_sub(storage.reserve);
             // Who may not know it is told nothing, and not that there is no room.
-            if free == 0 && storage.bytes == 0 {
-                return Err(FsError::NotImplemented);
-            }
-            Ok((storage.bytes, Some(storage.bytes + free)))
+            let disk = Some((storage.bytes, storage.free.saturating_sub(storage.reserve)))
+                .filter(|disk| *disk != (0, 0));
+            let quotas = self.services.quotas().await.map_err(|error| self.trouble.unread(error))?;
+            let here = format!("{}/", self.path);
+            let around = quotas.iter().filter(|quota| here.starts_with(quota.folder.as_str()));
+            let rooms = around.map(|quota| (quota.used, quota.bytes.saturating_sub(quota.used))).chain(disk);
+            let (used, free) = rooms.min_by_key(|(_, free)| *free).ok_or(FsError::NotImplemented)?;
+            // The library takes what is used off the total only at the top.
+            Ok((used, Some(if self.path.is_empty() { used + free } else { free })))
         }
         .boxed()
     }

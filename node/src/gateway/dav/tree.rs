@@ -8,6 +8,7 @@ use dav_server::fs::{FsError, FsResult};
 use futures::StreamExt as _;
 use kepler_protocol::access::{Caller, Right};
 use kepler_protocol::api::{Durability, FolderLine};
+use kepler_protocol::attributes::Attributes;
 use kepler_protocol::catalog::command::Precondition;
 use kepler_protocol::name::Name;
 use kepler_protocol::version::{Dot, Version};
@@ -41,6 +42,8 @@ pub(super) struct Tree {
     pub services: Arc<dyn Services>,
     pub caller: Caller,
     pub trouble: Trouble,
+    /// What the request is about.
+    pub path: String,
     /// The client has said what the file is that it replaces.
     pub unchanged: bool,
     /// The file that the library saw first, and judged by what the client said.
@@ -70,7 +73,17 @@ pub(super) fn folder(text: &str) -> FsResult<Name> {
 impl Tree {
     pub fn new(services: Arc<dyn Services>, caller: Caller, trouble: Trouble) -> Self {
         let (first, replaced, noted) = (Arc::default(), None, Arc::default());
-        Self { services, caller, trouble, unchanged: false, first, keeps: false, replaced, noted }
+        Self {
+            services,
+            caller,
+            trouble,
+            path: String::new(),
+            unchanged: false,
+            first,
+            keeps: false,
+            replaced,
+            noted,
+        }
     }
 
     /// What is at a path. Where there are both a file and a folder of this name, the folder if one is wanted.
@@ -106,6 +119,17 @@ impl Tree {
         match self.find(parent, true).await? {
             Found::Folder(_) => Ok(()),
             Found::File(_) => Err(FsError::NotFound),
+        }
+    }
+
+    /// Something is about to leave its folder. One without a marker gets one, or it would go with the last name in it.
+    pub async fn keep_parent(&self) {
+        let Some(Ok(parent)) = self.path.rsplit_once('/').map(|(parent, _)| folder(parent)) else { return };
+        if let Err(ReadError::NotFound(_)) = self.services.head(&parent).await
+            && self.find(&self.path, false).await.is_ok()
+        {
+            // Somebody else may have been quicker, and a store that is full still takes deletions.
+            let _ = self.services.make_folder(parent, Attributes::default(), Precondition::Absent).await;
         }
     }
 
