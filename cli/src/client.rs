@@ -1,13 +1,15 @@
 //! Requests to a node, and to the next one where it fails.
 
+mod answers;
 mod json;
 mod nodes;
 mod tls;
+mod watchdog;
 
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use kepler_protocol::api::{self, Problem};
 use kepler_protocol::chunk::{Chunk, ChunkId};
@@ -19,6 +21,7 @@ use serde::de::DeserializeOwned;
 
 pub use self::json::read_json;
 use self::nodes::{ANY_NODE, Nodes};
+use self::watchdog::AnsweredBy;
 use crate::exit::Failure;
 use crate::login::Login;
 
@@ -53,9 +56,6 @@ const MAX_CHUNK: usize = 64 << 20;
 /// The longest error document that is read, in bytes.
 const MAX_PROBLEM: usize = 64 << 10;
 
-/// The longest line that is read, in bytes.
-const MAX_LINE: usize = 1 << 20;
-
 /// The largest JSON answer that is read, in bytes: the stat of a file of a million chunks fits.
 const MAX_JSON: usize = 1 << 30;
 
@@ -67,6 +67,8 @@ pub struct Client {
     /// Whom to ask.
     pub nodes: Nodes,
     login: Login,
+    /// See [`Client::watchful`].
+    is_watchful: bool,
 }
 
 impl Client {
@@ -88,7 +90,7 @@ impl Client {
         let http = builder().read_timeout(SILENCE).build().context(trust.advice())?;
         // A read timeout runs while a body is sent, and would end every upload that takes longer.
         let upload = builder().build().context(trust.advice())?;
-        Ok(Self { http, upload, nodes, login: login.clone() })
+        Ok(Self { http, upload, nodes, login: login.clone(), is_watchful: false })
     }
 
     /// A client of another node of the same cluster.
@@ -171,8 +173,11 @@ impl Client {
         let node = self.nodes.current();
         self.nodes.direct(&mut request, node);
         let changes = !request.method().is_safe();
-        let failure = match http.execute(request).await {
-            Ok(response) if response.status().is_success() => return Ok(response),
+        let failure = match self.while_alive(node, http.execute(request)).await? {
+            Ok(mut response) if response.status().is_success() => {
+                response.extensions_mut().insert(AnsweredBy(node));
+                return Ok(response);
+            }
             Ok(response) => self.problem(response).await,
             Err(error) => match self.unreachable(&error) {
                 Failure::Unreachable { url, reason, reached: true } if changes => {
@@ -216,7 +221,7 @@ impl Client {
     ///
     /// # Errors
     /// As [`Client::send`] and [`Client::body`].
-    async fn read(&self, request: RequestBuilder, limit: usize) -> Result<(HeaderMap, Bytes)> {
+    pub async fn read(&self, request: RequestBuilder, limit: usize) -> Result<(HeaderMap, Bytes)> {
         for _ in 1..self.nodes.count() {
             let Some(copy) = request.try_clone() else { break };
             let node = self.nodes.current();
@@ -230,27 +235,6 @@ impl Client {
         let mut response = self.send(request).await?;
         let headers = std::mem::take(response.headers_mut());
         Ok((headers, self.body(response, limit).await?))
-    }
-
-    /// The body of an answer, up to `limit` bytes.
-    ///
-    /// # Errors
-    /// [`Failure::Unreachable`] if it breaks off, [`Failure::Untrusted`] if it is longer.
-    pub async fn body(&self, response: Response, limit: usize) -> Result<Bytes, Failure> {
-        let too_long = || Failure::Untrusted(format!("it is longer than {limit} bytes"));
-        if response.content_length().is_some_and(|length| length > limit as u64) {
-            return Err(too_long());
-        }
-        let mut body = BytesMut::new();
-        let mut pieces = response.bytes_stream();
-        while let Some(piece) = pieces.next().await {
-            let piece = piece.map_err(|error| self.unreachable(&error))?;
-            if body.len() + piece.len() > limit {
-                return Err(too_long());
-            }
-            body.extend_from_slice(&piece);
-        }
-        Ok(body.freeze())
     }
 
     /// A JSON answer.
@@ -304,24 +288,6 @@ impl Client {
     pub async fn chunk(&self, id: ChunkId) -> Result<Chunk> {
         let (_, bytes) = self.read(self.request(Method::GET, &format!("/v1/chunks/{id}")), MAX_CHUNK).await?;
         Ok(Chunk::verify(id, bytes).map_err(|corrupt| Failure::Untrusted(corrupt.to_string()))?)
-    }
-
-    /// Hands on each line of an answer that may never end, without its line break.
-    ///
-    /// # Errors
-    /// The answer broke off, a line is endless, or `each` failed.
-    pub async fn lines(&self, response: Response, mut each: impl FnMut(&str) -> Result<()>) -> Result<()> {
-        let mut stream = response.bytes_stream();
-        let mut rest = Vec::new();
-        while let Some(piece) = stream.next().await {
-            rest.extend_from_slice(&piece.map_err(|error| self.unreachable(&error))?);
-            while let Some(end) = rest.iter().position(|b| *b == b'\n') {
-                let line: Vec<u8> = rest.drain(..=end).collect();
-                each(String::from_utf8_lossy(&line).trim_end())?;
-            }
-            anyhow::ensure!(rest.len() < MAX_LINE, "the node sent an endless line");
-        }
-        Ok(())
     }
 
     /// The first names that begin with `prefix` and come after `after`, at most `limit`; and whether none of those is missing,

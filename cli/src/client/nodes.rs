@@ -52,7 +52,12 @@ impl Nodes {
 
     /// The address of the one that is asked now.
     pub fn address(&self) -> &str {
-        &self.urls[self.current()]
+        self.address_of(self.current())
+    }
+
+    /// The address of the one with this number.
+    pub fn address_of(&self, node: usize) -> &str {
+        &self.urls[node]
     }
 
     /// How it is asked: `http` or `https`.
