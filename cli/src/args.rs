@@ -16,7 +16,7 @@ use kepler_protocol::node_id::NodeId;
 pub use self::access::{Create, Key, Share};
 pub use self::cluster::{Cluster, Dev, Steer};
 pub use self::files::{Append, Copy, Durability, Find, Get, Most, Put, Replace};
-pub use self::mount::Mount;
+pub use self::mount::{Mount, from_fstab};
 pub use self::sync::Sync;
 
 /// Store files on a few unreliable machines, without a leader.
@@ -103,8 +103,22 @@ pub enum Command {
   kepler mount ~/kepler
   kepler mount ~/photos photos --read-only
   kepler mount --status ~/kepler       what is not in the store yet
-  umount ~/kepler                      once all is")]
+  umount ~/kepler
+
+In /etc/fstab:
+  kepler:photos /mnt/photos fuse.kepler _netdev,nofail,allow_other,url=http://10.0.0.4:3000 0 0")]
     Mount(Mount),
+    /// Show what anybody writes and deletes in a folder, until interrupted; if the node dies it goes on at another.
+    ///
+    /// On a terminal a sentence each; in a pipe, or with --json, a JSON document a line. One of the type `watching` comes
+    /// first, and again wherever changes may have been missed: list the folder then.
+    #[command(after_help = "Examples:
+  kepler watch photos
+  kepler watch inbox | while read -r _; do kepler sync kepler:inbox ./inbox; done")]
+    Watch {
+        /// The folder [default: everything].
+        folder: Option<String>,
+    },
     /// Print files to standard output, each chunk only after it was verified.
     #[command(after_help = "Examples:
   kepler cat notes.txt

@@ -20,6 +20,7 @@ mod quota;
 mod relocate;
 mod sync;
 mod verify;
+mod watch;
 
 use std::io::Write as _;
 
@@ -66,6 +67,7 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         }
         Command::Find(find) => find::run(&client, output, find).await,
         Command::Mount(mount) => mount::run(client, output, mount).await,
+        Command::Watch { folder } => watch::run(client, output, &folder.unwrap_or_default()).await,
         Command::Sync(sync) => sync::run(&client, output, sync).await,
         Command::Rm { names, recursive, version, durability } => {
             names::rm(&client, output, &names, recursive, version.as_deref(), durability).await

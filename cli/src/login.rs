@@ -101,12 +101,20 @@ impl Login {
 /// # Errors
 /// Neither XDG_CONFIG_HOME nor HOME says where that is.
 pub fn path() -> Result<PathBuf> {
+    Ok(user_folder("XDG_CONFIG_HOME", ".config")?.join("login.json"))
+}
+
+/// This program's folder in the one that an XDG variable names, or else in `default` below the home of this user.
+///
+/// # Errors
+/// Neither that variable nor HOME is set.
+pub fn user_folder(variable: &str, default: &str) -> Result<PathBuf> {
     let folder =
         |variable: &str| std::env::var_os(variable).map(PathBuf::from).filter(|path| path.is_absolute());
-    let config = folder("XDG_CONFIG_HOME").or_else(|| folder("HOME").map(|home| home.join(".config")));
-    config
-        .map(|config| config.join("kepler/login.json"))
-        .ok_or_else(|| Failure::Usage("HOME is not set: it says where a login is kept".to_owned()).into())
+    let found = folder(variable).or_else(|| folder("HOME").map(|home| home.join(default)));
+    let unset =
+        || Failure::Usage(format!("HOME is not set, nor {variable}: they say where kepler keeps its files"));
+    Ok(found.ok_or_else(unset)?.join("kepler"))
 }
 
 #[cfg(test)]

@@ -46,7 +46,7 @@ use clap::Parser as _;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    let args = match args::Args::try_parse() {
+    let args = match args::Args::try_parse_from(args::from_fstab(std::env::args_os().collect())) {
         Ok(args) => args,
         Err(error) => return usage(&error),
     };

@@ -2,63 +2,85 @@
 //!
 //! | module | owns |
 //! | --- | --- |
-//! | `kernel`, `listed` | what the kernel asks by FUSE, of folders too |
-//! | [`drive`], `opened`, `names`, `publish` | what programs do: with all files, with open ones, with names; what was written on its way into the store |
-//! | `tree`, `paths`, `file`, `ranges` | numbers and paths; what is here of an open file |
-//! | `store`, `chunks` | questions to the nodes; chunks that were read |
+//! | `kernel`, `replies` | what the kernel asks by FUSE |
+//! | [`drive`], `listing`, `names`, `opened` | what programs do: find, list, make and move, read and write |
+//! | `publish`, `waiting` | what was written, on its way into the store; what did not get there |
+//! | `tree`, `inode`, `paths`, `locks` | what is known here, by number and by path |
+//! | `spool`, `ranges`, `state` | what was written, on this disk |
+//! | `reader`, `cache` | what is read |
+//! | `store`, `retry` | questions to the nodes |
 
-mod chunks;
+mod cache;
 mod drive;
-mod file;
+mod inode;
 mod kernel;
-mod listed;
+mod listing;
+mod locks;
 mod names;
 mod opened;
 mod paths;
 mod publish;
 mod ranges;
+mod reader;
+mod replies;
+mod retry;
+mod spool;
+mod state;
 mod store;
 mod tree;
+mod waiting;
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::process::{Command, Stdio};
+use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use fuser::{Config, MountOption, Session, SessionACL};
+use kepler_protocol::access::{Caller, Right};
+use kepler_protocol::api::Me;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-use self::chunks::Chunks;
+use self::cache::Cache;
 use self::drive::Drive;
 use self::kernel::Kernel;
+use self::reader::Reader;
+pub use self::state::{folder_of, make_private};
 use self::store::Store;
-use crate::client::Client;
-use crate::links::make_folder;
-
 pub use self::tree::STATUS_NAME;
+pub use self::waiting::{Status, Waiting, left_in};
+use crate::client::Client;
 
-/// Between two attempts to publish what could not be published.
+/// Between two attempts to publish what could not be published, and two looks for strays.
 const AGAIN: Duration = Duration::from_secs(5);
 
-/// How long an unmount waits for the rest.
-const LAST: Duration = Duration::from_secs(60);
+/// How long the end of a mount waits for the rest to be published.
+const LAST: Duration = Duration::from_secs(10);
 
 /// How a folder is mounted.
 pub struct Options {
     /// What the names in it begin with: nothing, or a folder with its slash.
     pub top: String,
+    /// What the table of mounts calls it.
+    pub source: String,
     /// Nothing is written.
     pub read_only: bool,
     /// Other users of this machine may use it.
     pub allow_other: bool,
-    /// Where chunks that were read and bytes that were written are kept.
+    /// What the mount before could not publish is thrown away.
+    pub discard: bool,
+    /// The folder of this mount point's own, for what was written.
+    pub state: PathBuf,
+    /// Where chunks that were read are kept.
     pub cache: PathBuf,
     /// The most bytes of chunks there.
     pub cache_size: u64,
 }
 
-/// Serves a mount until it is unmounted, or `stop` ends; `mounted` is called once programs can use it. Returns the names of
-/// what could not be published.
+/// Serves a mount until it is unmounted, or `stop` ends; `mounted` is called once programs can use it. Returns what could not be
+/// published, and is left to the next mount.
 ///
 /// # Errors
 /// It cannot be mounted there.
@@ -68,19 +90,62 @@ pub async fn serve(
     options: Options,
     mounted: impl FnOnce(),
     stop: impl Future<Output = ()>,
-) -> Result<Vec<String>> {
-    let (read, written) = (options.cache.join("chunks"), options.cache.join("written"));
-    make_folder(&read)?;
-    make_folder(&written)?;
+) -> Result<Vec<Waiting>> {
+    let _alone = state::lock(&options.state).await?;
+    let drive = Arc::new(open(client, &options).await?);
+    // Each file that is being written has a descriptor here. Without more, programs are told that there are too many.
+    let most = getrlimit(Resource::Nofile).maximum;
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: most, maximum: most });
     // Each question is answered on its own, also where one hashes for long.
     let runtime =
         tokio::runtime::Builder::new_multi_thread().enable_all().build().context("start threads")?;
-    let chunks = Arc::new(Chunks::new(client.clone(), read, options.cache_size));
-    let drive = Arc::new(Drive::new(Store { client, top: options.top }, chunks, written));
+    let ended = run(&drive, runtime.handle(), at, &options, mounted, stop).await;
+    if !options.read_only {
+        let last = Arc::clone(&drive);
+        let _ =
+            tokio::time::timeout(LAST, runtime.spawn(async move { last.publish_waiting(true).await })).await;
+    }
+    // Whatever is still being sent lets go of its spool.
+    runtime.shutdown_background();
+    drive.keep_all().await;
+    ended.map(|()| drive.status().waiting)
+}
+
+/// The drive, with what the mount before has left.
+async fn open(client: Client, options: &Options) -> Result<Drive> {
+    let Options { top, state, cache, .. } = options;
+    let Me { id, grants, knows_cluster } = client.json("/v1/me").await?;
+    let names_chunks = Caller { id, grants, knows_cluster }.may_all(Right::Read, "");
+    let client = client.watchful()?;
+    let (noted, nodes) = (state.join("source.json"), client.nodes.to_string());
+    if let Some((folder, before)) = state::load::<(String, String)>(&noted)?
+        && (folder != *top || before.split(", ").all(|url| nodes.split(", ").all(|ours| ours != url)))
+    {
+        ensure!(
+            options.discard || left_in(state)?.is_empty(),
+            "files wait here that belong in /{folder} at {before}: mount that here once more, or add --discard"
+        );
+    }
+    make_private(cache)?;
+    let reader = Reader::new(client.clone(), Cache::new(cache.clone(), options.cache_size), names_chunks);
+    let drive = Drive::new(Store::new(client, top.clone(), state, options.read_only)?, reader, state.clone());
+    drive.take_over(options.discard)?;
+    state::save(&noted, &(top, nodes)).with_context(|| format!("write {}", noted.display()))?;
+    Ok(drive)
+}
+
+async fn run(
+    drive: &Arc<Drive>,
+    runtime: &Handle,
+    at: &Path,
+    options: &Options,
+    mounted: impl FnOnce(),
+    stop: impl Future<Output = ()>,
+) -> Result<()> {
     let mut config = Config::default();
     config.acl = if options.allow_other { SessionACL::All } else { SessionACL::Owner };
     config.mount_options = vec![
-        MountOption::FSName("kepler".to_owned()),
+        MountOption::FSName(options.source.replace([',', '\\'], "_")),
         MountOption::Subtype("kepler".to_owned()),
         MountOption::DefaultPermissions,
         MountOption::NoAtime,
@@ -88,53 +153,54 @@ pub async fn serve(
         MountOption::NoSuid,
         if options.read_only { MountOption::RO } else { MountOption::RW },
     ];
-    let notifier = Arc::new(OnceLock::new());
-    let kernel = Kernel::new(Arc::clone(&drive), runtime.handle().clone(), Arc::clone(&notifier));
-    let session = Session::new(kernel, at, &config).with_context(|| {
-        format!(
-            "mount at {}: is it an empty folder of yours, and is the package fuse3 installed?",
-            at.display()
-        )
-    });
-    let mut session = match session {
-        Ok(session) => session,
-        Err(error) => {
-            runtime.shutdown_background();
-            return Err(error);
-        }
-    };
-    let _ = notifier.set(session.notifier());
-    let mut unmounter = session.unmount_callable();
-    let (ended, mut over) = oneshot::channel();
+    let session =
+        Session::new(Kernel::new(Arc::clone(drive), runtime.clone()), at, &config).with_context(|| {
+            format!(
+                "mount at {}: is it an empty folder of yours, and is the package fuse3 installed?",
+                at.display()
+            )
+        })?;
+    let (ended, over) = oneshot::channel();
     std::thread::Builder::new().name("kernel".into()).spawn(move || ended.send(session.run()))?;
+    // From now on the kernel knows that name.
+    tokio::fs::metadata(at.join(STATUS_NAME)).await.context("look at the new mount")?;
     mounted();
-    let again = Arc::clone(&drive);
-    runtime.spawn(async move {
-        loop {
-            tokio::time::sleep(AGAIN).await;
-            again.publish_left().await;
-        }
-    });
-    let ended = tokio::select! {
-        ended = &mut over => ended.map(|ended| ended.context("serve the mount")),
-        () = stop => {
-            let unmounted = unmounter.unmount().with_context(|| format!("unmount {}: is something in it in use?", at.display()));
-            match unmounted {
-                // Where it is in use it may go on unseen, until the last program has left.
-                Ok(()) => match tokio::time::timeout(LAST, over).await {
-                    Ok(ended) => ended.map(|ended| ended.context("serve the mount")),
-                    Err(_) => Ok(Ok(())),
-                },
-                Err(error) => Ok(Err(error)),
-            }
-        }
-    };
-    // Also where it is still in use: this process ends, and what was written with it.
-    let left = runtime.spawn(async move { drive.finish(LAST).await }).await.context("publish what was left");
-    runtime.shutdown_background();
-    let left = left?;
-    match ended.context("the mount ended unexpectedly")? {
-        Err(error) if left.is_empty() => Err(error),
-        _ => Ok(left),
+    if !options.read_only {
+        runtime.spawn(tend(Arc::clone(drive)));
     }
+    tokio::select! {
+        ended = over => ended.context("the mount ended unexpectedly")?.context("serve the mount"),
+        () = stop => unmount(at),
+    }
+}
+
+/// Publishes what waits and deletes strays, for ever.
+async fn tend(drive: Arc<Drive>) {
+    loop {
+        drive.publish_waiting(false).await;
+        // They stay noted.
+        let _ = drive.store.sweep().await;
+        tokio::time::sleep(AGAIN).await;
+    }
+}
+
+/// Takes a mount away, also where it is in use or its process is gone.
+///
+/// # Errors
+/// It is none of ours.
+pub fn unmount(at: &Path) -> Result<()> {
+    let by = |(program, lazily): (&str, &str)| {
+        Command::new(program)
+            .arg(lazily)
+            .arg(at)
+            .stderr(Stdio::null())
+            .status()
+            .is_ok_and(|ended| ended.success())
+    };
+    ensure!(
+        [("fusermount3", "-uz"), ("umount", "-l")].into_iter().any(by),
+        "{} could not be unmounted",
+        at.display()
+    );
+    Ok(())
 }

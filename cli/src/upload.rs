@@ -28,6 +28,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio_util::io::ReaderStream;
 
 use self::again::{Found, again};
+pub use self::parts::LARGE;
 use crate::client::{Client, SILENCE};
 use crate::download::{is_same, look_up};
 use crate::exit::{self, Failure};

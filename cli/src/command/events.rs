@@ -37,22 +37,25 @@ pub async fn run(client: &Client, output: &Output, types: &[String], about: &[St
         let known = TYPES.join(", ");
         return Err(Failure::Usage(format!("there are no events of type {unknown:?}: use {known}")).into());
     }
-    let response = client.send(client.request(Method::GET, "/v1/events")).await?;
-    let told = client.lines(response, |line| {
-        // Names and heartbeats are for browsers: the data says it all.
-        let Some(event) =
-            line.strip_prefix("data:").and_then(|data| read_json::<Value>(data.as_bytes()).ok())
-        else {
-            return Ok(());
-        };
+    let each = |event: Value| {
         let kind = event["type"].as_str().unwrap_or_default();
         let wanted = types.is_empty() || types.iter().any(|wanted| wanted == kind);
-        if !wanted || !is_about(&event, about) {
-            return Ok(());
-        }
-        output.stream(&event, text)
-    });
-    told.await?;
+        if wanted && is_about(&event, about) { output.stream(&event, text) } else { Ok(()) }
+    };
+    follow(client, || Ok(()), each).await
+}
+
+/// Hands on each event of one node, after `begun`, until either fails or the node ends the stream.
+pub async fn follow(
+    client: &Client,
+    begun: impl FnOnce() -> Result<()>,
+    mut each: impl FnMut(Value) -> Result<()>,
+) -> Result<()> {
+    let response = client.send(client.request(Method::GET, "/v1/events")).await?;
+    begun()?;
+    // Names and heartbeats are for browsers: the data says it all.
+    let event = |line: &str| read_json(line.strip_prefix("data:")?.as_bytes()).ok();
+    client.lines(response, |line| event(line).map_or(Ok(()), &mut each)).await?;
     Err(client.silent("the node ended the stream of events").into())
 }
 
@@ -68,7 +71,7 @@ fn is_about(event: &Value, about: &[String]) -> bool {
 }
 
 /// An event in a line; one that this program does not know as it came.
-fn text(event: &Value) -> String {
+pub fn text(event: &Value) -> String {
     let now = humantime::format_rfc3339_seconds(std::time::SystemTime::now());
     format!("{now} {}", describe(event))
 }

@@ -6,57 +6,61 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, bail};
-use serde_json::Value;
+use anyhow::{Context as _, Result, bail, ensure};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::args::Mount;
 use crate::client::Client;
 use crate::exit::Failure;
-use crate::given::in_folder;
-use crate::links::make_folder;
-use crate::mount::{Options, STATUS_NAME, serve};
-use crate::output::{Output, size, table, visible};
+use crate::given::{in_folder, parse};
+use crate::login::user_folder;
+use crate::mount::{Options, STATUS_NAME, Status, Waiting, folder_of, left_in, make_private, serve, unmount};
+use crate::output::{Output, count, size, table};
 
 /// Set for the process that stays in the background.
 const DETACHED: &str = "KEPLER_MOUNT_DETACHED";
 
 /// How long a mount may take to be there.
-const PATIENCE: Duration = Duration::from_secs(30);
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Mounts a folder; without `--foreground` it returns once that is there.
 ///
 /// # Errors
 /// It cannot be mounted, or what was written could not be published before the end.
 pub async fn run(client: Client, output: &Output, mount: Mount) -> Result<()> {
+    // What is left of a mount whose process was killed is in the way.
+    if fs::read_dir(&mount.dir).is_err_and(|error| error.kind() == ErrorKind::NotConnected) {
+        unmount(&mount.dir)?;
+    }
+    let dir = mount
+        .dir
+        .canonicalize()
+        .with_context(|| format!("find {}: `mkdir` makes it", mount.dir.display()))?;
+    let state = folder_of(&user_folder("XDG_STATE_HOME", ".local/state")?.join("mounts"), &dir);
     if mount.status {
-        return status(output, &mount.dir);
+        return status(output, &dir, &state);
     }
-    // What is left of a mount whose process was killed is in the way of a new one.
-    if fs::metadata(&mount.dir).is_err_and(|error| error.kind() == ErrorKind::NotConnected) {
-        let _ = Command::new("umount").arg("-l").arg(&mount.dir).status();
-    }
-    if mount.dir.join(STATUS_NAME).exists() {
-        bail!("{} is mounted already: `umount {0}` ends that", mount.dir.display());
-    }
-    let cache = cache()?;
-    make_folder(&cache)?;
-    // Whatever is wrong with the nodes is told here, and not by files that cannot be read.
-    client.page("", None, None, 1).await?;
-    if !mount.foreground {
-        return detach(output, &mount.dir, &cache).await;
-    }
+    ensure!(dir.is_dir(), "{} is no folder", dir.display());
+    ensure!(!dir.join(STATUS_NAME).exists(), "{} is mounted already: `umount {0}` ends that", dir.display());
+    let folder = mount.folder.unwrap_or_default();
+    let options = Options {
+        top: in_folder(folder.trim_start_matches('/')),
+        source: format!("kepler:{folder}"),
+        read_only: mount.read_only,
+        allow_other: mount.allow_other,
+        discard: mount.discard,
+        state,
+        cache: user_folder("XDG_CACHE_HOME", ".cache")?.join("chunks"),
+        cache_size: mount.cache_size.as_u64(),
+    };
+    check(&client, &dir, &options).await?;
+    make_private(&options.state)?;
     if std::env::var_os(DETACHED).is_some() {
         // Whoever closes the terminal does not end it.
         let _ = rustix::process::setsid();
+    } else if !mount.foreground {
+        return detach(output, &dir, options.state.join("mount.log")).await;
     }
-    let options = Options {
-        top: in_folder(mount.folder.as_deref().unwrap_or_default()),
-        read_only: mount.read_only,
-        allow_other: mount.allow_other,
-        cache,
-        cache_size: mount.cache_size.as_u64(),
-    };
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     let stop = async {
         tokio::select! {
@@ -64,30 +68,32 @@ pub async fn run(client: Client, output: &Output, mount: Mount) -> Result<()> {
             _ = terminate.recv() => {}
         }
     };
-    let mounted =
-        || output.note(&format!("{} is mounted; `umount {0}` or Ctrl-C ends that", mount.dir.display()));
-    let left = serve(client.with_members().await, &mount.dir, options, mounted, stop).await?;
-    match &left[..] {
-        [] => Ok(()),
-        names => bail!("not in the store, and lost with this mount: {}", visible(&names.join(", "))),
-    }
+    let mounted = || output.note(&format!("{} is mounted; `umount {0}` or Ctrl-C ends that", dir.display()));
+    let left = serve(client.with_members().await, &dir, options, mounted, stop).await?;
+    ensure!(left.is_empty(), "{}", describe_left(&left, &dir));
+    Ok(())
 }
 
-/// Where a mount keeps what was read and written.
-fn cache() -> Result<PathBuf> {
-    let home = || std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cache"));
-    let caches = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
-    let caches = caches.or_else(home).context("set HOME or XDG_CACHE_HOME: a mount keeps files there")?;
-    Ok(caches.join("kepler"))
+/// Whatever is wrong with the nodes or the places is told now, and not by files that cannot be read.
+async fn check(client: &Client, dir: &Path, options: &Options) -> Result<()> {
+    if let Some(own) = [&options.state, &options.cache].into_iter().find(|own| own.starts_with(dir)) {
+        bail!(
+            "a mount at {} would hide {}, which it needs: choose an empty folder",
+            dir.display(),
+            own.display()
+        );
+    }
+    if !options.top.is_empty() {
+        parse(&options.top)?;
+    }
+    client.page(&options.top, None, None, 1).await.map(drop)
 }
 
 /// Starts this program once more in the background, and waits until the mount is there.
-async fn detach(output: &Output, dir: &Path, cache: &Path) -> Result<()> {
-    let log = cache.join("mount.log");
+async fn detach(output: &Output, dir: &Path, log: PathBuf) -> Result<()> {
     let said = File::create(&log).with_context(|| format!("write {}", log.display()))?;
     let mut child = Command::new(std::env::current_exe()?)
         .args(std::env::args_os().skip(1))
-        .arg("--foreground")
         .env(DETACHED, "1")
         .stdin(Stdio::null())
         .stdout(said.try_clone()?)
@@ -98,7 +104,14 @@ async fn detach(output: &Output, dir: &Path, cache: &Path) -> Result<()> {
     while !dir.join(STATUS_NAME).exists() {
         if let Some(ended) = child.try_wait()? {
             let why = fs::read_to_string(&log).unwrap_or_default();
-            bail!("{}", if why.is_empty() { ended.to_string() } else { why.trim().to_owned() });
+            bail!(
+                "{}",
+                if why.is_empty() {
+                    ended.to_string()
+                } else {
+                    why.trim().trim_start_matches("kepler: ").to_owned()
+                }
+            );
         }
         if begun.elapsed() > PATIENCE {
             let _ = child.kill();
@@ -110,20 +123,33 @@ async fn detach(output: &Output, dir: &Path, cache: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Shows what a mount says of itself.
-fn status(output: &Output, dir: &Path) -> Result<()> {
-    let said = fs::read(dir.join(STATUS_NAME))
-        .map_err(|_| Failure::NotFound(format!("nothing of kepler is mounted at {}", dir.display())))?;
-    let status: Value = serde_json::from_slice(&said).context("read what the mount says")?;
-    output.print(&status, |status| {
-        let waiting = status["waiting"].as_array().cloned().unwrap_or_default();
-        if waiting.is_empty() {
-            return "all is in the store".to_owned();
-        }
-        let text = |value: &Value| visible(value.as_str().unwrap_or_default());
-        let rows = waiting.iter().map(|file| {
-            [text(&file["name"]), size(file["size"].as_u64().unwrap_or(0)), text(&file["problem"])]
-        });
-        table(["WAITS", "SIZE", "PROBLEM"], rows)
-    })
+/// Shows what a mount says of itself, or what the last one there has left.
+fn status(output: &Output, dir: &Path, state: &Path) -> Result<()> {
+    if let Ok(said) = fs::read(dir.join(STATUS_NAME)) {
+        let status: Status = serde_json::from_slice(&said).context("read what the mount says")?;
+        return output.print(&status, |status| describe(&status.waiting));
+    }
+    let waiting = if state.exists() { left_in(state)? } else { Vec::new() };
+    ensure!(
+        !waiting.is_empty(),
+        Failure::NotFound(format!("nothing of kepler is mounted at {}, and nothing waits", dir.display()))
+    );
+    output.print(&Status { waiting, ..Status::default() }, |status| describe_left(&status.waiting, dir))
+}
+
+fn describe(waiting: &[Waiting]) -> String {
+    if waiting.is_empty() {
+        return "all is in the store".to_owned();
+    }
+    let row = |file: &Waiting| [file.name.clone(), size(file.size), file.problem.clone().unwrap_or_default()];
+    table(["WAITS", "SIZE", "PROBLEM"], waiting.iter().map(row))
+}
+
+fn describe_left(left: &[Waiting], dir: &Path) -> String {
+    let files = count(left.len() as u64, "file");
+    format!(
+        "not in the store: {files}, kept on this disk for the next mount at {}\n{}",
+        dir.display(),
+        describe(left)
+    )
 }

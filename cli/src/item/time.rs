@@ -32,6 +32,14 @@ impl Time {
         Self { seconds, nanos: u32::try_from(found.mtime_nsec()).unwrap_or(0) }
     }
 
+    /// The same of any time.
+    pub fn nearest(time: SystemTime) -> Self {
+        let first = Self { seconds: *SECONDS.start(), nanos: 0 };
+        let since = time.duration_since(first.into()).unwrap_or_default();
+        let seconds = first.seconds.saturating_add_unsigned(since.as_secs()).min(*SECONDS.end());
+        Self { seconds, nanos: since.subsec_nanos() }
+    }
+
     /// A time as the store keeps it.
     pub fn parse(text: &str) -> Option<Self> {
         let (year, rest) = text.split_at_checked(4)?;

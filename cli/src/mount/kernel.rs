@@ -1,102 +1,102 @@
-//! What the kernel asks by FUSE, handed to the [`Drive`]: each question is a task of its own, and is answered when that ends.
+//! What the kernel asks by FUSE, handed to the [`Drive`].
 
 use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
 use fuser::{
-    BsdFileFlags, Errno, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, InitFlags,
-    KernelConfig, LockOwner, Notifier, OpenFlags, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
-    ReplyDirectory, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request,
-    TimeOrNow, WriteFlags,
+    BsdFileFlags, Errno, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, InitFlags,
+    KernelConfig, LockOwner, OpenAccMode, OpenFlags, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
+    ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow,
+    WriteFlags,
 };
+use futures::FutureExt as _;
 use parking_lot::Mutex;
 use rustix::fs::OFlags;
 use tokio::runtime::Handle;
 
-use super::drive::Drive;
-use super::listed::{FRESH, items, names};
-use super::names::Listing;
+use super::drive::{Drive, FRESH};
+use super::inode::Stat;
+use super::listing::{Listed, Listing};
 use super::opened::Change;
+use super::reader::Run;
+use super::replies::{self, text};
 use super::tree::STATUS;
 
 /// The most bytes that are read or written at once.
 const MOST: u32 = 1 << 20;
 
-type Listings = Mutex<HashMap<u64, Arc<tokio::sync::Mutex<Listing>>>>;
+/// What is kept for something that is open.
+enum Opened {
+    File {
+        writes: bool,
+        run: Run,
+    },
+    Folder(Arc<tokio::sync::Mutex<Listing>>),
+    /// As it was when it was opened.
+    Status(Vec<u8>),
+}
 
 /// The kernel's side of a mount.
 pub struct Kernel {
     drive: Arc<Drive>,
     runtime: Handle,
-    listings: Arc<Listings>,
+    handles: Arc<Handles>,
+}
+
+#[derive(Default)]
+struct Handles {
+    open: Mutex<HashMap<u64, Opened>>,
     next: AtomicU64,
-    /// Tells the kernel what it must not rely on any more.
-    notifier: Arc<OnceLock<Notifier>>,
+}
+
+impl Handles {
+    fn add(&self, opened: Opened) -> FileHandle {
+        let handle = self.next.fetch_add(1, Ordering::Relaxed);
+        self.open.lock().insert(handle, opened);
+        FileHandle(handle)
+    }
 }
 
 impl Kernel {
-    /// Answers by what `drive` does, in tasks of `runtime`. The notifier is there once it is mounted.
-    pub fn new(drive: Arc<Drive>, runtime: Handle, notifier: Arc<OnceLock<Notifier>>) -> Self {
-        Self { drive, runtime, listings: Arc::default(), next: AtomicU64::new(1), notifier }
+    /// Answers by what `drive` does, in tasks of `runtime`.
+    pub fn new(drive: Arc<Drive>, runtime: Handle) -> Self {
+        Self { drive, runtime, handles: Arc::default() }
     }
 
+    /// Answers at once what waits for nothing, as most reads and writes do: to wake another thread would take longer. The rest
+    /// goes on in a task of its own.
     fn run<F: Future<Output = ()> + Send + 'static>(&self, answer: impl FnOnce(Arc<Drive>) -> F) {
-        self.runtime.spawn(answer(Arc::clone(&self.drive)));
+        let _within = self.runtime.enter();
+        let mut answer = answer(Arc::clone(&self.drive)).boxed();
+        if (&mut answer).now_or_never().is_none() {
+            self.runtime.spawn(answer);
+        }
     }
 
-    /// The listing that was opened.
-    fn listing(&self, handle: FileHandle) -> Arc<tokio::sync::Mutex<Listing>> {
-        Arc::clone(self.listings.lock().entry(handle.0).or_default())
-    }
-}
-
-/// Whether all that is written goes to the end.
-fn appends(flags: OpenFlags) -> bool {
-    flags.0.cast_unsigned() & OFlags::APPEND.bits() != 0
-}
-
-/// A name as the store takes it.
-fn text(name: &OsStr) -> Result<String, Errno> {
-    match name.to_str() {
-        Some(name) if name.len() <= 1024 => Ok(name.to_owned()),
-        Some(_) => Err(Errno::ENAMETOOLONG),
-        None => Err(Errno::EILSEQ),
-    }
-}
-
-/// Answers with what something new or found is.
-fn tell(reply: ReplyEntry, found: Result<FileAttr, Errno>) {
-    match found {
-        Ok(attributes) => reply.entry(&FRESH, &attributes, Generation(0)),
-        Err(error) => reply.error(error),
-    }
-}
-
-fn end(reply: ReplyEmpty, done: Result<(), Errno>) {
-    match done {
-        Ok(()) => reply.ok(),
-        Err(error) => reply.error(error),
+    fn make(&self, parent: INodeNo, name: &OsStr, stat: Stat, target: Option<Vec<u8>>, reply: ReplyEntry) {
+        let name = text(name);
+        self.run(|drive| async move {
+            replies::entry(
+                reply,
+                async { drive.make(parent.0, &name?, stat, target.as_deref()).await }.await,
+            );
+        });
     }
 }
 
 impl Filesystem for Kernel {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
-        // What a kernel does not know it does without.
-        for flag in [
-            InitFlags::FUSE_DO_READDIRPLUS,
-            InitFlags::FUSE_READDIRPLUS_AUTO,
-            InitFlags::FUSE_PARALLEL_DIROPS,
-            InitFlags::FUSE_AUTO_INVAL_DATA,
-            InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP,
-        ] {
-            let _ = config.add_capabilities(flag);
-        }
+        config
+            .add_capabilities(InitFlags::FUSE_DO_READDIRPLUS)
+            .map_err(|_| io::Error::other("this kernel's FUSE is too old"))?;
+        // What else a kernel does not know it does without.
+        let _ = config.add_capabilities(InitFlags::FUSE_PARALLEL_DIROPS);
         let _ = (config.set_max_write(MOST), config.set_max_readahead(MOST), config.set_max_background(64));
         Ok(())
     }
@@ -104,8 +104,7 @@ impl Filesystem for Kernel {
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let name = text(name);
         self.run(|drive| async move {
-            let found = async { drive.lookup(parent.0, &name?).await };
-            tell(reply, found.await);
+            replies::entry(reply, async { drive.lookup(parent.0, &name?).await }.await)
         });
     }
 
@@ -114,85 +113,84 @@ impl Filesystem for Kernel {
     }
 
     fn getattr(&self, _: &Request, number: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        self.run(|drive| async move {
-            match drive.look(number.0).await {
-                Ok(attributes) => reply.attr(&FRESH, &attributes),
-                Err(error) => reply.error(error),
-            }
-        });
+        replies::attributes(reply, self.drive.stat(number.0));
     }
 
     fn setattr(
         &self,
-        _: &Request,
+        request: &Request,
         number: INodeNo,
         mode: Option<u32>,
         uid: Option<u32>,
         gid: Option<u32>,
         size: Option<u64>,
-        _: Option<TimeOrNow>,
+        atime: Option<TimeOrNow>,
         mtime: Option<TimeOrNow>,
         _: Option<SystemTime>,
-        _: Option<FileHandle>,
+        handle: Option<FileHandle>,
         _: Option<SystemTime>,
         _: Option<SystemTime>,
         _: Option<SystemTime>,
         _: Option<BsdFileFlags>,
         reply: ReplyAttr,
     ) {
-        let mtime = mtime.map(|time| match time {
+        let (user, group) = self.drive.owner;
+        if uid.is_some_and(|uid| uid != user) || gid.is_some_and(|gid| gid != group) {
+            return reply.error(Errno::EPERM);
+        }
+        let when = |time| match time {
             TimeOrNow::SpecificTime(time) => time,
             TimeOrNow::Now => SystemTime::now(),
-        });
-        self.run(|drive| async move {
-            if !drive.belongs_to(uid, gid) {
-                return reply.error(Errno::EPERM);
-            }
-            match drive.change(number.0, Change { size, mode, mtime }).await {
-                Ok(attributes) => reply.attr(&FRESH, &attributes),
-                Err(error) => reply.error(error),
-            }
-        });
+        };
+        let (change, by_name) = (
+            Change { size, mode, mtime: mtime.map(when), atime: atime.map(when) },
+            handle.is_none().then(|| request.pid()),
+        );
+        self.run(
+            |drive| async move { replies::attributes(reply, drive.change(number.0, change, by_name).await) },
+        );
     }
 
     fn readlink(&self, _: &Request, number: INodeNo, reply: ReplyData) {
-        self.run(|drive| async move {
-            match drive.read_link(number.0).await {
-                Ok(target) => reply.data(&target),
-                Err(error) => reply.error(error),
-            }
-        });
+        replies::data(reply, self.drive.read_link(number.0));
     }
 
-    fn mkdir(&self, _: &Request, parent: INodeNo, name: &OsStr, mode: u32, umask: u32, reply: ReplyEntry) {
-        let name = text(name);
-        self.run(|drive| async move {
-            let made = async { drive.make_folder(parent.0, &name?, mode & !umask).await };
-            tell(reply, made.await);
-        });
+    fn mknod(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: u32,
+        _: u32,
+        _: u32,
+        reply: ReplyEntry,
+    ) {
+        if !rustix::fs::FileType::from_raw_mode(mode).is_file() {
+            return reply.error(Errno::EPERM);
+        }
+        self.make(parent, name, Stat::new(FileType::RegularFile, mode), None, reply);
+    }
+
+    fn mkdir(&self, _: &Request, parent: INodeNo, name: &OsStr, mode: u32, _: u32, reply: ReplyEntry) {
+        self.make(parent, name, Stat::new(FileType::Directory, mode), None, reply);
+    }
+
+    fn symlink(&self, _: &Request, parent: INodeNo, name: &OsStr, target: &Path, reply: ReplyEntry) {
+        let target = target.as_os_str().as_bytes().to_vec();
+        self.make(parent, name, Stat::new(FileType::Symlink, 0o777), Some(target), reply);
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = text(name);
         self.run(|drive| async move {
-            let deleted = async { drive.delete(parent.0, &name?).await };
-            end(reply, deleted.await);
+            replies::done(reply, async { drive.delete(parent.0, &name?).await }.await)
         });
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = text(name);
         self.run(|drive| async move {
-            let deleted = async { drive.delete_folder(parent.0, &name?).await };
-            end(reply, deleted.await);
-        });
-    }
-
-    fn symlink(&self, _: &Request, parent: INodeNo, name: &OsStr, target: &Path, reply: ReplyEntry) {
-        let (name, target) = (text(name), target.as_os_str().as_bytes().to_vec());
-        self.run(|drive| async move {
-            let made = async { drive.make_link(parent.0, &name?, &target).await };
-            tell(reply, made.await);
+            replies::done(reply, async { drive.delete_folder(parent.0, &name?).await }.await)
         });
     }
 
@@ -200,46 +198,41 @@ impl Filesystem for Kernel {
         &self,
         _: &Request,
         parent: INodeNo,
-        name: &OsStr,
+        from: &OsStr,
         new_parent: INodeNo,
-        new_name: &OsStr,
+        to: &OsStr,
         flags: RenameFlags,
         reply: ReplyEmpty,
     ) {
         if flags.intersects(!RenameFlags::RENAME_NOREPLACE) {
             return reply.error(Errno::EINVAL);
         }
-        let (name, new_name, replace) = (text(name), text(new_name), flags.is_empty());
+        let (from, to, replace) = (text(from), text(to), flags.is_empty());
         self.run(|drive| async move {
-            let renamed =
-                async { drive.rename((parent.0, &name?), (new_parent.0, &new_name?), replace).await };
-            end(reply, renamed.await);
+            let renamed = async { drive.rename((parent.0, &from?), (new_parent.0, &to?), replace).await };
+            replies::done(reply, renamed.await);
         });
     }
 
-    fn open(&self, _: &Request, number: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
+    fn open(&self, request: &Request, number: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
+        let writes = flags.acc_mode() != OpenAccMode::O_RDONLY;
         if number.0 == STATUS {
-            return reply.opened(FileHandle(0), FopenFlags::FOPEN_DIRECT_IO);
-        }
-        let notifier = Arc::clone(&self.notifier);
-        self.run(|drive| async move {
-            let keeps = match drive.open(number.0).await {
-                Ok(keeps) => keeps,
-                Err(error) => return reply.error(error),
+            return match serde_json::to_vec(&self.drive.status()) {
+                Ok(status) if !writes => {
+                    reply.opened(self.handles.add(Opened::Status(status)), FopenFlags::FOPEN_DIRECT_IO)
+                }
+                _ => reply.error(Errno::EACCES),
             };
-            if !keeps && let Some(notifier) = notifier.get() {
-                // It may have another size by now than the kernel was told a moment ago.
-                let _ = notifier.inval_inode(number, -1, 0);
+        }
+        let mut how = FopenFlags::FOPEN_KEEP_CACHE;
+        // A reader's close publishes nothing of what somebody else is still writing.
+        how.set(FopenFlags::FOPEN_NOFLUSH, !writes);
+        let (thread, handles) = (request.pid(), Arc::clone(&self.handles));
+        self.run(|drive| async move {
+            match drive.open(number.0, thread, writes).await {
+                Ok(()) => reply.opened(handles.add(Opened::File { writes, run: Run::default() }), how),
+                Err(error) => reply.error(error),
             }
-            reply.opened(
-                FileHandle(0),
-                match () {
-                    // The end of a file is where the store has it, and what the kernel holds may lie elsewhere.
-                    () if appends(flags) => FopenFlags::FOPEN_DIRECT_IO,
-                    () if keeps => FopenFlags::FOPEN_KEEP_CACHE,
-                    () => FopenFlags::empty(),
-                },
-            );
         });
     }
 
@@ -249,15 +242,18 @@ impl Filesystem for Kernel {
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
-        umask: u32,
+        _: u32,
         flags: i32,
         reply: ReplyCreate,
     ) {
         let (name, exclusive) = (text(name), flags.cast_unsigned() & OFlags::EXCL.bits() != 0);
+        let handles = Arc::clone(&self.handles);
         self.run(|drive| async move {
-            let created = async { drive.create(parent.0, &name?, mode & !umask, exclusive).await };
-            match created.await {
-                Ok(new) => reply.created(&FRESH, &new, Generation(0), FileHandle(0), FopenFlags::empty()),
+            match async { drive.create(parent.0, &name?, mode, exclusive).await }.await {
+                Ok(new) => {
+                    let handle = handles.add(Opened::File { writes: true, run: Run::default() });
+                    reply.created(&FRESH, &new, Generation(0), handle, FopenFlags::empty());
+                }
                 Err(error) => reply.error(error),
             }
         });
@@ -267,19 +263,24 @@ impl Filesystem for Kernel {
         &self,
         _: &Request,
         number: INodeNo,
-        _: FileHandle,
+        handle: FileHandle,
         offset: u64,
         size: u32,
         _: OpenFlags,
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        self.run(|drive| async move {
-            match drive.read(number.0, offset, size).await {
-                Ok(bytes) => reply.data(&bytes),
-                Err(error) => reply.error(error),
+        let pattern = match self.handles.open.lock().get_mut(&handle.0) {
+            Some(Opened::File { run, .. }) => run.follow(offset, size),
+            Some(Opened::Status(status)) => {
+                let rest = status.get(offset as usize..).unwrap_or_default();
+                return reply.data(&rest[..rest.len().min(size as usize)]);
             }
-        });
+            _ => return reply.error(Errno::EBADF),
+        };
+        self.run(
+            |drive| async move { replies::data(reply, drive.read(number.0, offset, size, pattern).await) },
+        );
     }
 
     fn write(
@@ -289,13 +290,12 @@ impl Filesystem for Kernel {
         _: FileHandle,
         offset: u64,
         data: &[u8],
-        how: WriteFlags,
-        flags: OpenFlags,
+        _: WriteFlags,
+        _: OpenFlags,
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
         let bytes = data.to_vec();
-        let offset = (!appends(flags) || how.contains(WriteFlags::FUSE_WRITE_CACHE)).then_some(offset);
         self.run(|drive| async move {
             match drive.write(number.0, offset, &bytes).await {
                 Ok(()) => reply.written(u32::try_from(bytes.len()).unwrap_or(u32::MAX)),
@@ -305,42 +305,33 @@ impl Filesystem for Kernel {
     }
 
     fn flush(&self, _: &Request, number: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
-        self.run(|drive| async move {
-            let flushed = if number.0 == STATUS { Ok(()) } else { drive.flush(number.0).await };
-            end(reply, flushed);
-        });
+        self.run(|drive| async move { replies::done(reply, drive.flush(number.0).await) });
     }
 
     fn fsync(&self, _: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.run(|drive| async move { end(reply, drive.flush(number.0).await) });
+        self.run(|drive| async move { replies::done(reply, drive.flush(number.0).await) });
     }
 
     fn release(
         &self,
         _: &Request,
         number: INodeNo,
-        _: FileHandle,
+        handle: FileHandle,
         _: OpenFlags,
         _: Option<LockOwner>,
         _: bool,
         reply: ReplyEmpty,
     ) {
-        self.run(|drive| async move {
-            if number.0 != STATUS {
-                drive.release(number.0).await;
-            }
-            reply.ok();
-        });
+        let closed = self.handles.open.lock().remove(&handle.0);
+        if let Some(Opened::File { writes: true, .. }) = closed {
+            self.run(|drive| async move { drive.release(number.0).await });
+        }
+        // No program waits for this, but the kernel has only so many such requests at a time.
+        reply.ok();
     }
 
     fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
-        let handle = self.next.fetch_add(1, Ordering::Relaxed);
-        reply.opened(FileHandle(handle), FopenFlags::empty());
-    }
-
-    fn readdir(&self, _: &Request, number: INodeNo, handle: FileHandle, offset: u64, reply: ReplyDirectory) {
-        let listing = self.listing(handle);
-        self.run(|drive| async move { names(&drive, number, &listing, offset, reply).await });
+        reply.opened(self.handles.add(Opened::Folder(Arc::default())), FopenFlags::empty());
     }
 
     fn readdirplus(
@@ -349,14 +340,25 @@ impl Filesystem for Kernel {
         number: INodeNo,
         handle: FileHandle,
         offset: u64,
-        reply: ReplyDirectoryPlus,
+        mut reply: ReplyDirectoryPlus,
     ) {
-        let listing = self.listing(handle);
-        self.run(|drive| async move { items(&drive, number, &listing, offset, reply).await });
+        let listing = match self.handles.open.lock().get(&handle.0) {
+            Some(Opened::Folder(listing)) => Arc::clone(listing),
+            _ => return reply.error(Errno::EBADF),
+        };
+        self.run(|drive| async move {
+            let add = |Listed { name, attributes, fresh, next }: Listed<'_>| {
+                reply.add(attributes.ino, next, name, &fresh, &attributes, Generation(0))
+            };
+            match drive.list(number.0, &mut *listing.lock().await, offset, add).await {
+                Ok(()) => reply.ok(),
+                Err(error) => reply.error(error),
+            }
+        });
     }
 
     fn releasedir(&self, _: &Request, _: INodeNo, handle: FileHandle, _: OpenFlags, reply: ReplyEmpty) {
-        self.listings.lock().remove(&handle.0);
+        self.handles.open.lock().remove(&handle.0);
         reply.ok();
     }
 
@@ -366,10 +368,6 @@ impl Filesystem for Kernel {
     }
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
-        self.run(|drive| async move {
-            let (all, free) = drive.room().await;
-            let blocks = |bytes: u64| bytes / 4096;
-            reply.statfs(blocks(all), blocks(free), blocks(free), 1 << 40, 1 << 40, 4096, 255, 4096);
-        });
+        self.run(|drive| async move { replies::room(reply, drive.store.room().await) });
     }
 }

@@ -34,7 +34,8 @@ impl Ranges {
     /// The parts of `range` in their order, and whether they are among these.
     pub fn split(&self, range: Range<u64>) -> Vec<(Range<u64>, bool)> {
         let (mut parts, mut at) = (Vec::new(), range.start);
-        for (&start, &end) in &self.0 {
+        let first = self.0.range(..=range.start).next_back().map_or(range.start, |(start, _)| *start);
+        for (&start, &end) in self.0.range(first..range.end) {
             let (start, end) = (start.max(range.start), end.min(range.end));
             if start >= end {
                 continue;

@@ -1,119 +1,94 @@
-//! The store as a mount sees it: paths below one folder, answers as the kernel takes them.
-//!
-//! A disk does not say that it cannot be reached. So whatever fails for that is asked again, of the next node if there are
-//! several, until [`PATIENCE`] is over. What changes something is asked in a way that shows whether it was done before.
+//! The store as a mount sees it: paths below one folder. This file reads; `change` writes.
 
-use std::ops::Range;
+mod change;
+mod strays;
+
+use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use bytes::Bytes;
 use fuser::Errno;
-use kepler_protocol::api::{
-    CopyRequest, Durability, FileEntry, FolderLine, FolderRequest, Listing, NewFolder, Receipt,
-};
-use kepler_protocol::attributes::Attributes;
-use kepler_protocol::chunk::{ChunkId, Codec};
+use kepler_protocol::api::{Cluster, FileEntry, Listing, Quotas, Stat, VersionInfo};
 use kepler_protocol::name::Name;
+use parking_lot::Mutex;
 use reqwest::Method;
 
-use super::paths::join;
-use crate::client::{Client, read_json};
-use crate::exit::{self, Failure};
-use crate::item::Item;
-use crate::upload::{Condition, as_query};
+pub use self::change::{Attempts, Write};
+use self::strays::Strays;
+use super::retry::{Retry, errno, status};
+use crate::client::Client;
+use crate::exit::Failure;
 
-/// How long a question waits for a node that answers.
-const PATIENCE: Duration = Duration::from_secs(60);
-
-/// How long a node may take to say what there is, if others can be asked.
-const PROMPT: Duration = Duration::from_secs(5);
-
-/// Between two attempts.
-const PAUSE: Duration = Duration::from_millis(250);
-
-/// So often somebody else may write a name between a look at it and what is done with it.
-const ATTEMPTS: usize = 10;
+/// The most bytes of a name.
+const LONGEST_NAME: usize = 1024;
 
 /// Names in one answer.
 const PAGE: u16 = 1000;
 
+/// Names that a lookup asks for: `a.c` and `a.h` lie between the file `a` and the folder `a/`.
+const NEIGHBOURS: u16 = 4;
+
+/// Where no node knew all names, they are not all asked again for so long.
+const PARTIAL_FOR: Duration = Duration::from_secs(10);
+
+/// A version of a file, of a link, or of a folder's marker.
+pub type Entry = Arc<FileEntry>;
+
 /// What is at a path.
-pub struct Found {
-    /// What it is.
-    pub item: Item,
-    /// All that is kept beside its bytes.
-    pub attributes: Attributes,
+#[derive(Clone)]
+pub enum Found {
+    /// A file or a link.
+    File(Entry),
+    /// With its marker, unless it is there only by what is in it.
+    Folder(Option<Entry>),
 }
 
-/// The version that a file is based on.
-#[derive(Clone, Debug)]
-pub struct Base {
-    /// Its token.
-    pub version: String,
-    /// Its root CID.
-    pub root: ChunkId,
-    /// Its bytes.
-    pub size: u64,
+/// Whether two versions are the same file, which may have been moved in between.
+pub fn is_same(one: &FileEntry, other: &FileEntry) -> bool {
+    one.cid == other.cid && one.attributes == other.attributes
 }
 
-/// One folder of a store.
+/// Whether they differ at most in mode and time. Empty files have nothing else to be told apart by.
+pub fn has_same_bytes(one: &FileEntry, other: &FileEntry) -> bool {
+    is_same(one, other) || one.cid == other.cid && one.size > 0
+}
+
+/// One folder of a store. Every call waits for nodes as [`Retry`] does.
 pub struct Store {
     /// Whom to ask.
     pub client: Client,
     /// What names in the folder begin with.
     pub top: String,
-}
-
-/// What an error is to a program that works on files.
-pub fn errno(error: &anyhow::Error) -> Errno {
-    match error.downcast_ref::<Failure>() {
-        Some(Failure::Problem(problem)) => match (problem.status, problem.kind.as_str()) {
-            (404, _) => Errno::ENOENT,
-            (401 | 403, _) => Errno::EACCES,
-            (412, _) => Errno::EEXIST,
-            (409, _) => Errno::EBUSY,
-            (413, _) => Errno::EFBIG,
-            (507, "quota-exceeded") => Errno::EDQUOT,
-            (507, _) => Errno::ENOSPC,
-            (400, "bad-name") => Errno::EINVAL,
-            _ => Errno::EIO,
-        },
-        _ => Errno::EIO,
-    }
-}
-
-/// Asks until there is an answer; whether an attempt before it may have been the one that was done.
-///
-/// # Errors
-/// The first that waiting does not help against.
-pub async fn patiently<T, F: Future<Output = Result<T>>>(mut ask: impl FnMut() -> F) -> (Result<T>, bool) {
-    let (begun, mut unsure, mut is_last) = (Instant::now(), false, false);
-    loop {
-        let answer = ask().await;
-        match &answer {
-            // One more is asked also where the first took all the time.
-            Err(error)
-                if exit::code(error) == 5
-                    && !std::mem::replace(&mut is_last, begun.elapsed() >= PATIENCE) =>
-            {
-                unsure |= error.downcast_ref().is_some_and(Failure::is_unknown);
-                tokio::time::sleep(PAUSE).await;
-            }
-            _ => return (answer, unsure),
-        }
-    }
+    strays: Strays,
+    /// No program writes what it has concluded from an old answer, so a node that is cut off may give one.
+    is_read_only: bool,
+    /// When no node knew all names last.
+    partial_at: Mutex<Option<Instant>>,
 }
 
 impl Store {
+    /// The folder `top`, with what earlier mounts have noted in the folder `state`.
+    ///
+    /// # Errors
+    /// That is damaged.
+    pub fn new(client: Client, top: String, state: &Path, is_read_only: bool) -> Result<Self> {
+        let strays = Strays::load(state.join("strays.json"))?;
+        Ok(Self { client, top, strays, is_read_only, partial_at: Mutex::default() })
+    }
+
+    /// The most bytes of a path.
+    pub fn longest_path(&self) -> usize {
+        LONGEST_NAME.saturating_sub(self.top.len())
+    }
+
     /// The name of a path.
     ///
     /// # Errors
     /// There can be no such name.
     pub fn name(&self, path: &str) -> Result<Name, Errno> {
-        let name = format!("{}{path}", self.top);
-        let too_long = name.len() > 1024;
-        name.parse().map_err(|_| if too_long { Errno::ENAMETOOLONG } else { Errno::EINVAL })
+        let why = if path.len() > self.longest_path() { Errno::ENAMETOOLONG } else { Errno::EINVAL };
+        format!("{}{path}", self.top).parse().map_err(|_| why)
     }
 
     /// The same of a folder.
@@ -124,45 +99,39 @@ impl Store {
         self.name(&format!("{path}/"))
     }
 
-    /// Names as a majority knows them; where no node has one, as the last that was asked does.
-    async fn page(
-        &self,
-        prefix: &str,
-        delimiter: Option<&str>,
-        after: Option<&str>,
-        limit: u16,
-    ) -> Result<Listing> {
-        for _ in 1..self.client.nodes.count() {
-            let node = self.client.nodes.current();
-            let asked = self.client.page(prefix, delimiter, after, limit);
-            // One that stands still is left at once, and not only after a minute.
-            let Ok(asked) = tokio::time::timeout(PROMPT, asked).await else {
-                self.client.nodes.pass_over(node);
-                continue;
-            };
-            let (page, is_whole) = asked?;
-            if is_whole {
-                return Ok(page);
-            }
-            self.client.nodes.pass_over(node);
-        }
-        Ok(self.client.page(prefix, delimiter, after, limit).await?.0)
-    }
-
-    /// What is at a path: a file or link before a folder of the same name.
+    /// What is at a path: a folder before a file of the same name. What was there `before` is asked for first.
     ///
     /// # Errors
-    /// Nobody answers.
-    pub async fn look(&self, path: &str) -> Result<Option<Found>, Errno> {
-        let (file, folder) = (self.name(path)?, self.folder(path)?);
-        let (found, inside) = tokio::try_join!(self.entry(&file), self.first(&folder))?;
-        if let Some(entry) = found {
-            return Ok(Some(Found { item: Item::remote(path, &entry), attributes: entry.attributes }));
+    /// There can be no such name, or nobody answers.
+    pub async fn look(&self, path: &str, before: Option<&Found>) -> Result<Option<Found>, Errno> {
+        let (file, folder) = (self.name(path)?, self.folder(path).ok());
+        if let Some(Found::File(entry) | Found::Folder(Some(entry))) = before
+            && (entry.name == file || Some(&entry.name) == folder.as_ref())
+            && self.is_head(entry).await
+        {
+            return Ok(before.cloned());
         }
-        Ok(inside.map(|entry| match entry.name == folder {
-            true => Found { item: Item::remote(&format!("{path}/"), &entry), attributes: entry.attributes },
-            false => Found { item: Item::implied(&format!("{path}/")), attributes: Attributes::default() },
-        }))
+        let page = self.page(file.as_str(), Some("/"), None, NEIGHBOURS).await.map_err(errno)?;
+        if let Some(folder) = folder
+            && (page.prefixes.iter().any(|prefix| prefix == folder.as_str())
+                || page.next.is_some_and(|next| next.as_str() < folder.as_str()))
+            && let Some(first) = self.first(&folder).await.map_err(errno)?
+        {
+            return Ok(Some(Found::Folder((first.name == folder).then_some(first))));
+        }
+        Ok(page.files.into_iter().find(|entry| entry.name == file).map(|entry| Found::File(entry.into())))
+    }
+
+    /// Whether a majority says that this is still the head of its name. It costs less than a listing, which asks all members.
+    async fn is_head(&self, entry: &FileEntry) -> bool {
+        let asked =
+            self.client.send(self.client.request(Method::HEAD, &Client::file_path(&entry.name))).await;
+        asked.is_ok_and(|answer| {
+            let says = |header, text: &str| answer.headers().get(header).is_some_and(|said| said == text);
+            says("etag", &entry.etag)
+                && says("kepler-consistency", "majority")
+                && !answer.headers().contains_key("kepler-conflicts")
+        })
     }
 
     /// A page of what is in a folder, after `after`.
@@ -171,219 +140,145 @@ impl Store {
     /// Nobody answers.
     pub async fn list(&self, path: &str, after: Option<&str>) -> Result<Listing, Errno> {
         let prefix = if path.is_empty() { self.top.clone() } else { self.folder(path)?.to_string() };
-        let asked = patiently(|| self.page(&prefix, Some("/"), after, PAGE)).await.0;
-        asked.map_err(|error| errno(&error))
+        self.page(&prefix, Some("/"), after, PAGE).await.map_err(errno)
     }
 
-    /// Makes a folder.
+    /// The head of a name, if there is one.
     ///
     /// # Errors
-    /// `EEXIST`, or nobody answers.
-    pub async fn make_folder(
-        &self,
-        path: &str,
-        attributes: Attributes,
-        condition: Condition,
-    ) -> Result<(), Errno> {
-        let folder = NewFolder { name: self.folder(path)?, attributes };
-        let make = || async {
-            let post = self.client.request(Method::POST, "/v1/folders").json(&folder);
-            self.client.send(condition.put_on(post)).await
-        };
-        match patiently(make).await {
-            (Err(error), true) if exit::code(&error) == 4 => {
-                self.is_ours(path, &folder.attributes).await.map(drop)
-            }
-            (made, _) => made.map(drop).map_err(|error| errno(&error)),
-        }
-    }
-
-    /// Makes an empty file, or a link, if there is nothing of the name.
-    ///
-    /// # Errors
-    /// `EEXIST`, or nobody answers.
-    pub async fn make(&self, path: &str, attributes: &Attributes) -> Result<Base, Errno> {
-        let name = Client::file_path(&self.name(path)?);
-        let make = || async {
-            let put =
-                self.client.request(Method::PUT, &name).header("Kepler-Attributes", as_query(attributes));
-            let answer = self.client.send(Condition::Absent.put_on(put).body("")).await?;
-            self.client.parse::<Receipt>(answer).await
-        };
-        match patiently(make).await {
-            (Err(error), true) if exit::code(&error) == 4 => self.is_ours(path, attributes).await,
-            (Err(error), _) => Err(errno(&error)),
-            (Ok(Receipt { version, cid: root, size, .. }), _) => Ok(Base { version, root, size }),
-        }
-    }
-
-    /// What is at a path, if an attempt of ours has made it whose answer was lost: nobody else's has the very same time.
-    async fn is_ours(&self, path: &str, attributes: &Attributes) -> Result<Base, Errno> {
-        let found =
-            self.look(path).await?.filter(|found| found.attributes == *attributes).ok_or(Errno::EEXIST)?;
-        let root = ChunkId::of(Codec::Raw, &[]);
-        Ok(Base { version: found.item.version.ok_or(Errno::EEXIST)?, root, size: 0 })
-    }
-
-    /// The first of the entries whose names begin so.
-    async fn first(&self, prefix: &Name) -> Result<Option<FileEntry>, Errno> {
-        let asked = patiently(|| self.page(prefix.as_str(), None, None, 1)).await.0;
-        Ok(asked.map_err(|error| errno(&error))?.files.into_iter().next())
-    }
-
-    /// The entry of a name, if there is one.
-    async fn entry(&self, name: &Name) -> Result<Option<FileEntry>, Errno> {
+    /// Nobody answers.
+    pub async fn entry(&self, name: &Name) -> Result<Option<Entry>> {
         Ok(self.first(name).await?.filter(|entry| entry.name == *name))
     }
 
-    /// Deletes a file, or the marker of a folder: the version that is there now. Asked again it does not hit what somebody else has
-    /// made since.
-    ///
-    /// # Errors
-    /// `ENOENT`, or nobody answers.
-    pub async fn delete(&self, name: &Name) -> Result<(), Errno> {
-        let path = Client::file_path(name);
-        for _ in 0..ATTEMPTS {
-            let condition = Condition::Is(self.entry(name).await?.ok_or(Errno::ENOENT)?.etag);
-            let delete = || self.client.send(condition.put_on(self.client.request(Method::DELETE, &path)));
-            match patiently(delete).await {
-                (Err(error), true) if matches!(exit::code(&error), 3 | 4) => return Ok(()),
-                // Somebody has written it meanwhile.
-                (Err(error), false) if exit::code(&error) == 4 => {}
-                (deleted, _) => return deleted.map(drop).map_err(|error| errno(&error)),
+    /// The first of the entries whose names begin so.
+    async fn first(&self, prefix: &Name) -> Result<Option<Entry>> {
+        Ok(self.page(prefix.as_str(), None, None, 1).await?.files.into_iter().next().map(Arc::new))
+    }
+
+    /// A page of names without strays.
+    async fn page(
+        &self,
+        prefix: &str,
+        delimiter: Option<&str>,
+        after: Option<&str>,
+        limit: u16,
+    ) -> Result<Listing> {
+        let ask = || async {
+            let page = self.current(prefix, || self.client.page(prefix, delimiter, after, limit)).await?;
+            let mut is_changed = false;
+            for entry in page.files.iter().filter(|entry| self.strays.is_expected(&entry.name)) {
+                is_changed |= self.delete_strays(entry).await?;
+            }
+            if is_changed { Err(Failure::Partial.into()) } else { Ok(page) }
+        };
+        Retry::default().ask(ask).await
+    }
+
+    /// A listing by a node that knows all names; else by one that has a majority for the name `prefix`; else, on a mount
+    /// that is read-only, by any.
+    async fn current<F>(&self, prefix: &str, list: impl Fn() -> F) -> Result<Listing>
+    where
+        F: Future<Output = Result<(Listing, bool)>>,
+    {
+        let nodes = &self.client.nodes;
+        if self.partial_at.lock().is_none_or(|at| at.elapsed() > PARTIAL_FOR) {
+            for _ in 0..nodes.count() {
+                if let (page, true) = list().await? {
+                    return Ok(page);
+                }
+                nodes.pass_over(nodes.current());
+            }
+            *self.partial_at.lock() = Some(Instant::now());
+        }
+        let node = nodes.current();
+        let is_good = self.is_read_only || self.has_majority(prefix).await?;
+        let (page, is_whole) = list().await?;
+        if is_whole {
+            *self.partial_at.lock() = None;
+        } else if !is_good || nodes.current() != node {
+            nodes.pass_over(node);
+            return Err(Failure::Partial.into());
+        }
+        Ok(page)
+    }
+
+    /// Whether the node reads a name from a majority, by which it also learns what they know of it.
+    async fn has_majority(&self, name: &str) -> Result<bool> {
+        // The top of the store has no name: any other shows whether the node is cut off.
+        let name: Name = if name.is_empty() { "top" } else { name }.parse()?;
+        Ok(match self.client.send(self.client.request(Method::HEAD, &Client::file_path(&name))).await {
+            Ok(answer) => answer.headers().get("kepler-consistency").is_some_and(|said| said == "majority"),
+            Err(error) => status(&error) == Some(404),
+        })
+    }
+
+    /// The live versions of a name, the head first.
+    async fn versions(&self, name: &Name) -> Result<Vec<VersionInfo>> {
+        let path = Client::file_path(name).replacen("/v1/files/", "/v1/stat/", 1);
+        match self.client.json::<Stat>(&path).await {
+            Err(error) if status(&error) == Some(404) => Ok(Vec::new()),
+            stat => Ok(stat?.versions),
+        }
+    }
+
+    /// Deletes the strays among the versions of an entry's name; whether there were any.
+    async fn delete_strays(&self, head: &FileEntry) -> Result<bool> {
+        if self.is_read_only
+            || head.conflicts == 0
+                && !self.strays.is_one(&head.name, (head.cid, head.size), &head.attributes, true)
+        {
+            return Ok(false);
+        }
+        let versions = self.versions(&head.name).await?;
+        let mut left = versions.len();
+        for VersionInfo { version, cid, size, attributes, .. } in &versions {
+            if self.strays.is_one(&head.name, (*cid, *size), attributes, left == 1) {
+                self.delete_version(&head.name, version).await?;
+                left -= 1;
             }
         }
-        Err(Errno::EBUSY)
+        // Another task may have been quicker.
+        Ok(left != head.conflicts + 1 || left < versions.len())
     }
 
-    /// Gives a file another name, and says which version it is then, and with which root. With `replace` false nothing that is
-    /// there is replaced, and else only what is there now.
+    async fn delete_version(&self, name: &Name, version: &str) -> Result<()> {
+        let delete = self.client.request(Method::DELETE, &Client::file_path(name));
+        match self.client.send(delete.query(&[("version", version)])).await {
+            Err(error) if status(&error) != Some(404) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// Deletes the strays that have surfaced under names that nobody here has looked at.
     ///
     /// # Errors
-    /// `ENOENT`, `EEXIST`, or nobody answers.
-    pub async fn rename(&self, from: &str, to: &str, replace: bool) -> Result<(String, ChunkId), Errno> {
-        let (from, to) = (self.name(from)?, self.name(to)?);
-        for _ in 0..ATTEMPTS {
-            let (moved, there) = tokio::try_join!(self.entry(&from), self.entry(&to))?;
-            let root = moved.ok_or(Errno::ENOENT)?.cid;
-            let condition = match there {
-                Some(_) if !replace => return Err(Errno::EEXIST),
-                Some(there) => Condition::Is(there.etag),
-                None => Condition::Absent,
-            };
-            let request = CopyRequest {
-                from: Some(from.clone()),
-                version: None,
-                cid: None,
-                content_type: None,
-                to: to.clone(),
-                durability: Durability::Quorum,
-            };
-            let rename = || async {
-                let post = self.client.request(Method::POST, "/v1/move").json(&request);
-                let answer = self.client.send(condition.put_on(post)).await?;
-                let receipt: Receipt = self.client.parse(answer).await?;
-                Ok((receipt.version, receipt.cid))
-            };
-            match patiently(rename).await {
-                (Err(error), true) if matches!(exit::code(&error), 3 | 4) => {
-                    let moved = self.entry(&to).await?.filter(|entry| entry.cid == root).ok_or(Errno::EIO)?;
-                    return Ok((moved.etag.trim_matches('"').to_owned(), root));
-                }
-                (Err(error), false) if exit::code(&error) == 4 => {}
-                (moved, _) => return moved.map_err(|error| errno(&error)),
+    /// Nobody answers.
+    pub async fn sweep(&self) -> Result<()> {
+        for name in self.strays.awaited() {
+            if self.entry(&name).await?.is_none() && !name.is_folder() {
+                self.strays.end(&name);
             }
         }
-        Err(Errno::EBUSY)
+        Ok(())
     }
 
-    /// Moves a folder with all that is in it.
-    ///
-    /// # Errors
-    /// Something stayed where it was, or nobody answers.
-    pub async fn rename_folder(&self, from: &str, to: &str) -> Result<(), Errno> {
-        let request = FolderRequest { from: self.folder(from)?, to: self.folder(to)? };
-        let rename = || async {
-            let post = self.client.request(Method::POST, "/v1/folders/move").json(&request);
-            let answer = self.client.send(post).await?;
-            let mut failed = None;
-            let line = |line: &str| {
-                if let FolderLine::Total { failed: count, .. } = read_json(line.as_bytes())? {
-                    failed = Some(count);
-                }
-                Ok(())
-            };
-            self.client.lines(answer, line).await?;
-            // Without its last line it is not finished: asked again, it goes on.
-            failed.ok_or_else(|| self.client.silent("it did not finish").into())
-        };
-        match patiently(rename).await.0 {
-            Ok(0) => Ok(()),
-            Ok(_) => Err(Errno::EIO),
-            Err(error) => Err(errno(&error)),
-        }
-    }
-
-    /// Part of a version, as the node gives it: for who may not read chunks.
-    ///
-    /// # Errors
-    /// Nobody answers, or it is gone.
-    pub async fn read(&self, path: &str, version: &str, range: Range<u64>) -> Result<Bytes, Errno> {
-        let name = Client::file_path(&self.name(path)?);
-        let bytes = format!("bytes={}-{}", range.start, range.end.saturating_sub(1));
-        let most = usize::try_from(range.end - range.start).unwrap_or(usize::MAX);
-        let read = || async {
-            let get = self.client.request(Method::GET, &name).query(&[("version", version)]);
-            Ok(self.client.body(self.client.send(get.header("Range", &bytes)).await?, most).await?)
-        };
-        patiently(read).await.0.map_err(|error| errno(&error))
-    }
-
-    /// Stores under a new name what a version had, by its root; returns which version that is.
-    ///
-    /// # Errors
-    /// Nobody answers, or its chunks are gone.
-    pub async fn keep_beside(&self, root: ChunkId, path: &str) -> Result<String, Errno> {
-        let request = CopyRequest {
-            from: None,
-            version: None,
-            cid: Some(root),
-            content_type: None,
-            to: self.name(path)?,
-            durability: Durability::Quorum,
-        };
-        let copy = || async {
-            let post = self.client.request(Method::POST, "/v1/copy").json(&request);
-            let answer = self.client.send(Condition::Absent.put_on(post)).await?;
-            let receipt: Receipt = self.client.parse(answer).await?;
-            Ok(receipt.version)
-        };
-        patiently(copy).await.0.map_err(|error| errno(&error))
-    }
-}
-
-/// What a file is called that is kept beside one that somebody else wrote.
-pub fn conflict_path(path: &str, when: &str) -> String {
-    let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
-    let (base, extension) = match name.rsplit_once('.') {
-        Some((base, extension)) if !base.is_empty() => (base, format!(".{extension}")),
-        _ => (name, String::new()),
-    };
-    join(folder, &format!("{base} (conflict {when}){extension}"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_is_in_conflict_keeps_its_folder_and_ending() {
-        for (path, expected) in [
-            ("a/b.tar.gz", "a/b.tar (conflict now).gz"),
-            ("notes", "notes (conflict now)"),
-            ("a.b/.bashrc", "a.b/.bashrc (conflict now)"),
-        ] {
-            assert_eq!(conflict_path(path, "now"), expected);
-        }
+    /// Bytes that there is room for, and those that are free: on the nodes, or in the tightest quota around the top.
+    /// `None` where the nodes do not say.
+    pub async fn room(&self) -> Option<(u64, u64)> {
+        let (cluster, quotas) = tokio::join!(
+            self.client.json::<Cluster>("/v1/cluster"),
+            self.client.json::<Quotas>("/v1/quotas")
+        );
+        let disks = cluster.ok().and_then(|Cluster { members, roster, .. }| {
+            let copies = members.len().min(roster?.replication_factor.into()).max(1) as u64;
+            let all = members.iter().map(|member| member.capacity / copies).fold(0, u64::saturating_add);
+            let used = members.iter().map(|member| member.used / copies).fold(0, u64::saturating_add);
+            Some((all, all.saturating_sub(used)))
+        });
+        let quotas = quotas.into_iter().flat_map(|all| all.quotas);
+        let around = quotas.filter(|quota| self.top.starts_with(quota.folder.as_str()));
+        let rooms = around.map(|quota| (quota.bytes, quota.bytes.saturating_sub(quota.used)));
+        rooms.chain(disks).min_by_key(|(_, free)| *free)
     }
 }

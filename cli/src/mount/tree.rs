@@ -1,10 +1,15 @@
-//! What the kernel calls files by: numbers, for as long as it remembers them.
+//! The inodes of a mount, by number and by path, for as long as the kernel remembers them or something of them waits.
+//!
+//! A file that another machine has written is another inode, as on a disk where it was saved by renaming. So the bytes of an
+//! inode change only through this kernel, whose page cache is therefore never wrong.
 
-use std::collections::HashMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use super::file::File;
-use super::paths::is_below;
+use fuser::Errno;
+
+use super::inode::{Inode, Stat};
+use super::paths::is_within;
+use super::store::{Entry, Found, has_same_bytes};
 
 /// The number of the top.
 pub const TOP: u64 = 1;
@@ -15,170 +20,181 @@ pub const STATUS: u64 = 2;
 /// At the top, shown in no listing: `kepler mount --status` reads it.
 pub const STATUS_NAME: &str = ".kepler-mount";
 
-/// What has a number.
-#[derive(Default)]
-pub struct Node {
-    /// Below the top, with slashes between its parts and none around; `None` once it was deleted.
-    pub path: Option<String>,
-    /// How often the kernel was told the number, and has not forgotten it.
-    known: u64,
-    /// What is here of it: it is open, or not in the store yet.
-    pub file: Option<Arc<File>>,
-    /// The version whose bytes the kernel may have.
-    version: Option<String>,
-}
-
-/// All that have numbers.
+/// All inodes.
 pub struct Tree {
-    nodes: HashMap<u64, Node>,
-    numbers: HashMap<String, u64>,
+    inodes: HashMap<u64, Inode>,
+    numbers: BTreeMap<String, u64>,
+    /// Those that have a spool.
+    dirty: BTreeSet<u64>,
     next: u64,
+    changes: u64,
 }
 
 impl Tree {
     /// Only the top.
     pub fn new() -> Self {
-        let top = Node { path: Some(String::new()), known: 1, ..Node::default() };
-        Self { nodes: HashMap::from([(TOP, top)]), numbers: HashMap::from([(String::new(), TOP)]), next: 3 }
-    }
-
-    /// The number of a path, which the kernel is told now.
-    pub fn tell(&mut self, path: &str) -> u64 {
-        let number = match self.numbers.get(path) {
-            Some(number) => *number,
-            None => {
-                let number = self.next;
-                self.next += 1;
-                self.numbers.insert(path.to_owned(), number);
-                self.nodes.insert(number, Node { path: Some(path.to_owned()), ..Node::default() });
-                number
-            }
-        };
-        self.nodes.entry(number).or_default().known += 1;
-        number
-    }
-
-    /// The kernel has forgotten a number, as often as it was told.
-    pub fn forget(&mut self, number: u64, times: u64) {
-        let Some(node) = self.nodes.get_mut(&number) else { return };
-        node.known = node.known.saturating_sub(times);
-        self.drop_unknown(number);
-    }
-
-    /// Lets go of a file that nobody has open, if nothing of it waits.
-    pub fn close(&mut self, number: u64) {
-        let Some(node) = self.nodes.get_mut(&number) else { return };
-        let is_done = node.file.as_ref().is_some_and(|file| {
-            let waits = || file.content.try_lock().map_or(true, |content| content.waits);
-            file.look.lock().opens == 0 && (node.path.is_none() || !waits())
-        });
-        if is_done {
-            node.file = None;
-            self.drop_unknown(number);
-        }
-    }
-
-    fn drop_unknown(&mut self, number: u64) {
-        let is_needed = |node: &Node| node.known > 0 || node.file.is_some();
-        if number == TOP || self.nodes.get(&number).is_none_or(is_needed) {
-            return;
-        }
-        if let Some(Node { path: Some(path), .. }) = self.nodes.remove(&number)
-            && self.numbers.get(&path) == Some(&number)
-        {
-            self.numbers.remove(&path);
-        }
+        let (inodes, numbers, dirty) = Default::default();
+        let mut tree = Self { inodes, numbers, dirty, next: TOP, changes: 0 };
+        tree.insert("", None, Stat::new(fuser::FileType::Directory, 0o755));
+        tree.insert(STATUS_NAME, None, Stat::new(fuser::FileType::RegularFile, 0o400));
+        tree
     }
 
     /// What has this number.
-    pub fn get(&self, number: u64) -> Option<&Node> {
-        self.nodes.get(&number)
+    ///
+    /// # Errors
+    /// `ESTALE`: nothing has.
+    pub fn get(&mut self, number: u64) -> Result<&mut Inode, Errno> {
+        self.inodes.get_mut(&number).ok_or(Errno::ESTALE)
     }
 
-    /// What is here of a path, with its number.
-    pub fn file_at(&self, path: &str) -> Option<(u64, Arc<File>)> {
-        let number = self.numbers.get(path)?;
-        Some((*number, Arc::clone(self.nodes.get(number)?.file.as_ref()?)))
+    /// The number of what is known at a path.
+    pub fn number(&self, path: &str) -> Option<u64> {
+        self.numbers.get(path).copied()
     }
 
-    /// Opens the file with this number once more, which is `new` if nothing is here of it yet.
-    pub fn open(&mut self, number: u64, new: impl FnOnce() -> File) -> Arc<File> {
-        let node = self.nodes.entry(number).or_default();
-        let file = Arc::clone(node.file.get_or_insert_with(|| Arc::new(new())));
-        let mut look = file.look.lock();
-        look.is_old |= look.opens == 0;
-        look.opens += 1;
-        drop(look);
-        file
+    /// What the store had at a path last, as far as that is known.
+    pub fn found(&self, path: &str) -> Option<Found> {
+        self.inodes.get(self.numbers.get(path)?)?.found()
     }
 
-    /// Whether the kernel may have bytes of this version, and of no other; it gets some of it now.
-    pub fn has_bytes_of(&mut self, number: u64, version: Option<String>) -> bool {
-        let Some(node) = self.nodes.get_mut(&number) else { return false };
-        let has = version.is_some() && node.version == version;
-        node.version = version;
-        has
+    /// The same without folders that have no marker.
+    pub fn base(&self, path: &str) -> Option<Entry> {
+        self.inodes.get(self.numbers.get(path)?)?.base.clone()
     }
 
-    /// What was written here made `after` of `before`: the kernel has seen all of it.
-    pub fn follow(&mut self, number: u64, before: Option<&str>, after: Option<String>) {
-        if let Some(node) = self.nodes.get_mut(&number)
-            && node.version.as_deref() == before
-        {
-            node.version = after;
+    /// Rises whenever a path is forgotten. While it stays, all that was done here is known by path, so that an older listing cannot
+    /// bring back what was before.
+    pub const fn changes(&self) -> u64 {
+        self.changes
+    }
+
+    /// A new inode, in place of what was known at its path.
+    pub fn insert(&mut self, path: &str, base: Option<Entry>, stat: Stat) -> u64 {
+        self.displace(path);
+        let number = self.next;
+        self.next += 1;
+        self.inodes.insert(number, Inode::new(path, base, stat));
+        self.numbers.insert(path.to_owned(), number);
+        number
+    }
+
+    /// The inode at a path, if it is what the store has there now. Otherwise it is displaced.
+    pub fn confirm(&mut self, path: &str, found: Option<&Found>) -> Option<u64> {
+        let number = self.number(path)?;
+        let inode = self.inodes.get_mut(&number)?;
+        match (inode.found(), found) {
+            (Some(Found::File(known)), Some(Found::File(now))) if has_same_bytes(&known, now) => {
+                if known.attributes != now.attributes {
+                    inode.stat = Stat::of(&Found::File(now.clone()));
+                }
+                inode.base = Some(now.clone());
+            }
+            (Some(Found::Folder(known)), Some(found @ Found::Folder(now))) => {
+                // When names in it were last changed here is not in its marker.
+                if known.as_ref().map(|known| &known.attributes) != now.as_ref().map(|now| &now.attributes) {
+                    inode.stat = Stat::of(found);
+                }
+                inode.base.clone_from(now);
+            }
+            _ => {
+                self.displace(path);
+                return None;
+            }
         }
+        Some(number)
     }
 
-    /// Another machine has put something else at this path. What is open goes on as it was, and keeps the path for what is still
-    /// written to it, but whoever looks from now on finds the new.
-    pub fn detach(&mut self, path: &str) {
-        self.numbers.remove(path);
+    /// The inode of what the store has at a path now.
+    pub fn learn(&mut self, path: &str, found: &Found) -> u64 {
+        self.confirm(path, Some(found)).unwrap_or_else(|| {
+            let base = match found {
+                Found::File(entry) => Some(entry.clone()),
+                Found::Folder(marker) => marker.clone(),
+            };
+            self.insert(path, base, Stat::of(found))
+        })
     }
 
-    /// One file has another path from now on.
-    pub fn relocate(&mut self, number: u64, to: &str) {
-        let Some(node) = self.nodes.get_mut(&number) else { return };
-        if let Some(from) = node.path.replace(to.to_owned())
-            && self.numbers.get(&from) == Some(&number)
-        {
-            self.numbers.remove(&from);
-        }
-        self.numbers.insert(to.to_owned(), number);
+    /// Another machine has changed what is at a path. What is open goes on as it was, and keeps the path for its conflict copy.
+    pub fn displace(&mut self, path: &str) -> Option<&mut Inode> {
+        let inode = self.inodes.get_mut(&self.numbers.remove(path)?)?;
+        self.changes += 1;
+        Some(inode)
     }
 
-    /// Nothing has this path any more. What is open goes on without one.
+    /// What is at a path was deleted here. What is open goes on without one.
     pub fn remove(&mut self, path: &str) {
-        if let Some(number) = self.numbers.remove(path)
-            && let Some(node) = self.nodes.get_mut(&number)
-        {
-            node.path = None;
+        if let Some(inode) = self.displace(path) {
+            inode.path = None;
         }
+    }
+
+    /// One inode has another path from now on.
+    pub fn relocate(&mut self, number: u64, to: &str) {
+        self.displace(to);
+        let Some(inode) = self.inodes.get_mut(&number) else { return };
+        let from = inode.path.replace(to.to_owned());
+        self.unlist(number, from);
+        self.numbers.insert(to.to_owned(), number);
     }
 
     /// Something, with all that is in it, has another path from now on.
     pub fn rename(&mut self, from: &str, to: &str) {
         self.remove(to);
-        let is_moved = |path: &&String| *path == from || is_below(path, from);
-        let moved: Vec<String> = self.numbers.keys().filter(is_moved).cloned().collect();
-        for path in moved {
-            let new = format!("{to}{}", &path[from.len()..]);
-            let Some(number) = self.numbers.remove(&path) else { continue };
-            // Something may still be known there that another machine has deleted.
-            if let Some(old) = self.numbers.insert(new.clone(), number)
-                && let Some(node) = self.nodes.get_mut(&old)
-            {
-                node.path = None;
-            }
-            self.nodes.entry(number).or_default().path = Some(new);
+        let below = self.numbers.range(format!("{from}/")..).take_while(|(path, _)| is_within(path, from));
+        let moved = self.numbers.get_key_value(from).into_iter().chain(below);
+        let moved: Vec<_> =
+            moved.map(|(path, number)| (*number, format!("{to}{}", &path[from.len()..]))).collect();
+        moved.into_iter().for_each(|(number, path)| self.relocate(number, &path));
+    }
+
+    /// The kernel has forgotten a number, as often as it was told.
+    pub fn forget(&mut self, number: u64, times: u64) {
+        let Some(inode) = self.inodes.get_mut(&number).filter(|_| number > STATUS) else { return };
+        inode.lookups = inode.lookups.saturating_sub(times);
+        if inode.lookups == 0 && (inode.path.is_none() || !self.dirty.contains(&number)) {
+            self.dirty.remove(&number);
+            let path = self.inodes.remove(&number).and_then(|inode| inode.path);
+            self.unlist(number, path);
         }
     }
 
-    /// What is here of files, with their numbers and paths.
-    pub fn files(&self) -> Vec<(u64, Option<String>, Arc<File>)> {
-        let files = self.nodes.iter().filter_map(|(number, node)| {
-            node.file.as_ref().map(|file| (*number, node.path.clone(), Arc::clone(file)))
-        });
-        files.collect()
+    /// An inode is no longer what is found at this path, if it was.
+    pub fn unlist(&mut self, number: u64, path: Option<String>) {
+        if let Some(path) = path.filter(|path| self.number(path) == Some(number)) {
+            self.numbers.remove(&path);
+            self.changes += 1;
+        }
+    }
+
+    /// Whether an inode has a spool.
+    pub fn is_dirty(&self, number: u64) -> bool {
+        self.dirty.contains(&number)
+    }
+
+    /// It has got one.
+    pub fn mark_dirty(&mut self, number: u64) {
+        self.dirty.insert(number);
+    }
+
+    /// It has none any more.
+    pub fn mark_clean(&mut self, number: u64) {
+        self.dirty.remove(&number);
+        self.forget(number, 0);
+    }
+
+    /// Those that have one and were not deleted, with their numbers and paths.
+    pub fn waiting(&self) -> impl Iterator<Item = (u64, &str, &Inode)> {
+        self.dirty.iter().filter_map(|number| {
+            let inode = self.inodes.get(number)?;
+            Some((*number, inode.path.as_deref()?, inode))
+        })
+    }
+
+    /// Those of them that are at a path, or in it.
+    pub fn waiting_within(&self, path: &str) -> Vec<u64> {
+        self.waiting().filter(|(_, own, _)| is_within(own, path)).map(|(number, ..)| number).collect()
     }
 }
 
@@ -186,31 +202,40 @@ impl Tree {
 mod tests {
     use super::*;
 
+    fn tell(tree: &mut Tree, path: &str) -> u64 {
+        let number = tree.learn(path, &Found::Folder(None));
+        tree.get(number).expect("it was just learnt").lookups += 1;
+        number
+    }
+
     #[test]
     fn numbers_last_as_long_as_they_are_known_and_follow_what_is_moved() {
-        let mut tree = Tree::new();
-        let [a, b, other] = ["a", "a/b", "ab"].map(|path| tree.tell(path));
-        assert_eq!(tree.tell("a/b"), b);
+        let tree = &mut Tree::new();
+        let [a, b, other] = ["a", "a/b", "a.b"].map(|path| tell(tree, path));
+        assert_eq!(tell(tree, "a/b"), b);
         tree.rename("a", "c/d");
-        let path = |tree: &Tree, number| tree.get(number).and_then(|node| node.path.clone());
-        assert_eq!([a, b, other].map(|n| path(&tree, n)), ["c/d", "c/d/b", "ab"].map(|p| Some(p.to_owned())));
-        let new = tree.tell("a");
-        assert!(![a, b, other].contains(&new));
-        tree.rename("ab", "c/d/b");
-        assert_eq!(path(&tree, b), None, "it was replaced");
+        let path = |tree: &mut Tree, number| tree.get(number).ok().and_then(|inode| inode.path.clone());
+        assert_eq!([a, b, other].map(|n| path(tree, n)), ["c/d", "c/d/b", "a.b"].map(|p| Some(p.to_owned())));
+        assert!(![a, b, other].contains(&tell(tree, "a")));
+        tree.rename("a.b", "c/d/b");
+        assert_eq!(path(tree, b), None, "it was replaced");
         tree.forget(b, 1);
-        assert!(tree.get(b).is_some());
+        assert!(tree.get(b).is_ok());
         tree.forget(b, 1);
-        assert!(tree.get(b).is_none());
+        assert!(tree.get(b).is_err());
         // Somebody else has replaced what is open.
-        let old = tree.tell("f");
-        tree.detach("f");
-        let new = tree.tell("f");
+        let old = tell(tree, "f");
+        assert_eq!(tree.confirm("f", None), None);
+        let new = tell(tree, "f");
         tree.relocate(old, "f (conflict)");
-        assert_eq!([old, new].map(|n| path(&tree, n)), ["f (conflict)", "f"].map(|p| Some(p.to_owned())));
+        assert_eq!([old, new].map(|n| path(tree, n)), ["f (conflict)", "f"].map(|p| Some(p.to_owned())));
+        tree.mark_dirty(old);
         tree.forget(old, 1);
-        assert_eq!(tree.tell("f"), new);
+        assert!(tree.get(old).is_ok(), "it waits to be published");
+        tree.mark_clean(old);
+        assert!(tree.get(old).is_err());
+        assert_eq!(tell(tree, "f"), new);
         tree.forget(TOP, 9);
-        assert!(tree.get(TOP).is_some());
+        assert!(tree.get(TOP).is_ok());
     }
 }

@@ -1,0 +1,106 @@
+//! Chunks that were read, on this disk. Each is checked against its CID whenever it is read from there, so the folder may be
+//! damaged, and shared with other mounts. All of it blocks.
+
+use std::fs::{self, File};
+use std::io::Read as _;
+use std::path::PathBuf;
+use std::time::SystemTime;
+
+use kepler_protocol::chunk::{Chunk, ChunkId};
+use parking_lot::Mutex;
+
+use super::state::random_id;
+
+/// What a file takes of a disk is a multiple of so many bytes.
+const PAGE: u64 = 4096;
+
+/// A folder of chunks, of which those go first that were not read for the longest time.
+pub struct Cache {
+    folder: PathBuf,
+    /// The most bytes in it.
+    pub most: u64,
+    used: Mutex<u64>,
+}
+
+impl Cache {
+    /// The one in `folder`.
+    pub fn new(folder: PathBuf, most: u64) -> Self {
+        let cache = Self { folder, most, used: Mutex::new(0) };
+        *cache.used.lock() = cache.make_room();
+        cache
+    }
+
+    /// Whether a chunk seems to be here.
+    pub fn has(&self, id: ChunkId) -> bool {
+        self.path(id).exists()
+    }
+
+    /// A chunk, if it is here and intact.
+    pub fn read(&self, id: ChunkId) -> Option<Chunk> {
+        let (mut file, mut bytes) = (File::open(self.path(id)).ok()?, Vec::new());
+        file.read_to_end(&mut bytes).ok()?;
+        // Else it only goes sooner.
+        let _ = file.set_modified(SystemTime::now());
+        Chunk::verify(id, bytes.into()).ok()
+    }
+
+    /// Keeps a chunk, if the disk takes it: nothing depends on it.
+    pub fn write(&self, chunk: &Chunk) {
+        let path = self.path(chunk.id());
+        let partial = path.with_extension(random_id());
+        if fs::write(&partial, chunk.bytes()).and_then(|()| fs::rename(&partial, &path)).is_err() {
+            let _ = fs::remove_file(&partial);
+            return;
+        }
+        let mut used = self.used.lock();
+        *used += (chunk.bytes().len() as u64).next_multiple_of(PAGE);
+        if *used > self.most {
+            *used = self.make_room();
+        }
+    }
+
+    fn path(&self, id: ChunkId) -> PathBuf {
+        self.folder.join(id.to_string())
+    }
+
+    /// Where there is too much, removes chunks until a tenth of the room is free. Returns the bytes that are left.
+    fn make_room(&self) -> u64 {
+        let entries = fs::read_dir(&self.folder).into_iter().flatten().flatten();
+        let files = entries.filter_map(|entry| {
+            let found = entry.metadata().ok()?;
+            Some((found.modified().ok()?, found.len().next_multiple_of(PAGE), entry.path()))
+        });
+        let mut files: Vec<_> = files.collect();
+        let mut used: u64 = files.iter().map(|(_, size, _)| size).sum();
+        if used > self.most {
+            files.sort();
+            for (_, size, path) in files {
+                if used > self.most / 10 * 9 && fs::remove_file(path).is_ok() {
+                    used -= size;
+                }
+            }
+        }
+        used
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kepler_protocol::chunk::Codec;
+
+    use super::*;
+
+    #[test]
+    fn it_stays_within_its_size_and_gives_nothing_that_is_damaged() -> std::io::Result<()> {
+        let place = tempfile::tempdir()?;
+        let cache = Cache::new(place.path().to_owned(), 10 * PAGE);
+        let chunks: Vec<Chunk> = (0..50).map(|byte| Chunk::new(Codec::Raw, vec![byte].into())).collect();
+        chunks.iter().for_each(|chunk| cache.write(chunk));
+        let next = Cache::new(place.path().to_owned(), 10 * PAGE);
+        let kept: Vec<Chunk> = chunks.iter().filter_map(|chunk| next.read(chunk.id())).collect();
+        assert!((9..=10).contains(&kept.len()), "{}", kept.len());
+        fs::write(next.path(kept[0].id()), "rot")?;
+        assert!(next.read(kept[0].id()).is_none());
+        Ok(())
+    }
+}

@@ -1,0 +1,105 @@
+//! One file, link or folder, as programs on this machine see it.
+
+use std::sync::Arc;
+use std::time::{Instant, SystemTime};
+
+use anyhow::Result;
+use fuser::FileType;
+use kepler_protocol::attributes::Attributes;
+
+use super::spool::Spool;
+use super::store::{Entry, Found};
+use crate::item::{Item, Kind, Time};
+
+/// What `stat` says.
+#[derive(Clone, Copy, Debug)]
+pub struct Stat {
+    pub kind: FileType,
+    /// Bytes.
+    pub size: u64,
+    /// Permission bits.
+    pub mode: u32,
+    pub mtime: SystemTime,
+    /// This and `atime` are not kept in the store, and begin as `mtime`.
+    pub ctime: SystemTime,
+    pub atime: SystemTime,
+}
+
+impl Stat {
+    /// Of something that is made now.
+    pub fn new(kind: FileType, mode: u32) -> Self {
+        let now = SystemTime::now();
+        Self { kind, size: 0, mode: mode & 0o777, mtime: now, ctime: now, atime: now }
+    }
+
+    /// Of what the store has.
+    pub fn of(found: &Found) -> Self {
+        let item = match found {
+            Found::File(entry) | Found::Folder(Some(entry)) => Item::remote(entry.name.as_str(), entry),
+            Found::Folder(None) => Item::implied("/"),
+        };
+        let (kind, size, mode) = match &item.kind {
+            Kind::File { size, .. } => (FileType::RegularFile, *size, 0o644),
+            Kind::Link(target) => (FileType::Symlink, target.len() as u64, 0o777),
+            Kind::Folder | Kind::Special | Kind::Unreadable(_) => (FileType::Directory, 0, 0o755),
+        };
+        let mtime = item.mtime.map_or(SystemTime::UNIX_EPOCH, SystemTime::from);
+        Self { kind, size, mode: item.mode.unwrap_or(mode), mtime, ctime: mtime, atime: mtime }
+    }
+
+    /// Its bytes, or the names in it, have changed.
+    pub fn touch(&mut self) {
+        let now = SystemTime::now();
+        (self.mtime, self.ctime) = (now, now);
+    }
+
+    /// The attributes of `base`, with this mode and time.
+    ///
+    /// # Errors
+    /// There is no room for them.
+    pub fn attributes(&self, base: Option<&Entry>) -> Result<Attributes> {
+        let mut attributes = base.map(|base| base.attributes.clone()).unwrap_or_default();
+        let mode = (self.kind != FileType::Symlink).then_some(self.mode);
+        let ours = Item { mode, mtime: Some(Time::nearest(self.mtime)), ..Item::implied("") };
+        for (key, value) in ours.attributes()?.iter() {
+            attributes.remove(key);
+            attributes.insert(key, value)?;
+        }
+        Ok(attributes)
+    }
+}
+
+/// What has a number.
+pub struct Inode {
+    /// `None` once it was deleted here.
+    pub path: Option<String>,
+    /// The version that it is, but for what is in its spool. A new file has none yet, a folder may have none.
+    pub base: Option<Entry>,
+    pub stat: Stat,
+    /// How often the kernel was told the number, and has not forgotten it.
+    pub lookups: u64,
+    /// How often it is open for writing.
+    pub writers: usize,
+    /// When it became a conflict copy. The kernel knows it by its old name a little longer.
+    pub set_aside: Option<Instant>,
+    /// Why it could not be published, if that was tried.
+    pub problem: Option<String>,
+    /// What is not published yet. Whoever publishes holds this, and so has readers and writers wait.
+    pub spool: Arc<tokio::sync::Mutex<Option<Spool>>>,
+}
+
+impl Inode {
+    /// One that the kernel was not told of yet.
+    pub fn new(path: &str, base: Option<Entry>, stat: Stat) -> Self {
+        let (path, spool) = (Some(path.to_owned()), Arc::default());
+        Self { path, base, stat, lookups: 0, writers: 0, set_aside: None, problem: None, spool }
+    }
+
+    /// What the store had of it last.
+    pub fn found(&self) -> Option<Found> {
+        match self.stat.kind {
+            FileType::Directory => Some(Found::Folder(self.base.clone())),
+            _ => self.base.clone().map(Found::File),
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! What is in a folder: read from the store a page at a time, and handed to the kernel as it has room.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::{Duration, Instant};
+
+use fuser::{Errno, FileAttr, FileType};
+
+use super::drive::{Drive, FRESH};
+use super::inode::Stat;
+use super::paths::{join, split};
+use super::store::Found;
+use super::tree::{STATUS_NAME, TOP, Tree};
+
+/// A folder that is being listed.
+#[derive(Default)]
+pub struct Listing {
+    /// What was read and not passed yet; `None` of a file that the store does not have.
+    entries: VecDeque<(String, Option<Found>)>,
+    /// The position of the first of them.
+    position: u64,
+    /// When they were asked for, and [`Tree::changes`] then. `None` before the first page.
+    asked: Option<(Instant, u64)>,
+    /// After which name the store goes on.
+    next: Option<String>,
+    /// Files that a folder of the same name on a later page would hide.
+    held_back: BTreeMap<String, Option<Found>>,
+    /// Files that waited to be published at the beginning, and that no page has had.
+    unpublished: BTreeSet<String>,
+}
+
+/// One name in a folder, for the kernel.
+pub struct Listed<'a> {
+    pub name: &'a str,
+    pub attributes: FileAttr,
+    /// How long the kernel may rely on them.
+    pub fresh: Duration,
+    /// The position after it.
+    pub next: u64,
+}
+
+impl Drive {
+    /// Hands on what is in a folder from a position on, until `is_full` says so of a name, or a page ends.
+    ///
+    /// # Errors
+    /// Nobody answers.
+    pub async fn list(
+        &self,
+        number: u64,
+        listing: &mut Listing,
+        position: u64,
+        mut is_full: impl FnMut(Listed<'_>) -> bool,
+    ) -> Result<(), Errno> {
+        let ([path], _held) = self.hold(number).await?;
+        if position == 0 || position < listing.position {
+            *listing = Listing::default();
+        }
+        loop {
+            while listing.position < position && listing.entries.pop_front().is_some() {
+                listing.position += 1;
+            }
+            if !listing.entries.is_empty() || listing.asked.is_some() && listing.next.is_none() {
+                break;
+            }
+            self.read_page(&path, listing).await?;
+        }
+        let tree = &mut *self.tree.lock();
+        let asked = listing.asked.filter(|(_, changes)| *changes == tree.changes());
+        let fresh = asked.map_or(Duration::ZERO, |(at, _)| FRESH.saturating_sub(at.elapsed()));
+        for ((name, found), next) in listing.entries.iter().zip(position + 1..) {
+            let is_dot = matches!(name.as_str(), "." | "..");
+            let known = if is_dot { None } else { inode_of(tree, &join(&path, name), found.as_ref(), fresh) };
+            let (attributes, fresh) = match known {
+                Some((number, fresh)) => (self.tell(tree, number)?, fresh),
+                // The kernel notes nothing under the number of the top, and looks the name up when it is used.
+                None => {
+                    let stat = found.as_ref().map_or_else(|| Stat::new(FileType::RegularFile, 0), Stat::of);
+                    (self.attributes(if name == "." { number } else { TOP }, stat), Duration::ZERO)
+                }
+            };
+            if is_full(Listed { name, attributes, fresh, next }) {
+                let before = tree.changes();
+                known.inspect(|(number, _)| tree.forget(*number, 1));
+                // To forget what came from this very page does not outdate it.
+                if let Some((_, changes)) = listing.asked.as_mut().filter(|(_, changes)| *changes == before) {
+                    *changes = tree.changes();
+                }
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_page(&self, path: &str, listing: &mut Listing) -> Result<(), Errno> {
+        let (is_first, asked) = (listing.asked.is_none(), (Instant::now(), self.tree.lock().changes()));
+        if is_first {
+            let tree = self.tree.lock();
+            let waiting = tree.waiting().filter(|(number, own, _)| tree.number(own) == Some(*number));
+            let here = waiting.map(|(_, own, _)| split(own)).filter(|(folder, _)| *folder == path);
+            listing.unpublished = here.map(|(_, name)| name.to_owned()).collect();
+        }
+        let page = self.store.list(path, listing.next.as_deref()).await?;
+        if page.next.is_some() && page.next <= listing.next {
+            return Err(Errno::EIO);
+        }
+        if is_first {
+            listing.entries.extend([".", ".."].map(|name| (name.to_owned(), Some(Found::Folder(None)))));
+        }
+        let last = |name: &str| split(name).1.to_owned();
+        let mut entries = std::mem::take(&mut listing.held_back);
+        entries.extend(
+            page.files.into_iter().map(|entry| (last(entry.name.as_str()), Some(Found::File(entry.into())))),
+        );
+        let folders = page.prefixes.iter().map(|prefix| last(prefix.trim_end_matches('/')));
+        entries.extend(folders.map(|name| (name, Some(Found::Folder(None)))));
+        // The folder's own marker has no name in it.
+        entries.retain(|name, _| !name.is_empty() && join(path, name) != STATUS_NAME);
+        listing.unpublished.retain(|name| !entries.contains_key(name));
+        match &page.next {
+            Some(next) => {
+                let may_be_hidden = |_: &String, found: &mut Option<Found>| matches!(found, Some(Found::File(entry)) if *next < format!("{}/", entry.name));
+                listing.held_back = entries.extract_if(.., may_be_hidden).collect();
+            }
+            None => {
+                entries.extend(std::mem::take(&mut listing.unpublished).into_iter().map(|name| (name, None)))
+            }
+        }
+        listing.entries.extend(entries);
+        (listing.asked, listing.next) = (Some(asked), page.next);
+        Ok(())
+    }
+}
+
+/// The inode for a name of a page that is `fresh` for so long yet, and how long the kernel may rely on it. A page may be older than
+/// what is known here, so it replaces nothing; and of a folder it has only the name.
+fn inode_of(tree: &mut Tree, path: &str, found: Option<&Found>, fresh: Duration) -> Option<(u64, Duration)> {
+    let number = match (tree.number(path), found) {
+        (Some(number), _) => number,
+        (None, Some(found)) if !fresh.is_zero() => tree.learn(path, found),
+        (None, _) => return None,
+    };
+    match (found, tree.found(path)) {
+        (Some(Found::File(listed)), Some(Found::File(known))) if *listed == known => Some((number, fresh)),
+        (Some(Found::Folder(_)), Some(Found::Folder(_))) => Some((number, Duration::ZERO)),
+        _ if tree.is_dirty(number) => Some((number, Duration::ZERO)),
+        (Some(Found::Folder(_)), _) if !fresh.is_zero() => {
+            // A lookup of a file that is known does not ask for a folder that hides it.
+            tree.displace(path);
+            None
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,284 @@
+//! Bytes of versions: from memory, from the cache on this disk, or from a node.
+//!
+//! Who reads on and on gets whole chunks, fetched ahead and checked against their CIDs. Who reads here and there gets just those
+//! bytes, which the node checks. A key that may not name chunks reads in windows of the same size, and none is kept on disk.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use anyhow::{Result, anyhow, ensure};
+use bytes::Bytes;
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, Shared};
+use hashlink::LruCache;
+use kepler_protocol::api::FileEntry;
+use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
+use kepler_protocol::manifest::Walk;
+use parking_lot::Mutex;
+use reqwest::Method;
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+
+use super::cache::Cache;
+use super::retry::{Retry, status};
+use super::store::Entry;
+use crate::client::Client;
+
+/// Bytes that are kept in memory.
+const IN_MEMORY: u64 = 192 << 20;
+
+/// What a manifest node counts for there, and anything at least, in bytes.
+const LEAST: u64 = 64 << 10;
+
+/// A chunk up to this size, in bytes, is fetched whole whatever is read of it.
+const SMALL: u64 = 256 << 10;
+
+/// Who has read so many bytes in a row is expected to go on.
+const RUN: u64 = 256 << 10;
+
+/// How far ahead of such a reader bytes are fetched at most; never further than eight times what was read.
+const AHEAD: u64 = 16 << 20;
+
+/// Bytes that are fetched at a time where the chunks are not known.
+const WINDOW: u64 = 4 << 20;
+
+/// Chunks that are fetched at a time, and as many that are written to the cache; further ones are not cached.
+const AT_ONCE: usize = 16;
+
+/// How a file is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pattern {
+    Random,
+    Sequential,
+    /// The same, and it is time to fetch so many bytes ahead.
+    Ahead(u64),
+}
+
+/// The bytes that were last read in a row through one descriptor.
+#[derive(Default)]
+pub struct Run(Range<u64>);
+
+impl Run {
+    /// Notes a read.
+    pub fn follow(&mut self, offset: u64, length: u32) -> Pattern {
+        let end = offset.saturating_add(length.into());
+        self.0 = if offset == self.0.end { self.0.start..end } else { offset..end };
+        match offset - self.0.start {
+            ..RUN => Pattern::Random,
+            // Once a MiB.
+            run if offset >> 20 != end >> 20 => Pattern::Ahead(run.saturating_mul(8).min(AHEAD)),
+            _ => Pattern::Sequential,
+        }
+    }
+}
+
+/// What is fetched as one.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Key {
+    Chunk(ChunkId),
+    /// Of the file with this root, from this offset on.
+    Window(ChunkId, u64),
+}
+
+/// A leaf or a window, and where it lies in its file.
+type Extent = (Key, Range<u64>);
+
+/// What is in memory or on its way there; all who want it wait for the same. A window is a chunk of its own bytes.
+type Fetching = Shared<BoxFuture<'static, Result<Chunk, Arc<anyhow::Error>>>>;
+
+struct Memory {
+    held: LruCache<Key, (Fetching, u64)>,
+    bytes: u64,
+}
+
+/// Reads for one mount.
+pub struct Reader {
+    client: Client,
+    cache: Cache,
+    /// The key may ask for chunks by their CIDs.
+    names_chunks: bool,
+    memory: Mutex<Memory>,
+    fetching: Semaphore,
+    caching: Arc<Semaphore>,
+}
+
+impl Reader {
+    /// One with nothing in memory.
+    pub fn new(client: Client, cache: Cache, names_chunks: bool) -> Self {
+        let memory = Mutex::new(Memory { held: LruCache::new_unbounded(), bytes: 0 });
+        let (fetching, caching) = (Semaphore::new(AT_ONCE), Arc::new(Semaphore::new(AT_ONCE)));
+        Self { client, cache, names_chunks, memory, fetching, caching }
+    }
+
+    /// A file is being opened: if it is small, it is fetched meanwhile.
+    pub fn expect(self: &Arc<Self>, file: &Entry) {
+        if (1..=SMALL).contains(&file.size) {
+            self.read_ahead(file, 0..file.size);
+        }
+    }
+
+    /// A range of a file's bytes, which lies within it.
+    ///
+    /// # Errors
+    /// Nobody has an intact copy of a chunk, or lets us read it.
+    pub async fn read(
+        self: &Arc<Self>,
+        file: &Entry,
+        range: Range<u64>,
+        pattern: Pattern,
+    ) -> Result<Vec<Bytes>> {
+        if let Pattern::Ahead(bytes) = pattern {
+            self.read_ahead(file, range.end..file.size.min(range.end.saturating_add(bytes)));
+        }
+        let mut pieces = Vec::new();
+        for (key, place) in self.extents(file, range.clone()).await? {
+            let (wanted, size) =
+                (range.start.max(place.start)..range.end.min(place.end), place.end - place.start);
+            let is_whole = pattern != Pattern::Random
+                || size <= SMALL
+                || self.memory.lock().held.contains_key(&key)
+                || place.start == 0 && matches!(key, Key::Chunk(id) if self.cache.has(id));
+            // A version that was replaced may be forgotten while its chunks are still there.
+            if !is_whole && let Ok(bytes) = self.by_name(file, wanted.clone()).await {
+                pieces.push(bytes);
+                continue;
+            }
+            let whole = self.get(file, key, Some(place.clone())).await?;
+            ensure!(
+                whole.bytes().len() as u64 == size,
+                "a chunk of {} has another size than it should",
+                file.name
+            );
+            pieces.push(
+                whole
+                    .bytes()
+                    .slice((wanted.start - place.start) as usize..(wanted.end - place.start) as usize),
+            );
+        }
+        Ok(pieces)
+    }
+
+    /// Begins to fetch a range. What fails is left to whoever reads it.
+    fn read_ahead(self: &Arc<Self>, file: &Entry, range: Range<u64>) {
+        let (reader, file) = (Arc::clone(self), Arc::clone(file));
+        tokio::spawn(async move {
+            for (key, place) in reader.extents(&file, range).await.unwrap_or_default() {
+                if reader.fetching.available_permits() > 0 {
+                    drop(reader.begin(&file, key, Some(place)));
+                }
+            }
+        });
+    }
+
+    /// What a range touches.
+    async fn extents(self: &Arc<Self>, file: &Entry, range: Range<u64>) -> Result<Vec<Extent>> {
+        if range.is_empty() {
+            return Ok(Vec::new());
+        }
+        if !self.names_chunks && file.cid.codec() != Codec::Raw {
+            let starts = (range.start / WINDOW * WINDOW..range.end).step_by(WINDOW as usize);
+            return Ok(starts
+                .map(|at| (Key::Window(file.cid, at), at..file.size.min(at + WINDOW)))
+                .collect());
+        }
+        let (mut walk, mut extents) = (Walk::new(file.cid, file.size, range)?, Vec::new());
+        loop {
+            let leaves = std::iter::from_fn(|| walk.poll_leaf());
+            extents.extend(leaves.map(|leaf| (Key::Chunk(leaf.id), leaf.offset..leaf.offset + leaf.size)));
+            let Some(node) = walk.poll_wanted() else { return Ok(extents) };
+            walk.handle_node(&self.get(file, Key::Chunk(node), None).await?)?;
+        }
+    }
+
+    /// A chunk or window of a file; a manifest node has no `place`.
+    async fn get(self: &Arc<Self>, file: &Entry, key: Key, place: Option<Range<u64>>) -> Result<Chunk> {
+        self.begin(file, key, place).await.map_err(|error| anyhow!("{error:#}"))
+    }
+
+    fn begin(self: &Arc<Self>, file: &Entry, key: Key, place: Option<Range<u64>>) -> Fetching {
+        let memory = &mut *self.memory.lock();
+        if let Some((fetching, _)) = memory.held.get(&key) {
+            return fetching.clone();
+        }
+        let size = place.as_ref().map_or(0, |place| place.end - place.start).max(LEAST);
+        let (reader, file) = (Arc::clone(self), Arc::clone(file));
+        let task = tokio::spawn(async move {
+            reader.fetch(&file, key, place).await.inspect_err(|_| {
+                let memory = &mut *reader.memory.lock();
+                memory.bytes -= memory.held.remove(&key).map_or(0, |(_, size)| size);
+            })
+        });
+        let fetching = task.map(|ended| ended?).map(|fetched| fetched.map_err(Arc::new)).boxed().shared();
+        memory.held.insert(key, (fetching.clone(), size));
+        memory.bytes += size;
+        while memory.bytes > IN_MEMORY
+            && let Some((_, (_, size))) = memory.held.remove_lru()
+        {
+            memory.bytes -= size;
+        }
+        fetching
+    }
+
+    async fn fetch(self: &Arc<Self>, file: &FileEntry, key: Key, place: Option<Range<u64>>) -> Result<Chunk> {
+        let (_turn, reader) = (self.fetching.acquire().await?, Arc::clone(self));
+        if let Key::Chunk(id) = key
+            && self.cache.has(id)
+            && let Some(chunk) = spawn_blocking(move || reader.cache.read(id)).await?
+        {
+            return Ok(chunk);
+        }
+        let chunk = Retry::default().ask(|| self.download(file, key, place.clone())).await?;
+        // A file that is too large would push all else out, and its own beginning before that is read again.
+        if matches!(key, Key::Chunk(_))
+            && file.size <= self.cache.most / 2
+            && let Ok(turn) = Arc::clone(&self.caching).try_acquire_owned()
+        {
+            let (reader, chunk) = (Arc::clone(self), chunk.clone());
+            spawn_blocking(move || {
+                reader.cache.write(&chunk);
+                drop(turn);
+            });
+        }
+        Ok(chunk)
+    }
+
+    /// By its CID a node hashes a chunk; by its file it asks a majority for the name. So that is for the large ones.
+    async fn download(&self, file: &FileEntry, key: Key, place: Option<Range<u64>>) -> Result<Chunk> {
+        let place = place.filter(|place| place.end - place.start > SMALL || !self.names_chunks);
+        let by_name = match place {
+            Some(place) => Some(self.by_name(file, place).await),
+            None => None,
+        };
+        match (key, by_name) {
+            (Key::Chunk(id), Some(Ok(bytes))) => Ok(Chunk::verify(id, bytes)?),
+            (Key::Chunk(_), Some(Err(error))) if !self.names_chunks || status(&error).is_none() => Err(error),
+            (Key::Chunk(id), _) => self.client.chunk(id).await,
+            (Key::Window(..), bytes) => Ok(Chunk::new(Codec::Raw, bytes.transpose()?.unwrap_or_default())),
+        }
+    }
+
+    /// Bytes of a version, by its name.
+    async fn by_name(&self, file: &FileEntry, range: Range<u64>) -> Result<Bytes> {
+        let get = self.client.request(Method::GET, &Client::file_path(&file.name));
+        let get = get.query(&[("version", file.etag.trim_matches('"'))]);
+        let get = get.header("Range", format!("bytes={}-{}", range.start, range.end - 1));
+        let length = usize::try_from(range.end - range.start)?;
+        let (_, bytes) = self.client.read(get, length).await?;
+        ensure!(bytes.len() == length, "the node sent {} of {length} bytes", bytes.len());
+        Ok(bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_who_reads_on_and_on_is_read_ahead_of() {
+        let (mut run, step) = (Run::default(), 128 << 10);
+        let seen: Vec<Pattern> = (0..80).map(|n| run.follow((1 << 30) + n * u64::from(step), step)).collect();
+        assert_eq!(seen[..3], [Pattern::Random, Pattern::Random, Pattern::Sequential]);
+        assert_eq!([seen[7], seen[79]], [Pattern::Ahead(7 << 20), Pattern::Ahead(AHEAD)]);
+        assert_eq!(run.follow(4096, 4096), Pattern::Random);
+    }
+}

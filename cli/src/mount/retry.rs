@@ -1,0 +1,101 @@
+//! Waiting for nodes, and what their refusals are to a program.
+//!
+//! A disk does not say that it cannot be reached. So whatever fails for that is asked again, of the next node if there are
+//! several, until [`PATIENCE`] is over.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Error, Result};
+use fuser::Errno;
+
+use crate::exit::Failure;
+
+/// How long a question is asked again after it first failed.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Between two attempts.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// The attempts at one question.
+#[derive(Default)]
+pub struct Retry {
+    failing_since: Option<Instant>,
+    /// One of those that failed may have been done.
+    pub is_unsure: bool,
+}
+
+impl Retry {
+    /// Waits until it is time for the next attempt.
+    ///
+    /// # Errors
+    /// `error`, where waiting does not help against it, or has not.
+    pub async fn after(&mut self, error: Error) -> Result<()> {
+        self.is_unsure |= is_unknown(&error);
+        let passes = matches!(status(&error), Some(408 | 429 | 502..=504))
+            || matches!(error.downcast_ref(), Some(Failure::Unreachable { .. } | Failure::Partial));
+        if passes { self.pause(error).await } else { Err(error) }
+    }
+
+    /// The same where the caller knows that waiting may help.
+    ///
+    /// # Errors
+    /// `error`, where it has not.
+    pub async fn pause(&mut self, error: Error) -> Result<()> {
+        if self.failing_since.get_or_insert_with(Instant::now).elapsed() >= PATIENCE {
+            return Err(error);
+        }
+        tokio::time::sleep(PAUSE).await;
+        Ok(())
+    }
+
+    /// Asks until there is an answer.
+    ///
+    /// # Errors
+    /// As [`Retry::after`].
+    pub async fn ask<T, F: Future<Output = Result<T>>>(&mut self, mut ask: impl FnMut() -> F) -> Result<T> {
+        loop {
+            match ask().await {
+                Ok(answer) => return Ok(answer),
+                Err(error) => self.after(error).await?,
+            }
+        }
+    }
+}
+
+/// The HTTP status by which a node refused something.
+pub fn status(error: &Error) -> Option<u16> {
+    match error.downcast_ref() {
+        Some(Failure::Problem(problem)) => Some(problem.status),
+        _ => None,
+    }
+}
+
+/// Whether what was asked may have been done. A proxy's 502 and 504 stand for a lost answer.
+pub fn is_unknown(error: &Error) -> bool {
+    error.downcast_ref().is_some_and(Failure::is_unknown) || matches!(status(error), Some(502 | 504))
+}
+
+/// Whether a name no longer holds what a request expected of it.
+pub fn is_outdated(error: &Error) -> bool {
+    matches!(status(error), Some(404 | 412))
+}
+
+/// What an error is to a program that works on files.
+pub fn errno(error: Error) -> Errno {
+    match error.downcast_ref::<Failure>() {
+        Some(Failure::Problem(problem)) => match (problem.status, problem.kind.as_str()) {
+            (404, _) => Errno::ENOENT,
+            (401 | 403, _) => Errno::EACCES,
+            (412, _) => Errno::EEXIST,
+            (409, _) => Errno::EBUSY,
+            (413, _) => Errno::EFBIG,
+            (507, "quota-exceeded") => Errno::EDQUOT,
+            (507, _) => Errno::ENOSPC,
+            (400, "bad-name") => Errno::EINVAL,
+            _ => Errno::EIO,
+        },
+        Some(Failure::NotFound(_)) => Errno::ENOENT,
+        Some(Failure::Exists(_)) => Errno::EEXIST,
+        _ => Errno::EIO,
+    }
+}

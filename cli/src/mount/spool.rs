@@ -1,0 +1,236 @@
+//! What was written to a file and is not in the store yet: a file on this disk, as sparse as it was written.
+//!
+//! All other bytes are those of the *base*, the version that was opened. Invariant: each byte of the file is either among the
+//! changed ones, and in the spool, or that of the base: what is cut off and comes again counts as changed.
+//!
+//! A spool ends with its mount, unless it was *kept*: then a record beside it says what it was then. Of what is written later, a crash
+//! leaves some or none, as on a disk.
+
+use std::fs::{self, File};
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result};
+use bytes::Bytes;
+use kepler_protocol::api::FileEntry;
+use serde::{Deserialize, Serialize};
+
+use super::ranges::Ranges;
+use super::state;
+use super::store::Attempts;
+
+/// The ending of a record.
+const RECORD: &str = "json";
+
+/// The changes of one file.
+pub struct Spool {
+    path: PathBuf,
+    /// As long as the whole file.
+    file: File,
+    size: u64,
+    changed: Ranges,
+    is_kept: bool,
+    /// What was tried to publish it.
+    pub attempts: Attempts,
+}
+
+/// What another mount needs to publish a spool.
+#[derive(Serialize, Deserialize)]
+pub struct Record {
+    /// Below the top of the mount.
+    pub path: String,
+    pub base: Option<FileEntry>,
+    pub mode: u32,
+    pub mtime: String,
+    pub size: u64,
+    /// Why it was not published.
+    pub problem: Option<String>,
+    pub changed: Vec<Range<u64>>,
+    pub attempts: Attempts,
+}
+
+/// Where some bytes of a file are.
+pub enum Part {
+    Here(Bytes),
+    InBase(Range<u64>),
+}
+
+impl Spool {
+    /// One in `folder` for a file of `size` bytes, none of which is changed yet.
+    ///
+    /// # Errors
+    /// Whatever the disk says; so it is with all that follows.
+    pub fn new(folder: &Path, size: u64) -> io::Result<Self> {
+        let path = folder.join(state::random_id());
+        let file = File::create_new(&path)?;
+        let spool = Self {
+            path,
+            file,
+            size,
+            changed: Ranges::default(),
+            is_kept: false,
+            attempts: Attempts::default(),
+        };
+        spool.file.set_len(size)?;
+        Ok(spool)
+    }
+
+    /// Those that were kept in a folder.
+    pub fn kept(folder: &Path) -> Result<Vec<(Self, Record)>> {
+        let mut kept = Vec::new();
+        for path in spools(folder)? {
+            let Some(record) = state::load::<Record>(&path.with_extension(RECORD))? else { continue };
+            let file = File::options().read(true).write(true).open(&path);
+            let file = file.with_context(|| format!("open {}", path.display()))?;
+            let mut changed = Ranges::default();
+            record.changed.iter().cloned().for_each(|range| changed.add(range));
+            changed.cut(record.size);
+            let attempts = record.attempts.clone();
+            kept.push((Self { path, file, size: record.size, changed, is_kept: true, attempts }, record));
+        }
+        Ok(kept)
+    }
+
+    /// Removes those that a mount has left in a folder and not kept, as it was killed while programs wrote them.
+    pub fn clear(folder: &Path) -> io::Result<()> {
+        let mut left = spools(folder)?.into_iter().filter(|path| !path.with_extension(RECORD).exists());
+        left.try_for_each(fs::remove_file)
+    }
+
+    /// Has it outlive this process, and a power cut.
+    pub fn keep(&mut self, record: &Record) -> io::Result<()> {
+        self.file.sync_all()?;
+        state::save(&self.path.with_extension(RECORD), record)?;
+        self.is_kept = true;
+        Ok(())
+    }
+
+    /// Undoes [`Spool::keep`]: bytes that its record names are cut off, or it is not needed any more.
+    pub fn unkeep(&mut self) -> io::Result<()> {
+        if self.is_kept {
+            state::remove(&self.path.with_extension(RECORD))?;
+            self.is_kept = false;
+        }
+        Ok(())
+    }
+
+    /// Where it lies.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Bytes of the whole file.
+    pub const fn size(&self) -> u64 {
+        self.size
+    }
+
+    /// Which of them are here.
+    pub const fn changed(&self) -> &Ranges {
+        &self.changed
+    }
+
+    /// Which are not.
+    pub fn unchanged(&self) -> Vec<Range<u64>> {
+        let parts = self.changed.split(0..self.size).into_iter();
+        parts.filter_map(|(range, is_here)| (!is_here).then_some(range)).collect()
+    }
+
+    /// Writes bytes; what lies between the end of the file and them has zeros.
+    pub fn write(&mut self, at: u64, bytes: &[u8]) -> io::Result<()> {
+        if let Err(error) = self.file.write_all_at(bytes, at) {
+            // What was written of it is no part of a longer file later.
+            self.file.set_len(self.size)?;
+            return Err(error);
+        }
+        let end = at + bytes.len() as u64;
+        self.changed.add(at.min(self.size)..end);
+        self.size = self.size.max(end);
+        Ok(())
+    }
+
+    /// Cuts the file, or makes it longer by zeros.
+    pub fn resize(&mut self, size: u64) -> io::Result<()> {
+        if size < self.size {
+            self.unkeep()?;
+        }
+        self.file.set_len(size)?;
+        self.changed.cut(size);
+        self.changed.add(self.size..size);
+        self.size = size;
+        Ok(())
+    }
+
+    /// Where the bytes of a range within the file are.
+    pub fn parts(&self, range: Range<u64>) -> io::Result<Vec<Part>> {
+        let part = |(range, is_here)| match is_here {
+            true => read(&self.file, range).map(Part::Here),
+            false => Ok(Part::InBase(range)),
+        };
+        self.changed.split(range).into_iter().map(part).collect()
+    }
+}
+
+impl Drop for Spool {
+    fn drop(&mut self) {
+        if !self.is_kept {
+            // Else the next mount clears it away.
+            let _ = fs::remove_file(&self.path);
+        }
+    }
+}
+
+/// Bytes of a spool's file.
+///
+/// # Errors
+/// Whatever the disk says.
+pub fn read(file: &File, range: Range<u64>) -> io::Result<Bytes> {
+    let mut bytes = vec![0; (range.end - range.start) as usize];
+    file.read_exact_at(&mut bytes, range.start).map(|()| bytes.into())
+}
+
+/// Of the files of a mount's own only spools have no ending.
+fn spools(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut paths = fs::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
+    paths.retain(|path| path.extension().is_none());
+    Ok(paths)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Against a file in memory, as `fsx` does it on the mount.
+    #[test]
+    fn whatever_is_written_and_cut_is_read_again() -> io::Result<()> {
+        let place = tempfile::tempdir()?;
+        let mut rng = fastrand::Rng::with_seed(11);
+        for _ in 0..200 {
+            let base: Vec<u8> = (0..rng.usize(..60)).map(|_| rng.u8(1..)).collect();
+            let (mut spool, mut model) = (Spool::new(place.path(), base.len() as u64)?, base.clone());
+            for _ in 0..10 {
+                if rng.bool() {
+                    let (at, bytes) = (rng.usize(..80), vec![rng.u8(1..); rng.usize(1..9)]);
+                    spool.write(at as u64, &bytes)?;
+                    model.resize(model.len().max(at + bytes.len()), 0);
+                    model[at..at + bytes.len()].copy_from_slice(&bytes);
+                } else {
+                    let size = rng.usize(..80);
+                    spool.resize(size as u64)?;
+                    model.resize(size, 0);
+                }
+                let mut read = Vec::new();
+                for part in spool.parts(0..spool.size())? {
+                    match part {
+                        Part::Here(bytes) => read.extend(bytes),
+                        Part::InBase(range) => read.extend(&base[range.start as usize..range.end as usize]),
+                    }
+                }
+                assert_eq!(read, model);
+            }
+        }
+        assert_eq!(fs::read_dir(place.path())?.count(), 0, "none was kept");
+        Ok(())
+    }
+}

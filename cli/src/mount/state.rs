@@ -1,0 +1,96 @@
+//! What a mount keeps on this disk for the next one at the same place: writes that are not in the store yet, and strays.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write as _};
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use kepler_protocol::chunk::{ChunkId, Codec};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::links::make_folder;
+
+/// How long the mount that was here before may take to end.
+const PATIENCE: Duration = Duration::from_secs(20);
+
+/// The folder in `states` that belongs to the mount point `at`, an absolute path.
+pub fn folder_of(states: &Path, at: &Path) -> PathBuf {
+    states.join(format!("{:016x}", ChunkId::of(Codec::Raw, at.as_os_str().as_bytes()).key()))
+}
+
+/// Makes a folder that no other user can look into.
+///
+/// # Errors
+/// Whatever the disk says.
+pub fn make_private(folder: &Path) -> Result<()> {
+    make_folder(folder)?;
+    fs::set_permissions(folder, fs::Permissions::from_mode(0o700))
+        .with_context(|| format!("close {} to others", folder.display()))
+}
+
+/// Keeps other processes out of a folder until what is returned is dropped.
+///
+/// # Errors
+/// Another has it, and does not end.
+pub async fn lock(folder: &Path) -> Result<File> {
+    let file = File::open(folder).with_context(|| format!("open {}", folder.display()))?;
+    let begun = Instant::now();
+    while file.try_lock().is_err() {
+        ensure!(
+            begun.elapsed() < PATIENCE,
+            "the mount that was here before is still in use: end the programs that have files of it open"
+        );
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    Ok(file)
+}
+
+/// Writes a JSON document durably, whole or not at all.
+///
+/// # Errors
+/// Whatever the disk says.
+pub fn save(path: &Path, value: &impl Serialize) -> io::Result<()> {
+    let partial = path.with_extension("tmp");
+    let mut file = File::create(&partial)?;
+    file.write_all(&serde_json::to_vec(value)?)?;
+    file.sync_all()?;
+    fs::rename(&partial, path)?;
+    sync_folder_of(path)
+}
+
+/// Removes a file durably.
+///
+/// # Errors
+/// Whatever the disk says.
+pub fn remove(path: &Path) -> io::Result<()> {
+    fs::remove_file(path).and_then(|()| sync_folder_of(path))
+}
+
+fn sync_folder_of(path: &Path) -> io::Result<()> {
+    path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
+}
+
+/// What [`save`] wrote, if anything.
+///
+/// # Errors
+/// It cannot be read, or is damaged.
+pub fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
+    match fs::read(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        read => {
+            let json = read.with_context(|| format!("read {}", path.display()))?;
+            serde_json::from_slice(&json)
+                .with_context(|| format!("{} is damaged: move it away", path.display()))
+        }
+    }
+}
+
+/// 16 hex digits that nobody else draws.
+pub fn random_id() -> String {
+    use std::hash::{BuildHasher as _, RandomState};
+    format!("{:016x}", RandomState::new().hash_one(Instant::now()))
+}
