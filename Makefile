@@ -8,6 +8,7 @@ SEEDS ?=
 # Only tests with this word in their names.
 T ?=
 FULL ?=
+comma := ,
 export T FULL SEEDS
 
 .DEFAULT_GOAL := help
@@ -55,14 +56,14 @@ sim: ## Simulations; SEEDS=10000 for more, FULL=1 for hours: 10,000 nodes, 24 h 
 cluster: ## Tests on real processes; FULL=1 for the full numbers
 	tests/all cluster
 
-conformance: ## Every client of S3 in full; installs them
+conformance: ## Every client of S3 and every program on a mount, in full; installs them
 	tests/install conformance
-	FULL=1 T=clients:: tests/all cluster
+	FULL=1 T=$(or $(T),clients::$(comma)mounts::) tests/all cluster
 
 browser: ## The browser UI in Chromium, against real clusters
 	tests/all browser
 
-bench: ## Measure, and write docs/BENCHMARKS.md
+bench: ## Measure, and write docs/BENCHMARKS*.md; T=nodes, rivals or mounts for one page
 	tests/bench
 
 fmt: ## Format all code

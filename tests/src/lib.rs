@@ -7,8 +7,11 @@
 //! | [`recorder`] | what clients ask real nodes and are answered, for the checker of `kepler-sim` |
 
 pub mod cluster;
+pub mod mount;
 pub mod network;
+pub mod programs;
 pub mod recorder;
+pub mod relay;
 pub mod signed;
 
 /// Words for the error of a test that this machine cannot run: `tests/all` counts it as skipped and passes them on.

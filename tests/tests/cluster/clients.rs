@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_tests::cluster::{Cluster, is_full};
+use kepler_tests::programs::{demand, search_path};
 
 /// How long a program has been at it when its node dies.
 const INTO_IT: Duration = Duration::from_millis(400);
@@ -19,12 +20,7 @@ fn folder() -> PathBuf {
 
 /// Runs a script against three nodes. `needs` is a program that it cannot do without.
 async fn run(script: &str, needs: &str) -> Result<()> {
-    // What tests/install brings from the registry of Python packages.
-    let brought = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/clients/bin");
-    let path = format!("{}:{}", brought.display(), std::env::var("PATH").unwrap_or_default());
-    let there = Command::new("sh").args(["-c", "command -v \"$0\"", needs]).env("PATH", &path).output()?;
-    ensure!(there.status.success(), "skipped, not here: {needs}; tests/install brings it");
-
+    demand(needs)?;
     let mut cluster = Cluster::start(3).await?;
     let endpoints: Vec<String> = cluster.nodes.iter().map(|node| node.url()).collect();
     let place = tempfile::tempdir()?;
@@ -32,7 +28,7 @@ async fn run(script: &str, needs: &str) -> Result<()> {
     let mut child = Command::new(program)
         .arg(folder().join(script))
         .current_dir(place.path())
-        .env("PATH", path)
+        .env("PATH", search_path())
         .env("S3_ENDPOINTS", endpoints.join(" "))
         .envs([
             ("AWS_ACCESS_KEY_ID", "root"),

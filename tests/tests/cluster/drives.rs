@@ -1,11 +1,14 @@
 //! The drive: WebDAV as file managers use it, through any node.
 
-use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use kepler_tests::cluster::{Cluster, Node, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
+use kepler_tests::programs::demand;
+use kepler_tests::relay::Relay;
 use reqwest::{Method, Response, StatusCode};
+use tokio::process::Command;
 
 /// What litmus has in version 0.13.
 const TESTS: u32 = 104;
@@ -23,26 +26,62 @@ async fn ask(
     Ok(request.body(body.to_owned()).send().await?)
 }
 
+/// Runs all of litmus at an address.
+async fn litmus(url: &str) -> Result<()> {
+    demand("litmus")?;
+    let place = tempfile::tempdir()?;
+    let mut litmus = Command::new("litmus");
+    litmus.args(["-k", &format!("{url}/dav/"), "root", "kepler"]).current_dir(place.path());
+    let said = litmus.output().await?.stdout;
+    let said = String::from_utf8_lossy(&said);
+    let passed = said.lines().filter_map(|line| {
+        let (_, counted) = line.strip_prefix("<- summary for")?.split_once("tests run: ")?;
+        counted.split_once(" passed")?.0.trim().parse::<u32>().ok()
+    });
+    let passed: u32 = passed.sum();
+    let failures: Vec<&str> = said.lines().filter(|line| line.contains("FAIL")).collect();
+    ensure!(passed == TESTS, "{url}: {passed} of {TESTS} passed: {failures:#?}");
+    Ok(())
+}
+
 #[tokio::test]
 async fn litmus_finds_no_fault_at_any_node() -> Result<()> {
-    let there = Command::new("sh").args(["-c", "command -v litmus"]).output()?;
-    ensure!(there.status.success(), "skipped, not here: litmus; tests/install brings it");
     let cluster = Cluster::start(3).await?;
     for node in &cluster.nodes {
-        let (url, place) = (format!("{}/dav/", node.url()), tempfile::tempdir()?);
-        let mut litmus = Command::new("litmus");
-        litmus.args(["-k", &url, "root", "kepler"]).current_dir(place.path());
-        let said = tokio::task::spawn_blocking(move || litmus.output()).await??.stdout;
-        let said = String::from_utf8_lossy(&said);
-        let passed = said.lines().filter_map(|line| {
-            let (_, counted) = line.strip_prefix("<- summary for")?.split_once("tests run: ")?;
-            counted.split_once(" passed")?.0.trim().parse::<u32>().ok()
-        });
-        let passed: u32 = passed.sum();
-        let failures: Vec<&str> = said.lines().filter(|line| line.contains("FAIL")).collect();
-        ensure!(passed == TESTS, "{}: {passed} of {TESTS} passed: {failures:#?}", node.id);
+        litmus(&node.url()).await?;
     }
     println!("{TESTS} of {TESTS} tests of litmus passed at each of 3 nodes");
+    Ok(())
+}
+
+#[tokio::test]
+async fn litmus_finds_no_fault_where_each_request_goes_to_the_next_node() -> Result<()> {
+    let cluster = Cluster::start(3).await?;
+    let relay = Relay::start(&cluster.nodes).await?;
+    litmus(&relay.url).await?;
+    ensure!(relay.requests() > 2 * TESTS as usize, "only {} requests were told apart", relay.requests());
+    println!(
+        "{TESTS} of {TESTS} tests of litmus passed, by {} requests to 3 nodes in turn",
+        relay.requests()
+    );
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_folder_shows_what_its_quota_leaves_and_stays_when_it_is_emptied() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let node = &cluster.nodes[0];
+    node.put("phone/photos/only", "four").await?;
+    let json = [("content-type", "application/json")];
+    ask(node, "PUT", "/v1/quotas/phone/", &json, r#"{"bytes": 5000}"#).await?.error_for_status()?;
+    let wish = "<propfind xmlns='DAV:'><prop><quota-available-bytes/></prop></propfind>";
+    let free = async || {
+        anyhow::Ok(ask(node, "PROPFIND", "/dav/phone/photos/", &[("depth", "0")], wish).await?.text().await?)
+    };
+    let is_counted = async || free().await.is_ok_and(|said| said.contains(">4996<"));
+    eventually("the quota is shown", Duration::from_secs(30), is_counted).await?;
+    ask(node, "DELETE", "/dav/phone/photos/only", &[], "").await?.error_for_status()?;
+    ensure!(free().await?.contains(">5000<"), "the folder went with its last file");
     Ok(())
 }
 

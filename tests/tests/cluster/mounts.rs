@@ -3,66 +3,16 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, symlink};
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::{Cluster, binary, is_full};
-use tempfile::TempDir;
+use kepler_tests::cluster::{Cluster, is_full};
+use kepler_tests::mount::Mount;
 
-/// A mount, which ends with this.
-struct Mount {
-    child: Child,
-    place: TempDir,
-}
-
-impl Mount {
-    fn new(urls: &str, more: &[&str]) -> Result<Self> {
-        ensure!(Path::new("/dev/fuse").exists(), "skipped, not here: /dev/fuse");
-        let place = tempfile::tempdir()?;
-        let (at, cache) = (place.path().join("at"), place.path().join("cache"));
-        fs::create_dir(&at)?;
-        let child = Command::new(binary("kepler"))
-            .args(["mount", "--foreground"])
-            .args(more)
-            .arg(&at)
-            .env("KEPLER_URL", urls)
-            .env("XDG_CACHE_HOME", &cache)
-            .env_remove("KEPLER_TOKEN")
-            .stdin(Stdio::null())
-            .spawn()?;
-        let mut mount = Self { child, place };
-        let begun = Instant::now();
-        while !mount.path(".kepler-mount").exists() {
-            ensure!(
-                mount.child.try_wait()?.is_none() && begun.elapsed() < Duration::from_secs(20),
-                "no mount"
-            );
-            std::thread::sleep(Duration::from_millis(50));
-        }
-        Ok(mount)
-    }
-
-    fn path(&self, name: &str) -> PathBuf {
-        self.place.path().join("at").join(name)
-    }
-
-    /// Unmounts it, as people do.
-    fn end(mut self) -> Result<()> {
-        let unmounted = Command::new("umount").arg(self.path("")).status()?;
-        ensure!(unmounted.success(), "umount");
-        ensure!(self.child.wait()?.success(), "not all was published");
-        Ok(())
-    }
-}
-
-impl Drop for Mount {
-    fn drop(&mut self) {
-        let _ = Command::new("umount").arg("-l").arg(self.path("")).stderr(Stdio::null()).status();
-        let _ = (self.child.kill(), self.child.wait());
-    }
-}
+mod faults;
+mod programs;
+mod sizes;
 
 /// Tries until it holds: others' changes are seen after a second.
 fn soon(what: &str, mut holds: impl FnMut() -> bool) -> Result<()> {
@@ -108,8 +58,7 @@ async fn programs_work_on_a_mount_as_on_a_disk() -> Result<()> {
         symlink("nowhere", path(&format!("many/{number}")))?;
     }
     ensure!(fs::read_dir(path("many"))?.count() == 1_100);
-    let shown = Command::new(binary("kepler")).args(["mount", "--status"]).arg(path("")).output()?;
-    ensure!(shown.stdout == b"all is in the store\n", "{shown:?}");
+    ensure!(mount.status()? == "all is in the store\n");
     mount.end()?;
 
     let mount = Mount::new(&cluster.nodes[1].url(), &["--read-only", "--"])?;
@@ -201,12 +150,18 @@ async fn what_two_machines_write_excludes_each_other_or_is_kept_beside() -> Resu
     // Who has a file open reads on what was there; whoever opens it then has the new, and appends to that.
     let mut reader = File::open(two.path("log"))?;
     fs::write(one.path("log"), "new")?;
-    soon("it is replaced for others", || fs::read(two.path("log")).is_ok_and(|text| text == b"new"))?;
+    ensure!(fs::read(two.path("log"))? == b"new", "who opens it after the close has the old");
     append(&two, "er")?;
     let mut old = String::new();
     reader.read_to_string(&mut old)?;
     drop(reader);
     ensure!(old.starts_with("01212") && fs::read(one.path("log"))? == b"newer", "{old}");
+    // To change its mode is not to edit it.
+    let mut writer = OpenOptions::new().append(true).open(one.path("log"))?;
+    fs::set_permissions(two.path("log"), fs::Permissions::from_mode(0o600))?;
+    writer.write_all(b"!")?;
+    drop(writer);
+    ensure!(fs::read(two.path("log"))? == b"newer!", "it went into a conflict copy");
     // Both edit it at once.
     let [mut ours, mut theirs] = [&one, &two]
         .map(|mount| OpenOptions::new().append(true).open(mount.path("text")).context("open"))

@@ -1,0 +1,135 @@
+//! A proxy before the gateways: it hands each request to the next node, counts bytes, and loses requests or their answers.
+
+use std::sync::Arc;
+
+use anyhow::{Result, ensure};
+use parking_lot::Mutex;
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinHandle;
+
+use crate::cluster::Node;
+
+/// What becomes of a request whose client only sees its connection break.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Loss {
+    /// It is done at once.
+    Answer,
+    /// It is done by [`Relay::deliver`], as by a node that was frozen.
+    Delayed,
+}
+
+#[derive(Default)]
+struct State {
+    nodes: Vec<String>,
+    requests: usize,
+    bytes: (u64, u64),
+    /// What the next request that is lost begins with.
+    losing: Option<(&'static str, Loss)>,
+    delayed: Vec<u8>,
+}
+
+/// One that serves until it is dropped.
+pub struct Relay {
+    /// Its address.
+    pub url: String,
+    state: Arc<Mutex<State>>,
+    task: JoinHandle<()>,
+}
+
+impl Relay {
+    /// One before these nodes.
+    pub async fn start(nodes: &[Node]) -> Result<Self> {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let nodes = nodes.iter().map(|node| node.url().replace("http://", "")).collect();
+        let state = Arc::new(Mutex::new(State { nodes, ..State::default() }));
+        let (url, shared) = (format!("http://{}", listener.local_addr()?), Arc::clone(&state));
+        let task = tokio::spawn(async move {
+            while let Ok((client, _)) = listener.accept().await {
+                tokio::spawn(serve(client, Arc::clone(&shared)));
+            }
+        });
+        Ok(Self { url, state, task })
+    }
+
+    /// Its address twice: whoever is given several looks for no others.
+    pub fn only(&self) -> String {
+        format!("{0},{0}", self.url)
+    }
+
+    /// How many requests have come.
+    pub fn requests(&self) -> usize {
+        self.state.lock().requests
+    }
+
+    /// Bytes of requests and of answers since this was last called.
+    pub fn take_bytes(&self) -> (u64, u64) {
+        std::mem::take(&mut self.state.lock().bytes)
+    }
+
+    /// Runs `work`, of whose requests the first that begins so is lost.
+    pub fn losing<T>(&self, request: &'static str, loss: Loss, work: impl FnOnce() -> T) -> Result<T> {
+        self.state.lock().losing = Some((request, loss));
+        let done = work();
+        ensure!(self.state.lock().losing.is_none(), "nobody asked {request}");
+        Ok(done)
+    }
+
+    /// Has the request done that was delayed; the answer.
+    pub async fn deliver(&self) -> Result<String> {
+        let (node, request) = {
+            let mut state = self.state.lock();
+            (state.nodes[0].clone(), std::mem::take(&mut state.delayed))
+        };
+        Ok(String::from_utf8(ask(&node, &request).await?)?)
+    }
+}
+
+impl Drop for Relay {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+/// One request a connection, whose body has a length.
+async fn serve(client: TcpStream, state: Arc<Mutex<State>>) -> Result<()> {
+    let (mut client, mut request, mut length) = (BufReader::new(client), Vec::new(), 0);
+    loop {
+        let mut line = String::new();
+        ensure!(client.read_line(&mut line).await? > 0, "the client left");
+        match line.trim_end().to_ascii_lowercase().split_once(": ") {
+            _ if line == "\r\n" => break,
+            Some(("connection", _)) => continue,
+            Some(("expect", _)) => client.write_all(b"HTTP/1.1 100 Continue\r\n\r\n").await?,
+            Some(("content-length", said)) => length = said.parse()?,
+            _ => {}
+        }
+        request.extend(line.bytes());
+    }
+    request.extend(b"Connection: close\r\n\r\n");
+    (&mut client).take(length).read_to_end(&mut request).await?;
+    let (node, loss) = {
+        let mut state = state.lock();
+        state.requests += 1;
+        state.bytes.0 += request.len() as u64;
+        let lost = state.losing.take_if(|(begins, _)| request.starts_with(begins.as_bytes()));
+        (state.nodes[state.requests % state.nodes.len()].clone(), lost.map(|(_, loss)| loss))
+    };
+    if loss == Some(Loss::Delayed) {
+        state.lock().delayed = request;
+        return Ok(());
+    }
+    let answer = ask(&node, &request).await?;
+    state.lock().bytes.1 += answer.len() as u64;
+    if loss.is_none() {
+        client.write_all(&answer).await?;
+    }
+    Ok(())
+}
+
+async fn ask(node: &str, request: &[u8]) -> Result<Vec<u8>> {
+    let (mut stream, mut answer) = (TcpStream::connect(node).await?, Vec::new());
+    stream.write_all(request).await?;
+    stream.read_to_end(&mut answer).await?;
+    Ok(answer)
+}
