@@ -17,7 +17,7 @@ use() {
 work() {
   mkdir "$disk/dav"
   trap 'umount -l "$disk/dav" 2> /dev/null || true' EXIT
-  printf 'buf_size 64\ndelay_upload 0\nuse_proxy 0\n' > "$disk/davfs2.conf"
+  printf 'buf_size 64\ndelay_upload 0\n' > "$disk/davfs2.conf"
   printf 'root\n%s\n' "$NODE_TOKEN" | mount -t davfs -o "conf=$disk/davfs2.conf" "$NODE_URL/dav/" "$disk/dav"
   use davfs2
   NO_PROXY='*' rclone mount --daemon ":webdav,url='$NODE_URL/dav',user=root,pass=$(rclone obscure "$NODE_TOKEN"):" "$disk/dav"
