@@ -190,16 +190,14 @@ impl Drive {
     }
 
     async fn rename_folder(&self, from: &str, to: &str, replace: bool) -> Result<(), Errno> {
-        // Such a file would stay behind, and the folder be in two places.
-        if self.store.has_conflicts(&self.store.folder(from)?).await.map_err(errno)? {
-            return Err(Errno::EBUSY);
-        }
+        let (old, new) = (self.store.folder(from)?, self.store.folder(to)?);
+        self.store.check_movable(&old, &new).await?;
         match self.store.look(to, None).await? {
             Some(_) if !replace => return Err(Errno::EEXIST),
             Some(Found::File(_)) => return Err(Errno::ENOTDIR),
             Some(Found::Folder(_)) => self.clear_folder(to).await?,
             None => {}
         }
-        self.store.rename_folder(self.store.folder(from)?, self.store.folder(to)?).await.map_err(errno)
+        self.store.rename_folder(old, new).await.map_err(errno)
     }
 }

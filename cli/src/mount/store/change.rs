@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
+use fuser::Errno;
 use kepler_protocol::api::{FileEntry, FolderLine, FolderRequest, NewFolder, Receipt};
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::chunk::ChunkId;
@@ -13,10 +14,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::strays::{ATTEMPT, Attempt, MOST};
-use super::{Entry, PAGE, Store, has_same_bytes, is_same};
+use super::{Entry, LONGEST_NAME, PAGE, Store, has_same_bytes, is_same};
 use crate::client::{Client, read_json};
 use crate::exit::Failure;
-use crate::mount::retry::{Retry, is_outdated, is_unknown, status};
+use crate::mount::retry::{Retry, errno, is_outdated, is_unknown, status};
 use crate::mount::state::random_id;
 use crate::upload::{Condition, as_query, content_type};
 
@@ -292,17 +293,22 @@ impl Store {
         Ok(arrived)
     }
 
-    /// Whether a file in a folder has conflicts, at any depth.
+    /// Refuses the move of a folder of which something would stay behind.
     ///
     /// # Errors
-    /// Nobody answers.
-    pub async fn has_conflicts(&self, folder: &Name) -> Result<bool> {
-        let mut after = None;
+    /// `EBUSY`: a file has conflicts. `ENAMETOOLONG`: one would have no name there. Or nobody answers.
+    pub async fn check_movable(&self, from: &Name, to: &Name) -> Result<(), Errno> {
+        let (longest, mut after) = (LONGEST_NAME + from.as_str().len() - to.as_str().len(), None);
         loop {
-            let page = self.page(folder.as_str(), None, after.as_deref(), PAGE).await?;
-            let has_some = page.files.iter().any(|entry| entry.conflicts > 0);
-            if has_some || page.next <= after {
-                return Ok(has_some);
+            let page = self.page(from.as_str(), None, after.as_deref(), PAGE).await.map_err(errno)?;
+            if page.files.iter().any(|entry| entry.conflicts > 0) {
+                return Err(Errno::EBUSY);
+            }
+            if page.files.iter().any(|entry| entry.name.as_str().len() > longest) {
+                return Err(Errno::ENAMETOOLONG);
+            }
+            if page.next <= after {
+                return Ok(());
             }
             after = page.next;
         }

@@ -69,6 +69,10 @@ async fn folders_that_came_with_their_files_are_like_any_other() -> Result<()> {
     let mount = Mount::new(&node.url(), &[])?;
     ensure!(fs::read(mount.path("both/x/in"))? == b"x" && fs::read_dir(mount.path("both"))?.count() == 1_011);
     fs::rename(mount.path("a/d/only"), mount.path("moved"))?;
+    // A folder is moved whole or not at all, also where the name that would be too long is on its second page.
+    node.put(&format!("both/{}last", "z/".repeat(505)), "x").await?;
+    let refused = fs::rename(mount.path("both"), mount.path("both-and-longer"));
+    ensure!(refused.is_err_and(|error| error.kind() == std::io::ErrorKind::InvalidFilename));
     fs::remove_dir_all(mount.path("a/b"))?;
     let left: Vec<_> = node.list().await?.into_iter().map(|file| file.name.to_string()).take(3).collect();
     ensure!(left == ["a/", "a/d/", "both/x"], "{left:?}");
