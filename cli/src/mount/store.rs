@@ -49,9 +49,9 @@ pub fn is_same(one: &FileEntry, other: &FileEntry) -> bool {
     one.cid == other.cid && one.attributes == other.attributes
 }
 
-/// Whether they differ at most in mode and time. Empty files have nothing else to be told apart by.
+/// Whether they differ at most in mode and time.
 pub fn has_same_bytes(one: &FileEntry, other: &FileEntry) -> bool {
-    is_same(one, other) || one.cid == other.cid && one.size > 0
+    one.cid == other.cid && one.attributes.get("link") == other.attributes.get("link")
 }
 
 /// One folder of a store. Every call waits for nodes as [`Retry`] does.
@@ -256,7 +256,9 @@ impl Store {
     /// Nobody answers.
     pub async fn sweep(&self) -> Result<()> {
         for name in self.strays.awaited() {
-            if self.entry(&name).await?.is_none() && !name.is_folder() {
+            let head = self.entry(&name).await?;
+            self.strays.saw(&name, head.as_ref().map(|head| &head.attributes));
+            if head.is_none() && !name.is_folder() {
                 self.strays.end(&name);
             }
         }

@@ -129,6 +129,12 @@ async fn what_two_machines_write_excludes_each_other_or_is_kept_beside() -> Resu
     drop(held);
     fs::remove_file(one.path("lock"))?;
     soon("the lock is free", || lock(&two).is_ok())?;
+    // `flock` holds on this machine also where another touches the file.
+    let held = File::open(one.path("lock"))?;
+    held.lock()?;
+    drop(File::create(two.path("lock"))?);
+    ensure!(File::open(one.path("lock"))?.try_lock().is_err(), "two hold it");
+    drop(held);
     // An edit is seen after its close.
     fs::write(one.path("text"), "first")?;
     soon("the other sees it", || fs::read(two.path("text")).is_ok_and(|text| text == b"first"))?;

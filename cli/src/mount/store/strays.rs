@@ -26,6 +26,10 @@ pub const MOST: usize = 256;
 /// For so long the mount looks for a stray by itself; later it only knows one when it meets it.
 const AWAITED: Duration = Duration::from_secs(30 * 86_400);
 
+/// A stray that is alone, and may have been there for longer than this, stays unless its file is known to have ended: somebody
+/// may have seen the conflict, and chosen it.
+const UNNOTICED: Duration = Duration::from_secs(120);
+
 /// One that may have been done. Whoever changes part of a file keeps its attributes, so a version with its id and other bytes has
 /// something of somebody else, and stays.
 #[derive(Serialize, Deserialize)]
@@ -41,7 +45,9 @@ struct Stray {
     name: Name,
     attempts: Vec<Attempt>,
     noted: SystemTime,
-    /// The file was deleted or moved since. Until then a stray that is alone stays: somebody has chosen it.
+    /// When it had not surfaced yet, as far as this mount has looked.
+    missed: SystemTime,
+    /// The file was deleted or moved since.
     is_ended: bool,
 }
 
@@ -65,8 +71,8 @@ impl Strays {
         if attempts.is_empty() {
             return;
         }
-        let mut all = self.all.lock();
-        all.push_back(Stray { name: name.clone(), attempts, noted: SystemTime::now(), is_ended });
+        let (mut all, now) = (self.all.lock(), SystemTime::now());
+        all.push_back(Stray { name: name.clone(), attempts, noted: now, missed: now, is_ended });
         let excess = all.len().saturating_sub(MOST);
         all.drain(..excess);
         self.save(&all);
@@ -82,6 +88,20 @@ impl Strays {
         }
         if changed {
             self.save(&all);
+        }
+    }
+
+    /// Notes what a look at a name has found, by the attributes of its head.
+    pub fn saw(&self, name: &Name, head: Option<&Attributes>) {
+        let is_head =
+            |attempt: &Attempt| head.and_then(|head| head.get(ATTEMPT)) == Some(attempt.id.as_bytes());
+        for stray in self
+            .all
+            .lock()
+            .iter_mut()
+            .filter(|stray| stray.name == *name && !stray.attempts.iter().any(is_head))
+        {
+            stray.missed = SystemTime::now();
         }
     }
 
@@ -108,7 +128,10 @@ impl Strays {
             (Some(attempt.id.as_bytes()), attempt.size) == (attributes.get(ATTEMPT), size)
                 && attempt.root.is_none_or(|ours| ours == root)
         };
-        let is_unwanted = |stray: &&Stray| stray.name == *name && (stray.is_ended || !is_alone);
+        let is_unwanted = |stray: &&Stray| {
+            let is_new = stray.missed.elapsed().is_ok_and(|since| since < UNNOTICED);
+            stray.name == *name && (stray.is_ended || !is_alone || is_new)
+        };
         self.all.lock().iter().filter(is_unwanted).any(|stray| stray.attempts.iter().any(wrote))
     }
 
@@ -146,6 +169,10 @@ mod tests {
         assert!(!strays.is_one(&name, root, &of("0"), false), "the oldest made room");
         assert!(!strays.is_one(&name, (ChunkId::of(Codec::Raw, b"hers"), 4), &of("1"), false));
         assert!(!strays.is_one(&"copy".parse()?, root, &of("1"), false));
+        assert!(strays.is_one(&name, root, &of("1"), true), "another machine has deleted the file");
+        strays.all.lock().iter_mut().for_each(|stray| stray.missed -= UNNOTICED);
+        strays.saw(&name, Some(&of("1")));
+        assert!(strays.is_one(&name, root, &of("2"), true), "it was not there a moment ago");
         strays.end(&"a".parse()?);
         assert!(!strays.is_one(&name, root, &of("1"), true), "it is all that is left of the file");
         strays.end(&"a/".parse()?);

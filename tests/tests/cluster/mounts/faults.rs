@@ -71,6 +71,17 @@ async fn a_journal_that_a_node_writes_late_does_not_come_back() -> Result<()> {
     mount.end()
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_another_machine_has_deleted_does_not_come_back_by_a_late_attempt() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let (node, relay) = (&cluster.nodes[0], Relay::start(&cluster.nodes).await?);
+    let (one, two) = (Mount::new(&relay.only(), &[])?, Mount::new(&node.url(), &[])?);
+    relay.losing("POST /v1/folders", Loss::Delayed, || fs::create_dir(one.path("lock")))??;
+    fs::remove_dir(two.path("lock"))?;
+    ensure!(relay.deliver().await?.starts_with("HTTP/1.1 200"), "the store did not take it");
+    eventually("it is deleted", WITHIN, async || names(node).await.is_ok_and(|names| names.is_empty())).await
+}
+
 /// As vim saves.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_move_that_a_node_does_late_takes_no_newer_file() -> Result<()> {
