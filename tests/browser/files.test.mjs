@@ -74,7 +74,8 @@ test('a file is renamed, copied, deleted, and comes back', async () => {
 		const { pathname } = new URL(request.url());
 		if (request.method() !== 'GET' || pathname.startsWith('/v1/chunks/')) sent.push(`${request.method()} ${pathname}`);
 	});
-	await page.getByRole('button', { name: 'Undo' }).last().click();
+	// The row may go before this is said, while the Undo of the renaming is still there.
+	await page.locator('.toast', { hasText: 'Deleted' }).getByRole('button', { name: 'Undo' }).click();
 	await row(page, 'verbs/b.bin').waitFor();
 	assert.deepEqual(sent, ['POST /v1/copy'], 'the node makes it again from its chunks: no byte comes here');
 	assert.equal(sha(await stored(node, 'verbs/b.bin')), sha(bytes));
