@@ -5,7 +5,7 @@
 //! | `kernel`, `replies` | what the kernel asks by FUSE |
 //! | [`drive`], `listing`, `names`, `opened` | what programs do: find, list, make and move, read and write |
 //! | `publish`, `waiting` | what was written, on its way into the store; what did not get there |
-//! | `tree`, `inode`, `paths`, `locks` | what is known here, by number and by path |
+//! | `tree`, `inode`, `numbers`, `paths`, `locks` | what is known here, by number and by path |
 //! | `spool`, `ranges`, `state` | what was written, on this disk |
 //! | `reader`, `cache` | what is read |
 //! | `store`, `retry` | questions to the nodes |
@@ -17,6 +17,7 @@ mod kernel;
 mod listing;
 mod locks;
 mod names;
+mod numbers;
 mod opened;
 mod paths;
 mod publish;

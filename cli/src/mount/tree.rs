@@ -5,9 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use fuser::Errno;
+use fuser::{Errno, FileType};
 
 use super::inode::{Inode, Stat};
+use super::numbers::Numbers;
 use super::paths::is_within;
 use super::store::{Entry, Found, has_same_bytes};
 
@@ -26,7 +27,7 @@ pub struct Tree {
     numbers: BTreeMap<String, u64>,
     /// Those that have a spool.
     dirty: BTreeSet<u64>,
-    next: u64,
+    unused: Numbers,
     changes: u64,
 }
 
@@ -34,9 +35,13 @@ impl Tree {
     /// Only the top.
     pub fn new() -> Self {
         let (inodes, numbers, dirty) = Default::default();
-        let mut tree = Self { inodes, numbers, dirty, next: TOP, changes: 0 };
-        tree.insert("", None, Stat::new(fuser::FileType::Directory, 0o755));
-        tree.insert(STATUS_NAME, None, Stat::new(fuser::FileType::RegularFile, 0o400));
+        let mut tree = Self { inodes, numbers, dirty, unused: Numbers::after(STATUS), changes: 0 };
+        for (number, path, kind, mode) in
+            [(TOP, "", FileType::Directory, 0o755), (STATUS, STATUS_NAME, FileType::RegularFile, 0o400)]
+        {
+            tree.inodes.insert(number, Inode::new(path, None, Stat::new(kind, mode)));
+            tree.numbers.insert(path.to_owned(), number);
+        }
         tree
     }
 
@@ -72,8 +77,7 @@ impl Tree {
     /// A new inode, in place of what was known at its path.
     pub fn insert(&mut self, path: &str, base: Option<Entry>, stat: Stat) -> u64 {
         self.displace(path);
-        let number = self.next;
-        self.next += 1;
+        let number = self.unused.give(path, |number| self.inodes.contains_key(&number));
         self.inodes.insert(number, Inode::new(path, base, stat));
         self.numbers.insert(path.to_owned(), number);
         number
@@ -156,6 +160,9 @@ impl Tree {
         if inode.lookups == 0 && (inode.path.is_none() || !self.dirty.contains(&number)) {
             self.dirty.remove(&number);
             let path = self.inodes.remove(&number).and_then(|inode| inode.path);
+            if let Some(path) = path.as_ref().filter(|path| self.number(path) == Some(number)) {
+                self.unused.remember(path, number);
+            }
             self.unlist(number, path);
         }
     }
@@ -206,6 +213,24 @@ mod tests {
         let number = tree.learn(path, &Found::Folder(None));
         tree.get(number).expect("it was just learnt").lookups += 1;
         number
+    }
+
+    #[test]
+    fn what_the_kernel_has_forgotten_has_the_same_number_when_it_is_found_again() {
+        let tree = &mut Tree::new();
+        let plain = tell(tree, "plain");
+        tree.forget(plain, 1);
+        // More than are remembered, each saved by renaming.
+        let saved = ["0", "1", "2", "3", "4"].map(|path| {
+            let number = tell(tree, "new");
+            tree.rename("new", path);
+            tree.forget(number, 1);
+            number
+        });
+        assert_eq!(BTreeSet::from(saved).len(), saved.len());
+        assert_eq!(tell(tree, "plain"), plain);
+        assert_eq!(["1", "2", "3", "4"].map(|path| tell(tree, path)), saved[1..]);
+        assert!(!saved.contains(&tell(tree, "0")), "the oldest made room");
     }
 
     #[test]
