@@ -18,6 +18,7 @@ mod check;
 mod chunks;
 mod cluster;
 mod columns;
+mod direct;
 mod error;
 mod files;
 mod holdings;
@@ -59,6 +60,7 @@ use tracing::warn;
 
 pub use catalog::{Listed, Page};
 pub use chunks::{Entry, Held};
+pub use direct::ALIGNMENT;
 pub use error::{DatabaseError, DiskError, OpenError, ReadError, WriteError};
 pub use files::replace_file;
 pub use incoming::Incoming;

@@ -178,7 +178,7 @@ impl Store {
                     return Ok(Written::default());
                 }
                 let mut sink = store.create_sink(id, size, true)?;
-                sink.write(chunk.bytes())?;
+                sink.write(&[chunk.bytes()])?;
                 store.keep(sink)
             })
             .await;

@@ -19,6 +19,7 @@ use kepler_protocol::chunk::{Chunk, ChunkId, Corrupt, MAX_CHUNK_BYTES};
 
 use super::blocks::{Summing, read_at};
 use super::capacity::Arriving;
+use super::direct::Appender;
 use super::error::{DiskError, ReadError, WriteError};
 
 /// The paths of one data directory.
@@ -161,7 +162,7 @@ pub(super) struct Sink {
     id: ChunkId,
     expected: u64,
     written: u64,
-    file: File,
+    appender: Appender,
     path: PathBuf,
     kept: bool,
     /// Of the bytes so far, where another node sends them; none where they were verified before.
@@ -200,21 +201,24 @@ impl Sink {
             .open(&path)
             .map_err(DiskError::when("create", &path))?;
         let hash = (!verified).then(|| digest::Context::new(&SHA256));
-        Ok(Self { id, expected, written: 0, file, path, kept: false, hash, blocks: Summing::default(), room })
+        let appender = if verified { Appender::buffered(file) } else { Appender::direct(file) };
+        let blocks = Summing::default();
+        Ok(Self { id, expected, written: 0, appender, path, kept: false, hash, blocks, room })
     }
 
     /// Appends bytes.
-    pub(super) fn write(&mut self, bytes: &[u8]) -> Result<(), WriteError> {
-        self.written = self.written.saturating_add(bytes.len() as u64);
-        if self.written > self.expected {
-            return Err(self.wrong_size());
+    pub(super) fn write(&mut self, pieces: &[impl AsRef<[u8]>]) -> Result<(), WriteError> {
+        for bytes in pieces.iter().map(AsRef::as_ref) {
+            self.written = self.written.saturating_add(bytes.len() as u64);
+            if self.written > self.expected {
+                return Err(self.wrong_size());
+            }
+            if let Some(hash) = &mut self.hash {
+                hash.update(bytes);
+            }
+            self.blocks.update(bytes);
         }
-        if let Some(hash) = &mut self.hash {
-            hash.update(bytes);
-        }
-        self.blocks.update(bytes);
-        self.file.write_all(bytes).map_err(DiskError::when("write", &self.path))?;
-        Ok(())
+        Ok(self.appender.append(pieces).map_err(DiskError::when("write", &self.path))?)
     }
 
     /// Checks size and hash, and makes the file durable under the chunk's name. What comes back is to be held until its row
@@ -233,11 +237,11 @@ impl Sink {
                 return Err(Corrupt { expected: self.id, actual }.into());
             }
         }
-        self.file.sync_all().map_err(DiskError::when("sync", &self.path))?;
+        self.appender.file.sync_all().map_err(DiskError::when("sync", &self.path))?;
         if from_peer {
-            // Somebody who reads it soon asks the node that took it, most likely. Pages that are used again at
-            // once cost a fifth of the processor time of fresh ones, and push out none that are read.
-            let _ = rustix::fs::fadvise(&self.file, 0, None, rustix::fs::Advice::DontNeed);
+            // Of what could not be written directly. Pages that are used again at once cost a fifth of the processor time of
+            // fresh ones, and push out none that are read.
+            let _ = rustix::fs::fadvise(&self.appender.file, 0, None, rustix::fs::Advice::DontNeed);
         }
         let (folder, path) = (layout.folder(&self.id), layout.chunk(&self.id));
         match fs::rename(&self.path, &path) {

@@ -9,8 +9,11 @@ use super::Store;
 use super::error::WriteError;
 use super::files::Sink;
 
-/// Bytes that an incoming chunk gathers before they are hashed and written in one go.
+/// What comes in fewer bytes is copied together until it has so many.
 const PIECE: usize = 256 << 10;
+
+/// Pieces that are hashed and written in one go.
+const AT_ONCE: usize = 4;
 
 impl Store {
     /// Begins to store a chunk whose bytes are still on their way.
@@ -28,7 +31,7 @@ impl Store {
             false => Some(self.on_disk(move |store| store.create_sink(id, size, false)).await?),
         };
         let (store, gathered) = (self.clone(), BytesMut::new());
-        Ok(Incoming { store, id, size, taken: 0, gathered, sink, writing: None })
+        Ok(Incoming { store, id, size, taken: 0, pieces: Vec::new(), gathered, sink, writing: None })
     }
 }
 
@@ -39,6 +42,8 @@ pub struct Incoming {
     id: ChunkId,
     size: u64,
     taken: u64,
+    /// What waits to be written, and after them what is not a piece yet.
+    pieces: Vec<Bytes>,
     gathered: BytesMut,
     /// The file, if there is one and nothing is being written to it.
     sink: Option<Sink>,
@@ -46,8 +51,8 @@ pub struct Incoming {
 }
 
 impl Incoming {
-    /// Appends bytes. Waits while what came before is being written, so at most two pieces of 256 KiB
-    /// are in memory beside `bytes`.
+    /// Appends bytes. Waits while what came before is being written, so at most eight pieces of 256 KiB
+    /// are in memory beside `bytes`. Such pieces go past the page cache if they lie at multiples of [`ALIGNMENT`](super::ALIGNMENT).
     ///
     /// # Errors
     /// More bytes than announced, or the disk failed. The chunk is lost then.
@@ -57,14 +62,14 @@ impl Incoming {
             return Err(self.broken());
         }
         if self.gathered.is_empty() && bytes.len() >= PIECE {
-            return self.pass_on(bytes).await;
+            self.pieces.push(bytes);
+        } else {
+            self.gathered.extend_from_slice(&bytes);
         }
-        self.gathered.extend_from_slice(&bytes);
         if self.gathered.len() >= PIECE {
-            let piece = self.gathered.split().freeze();
-            self.pass_on(piece).await?;
+            self.pieces.push(self.gathered.split().freeze());
         }
-        Ok(())
+        if self.pieces.len() >= AT_ONCE { self.pass_on().await } else { Ok(()) }
     }
 
     /// Verifies size and hash, makes the chunk durable and records its references.
@@ -83,23 +88,25 @@ impl Incoming {
         if size <= SMALL_BYTES as u64 {
             return self.store.put(Chunk::verify(id, rest)?, dots).await;
         }
+        self.pieces.push(rest);
         let (_alone, kept) = self
             .store
             .alone_on_disk(&id, move |store| {
                 let mut sink = sink.map_or_else(|| store.create_sink(id, size, false), Ok)?;
-                sink.write(&rest)?;
+                sink.write(&self.pieces)?;
                 store.keep(sink)
             })
             .await;
         self.store.enter(id, size, dots.to_vec(), false, kept?).await
     }
 
-    async fn pass_on(&mut self, piece: Bytes) -> Result<(), WriteError> {
+    async fn pass_on(&mut self) -> Result<(), WriteError> {
+        let pieces = std::mem::take(&mut self.pieces);
         let sink = self.settle().await?;
         let (store, id, size) = (self.store.clone(), self.id, self.size);
         self.writing = Some(tokio::task::spawn_blocking(move || {
             let mut sink = sink.map_or_else(|| store.create_sink(id, size, false), Ok)?;
-            sink.write(&piece)?;
+            sink.write(&pieces)?;
             Ok(sink)
         }));
         Ok(())

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU16, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes, BytesMut};
 use futures_rustls::rustls::CipherSuite;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::node_id::NodeId;
@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::{ChunkStore, Inbound, Refusal};
+use crate::store::ALIGNMENT;
 use crate::throttle::Throttle;
 
 /// Bytes of a chunk that are handled at once, in bytes.
@@ -179,7 +180,7 @@ impl Server {
             background_receive_slots: Slots::new(BACKGROUND_RECEIVE_SLOTS),
             background_serve_slots: Slots::new(BACKGROUND_SERVE_SLOTS),
             call_budget: semaphore(CALL_BYTES / CALL_UNIT_BYTES + 1),
-            pieces: Pieces::new(limits.receive_slots * 4),
+            pieces: Pieces::new(limits.receive_slots * 8),
             limits,
             counters,
             tasks: TaskTracker::new(),
@@ -262,7 +263,7 @@ impl Slots {
 /// Buffers of one piece each that are used again, so that none has to be cleared twice.
 #[derive(Clone)]
 pub(super) struct Pieces {
-    idle: Arc<Mutex<Vec<Vec<u8>>>>,
+    idle: Arc<Mutex<Vec<BytesMut>>>,
     most: usize,
 }
 
@@ -271,20 +272,25 @@ impl Pieces {
         Self { idle: Arc::default(), most }
     }
 
-    /// A buffer of [`PIECE_BYTES`] with arbitrary content.
-    pub(super) fn take(&self) -> Vec<u8> {
+    /// A buffer of [`PIECE_BYTES`] with arbitrary content, from which a disk can write directly.
+    pub(super) fn take(&self) -> BytesMut {
         let idle = self.idle.lock().pop();
-        idle.unwrap_or_else(|| vec![0; PIECE_BYTES])
+        idle.unwrap_or_else(|| {
+            let mut buffer = BytesMut::zeroed(PIECE_BYTES + ALIGNMENT);
+            buffer.advance(buffer.as_ptr().addr().wrapping_neg() % ALIGNMENT);
+            buffer.truncate(PIECE_BYTES);
+            buffer
+        })
     }
 
     /// The first `length` bytes of a buffer; it comes back when the last of them is dropped.
-    pub(super) fn freeze(&self, buffer: Vec<u8>, length: usize) -> Bytes {
+    pub(super) fn freeze(&self, buffer: BytesMut, length: usize) -> Bytes {
         Bytes::from_owner(Piece { buffer, length, home: self.clone() })
     }
 }
 
 struct Piece {
-    buffer: Vec<u8>,
+    buffer: BytesMut,
     length: usize,
     home: Pieces,
 }
