@@ -1,8 +1,9 @@
 //! GET: the manifest of a file, its chunks in order, read ahead of the client and given in pieces.
 //!
 //! A client that does not take what it asked for must not keep a chunk in memory that another waits for:
-//! what it is given are copies, and it lets go of the chunk while it waits. It is read again when the client goes on.
+//! each piece that it is given has memory of its own, and it lets go of the chunk while it waits. It is read again when the client goes on.
 
+use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -119,11 +120,11 @@ impl Service {
                 let service = self.clone();
                 ahead.push_back(AbortOnDropHandle::new(self.tasks.spawn(async move {
                     let part = leaf.skip..leaf.skip + leaf.take;
-                    if let Some(bytes) = service.store.read_part(leaf.id, leaf.size, part).await {
-                        return Ok((bytes, share));
+                    if let Some(pieces) = service.store.read_part(leaf.id, leaf.size, part).await {
+                        return Ok((Fetched::Pieces(pieces), leaf.take, share));
                     }
                     let chunk = service.chunks.fetch(leaf.id, Some(dot)).await?;
-                    Ok::<_, ReadError>((leaf.slice(&chunk)?, share))
+                    Ok::<_, ReadError>((Fetched::InChunk(leaf.slice(&chunk)?), leaf.take, share))
                 })));
             }
             if next_leaf.is_none()
@@ -134,9 +135,13 @@ impl Service {
                 continue;
             }
             let Some(next) = ahead.next().await else { return Ok(None) };
-            let (bytes, _share) = next.map_err(|e| ReadError::Store(e.into()))??;
-            match client.pass(&bytes).await {
-                Passed::All => at += bytes.len() as u64,
+            let (fetched, length, _share) = next.map_err(|e| ReadError::Store(e.into()))??;
+            let passed = match fetched {
+                Fetched::Pieces(pieces) => client.pass_pieces(pieces.into_iter().map(Cow::Owned)).await,
+                Fetched::InChunk(bytes) => client.pass(&bytes).await,
+            };
+            match passed {
+                Passed::All => at += length,
                 Passed::Some(passed) => return Ok(Some(at + passed as u64)),
                 Passed::Gone => return Ok(None),
             }
@@ -252,6 +257,14 @@ fn bytes_of(size: u64) -> usize {
     usize::try_from(size).unwrap_or(usize::MAX)
 }
 
+/// What a reader wants of one leaf.
+enum Fetched {
+    /// As this disk gave it.
+    Pieces(Vec<Vec<u8>>),
+    /// A part of the whole chunk, which it keeps in memory.
+    InChunk(Bytes),
+}
+
 /// The way to one client.
 struct PieceSender {
     sender: mpsc::Sender<Result<Bytes, ReadError>>,
@@ -285,27 +298,36 @@ impl AsRef<[u8]> for Piece {
 impl PieceSender {
     /// Gives the client `bytes` as it takes them, or as many as it takes before another needs the room.
     async fn pass(&self, bytes: &[u8]) -> Passed {
+        self.pass_pieces(bytes.chunks(PIECE).map(Cow::Borrowed)).await
+    }
+
+    /// The same of bytes that are in pieces already; those that are owned are not copied.
+    async fn pass_pieces(&self, pieces: impl Iterator<Item = Cow<'_, [u8]>>) -> Passed {
         let mut passed = 0;
-        while passed < bytes.len() {
-            let slow = async {
-                tokio::time::sleep(PATIENCE).await;
-                self.reading.wanted().await;
-            };
-            let permit = tokio::select! {
-                biased;
-                permit = self.sender.reserve() => permit,
-                () = slow => return Passed::Some(passed),
-            };
-            let Ok(permit) = permit else { return Passed::Gone };
-            let left = &bytes[passed..];
-            let piece = match self.pieces.try_take(PIECE.min(left.len())) {
-                Some(share) => {
-                    Bytes::from_owner(Piece { bytes: left[..PIECE.min(left.len())].to_vec(), _share: share })
-                }
-                None => Bytes::copy_from_slice(&left[..SMALL_PIECE.min(left.len())]),
-            };
-            passed += piece.len();
-            permit.send(Ok(piece));
+        for mut piece in pieces {
+            let mut given = 0;
+            while given < piece.len() {
+                let slow = async {
+                    tokio::time::sleep(PATIENCE).await;
+                    self.reading.wanted().await;
+                };
+                let permit = tokio::select! {
+                    biased;
+                    permit = self.sender.reserve() => permit,
+                    () = slow => return Passed::Some(passed),
+                };
+                let Ok(permit) = permit else { return Passed::Gone };
+                let next = match self.pieces.try_take(piece.len()) {
+                    Some(share) => {
+                        let bytes = std::mem::take(&mut piece).into_owned();
+                        Bytes::from_owner(Piece { bytes, _share: share }).slice(given..)
+                    }
+                    None => Bytes::copy_from_slice(&piece[given..piece.len().min(given + SMALL_PIECE)]),
+                };
+                given += next.len();
+                passed += next.len();
+                permit.send(Ok(next));
+            }
         }
         Passed::All
     }

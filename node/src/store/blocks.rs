@@ -12,7 +12,6 @@ use std::ops::Range;
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use crc_fast::CrcAlgorithm::Crc64Nvme;
 use crc_fast::Digest;
 use kepler_protocol::chunk::{ChunkId, SMALL_BYTES};
@@ -27,6 +26,9 @@ use super::columns::{one, saturate};
 
 /// Bytes of a block; the last of a chunk may have fewer.
 const BLOCK: usize = 64 << 10;
+
+/// Bytes that are read at a time, and checked while the processor still has them.
+const PIECE: u64 = 4 * BLOCK as u64;
 
 /// Sums the blocks of bytes that come in pieces.
 #[derive(Default)]
@@ -77,9 +79,9 @@ pub(super) fn note(db: &Connection, id: &ChunkId, sums: &[u8]) -> rusqlite::Resu
 }
 
 impl Store {
-    /// A part of a chunk's bytes, if the chunk has a file of `size` bytes here whose checksums are known and hold. `None` says
-    /// nothing of the chunk: read it whole.
-    pub async fn read_part(&self, id: ChunkId, size: u64, part: Range<u64>) -> Option<Bytes> {
+    /// A part of a chunk's bytes in pieces of at most 256 KiB, if the chunk has a file of `size` bytes here whose checksums are known
+    /// and hold. `None` says nothing of the chunk: read it whole.
+    pub async fn read_part(&self, id: ChunkId, size: u64, part: Range<u64>) -> Option<Vec<Vec<u8>>> {
         // A small one has no file.
         if size <= SMALL_BYTES as u64 {
             return None;
@@ -106,23 +108,29 @@ impl Store {
 }
 
 /// `None` where the file has another size or no name any more, or a block fails its checksum.
-fn read(file: &File, size: u64, part: Range<u64>, sums: &[u8]) -> io::Result<Option<Bytes>> {
-    let block = BLOCK as u64;
-    let (first, end) = (part.start / block, part.end.div_ceil(block));
-    let from = first * block;
-    let wanted = (end * block).min(size).saturating_sub(from);
+fn read(file: &File, size: u64, part: Range<u64>, sums: &[u8]) -> io::Result<Option<Vec<Vec<u8>>>> {
     let metadata = file.metadata()?;
     if metadata.len() != size || metadata.nlink() == 0 || part.end > size || part.is_empty() {
         return Ok(None);
     }
-    let bytes = read_at(file, from, wanted as usize)?;
-    let expected = sums.chunks_exact(8).skip(first as usize);
-    let found = bytes.chunks(BLOCK).map(|block| crc_fast::checksum(Crc64Nvme, block).to_le_bytes());
-    let blocks = (end - first) as usize;
-    let holds = bytes.len() as u64 == wanted
-        && expected.zip(found).take_while(|(expected, found)| expected == found).count() == blocks;
-    let inner = (part.start - from) as usize..(part.end - from) as usize;
-    Ok(holds.then(|| Bytes::from(bytes).slice(inner)))
+    let block = BLOCK as u64;
+    let (first, end) = (part.start / block, part.end.next_multiple_of(block).min(size));
+    let mut expected = sums.chunks_exact(8).skip(first as usize);
+    let mut pieces = Vec::new();
+    for from in (first * block..end).step_by(PIECE as usize) {
+        let wanted = PIECE.min(end - from) as usize;
+        let mut bytes = read_at(file, from, wanted)?;
+        let holds = |block| expected.next() == Some(&crc_fast::checksum(Crc64Nvme, block).to_le_bytes());
+        if bytes.len() != wanted || !bytes.chunks(BLOCK).all(holds) {
+            return Ok(None);
+        }
+        bytes.truncate((part.end - from) as usize);
+        bytes.drain(..part.start.saturating_sub(from) as usize);
+        // Whoever holds it counts its length.
+        bytes.shrink_to_fit();
+        pieces.push(bytes);
+    }
+    Ok(Some(pieces))
 }
 
 /// Reads so many bytes of a file in one go; fewer where it ends before them.
@@ -147,22 +155,27 @@ mod tests {
 
     #[test]
     fn a_part_is_read_by_the_blocks_that_it_touches() {
-        let bytes: Vec<u8> = (0..3 * BLOCK + 100).map(|i| (i / 7) as u8).collect();
+        let bytes: Vec<u8> = (0..9 * BLOCK + 100).map(|i| (i / 7) as u8).collect();
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("chunk");
         let size = bytes.len() as u64;
         let mut summing = Summing::default();
         bytes.chunks(50_000).for_each(|piece| summing.update(piece));
         let sums = summing.finish();
-        assert_eq!(sums.len(), 4 * 8);
+        assert_eq!(sums.len(), 10 * 8);
         let part = |range: Range<usize>| {
             let range = range.start as u64..range.end as u64;
-            read(&File::open(&path).unwrap(), size, range, &sums).unwrap()
+            read(&File::open(&path).unwrap(), size, range, &sums).unwrap().map(|pieces| pieces.concat())
         };
         std::fs::write(&path, &bytes).unwrap();
-        for range in
-            [0..1, 0..bytes.len(), BLOCK - 1..BLOCK + 1, 3 * BLOCK..3 * BLOCK + 100, 2 * BLOCK + 5..3 * BLOCK]
-        {
+        for range in [
+            0..1,
+            0..bytes.len(),
+            BLOCK - 1..BLOCK + 1,
+            9 * BLOCK..9 * BLOCK + 100,
+            7..8 * BLOCK + 1,
+            2 * BLOCK + 5..3 * BLOCK,
+        ] {
             assert_eq!(part(range.clone()).unwrap(), bytes[range.clone()], "{range:?}");
         }
         assert_eq!(part(0..bytes.len() + 1), None);

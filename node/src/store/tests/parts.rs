@@ -15,7 +15,7 @@ async fn a_part_is_given_as_long_as_its_bytes_are_those_that_were_hashed() {
     }
     assert_eq!(part(&store).await, None, "it has no so many bytes");
     let given = store.read_part(whole.id(), size, 1_000..60_000).await.unwrap();
-    assert_eq!(given, whole.bytes().slice(1_000..60_000));
+    assert_eq!(given.concat(), whole.bytes().slice(1_000..60_000));
     assert_eq!(store.read_part(whole.id(), size + 1, 0..9).await, None, "a manifest that lies");
     assert_eq!(store.read_part(small.id(), 6, 0..6).await, None, "it has no file");
 
@@ -32,5 +32,5 @@ async fn a_part_is_given_as_long_as_its_bytes_are_those_that_were_hashed() {
     store.execute(|db| Ok(db.execute("DELETE FROM blocks", [])?)).await.unwrap();
     assert_eq!(store.read_part(whole.id(), size, 0..9).await, None);
     store.scrub(true, 9).await.unwrap();
-    assert_eq!(store.read_part(whole.id(), size, 0..9).await.unwrap(), whole.bytes().slice(..9));
+    assert_eq!(store.read_part(whole.id(), size, 0..9).await.unwrap().concat(), whole.bytes().slice(..9));
 }
