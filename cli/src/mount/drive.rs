@@ -34,8 +34,9 @@ pub struct Drive {
     pub(super) state: PathBuf,
     pub(super) tree: Mutex<Tree>,
     pub(super) paths: PathLocks,
-    /// Threads that were told `ESTALE` and have not come back yet: of which path, and when.
-    sent_back: Mutex<LruCache<u32, (String, Instant)>>,
+    /// Threads that were told `ESTALE` and have not come back yet: of which path, unless that is one of a conflict copy which the
+    /// kernel does not know, and when they were last heard of.
+    sent_back: Mutex<LruCache<u32, (Option<String>, Instant)>>,
     /// To whom all files belong: user and group.
     pub(super) owner: (u32, u32),
 }
@@ -82,14 +83,24 @@ impl Drive {
         self.paths.lock(access, || Ok([self.child(parent, name)?])).await
     }
 
-    /// Finds a name in a folder; the kernel knows its number from then on.
+    /// Finds a name in a folder for a thread; the kernel knows its number from then on.
     ///
     /// # Errors
     /// `ENOENT`, or nobody answers.
-    pub async fn lookup(&self, parent: u64, name: &str) -> Result<FileAttr, Errno> {
+    pub async fn lookup(&self, parent: u64, name: &str, thread: u32) -> Result<FileAttr, Errno> {
+        // Who finds nothing does not come back: what it opens next, it has found at another time.
+        let on_its_way = self.take_sent_back(thread);
         let ([path], _held) = self.hold_child(Access::Shared, parent, name).await?;
         let missing = if name.len() > LONGEST_PART { Errno::ENAMETOOLONG } else { Errno::ENOENT };
-        self.refresh(&path, |tree, number| self.tell(tree, number.ok_or(missing)?)).await
+        let found = self.refresh(&path, |tree, number| self.tell(tree, number.ok_or(missing)?)).await?;
+        if let Some(from) = on_its_way {
+            self.sent_back.lock().insert(thread, (from, Instant::now()));
+        }
+        Ok(found)
+    }
+
+    fn take_sent_back(&self, thread: u32) -> Option<Option<String>> {
+        self.sent_back.lock().remove(&thread).filter(|(_, at)| at.elapsed() < FRESH).map(|(from, _)| from)
     }
 
     /// Asks the store what is at a path, unless something waits to be published there, and hands its inode to `then`.
@@ -126,23 +137,20 @@ impl Drive {
     /// `ESTALE` where it is not. The kernel then looks the name up anew, and comes back once with what it finds; that is let
     /// through, however often others write. Or nobody answers.
     pub(super) async fn revalidate(&self, number: u64, thread: u32) -> Result<(), Errno> {
+        let has_come_back = self.take_sent_back(thread);
         // What was deleted here can be opened by its descriptor alone.
         let Ok(([path], _held)) = self.hold(number).await else { return Ok(()) };
-        if self
-            .sent_back
-            .lock()
-            .remove(&thread)
-            .is_some_and(|(from, at)| from == path && at.elapsed() < FRESH)
-        {
+        if has_come_back.is_some_and(|from| from.is_none_or(|from| from == path)) {
             return Ok(());
         }
         let check = |tree: &mut Tree, now: Option<u64>| {
             // The kernel was not told of it.
             now.inspect(|now| tree.forget(*now, 0));
-            if now == Some(number) && tree.get(number)?.set_aside.is_none_or(|at| at.elapsed() > 2 * FRESH) {
+            let is_set_aside = tree.get(number)?.set_aside.is_some_and(|at| at.elapsed() <= 2 * FRESH);
+            if now == Some(number) && !is_set_aside {
                 return Ok(());
             }
-            self.sent_back.lock().insert(thread, (path.clone(), Instant::now()));
+            self.sent_back.lock().insert(thread, ((!is_set_aside).then(|| path.clone()), Instant::now()));
             Err(Errno::ESTALE)
         };
         self.refresh(&path, check).await

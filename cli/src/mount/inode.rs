@@ -82,6 +82,8 @@ pub struct Inode {
     pub writers: usize,
     /// When it became a conflict copy. The kernel knows it by its old name a little longer.
     pub set_aside: Option<Instant>,
+    /// A write has failed since it was last opened: the kernel still has those bytes in its pages.
+    pub has_refused: bool,
     /// Why it could not be published, if that was tried.
     pub problem: Option<String>,
     /// What is not published yet. Whoever publishes holds this, and so has readers and writers wait.
@@ -92,7 +94,17 @@ impl Inode {
     /// One that the kernel was not told of yet.
     pub fn new(path: &str, base: Option<Entry>, stat: Stat) -> Self {
         let (path, spool) = (Some(path.to_owned()), Arc::default());
-        Self { path, base, stat, lookups: 0, writers: 0, set_aside: None, problem: None, spool }
+        Self {
+            path,
+            base,
+            stat,
+            lookups: 0,
+            writers: 0,
+            set_aside: None,
+            has_refused: false,
+            problem: None,
+            spool,
+        }
     }
 
     /// What the store had of it last.

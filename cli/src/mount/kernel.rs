@@ -101,10 +101,10 @@ impl Filesystem for Kernel {
         Ok(())
     }
 
-    fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        let name = text(name);
+    fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        let (name, thread) = (text(name), request.pid());
         self.run(|drive| async move {
-            replies::entry(reply, async { drive.lookup(parent.0, &name?).await }.await)
+            replies::entry(reply, async { drive.lookup(parent.0, &name?, thread).await }.await)
         });
     }
 
@@ -224,13 +224,16 @@ impl Filesystem for Kernel {
                 _ => reply.error(Errno::EACCES),
             };
         }
-        let mut how = FopenFlags::FOPEN_KEEP_CACHE;
+        let mut how = FopenFlags::empty();
         // A reader's close publishes nothing of what somebody else is still writing.
         how.set(FopenFlags::FOPEN_NOFLUSH, !writes);
         let (thread, handles) = (request.pid(), Arc::clone(&self.handles));
         self.run(|drive| async move {
             match drive.open(number.0, thread, writes).await {
-                Ok(()) => reply.opened(handles.add(Opened::File { writes, run: Run::default() }), how),
+                Ok(is_cache_right) => {
+                    how.set(FopenFlags::FOPEN_KEEP_CACHE, is_cache_right);
+                    reply.opened(handles.add(Opened::File { writes, run: Run::default() }), how);
+                }
                 Err(error) => reply.error(error),
             }
         });

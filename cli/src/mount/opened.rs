@@ -51,18 +51,20 @@ impl Drive {
         if failed >= MOST_FAILED { Err(Errno::ENOSPC) } else { Ok(Spool::new(&self.state, size)?) }
     }
 
-    /// Opens a file as the store has it now, for a thread.
+    /// Opens a file as the store has it now, for a thread; whether the pages that the kernel has of it are right.
     ///
     /// # Errors
     /// As [`Drive::revalidate`].
-    pub async fn open(&self, number: u64, thread: u32, writes: bool) -> Result<(), Errno> {
+    pub async fn open(&self, number: u64, thread: u32, writes: bool) -> Result<bool, Errno> {
         let base = self.tree.lock().get(number)?.base.clone();
         if let Some(base) = base.filter(|_| !writes) {
             self.reader.expect(&base);
         }
         self.revalidate(number, thread).await?;
-        self.tree.lock().get(number)?.writers += usize::from(writes);
-        Ok(())
+        let mut tree = self.tree.lock();
+        let inode = tree.get(number)?;
+        inode.writers += usize::from(writes);
+        Ok(!std::mem::take(&mut inode.has_refused))
     }
 
     /// Bytes of an open file, as far as it has them.
@@ -104,7 +106,9 @@ impl Drive {
     /// # Errors
     /// `ENOSPC` and the like, of this disk.
     pub async fn write(&self, number: u64, offset: u64, bytes: &[u8]) -> Result<(), Errno> {
-        self.edit(number, |spool| spool.write(offset, bytes), Stat::touch).await
+        let written = self.edit(number, |spool| spool.write(offset, bytes), Stat::touch).await;
+        self.tree.lock().get(number)?.has_refused |= written.is_err();
+        written
     }
 
     /// Changes a file's spool and, if that succeeds, what `stat` says.

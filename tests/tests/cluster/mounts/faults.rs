@@ -13,6 +13,8 @@ use kepler_tests::relay::{Loss, Relay};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
+use crate::disks::Disk;
+
 const WITHIN: Duration = Duration::from_secs(45);
 
 async fn names(node: &Node) -> Result<Vec<String>> {
@@ -201,5 +203,23 @@ async fn files_that_are_written_while_their_folder_moves_are_in_it_once() -> Res
     for file in 0..6 {
         ensure!(fs::read_to_string(mount.path(&format!("{moves}/{file}")))?.lines().count() == 10);
     }
+    mount.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn bytes_that_a_full_disk_has_refused_are_not_read_later() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let node = &cluster.nodes[0];
+    node.put("file", vec![b'o'; 4 << 20]).await?;
+    let mut mount = Mount::prepare()?;
+    let _small = Disk::mount(&mount.path("").with_file_name(".local"), 1)?;
+    mount.start(&node.url(), &[])?;
+    fs::read(mount.path("file"))?;
+    let file = File::options().write(true).open(mount.path("file"))?;
+    let refused = file.write_all_at(&vec![b'n'; 2 << 20], 3_000);
+    ensure!(refused.is_err_and(|error| error.kind() == ErrorKind::StorageFull));
+    file.sync_all()?;
+    drop(file);
+    ensure!(fs::read(mount.path("file"))? == node.get("file").await?, "this machine alone has those bytes");
     mount.end()
 }
