@@ -23,7 +23,7 @@ use super::reader::Pattern;
 use super::retry::{errno, is_outdated};
 use super::spool::{self, Spool};
 use super::state::random_id;
-use super::store::{Entry, Write};
+use super::store::{Entry, Found, Write};
 use crate::client::{Client, SILENCE};
 use crate::upload::{self, Source, Upload};
 
@@ -66,10 +66,12 @@ impl Drive {
         }
         match sent {
             Ok(entry) => {
+                // Another machine may have changed it meanwhile.
+                let mode = Stat::of(&Found::File(entry.clone())).mode;
                 self.tree
                     .lock()
                     .get(number)
-                    .map(|inode| (inode.base, inode.problem) = (Some(entry), None))?;
+                    .map(|inode| (inode.base, inode.problem, inode.stat.mode) = (Some(entry), None, mode))?;
                 spool.unkeep()?;
                 *slot = None;
                 self.tree.lock().mark_clean(number);

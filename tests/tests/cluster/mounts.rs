@@ -168,6 +168,20 @@ async fn what_two_machines_write_excludes_each_other_or_is_kept_beside() -> Resu
     writer.write_all(b"!")?;
     drop(writer);
     ensure!(fs::read(two.path("log"))? == b"newer!", "it went into a conflict copy");
+    for mount in [&one, &two] {
+        let is_private = || fs::metadata(mount.path("log")).is_ok_and(|log| log.mode() & 0o777 == 0o600);
+        soon("its mode stays", is_private)?;
+    }
+    // Who waits for a file finds it as it was closed last, also just after it was not there.
+    for last in ["1", "2", "3"] {
+        for text in ["old", last] {
+            fs::write(one.path("flag"), text)?;
+            fs::metadata(two.path("flag"))?;
+        }
+        ensure!(fs::read_to_string(two.path("flag"))? == last, "it has the bytes of before");
+        fs::remove_file(one.path("flag"))?;
+        ensure!(File::open(two.path("flag")).is_err(), "it was deleted");
+    }
     // Both edit it at once.
     let [mut ours, mut theirs] = [&one, &two]
         .map(|mount| OpenOptions::new().append(true).open(mount.path("text")).context("open"))

@@ -81,6 +81,20 @@ impl Write {
         self.content_type().into_iter().fold(request, |request, kind| request.header("Content-Type", kind))
     }
 
+    /// Replaces another head, and keeps a mode that somebody else has given that unless one was given here too.
+    fn rebase(&mut self, head: Option<Entry>, attempts: &Attempts) -> Result<()> {
+        if let (Some(base), Some(head)) = (&self.base, &head)
+            && !attempts.wrote(&head.attributes, head.size)
+            && let Some(theirs) = head.attributes.get("mode")
+            && base.attributes.get("mode").is_none_or(|before| Some(before) == self.attributes.get("mode"))
+        {
+            self.attributes.remove("mode");
+            self.attributes.insert("mode", theirs)?;
+        }
+        self.base = head;
+        Ok(())
+    }
+
     fn done(self, receipt: Receipt) -> Entry {
         let Receipt { name, cid, size, created_at, version, .. } = receipt;
         let (content_type, etag) = (self.content_type(), format!("\"{version}\""));
@@ -139,7 +153,7 @@ impl Store {
                     if races > RACES || !self.may_replace(&write, attempts, head.as_deref()).await? {
                         return Err(error);
                     }
-                    write.base = head;
+                    write.rebase(head, attempts)?;
                 }
                 Err(error) => retry.after(error).await?,
             }
