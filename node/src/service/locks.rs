@@ -1,6 +1,8 @@
 //! Locks that hold on every node: those of all that is in one folder at the top are kept together, under a name of the store's
 //! own that is only changed by who has seen what it says.
 
+use bytes::Bytes;
+use futures::{TryStreamExt as _, stream};
 use kepler_protocol::api::Durability;
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::catalog::command::{Consistency, Precondition};
@@ -10,11 +12,14 @@ use kepler_protocol::time::UnixMillis;
 use tokio::time::Instant;
 
 use super::uploads::TRIED_FOR;
-use super::{Locks, ReadError, Service, WriteError};
+use super::{Description, Locks, Piece, ReadError, Service, WriteError, WriteRequest};
 use crate::clock::wall_clock;
 
-/// The attribute that has them.
+/// The attribute that has them while they fit; more are the bytes under that name.
 const LOCKS: &str = "locks";
+
+/// The most bytes of the locks in one folder at the top: about 1,500 as file managers set them.
+const MOST_BYTES: usize = 256 << 10;
 
 /// Where the locks for a path are kept.
 fn name_for(path: &str) -> Result<Name, WriteError> {
@@ -61,11 +66,42 @@ impl Service {
             Err(ReadError::NotFound(_)) => return Ok((Vec::new(), Precondition::Absent)),
             found => found?.0,
         };
-        let kept = version.content.as_ref().and_then(|content| content.attributes.get(LOCKS));
-        let mut locks: Vec<Lock> = kept.and_then(|bytes| minicbor::decode(bytes).ok()).unwrap_or_default();
+        let kept = match &version.content {
+            Some(content) if content.size > 0 => {
+                self.read_range(content, version.dot, 0..content.size).try_collect::<Vec<_>>().await?.concat()
+            }
+            content => content
+                .iter()
+                .filter_map(|content| content.attributes.get(LOCKS))
+                .flatten()
+                .copied()
+                .collect(),
+        };
+        let mut locks: Vec<Lock> = minicbor::decode(&kept).unwrap_or_default();
         let now = wall_clock();
         locks.retain(|lock| lock.ends > now);
         Ok((locks, Precondition::Head(version.dot)))
+    }
+
+    async fn keep_locks(
+        &self,
+        name: Name,
+        locks: &[Lock],
+        precondition: Precondition,
+    ) -> Result<(), WriteError> {
+        let bytes = minicbor::to_vec(locks).expect("writing to memory cannot fail");
+        if bytes.len() > MOST_BYTES {
+            return Err(WriteError::NoRoom);
+        }
+        let mut attributes = Attributes::default();
+        let pieces = match attributes.insert(LOCKS, bytes.clone()) {
+            Ok(()) => vec![],
+            Err(_) => vec![Piece::Bytes(Box::pin(stream::iter([Ok(Bytes::from(bytes))])))],
+        };
+        let (description, durability) =
+            (Some(Description { content_type: None, attributes }), Durability::Quorum);
+        let request = WriteRequest { name, pieces, description, precondition, durability, sums: None };
+        self.write_cut(request, self.chunk_size, None).await.map(drop)
     }
 
     async fn change_locks<T>(
@@ -84,11 +120,7 @@ impl Service {
             let written = if locks.is_empty() {
                 self.delete_name(name, None, precondition, Durability::Quorum).await
             } else {
-                let (mut attributes, bytes) = (Attributes::default(), minicbor::to_vec(&locks));
-                let kept = attributes.insert(LOCKS, bytes.expect("writing to memory cannot fail"));
-                kept.map_err(|_| WriteError::NoSuchPart("too much is locked in this folder".to_owned()))?;
-                let kept = self.keep(name.clone(), None, attributes, precondition, Durability::Quorum);
-                kept.await.map(drop)
+                self.keep_locks(name.clone(), &locks, precondition).await
             };
             match written {
                 // Somebody else was first.

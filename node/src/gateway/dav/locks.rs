@@ -5,20 +5,26 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use dav_server::davpath::DavPath;
+use dav_server::fs::FsError;
 use dav_server::ls::{DavLock, DavLockSystem, LsFuture};
 use futures::FutureExt as _;
 use kepler_protocol::lock::{self, Lock};
 use kepler_protocol::time::UnixMillis;
 use parking_lot::Mutex;
+use warp::http::StatusCode;
 use xmltree::{Element, Namespace};
 
 use super::Trouble;
 use super::tree::text;
 use crate::clock::wall_clock;
+use crate::gateway::routes::DRIVE;
 use crate::service::{Services, WriteError};
 
 /// The longest that a lock stands before it is asked for again.
 const LONGEST: Duration = Duration::from_secs(3600);
+
+/// The most bytes that are kept of what a client says of itself: all locks in a folder share their room.
+const LONGEST_OWNER: usize = 512;
 
 /// A folder at the top, and the locks in it.
 type Below = (String, Vec<Lock>);
@@ -28,7 +34,7 @@ type Below = (String, Vec<Lock>);
 pub(super) struct LockedPaths {
     services: Arc<dyn Services>,
     trouble: Trouble,
-    /// A file that another one replaces in one step: it stays locked as it was.
+    /// What is replaced without being deleted first: it stays locked as it was.
     replaced: Option<String>,
     /// The locks below a folder at the top, once they were asked for by who lists what is in it.
     seen: Arc<Mutex<Option<Below>>>,
@@ -48,10 +54,12 @@ fn ends(timeout: Option<Duration>) -> UnixMillis {
 /// A lock as the library has them.
 fn shown(lock: Lock) -> Option<DavLock> {
     let Lock { token, path, holder, owner, ends, shared, deep } = lock;
+    let mut path = DavPath::new(&url(&path)).ok()?;
+    path.set_prefix(DRIVE).ok()?;
     let timeout_at = UNIX_EPOCH + Duration::from_millis(ends.0);
     Some(DavLock {
         token,
-        path: Box::new(DavPath::new(&url(&path)).ok()?),
+        path: Box::new(path),
         principal: Some(holder),
         owner: owner.and_then(|xml| Element::parse(xml.as_bytes()).ok()).map(Box::new),
         timeout_at: Some(timeout_at),
@@ -61,19 +69,19 @@ fn shown(lock: Lock) -> Option<DavLock> {
     })
 }
 
-/// What clients say of themselves, as text.
+/// What clients say of themselves, as text, unless it is too much to keep.
 fn written(owner: &Element) -> Option<String> {
     let mut owner = owner.clone();
     // The library names it so, and leaves it to others to say what that means.
     owner.namespaces.get_or_insert_with(Namespace::empty).put("D", "DAV:");
     let mut xml = Vec::new();
     owner.write(&mut xml).ok()?;
-    String::from_utf8(xml).ok()
+    String::from_utf8(xml).ok().filter(|xml| xml.len() <= LONGEST_OWNER)
 }
 
 /// A path as the library parses it.
 fn url(path: &str) -> String {
-    format!("/{}", percent_encoding::utf8_percent_encode(path, percent_encoding::NON_ALPHANUMERIC))
+    format!("{DRIVE}/{}", percent_encoding::utf8_percent_encode(path, percent_encoding::NON_ALPHANUMERIC))
         .replace("%2F", "/")
 }
 
@@ -140,7 +148,9 @@ impl DavLockSystem for LockedPaths {
                 Ok(Ok(())) => shown(lock).ok_or_else(refused),
                 Ok(Err(other)) => Err(shown(other).unwrap_or_else(refused)),
                 Err(error) => {
-                    self.trouble.unwritten(error);
+                    if self.trouble.unwritten(error) == FsError::InsufficientStorage {
+                        self.trouble.note(StatusCode::INSUFFICIENT_STORAGE);
+                    }
                     Err(refused())
                 }
             }
