@@ -13,6 +13,9 @@ use tokio::process::Command;
 /// What litmus has in version 0.13.
 const TESTS: u32 = 104;
 
+const EXCLUSIVE: &str =
+    "<lockinfo xmlns='DAV:'><lockscope><exclusive/></lockscope><locktype><write/></locktype></lockinfo>";
+
 async fn ask(
     node: &Node,
     method: &str,
@@ -91,9 +94,7 @@ async fn what_is_locked_at_one_node_is_locked_at_all() -> Result<()> {
     let [first, second, third] = &cluster.nodes[..] else { anyhow::bail!("three were started") };
     first.put("notes/a b", "before").await?;
     let path = "/dav/notes/a%20b";
-    let wish =
-        "<lockinfo xmlns='DAV:'><lockscope><exclusive/></lockscope><locktype><write/></locktype></lockinfo>";
-    let locked = ask(first, "LOCK", path, &[("timeout", "Second-60")], wish).await?;
+    let locked = ask(first, "LOCK", path, &[("timeout", "Second-60")], EXCLUSIVE).await?;
     ensure!(locked.status() == StatusCode::OK, "{locked:?}");
     let token = locked.headers().get("lock-token").context("it has a token")?.to_str()?.to_owned();
     ensure!(ask(second, "PUT", path, &[], "other").await?.status() == StatusCode::LOCKED);
@@ -101,7 +102,7 @@ async fn what_is_locked_at_one_node_is_locked_at_all() -> Result<()> {
         ask(third, "MOVE", path, &[("destination", "/dav/notes/c")], "").await?.status()
             == StatusCode::LOCKED
     );
-    ensure!(ask(third, "LOCK", path, &[], wish).await?.status() == StatusCode::LOCKED);
+    ensure!(ask(third, "LOCK", path, &[], EXCLUSIVE).await?.status() == StatusCode::LOCKED);
     let shown = format!("({token})");
     let written = ask(second, "PUT", path, &[("if", &shown)], "after").await?;
     ensure!(written.status() == StatusCode::NO_CONTENT, "{written:?}");
@@ -132,12 +133,63 @@ async fn what_is_locked_at_one_node_is_locked_at_all() -> Result<()> {
     Ok(())
 }
 
+#[tokio::test]
+async fn a_lock_holds_against_a_file_that_is_on_its_way_and_beside_many_others() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let node = &cluster.nodes[0];
+    node.put("notes/file", "before").await?;
+    let (sender, pieces) = futures::channel::mpsc::unbounded();
+    let put = node.client().put(format!("{}/dav/notes/file", node.url()));
+    let put = tokio::spawn(put.body(reqwest::Body::wrap_stream(pieces)).send());
+    sender.unbounded_send(anyhow::Ok(random_bytes(1, 5 << 20)))?;
+    eventually("it has begun", Duration::from_secs(30), async || !node.chunk_files().is_empty()).await?;
+    let locked = ask(node, "LOCK", "/dav/notes/file", &[], EXCLUSIVE).await?.error_for_status()?;
+    ensure!(locked.text().await?.contains(">/dav/notes/file<"), "it says that something else is locked");
+    drop(sender);
+    ensure!(put.await??.status() == StatusCode::LOCKED && node.get("notes/file").await? == "before");
+
+    // More than a name's attributes hold, until there is no room.
+    let long = vec!["x".repeat(240); 4].join("/");
+    node.put(&format!("notes/{long}/here"), "x").await?;
+    let lock = async |number| ask(node, "LOCK", &format!("/dav/notes/{long}/{number}"), &[], EXCLUSIVE).await;
+    let mut set = 0;
+    while set < 300 && lock(set).await?.status().is_success() {
+        set += 1;
+    }
+    ensure!(set > 200 && lock(set).await?.status() == StatusCode::INSUFFICIENT_STORAGE, "{set} were set");
+    ensure!(lock(0).await?.status() == StatusCode::LOCKED);
+    Ok(())
+}
+
+/// A client asks again where it loses patience, or its node.
+#[tokio::test]
+async fn moves_that_are_repeated_or_cross_lose_no_file() -> Result<()> {
+    let cluster = Cluster::start(2).await?;
+    let [first, second] = &cluster.nodes[..] else { anyhow::bail!("two were started") };
+    let shift = async |node, from: &str, to: &str, after| {
+        tokio::time::sleep(Duration::from_millis(after)).await;
+        ask(node, "MOVE", &format!("/dav/{from}/"), &[("destination", &format!("/dav/{to}/"))], "").await
+    };
+    for (round, after) in [0, 5, 20, 50, 100, 200, 400].into_iter().enumerate() {
+        let [a, b, c] = ["a", "b", "c"].map(|folder| format!("{round}/{folder}"));
+        let names = (0..40).map(|file| format!("{a}/{file}")).chain([format!("{c}/40")]);
+        let writing = stream::iter(names).map(|name| async move { first.put(&name, "x").await });
+        writing.buffer_unordered(16).try_for_each(|_| async { Ok(()) }).await?;
+        let (one, other) = tokio::try_join!(shift(first, &a, &b, 0), shift(second, &a, &b, after))?;
+        ensure!(one.status().is_success() || other.status().is_success(), "{one:?} {other:?}");
+        tokio::try_join!(shift(first, &b, &c, 0), shift(second, &c, &b, 0))?;
+        let files = first.list().await?.iter().filter(|file| !file.name.is_folder()).count();
+        ensure!(files == 41 * (round + 1), "{files} files after round {round}");
+    }
+    Ok(())
+}
+
 /// What the library alone would do to them.
 #[tokio::test]
 async fn no_request_takes_files_along_that_it_does_not_name() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let node = &cluster.nodes[0];
-    for name in ["a/b", "a/c/d", "other"] {
+    for name in ["a/b", "a/c/d", "full/b", "other"] {
         node.put(name, name.to_owned()).await?;
     }
     let deep = "<a>".repeat(20_000);
@@ -153,17 +205,25 @@ async fn no_request_takes_files_along_that_it_does_not_name() -> Result<()> {
         ("MOVE", "/dav/other", to("http://elsewhere.example/dav/x"), "", 502),
         ("MOVE", "/dav/other", to("/davy/x"), "", 502),
         ("PUT", "/dav/other", ("if-none-match", "*"), "new", 412),
+        ("PUT", "/dav/other", ("if", "garbage"), "new", 400),
+        ("PUT", "/dav/other", ("if", "(["), "new", 400),
+        ("PUT", "/dav/other", ("content-range", "bytes */5"), "new", 400),
+        ("MOVE", "/dav/full/", to("/dav/a/"), "", 409),
         ("PUT", "/dav/nowhere/x", ("depth", "0"), "new", 409),
     ] {
         let answer = ask(node, method, path, &[header], body).await?;
         ensure!(answer.status() == expected, "{method} {path} {header:?}: {answer:?}");
+    }
+    for (overwrite, expected) in [("f", 412), ("no", 400)] {
+        let answer = ask(node, "MOVE", "/dav/other", &[to("/dav/a"), ("overwrite", overwrite)], "").await?;
+        ensure!(answer.status() == expected, "Overwrite: {overwrite}: {answer:?}");
     }
     // It announces more than it sends, in the way of macOS.
     let short = reqwest::Body::wrap_stream(stream::iter([anyhow::Ok("short")]));
     let request =
         node.client().put(format!("{}/dav/other", node.url())).header("x-expected-entity-length", "100");
     ensure!(!request.body(short).send().await?.status().is_success(), "half a file was taken");
-    for name in ["a/b", "a/c/d", "other"] {
+    for name in ["a/b", "a/c/d", "full/b", "other"] {
         ensure!(node.get(name).await? == name, "{name} is not what it was");
     }
     // One file replaces another, and what it was is gone.

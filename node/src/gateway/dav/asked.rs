@@ -39,6 +39,40 @@ pub fn measure(head: &mut Parts) -> Result<Option<u64>, StatusCode> {
     length.map(|length| length.ok_or(StatusCode::BAD_REQUEST)).transpose()
 }
 
+/// Refuses conditions that the library cannot read: it would do what is asked without them.
+fn check_conditions(headers: &mut HeaderMap) -> Result<(), StatusCode> {
+    let said =
+        |name: &str| -> Vec<&[u8]> { headers.get_all(name).iter().map(HeaderValue::as_bytes).collect() };
+    // It takes that for all of the file.
+    let is_nowhere = said("content-range").iter().any(|range| range.starts_with(b"bytes *"));
+    if is_nowhere || said("if").len() > 1 || !said("if").into_iter().all(is_list_of_conditions) {
+        return Err(StatusCode::BAD_REQUEST);
+    }
+    let overwrite = match said("overwrite")[..] {
+        [] | [b"T" | b"t"] => "T",
+        [b"F" | b"f"] => "F",
+        _ => return Err(StatusCode::BAD_REQUEST),
+    };
+    headers.insert("overwrite", HeaderValue::from_static(overwrite));
+    Ok(())
+}
+
+/// Whether an `If` is made of lists, and closes each token and tag that it opens (RFC 4918, 10.4.2).
+fn is_list_of_conditions(text: &[u8]) -> bool {
+    let (mut closing, mut is_quoted) = (None, false);
+    for byte in text {
+        match (closing, *byte) {
+            (None, b'<') => closing = Some(b'>'),
+            (None, b'[') => closing = Some(b']'),
+            (Some(_), b' ' | b'\t') => return false,
+            (Some(_), b'"') => is_quoted = !is_quoted,
+            (Some(end), byte) if byte == end && !is_quoted => closing = None,
+            _ => {}
+        }
+    }
+    closing.is_none() && matches!(text, [b'(' | b'<', .., b')'])
+}
+
 /// The place on the drive that an address names, without a slash at either end.
 fn place(path: &str) -> Option<String> {
     let path = DavPath::new(path).ok()?;
@@ -52,10 +86,14 @@ fn place(path: &str) -> Option<String> {
 /// How the request is answered instead.
 pub(super) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, StatusCode> {
     let from = place(head.uri.path()).ok_or(StatusCode::BAD_REQUEST)?;
+    check_conditions(&mut head.headers)?;
     let said = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok());
     tree.path.clone_from(&from);
     tree.unchanged = said("if-match").is_some() || said("if").is_some();
-    tree.keeps = said("overwrite").is_some_and(|said| said.eq_ignore_ascii_case("f"));
+    tree.keeps = said("overwrite") == Some("F");
+    if matches!(head.method, Method::PUT | Method::PATCH) {
+        tree.tokens = Some(said("if").unwrap_or_default().to_owned());
+    }
     let many = |range: &str| range.contains(',') || range.split(['=', '-']).any(|number| number.len() > 18);
     let is_much = said("range").is_some_and(many);
     let moves = head.method.as_str() == "MOVE";
@@ -68,10 +106,19 @@ pub(super) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, S
         if to.is_empty() || is_within(&to, &from) || is_within(&from, &to) {
             return Err(StatusCode::FORBIDDEN);
         }
-        look_before(tree, &from, &to, moves).await?;
+        let source = look(tree, &from, head.uri.path()).await?;
+        let there = look(tree, &to, path.as_str()).await?;
+        look_before(tree, (&from, source), (&to, there), moves).await?;
         // The library reads a whole address in another way. A path it takes as it is.
         let path = HeaderValue::from_str(path.as_str()).map_err(|_| StatusCode::BAD_REQUEST)?;
         head.headers.insert("destination", path);
+    }
+    // The library would delete what the caller may, and then say that it may not.
+    if head.method == Method::DELETE
+        && !tree.caller.may_all(Right::Write, &format!("{from}/"))
+        && let Some(Found::Folder(_)) = look(tree, &from, head.uri.path()).await?
+    {
+        return Err(StatusCode::FORBIDDEN);
     }
     if moves || head.method == Method::DELETE {
         tree.keep_parent().await;
@@ -83,16 +130,25 @@ pub(super) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, S
     Ok(head)
 }
 
-/// The library deletes what is at the new place first. A file that another replaces stays until then, and of a folder it is made sure
-/// that the caller may do the rest.
-async fn look_before(tree: &mut Tree, from: &str, to: &str, moves: bool) -> Result<(), StatusCode> {
-    let look = async |path: &str| match tree.find(path, false).await {
+/// What is at a place, as the library finds it by this address.
+async fn look(tree: &Tree, place: &str, address: &str) -> Result<Option<Found>, StatusCode> {
+    match tree.find(place, address.ends_with('/')).await {
         Ok(found) => Ok(Some(found)),
         Err(FsError::NotFound) => Ok(None),
         Err(_) => Err(StatusCode::SERVICE_UNAVAILABLE),
-    };
-    let (source, replaced) = (look(from).await?, look(to).await?);
-    if matches!((&source, &replaced), (Some(Found::File(_)), Some(Found::File(_)))) {
+    }
+}
+
+/// The library deletes what is at the new place first, and that may be what the same request has brought there before: clients ask
+/// again, also while the first is still at it. So it deletes only what is found there now and cannot be that, once it is sure that
+/// the caller may do the rest. A folder is not moved onto one of which anything would be lost.
+async fn look_before(
+    tree: &mut Tree,
+    (from, source): (&str, Option<Found>),
+    (to, there): (&str, Option<Found>),
+    moves: bool,
+) -> Result<(), StatusCode> {
+    if matches!((&source, &there), (Some(Found::File(_)), Some(Found::File(_)))) {
         tree.replaced = Some(to.to_owned());
         return Ok(());
     }
@@ -101,12 +157,25 @@ async fn look_before(tree: &mut Tree, from: &str, to: &str, moves: bool) -> Resu
         _ => path.parse().is_ok_and(|name| tree.caller.may(right, &name)),
     };
     // What comes in place of a folder, or as one, goes where all of that is.
-    let place = if matches!(source, Some(Found::Folder(_))) { &source } else { &replaced };
+    let place = if matches!(source, Some(Found::Folder(_))) { &source } else { &there };
     let may_all = may(Right::Read, from, &source)
         && may(Right::Write, to, place)
         && (!moves || may(Right::Write, from, &source));
     // Of what is not there the library tells.
-    if source.is_none() || may_all { Ok(()) } else { Err(StatusCode::FORBIDDEN) }
+    if source.is_some() && !may_all {
+        return Err(StatusCode::FORBIDDEN);
+    }
+    let deletes_first = match (source, there) {
+        (Some(Found::Folder(_)), Some(Found::Folder(_))) if moves => {
+            if !tree.keeps && !tree.has_all_of(from, to).await.map_err(|_| StatusCode::SERVICE_UNAVAILABLE)? {
+                return Err(StatusCode::CONFLICT);
+            }
+            false
+        }
+        (source, there) => source.is_some() && there.is_some(),
+    };
+    tree.replaced = (!deletes_first).then(|| to.to_owned());
+    Ok(())
 }
 
 /// The path that `Destination` names, which must be at this node.
@@ -139,6 +208,16 @@ mod tests {
             ("/davy/a", None),
         ] {
             assert_eq!(place(path).as_deref(), named, "{path}");
+        }
+    }
+
+    #[test]
+    fn conditions_that_break_off_are_none() {
+        for good in ["(<a:b>)", r#"<http://x/dav/a(1)> (<a:b> ["x]"]) (Not <DAV:no-lock>)"#] {
+            assert!(is_list_of_conditions(good.as_bytes()), "{good}");
+        }
+        for bad in ["", "garbage", "<", "([", "(<a:b)", r#"(["a])"#, "(<a :b>)", "(<a:b>"] {
+            assert!(!is_list_of_conditions(bad.as_bytes()), "{bad}");
         }
     }
 

@@ -173,6 +173,7 @@ impl Writing {
     async fn end(&mut self) -> FsResult<()> {
         self.begin()?;
         let Some((sender, writing)) = self.going.take() else { return Ok(()) };
+        self.tree.demand_unlocked().await?;
         // Who takes nothing more says why.
         let _ = sender.send(None).await;
         let written = writing.await.unwrap_or_else(|error| Err(error.into()));

@@ -10,16 +10,14 @@ use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use kepler_protocol::api::Durability;
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::catalog::command::Precondition;
+use kepler_protocol::lock::is_within;
 use kepler_protocol::name::Name;
 use warp::http::StatusCode;
 
 use super::entry::{Entry, Metadata, Property, properties};
 use super::file::{Reading, Writing};
-use super::tree::{Found, Tree, folder, parsed, text};
+use super::tree::{Found, PAGE, Tree, folder, parsed, text};
 use crate::service::{FolderWork, ListQuery, Listed, Piece, Source, WriteError, WriteRequest};
-
-/// Names of a page of a listing.
-const PAGE: usize = 1000;
 
 impl DavFileSystem for Tree {
     fn open<'a>(&'a self, path: &'a DavPath, options: OpenOptions) -> FsFuture<'a, Box<dyn DavFile>> {
@@ -138,9 +136,6 @@ impl DavFileSystem for Tree {
     }
 
     fn remove_file<'a>(&'a self, path: &'a DavPath) -> FsFuture<'a, ()> {
-        if self.replaced.is_some() && text(path).ok() == self.replaced {
-            return std::future::ready(Ok(())).boxed();
-        }
         self.remove(text(path).and_then(|text| parsed(&text)))
     }
 
@@ -241,6 +236,9 @@ impl Tree {
     fn remove(&self, name: FsResult<Name>) -> FsFuture<'_, ()> {
         async move {
             let name = name?;
+            if self.replaced.as_ref().is_some_and(|place| is_within(name.as_str(), place)) {
+                return Ok(());
+            }
             match self.services.delete(&name, None, self.of_file(&name), Durability::Quorum).await {
                 Err(WriteError::NotFound(_)) => Ok(()),
                 done => done.map_err(|error| self.trouble.unwritten(error)),

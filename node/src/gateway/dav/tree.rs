@@ -10,6 +10,7 @@ use kepler_protocol::access::{Caller, Right};
 use kepler_protocol::api::{Durability, FolderLine};
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::catalog::command::Precondition;
+use kepler_protocol::lock;
 use kepler_protocol::name::Name;
 use kepler_protocol::version::{Dot, Version};
 use parking_lot::Mutex;
@@ -17,7 +18,12 @@ use warp::http::StatusCode;
 
 use super::Trouble;
 use super::entry::{PROPERTIES, Property, properties};
-use crate::service::{Description, FolderWork, ListQuery, Piece, ReadError, Services, Source, WriteRequest};
+use crate::service::{
+    Description, FolderWork, ListQuery, Listed, Piece, ReadError, Services, Source, WriteRequest,
+};
+
+/// Names of a page of a listing.
+pub(super) const PAGE: usize = 1000;
 
 /// What is at a path.
 pub(super) enum Found {
@@ -50,8 +56,10 @@ pub(super) struct Tree {
     first: Arc<Mutex<Option<(String, Dot)>>>,
     /// Nothing is to be replaced.
     pub keeps: bool,
-    /// A file that another one replaces in one step: to delete it first would be one too many.
+    /// The place that something is moved or copied to, where nothing is to be deleted first.
     pub replaced: Option<String>,
+    /// Of a request that brings a file: the text in which it shows its locks.
+    pub tokens: Option<String>,
     /// What clients note of the files of the last page that was listed.
     pub noted: Arc<Mutex<BTreeMap<String, Vec<Property>>>>,
 }
@@ -82,6 +90,7 @@ impl Tree {
             first,
             keeps: false,
             replaced,
+            tokens: None,
             noted,
         }
     }
@@ -111,6 +120,41 @@ impl Tree {
         }
         let file = if wants_folder { head(&file).await? } else { None };
         file.map(Found::File).ok_or(FsError::NotFound)
+    }
+
+    /// Whether all that is in the folder `other` is in `ours` too, and each file is the same there.
+    pub async fn has_all_of(&self, ours: &str, other: &str) -> Result<bool, ReadError> {
+        let (prefix, mut after) = (format!("{other}/"), None);
+        loop {
+            let query = ListQuery { prefix: prefix.clone(), delimiter: None, after, limit: PAGE };
+            let (page, _) = self.services.list(query).await?;
+            for Listed { head, conflicts } in
+                page.files.iter().filter(|listed| listed.head.name.as_str() != prefix)
+            {
+                let Ok(name) = format!("{ours}{}", &head.name.as_str()[other.len()..]).parse() else {
+                    return Ok(false);
+                };
+                match self.services.head(&name).await {
+                    Ok(same) if *conflicts == 0 && (name.is_folder() || same.content == head.content) => {}
+                    Ok(_) | Err(ReadError::NotFound(_)) => return Ok(false),
+                    Err(error) => return Err(error),
+                }
+            }
+            after = page.next;
+            if after.is_none() {
+                return Ok(true);
+            }
+        }
+    }
+
+    /// Refuses a file that somebody has locked while its bytes came.
+    pub async fn demand_unlocked(&self) -> FsResult<()> {
+        let Some(tokens) = &self.tokens else { return Ok(()) };
+        let locks = self.services.locks(&self.path).await.map_err(|error| self.trouble.unread(error))?;
+        lock::check(&locks, &self.path, false, |lock| tokens.contains(&lock.token)).map_err(|_| {
+            self.trouble.note(StatusCode::LOCKED);
+            FsError::Forbidden
+        })
     }
 
     /// Refuses what would be in no folder.
