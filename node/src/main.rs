@@ -54,7 +54,8 @@ fn run(config: Config) -> anyhow::Result<()> {
             telemetry::flush_logs();
             std::process::exit(1);
         });
-        node.run().await
+        // On a worker: from this thread each connection would have to wake one.
+        tokio::spawn(node.run()).await?
     })
 }
 
