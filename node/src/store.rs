@@ -1,7 +1,7 @@
 //! Everything durable of a node: chunk files, and SQLite for the rest.
 //!
 //! One thread writes to the database, in transactions that many callers share; a few read-only
-//! connections answer queries. Files and SQL are never touched on an async thread. Invariants:
+//! connections answer queries. No async thread waits for a file or runs SQL. Invariants:
 //!
 //! - What a call has answered survives a power cut: files and folders are synced, then the row is
 //!   committed with `synchronous=FULL`, then the answer leaves.

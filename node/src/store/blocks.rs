@@ -7,7 +7,7 @@
 mod open_files;
 
 use std::fs::File;
-use std::io;
+use std::io::{self, IoSliceMut};
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crc_fast::Digest;
 use kepler_protocol::chunk::{ChunkId, SMALL_BYTES};
 use rusqlite::{Connection, params};
 use rustix::buffer::spare_capacity;
-use rustix::io::{Errno, pread};
+use rustix::io::{Errno, ReadWriteFlags, pread, preadv2};
 
 use self::open_files::OpenChunk;
 pub(super) use self::open_files::OpenFiles;
@@ -86,10 +86,17 @@ impl Store {
         if size <= SMALL_BYTES as u64 {
             return None;
         }
+        // To hand it to another thread takes longer than to copy so little out of memory.
+        if part.end.saturating_sub(part.start) <= BLOCK as u64
+            && let Some(chunk) = self.inner.opened.find(&id)
+            && let Ok(Some(pieces)) = read(&chunk.file, size, part.clone(), &chunk.sums, read_cached)
+        {
+            return Some(pieces);
+        }
         self.on_disk(move |store| {
             let opened = &store.inner.opened;
             if let Some(chunk) = opened.find(&id) {
-                let bytes = read(&chunk.file, size, part.clone(), &chunk.sums).ok().flatten();
+                let bytes = read(&chunk.file, size, part.clone(), &chunk.sums, read_at).ok().flatten();
                 if bytes.is_some() {
                     return bytes;
                 }
@@ -99,7 +106,7 @@ impl Store {
             let known = |db: &Connection| one(db, sql, params![id.to_string(), saturate(size)], |row| Ok(row.get(0)?));
             let sums: Vec<u8> = store.read_now(known).ok()??;
             let file = File::open(store.inner.layout.chunk(&id)).ok()?;
-            let bytes = read(&file, size, part, &sums).ok()??;
+            let bytes = read(&file, size, part, &sums, read_at).ok()??;
             opened.keep(&Arc::new(OpenChunk { id, file, sums }));
             Some(bytes)
         })
@@ -108,9 +115,14 @@ impl Store {
 }
 
 /// `None` where the file has another size or no name any more, or a block fails its checksum.
-fn read(file: &File, size: u64, part: Range<u64>, sums: &[u8]) -> io::Result<Option<Vec<Vec<u8>>>> {
-    let metadata = file.metadata()?;
-    if metadata.len() != size || metadata.nlink() == 0 || part.end > size || part.is_empty() {
+fn read(
+    file: &File,
+    size: u64,
+    part: Range<u64>,
+    sums: &[u8],
+    read_at: fn(&File, u64, usize) -> io::Result<Vec<u8>>,
+) -> io::Result<Option<Vec<Vec<u8>>>> {
+    if part.end > size || part.is_empty() {
         return Ok(None);
     }
     let block = BLOCK as u64;
@@ -130,7 +142,17 @@ fn read(file: &File, size: u64, part: Range<u64>, sums: &[u8]) -> io::Result<Opt
         bytes.shrink_to_fit();
         pieces.push(bytes);
     }
-    Ok(Some(pieces))
+    // Last: a file system on which this may wait has refused to read without waiting.
+    let metadata = file.metadata()?;
+    Ok((metadata.len() == size && metadata.nlink() > 0).then_some(pieces))
+}
+
+/// Reads what the page cache has of so many bytes, and waits for no disk.
+fn read_cached(file: &File, from: u64, most: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; most];
+    let read = preadv2(file, &mut [IoSliceMut::new(&mut bytes)], from, ReadWriteFlags::NOWAIT)?;
+    bytes.truncate(read);
+    Ok(bytes)
 }
 
 /// Reads so many bytes of a file in one go; fewer where it ends before them.
@@ -165,7 +187,9 @@ mod tests {
         assert_eq!(sums.len(), 10 * 8);
         let part = |range: Range<usize>| {
             let range = range.start as u64..range.end as u64;
-            read(&File::open(&path).unwrap(), size, range, &sums).unwrap().map(|pieces| pieces.concat())
+            read(&File::open(&path).unwrap(), size, range, &sums, read_at)
+                .unwrap()
+                .map(|pieces| pieces.concat())
         };
         std::fs::write(&path, &bytes).unwrap();
         for range in [

@@ -16,6 +16,8 @@ async fn a_part_is_given_as_long_as_its_bytes_are_those_that_were_hashed() {
     assert_eq!(part(&store).await, None, "it has no so many bytes");
     let given = store.read_part(whole.id(), size, 1_000..60_000).await.unwrap();
     assert_eq!(given.concat(), whole.bytes().slice(1_000..60_000));
+    let again = store.read_part(whole.id(), size, 1_000..60_000).await.unwrap();
+    assert_eq!(again, given, "its file is open now, and its pages are in memory");
     assert_eq!(store.read_part(whole.id(), size + 1, 0..9).await, None, "a manifest that lies");
     assert_eq!(store.read_part(small.id(), 6, 0..6).await, None, "it has no file");
 
