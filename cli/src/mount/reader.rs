@@ -91,12 +91,6 @@ struct Memory {
     bytes: u64,
 }
 
-impl Memory {
-    fn forget(&mut self, key: &Key) {
-        self.bytes -= self.held.remove(key).map_or(0, |(_, size)| size);
-    }
-}
-
 /// Reads for one mount.
 pub struct Reader {
     client: Client,
@@ -155,10 +149,6 @@ impl Reader {
                 "a chunk of {} has another size than it should",
                 file.name
             );
-            if pattern != Pattern::Random && wanted.end == place.end && size > SMALL {
-                // The kernel has all of it now, and memory that is used again at once costs less than fresh.
-                self.memory.lock().forget(&key);
-            }
             pieces.push(
                 whole
                     .bytes()
@@ -213,7 +203,10 @@ impl Reader {
         let size = place.as_ref().map_or(0, |place| place.end - place.start).max(LEAST);
         let (reader, file) = (Arc::clone(self), Arc::clone(file));
         let task = tokio::spawn(async move {
-            reader.fetch(&file, key, place).await.inspect_err(|_| reader.memory.lock().forget(&key))
+            reader.fetch(&file, key, place).await.inspect_err(|_| {
+                let memory = &mut *reader.memory.lock();
+                memory.bytes -= memory.held.remove(&key).map_or(0, |(_, size)| size);
+            })
         });
         let fetching = task.map(|ended| ended?).map(|fetched| fetched.map_err(Arc::new)).boxed().shared();
         memory.held.insert(key, (fetching.clone(), size));
