@@ -57,7 +57,7 @@ use crate::client::Client;
 /// Between two attempts to publish what could not be published, and two looks for strays.
 const AGAIN: Duration = Duration::from_secs(5);
 
-/// How long the end of a mount waits for the rest to be published.
+/// How long the end of a mount waits for the rest to be published, and for the rest to be cached.
 const LAST: Duration = Duration::from_secs(10);
 
 /// How a folder is mounted.
@@ -106,6 +106,7 @@ pub async fn serve(
         let _ =
             tokio::time::timeout(LAST, runtime.spawn(async move { last.publish_waiting(true).await })).await;
     }
+    let _ = tokio::time::timeout(LAST, drive.reader.finish_caching()).await;
     // Whatever is still being sent lets go of its spool.
     runtime.shutdown_background();
     drive.keep_all().await;

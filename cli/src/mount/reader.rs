@@ -110,6 +110,11 @@ impl Reader {
         Self { client, cache, names_chunks, memory, fetching, caching }
     }
 
+    /// Waits until what is on its way into the cache is there.
+    pub async fn finish_caching(&self) {
+        let _all = self.caching.acquire_many(AT_ONCE as u32).await;
+    }
+
     /// A file is being opened: if it is small, it is fetched meanwhile.
     pub fn expect(self: &Arc<Self>, file: &Entry) {
         if (1..=SMALL).contains(&file.size) {
