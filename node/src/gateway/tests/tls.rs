@@ -123,6 +123,8 @@ async fn a_client_that_takes_nothing_is_cut_off_also_within_tls() {
     let head = format!("PUT /v1/files/f HTTP/1.1\r\nHost: localhost\r\nContent-Length: {size}\r\n\r\n");
     upload.write_all(head.as_bytes()).await.unwrap();
     upload.write_all(&vec![7; size]).await.unwrap();
+    // TLS keeps the last records where the socket is full.
+    upload.flush().await.unwrap();
     let mut answer = [0; 12];
     upload.read_exact(&mut answer).await.unwrap();
     assert_eq!(&answer, b"HTTP/1.1 200");
