@@ -44,16 +44,19 @@ frontend/.svelte-kit/checked: frontend/node_modules/.package-lock.json $(UI_SOUR
 frontend/node_modules/.package-lock.json: frontend/package-lock.json
 	cd frontend && npm ci && touch node_modules/.package-lock.json
 
-test: ## Everything that continuous integration runs; T=word for what matches
+test: ## Install the test tools and run everything that CI runs; T=word for matching tests
+	tests/install
 	tests/all
 
 check: ## The quick part of it: formatting, lints, quick unit tests
+	tests/install linters
 	tests/all check
 
 sim: ## Simulations; SEEDS=10000 for more, FULL=1 for hours: 10,000 nodes, 24 h of loss
 	tests/all sim
 
 cluster: ## Tests on real processes; FULL=1 for the full numbers
+	tests/install
 	tests/all cluster
 
 conformance: ## Every client of S3 and every program on a mount, in full; installs them
@@ -61,6 +64,7 @@ conformance: ## Every client of S3 and every program on a mount, in full; instal
 	FULL=1 T=$(or $(T),clients::$(comma)mounts::) tests/all cluster
 
 browser: ## The browser UI in Chromium, against real clusters
+	tests/install
 	tests/all browser
 
 bench: ## Measure, and write docs/BENCHMARKS*.md; T=nodes, rivals or mounts for one page
