@@ -21,7 +21,7 @@ pub use self::sync::Sync;
 
 /// Store files on a few unreliable machines, without a leader.
 #[derive(Parser, Debug)]
-#[command(name = "kepler", version, arg_required_else_help = true, after_help = EXAMPLES)]
+#[command(name = "kepler", version = kepler_version::VERSION, arg_required_else_help = true, after_help = EXAMPLES)]
 pub struct Args {
     /// The node to talk to. Of several, with commas between them, the next one is asked when one is down
     /// [default: that of `kepler login`, else http://127.0.0.1:3000].
@@ -397,6 +397,12 @@ In /etc/fstab:
     Completions {
         /// The shell.
         shell: clap_complete::Shell,
+    },
+    /// Write a manual page for each command into a folder; `make package` uses this.
+    #[command(hide = true)]
+    Manual {
+        /// An existing folder.
+        folder: PathBuf,
     },
     /// Print the version of this program and of the node.
     Version,

@@ -49,6 +49,7 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Dev(options) => return dev::run(output, options).await,
         Command::Key(args::Key::Generate) => return key(output),
         Command::Completions { shell } => return completions(shell),
+        Command::Manual { folder } => return manual(&folder),
         Command::Login { address } => return login::login(output, address, given).await,
         Command::Logout => return login::logout(output),
         Command::Version => return cluster::version(client.ok().as_ref(), output).await,
@@ -110,6 +111,7 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         | Command::Login { .. }
         | Command::Logout
         | Command::Completions { .. }
+        | Command::Manual { .. }
         | Command::Version => unreachable!("done above"),
     }
 }
@@ -125,6 +127,11 @@ fn key(output: &Output) -> Result<()> {
     let mut key = [0; 32];
     getrandom::fill(&mut key).map_err(|e| anyhow::anyhow!("draw a key: {e}"))?;
     output.print(&json!({ "cluster_key": hex::encode(key) }), |_| hex::encode(key))
+}
+
+fn manual(folder: &std::path::Path) -> Result<()> {
+    clap_mangen::generate_to(Args::command(), folder)
+        .with_context(|| format!("write manual pages to {}", folder.display()))
 }
 
 fn completions(shell: clap_complete::Shell) -> Result<()> {

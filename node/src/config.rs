@@ -8,6 +8,7 @@
 mod args;
 mod certificate;
 mod host;
+mod manual;
 mod parse;
 mod reader;
 mod secret;
@@ -24,6 +25,7 @@ use kepler_protocol::node_id::NodeId;
 
 pub use self::certificate::Certificate;
 pub use self::host::{Authority, Host, InvalidHost, Seed};
+pub use self::manual::write_manual;
 pub use self::secret::{ApiTokens, ClusterKey};
 use crate::telemetry::LogFormat;
 

@@ -10,6 +10,11 @@ use tokio_util::sync::CancellationToken;
 
 fn main() -> ExitCode {
     tune_allocator();
+    // For `make package`. Like --help it needs no valid settings.
+    if std::env::args_os().skip(1).eq(["--manual"]) {
+        let written = kepler_node::config::write_manual(&mut std::io::stdout());
+        return if written.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
+    }
     let config = match Config::parse() {
         Ok(config) => config,
         Err(faults) => faults.exit(),

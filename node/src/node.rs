@@ -9,6 +9,7 @@ mod inbound;
 mod measure;
 mod membership;
 mod secrets;
+mod systemd;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -180,6 +181,7 @@ impl Node {
                 reason
             }
         });
+        tasks.spawn(systemd::report(service.clone(), stop.clone()));
         let service = Arc::new(service);
         let for_s3 = gateway::Config { only_s3: true, ..gateway.clone() };
         let serve = async |listener, config| {

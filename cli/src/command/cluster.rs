@@ -21,11 +21,11 @@ pub async fn status(client: &Client, output: &Output) -> Result<()> {
             size(status.storage.bytes),
             count(status.queue.depth, "copy"),
         );
-        let rows = cluster
-            .members
-            .iter()
-            .map(|m| [m.id.to_string(), word(&m.status), format!("{:.1} %", m.share * 100.0), size(m.used)]);
-        text.push_str(&table(["NODE", "STATE", "SHARE", "USED"], rows));
+        let rows = cluster.members.iter().map(|m| {
+            let share = format!("{:.1} %", m.share * 100.0);
+            [m.id.to_string(), word(&m.status), share, size(m.used), m.version.clone()]
+        });
+        text.push_str(&table(["NODE", "STATE", "SHARE", "USED", "VERSION"], rows));
         text
     })
 }
@@ -75,7 +75,7 @@ pub async fn ring(client: &Client, output: &Output) -> Result<()> {
 
 /// The version of this program and, if it answers, of the node.
 pub async fn version(client: Option<&Client>, output: &Output) -> Result<()> {
-    let own = env!("CARGO_PKG_VERSION");
+    let own = kepler_version::VERSION;
     let node = match client {
         Some(client) => client.json::<NodeStatus>("/v1/status").await.ok().map(|status| status.version),
         None => None,

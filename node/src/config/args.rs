@@ -7,7 +7,7 @@ use clap::{ArgAction, Args, Parser};
 
 /// A KeplerFS node: HTTP gateway, gossip member and chunk store in one process.
 #[derive(Parser, Clone, Debug)]
-#[command(name = "kepler-node", version, max_term_width = 100)]
+#[command(name = "kepler-node", version = kepler_version::VERSION, max_term_width = 100)]
 pub struct Arguments {
     #[command(flatten)]
     pub node: NodeArgs,

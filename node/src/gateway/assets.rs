@@ -177,7 +177,7 @@ fn html() -> String {
          <code>make ui</code>, which needs Node.js 20, and build the node again.</p>\n\
          <p><code>curl -T photo.jpg http://HOST/v1/files/photos/photo.jpg\ncurl -O http://HOST/v1/files/photos/photo.jpg</code></p>\n\
          <table>\n{rows}</table>\n</html>\n",
-        env!("CARGO_PKG_VERSION")
+        kepler_version::VERSION
     )
 }
 

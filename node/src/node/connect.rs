@@ -83,7 +83,7 @@ pub(super) fn connect(
         http_port,
         zone: config.node.zone.clone(),
         capacity,
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: kepler_version::VERSION.to_owned(),
         level: kepler_protocol::level::CURRENT,
     };
     let swim = swim::Config {

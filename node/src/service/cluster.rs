@@ -51,7 +51,7 @@ impl Cluster for Service {
         let waiting_for = self.readiness().err();
         Ok(api::NodeStatus {
             id: self.me,
-            version: env!("CARGO_PKG_VERSION").to_owned(),
+            version: kepler_version::VERSION.to_owned(),
             uptime_secs: (self.store.now() - self.started).as_secs(),
             ready: waiting_for.is_none(),
             waiting_for,
