@@ -21,6 +21,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use kepler_protocol::identity::ClusterId;
 use kepler_protocol::node_id::NodeId;
 
 pub use self::certificate::Certificate;
@@ -56,6 +57,8 @@ pub struct NodeConfig {
     pub id: NodeId,
     /// `DATA_DIR`; relative to the working folder unless absolute.
     pub data_dir: PathBuf,
+    /// `CLUSTER_ID`: the only cluster that this node may belong to. With it, the node never founds one.
+    pub cluster: Option<ClusterId>,
     /// `ZONE`.
     pub zone: Option<String>,
     /// `CAPACITY` in bytes; without one the size of the disk counts.

@@ -15,6 +15,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kepler_protocol::identity::ClusterId;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::roster::Roster;
 use kepler_protocol::swim::{self, Announcement, Counters, Exchange, InvalidMessage, Record, Swim};
@@ -41,6 +42,8 @@ pub struct Config {
     pub swim: swim::Config,
     /// Where to listen; port 0 picks a free one.
     pub bind: SocketAddr,
+    /// `CLUSTER_ID`: other clusters are ignored even before a roster is known.
+    pub cluster: Option<ClusterId>,
     /// From the system's randomness: nonces and salts come from it.
     pub seed: u64,
 }
@@ -146,6 +149,11 @@ impl Handle {
         self.tell(|driver| driver.swim.set_keys(keys)).await
     }
 
+    /// Replaces the seed addresses.
+    pub async fn set_seeds(&self, seeds: Vec<SocketAddr>) -> Result<(), Stopped> {
+        self.tell(|driver| driver.swim.set_seeds(seeds)).await
+    }
+
     /// Begins to leave: this node is `leaving` and owns nothing.
     pub async fn leave(&self) -> Result<(), Stopped> {
         self.tell(|driver| driver.swim.leave()).await
@@ -235,8 +243,7 @@ impl Handle {
 /// # Errors
 /// When the address cannot be bound or the thread not be started.
 pub fn start(mut config: Config) -> io::Result<(Handle, Inbox)> {
-    let socket = std::net::UdpSocket::bind(config.bind)?;
-    socket.set_nonblocking(true)?;
+    let socket = crate::listen::udp(config.bind)?;
     let local_addr = socket.local_addr()?;
     if config.swim.metadata.gossip_port == 0 {
         config.swim.metadata.gossip_port = local_addr.port();
@@ -245,7 +252,10 @@ pub fn start(mut config: Config) -> io::Result<(Handle, Inbox)> {
     let (commands, commanded) = mpsc::channel(MAX_COMMANDS);
     let (events, inbox) = mpsc::channel(MAX_EVENTS);
     let clock = Clock::start(Duration::ZERO);
-    let swim = Swim::new(clock.now(), config.swim, fastrand::Rng::with_seed(config.seed));
+    let mut swim = Swim::new(clock.now(), config.swim, fastrand::Rng::with_seed(config.seed));
+    if let Some(cluster) = config.cluster {
+        swim.expect_cluster(cluster);
+    }
     let (publish, view) = watch::channel(Arc::new(swim.view()));
     let announcement = Arc::<Mutex<Option<Announcement>>>::default();
     let round_trips =

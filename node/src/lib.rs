@@ -19,11 +19,13 @@
 //! | [`throttle`] | the bound on background traffic |
 //! | [`tasks`], [`telemetry`] | tasks, logs and metrics |
 //! | `clock` | running time, which goes on while the machine sleeps |
+//! | `listen` | listening sockets, with IPv4 and IPv6 on `::` |
 
 mod clock;
 pub mod config;
 pub mod gateway;
 pub mod gossip;
+mod listen;
 pub mod node;
 pub mod replication;
 pub mod service;

@@ -5,10 +5,12 @@
 //! swarm, store; each with a deadline.
 
 mod connect;
+mod founding;
 mod inbound;
 mod measure;
 mod membership;
 mod secrets;
+mod seeds;
 mod systemd;
 
 use std::path::PathBuf;
@@ -17,7 +19,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
 use kepler_protocol::catalog;
-use kepler_protocol::identity::{ClusterId, DatabaseId};
+use kepler_protocol::identity::DatabaseId;
 use kepler_protocol::replica;
 use kepler_protocol::replicator::{self, rules::GcGrace};
 use kepler_protocol::roster::council::{self, Founding};
@@ -30,6 +32,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use self::connect::{Connected, connect};
+use self::founding::ForeignClusters;
+use self::seeds::Seeds;
 use crate::config::Config;
 use crate::gateway;
 use crate::replication::Handles;
@@ -77,24 +81,26 @@ impl Node {
     /// A port or the data directory is in use, a disk fails: the error names the setting.
     pub async fn start(config: Config, stop: CancellationToken) -> Result<Self> {
         let id = config.node.id;
-        let seeds = connect::seeds(&config.network).await?;
-        let advertised = connect::advertised(&config.network, &seeds).await?;
-        let listen = async |what: &str, port: u16| {
-            let bound = TcpListener::bind((config.network.bind, port)).await;
+        let seeds = Seeds::resolve(&config.network.seeds).await;
+        let advertised = connect::advertised(&config.network, &seeds.addresses()).await?;
+        let listen = |what: &str, port: u16| {
+            let bound =
+                crate::listen::tcp((config.network.bind, port).into()).and_then(TcpListener::from_std);
             bound.with_context(|| format!("{what}: listen on {}:{port}", config.network.bind))
         };
-        let listener = listen("HTTP_PORT", config.network.http_port).await?;
+        let listener = listen("HTTP_PORT", config.network.http_port)?;
         let http_port = listener.local_addr()?.port();
         let s3_listener = match config.network.s3_port {
-            Some(port) => Some(listen("S3_PORT", port).await?),
+            Some(port) => Some(listen("S3_PORT", port)?),
             None => None,
         };
         let s3_port = s3_listener.as_ref().and_then(|listener| Some(listener.local_addr().ok()?.port()));
         let disk = Disk::open(&config).await?;
-        let founds = seeds.is_empty() && config.network.seeds.is_empty() && disk.is_new;
-        let replica = replica_config(&config, &disk, founds)?;
+        let founding = founding::decide(&config, &disk).await?;
+        let founds = founding != Founding::Join;
+        let replica = replica_config(&config, &disk, founding)?;
         let (healer, healer_inbox) = healer::Handle::new();
-        let connected = connect(&config, disk, seeds, advertised, http_port, healer.clone())?;
+        let connected = connect(&config, disk, seeds.addresses(), advertised, http_port, healer.clone())?;
         let Connected { handles, gossip_events, inbound, transfer_port, .. } = connected;
         let tasks = &handles.tasks;
 
@@ -117,8 +123,11 @@ impl Node {
         );
         service.set_cluster_keys(config.security.cluster_keys.clone());
         let latest = Arc::new(membership::Latest::default());
-        let events = membership::events(gossip_events, handles.clone(), service.clone(), latest.clone());
+        let foreign = ForeignClusters::new(&config, handles.roster_status.clone(), catalog.clone());
+        let events =
+            membership::events(gossip_events, handles.clone(), service.clone(), latest.clone(), foreign);
         tasks.spawn_vital("gossip", events);
+        tasks.spawn_vital("seeds", seeds.follow(handles.clone()));
         tasks.spawn_vital("news", latest.run(catalog.clone(), handles.store.clone(), tasks.stop().clone()));
         let answering =
             inbound::answer(inbound, handles.clone(), catalog.clone(), healer.clone(), service.clone());
@@ -127,7 +136,7 @@ impl Node {
         tasks.spawn_vital("tidy", service.clone().tidy());
         tasks.spawn_vital("health", service.clone().watch_health());
         tasks.spawn_vital("loads", measure::loads(handles.clone(), service.clone()));
-        tasks.spawn_vital("measure", measure::gauges(handles.clone()));
+        tasks.spawn_vital("measure", measure::gauges(handles.clone(), catalog.clone()));
 
         let sender = Sender::new(&handles, chunks.clone(), catalog.clone(), queue_grew);
         tasks.spawn_vital("sender", sender.run());
@@ -260,7 +269,7 @@ impl Disk {
     }
 }
 
-fn replica_config(config: &Config, disk: &Disk, founds: bool) -> Result<replica::Config> {
+fn replica_config(config: &Config, disk: &Disk, founding: Founding) -> Result<replica::Config> {
     let (id, ack_grace) = (config.node.id, config.timing.ack_grace);
     let council = council::Config {
         node: id,
@@ -269,7 +278,7 @@ fn replica_config(config: &Config, disk: &Disk, founds: bool) -> Result<replica:
         capacity: disk.capacity,
         replication_factor: config.storage.replication_factor,
         forget_after: config.timing.forget_after,
-        founding: if founds { Founding::Found { cluster: ClusterId(random()?) } } else { Founding::Join },
+        founding,
         fresh_database: DatabaseId(random()?),
         seed: random_u64()?,
     };

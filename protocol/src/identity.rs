@@ -1,6 +1,7 @@
 //! The random names of clusters and of catalog databases.
 
 use std::fmt;
+use std::str::FromStr;
 
 use minicbor::{Decode, Encode};
 
@@ -39,6 +40,23 @@ impl fmt::Display for ClusterId {
         write!(f, "{:032x}", u128::from_be_bytes(self.0))
     }
 }
+
+/// A text that is not a [`ClusterId`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a cluster id is 32 hex digits")]
+pub struct InvalidClusterId;
+
+impl FromStr for ClusterId {
+    type Err = InvalidClusterId;
+
+    fn from_str(text: &str) -> Result<Self, InvalidClusterId> {
+        let is_hex = text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let number = u128::from_str_radix(text, 16).ok().filter(|_| is_hex);
+        number.map(|number| Self(number.to_be_bytes())).ok_or(InvalidClusterId)
+    }
+}
+
+crate::text::text_in_json!(ClusterId);
 
 impl fmt::Debug for ClusterId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -88,6 +88,13 @@ pub struct Roster {
 }
 
 impl Roster {
+    /// Whether this cluster was probably founded by mistake, given that it is contacted by another cluster that has the same
+    /// key and roster number `other`. That is what a founder sees when it starts without its data disk: it is alone, and
+    /// members of a cluster with a longer history keep calling its address.
+    pub fn is_superseded_by(&self, other: u64) -> bool {
+        self.members.len() == 1 && self.number < other
+    }
+
     /// N: the replication factor, or the number of members where that is less.
     pub fn replicas(&self) -> usize {
         usize::from(self.constants.replication_factor).min(self.members.len())

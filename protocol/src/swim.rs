@@ -109,6 +109,8 @@ pub enum Event {
         from: SocketAddr,
         /// Its cluster.
         cluster: ClusterId,
+        /// The number of its roster; 0 if it announced none.
+        roster: u64,
     },
 }
 
@@ -131,6 +133,8 @@ pub struct Swim {
     /// Whether the node was last said to be ready.
     ready: bool,
     constants: Option<Constants>,
+    /// The only cluster to listen to until a roster is known.
+    expected_cluster: Option<ClusterId>,
     /// The keys of the roster's members, once there is one.
     admitted: Option<BTreeMap<NodeId, [u8; 32]>>,
     announcement: Option<Announcement>,
@@ -178,6 +182,7 @@ impl Swim {
             sealer: Sealer::new(config.id, config.keys.clone(), config.epoch, salt),
             me: Record::sign(&config.identity, statement),
             constants: config.constants,
+            expected_cluster: None,
             admitted: None,
             announcement: None,
             round_trips: Vec::new(),
@@ -301,6 +306,20 @@ impl Swim {
     pub fn set_roster(&mut self, roster: &Roster) {
         self.constants = Some(roster.constants);
         self.admitted = Some(roster.members.iter().map(|(id, entry)| (*id, entry.key)).collect());
+    }
+
+    /// Ignores every other cluster from the start, so that a node without a roster cannot join the wrong one.
+    pub fn expect_cluster(&mut self, cluster: ClusterId) {
+        self.expected_cluster = Some(cluster);
+    }
+
+    fn is_foreign(&self, cluster: ClusterId) -> bool {
+        self.constants.map(|own| own.cluster).or(self.expected_cluster).is_some_and(|own| own != cluster)
+    }
+
+    /// Replaces the seed addresses, for example after their names were resolved again.
+    pub fn set_seeds(&mut self, seeds: Vec<SocketAddr>) {
+        self.config.seeds = seeds;
     }
 
     /// What every datagram tells from now on.

@@ -21,6 +21,9 @@ pub async fn status(client: &Client, output: &Output) -> Result<()> {
             size(status.storage.bytes),
             count(status.queue.depth, "copy"),
         );
+        if let Some(id) = cluster.roster.as_ref().and_then(|roster| roster.cluster_id) {
+            text.push_str(&format!("cluster id {id}\n"));
+        }
         let rows = cluster.members.iter().map(|m| {
             let share = format!("{:.1} %", m.share * 100.0);
             [m.id.to_string(), word(&m.status), share, size(m.used), m.version.clone()]

@@ -38,6 +38,11 @@ pub struct NodeArgs {
     #[arg(long, env = "DATA_DIR", hide_env_values = true)]
     pub data_dir: Option<String>,
 
+    /// Id of the cluster that this node belongs to, as `kepler cluster status` shows it. With it, a node that finds its data
+    /// directory empty waits for that cluster instead of founding a new one.
+    #[arg(long, env = "CLUSTER_ID", hide_env_values = true)]
+    pub cluster_id: Option<String>,
+
     /// Failure zone; replicas go to different zones where they can.
     #[arg(long, env = "ZONE", hide_env_values = true)]
     pub zone: Option<String>,

@@ -97,12 +97,16 @@ impl Reader {
             self.fault("DATA_DIR", "contains a NUL character");
         }
         self.show("DATA_DIR", &data_dir.to_string_lossy());
+        let cluster = self.read("CLUSTER_ID", args.cluster_id.as_deref(), |text| {
+            // The value is not repeated: it may be the cluster key, pasted into the wrong line.
+            text.parse().map_err(|_| "is not 32 hex digits: `kepler cluster status` shows the id".to_owned())
+        });
         let zone = self.read("ZONE", args.zone.as_deref(), parse::label);
         let capacity = self.read("CAPACITY", args.capacity.as_deref(), |text| {
             let bytes = parse::size(text)?;
             if bytes < 1 << 20 { Err("is less than 1 MiB".to_owned()) } else { Ok(bytes) }
         });
-        NodeConfig { id, data_dir, zone, capacity }
+        NodeConfig { id, data_dir, cluster, zone, capacity }
     }
 
     fn network(&mut self, args: &NetworkArgs) -> NetworkConfig {

@@ -113,6 +113,7 @@ fn each_variable_refuses_what_it_cannot_be() {
         ("CHUNK_SIZE_MB", &["0", "65", "4MiB"]),
         ("REBALANCE_BANDWIDTH_MBPS", &["0", "x", "1000001"]),
         ("MIN_FREE_MB", &["x", "-1", "99999999999999"]),
+        ("CLUSTER_ID", &["x", KEY, &KEY[..31], "+0112233445566778899aabbccddeeff"]),
         ("ZONE", &["a b", "ä", &long_zone]),
         ("CAPACITY", &["x", "1023K", "-1", "1XB"]),
         (

@@ -37,6 +37,7 @@ fn config(name: &str, key: u8, seeds: Vec<SocketAddr>) -> Config {
                 replication_factor: 3,
             }),
         },
+        cluster: None,
         bind: loopback,
         seed: u64::from(key),
     }

@@ -3,11 +3,11 @@
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result};
 use kepler_protocol::swim;
 use kepler_protocol::view::{Metadata, View};
 use tokio::sync::{broadcast, mpsc, watch};
-use tracing::{info, warn};
+use tracing::info;
 
 use super::inbound::PeerStore;
 use super::{Disk, random_u64, secrets};
@@ -98,8 +98,9 @@ pub(super) fn connect(
         constants: None,
     };
     let bind = SocketAddr::new(network.bind, network.gossip_port);
-    let (gossip, gossip_events) = gossip::start(gossip::Config { swim, bind, seed: random_u64()? })
-        .with_context(|| format!("GOSSIP_PORT: listen on UDP {bind}"))?;
+    let (gossip, gossip_events) =
+        gossip::start(gossip::Config { swim, bind, cluster: config.node.cluster, seed: random_u64()? })
+            .with_context(|| format!("GOSSIP_PORT: listen on UDP {bind}"))?;
     let round_trips = gossip.round_trips();
     metrics.register(|registry| {
         registry.register("gossip_round_trip_seconds", "Time from a probe to its answer", round_trips);
@@ -117,25 +118,6 @@ pub(super) fn connect(
         view: view_source,
         roster_status: roster_source,
     })
-}
-
-/// Looks the seeds up. One of several may be unknown for now.
-///
-/// # Errors
-/// With none there is nobody to join through.
-pub(super) async fn seeds(network: &NetworkConfig) -> Result<Vec<SocketAddr>> {
-    let mut found = Vec::new();
-    for seed in &network.seeds {
-        match seed.host.resolve().await {
-            Ok(ip) => found.push(SocketAddr::new(ip, seed.port)),
-            Err(error) => warn!(seed = %seed.host, %error, "cannot look a seed up"),
-        }
-    }
-    if found.is_empty() && !network.seeds.is_empty() {
-        let names: Vec<String> = network.seeds.iter().map(|s| s.host.to_string()).collect();
-        return Err(anyhow!("SEEDS: none of {} can be looked up", names.join(", ")));
-    }
-    Ok(found)
 }
 
 /// Where others reach this node. Bound to all addresses without a word on which, that is the one from which packets

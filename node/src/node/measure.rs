@@ -8,6 +8,7 @@ use kepler_protocol::swim;
 use kepler_protocol::wire::Load;
 
 use crate::replication::Handles;
+use crate::replication::catalog::CatalogHandle;
 use crate::service::Service;
 use crate::swarm;
 use crate::telemetry::CipherLabels;
@@ -59,7 +60,7 @@ fn following(mut nodes: Vec<NodeId>, last: NodeId, most: usize) -> Vec<NodeId> {
 }
 
 /// Sets the gauges that nobody else sets.
-pub(super) async fn gauges(handles: Handles) {
+pub(super) async fn gauges(handles: Handles, catalog: CatalogHandle) {
     let Handles { store, gossip, swarm, roster_status, metrics, tasks, .. } = handles;
     // What the gossip thread had dropped when it was last asked.
     let mut dropped = 0;
@@ -72,7 +73,7 @@ pub(super) async fn gauges(handles: Handles) {
         }
         {
             let roster_status = roster_status.borrow();
-            metrics.membership.ready.set(i64::from(roster_status.standing().is_ok()));
+            metrics.membership.ready.set(i64::from(roster_status.standing().is_ok() && !catalog.is_halted()));
             let number = roster_status.roster().map_or(0, |roster| roster.number);
             metrics.membership.roster.set(i64::try_from(number).unwrap_or(i64::MAX));
         }

@@ -14,6 +14,7 @@ use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
+use super::founding::ForeignClusters;
 use crate::gossip::{self, Event::Peers, Event::Swim};
 use crate::replication::Handles;
 use crate::replication::catalog::CatalogHandle;
@@ -59,6 +60,7 @@ pub(super) async fn events(
     handles: Handles,
     service: Service,
     latest: Arc<Latest>,
+    mut foreign: ForeignClusters,
 ) {
     let Handles { gossip, swarm, events, tasks, .. } = handles;
     while let Some(Some(event)) = tasks.stop().run_until_cancelled(inbox.recv()).await {
@@ -102,8 +104,8 @@ pub(super) async fn events(
                 warn!(%by, "NODE_ID is in use by a live node with another identity: choose another, or stop that node");
             }
             Swim(swim::Event::Refuted { incarnation }) => debug!(incarnation, "others doubted this node"),
-            Swim(swim::Event::ForeignCluster { node, from, .. }) => {
-                warn!(peer = %node, %from, "a node with our key belongs to another cluster");
+            Swim(swim::Event::ForeignCluster { node, cluster, roster, .. }) => {
+                foreign.heard(node, cluster, roster)
             }
         }
     }

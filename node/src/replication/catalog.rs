@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -57,6 +57,12 @@ pub enum CommandError {
     /// The command was taken and the catalog is gone: whether it was done is unknown.
     #[error("it stopped while the operation was under way")]
     Lost,
+    /// See [`CatalogHandle::halt`]; nothing was done.
+    #[error(
+        "it founded a new cluster on an empty data directory, but an older cluster with the same key expects it at this \
+         address: mount its data disk and restart it, or see its log for the CLUSTER_ID to set"
+    )]
+    Halted,
 }
 
 /// The way to the catalog; cheap to clone.
@@ -76,6 +82,7 @@ struct Waiting {
     /// Outputs that wait to be carried out. The writer must not be held up, so what bounds them is that no
     /// further input is taken while they are too many.
     backlog: AtomicUsize,
+    is_halted: AtomicBool,
 }
 
 impl CatalogHandle {
@@ -85,6 +92,9 @@ impl CatalogHandle {
     /// # Errors
     /// See [`CommandError`].
     pub async fn command(&self, command: Command) -> Result<Outcome, CommandError> {
+        if self.is_halted() {
+            return Err(CommandError::Halted);
+        }
         if self.is_busy() {
             return Err(CommandError::Busy);
         }
@@ -144,6 +154,17 @@ impl CatalogHandle {
                 return;
             }
         }
+    }
+
+    /// Refuses every command until the process ends, because this node has founded a cluster by mistake: its writes would be
+    /// lost and its listings would be empty. Returns whether it was serving until now.
+    pub fn halt(&self) -> bool {
+        !self.waiting.is_halted.swap(true, Ordering::Relaxed)
+    }
+
+    /// Whether [`CatalogHandle::halt`] was called.
+    pub fn is_halted(&self) -> bool {
+        self.waiting.is_halted.load(Ordering::Relaxed)
     }
 
     fn is_busy(&self) -> bool {

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use super::members::ring_info;
 use super::{Cluster, EventStream, OperatorError, ReadError, Service};
+use crate::replication::catalog::CommandError;
 
 /// How long members that compare their chunks are waited for before they are called anything but well.
 const COMPARISON: Duration = Duration::from_secs(3);
@@ -79,6 +80,9 @@ impl Cluster for Service {
     }
 
     fn readiness(&self) -> Result<(), String> {
+        if self.catalog.is_halted() {
+            return Err(CommandError::Halted.to_string());
+        }
         if self.catalog.is_stuck() {
             return Err("its disk is full".into());
         }
@@ -188,7 +192,12 @@ impl Service {
             Some(Answer::Health(health)) => api::NodeHealth { node, answered: true, ..*health },
             _ => api::NodeHealth::silent(node),
         });
-        let standing = roster_status.standing().as_ref().copied().map_err(String::as_str);
+        // A halted node's own roster means nothing: it is judged as a node outside any cluster.
+        let halted = self.catalog.is_halted().then(|| CommandError::Halted.to_string());
+        let (roster, standing) = match &halted {
+            Some(why) => (None, Err(why.as_str())),
+            None => (roster, roster_status.standing().as_ref().copied().map_err(String::as_str)),
+        };
         let successors = health::successors(roster, &view);
         let facts = Facts { roster, states: &states, successors: &successors, standing, keys_at_risk };
         health::judge(facts, nodes.collect())

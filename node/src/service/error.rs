@@ -309,7 +309,7 @@ impl From<CommandError> for WriteError {
     fn from(error: CommandError) -> Self {
         match error {
             CommandError::Full => Self::DiskFull { free: 0, reserve: 0 },
-            CommandError::Busy | CommandError::Stopped | CommandError::Lost => {
+            CommandError::Busy | CommandError::Stopped | CommandError::Lost | CommandError::Halted => {
                 Self::NotReady(error.to_string())
             }
         }

@@ -271,6 +271,7 @@ impl Service {
             replication_factor: u16::from(roster.constants.replication_factor),
             forget_after_secs: self.forget_after.as_secs(),
             level: roster.level(&view),
+            cluster_id: Some(roster.constants.cluster),
         });
         api::Cluster { members: members.collect(), ring: ring_info(&view, roster_status), roster }
     }

@@ -7,12 +7,14 @@ use std::{fs, io};
 
 use kepler_protocol::identity::{ClusterId, DatabaseId};
 use kepler_protocol::replicator::rules::{Bound, Databases, Dropped};
+use kepler_protocol::roster::council::stored_cluster;
 use kepler_protocol::swim::{Record, Statement};
 use kepler_protocol::view::State;
 use rusqlite::{Connection, params};
 use tracing::warn;
 
 use super::Store;
+use super::catalog::{Journal, SqlStorage};
 use super::columns::{all, decode, encode, meta, one, set_meta};
 use super::error::DatabaseError;
 use super::files::{Layout, if_there, replace_file};
@@ -73,6 +75,19 @@ impl Store {
             })
         });
         Ok(records.await?.into_iter().flatten().collect())
+    }
+
+    /// The cluster of the stored roster; `None` if this node was never admitted to one.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn cluster(&self) -> Result<Option<ClusterId>, DatabaseError> {
+        self.query(|db| {
+            let mut journal = Journal::default();
+            let storage = SqlStorage::new(db, &mut journal);
+            stored_cluster(&storage).map_err(|error| storage.cause(error))
+        })
+        .await
     }
 
     /// Whether this node was told to leave.

@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -135,13 +135,13 @@ pub fn start(
         .with_idle_connection_timeout(IDLE)
         .with_substream_upgrade_protocol_override(Version::V1Lazy);
     let mut swarm = Swarm::new(transport, behaviour, identity.public().to_peer_id(), swarm_config);
-    let (listener, addr) =
+    let (listeners, addr) =
         listen_on(&mut swarm, listen).map_err(|source| StartError::Listen { addr: listen, source })?;
 
     let (commands, command_receiver) = mpsc::channel(OPEN_QUEUE);
     let driver = Driver {
         swarm,
-        listener,
+        listeners,
         server,
         commands: command_receiver,
         view,
@@ -158,12 +158,17 @@ pub fn start(
 ///
 /// libp2p sets `SO_REUSEPORT`, with which a second node on the same port would start and take half of
 /// the first one's connections. An ordinary socket, opened for a moment, finds out.
-fn listen_on(swarm: &mut Swarm<Behaviour>, wanted: SocketAddr) -> io::Result<(ListenerId, SocketAddr)> {
+fn listen_on(swarm: &mut Swarm<Behaviour>, wanted: SocketAddr) -> io::Result<(Vec<ListenerId>, SocketAddr)> {
     let mut last = io::Error::other("no port was tried");
     for _ in 0..PORT_ATTEMPTS {
-        let addr = TcpListener::bind(wanted)?.local_addr()?;
+        let addr = crate::listen::tcp(wanted)?.local_addr()?;
         match swarm.listen_on(multiaddr(addr)) {
-            Ok(listener) => return Ok((listener, addr)),
+            // libp2p's IPv6 sockets take no IPv4, so `::` needs a second listener.
+            Ok(listener) if crate::listen::is_dual_stack(addr) => {
+                let ipv4 = swarm.listen_on(multiaddr((Ipv4Addr::UNSPECIFIED, addr.port()).into()));
+                return Ok((vec![listener, ipv4.map_err(io::Error::other)?], addr));
+            }
+            Ok(listener) => return Ok((vec![listener], addr)),
             Err(TransportError::Other(e)) => last = e,
             Err(TransportError::MultiaddrNotSupported(_)) => {
                 return Err(io::Error::from(io::ErrorKind::Unsupported));
@@ -175,7 +180,7 @@ fn listen_on(swarm: &mut Swarm<Behaviour>, wanted: SocketAddr) -> io::Result<(Li
 
 struct Driver {
     swarm: Swarm<Behaviour>,
-    listener: ListenerId,
+    listeners: Vec<ListenerId>,
     server: Arc<Server>,
     commands: mpsc::Receiver<Open>,
     view: watch::Receiver<Arc<View>>,
@@ -219,7 +224,9 @@ impl Driver {
     /// Takes nothing new, lets what runs finish, and closes connections, each for a bounded time.
     async fn wind_down(mut self) {
         self.server.stop.cancel();
-        self.swarm.remove_listener(self.listener);
+        for listener in &self.listeners {
+            self.swarm.remove_listener(*listener);
+        }
         self.commands.close();
         let tasks = self.server.tasks.clone();
         tasks.close();

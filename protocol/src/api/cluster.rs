@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Bandwidth, Queued, Status};
 use crate::chunk::ChunkId;
+use crate::identity::ClusterId;
 use crate::level::Level;
 use crate::node_id::NodeId;
 use crate::time::UnixMillis;
@@ -75,6 +76,9 @@ pub struct RosterInfo {
     pub forget_after_secs: u64,
     /// The format level that all its members understand.
     pub level: Level,
+    /// The cluster's id, as `CLUSTER_ID` takes it. Releases before 0.2.0 do not report it.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub cluster_id: Option<ClusterId>,
 }
 
 /// `GET /v1/ring`.

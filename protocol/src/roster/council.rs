@@ -112,6 +112,11 @@ pub enum Event {
     DatabaseReplaced(DatabaseId),
 }
 
+/// The cluster of the roster in `storage`; `None` if the node was never admitted to one.
+pub fn stored_cluster(storage: &dyn Storage) -> Result<Option<ClusterId>> {
+    Ok(load::<Decided>(storage, DECIDED)?.map(|decided| decided.roster.constants.cluster))
+}
+
 /// One node's part in the roster.
 #[derive(Debug)]
 pub struct Council {

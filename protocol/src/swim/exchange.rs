@@ -56,9 +56,7 @@ impl Swim {
         if self.stopped {
             return Ok(None);
         }
-        if let (Some(own), Some(cluster)) = (self.constants, told.cluster)
-            && own.cluster != cluster
-        {
+        if told.cluster.is_some_and(|cluster| self.is_foreign(cluster)) {
             self.counters.foreign += 1;
             return Err(InvalidMessage::Malformed);
         }

@@ -9,6 +9,7 @@ use super::outbound::Extras;
 use super::session::{CHALLENGE_LIFE, Purpose, Received};
 use super::{Event, Swim};
 use crate::node_id::NodeId;
+use crate::roster::Phase;
 use crate::time::Instant;
 use crate::view::State;
 use crate::wire::gossip::{Message, Packet};
@@ -75,11 +76,10 @@ impl Swim {
             self.counters.misaddressed += 1;
             return;
         }
-        if let (Some(own), Some(cluster)) = (self.constants, packet.cluster)
-            && own.cluster != cluster
-        {
+        if let Some(cluster) = packet.cluster.filter(|cluster| self.is_foreign(*cluster)) {
             self.counters.foreign += 1;
-            return self.push_event(Event::ForeignCluster { node: header.sender, from, cluster });
+            let roster = packet.announcement.map_or(0, |said| Phase::from_wire(said.roster).number);
+            return self.push_event(Event::ForeignCluster { node: header.sender, from, cluster, roster });
         }
         let received = Received { from, header, packet, updates };
         match self.standing(now, &header) {

@@ -234,6 +234,16 @@ fn a_wildcard_datagram_changes_nothing_until_its_sender_answered() {
 }
 
 #[test]
+fn only_a_lone_founder_with_a_shorter_history_is_superseded() {
+    let (a, b) = (("a", 1), ("b", 2));
+    let numbered = |number, members: &[(&str, u8)]| Roster { number, ..roster(1, members) };
+    assert!(numbered(1, &[a]).is_superseded_by(2));
+    assert!(!numbered(1, &[a]).is_superseded_by(1), "two fresh founders");
+    assert!(!numbered(5, &[a]).is_superseded_by(3), "a cluster that shrank to one");
+    assert!(!numbered(2, &[a, b]).is_superseded_by(9));
+}
+
+#[test]
 fn another_cluster_is_ignored_once_the_own_is_known() {
     let mut a = swim("a", 1);
     let mut b = swim("b", 2);

@@ -20,6 +20,7 @@ mod examples;
 mod flags;
 mod formats;
 mod healing;
+mod hosts;
 mod joins;
 mod logins;
 mod logs;

@@ -125,7 +125,7 @@ impl Stranger {
             peers: Vec::new(),
             constants: None,
         };
-        let (gossip, events) = gossip::start(gossip::Config { swim, bind, seed: 1 })?;
+        let (gossip, events) = gossip::start(gossip::Config { swim, bind, cluster: None, seed: 1 })?;
         gossip.set_ready(true).await?;
         let tasks = [
             tokio::spawn(follow(gossip.view(), seen)),

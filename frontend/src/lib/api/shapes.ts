@@ -104,7 +104,7 @@ export const Cluster = object({
 	members: list(Member),
 	ring: RingInfo,
 	roster: maybe(
-		object({ number: number, members: list(text), replication_factor: maybe(number), forget_after_secs: maybe(number), level: maybe(number) })
+		object({ number: number, members: list(text), replication_factor: maybe(number), forget_after_secs: maybe(number), level: maybe(number), cluster_id: maybe(text) })
 	)
 });
 export type Cluster = Infer<typeof Cluster>;

@@ -1,0 +1,85 @@
+//! Resolves the names in `SEEDS`, at the start and again while the node runs.
+//!
+//! A name that does not resolve never stops a node: Docker drops the name of a stopped container, and DNS may come up later
+//! than the node. A member finds the others in its peer table meanwhile; a new node waits.
+
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::time::{sleep, timeout};
+use tracing::{info, warn};
+
+use crate::config::Seed;
+use crate::replication::Handles;
+
+/// How long the resolver may take for one name.
+const RESOLVE_WITHIN: Duration = Duration::from_secs(5);
+
+/// The pause between two lookups while this node reaches no other.
+const AGAIN_WHILE_ALONE: Duration = Duration::from_secs(2);
+
+/// The pause between two lookups otherwise: a seed may come back under another address.
+const AGAIN: Duration = Duration::from_secs(30);
+
+/// The configured seeds, each with its last known address.
+pub(super) struct Seeds(Vec<Entry>);
+
+struct Entry {
+    seed: Seed,
+    addr: Option<SocketAddr>,
+    /// The last lookup failed, and that was logged.
+    is_failing: bool,
+}
+
+impl Seeds {
+    /// Looks all seeds up once.
+    pub(super) async fn resolve(seeds: &[Seed]) -> Self {
+        let entries = seeds.iter().map(|seed| Entry { seed: seed.clone(), addr: None, is_failing: false });
+        let mut seeds = Self(entries.collect());
+        seeds.refresh().await;
+        seeds
+    }
+
+    /// The addresses known so far.
+    pub(super) fn addresses(&self) -> Vec<SocketAddr> {
+        self.0.iter().filter_map(|entry| entry.addr).collect()
+    }
+
+    /// Keeps gossip's seed addresses current until the node stops.
+    pub(super) async fn follow(mut self, handles: Handles) {
+        let Handles { me, gossip, mut view, tasks, .. } = handles;
+        let following = async {
+            loop {
+                sleep(AGAIN_WHILE_ALONE).await;
+                let alone =
+                    view.wait_for(|view| !view.members().any(|m| m.id != me && m.state.is_reachable()));
+                let _ = timeout(AGAIN, alone).await;
+                self.refresh().await;
+                let _ = gossip.set_seeds(self.addresses()).await;
+            }
+        };
+        tasks.stop().run_until_cancelled(following).await;
+    }
+
+    async fn refresh(&mut self) {
+        join_all(self.0.iter_mut().map(Entry::refresh)).await;
+    }
+}
+
+impl Entry {
+    async fn refresh(&mut self) {
+        let resolved = timeout(RESOLVE_WITHIN, self.seed.host.resolve()).await;
+        let resolved = resolved.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+        match (&resolved, self.is_failing) {
+            (Ok(ip), true) => info!(seed = %self.seed, %ip, "the seed's name resolves again"),
+            (Err(error), false) => {
+                warn!(seed = %self.seed, %error, "SEEDS: cannot resolve this name; retrying")
+            }
+            _ => {}
+        }
+        self.is_failing = resolved.is_err();
+        self.addr = resolved.ok().map(|ip| SocketAddr::new(ip, self.seed.port)).or(self.addr);
+    }
+}
