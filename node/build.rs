@@ -1,29 +1,59 @@
-//! Embeds the browser UI, `frontend/build`, where it was built: a table of files with their
-//! compressed forms, which `gateway::assets` serves. Without it the table is empty, and the node shows
-//! a plain page: building it needs no Node.js.
+//! Embeds the browser UI: a table of files with their compressed forms, which `gateway::assets` serves.
+//!
+//! The UI comes from `frontend/build`, where `make ui` leaves it. If it is not there, an optimised build or
+//! `cargo install --git` builds it with npm. Otherwise the table is empty and the node shows a plain page:
+//! compiling never requires Node.js.
 
 use std::fmt::Write as _;
 use std::hash::{DefaultHasher, Hasher};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::{env, fs, io};
 
+/// What building the UI reads, relative to the workspace.
+const UI_SOURCES: [&str; 10] = [
+    "frontend/.npmrc",
+    "frontend/package.json",
+    "frontend/package-lock.json",
+    "frontend/scripts",
+    "frontend/src",
+    "frontend/static",
+    "frontend/svelte.config.js",
+    "frontend/tsconfig.json",
+    "frontend/vite.config.ts",
+    "node/src/gateway/assets.rs",
+];
+
 fn main() -> io::Result<()> {
-    let frontend = Path::new(&env::var("CARGO_MANIFEST_DIR").expect("cargo sets it")).join("../frontend");
-    let build = frontend.join("build");
+    let workspace = Path::new(&env::var("CARGO_MANIFEST_DIR").expect("cargo sets it")).join("..");
+    let out = PathBuf::from(env::var("OUT_DIR").expect("cargo sets it"));
     println!("cargo:rerun-if-changed=build.rs");
-    // A folder that does not exist yet cannot be watched: the UI's build touches this file at its end.
-    let touched = frontend.join("svelte.config.js");
+    // A folder that does not exist yet cannot be watched, so the UI's build touches this file when it ends.
+    let touched = workspace.join("frontend/svelte.config.js");
     if touched.exists() {
         println!("cargo:rerun-if-changed={}", touched.display());
     }
-    let out = PathBuf::from(env::var("OUT_DIR").expect("cargo sets it"));
+    let mut build = workspace.join("frontend/build");
+    // Cargo marks its own checkouts with `.cargo-ok`. A developer's debug build never waits for npm.
+    let is_for_use =
+        env::var_os("CARGO_CFG_DEBUG_ASSERTIONS").is_none() || workspace.join(".cargo-ok").exists();
+    if build.join("index.html").exists() {
+        println!("cargo:rerun-if-changed={}", build.display());
+    } else if is_for_use {
+        match build_ui(&workspace, &out.join("ui")) {
+            Ok(built) => build = built,
+            Err(error) => println!(
+                "cargo:warning=the browser UI is left out: {error}. To get it, install Node.js 20.19 or later with \
+                 npm and build again from the Git repository, or install a package that `make package` built"
+            ),
+        }
+    }
     let mut table = String::from("pub(super) static ASSETS: &[Asset] = &[\n");
     match fs::read_to_string(build.join("index.html")) {
         Ok(page) if page.contains("<script>") => {
             println!("cargo:warning=frontend/build is not finished and is left out: run make ui");
         }
         Ok(_) => {
-            println!("cargo:rerun-if-changed={}", build.display());
             let mut files = Vec::new();
             walk(&build, &mut files)?;
             files.sort();
@@ -35,6 +65,49 @@ fn main() -> io::Result<()> {
     }
     table.push_str("];\n");
     fs::write(out.join("assets.rs"), table)
+}
+
+/// Builds a copy of the UI's sources in `scratch`, because a build script must not write among the sources.
+/// Returns the folder with the result.
+fn build_ui(workspace: &Path, scratch: &Path) -> io::Result<PathBuf> {
+    if !workspace.join("frontend").is_dir() {
+        return Err(io::Error::other("its sources are not part of this crate"));
+    }
+    if scratch.exists() {
+        fs::remove_dir_all(scratch)?;
+    }
+    for source in UI_SOURCES {
+        println!("cargo:rerun-if-changed={}", workspace.join(source).display());
+        copy(&workspace.join(source), &scratch.join(source))?;
+    }
+    let frontend = scratch.join("frontend");
+    for arguments in [["ci", "--include=dev"], ["run", "build"]] {
+        let output = Command::new("npm").args(arguments).current_dir(&frontend).output();
+        let output = output.map_err(|error| io::Error::other(format!("cannot run npm: {error}")))?;
+        if !output.status.success() {
+            let log = scratch.join("npm.log");
+            fs::write(&log, [output.stdout, output.stderr].concat())?;
+            return Err(io::Error::other(format!(
+                "npm {} failed, see {}",
+                arguments.join(" "),
+                log.display()
+            )));
+        }
+    }
+    fs::remove_dir_all(frontend.join("node_modules"))?;
+    Ok(frontend.join("build"))
+}
+
+/// Copies a file, or a folder with everything in it.
+fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    if from.is_dir() {
+        return fs::read_dir(from)?.try_for_each(|entry| {
+            let name = entry?.file_name();
+            copy(&from.join(&name), &to.join(&name))
+        });
+    }
+    fs::create_dir_all(to.parent().expect("it is inside the scratch folder"))?;
+    fs::copy(from, to).map(drop)
 }
 
 fn walk(folder: &Path, into: &mut Vec<PathBuf>) -> io::Result<()> {

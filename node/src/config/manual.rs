@@ -1,4 +1,4 @@
-//! The manual page `kepler-node(8)`, generated from the help texts.
+//! The manual page `kepler-node(1)`, generated from the help texts.
 
 use std::io;
 
@@ -11,5 +11,5 @@ use super::args::Arguments;
 /// # Errors
 /// Writing fails.
 pub fn write_manual(to: &mut dyn io::Write) -> io::Result<()> {
-    clap_mangen::Man::new(Arguments::command()).section("8").render(to)
+    clap_mangen::Man::new(Arguments::command()).render(to)
 }
