@@ -1,8 +1,12 @@
 # The daily verbs of KeplerFS. `make` alone lists them.
 
 CARGO ?= cargo
-# Where cargo leaves what `make build` copies, and where to.
-BUILT ?= target/release
+# The Cargo profile of `make build` and `make package`. `make run` uses `quick`.
+PROFILE = release
+# For another processor, such as aarch64-unknown-linux-gnu.
+TARGET =
+# Where cargo leaves the programs, and where `make build` copies them.
+BUILT ?= $(or $(CARGO_TARGET_DIR),target)/$(if $(TARGET),$(TARGET)/)$(patsubst dev,debug,$(PROFILE))
 DIST ?= dist
 SEEDS ?=
 # Only tests with this word in their names.
@@ -10,23 +14,32 @@ T ?=
 FULL ?=
 comma := ,
 export T FULL SEEDS
+ifeq ($(TARGET),aarch64-unknown-linux-gnu)
+export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER ?= aarch64-linux-gnu-gcc
+endif
+COMPILE = $(CARGO) build --profile $(PROFILE) --locked --bins$(if $(TARGET), --target $(TARGET))
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-.PHONY: help run build ui test check sim cluster conformance browser bench fmt clean
+.PHONY: help run build package ui test check sim cluster conformance browser bench fmt clean
 
 help: ## List these verbs
 	@grep -hE '^[a-z]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 10
 
-run: build ## Build, start a three-node cluster, say what to open and type
+run: build ## Build quickly and start a three-node cluster; PROFILE=release for full speed
 	$(DIST)/kepler dev --nodes 3
+run: PROFILE = quick
 
 build: ## Leave dist/kepler-node and dist/kepler, optimised; with the browser UI where npm is
 	@if command -v npm >/dev/null; then $(MAKE) --no-print-directory ui || echo 'the browser UI could not be built: the node will show a plain page'; \
 	else echo 'npm is not here: the node will show a plain page instead of the browser UI'; fi
-	$(CARGO) build --release --locked --bins
-	mkdir -p $(DIST)
-	cp $(BUILT)/kepler-node $(BUILT)/kepler $(DIST)/
+	$(COMPILE)
+	install -D -t $(DIST) $(BUILT)/kepler-node $(BUILT)/kepler
+	@[ $(PROFILE) = release ] || echo '$(DIST)/ has a $(PROFILE) build; make build replaces it with the optimised one, for real use and benchmarks'
+
+package: ui ## Leave a .deb and a tarball in dist/; TARGET=aarch64-unknown-linux-gnu for arm64
+	$(COMPILE)
+	packaging/build $(PACKAGE_FLAGS) $(BUILT) $(DIST)
 
 ui: frontend/build/index.html ## Build the browser UI, which the next build of the node embeds
 
@@ -42,6 +55,7 @@ frontend/.svelte-kit/checked: frontend/node_modules/.package-lock.json $(UI_SOUR
 	cd frontend && npm run check && NO_COLOR=1 npm test && touch .svelte-kit/checked
 
 frontend/node_modules/.package-lock.json: frontend/package-lock.json
+	@command -v npm >/dev/null || { echo 'the browser UI needs npm, which comes with Node.js 20.19 or later' >&2; exit 1; }
 	cd frontend && npm ci && touch node_modules/.package-lock.json
 
 test: ## Install the test tools and run everything that CI runs; T=word for matching tests

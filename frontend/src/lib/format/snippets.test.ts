@@ -55,12 +55,14 @@ describe('snippets', () => {
 		}
 	});
 
-	it('hand secrets to systemd as credentials, as the unit of the examples does', () => {
+	it('hand secrets to systemd as credentials, and start the node as the packaged unit does', () => {
 		const unit = snippets({ origin: 'http://n', members: [member('node-a', '10.0.0.1')], me: null, token: false }).find((s) => s.title === 'systemd')?.code ?? '';
 		const example = readFileSync(new URL('../../../../examples/kepler-node.service', import.meta.url), 'utf8');
 		const secrets = (text: string) => text.split('\n').filter((line) => /^(LoadCredential|Environment=(CLUSTER_KEY|API_TOKEN)_FILE)=/.test(line));
 		expect(secrets(unit)).toHaveLength(4);
-		expect(secrets(unit)).toEqual(secrets(example));
+		const start = (text: string) => text.split('\n').filter((line) => /^(RequiresMountsFor|Type|TimeoutStartSec)=/.test(line));
+		expect(start(unit)).toHaveLength(3);
+		expect(start(unit)).toEqual(start(example));
 	});
 
 	it('find a free name however many there are', () => {

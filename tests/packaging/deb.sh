@@ -1,0 +1,112 @@
+#!/usr/bin/env bash
+# Sets up a cluster with a token and https by the commands of docs/INSTALL.md, on three hosts that cannot see the checkout:
+# two from the Debian package and one from the tarball. Then stores a source tree, upgrades the package and removes it.
+#
+# A host is a set of namespaces with private overlays on /etc, /usr and /var.
+. "$(dirname "$0")/lib.sh"
+demand dpkg-deb apt-get openssl ip nsenter systemd-analyze
+isolate
+
+hosts=(nas attic pi)
+declare -A pid
+
+# on HOST COMMAND...: runs as root in the host's home folder.
+on() {
+  nsenter --target "${pid[$1]}" --net --mount --uts \
+    env -i -C "$work/$1/home" HOME="$work/$1/home" PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "${@:2}"
+}
+
+# follow HOST HEADING [NUMBER]: runs a shell block of that section of the page.
+follow() {
+  local block
+  block=$(awk -v heading="## $2" -v wanted="${3:-1}" '
+    /^## / { here = $0 == heading }
+    /^```$/ { inside = 0 }
+    inside { print }
+    here && /^```sh$/ { inside = ++seen == wanted }' "$root/docs/INSTALL.md")
+  [ -n "$block" ] || fail "docs/INSTALL.md has no commands under '$2'"
+  on "$1" sh -ec "$block"
+}
+
+boot() {
+  local host=$1 place=$work/$1
+  mkdir -p "$place/home"
+  unshare --net --mount --uts sleep infinity &
+  pid[$host]=$!
+  eventually grep -qx sleep "/proc/$!/comm"
+  attach $! "$2"
+  for folder in etc usr var; do
+    mkdir -p "$place/$folder/upper" "$place/$folder/work"
+    on "$host" mount -t overlay overlay -o "lowerdir=/$folder,upperdir=$place/$folder/upper,workdir=$place/$folder/work" "/$folder" ||
+      skip "overlayfs; the tests need a TMPDIR that supports it"
+  done
+  on "$host" sh -ec "
+    hostname $host
+    mount -t tmpfs -o mode=755 tmpfs /run && mkdir -p /run/systemd/system /run/lock
+    printf '127.0.0.1 localhost\n192.0.2.1 nas\n192.0.2.2 attic\n192.0.2.3 pi\n' > /etc/hosts
+    sed '1c#!$(python3 -c 'import os, sys; print(os.path.realpath(sys.executable))')' '$root/tests/packaging/systemctl' > /usr/bin/systemctl
+    # Whatever this machine has of KeplerFS, and what slows apt down or keeps it from stopping services.
+    rm -rf /etc/kepler /var/lib/kepler /usr/local/bin/kepler* /var/lib/apt/lists/* /usr/sbin/policy-rc.d
+    rm -f /etc/dpkg/dpkg.cfg.d/* && echo force-unsafe-io > /etc/dpkg/dpkg.cfg.d/fast
+    ln -sf /bin/true /usr/bin/mandb
+    userdel kepler 2>/dev/null || true
+    mount -t tmpfs tmpfs '$root'"
+}
+
+package "$built"
+for number in 1 2 3; do boot "${hosts[number - 1]}" $number; done
+for host in nas attic; do
+  ln "$work"/dist/*.deb "$work/$host/home/"
+  follow $host "Install the package" >"$work/apt.log" 2>&1 || fail "$(cat "$work/apt.log")"
+done
+ln "$work"/dist/*.tar.gz "$work/pi/home/"
+follow pi "Install the tarball"
+[ "$(on nas stat -c '%U:%G %a' /etc/kepler /var/lib/kepler | xargs)" = "root:kepler 750 kepler:kepler 700" ] || fail "wrong owners or modes"
+for place in nas:/usr pi:/usr/local; do
+  host=${place%:*} prefix=${place#*:}
+  findings=$(on "$host" systemd-analyze verify --man=no "$prefix/lib/systemd/system/kepler-node.service" 2>&1) || fail "$findings"
+  [[ $findings != *kepler* ]] || fail "$findings"
+  on "$host" zgrep -q NODE_ID "$prefix/share/man/man1/kepler-node.1.gz"
+  on "$host" zgrep -q durability "$prefix/share/man/man1/kepler-put.1.gz"
+  on "$host" bash -c ". $prefix/share/bash-completion/completions/kepler && complete -p kepler" >/dev/null
+done
+ok "the package and the tarball install a unit that passes systemd-analyze verify, manual pages and completions"
+
+follow nas "Make certificates" 2>"$work/openssl.log" || fail "$(cat "$work/openssl.log")"
+follow nas "Set up the cluster" 1
+for host in attic pi; do cp -p "$work"/nas/home/{kepler.env,ca.pem,"$host".*} "$work/$host/home/"; done
+for host in "${hosts[@]}"; do follow "$host" "Set up the cluster" 2; done
+for host in "${hosts[@]}"; do eventually on "$host" grep -qx STATUS=ready /run/kepler-node/notified; done
+for host in nas pi; do follow $host "Connect a client" >/dev/null; done
+eventually alive 3 on nas kepler
+version=$(on nas kepler --version)
+[ "$(on nas kepler cluster status | grep -cF "${version#kepler }")" -ge 3 ] || fail "the status does not show each member's version"
+[ "$(on attic curl -s -o /dev/null -w '%{http_code}' --cacert ca.pem https://pi:3000/v1/files)" = 401 ] || fail "no token is needed"
+ok "three nodes run with a token and https, and report to systemd that they are ready"
+
+tree=$work/nas/home/tree
+if [ "${FULL:-}" = 1 ]; then sources=. megabytes=300; else sources=protocol megabytes=9; fi
+mkdir "$tree"
+git -C "$root" ls-files -z "$sources" | tar -C "$root" --create --null --ignore-failed-read --files-from - | tar -C "$tree" --extract
+for name in one two; do head -c "${megabytes}M" /dev/urandom >"$tree/large $name"; done
+on nas kepler --url https://nas:3000 put -q -r tree tree
+on pi kepler --url https://pi:3000 get -q -r tree copy
+diff -r "$tree" "$work/pi/home/copy"
+ok "$(find "$tree" -type f | wc -l) files, $(du -sm "$tree" | cut -f 1) MiB, go in through one node and come out equal through another"
+
+before=$(on attic cat /run/kepler-node/pid)
+on attic sh -c 'dpkg --install keplerfs_*.deb' >/dev/null
+after=$(on attic cat /run/kepler-node/pid)
+[ "$after" != "$before" ] || fail "an upgrade did not restart the node"
+eventually on attic grep -qx STATUS=ready /run/kepler-node/notified
+on attic dpkg --purge keplerfs >/dev/null
+on attic grep -qx STOPPING=1 /run/kepler-node/notified || fail "removing the package did not stop the node"
+on attic test ! -e /usr/bin/kepler-node
+on attic sh -c 'dpkg --install keplerfs_*.deb && systemctl start kepler-node' >/dev/null
+eventually on attic grep -qx STATUS=ready /run/kepler-node/notified
+# With this node down, a majority needs the one that was purged.
+on nas systemctl stop kepler-node
+on attic test -n "$(on attic find /var/lib/kepler/chunks -type f -not -newer /run/kepler-node/pid -print -quit)" || fail "the purge deleted data"
+eventually on pi kepler --url https://attic:3000 put -q --force ca.pem after/ca.pem
+on pi kepler --url https://attic:3000 cat "tree/large one" | cmp - "$tree/large one"
+ok "an upgrade restarts the node; a purge stops it and keeps its data and settings"

@@ -1,0 +1,22 @@
+#!/usr/bin/env bash
+# `cargo install --git` gives programs that name their commit, with the web UI inside.
+. "$(dirname "$0")/../lib.sh"
+demand npm curl ip
+
+if [ -z "${INSTALLED:-}" ]; then
+  snapshot "$work/source"
+  cargo install --quiet --locked --git "file://$work/source" --profile quick --root "$work" \
+    --target-dir "${CARGO_TARGET_DIR:-$root/target}" kepler-node kepler
+  for program in kepler kepler-node; do
+    version=$("$work/bin/$program" --version)
+    [[ $version == *"+$(git -C "$work/source" rev-parse HEAD | cut -c -7)" ]] || fail "$version does not name its commit"
+  done
+  export INSTALLED=$work/bin
+fi
+isolate
+
+NODE_ID=node DATA_DIR=$work/data "$INSTALLED/kepler-node" >"$work/log" 2>&1 &
+eventually alive 1 "$INSTALLED/kepler"
+script=$(curl --fail --silent http://127.0.0.1:3000/ | grep -o '/_app/immutable/boot[^"]*') || fail "the node has no web UI"
+curl --fail --silent --output /dev/null "http://127.0.0.1:3000$script"
+ok "cargo install --git includes the web UI and the commit"
