@@ -85,12 +85,13 @@ fn build_ui(workspace: &Path, scratch: &Path) -> io::Result<PathBuf> {
         let output = Command::new("npm").args(arguments).current_dir(&frontend).output();
         let output = output.map_err(|error| io::Error::other(format!("cannot run npm: {error}")))?;
         if !output.status.success() {
-            let log = scratch.join("npm.log");
-            fs::write(&log, [output.stdout, output.stderr].concat())?;
+            // Cargo shows a warning's first line only, and `cargo install` deletes the scratch folder.
+            let errors = String::from_utf8_lossy(&output.stderr);
+            let errors: Vec<&str> = errors.lines().filter(|line| !line.is_empty()).take(5).collect();
             return Err(io::Error::other(format!(
-                "npm {} failed, see {}",
+                "npm {} failed ({})",
                 arguments.join(" "),
-                log.display()
+                errors.join("; ")
             )));
         }
     }
