@@ -5,8 +5,6 @@
 #
 # Then open http://127.0.0.1:3001 and sign in with the API_TOKEN from examples/.env. Keep that file: the data in the
 # volumes belongs to its cluster key.
-name: keplerfs
-
 x-node: &node
   build: ..
   restart: unless-stopped
