@@ -22,8 +22,9 @@ use serde::de::DeserializeOwned;
 pub use self::json::read_json;
 use self::nodes::{ANY_NODE, Nodes};
 use self::watchdog::AnsweredBy;
+use crate::address;
 use crate::exit::Failure;
-use crate::login::Login;
+use crate::login::{Given, Login};
 
 /// What must not stand in a path segment as it is.
 const SEGMENT: &AsciiSet = &CONTROLS
@@ -78,6 +79,10 @@ impl Client {
     /// When an address is none, or the file of authorities cannot be used.
     pub fn new(login: &Login) -> Result<Self> {
         let nodes = Nodes::parse(&login.url)?;
+        if login.token.as_ref().is_some_and(|token| !token.bytes().all(|byte| byte.is_ascii_graphic())) {
+            let why = "KEPLER_TOKEN or --token contains a space, a control character or a non-ASCII character: copy it again";
+            return Err(Failure::Usage(why.to_owned()).into());
+        }
         let trust = tls::Trust::new(&nodes, login.ca_file.as_deref())?;
         let builder = || {
             trust
@@ -91,6 +96,26 @@ impl Client {
         // A read timeout runs while a body is sent, and would end every upload that takes longer.
         let upload = builder().build().context(trust.advice())?;
         Ok(Self { http, upload, nodes, login: login.clone(), is_watchful: false })
+    }
+
+    /// A client for addresses that may have been copied from a page of the web UI. A path such as `/files` can also be the
+    /// prefix of a reverse proxy, so it is dropped only if the API does not answer below it.
+    ///
+    /// # Errors
+    /// As [`Client::new`].
+    pub async fn locate(given: Given, kept: Option<Login>) -> Result<Self> {
+        let client = Self::new(&Login::choose(given.clone(), kept.clone()))?;
+        match given.url.as_deref().and_then(address::without_pages) {
+            Some(root) if client.json::<api::Me>("/v1/me").await.is_err() => {
+                Self::new(&Login::choose(Given { url: Some(root), ..given }, kept))
+            }
+            _ => Ok(client),
+        }
+    }
+
+    /// The addresses and credentials in use.
+    pub const fn login(&self) -> &Login {
+        &self.login
     }
 
     /// A client of another node of the same cluster.

@@ -42,7 +42,7 @@ const TRANSFERS: usize = 16;
 /// Whatever went wrong, ready to be shown.
 pub async fn run(args: Args, output: &Output) -> Result<()> {
     // What needs no node works whatever KEPLER_URL says.
-    let given = Given { url: args.url, token: args.token, ca_file: args.ca_file };
+    let given = Given { url: args.url, token: args.token, ca_file: args.ca_file }.cleaned();
     let client = connect(given.clone());
     match args.command {
         Command::Node { flags } => return dev::node(&flags),
@@ -52,10 +52,10 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Manual { folder } => return manual(&folder),
         Command::Login { address } => return login::login(output, address, given).await,
         Command::Logout => return login::logout(output),
-        Command::Version => return cluster::version(client.ok().as_ref(), output).await,
+        Command::Version => return cluster::version(client.await.ok().as_ref(), output).await,
         _ => {}
     }
-    let client = client?;
+    let client = client.await?;
     match args.command {
         Command::Put(put) => put::run(&client, output, put).await,
         Command::Get(get) => get::run(&client, output, get).await,
@@ -117,10 +117,10 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
 }
 
 /// A client of the cluster that is given, or else kept.
-fn connect(given: Given) -> Result<Client> {
+async fn connect(given: Given) -> Result<Client> {
     // Where there can be none, none is missed.
     let kept = path().ok().map(|path| Login::load(&path)).transpose()?.flatten();
-    Client::new(&Login::choose(given, kept))
+    Client::locate(given, kept).await
 }
 
 fn key(output: &Output) -> Result<()> {

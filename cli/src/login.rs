@@ -8,8 +8,10 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
+use kepler_protocol::typed;
 use serde::{Deserialize, Serialize};
 
+use crate::address;
 use crate::exit::Failure;
 
 /// Whom to ask where nothing is said: a node on this machine.
@@ -37,6 +39,32 @@ pub struct Given {
     pub url: Option<String>,
     pub token: Option<String>,
     pub ca_file: Option<PathBuf>,
+}
+
+impl Given {
+    /// Cleans what was typed. An empty setting counts as unset.
+    pub fn cleaned(self) -> Self {
+        let home = std::env::var_os("HOME").map(PathBuf::from);
+        let ca_file = self.ca_file.map(|typed| match typed.to_str() {
+            // A path that cannot be cleaned is kept, so that the error from opening it shows what was typed.
+            Some(text) if !typed.exists() => typed::path(text, home.as_deref()).unwrap_or(typed),
+            _ => typed,
+        });
+        let url = self.url.map(|url| address::clean(&url)).filter(|url| !url.is_empty());
+        Self { url, token: self.token.as_deref().and_then(clean_token), ca_file }
+    }
+}
+
+/// A key or token as it was pasted. Of the contents of a node's token file it is the first.
+pub fn clean_token(text: &str) -> Option<String> {
+    let token = *typed::entries(text).first()?;
+    Some(token.strip_prefix("Bearer ").unwrap_or(token).to_owned())
+}
+
+/// The JSON of a file that may have been edited by hand: without its byte order mark and comment lines.
+fn json_text(bytes: &[u8]) -> String {
+    let is_comment = |line: &&str| ["#", "//"].iter().any(|mark| line.trim_start().starts_with(mark));
+    typed::decode(bytes).lines().filter(|line| !is_comment(line)).collect::<Vec<_>>().join("\n")
 }
 
 impl Login {
@@ -69,7 +97,7 @@ impl Login {
         match read {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error).with_context(|| format!("read {}", path.display())),
-            Ok(_) => serde_json::from_slice(&json).map(Some).map_err(|error| {
+            Ok(_) => serde_json::from_str(&json_text(&json)).map(Some).map_err(|error| {
                 let path = path.display();
                 Failure::Usage(format!("{path} is no login: {error}; `kepler login` writes it anew")).into()
             }),
@@ -136,6 +164,22 @@ mod tests {
         let token = Given { token: Some("other".to_owned()), ..Given::default() };
         let chosen = Login::choose(token, Some(kept()));
         assert!(chosen == Login { token: Some("other".to_owned()), ..kept() });
+    }
+
+    #[test]
+    fn a_pasted_token_is_cleaned() {
+        for pasted in ["secret\r", " 'secret' ", "Bearer secret", "\u{feff}# tokens\r\nsecret\r\nolder\r\n"] {
+            assert_eq!(clean_token(pasted).as_deref(), Some("secret"), "{pasted:?}");
+        }
+        assert_eq!(clean_token("\"\""), None);
+    }
+
+    #[test]
+    fn a_login_file_may_have_a_byte_order_mark_and_comments() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let json = serde_json::to_string(&kept()).expect("JSON");
+        std::fs::write(&file, format!("\u{feff}# home cluster\r\n{json}\r\n")).expect("written");
+        assert!(Login::load(file.path()).expect("read") == Some(kept()));
     }
 
     #[test]

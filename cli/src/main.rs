@@ -2,6 +2,7 @@
 //!
 //! | module | owns |
 //! | --- | --- |
+//! | [`address`] | node addresses as people paste them |
 //! | [`args`] | flags and help texts |
 //! | [`client`] | requests to a node |
 //! | [`command`] | one file a verb |
@@ -21,6 +22,7 @@
 //! | [`output`] | tables, JSON, progress bars |
 //! | [`exit`] | what went wrong, as an exit code |
 
+mod address;
 mod args;
 mod client;
 mod command;

@@ -177,7 +177,9 @@ impl<'a> Report<'a> {
 /// Whether what one file failed of would stop the others too. A name that the disk cannot hold does not: it may be
 /// anybody's.
 pub fn ends_all(error: &anyhow::Error) -> bool {
-    let full = |cause: &std::io::Error| cause.kind() == std::io::ErrorKind::StorageFull;
+    let full = |cause: &std::io::Error| {
+        matches!(cause.kind(), std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded)
+    };
     matches!(error.downcast_ref(), Some(Failure::Unreachable { .. } | Failure::Partial))
         || exit::reader_left(error)
         || error.chain().filter_map(|cause| cause.downcast_ref()).any(full)

@@ -47,6 +47,8 @@ pub struct Config {
     pub logs: LogConfig,
     /// Whether to print the settings ([`Config::describe`]) and exit.
     pub print_config: bool,
+    /// Settings that work but should be changed; logged at the start.
+    pub warnings: Vec<String>,
     settings: Vec<Setting>,
 }
 
@@ -101,7 +103,7 @@ pub struct StorageConfig {
 /// Who may talk to the node.
 #[derive(Clone, Debug)]
 pub struct SecurityConfig {
-    /// `CLUSTER_KEY`: the first sends, all are accepted; none only on loopback.
+    /// `CLUSTER_KEY`: the first sends, all are accepted. On loopback they may be derived from the tokens, or absent.
     pub cluster_keys: Vec<ClusterKey>,
     /// `API_TOKEN`: each is accepted.
     pub api_tokens: ApiTokens,

@@ -21,6 +21,7 @@ fn main() -> ExitCode {
     };
     if config.print_config {
         print!("{}", config.describe());
+        config.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
         return ExitCode::SUCCESS;
     }
     let ended = run(config);
@@ -33,6 +34,7 @@ fn main() -> ExitCode {
 
 fn run(config: Config) -> anyhow::Result<()> {
     telemetry::init_logging(config.logs.format, &config.logs.filter)?;
+    config.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(async {
         let stop = CancellationToken::new();

@@ -30,6 +30,7 @@
 //! | [`upload`] | what a write has left to do, from its first chunk to its end |
 //! | [`wire`] | frames and sealed datagrams, with their limits |
 //! | [`api`] | the JSON shapes of the HTTP API |
+//! | [`typed`] | settings, small files, durations and dates as people type them |
 //! | [`planted`] | bugs that tests plant to show that they find them |
 
 pub mod access;
@@ -65,6 +66,7 @@ pub mod swim;
 mod text;
 pub mod throttle;
 pub mod time;
+pub mod typed;
 pub mod upload;
 pub mod version;
 pub mod view;

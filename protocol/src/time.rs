@@ -9,6 +9,27 @@ use std::ops::{Add, AddAssign, Sub};
 use std::str::FromStr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use jiff::SignedDuration;
+use jiff::civil::DateTime;
+use jiff::fmt::temporal::{DateTimePrinter, Pieces};
+
+/// Dates are computed as civil times in UTC: jiff's `Timestamp` ends a day before the year 9999 does.
+const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
+
+/// RFC 3339 in UTC with `digits` digits of the second's fraction.
+pub fn format_rfc3339(since_epoch: SignedDuration, digits: u8) -> String {
+    let printer = DateTimePrinter::new().precision(Some(digits));
+    format!("{}Z", printer.datetime_to_string(&EPOCH.saturating_add(since_epoch)))
+}
+
+/// The time since the Unix epoch of an RFC 3339 timestamp; negative before 1970.
+pub fn parse_rfc3339(text: &str) -> Option<SignedDuration> {
+    let pieces = Pieces::parse(text).ok().filter(|_| text.starts_with(|c: char| c.is_ascii_digit()))?;
+    let offset = pieces.to_numeric_offset()?;
+    let local = pieces.date().to_datetime(pieces.time()?).duration_since(EPOCH);
+    Some(local - SignedDuration::from_secs(offset.seconds().into()))
+}
+
 /// A point in monotonic running time, in microseconds since the driver's origin.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Instant(u64);
@@ -80,16 +101,39 @@ impl From<UnixMillis> for SystemTime {
 impl fmt::Display for UnixMillis {
     /// RFC 3339 in UTC with milliseconds.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        humantime::format_rfc3339_millis((*self).into()).fmt(f)
+        f.pad(&format_rfc3339(self.since_epoch(), 3))
     }
 }
 
-impl FromStr for UnixMillis {
-    type Err = humantime::TimestampError;
+impl UnixMillis {
+    /// Whether this is before 1975, as on a machine without a battery clock that has not synchronized yet. The certificates
+    /// that members show each other are valid from 1975, so such a machine rejects every connection.
+    pub const fn is_unset(self) -> bool {
+        self.0 < 157_766_400_000
+    }
 
-    /// Reads what [`fmt::Display`] writes.
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        humantime::parse_rfc3339(text).map(Self::from)
+    /// RFC 3339 in UTC, in whole seconds.
+    pub fn to_seconds_string(self) -> String {
+        format_rfc3339(self.since_epoch(), 0)
+    }
+
+    fn since_epoch(self) -> SignedDuration {
+        SignedDuration::from_millis(i64::try_from(self.0).unwrap_or(i64::MAX))
+    }
+}
+
+/// A text that is not a [`UnixMillis`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("expected an RFC 3339 time from 1970 on, such as 2026-03-01T12:00:00Z or 2026-03-01T13:00:00+01:00")]
+pub struct InvalidTimestamp;
+
+impl FromStr for UnixMillis {
+    type Err = InvalidTimestamp;
+
+    /// Reads RFC 3339 with any offset.
+    fn from_str(text: &str) -> Result<Self, InvalidTimestamp> {
+        let millis = parse_rfc3339(text).and_then(|since| u64::try_from(since.as_millis()).ok());
+        millis.map(Self).ok_or(InvalidTimestamp)
     }
 }
 
@@ -105,6 +149,17 @@ mod tests {
         assert_eq!(UnixMillis(951_827_696_789).to_string(), "2000-02-29T12:34:56.789Z");
         assert_eq!(UnixMillis(1_798_761_599_001).to_string(), "2026-12-31T23:59:59.001Z");
         assert_eq!(UnixMillis(u64::MAX).to_string(), "9999-12-31T23:59:59.999Z");
+    }
+
+    #[test]
+    fn unix_times_are_read_with_any_offset_but_not_without_one() {
+        for text in ["2000-02-29T12:34:56.789Z", "2000-02-29T13:34:56.789+01:00"] {
+            assert_eq!(text.parse(), Ok(UnixMillis(951_827_696_789)), "{text}");
+        }
+        for bad in ["2000-02-29", "2000-02-29T12:34:56", "1969-12-31T23:59:59Z"] {
+            assert_eq!(bad.parse::<UnixMillis>(), Err(InvalidTimestamp), "{bad}");
+        }
+        assert_eq!(UnixMillis(951_827_696_789).to_seconds_string(), "2000-02-29T12:34:56Z");
     }
 
     #[test]

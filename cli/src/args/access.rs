@@ -52,7 +52,7 @@ pub struct Create {
     #[arg(long, value_name = "FOLDER/", value_parser = parse_on)]
     admin: Vec<String>,
     /// When it ends, such as 90d or 12h from now; without this, when it is revoked.
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = kepler_protocol::typed::duration)]
     pub expires: Option<Duration>,
     /// For everybody who can reach a node: there is no secret.
     #[arg(long)]
@@ -79,7 +79,7 @@ pub struct Share {
     #[arg(value_name = "FILE|FOLDER/")]
     pub name: String,
     /// How long the link works, such as 7d or 12h; without this, until it is revoked.
-    #[arg(long = "for", value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[arg(long = "for", value_name = "TIME", value_parser = kepler_protocol::typed::duration)]
     pub lasts: Option<Duration>,
     /// Others can drop files into the folder, and neither see nor change what is there.
     #[arg(long)]

@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 use std::str::FromStr;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use bytesize::ByteSize;
 use clap::{Args as ClapArgs, ValueEnum};
 use kepler_protocol::api;
+use kepler_protocol::typed;
 
 use crate::glob::Glob;
 
@@ -148,19 +149,6 @@ impl From<Durability> for api::Durability {
     }
 }
 
-/// A time as people give it: how long ago (`2d`, `90min`), or a date in UTC.
-///
-/// # Errors
-/// It is neither.
-fn parse_time(text: &str) -> Result<SystemTime, String> {
-    if let Ok(ago) = humantime::parse_duration(text) {
-        return Ok(SystemTime::now()
-            .checked_sub(ago.min(Duration::from_secs(1 << 40)))
-            .unwrap_or(SystemTime::UNIX_EPOCH));
-    }
-    let date = if text.len() == 10 { format!("{text}T00:00:00Z") } else { text.to_owned() };
-    humantime::parse_rfc3339_weak(&date).map_err(|_| {
-        "give how long ago it was, such as 2d, or a date, such as 2026-03-01 or 2026-03-01T12:00:00Z"
-            .to_owned()
-    })
+fn parse_time(text: &str) -> Result<SystemTime, typed::InvalidTime> {
+    typed::time(text, SystemTime::now())
 }

@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
 
+use kepler_protocol::typed;
 use reqwest::{Certificate, ClientBuilder};
 use rustls::CertificateError;
 
@@ -39,7 +40,8 @@ impl Trust {
         let mut pem = Vec::new();
         let read = File::open(path).and_then(|file| file.take(MAX_FILE).read_to_end(&mut pem));
         read.map_err(|error| wrong(error.to_string()))?;
-        let found = Certificate::from_pem_bundle(&pem).map_err(|error| wrong(error.to_string()))?;
+        let pem = typed::lines(&typed::decode(&pem)).collect::<Vec<_>>().join("\n");
+        let found = Certificate::from_pem_bundle(pem.as_bytes()).map_err(|error| wrong(error.to_string()))?;
         if found.is_empty() {
             return Err(wrong("it holds no certificate in PEM".to_owned()));
         }

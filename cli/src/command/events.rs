@@ -72,7 +72,7 @@ fn is_about(event: &Value, about: &[String]) -> bool {
 
 /// An event in a line; one that this program does not know as it came.
 pub fn text(event: &Value) -> String {
-    let now = humantime::format_rfc3339_seconds(std::time::SystemTime::now());
+    let now = kepler_protocol::time::UnixMillis::from(std::time::SystemTime::now()).to_seconds_string();
     format!("{now} {}", describe(event))
 }
 

@@ -4,10 +4,12 @@ use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
 
 use anyhow::{Context as _, Result};
 use kepler_protocol::api::Me;
+use kepler_protocol::typed;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use serde_json::json;
 
 use super::keys::spoken;
+use crate::address;
 use crate::client::Client;
 use crate::login::{self, Given, Login};
 use crate::output::{Output, visible};
@@ -22,21 +24,26 @@ pub async fn login(output: &Output, address: Option<String>, given: Given) -> Re
     // A file that is broken is written anew.
     let kept = Login::load(&path).ok().flatten();
     let token = given.token.clone();
-    let mut login = Login::choose(Given { url: address.or(given.url), ..given }, kept);
+    let url = address.map(|address| address::clean(&address)).or(given.url);
+    let login = Login::choose(Given { url, ..given }, kept);
     let key = match token {
         Some(token) => token,
         None => ask(&login.url).context("read the key")?,
     };
-    login.token = Some(key.trim().to_owned()).filter(|key| !key.is_empty());
-    login.ca_file = login.ca_file.map(std::path::absolute).transpose()?;
-    let me: Me = Client::new(&login)?.json("/v1/me").await?;
+    let ca_file = login.ca_file.map(std::path::absolute).transpose()?;
+    let given = Given { url: Some(login.url), token: login::clean_token(&key), ca_file };
+    let client = Client::locate(given, None).await?;
+    let me: Me = client.json("/v1/me").await?;
+    let login = client.login();
     login.save(&path)?;
     let told = json!({ "url": login.url, "id": me.id, "grants": me.grants, "file": path });
     output.print(&told, |_| {
         let rights: Vec<String> = me.grants.iter().map(spoken).collect();
         format!("logged in at {} as {}, who may {}", login.url, me.id, rights.join(", "))
     })?;
-    if elsewhere.is_some_and(|url| !login.is_for(&url)) {
+    if elsewhere.is_some_and(|url| {
+        !login.is_for(&url) && !address::without_pages(&url).is_some_and(|url| login.is_for(&url))
+    }) {
         output.note("KEPLER_URL names another address, and goes before what is kept: unset it");
     }
     Ok(())
@@ -61,8 +68,13 @@ fn ask(url: &str) -> io::Result<String> {
     let stdin = io::stdin();
     let mut line = String::new();
     if !stdin.is_terminal() {
-        stdin.lock().take(MAX_KEY).read_line(&mut line)?;
-        return Ok(line);
+        // A token file may be piped in: its comments are skipped.
+        let mut input = stdin.lock().take(MAX_KEY);
+        let mut bytes = Vec::new();
+        while typed::file_entries(&typed::decode(&bytes)).is_empty()
+            && input.read_until(b'\n', &mut bytes)? > 0
+        {}
+        return Ok(typed::file_entries(&typed::decode(&bytes)).join(","));
     }
     write!(io::stderr(), "key for {} (ID.SECRET, or the API token): ", visible(url))?;
     let shown = tcgetattr(&stdin)?;

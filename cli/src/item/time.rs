@@ -5,16 +5,12 @@ use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt as _;
 use std::time::{Duration, SystemTime};
 
+use jiff::SignedDuration;
+use kepler_protocol::time::{format_rfc3339, parse_rfc3339};
 use rustix::fs::{Timespec, Timestamps, UTIME_OMIT};
 
 /// The seconds in which the year 0 begins and the year 9999 ends: the formats of dates have four digits.
 const SECONDS: std::ops::RangeInclusive<i64> = -62_167_219_200..=253_402_300_799;
-
-/// The calendar repeats itself after 400 years, so also after these. What reads and writes dates knows none before 1970.
-const YEARS: u16 = 2000;
-
-/// The same in seconds.
-const YEARS_SECONDS: i64 = 5 * 146_097 * 86_400;
 
 /// A time of the years 0 to 9999.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,14 +38,9 @@ impl Time {
 
     /// A time as the store keeps it.
     pub fn parse(text: &str) -> Option<Self> {
-        let (year, rest) = text.split_at_checked(4)?;
-        let year: u16 = year.parse().ok().filter(|_| !year.starts_with('+'))?;
-        if year >= 1970 {
-            return humantime::parse_rfc3339(text).ok()?.try_into().ok();
-        }
-        let later = humantime::parse_rfc3339(&format!("{}{rest}", year + YEARS)).ok()?;
-        let Self { seconds, nanos } = later.try_into().ok()?;
-        Some(Self { seconds: seconds - YEARS_SECONDS, nanos })
+        let nanos = parse_rfc3339(text)?.as_nanos();
+        let seconds = i64::try_from(nanos.div_euclid(1_000_000_000)).ok().filter(|s| SECONDS.contains(s))?;
+        Some(Self { seconds, nanos: u32::try_from(nanos.rem_euclid(1_000_000_000)).ok()? })
     }
 
     /// Whether both are the same, as far as both sides can say: some disks keep whole seconds only.
@@ -88,16 +79,8 @@ impl From<Time> for SystemTime {
 
 impl fmt::Display for Time {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let years = if self.seconds < 0 { YEARS } else { 0 };
-        let seconds = if self.seconds < 0 { self.seconds + YEARS_SECONDS } else { self.seconds };
-        let since = Duration::new(u64::try_from(seconds).unwrap_or(0), self.nanos);
-        let time = SystemTime::UNIX_EPOCH + since;
-        let text = match self.nanos {
-            0 => humantime::format_rfc3339_seconds(time).to_string(),
-            _ => humantime::format_rfc3339_nanos(time).to_string(),
-        };
-        let (year, rest) = text.split_at(4);
-        write!(f, "{:04}{rest}", year.parse::<u16>().unwrap_or(years).saturating_sub(years))
+        let since = SignedDuration::from_secs(self.seconds) + SignedDuration::from_nanos(self.nanos.into());
+        f.write_str(&format_rfc3339(since, if self.nanos == 0 { 0 } else { 9 }))
     }
 }
 

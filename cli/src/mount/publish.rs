@@ -103,7 +103,8 @@ impl Drive {
         let (path, base, _) = self.describe(number)?;
         // Theirs is seen here from now on, also if ours can never be put together.
         self.tree.lock().unlist(number, Some(path.clone()));
-        let now = humantime::format_rfc3339_seconds(SystemTime::now()).to_string().replace(':', ".");
+        let now =
+            kepler_protocol::time::UnixMillis::from(SystemTime::now()).to_seconds_string().replace(':', ".");
         // Two may be in conflict with a third within one second.
         let beside = conflict_path(&path, &format!("{now} {:.4}", random_id()), self.store.longest_path());
         let (name, unchanged, mut copy) = (self.name(&beside)?, spool.unchanged(), None);

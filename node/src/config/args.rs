@@ -109,8 +109,8 @@ pub struct StorageArgs {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Security")]
 pub struct SecurityArgs {
-    /// Cluster keys, 64 hex digits each, comma separated; the first sends, all are accepted. Refused as
-    /// a flag, which all users of the machine can read.
+    /// Cluster keys, 64 hex digits each, comma-separated; the first is used to send, all are accepted. Prefer the
+    /// variable or a file: every user of the machine can read flags.
     #[arg(long, env = "CLUSTER_KEY", hide_env_values = true)]
     pub cluster_key: Option<String>,
 
@@ -118,8 +118,8 @@ pub struct SecurityArgs {
     #[arg(long, env = "CLUSTER_KEY_FILE", hide_env_values = true)]
     pub cluster_key_file: Option<String>,
 
-    /// Token that HTTP clients must send, 16 to 256 visible ASCII characters; several with commas. It needs a
-    /// cluster key beside it, and is refused as a flag.
+    /// Tokens that HTTP clients must send, 16 to 256 visible ASCII characters each, comma-separated. On loopback without
+    /// CLUSTER_KEY, the cluster key is derived from them. Prefer the variable or a file: every user can read flags.
     #[arg(long, env = "API_TOKEN", hide_env_values = true)]
     pub api_token: Option<String>,
 

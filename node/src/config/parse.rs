@@ -5,6 +5,9 @@ use std::io::Read;
 use std::ops::RangeInclusive;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::Path;
+use std::time::Duration;
+
+use kepler_protocol::typed;
 
 /// The largest file that is read.
 const MAX_FILE_BYTES: u64 = 64 << 10;
@@ -62,20 +65,36 @@ pub fn label(text: &str) -> Result<String, String> {
     }
 }
 
-/// Reads a file of secrets.
-///
-/// Only a regular file that nobody but its owner can read or write is accepted.
+/// A number of `unit`s within bounds, or a duration with a unit of its own, such as `1h`.
+pub fn duration(text: &str, unit: Duration, bounds: RangeInclusive<u64>) -> Result<u64, String> {
+    let Ok(duration) = typed::duration(text) else {
+        return number(text, bounds).map_err(|error| format!("{error}, or a duration such as 90s or 12h"));
+    };
+    let (low, high) = (bounds.start(), bounds.end());
+    let units = u64::try_from(duration.as_nanos() / unit.as_nanos()).ok();
+    let units =
+        units.filter(|units| bounds.contains(units) && duration.as_nanos().is_multiple_of(unit.as_nanos()));
+    units.ok_or_else(|| format!("{} is not {low} to {high} whole steps of {unit:?}", quoted(text)))
+}
+
+/// Reads a file of secrets, which must be private (see [`is_private`]), without its comments.
 pub fn secret_file(path: &str) -> Result<String, String> {
-    read_file(path, 0o077)
+    read_file(path, true)
 }
 
-/// Reads a file that everybody may read.
+/// Reads a file that may be public, without its comments.
 pub fn file(path: &str) -> Result<String, String> {
-    read_file(path, 0)
+    read_file(path, false)
 }
 
-/// Reads a regular file whose mode has none of the bits of `refused`.
-fn read_file(path: &str, refused: u32) -> Result<String, String> {
+/// Whether a file of secrets is closed to other users of the machine. Only its owner may use it, except that root may let a
+/// group read it. That is how root hands a secret to a service: systemd's credentials have mode 0440 and an ACL.
+fn is_private(mode: u32, owner: u32, group: u32, reader: u32) -> bool {
+    let is_handed_over = owner == 0 && (group == 0 || reader != 0);
+    mode & if is_handed_over { 0o037 } else { 0o077 } == 0
+}
+
+fn read_file(path: &str, is_secret: bool) -> Result<String, String> {
     let shown = quoted(path);
     // Opened before it is looked at, so that what is checked is what is read; a pipe must not block.
     let file = File::options()
@@ -88,20 +107,20 @@ fn read_file(path: &str, refused: u32) -> Result<String, String> {
         return Err(format!("{shown} is not a regular file"));
     }
     let mode = metadata.mode() & 0o777;
-    if mode & refused != 0 {
+    if is_secret && !is_private(mode, metadata.uid(), metadata.gid(), rustix::process::geteuid().as_raw()) {
         return Err(format!("{shown} has mode {mode:04o}: others may read it; run chmod 600 on it"));
     }
     if metadata.len() > MAX_FILE_BYTES {
         return Err(format!("{shown} is larger than {MAX_FILE_BYTES} bytes"));
     }
-    let mut text = String::new();
-    file.take(MAX_FILE_BYTES).read_to_string(&mut text).map_err(|e| format!("read {shown}: {e}"))?;
-    Ok(text)
+    let mut bytes = Vec::new();
+    file.take(MAX_FILE_BYTES).read_to_end(&mut bytes).map_err(|e| format!("read {shown}: {e}"))?;
+    Ok(typed::lines(&typed::decode(&bytes)).flat_map(|line| [line, "\n"]).collect())
 }
 
 /// The members of a list separated by commas or line breaks, without blanks.
 pub fn list(text: &str) -> impl Iterator<Item = &str> {
-    text.split([',', '\n']).map(str::trim).filter(|part| !part.is_empty())
+    typed::entries(text).into_iter()
 }
 
 /// A text as an error message shows it: in quotes, escaped, cut.
@@ -138,6 +157,19 @@ mod tests {
         {
             assert!(size(bad).is_err(), "{bad:?}");
         }
+    }
+
+    #[test]
+    fn only_root_may_share_a_secret_with_a_group() {
+        let (root, service) = (0, 999);
+        assert!(is_private(0o440, root, root, service), "a credential of systemd");
+        assert!(is_private(0o440, root, root, root));
+        assert!(is_private(0o640, root, service, service));
+        assert!(is_private(0o600, service, service, service));
+        assert!(!is_private(0o640, service, service, service));
+        assert!(!is_private(0o640, root, 100, root), "root needs no group to read it");
+        assert!(!is_private(0o660, root, service, service));
+        assert!(!is_private(0o444, root, root, service));
     }
 
     proptest! {

@@ -1,15 +1,17 @@
 //! From arguments to a [`Config`]: collects every fault before anything is given up.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::ffi::{OsStr, OsString};
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches};
 use kepler_protocol::node_id::NodeId;
+use kepler_protocol::typed;
 use kepler_protocol::wire::seal::MAX_KEYS;
 
 use super::args::{Arguments, LogArgs, NetworkArgs, NodeArgs, SecurityArgs, StorageArgs, TimingArgs};
@@ -31,6 +33,9 @@ pub struct Reader {
     /// By variable, without those that have their defaults.
     sources: BTreeMap<String, Source>,
     settings: Vec<Setting>,
+    warnings: Vec<String>,
+    /// `HOME`, for paths that start with `~`.
+    home: Option<PathBuf>,
 }
 
 impl Reader {
@@ -41,7 +46,12 @@ impl Reader {
         env: &BTreeMap<OsString, OsString>,
     ) -> Result<Arguments, Faults> {
         // clap would read the environment of the process by itself.
-        let command = Arguments::command().mut_args(|arg| arg.env(None));
+        let command = Arguments::command().mut_args(|arg| cleaning(arg).env(None));
+        self.home = env.get(OsStr::new("HOME")).map(PathBuf::from);
+        // The byte order mark of an environment file ends up in the name of its first variable.
+        let lookup = |name: &str| {
+            env.get(OsStr::new(name)).or_else(|| env.get(OsStr::new(&format!("\u{feff}{name}"))))
+        };
         let given = command.clone().try_get_matches_from(&args).map_err(Faults::Usage)?;
         if args.is_empty() {
             args.push("kepler-node".into());
@@ -53,7 +63,7 @@ impl Reader {
             };
             if given.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine) {
                 self.sources.insert(variable.to_owned(), Source::Flag);
-            } else if let Some(value) = env.get(OsStr::new(variable)).filter(|value| !value.is_empty()) {
+            } else if let Some(value) = lookup(variable).filter(|value| is_set(variable, value)) {
                 self.sources.insert(variable.to_owned(), Source::Environment);
                 match value.to_str() {
                     Some(text) => from_environment.push(format!("--{long}={text}").into()),
@@ -76,7 +86,8 @@ impl Reader {
         let timing = self.timing(&args.timing);
         let logs = self.logs(&args.logs);
         let settings = std::mem::take(&mut self.settings);
-        Config { node, network, storage, security, timing, logs, print_config: args.print_config, settings }
+        let (warnings, print_config) = (std::mem::take(&mut self.warnings), args.print_config);
+        Config { node, network, storage, security, timing, logs, print_config, warnings, settings }
     }
 
     fn node(&mut self, args: &NodeArgs) -> NodeConfig {
@@ -88,14 +99,9 @@ impl Reader {
         });
         let id = id.unwrap_or_else(|| "unnamed".parse().expect("a valid node id"));
         let data_dir = match args.data_dir.as_deref() {
-            Some(text) => PathBuf::from(text),
+            Some(text) => self.data_dir(text),
             None => PathBuf::from("kepler-data").join(id.as_str()),
         };
-        if data_dir.as_os_str().is_empty() {
-            self.fault("DATA_DIR", "is empty");
-        } else if data_dir.as_os_str().as_encoded_bytes().contains(&0) {
-            self.fault("DATA_DIR", "contains a NUL character");
-        }
         self.show("DATA_DIR", &data_dir.to_string_lossy());
         let cluster = self.read("CLUSTER_ID", args.cluster_id.as_deref(), |text| {
             // The value is not repeated: it may be the cluster key, pasted into the wrong line.
@@ -107,6 +113,31 @@ impl Reader {
             if bytes < 1 << 20 { Err("is less than 1 MiB".to_owned()) } else { Ok(bytes) }
         });
         NodeConfig { id, data_dir, cluster, zone, capacity }
+    }
+
+    /// Earlier releases took the text literally, quotes and all. A node that was stored there keeps its directory.
+    fn data_dir(&mut self, text: &str) -> PathBuf {
+        let (literal, cleaned) = (PathBuf::from(text), typed::path(text, self.home.as_deref()));
+        if !text.is_empty() && cleaned.as_ref() != Ok(&literal) && literal.join("identity.key").exists() {
+            self.warnings.push(format!(
+                "DATA_DIR: using the directory that is literally named {}, because it holds a node's data; stop the node and \
+                 move the data to the intended path",
+                parse::quoted(text)
+            ));
+            return literal;
+        }
+        cleaned.unwrap_or_else(|error| {
+            self.fault("DATA_DIR", format!("{} {error}", parse::quoted(text)));
+            literal
+        })
+    }
+
+    /// The file that a setting names: the text itself if there is such a file, else the cleaned path. A path that cannot be
+    /// cleaned is kept, so that the error from opening it shows what was typed.
+    fn file(&self, text: Option<&str>) -> Option<String> {
+        let text = text?;
+        let cleaned = typed::path(text, self.home.as_deref()).ok().filter(|_| !Path::new(text).exists());
+        Some(cleaned.map_or_else(|| text.to_owned(), |path| path.to_string_lossy().into_owned()))
     }
 
     fn network(&mut self, args: &NetworkArgs) -> NetworkConfig {
@@ -131,7 +162,11 @@ impl Reader {
                     |_| format!("{} is not host:gossip_port, such as 10.0.0.1:4000", parse::quoted(part));
                 part.parse::<Seed>().map_err(wrong)
             };
-            let seeds = parse::list(text).map(seed).collect::<Result<Vec<_>, _>>()?;
+            let seeds = parse::list(text)
+                .flat_map(|part| part.split([' ', ';']))
+                .filter(|part| !part.is_empty())
+                .map(seed)
+                .collect::<Result<Vec<_>, _>>()?;
             if seeds.len() > MAX_SEEDS {
                 Err(format!("lists more than {MAX_SEEDS} seeds"))
             } else {
@@ -168,11 +203,14 @@ impl Reader {
     }
 
     fn security(&mut self, args: &SecurityArgs, bind: IpAddr) -> SecurityConfig {
-        let cluster_keys = self.secrets(
+        let files = [&args.cluster_key_file, &args.api_token_file, &args.tls_cert_file, &args.tls_key_file];
+        let files = files.map(|text| self.file(text.as_deref()));
+        let [key_file, token_file, tls_cert_file, tls_key_file] = files.each_ref().map(Option::as_deref);
+        let mut cluster_keys = self.secrets(
             ("CLUSTER_KEY", args.cluster_key.as_deref()),
-            ("CLUSTER_KEY_FILE", args.cluster_key_file.as_deref()),
-            |text| {
-                let keys = parse::list(text).map(ClusterKey::parse).collect::<Result<Vec<_>, _>>()?;
+            ("CLUSTER_KEY_FILE", key_file),
+            |keys| {
+                let keys = keys.iter().copied().map(ClusterKey::parse).collect::<Result<Vec<_>, _>>()?;
                 if keys.len() > MAX_KEYS {
                     return Err(format!(
                         "there are more than {MAX_KEYS} keys: leave out those that no node uses any more"
@@ -181,28 +219,31 @@ impl Reader {
                 Ok(keys)
             },
         );
-        let api_tokens = self.secrets(
+        let (api_tokens, derived_keys) = self.secrets(
             ("API_TOKEN", args.api_token.as_deref()),
-            ("API_TOKEN_FILE", args.api_token_file.as_deref()),
-            |text| ApiTokens::parse(parse::list(text)),
+            ("API_TOKEN_FILE", token_file),
+            |tokens| {
+                let keys: Vec<_> =
+                    tokens.iter().copied().take(MAX_KEYS).map(ClusterKey::derived_from).collect();
+                Ok((ApiTokens::parse(tokens.iter().copied())?, keys))
+            },
         );
-        let certificate = self.certificate(args.tls_cert_file.as_deref(), args.tls_key_file.as_deref());
-        let anonymous = self.read("ANONYMOUS", Some(&args.anonymous), |text| match text {
-            "none" => Ok(Anonymous::None),
-            "read" => Ok(Anonymous::Read),
-            other => Err(format!("{} is neither none nor read", parse::quoted(other))),
-        });
+        let certificate = self.certificate(tls_cert_file, tls_key_file);
+        let anonymous =
+            self.read("ANONYMOUS", Some(&args.anonymous), |text| match text.to_ascii_lowercase().as_str() {
+                "none" => Ok(Anonymous::None),
+                "read" => Ok(Anonymous::Read),
+                other => Err(format!("{} is neither none nor read", parse::quoted(other))),
+            });
         let anonymous = anonymous.unwrap_or_default();
         // What is at fault already is not missing.
         let blamed = |name: &str| self.faults.iter().any(|fault| fault.variable.starts_with(name));
         let no_key = cluster_keys.is_empty() && !blamed("CLUSTER_KEY");
         let no_token = api_tokens.is_empty() && !blamed("API_TOKEN");
         if bind.is_loopback() {
-            if no_key && !api_tokens.is_empty() {
-                self.fault(
-                    "CLUSTER_KEY",
-                    "is required with an API token, or any node that somebody starts on this machine joins and serves all files: make one with `kepler key generate`",
-                );
+            // Without a key, any local process could join the cluster and bypass the token.
+            if no_key {
+                cluster_keys = derived_keys;
             }
         } else {
             if no_key {
@@ -218,9 +259,7 @@ impl Reader {
                 );
             }
         }
-        let files = [&args.cluster_key_file, &args.api_token_file, &args.tls_cert_file, &args.tls_key_file];
-        let files = files.into_iter().flatten();
-        let files = files.filter(|path| !path.is_empty()).map(PathBuf::from).collect();
+        let files = files.into_iter().flatten().map(PathBuf::from).collect();
         SecurityConfig { cluster_keys, api_tokens, anonymous, certificate, files }
     }
 
@@ -245,10 +284,9 @@ impl Reader {
     }
 
     fn timing(&mut self, args: &TimingArgs) -> TimingConfig {
-        let millis = Duration::from_millis;
         TimingConfig {
-            swim_period: millis(self.number("SWIM_PERIOD_MS", &args.swim_period_ms, 10..=60_000)),
-            ack_grace: millis(self.number("ACK_GRACE_MS", &args.ack_grace_ms, 0..=60_000)),
+            swim_period: self.millis("SWIM_PERIOD_MS", &args.swim_period_ms, 10..=60_000),
+            ack_grace: self.millis("ACK_GRACE_MS", &args.ack_grace_ms, 0..=60_000),
             repair_delay: self.secs("REPAIR_DELAY_SECS", &args.repair_delay_secs, 0),
             handoff_grace: self.secs("HANDOFF_GRACE_SECS", &args.handoff_grace_secs, 0),
             gc_grace: self.secs("GC_GRACE_SECS", &args.gc_grace_secs, 0),
@@ -259,10 +297,12 @@ impl Reader {
     }
 
     fn logs(&mut self, args: &LogArgs) -> LogConfig {
-        let format = self.read("LOG_FORMAT", Some(&args.log_format), |text| match text {
-            "text" => Ok(LogFormat::Text),
-            "json" => Ok(LogFormat::Json),
-            other => Err(format!("{} is neither text nor json", parse::quoted(other))),
+        let format = self.read("LOG_FORMAT", Some(&args.log_format), |text| {
+            match text.to_ascii_lowercase().as_str() {
+                "text" => Ok(LogFormat::Text),
+                "json" => Ok(LogFormat::Json),
+                other => Err(format!("{} is neither text nor json", parse::quoted(other))),
+            }
         });
         let filter = self.read("LOG_LEVEL", Some(&args.log_level), |text| {
             let wrong = |error| format!("{} is not a level or filter: {error}", parse::quoted(text));
@@ -278,7 +318,15 @@ impl Reader {
     }
 
     fn secs(&mut self, variable: &'static str, text: &str, low: u64) -> Duration {
-        Duration::from_secs(self.number(variable, text, low..=MAX_SECS))
+        let secs = self
+            .read(variable, Some(text), |text| parse::duration(text, Duration::from_secs(1), low..=MAX_SECS));
+        Duration::from_secs(secs.unwrap_or_default())
+    }
+
+    fn millis(&mut self, variable: &'static str, text: &str, bounds: RangeInclusive<u64>) -> Duration {
+        let millis =
+            self.read(variable, Some(text), |text| parse::duration(text, Duration::from_millis(1), bounds));
+        Duration::from_millis(millis.unwrap_or_default())
     }
 
     fn read<T>(
@@ -291,21 +339,20 @@ impl Reader {
         parse(text?).map_err(|message| self.fault(variable, message)).ok()
     }
 
-    /// Reads secrets from a variable or from the file that another names, never from both, nor from a flag.
+    /// Reads secrets from a variable or from the file that another names, never from both.
     fn secrets<T: Default>(
         &mut self,
         (variable, text): (&'static str, Option<&str>),
         (file_variable, path): (&'static str, Option<&str>),
-        parse: impl FnOnce(&str) -> Result<T, String>,
+        parse: impl FnOnce(&[&str]) -> Result<T, String>,
     ) -> T {
-        let is_flag = text.is_some() && self.sources.get(variable) == Some(&Source::Flag);
+        if self.sources.get(variable) == Some(&Source::Flag) {
+            self.warnings.push(format!(
+                "{variable} was given as a flag, which every user of this machine can read in the process list: set the \
+                 variable {variable}, or name a file in {file_variable}"
+            ));
+        }
         let (blamed, text) = match (text, path) {
-            _ if is_flag => (
-                variable,
-                Err(format!(
-                    "is a flag, which all users of this machine can read: set the variable {variable}, or name a file in {file_variable}"
-                )),
-            ),
             (Some(_), Some(_)) => {
                 (variable, Err(format!("is set and so is {file_variable}: keep one of them")))
             }
@@ -317,9 +364,15 @@ impl Reader {
                 return T::default();
             }
         };
-        let parsed = text.and_then(|text| match parse::list(&text).count() {
-            0 => Err("holds no secret".to_owned()),
-            count => Ok((parse(&text)?, count)),
+        let parsed = text.and_then(|text| {
+            let entries = if path.is_some() { typed::file_entries(&text) } else { typed::entries(&text) };
+            match entries.len() {
+                0 if path.is_some() => {
+                    Err("contains no secret; lines that start with # are comments".to_owned())
+                }
+                0 => Err("contains no secret".to_owned()),
+                count => Ok((parse(&entries)?, count)),
+            }
         });
         let (secrets, shown) = match parsed {
             Ok((secrets, count)) => (secrets, format!("(hidden, {count})")),
@@ -341,4 +394,21 @@ impl Reader {
     fn fault(&mut self, variable: &str, message: impl Into<String>) {
         self.faults.push(Fault { variable: variable.to_owned(), message: message.into() });
     }
+}
+
+/// Makes clap clean a setting's text, from a flag or a variable alike. Paths are cleaned later, because a path that exists
+/// exactly as typed is kept.
+fn cleaning(arg: clap::Arg) -> clap::Arg {
+    match arg.get_env().and_then(OsStr::to_str) {
+        Some(variable) if variable != "DATA_DIR" && !variable.ends_with("_FILE") => {
+            arg.value_parser(|text: &str| Ok::<_, Infallible>(typed::value(text).to_owned()))
+        }
+        _ => arg,
+    }
+}
+
+/// Whether a variable has a value. `DATA_DIR=""` with its quotes is an error, never a silent move to the default directory.
+fn is_set(variable: &str, value: &OsStr) -> bool {
+    let is_blank = value.to_str().is_some_and(|text| typed::value(text).is_empty());
+    if variable == "DATA_DIR" { !value.is_empty() } else { !is_blank }
 }

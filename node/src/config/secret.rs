@@ -33,6 +33,12 @@ impl ClusterKey {
     pub const fn expose(&self) -> &[u8; 32] {
         &self.0
     }
+
+    /// The key of a loopback cluster that has only this API token: a process that does not know the token cannot join.
+    /// Stored access keys are sealed with it, so the formula must never change.
+    pub(super) fn derived_from(token: &str) -> Self {
+        Self(sha256(format!("kepler-cluster-key-v1:{token}").as_bytes()))
+    }
 }
 
 impl fmt::Debug for ClusterKey {
@@ -81,6 +87,15 @@ impl ApiTokens {
     /// How many there are.
     pub fn len(&self) -> usize {
         self.digests.len()
+    }
+
+    /// 32 bits of a hash of each token, for members to compare theirs. Too few to confirm a guess.
+    pub fn fingerprints(&self) -> Vec<u32> {
+        let fingerprint = |digest: &[u8; 32]| {
+            let [a, b, c, d, ..] = sha256(digest);
+            u32::from_be_bytes([a, b, c, d])
+        };
+        self.digests.iter().map(fingerprint).collect()
     }
 
     /// Whether `presented` is one of the tokens; takes the same time whichever it is.

@@ -102,7 +102,7 @@ fn each_variable_refuses_what_it_cannot_be() {
     let many_seeds = vec!["a:1"; 65].join(",");
     let cases: &[(&str, &[&str])] = &[
         ("NODE_ID", &["A", "-a", "a b", "ä"]),
-        ("HTTP_PORT", &["x", "-1", "65536", "+1", "1.0", " 1"]),
+        ("HTTP_PORT", &["x", "-1", "65536", "+1", "1.0", "1 1"]),
         ("S3_PORT", &["x", "65536", "3000"]),
         ("GOSSIP_PORT", &["x", "65536"]),
         ("TRANSFER_PORT", &["x", "65536", "3000"]),
@@ -125,12 +125,12 @@ fn each_variable_refuses_what_it_cannot_be() {
         ("API_TOKEN_FILE", &["/nonexistent"]),
         ("TLS_CERT_FILE", &["/dev/null"]),
         ("TLS_KEY_FILE", &["/dev/null"]),
-        ("ANONYMOUS", &["write", "Read"]),
+        ("ANONYMOUS", &["write"]),
         ("SWIM_PERIOD_MS", &["9", "60001", "x"]),
         ("ACK_GRACE_MS", &["60001", "x"]),
         ("REPAIR_DELAY_SECS", &["x", "315360001"]),
         ("HANDOFF_GRACE_SECS", &["-1"]),
-        ("GC_GRACE_SECS", &["1h"]),
+        ("GC_GRACE_SECS", &["1 moon", "1.5s", "11y"]),
         ("FORGET_AFTER_SECS", &["0"]),
         ("SCRUB_INTERVAL_SECS", &["0"]),
         ("INVENTORY_INTERVAL_SECS", &["0"]),
@@ -196,28 +196,90 @@ fn off_loopback_a_key_is_required_and_a_token_unless_reads_are_open() {
 }
 
 #[test]
-fn a_token_keeps_nobody_out_without_a_key() {
-    let node = ("NODE_ID", "n");
-    let tokens = secret_file(TOKEN, 0o600);
-    for token in [("API_TOKEN", TOKEN), ("API_TOKEN_FILE", tokens.path().to_str().unwrap())] {
-        let error = parse(&[], &[node, token]).expect_err("any node on this machine could join");
-        assert_eq!(variables(&error), ["CLUSTER_KEY"]);
-        assert!(error.to_string().contains("kepler key generate"), "{error}");
-        assert!(parse(&[], &[node, token, ("CLUSTER_KEY", KEY)]).is_ok());
+fn a_token_alone_on_loopback_yields_the_cluster_key() {
+    let config = parse(&[], &[("NODE_ID", "n"), ("API_TOKEN", TOKEN)]).unwrap();
+    let keys: Vec<String> =
+        config.security.cluster_keys.iter().map(|key| hex::encode(key.expose())).collect();
+    assert_eq!(keys, ["c43b819c4764f13f714455d9dae7c247892507f5c11150a3f2170368ddea8428"]);
+    let config = parse(&[], &[("NODE_ID", "n"), ("API_TOKEN", TOKEN), ("CLUSTER_KEY", KEY)]).unwrap();
+    assert_eq!(hex::encode(config.security.cluster_keys[0].expose()), KEY);
+}
+
+#[test]
+fn a_secret_as_a_flag_is_accepted_with_a_warning() {
+    let env = [("NODE_ID", "n"), ("CLUSTER_KEY", KEY), ("API_TOKEN", TOKEN)];
+    assert!(parse(&[], &env).unwrap().warnings.is_empty());
+    for (flag, value, variable) in
+        [("--api-token", TOKEN, "API_TOKEN"), ("--cluster-key", KEY, "CLUSTER_KEY")]
+    {
+        let warnings = parse(&[flag, value], &env).unwrap().warnings.concat();
+        assert!(warnings.contains(&format!("{variable}_FILE")) && !warnings.contains(value), "{warnings}");
     }
 }
 
 #[test]
-fn a_secret_as_a_flag_is_refused_for_everybody_reads_the_process_list() {
-    let env = [("NODE_ID", "n"), ("CLUSTER_KEY", KEY), ("API_TOKEN", TOKEN)];
-    assert!(parse(&[], &env).is_ok());
-    for (flag, value, variable) in
-        [("--api-token", TOKEN, "API_TOKEN"), ("--cluster-key", KEY, "CLUSTER_KEY")]
-    {
-        let error = parse(&[flag, value], &env).expect_err(flag);
-        assert_eq!(variables(&error), [variable]);
-        assert!(
-            error.to_string().contains(&format!("{variable}_FILE")) && !error.to_string().contains(value)
+fn every_setting_is_cleaned_of_what_environment_files_leave_in_it() {
+    let tokens = secret_file(TOKEN, 0o600);
+    let env = [
+        ("NODE_ID", "n"),
+        ("DATA_DIR", "/nonexistent/data"),
+        ("CLUSTER_ID", &KEY[..32]),
+        ("ZONE", "attic"),
+        ("CAPACITY", "500 GB"),
+        ("HTTP_PORT", "8080"),
+        ("SEEDS", "a:1, b:2"),
+        ("BIND_ADDR", "::"),
+        ("CLUSTER_KEY", KEY),
+        ("API_TOKEN_FILE", tokens.path().to_str().unwrap()),
+        ("GC_GRACE_SECS", "60"),
+        ("LOG_LEVEL", "debug"),
+    ];
+    let clean = format!("{:?}", parse(&[], &env).unwrap());
+    for form in ["{}\r", " {} ", "\"{}\"", "'{}'\r", "{}  # environment", "\u{feff}{}"] {
+        let typed = env.map(|(variable, value)| (variable, form.replace("{}", value)));
+        assert_eq!(format!("{:?}", Config::parse_from(["kepler-node"], typed).unwrap()), clean, "{form:?}");
+    }
+    let env =
+        [("\u{feff}NODE_ID", "n"), ("S3_PORT", "\r"), ("GC_GRACE_SECS", "2h"), ("ACK_GRACE_MS", "1.5s")];
+    let config = parse(&[], &env).unwrap();
+    assert_eq!(config.network.s3_port, None);
+    assert_eq!((config.timing.gc_grace.as_secs(), config.timing.ack_grace.as_millis()), (7200, 1500));
+}
+
+#[test]
+fn a_data_directory_is_expanded_or_refused_and_one_in_use_is_never_left() {
+    let data_dir = |text| parse(&[], &[("NODE_ID", "n"), ("HOME", "/home/u"), ("DATA_DIR", text)]);
+    assert_eq!(data_dir("~/kepler").unwrap().node.data_dir, PathBuf::from("/home/u/kepler"));
+    for bad in ["\"\"", "\"/data", "~other/data", "/srv/$NODE_ID"] {
+        assert_eq!(variables(&data_dir(bad).unwrap_err()), ["DATA_DIR"], "{bad}");
+    }
+    let parent = tempfile::tempdir().unwrap();
+    let literal = parent.path().join("data\r");
+    std::fs::create_dir(&literal).unwrap();
+    std::fs::write(literal.join("identity.key"), KEY).unwrap();
+    let config = data_dir(literal.to_str().unwrap()).unwrap();
+    assert_eq!((&config.node.data_dir, config.warnings.len()), (&literal, 1));
+}
+
+#[test]
+fn comments_and_byte_order_marks_in_files_are_ignored() {
+    let ruler = "#".repeat(20);
+    let saved =
+        |text: &str| secret_file(&format!("\u{feff}{ruler}\n{text}\n# old\n").replace('\n', "\r\n"), 0o600);
+    let own = rcgen::generate_simple_self_signed(["nas.home".to_owned()]).unwrap();
+    let files = [KEY, TOKEN, &own.cert.pem(), &own.key_pair.serialize_pem()].map(saved);
+    let variables = ["CLUSTER_KEY_FILE", "API_TOKEN_FILE", "TLS_CERT_FILE", "TLS_KEY_FILE"];
+    let mut env: Vec<_> =
+        variables.into_iter().zip(files.iter().map(|f| f.path().to_str().unwrap())).collect();
+    env.push(("NODE_ID", "n"));
+    let security = parse(&[], &env).unwrap().security;
+    assert_eq!((security.cluster_keys.len(), security.api_tokens.len()), (1, 1));
+    assert!(security.api_tokens.accept(TOKEN.as_bytes()) && security.certificate.is_some());
+    for text in [ruler, "=".repeat(20)] {
+        let file = secret_file(&text, 0o600);
+        assert_eq!(
+            faults(&[], &[("NODE_ID", "n"), ("API_TOKEN_FILE", file.path().to_str().unwrap())]),
+            ["API_TOKEN_FILE"]
         );
     }
 }
@@ -236,7 +298,7 @@ fn secrets_come_from_private_files_too() {
     assert_eq!(config.security.cluster_keys.len(), 2);
     assert!(config.security.api_tokens.accept(TOKEN.as_bytes()));
 
-    for mode in [0o640, 0o604, 0o644, 0o620] {
+    for mode in [0o660, 0o604, 0o644, 0o620] {
         let open = secret_file(KEY, mode);
         let env = [node, ("CLUSTER_KEY_FILE", open.path().to_str().unwrap())];
         let error = parse(&[], &env).unwrap_err();
@@ -271,7 +333,7 @@ fn a_certificate_comes_with_its_own_key_from_a_private_file() {
     let is_for = |host: &str| certificate.is_for(&host.parse().unwrap());
     assert!(is_for("nas.home") && !is_for("home") && !is_for("10.0.0.1"));
     for (text, mode) in [
-        (own.key_pair.serialize_pem(), 0o640),
+        (own.key_pair.serialize_pem(), 0o644),
         (other.key_pair.serialize_pem(), 0o600),
         (own.cert.pem(), 0o600),
         ("nonsense".to_owned(), 0o600),

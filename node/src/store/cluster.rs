@@ -9,6 +9,7 @@ use kepler_protocol::identity::{ClusterId, DatabaseId};
 use kepler_protocol::replicator::rules::{Bound, Databases, Dropped};
 use kepler_protocol::roster::council::stored_cluster;
 use kepler_protocol::swim::{Record, Statement};
+use kepler_protocol::typed;
 use kepler_protocol::view::State;
 use rusqlite::{Connection, params};
 use tracing::warn;
@@ -172,8 +173,8 @@ impl Store {
     pub async fn is_home(&self, cluster: ClusterId) -> io::Result<bool> {
         self.on_disk(move |store| {
             let path = store.inner.layout.cluster();
-            match if_there(fs::read_to_string(&path))? {
-                Some(noted) => Ok(noted.trim_end() == cluster.to_string()),
+            match if_there(fs::read(&path))? {
+                Some(noted) => Ok(typed::lines(&typed::decode(&noted)).eq([cluster.to_string()])),
                 None => replace_file(&path, 0o600, format!("{cluster}\n").as_bytes()).map(|()| true),
             }
         })

@@ -1,0 +1,171 @@
+//! Durations and points in time as people write them.
+
+use std::time::{Duration, SystemTime};
+
+use jiff::civil::Time;
+use jiff::fmt::rfc2822;
+use jiff::fmt::temporal::Pieces;
+use jiff::tz::Offset;
+use jiff::{Span, SpanRelativeTo, Timestamp};
+
+use super::value;
+
+/// A duration has no calendar: a month is 30.44 days and a year 365.25.
+const MONTH_SECS: u64 = 2_630_016;
+const YEAR_SECS: u64 = 31_557_600;
+
+/// A text that is not a duration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("expected a duration with a unit, such as 90s, 12h, 1h30m or 7 days")]
+pub struct InvalidDuration;
+
+/// A text that is not a point in time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "expected an age, such as \"2d ago\", or a date with the year first, such as 2026-03-01 (UTC) or \
+     2026-03-01T12:00+01:00"
+)]
+pub struct InvalidTime;
+
+/// Parses `90s`, `1.5h`, `1h30m`, `2 days, 3 hours` or ISO 8601 (`PT1H`). `m` is a minute and `M` a month.
+///
+/// # Errors
+/// A number has no unit, a unit is unknown, or the duration is negative or too long.
+pub fn duration(text: &str) -> Result<Duration, InvalidDuration> {
+    let mut rest = value(text);
+    if rest == "0" {
+        return Ok(Duration::ZERO);
+    }
+    if rest.starts_with(['P', 'p']) {
+        return span_length(rest).ok_or(InvalidDuration);
+    }
+    let mut total = Duration::ZERO;
+    loop {
+        let (number, after) = take_while(rest, |c| c.is_ascii_digit() || c == '.');
+        let (unit, after) = take_while(after.trim_start(), char::is_alphabetic);
+        total = term(number, unit).and_then(|term| total.checked_add(term)).ok_or(InvalidDuration)?;
+        rest = after.trim_start_matches([' ', ',']);
+        if rest.is_empty() {
+            return Ok(total);
+        }
+    }
+}
+
+/// Parses an age (`2d`, `2d ago`, `yesterday`), an ISO 8601 or RFC 2822 date, or `@` and Unix seconds. A date without an
+/// offset is in UTC, and so are `today` and `yesterday`, which mean the start of that day.
+///
+/// # Errors
+/// It is none of these. `01/02/2026` is refused because it means different days in different countries.
+pub fn time(text: &str, now: SystemTime) -> Result<SystemTime, InvalidTime> {
+    const DAY: u64 = 86_400;
+    let text = value(text);
+    let since_epoch = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let since_midnight = Duration::new(since_epoch.as_secs() % DAY, since_epoch.subsec_nanos());
+    let age = match text.to_ascii_lowercase().as_str() {
+        "now" => Ok(Duration::ZERO),
+        "today" => Ok(since_midnight),
+        "yesterday" => Ok(since_midnight + Duration::from_secs(DAY)),
+        lower => duration(&text[..lower.strip_suffix("ago").map_or(text.len(), str::len)]),
+    };
+    match age {
+        Ok(age) => Ok(now - age.min(since_epoch)),
+        Err(InvalidDuration) => timestamp(text).and_then(|at| at.try_into().ok()).ok_or(InvalidTime),
+    }
+}
+
+fn timestamp(text: &str) -> Option<Timestamp> {
+    if let Some(seconds) = text.strip_prefix('@') {
+        return Timestamp::from_second(seconds.parse().ok()?).ok();
+    }
+    if let Ok(at) = rfc2822::DateTimeParser::new().parse_timestamp(text) {
+        return Some(at);
+    }
+    // `git log` and `ls --full-time` put a space before the offset.
+    let iso = text.trim_end_matches("UTC").trim_end().replace(" +", "+").replace(" -", "-");
+    let pieces = Pieces::parse(&iso).ok()?;
+    // A zone's name alone would need the machine's zone database; taking it for UTC would be wrong.
+    let offset =
+        pieces.to_numeric_offset().or(pieces.time_zone_annotation().is_none().then_some(Offset::UTC))?;
+    offset.to_timestamp(pieces.date().to_datetime(pieces.time().unwrap_or(Time::midnight()))).ok()
+}
+
+fn take_while(text: &str, wanted: impl Fn(char) -> bool) -> (&str, &str) {
+    text.split_at(text.find(|c| !wanted(c)).unwrap_or(text.len()))
+}
+
+/// One number with its unit. jiff names the units; its own grammar would refuse `1.5d` and `30m 1h`.
+fn term(number: &str, unit: &str) -> Option<Duration> {
+    let unit = if unit == "M" { "mo".to_owned() } else { unit.to_lowercase() };
+    let one = span_length(&format!("1{unit}"))?;
+    let nanos = (number.parse::<f64>().ok()? * one.as_nanos() as f64).round() as u128;
+    let secs = u64::try_from(nanos / 1_000_000_000).ok()?;
+    Some(Duration::new(secs, (nanos % 1_000_000_000) as u32))
+}
+
+fn span_length(text: &str) -> Option<Duration> {
+    let span: Span = text.parse().ok()?;
+    let (years, months) = (u64::try_from(span.get_years()).ok()?, u64::try_from(span.get_months()).ok()?);
+    let rest = span.years(0).months(0).to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
+    Duration::try_from(rest).ok()?.checked_add(Duration::from_secs(years * YEAR_SECS + months * MONTH_SECS))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_in_the_usual_spellings() {
+        for (text, secs) in [
+            ("0", 0),
+            ("90s", 90),
+            ("90min", 5_400),
+            ("1.5h", 5_400),
+            ("1h30m", 5_400),
+            ("30m 1h", 5_400),
+            ("PT1H30M", 5_400),
+            ("2 Days, 3 hours", 183_600),
+            ("'0.5d'\r", 43_200),
+            ("2w", 1_209_600),
+            ("1M", MONTH_SECS),
+            ("1 month", MONTH_SECS),
+            ("10y", 10 * YEAR_SECS),
+            ("2000msec", 2),
+        ] {
+            assert_eq!(duration(text), Ok(Duration::from_secs(secs)), "{text}");
+        }
+        for bad in
+            ["", "7", "d", "-1d", "-P1D", "1 fortnight", "1,5h", "1.2.3h", "2d ago", "99999999999999999999y"]
+        {
+            assert_eq!(duration(bad), Err(InvalidDuration), "{bad}");
+        }
+    }
+
+    #[test]
+    fn times_in_the_usual_spellings() {
+        const MARCH_1: u64 = 1_772_323_200;
+        let at = |secs| SystemTime::UNIX_EPOCH + Duration::from_secs(secs);
+        let (noon, now) = (MARCH_1 + 43_200, at(MARCH_1 + 43_200 + 86_400));
+        for (text, secs) in [
+            ("1d", noon),
+            ("1d ago", noon),
+            ("24 hours ago", noon),
+            ("yesterday", MARCH_1),
+            ("2026-03-01", MARCH_1),
+            ("2026-03-01 12:00", noon),
+            ("2026-03-01 12:00:00 UTC", noon),
+            ("2026-03-01T12:00:00.000Z", noon),
+            ("2026-03-01T13:00:00+01:00", noon),
+            ("2026-03-01 07:00:00 -0500", noon),
+            ("Sun, 01 Mar 2026 12:00:00 GMT", noon),
+            ("@1772366400", noon),
+            ("9999y", 0),
+        ] {
+            assert_eq!(time(text, now), Ok(at(secs)), "{text}");
+        }
+        for bad in
+            ["", "ago", "01/02/2026", "1.2.2026", "2026-02-30", "2026-03-01T12:00[Europe/Paris]", "soon"]
+        {
+            assert_eq!(time(bad, now), Err(InvalidTime), "{bad}");
+        }
+    }
+}
