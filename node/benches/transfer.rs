@@ -116,6 +116,7 @@ fn member(name: &str, port: u16) -> Member {
         transfer_port: port,
         http_port: 1,
         zone: None,
+        clock_unset: None,
         capacity: 1,
         version: "0".into(),
         level: kepler_protocol::level::CURRENT,

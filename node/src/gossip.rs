@@ -149,6 +149,16 @@ impl Handle {
         self.tell(|driver| driver.swim.set_keys(keys)).await
     }
 
+    /// Stops announcing that this node's clock is not set.
+    pub async fn clock_is_set(&self) -> Result<(), Stopped> {
+        self.tell(|driver| {
+            let mut metadata = driver.swim.own_record().statement().metadata.clone();
+            metadata.clock_unset = None;
+            driver.swim.set_metadata(metadata);
+        })
+        .await
+    }
+
     /// Replaces the seed addresses.
     pub async fn set_seeds(&self, seeds: Vec<SocketAddr>) -> Result<(), Stopped> {
         self.tell(|driver| driver.swim.set_seeds(seeds)).await

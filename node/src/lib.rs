@@ -19,6 +19,7 @@
 //! | [`throttle`] | the bound on background traffic |
 //! | [`tasks`], [`telemetry`] | tasks, logs and metrics |
 //! | `clock` | running time, which goes on while the machine sleeps |
+//! | `machine` | the identity of the machine, and its limit on open files |
 //! | `listen` | listening sockets, with IPv4 and IPv6 on `::` |
 
 mod clock;
@@ -26,6 +27,7 @@ pub mod config;
 pub mod gateway;
 pub mod gossip;
 mod listen;
+mod machine;
 pub mod node;
 pub mod replication;
 pub mod service;

@@ -81,6 +81,7 @@ impl Node {
     /// A port or the data directory is in use, a disk fails: the error names the setting.
     pub async fn start(config: Config, stop: CancellationToken) -> Result<Self> {
         let id = config.node.id;
+        crate::machine::raise_open_files_limit();
         let seeds = Seeds::resolve(&config.network.seeds).await;
         let advertised = connect::advertised(&config.network, &seeds.addresses()).await?;
         let listen = |what: &str, port: u16| {
@@ -122,6 +123,8 @@ impl Node {
             queue_grew.clone(),
         );
         service.set_cluster_keys(config.security.cluster_keys.clone());
+        service.set_api_tokens(&config.security.api_tokens);
+        tasks.spawn_awaited("clock", service.clone().await_clock());
         let latest = Arc::new(membership::Latest::default());
         let foreign = ForeignClusters::new(&config, handles.roster_status.clone(), catalog.clone());
         let events =

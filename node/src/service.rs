@@ -20,6 +20,7 @@ mod download;
 mod error;
 mod files;
 mod folders;
+mod host;
 mod keys;
 mod locks;
 mod manifests;
@@ -305,6 +306,7 @@ pub struct Service {
     /// Pages that it hashes for members.
     hashing: Arc<Semaphore>,
     keys: Arc<KnownKeys>,
+    token_fingerprints: Arc<Mutex<Vec<u32>>>,
     /// Writes that have room in quotas.
     under_way: Arc<Mutex<UnderWay>>,
     manifests: Arc<Manifests>,
@@ -346,6 +348,7 @@ impl Service {
             verifying: Arc::new(Semaphore::new(1)),
             hashing: Arc::new(Semaphore::new(2)),
             keys: Arc::default(),
+            token_fingerprints: Arc::default(),
             under_way: Arc::default(),
             manifests: Arc::default(),
         }

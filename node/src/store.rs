@@ -19,7 +19,9 @@ mod chunks;
 mod cluster;
 mod columns;
 mod direct;
+mod disk_quota;
 mod error;
+mod file_system;
 mod files;
 mod holdings;
 mod incoming;
@@ -62,6 +64,7 @@ pub use catalog::{Listed, Page};
 pub use chunks::{Entry, Held};
 pub use direct::ALIGNMENT;
 pub use error::{DatabaseError, DiskError, OpenError, ReadError, WriteError};
+pub use file_system::FileSystem;
 pub use files::replace_file;
 pub use incoming::Incoming;
 pub use open::{Config, Opened};
@@ -101,6 +104,7 @@ pub struct Store {
 
 struct Inner {
     layout: Layout,
+    file_system: FileSystem,
     min_free: u64,
     capacity: capacity::Capacity,
     packs: packs::Packs,

@@ -168,6 +168,7 @@ impl Node {
             transfer_port: self.addr.port(),
             http_port: 1,
             zone: None,
+            clock_unset: None,
             capacity: 1,
             version: "0".into(),
             level: kepler_protocol::level::CURRENT,

@@ -5,6 +5,7 @@
 mod access;
 mod cluster;
 mod events;
+mod host;
 mod operations;
 mod writing;
 
@@ -20,6 +21,7 @@ pub use crate::view::State as Status;
 pub use access::*;
 pub use cluster::*;
 pub use events::*;
+pub use host::*;
 pub use operations::*;
 pub use writing::*;
 

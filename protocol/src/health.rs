@@ -7,11 +7,13 @@
 //! | --- | --- |
 //! | `unavailable` | chunks without a reachable copy; names whose home replicas have no majority that can vote; no majority of the roster; the asked node is not admitted |
 //! | `at-risk` | chunks with one reachable copy where there should be more; a cluster of one that should keep several |
-//! | `degraded` | a member away, silent, not ready, or not compared with yet; an owner without its copy; fewer members than copies; copies owed for long; a disk that is full; repair or scrub paused |
+//! | `degraded` | a member away, silent, not ready, or not compared with yet; an owner without its copy; fewer members than copies; copies owed for long; a disk that is full; repair or scrub paused; a wrong clock; nodes on one machine without a common `ZONE`; members without a common API token |
 //! | `ok` | none of it. Chunks that move after a join or a farewell are no fault |
 //!
 //! A member counts as up if it answered the question, whatever the view says of it: that is what a
 //! client's request would meet.
+
+mod hosts;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -84,11 +86,20 @@ pub fn judge(facts: Facts<'_>, nodes: Vec<NodeHealth>) -> Health {
     if let Some(why) = facts.keys_at_risk {
         findings.degraded(why.to_owned());
     }
-    data(&facts, &health, &nodes, &mut findings);
-    voting(&facts, &nodes, &mut findings);
-    presence(&facts, &nodes, &mut findings);
-    work(&nodes, &health, &mut findings);
-    findings.conclude(Health { nodes, ..health })
+    let mut host_findings = Vec::new();
+    for (status, finding) in hosts::judge(&nodes, owners) {
+        let about = (finding.nodes.len() == 1).then(|| finding.nodes[0]);
+        findings.0.push((status, format!("{}: {}", finding.problem, finding.fix), about));
+        host_findings.push(finding);
+    }
+    // A node that its own clock cuts off knows nothing about the others, and must not blame them.
+    if !hosts::is_cut_off(&nodes) {
+        data(&facts, &health, &nodes, &mut findings);
+        voting(&facts, &nodes, &mut findings);
+        presence(&facts, &nodes, &mut findings);
+        work(&nodes, &health, &mut findings);
+    }
+    findings.conclude(Health { nodes, host_findings, ..health })
 }
 
 /// How long the copies that owners lack take, if it goes on like this: as long as the node that takes longest, and no less
@@ -181,7 +192,9 @@ fn voting(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
     let silent = silent_members(facts, nodes, roster);
     let is = verb(silent.len() as u64, "is", "are");
     let members = roster.members.len();
-    if members - silent.len() <= members / 2 {
+    // Members with an unset clock come back by themselves: advising to forget them would destroy replicas.
+    let awaited = nodes.iter().filter(|n| n.clock_unset && silent.contains(&n.node)).count();
+    if members - silent.len() + awaited <= members / 2 {
         findings.unavailable(format!(
             "{} of the {} of the roster {is} silent or {} lost their disks ({}): without a majority nobody joins, \
              and nothing is forgotten by itself. Start one; if their disks are lost for good: \

@@ -30,6 +30,7 @@
 //! | [`upload`] | what a write has left to do, from its first chunk to its end |
 //! | [`wire`] | frames and sealed datagrams, with their limits |
 //! | [`api`] | the JSON shapes of the HTTP API |
+//! | [`space`] | how many bytes of files a cluster can still store |
 //! | [`typed`] | settings, small files, durations and dates as people type them |
 //! | [`planted`] | bugs that tests plant to show that they find them |
 
@@ -61,6 +62,7 @@ pub mod replica;
 pub mod replicator;
 pub mod ring;
 pub mod roster;
+pub mod space;
 pub mod sums;
 pub mod swim;
 mod text;

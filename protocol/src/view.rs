@@ -92,6 +92,9 @@ pub struct Metadata {
     /// Failure zone; at most 63 bytes.
     #[n(5)]
     pub zone: Option<String>,
+    /// Set while its wall clock [was never set](crate::time::UnixMillis::is_unset). Such a node can gossip but cannot be asked.
+    #[n(24)]
+    pub clock_unset: Option<bool>,
     /// Bytes it offers.
     #[n(6)]
     pub capacity: u64,
@@ -203,6 +206,7 @@ impl Member {
             transfer_port: 4001,
             http_port: 4002,
             zone: None,
+            clock_unset: None,
             capacity: 1 << 30,
             version: String::new(),
             level: crate::level::CURRENT,

@@ -58,6 +58,12 @@ pub struct Load {
     /// Bytes of chunks stored.
     #[n(0)]
     pub used: u64,
+    /// Bytes of chunks that it still accepts. Releases before 0.2.0 do not report it.
+    #[n(1)]
+    pub room: Option<u64>,
+    /// Identifies the disk that limits `room`, which other nodes may share; `None` if `CAPACITY` is the limit.
+    #[n(2)]
+    pub disk: Option<u64>,
 }
 
 #[cfg(test)]
@@ -70,7 +76,7 @@ mod tests {
 
     #[test]
     fn any_answer_is_parsed_or_refused_and_later_fields_are_ignored() {
-        let examples = [minicbor::to_vec(Load { used: u64::MAX }).unwrap()];
+        let examples = [minicbor::to_vec(Load { used: u64::MAX, room: Some(1), disk: Some(2) }).unwrap()];
         let parse = |bytes: &[u8]| minicbor::decode::<Load>(bytes).ok();
         fuzz::bears_anything(&examples, MAX_CALL_BYTES, 2_000, parse);
         fuzz::trusts_no_length(&examples, parse);
@@ -82,14 +88,21 @@ mod tests {
     fn an_answer_is_written_and_read_as_recorded() {
         let write = |load: &Load| minicbor::to_vec(load).unwrap();
         let read = |bytes: &[u8]| minicbor::decode(bytes).ok();
-        recorded::hold(MESSAGES, "load.answer", &[Load { used: 7 }], |_| "Load".into(), write, read);
+        recorded::hold(
+            MESSAGES,
+            "load.answer",
+            &[Load { used: 7, ..Load::default() }, Load { used: 7, room: Some(8), disk: Some(9) }],
+            |_| "Load".into(),
+            write,
+            read,
+        );
     }
 
     proptest! {
         #[test]
         fn a_load_survives_the_wire(used in any::<u64>()) {
-            let bytes = minicbor::to_vec(Load { used }).unwrap();
-            prop_assert_eq!(minicbor::decode::<Load>(&bytes).unwrap(), Load { used });
+            let bytes = minicbor::to_vec(Load { used, ..Load::default() }).unwrap();
+            prop_assert_eq!(minicbor::decode::<Load>(&bytes).unwrap(), Load { used, ..Load::default() });
         }
     }
 }

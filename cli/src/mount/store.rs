@@ -272,7 +272,11 @@ impl Store {
             self.client.json::<Cluster>("/v1/cluster"),
             self.client.json::<Quotas>("/v1/quotas")
         );
-        let disks = cluster.ok().and_then(|Cluster { members, roster, .. }| {
+        let disks = cluster.ok().and_then(|Cluster { members, roster, space, .. }| {
+            if let Some(space) = space {
+                return Some((space.used.saturating_add(space.free), space.free));
+            }
+            // An older node, or a key that may not see usage: only the size of the disks is known.
             let copies = members.len().min(roster?.replication_factor.into()).max(1) as u64;
             let all = members.iter().map(|member| member.capacity / copies).fold(0, u64::saturating_add);
             let used = members.iter().map(|member| member.used / copies).fold(0, u64::saturating_add);

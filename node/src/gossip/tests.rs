@@ -21,6 +21,7 @@ fn config(name: &str, key: u8, seeds: Vec<SocketAddr>) -> Config {
                 transfer_port: 1,
                 http_port: 2,
                 zone: None,
+                clock_unset: None,
                 capacity: 1 << 30,
                 version: "test".into(),
                 level: kepler_protocol::level::CURRENT,

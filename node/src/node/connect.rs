@@ -82,6 +82,7 @@ pub(super) fn connect(
         transfer_port: transfer_addr.port(),
         http_port,
         zone: config.node.zone.clone(),
+        clock_unset: crate::clock::wall_clock().is_unset().then_some(true),
         capacity,
         version: kepler_version::VERSION.to_owned(),
         level: kepler_protocol::level::CURRENT,

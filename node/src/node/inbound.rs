@@ -5,7 +5,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kepler_protocol::chunk::{Chunk, ChunkId};
 use kepler_protocol::version::Dot;
-use kepler_protocol::wire::Load;
 use kepler_protocol::wire::operations::Question;
 use tokio::sync::mpsc;
 use tracing::{debug, warn};
@@ -55,9 +54,8 @@ pub(super) async fn answer(
             swarm::Service::Load => {
                 let store = store.clone();
                 tasks.spawn(async move {
-                    if let Ok(usage) = store.usage().await {
-                        let answer =
-                            minicbor::to_vec(Load { used: usage.bytes }).expect("a load of ours encodes");
+                    if let Ok(load) = store.load().await {
+                        let answer = minicbor::to_vec(load).expect("a load of ours encodes");
                         call.reply.send(answer.into());
                     }
                 });

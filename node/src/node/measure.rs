@@ -28,8 +28,8 @@ pub(super) async fn loads(handles: Handles, service: Service) {
     let Handles { me, store, swarm, view, tasks, .. } = handles;
     let mut last = me;
     loop {
-        if let Ok(usage) = store.usage().await {
-            service.heard_from(me, Some(usage.bytes));
+        if let Ok(load) = store.load().await {
+            service.heard_from(me, Some(load));
         }
         let now = view.borrow().clone();
         service.forget_strangers(&now);
@@ -39,8 +39,8 @@ pub(super) async fn loads(handles: Handles, service: Service) {
         futures::future::join_all(asked.into_iter().map(async |node| {
             let answer = swarm.call(node, swarm::Service::Load, Bytes::new(), LOAD_WITHIN).await;
             let load = answer.ok().and_then(|body| minicbor::decode::<Load>(&body).ok());
-            if let Some(Load { used }) = load {
-                service.heard_from(node, Some(used));
+            if load.is_some() {
+                service.heard_from(node, load);
             }
         }))
         .await;

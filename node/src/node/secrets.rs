@@ -90,6 +90,7 @@ async fn replace(
     handles.swarm.set_cluster_keys(keys);
     handles.gossip.set_keys(ring).await?;
     service.set_cluster_keys(security.cluster_keys.clone());
+    service.set_api_tokens(&security.api_tokens);
     gateway.access.set(Access { tokens: security.api_tokens.clone(), anonymous: security.anonymous });
     if let (Some(tls), Some(certificate)) = (&gateway.tls, &security.certificate) {
         tls.set(certificate.clone());

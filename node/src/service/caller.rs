@@ -313,6 +313,7 @@ impl Cluster for Guarded {
         // From one look to the next it tells how much others store.
         if !self.caller.may_all(Right::Read, "") {
             cluster.members.iter_mut().for_each(|member| member.used = 0);
+            cluster.space = None;
         }
         cluster
     }

@@ -14,8 +14,10 @@ use kepler_protocol::wire::operations::{self, Answer, Question, Told};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::Instant;
 
+use super::host::CLOCK_UNSET;
 use super::members::ring_info;
 use super::{Cluster, EventStream, OperatorError, ReadError, Service};
+use crate::clock::wall_clock;
 use crate::replication::catalog::CommandError;
 
 /// How long members that compare their chunks are waited for before they are called anything but well.
@@ -86,7 +88,8 @@ impl Cluster for Service {
         if self.catalog.is_stuck() {
             return Err("its disk is full".into());
         }
-        self.roster_status.borrow().standing().clone()
+        let standing = self.roster_status.borrow().standing().clone();
+        standing.map_err(|why| if wall_clock().is_unset() { CLOCK_UNSET.to_owned() } else { why })
     }
 
     /// Who has only begun to compare its chunks with the others is waited for a little: where there are few they are
@@ -185,13 +188,8 @@ impl Service {
         let roster = roster_status.roster().map(AsRef::as_ref);
         let mut asked = health::members(roster, &states);
         asked.insert(self.me);
-        let answers = self.ask(asked, &Question::Health).await;
+        let nodes = self.ask_health(asked, &view).await;
         let keys_at_risk = self.keys_at_risk().await;
-        let nodes = answers.into_iter().map(|(node, answer)| match answer {
-            // Whatever it says of itself, it is the node that was asked.
-            Some(Answer::Health(health)) => api::NodeHealth { node, answered: true, ..*health },
-            _ => api::NodeHealth::silent(node),
-        });
         // A halted node's own roster means nothing: it is judged as a node outside any cluster.
         let halted = self.catalog.is_halted().then(|| CommandError::Halted.to_string());
         let (roster, standing) = match &halted {
@@ -200,7 +198,7 @@ impl Service {
         };
         let successors = health::successors(roster, &view);
         let facts = Facts { roster, states: &states, successors: &successors, standing, keys_at_risk };
-        health::judge(facts, nodes.collect())
+        health::judge(facts, nodes)
     }
 
     /// Tells those who follow events when the word for the cluster's health changes, until the node stops.

@@ -13,8 +13,10 @@ use kepler_protocol::api;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::recent::{Counts, Happened};
+use kepler_protocol::space;
 use kepler_protocol::time::UnixMillis;
 use kepler_protocol::view::{Member, State, View};
+use kepler_protocol::wire::Load;
 use kepler_protocol::wire::operations::{
     self, Answer, Checked, Copied, CopyState, MAX_CHUNKS, MAX_DETAIL_BYTES, MAX_EVENT_BYTES, Page, Question,
     Told,
@@ -32,10 +34,10 @@ use crate::telemetry::Metrics;
 const HEARD_WITHIN: Duration = Duration::from_millis(500);
 
 /// How long a member has for an answer about itself.
-const ANSWER_WITHIN: Duration = Duration::from_secs(4);
+pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(4);
 
 /// Members asked at once.
-const ASKED_AT_ONCE: usize = 64;
+pub(super) const ASKED_AT_ONCE: usize = 64;
 
 /// The most members asked about the past: it is told for people, and each has an hour to tell.
 const MOST_ASKED: usize = 64;
@@ -49,8 +51,8 @@ const STEP: usize = 8;
 /// What was last heard from a member.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Heard {
-    /// Bytes of chunks that it said it stores.
-    used: u64,
+    /// What it last reported about its disk.
+    load: Load,
     /// By this node's wall clock; for display.
     at: Option<UnixMillis>,
 }
@@ -63,6 +65,7 @@ impl Service {
             health.queue_depth = queue.depth;
             health.queue_oldest_secs = queue.oldest.map(|oldest| oldest.as_secs());
         }
+        health.host = Some(self.own_host());
         Some(health)
     }
 
@@ -222,11 +225,11 @@ impl Service {
     }
 
     /// Notes that a member was heard from just now.
-    pub fn heard_from(&self, node: NodeId, used: Option<u64>) {
+    pub fn heard_from(&self, node: NodeId, load: Option<Load>) {
         let mut heard = self.heard.lock();
         let entry = heard.entry(node).or_default();
         entry.at = Some(wall_clock());
-        entry.used = used.unwrap_or(entry.used);
+        entry.load = load.unwrap_or(entry.load);
     }
 
     /// Forgets what was heard from nodes that are no members any more.
@@ -259,7 +262,7 @@ impl Service {
                 http_port: member.metadata.http_port,
                 zone: member.metadata.zone.clone(),
                 capacity: member.metadata.capacity,
-                used: heard.used,
+                used: heard.load.used,
                 version: member.metadata.version.clone(),
                 share: view.ring().share(&member.id),
                 last_seen,
@@ -273,7 +276,17 @@ impl Service {
             level: roster.level(&view),
             cluster_id: Some(roster.constants.cluster),
         });
-        api::Cluster { members: members.collect(), ring: ring_info(&view, roster_status), roster }
+        let load_of = |node: &NodeId| heard.get(node).map(|heard| heard.load).unwrap_or_default();
+        let loads = view.members().filter(|member| member.state.is_on_ring()).map(|member| {
+            let load = load_of(&member.id);
+            // A member that has not reported its room, or is too old to, is assumed to have no more than this node.
+            let offered = member.metadata.capacity.saturating_sub(load.used);
+            Load { room: load.room.or(Some(offered.min(load_of(&self.me).room.unwrap_or(offered)))), ..load }
+        });
+        let space = roster_status
+            .replicas()
+            .and_then(|(replicas, _)| space::of(&loads.collect::<Vec<_>>(), replicas));
+        api::Cluster { members: members.collect(), ring: ring_info(&view, roster_status), roster, space }
     }
 
     /// What is remembered of the last `millis`. Of events that are too many for an answer the latest.

@@ -58,6 +58,17 @@ pub enum OpenError {
         /// Its permission bits.
         mode: u32,
     },
+    /// The file system ignores file modes.
+    #[error(
+        "{path} is on a file system ({file_system}) that does not keep file permissions, such as exFAT, FAT or NTFS: \
+         put DATA_DIR on ext4, XFS, Btrfs or ZFS"
+    )]
+    NoPermissions {
+        /// The directory.
+        path: PathBuf,
+        /// The type of its file system.
+        file_system: &'static str,
+    },
     /// The identity key is not 64 hex digits.
     #[error("{0} is not an identity key: restore it, or start with an empty DATA_DIR")]
     Identity(PathBuf),
@@ -132,8 +143,7 @@ impl DatabaseError {
 
 impl From<DiskError> for DatabaseError {
     fn from(error: DiskError) -> Self {
-        let full = [io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded];
-        if full.contains(&error.source.kind()) { Self::Full } else { Self::Io(Arc::new(error)) }
+        if is_full(&error.source) { Self::Full } else { Self::Io(Arc::new(error)) }
     }
 }
 
@@ -180,10 +190,21 @@ pub enum WriteError {
     },
     /// The disk failed.
     #[error(transparent)]
-    Io(#[from] DiskError),
+    Io(DiskError),
     /// The database failed.
     #[error(transparent)]
     Database(#[from] DatabaseError),
+}
+
+impl From<DiskError> for WriteError {
+    fn from(error: DiskError) -> Self {
+        if is_full(&error.source) { Self::DiskFull { free: 0, reserve: 0 } } else { Self::Io(error) }
+    }
+}
+
+/// Whether a write failed for lack of space, on the disk or within a quota.
+pub(super) fn is_full(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
 /// Why a chunk was not read.

@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use kepler_protocol::node_id::NodeId;
+use kepler_protocol::typed;
 use parking_lot::Mutex;
 use rusqlite::{Connection, ErrorCode};
 use tokio::sync::Semaphore;
@@ -23,13 +24,14 @@ use super::chunks::insert_row;
 use super::cluster::find_home;
 use super::columns::{meta, saturate, set_meta};
 use super::error::{DatabaseError, DiskError, OpenError};
+use super::file_system::FileSystem;
 use super::files::{Layout, create_folders, if_there, replace_file, sync_folder};
 use super::packs::Packs;
 use super::release::finish_deletions;
 use super::scrub::scan;
 use super::writer::{Parts, Writer};
 use super::{DISK_SLOTS, Inner, MAX_INPUTS, MAX_JOBS, Meters, READERS, STRIPES, Store, in_background};
-use super::{blocks, catalog, check, quotas, rescue, room, schema};
+use super::{blocks, catalog, check, disk_quota, quotas, rescue, room, schema};
 use crate::clock::Clock;
 
 /// Settings of the store.
@@ -74,7 +76,12 @@ impl Store {
         create(&layout.quarantine())?;
         sweep(&layout)?;
         room::make_way(&layout);
-        let (identity, noted) = (identity(&layout)?, noted_epoch(&lock));
+        disk_quota::treat_as_full_disk();
+        let file_system = FileSystem::of(&layout)?;
+        let (identity, noted) = (identity(&layout, file_system)?, noted_epoch(&lock));
+        if let Some(warning) = file_system.warning() {
+            warn!("{warning}");
+        }
         let suspect = layout.suspect().exists().then(|| "it was found damaged while in use".to_owned());
         let taken = take_over(&config, &layout, noted, suspect).or_else(|error| match damage(&error) {
             Some(damage) => take_over(&config, &layout, noted, Some(damage)),
@@ -101,6 +108,7 @@ impl Store {
         let store = Self {
             inner: Arc::new(Inner {
                 layout,
+                file_system,
                 min_free: config.min_free,
                 capacity,
                 packs,
@@ -199,10 +207,11 @@ fn sweep(layout: &Layout) -> Result<(), DiskError> {
 }
 
 /// Reads the node's secret key, or makes one.
-fn identity(layout: &Layout) -> Result<[u8; 32], OpenError> {
+fn identity(layout: &Layout, file_system: FileSystem) -> Result<[u8; 32], OpenError> {
     let path = layout.identity();
     let mut seed = [0; 32];
     let Some(found) = if_there(fs::metadata(&path)).map_err(DiskError::when("read", &path))? else {
+        file_system.check(layout)?;
         getrandom::fill(&mut seed).map_err(|error| {
             DiskError::when("draw randomness for", &path)(io::Error::other(error.to_string()))
         })?;
@@ -212,10 +221,13 @@ fn identity(layout: &Layout) -> Result<[u8; 32], OpenError> {
     };
     let mode = found.permissions().mode() & 0o777;
     if mode & 0o077 != 0 {
+        // Advising chmod is useless where it has no effect.
+        file_system.check(layout)?;
         return Err(OpenError::IdentityMode { path, mode });
     }
-    let text = fs::read_to_string(&path).map_err(DiskError::when("read", &path))?;
-    hex::decode_to_slice(text.trim_end(), &mut seed).map_err(|_| OpenError::Identity(path))?;
+    let text = typed::decode(&fs::read(&path).map_err(DiskError::when("read", &path))?);
+    hex::decode_to_slice(typed::lines(&text).collect::<String>(), &mut seed)
+        .map_err(|_| OpenError::Identity(path))?;
     Ok(seed)
 }
 

@@ -11,14 +11,17 @@ use std::io;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
+use kepler_protocol::wire::Load;
 use rusqlite::Connection;
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 
 use super::Store;
 use super::columns::unsigned_at;
-use super::error::{DiskError, WriteError};
+use super::error::{DiskError, WriteError, is_full};
+use super::file_system::FileSystem;
 use super::files::Layout;
 use super::packs::IN_DATABASE;
+use crate::machine;
 
 /// Disk use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -74,6 +77,8 @@ impl Store {
     pub async fn usage(&self) -> Result<Usage, WriteError> {
         let (free, capacity) = self.on_disk(Self::space).await?;
         let reserve = self.reserve();
+        // Under a user quota the disk reports free space that this node may not use.
+        let free = if self.room() == Room::Enough { free } else { free.min(reserve) };
         let usage = self.query(move |db| {
             let free = free.saturating_add(spare_bytes(db)?);
             let mut totals = db.prepare_cached("SELECT chunks, bytes, names FROM totals")?;
@@ -84,6 +89,23 @@ impl Store {
             })?)
         });
         Ok(usage.await?.limited(self.inner.capacity.left()))
+    }
+
+    /// What members need to compute the cluster's free space.
+    ///
+    /// # Errors
+    /// The disk or the database failed.
+    pub async fn load(&self) -> Result<Load, WriteError> {
+        let usage = self.usage().await?;
+        let room = usage.free.saturating_sub(usage.reserve);
+        let disk = machine::kernel().map(|kernel| kernel ^ self.inner.file_system.device);
+        let is_disk_the_limit = self.inner.capacity.left().is_none_or(|left| left > room + LITTLE);
+        Ok(Load { used: usage.bytes, room: Some(room), disk: disk.filter(|_| is_disk_the_limit) })
+    }
+
+    /// The file system of the data directory.
+    pub fn file_system(&self) -> FileSystem {
+        self.inner.file_system
     }
 
     /// Bytes free and in all.
@@ -151,9 +173,18 @@ pub enum Room {
 
 /// Gives the ballast up where the disk has too little room for a start: a database that is opened makes files.
 pub(super) fn make_way(layout: &Layout) {
-    if !has_free(layout, BALLAST_BYTES) {
+    if !has_free(layout, BALLAST_BYTES) || is_over_quota(layout) {
         give_up_ballast(layout);
     }
+}
+
+/// Free space says nothing about a user quota; only an allocation does.
+fn is_over_quota(layout: &Layout) -> bool {
+    let path = layout.root.join("quota.tmp");
+    let allocated = fs::File::create_new(&path)
+        .and_then(|file| Ok(fallocate(&file, FallocateFlags::empty(), 0, LITTLE)?));
+    let _ = fs::remove_file(&path);
+    allocated.is_err_and(|error| is_full(&error))
 }
 
 fn has_free(layout: &Layout, bytes: u64) -> bool {
@@ -181,10 +212,11 @@ pub(super) fn restore_ballast(layout: &Layout) -> bool {
         .custom_flags(libc::O_NOFOLLOW)
         .open(&path)
         .and_then(|file| {
-            match fallocate(&file, FallocateFlags::empty(), 0, BALLAST_BYTES) {
-                // A disk that keeps no room for a file has none to give up.
-                Err(rustix::io::Errno::OPNOTSUPP) => file.set_len(BALLAST_BYTES),
-                other => other.map_err(io::Error::from),
+            // More than the ballast is allocated for a moment, to prove that a quota leaves enough as well.
+            match fallocate(&file, FallocateFlags::empty(), 0, ENOUGH_BYTES - LITTLE) {
+                // A file system without preallocation gets a sparse file, which frees nothing later.
+                Ok(()) | Err(rustix::io::Errno::OPNOTSUPP) => file.set_len(BALLAST_BYTES),
+                Err(errno) => Err(errno.into()),
             }
         });
     if taken.is_err() {

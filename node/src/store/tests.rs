@@ -407,6 +407,7 @@ async fn peers_are_remembered() {
             transfer_port: 5000,
             http_port: 3000,
             zone: None,
+            clock_unset: None,
             capacity: 1 << 30,
             version: String::new(),
             level: kepler_protocol::level::CURRENT,

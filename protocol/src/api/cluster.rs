@@ -4,7 +4,7 @@ use minicbor::{Decode, Encode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Bandwidth, Queued, Status};
+use super::{Bandwidth, HostFinding, HostStatus, Queued, Space, Status};
 use crate::chunk::ChunkId;
 use crate::identity::ClusterId;
 use crate::level::Level;
@@ -21,6 +21,9 @@ pub struct Cluster {
     /// The agreed list over which names are voted; absent before admission.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub roster: Option<RosterInfo>,
+    /// Used and free bytes; absent before admission, and for callers that may not read everything.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub space: Option<Space>,
 }
 
 /// A member as the answering node sees it.
@@ -185,6 +188,9 @@ pub struct Health {
     pub reasons: Vec<String>,
     /// For each reason the member that it is about, where that is one alone.
     pub about: Vec<Option<NodeId>>,
+    /// The reasons that concern clocks, machines and tokens, each with its fix.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub host_findings: Vec<HostFinding>,
     /// Each member of the roster or the view that is not gone for good.
     pub nodes: Vec<NodeHealth>,
     /// Chunks that an owner lacks.
@@ -296,6 +302,14 @@ pub struct NodeHealth {
     #[n(17)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repair: Option<RepairProgress>,
+    /// Its machine. Releases before 0.2.0 do not report it.
+    #[n(20)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<HostStatus>,
+    /// Whether gossip says that its clock was never set, so that it cannot open connections.
+    #[cbor(skip)]
+    #[serde(skip)]
+    pub clock_unset: bool,
     /// For how long it has been `comparing`, in seconds.
     #[n(18)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -333,6 +347,8 @@ impl NodeHealth {
             fetching: Vec::new(),
             comparing: false,
             repair: None,
+            host: None,
+            clock_unset: false,
             comparing_secs: None,
             room_left: None,
         }

@@ -342,3 +342,65 @@ fn keys_that_a_change_of_the_cluster_key_would_end_are_no_small_thing() {
     };
     assert!(judge(facts, vec![]).reasons.contains(&"they are sealed".to_owned()));
 }
+
+/// The health of a cluster whose members all answer, with the hosts that `host` describes.
+fn with_hosts(members: usize, host: impl Fn(usize) -> crate::api::HostStatus) -> Health {
+    health(members, &[], |n, node| node.host = Some(host(n)))
+}
+
+#[test]
+fn the_clock_that_disagrees_with_the_majority_is_named() {
+    let clocks = |offsets: &[i64]| {
+        with_hosts(offsets.len(), |n| crate::api::HostStatus {
+            clock_offset_ms: offsets[n],
+            ..Default::default()
+        })
+    };
+    assert_eq!(clocks(&[0, 59_000, -900]).status, HealthStatus::Ok);
+    let asked_is_wrong = clocks(&[0, 7_200_000, 7_200_300]);
+    assert_eq!(
+        (asked_is_wrong.status, &asked_is_wrong.about),
+        (HealthStatus::Degraded, &vec![Some(id("n0"))])
+    );
+    assert!(reasons(&asked_is_wrong).contains("clock of n0 is 2 hours behind"), "{asked_is_wrong:?}");
+    assert!(reasons(&clocks(&[0, 300_000])).contains("clocks of n0, n1 differ by 5 minutes"));
+}
+
+#[test]
+fn a_node_with_an_unset_clock_blames_no_other() {
+    let health = health(3, &[1, 2], |_, node| node.clock_unset = true);
+    assert_eq!((health.status, &health.about), (HealthStatus::Unavailable, &vec![Some(id("n0"))]));
+    assert!(reasons(&health).contains("clock of n0 is not set"), "{health:?}");
+}
+
+#[test]
+fn nodes_on_one_machine_are_named_until_they_share_a_zone() {
+    let named = |kernels: [u64; 4], addrs: [u8; 4], zones: [&str; 4]| {
+        let health = with_hosts(4, |n| crate::api::HostStatus {
+            kernel: Some(kernels[n]),
+            addr: Some([10, 0, 0, addrs[n]].into()),
+            zone: Some(zones[n].to_owned()).filter(|zone| !zone.is_empty()),
+            ..Default::default()
+        });
+        health.host_findings.into_iter().flat_map(|finding| finding.nodes).collect::<Vec<_>>()
+    };
+    let pair = [id("n0"), id("n1")];
+    assert_eq!(named([1, 1, 2, 3], [1, 2, 3, 4], [""; 4]), pair, "two containers");
+    assert_eq!(named([1, 1, 2, 3], [1, 1, 3, 4], ["a", "b", "c", "d"]), pair);
+    assert_eq!(named([1; 4], [1, 1, 3, 4], [""; 4]), pair);
+    assert_eq!(named([1, 1, 2, 3], [1, 1, 3, 4], ["a", "a", "", ""]), []);
+    assert_eq!(named([1, 2, 3, 4], [1; 4], [""; 4]), [], "one private address in several homes");
+    assert_eq!(named([1; 4], [1; 4], [""; 4]), [], "a development cluster");
+}
+
+#[test]
+fn differing_tokens_degrade_a_cluster_unless_one_works_everywhere() {
+    let tokens = |lists: [&[u32]; 3]| {
+        let health =
+            with_hosts(3, |n| crate::api::HostStatus { tokens: lists[n].to_vec(), ..Default::default() });
+        (health.status, health.host_findings.len())
+    };
+    assert_eq!(tokens([&[1, 2], &[2, 1], &[]]), (HealthStatus::Ok, 0));
+    assert_eq!(tokens([&[1], &[1, 2], &[1]]), (HealthStatus::Ok, 1));
+    assert_eq!(tokens([&[1], &[1], &[2]]), (HealthStatus::Degraded, 1));
+}

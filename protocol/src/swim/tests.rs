@@ -45,6 +45,7 @@ fn config(name: &str, port: u16) -> Config {
             transfer_port: 5000,
             http_port: 3000,
             zone: None,
+            clock_unset: None,
             capacity: 1 << 30,
             version: "1".into(),
             level: crate::level::CURRENT,

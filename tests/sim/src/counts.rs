@@ -140,6 +140,7 @@ impl World {
                 transfer_port: 2,
                 http_port: 3,
                 zone: None,
+                clock_unset: None,
                 capacity: 1 << 30,
                 version: String::new(),
                 level: kepler_protocol::level::CURRENT,

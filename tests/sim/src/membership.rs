@@ -273,6 +273,7 @@ impl Net {
                 transfer_port: 5000,
                 http_port: 3000,
                 zone: None,
+                clock_unset: None,
                 capacity: 1 << 30,
                 version: "0.1.0".into(),
                 level: kepler_protocol::level::CURRENT,

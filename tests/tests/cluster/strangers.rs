@@ -110,6 +110,7 @@ impl Stranger {
             transfer_port: addr.port(),
             http_port: 1,
             zone: None,
+            clock_unset: None,
             capacity: CAPACITY,
             version: "0.1.0".into(),
             level,

@@ -103,6 +103,7 @@ const RingInfo = object({ version: text, digest: text });
 export const Cluster = object({
 	members: list(Member),
 	ring: RingInfo,
+	space: maybe(object({ used: number, free: number })),
 	roster: maybe(
 		object({ number: number, members: list(text), replication_factor: maybe(number), forget_after_secs: maybe(number), level: maybe(number), cluster_id: maybe(text) })
 	)
@@ -124,6 +125,7 @@ export const NodeHealth = object({
 	node: text,
 	answered: flag,
 	comparing: maybe(flag),
+	host: maybe(object({ clock: text, clock_offset_ms: number, file_system: text, file_system_warning: maybe(text), open_files_limit: number })),
 	under_replicated: maybe(number),
 	single_copy: maybe(number),
 	missing: maybe(number),
@@ -157,6 +159,7 @@ export const Health = object({
 	status: HealthWord,
 	reasons: list(text),
 	about: maybe(list(maybe(text))),
+	host_findings: maybe(list(object({ kind: text, nodes: list(text), problem: text, fix: text }))),
 	nodes: list(NodeHealth),
 	under_replicated: number,
 	single_copy: number,

@@ -215,11 +215,8 @@ impl DavFileSystem for Tree {
 
     fn get_quota(&self) -> FsFuture<'_, (u64, Option<u64>)> {
         async move {
-            let status = self.services.status().await.map_err(|error| self.trouble.unread(error))?;
-            let storage = status.storage;
-            // Who may not know it is told nothing, and not that there is no room.
-            let disk = Some((storage.bytes, storage.free.saturating_sub(storage.reserve)))
-                .filter(|disk| *disk != (0, 0));
+            // A caller that may not see the cluster's space is told nothing, rather than that there is none.
+            let disk = self.services.cluster().await.space.map(|space| (space.used, space.free));
             let quotas = self.services.quotas().await.map_err(|error| self.trouble.unread(error))?;
             let here = format!("{}/", self.path);
             let around = quotas.iter().filter(|quota| here.starts_with(quota.folder.as_str()));

@@ -509,7 +509,7 @@ impl Cluster for Fake {
 
     async fn cluster(&self) -> api::Cluster {
         let ring = self.ring().ring;
-        api::Cluster { members: vec![], ring, roster: None }
+        api::Cluster { members: vec![], ring, roster: None, space: None }
     }
 
     fn ring(&self) -> api::RingDump {

@@ -117,6 +117,7 @@ fn a_second_node() -> Input {
         transfer_port: 4001,
         http_port: 4002,
         zone: None,
+        clock_unset: None,
         capacity: 1 << 30,
         version: String::new(),
         level: kepler_protocol::level::CURRENT,

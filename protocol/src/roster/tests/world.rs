@@ -37,6 +37,7 @@ pub fn metadata(key: [u8; 32], level: Level) -> Metadata {
         transfer_port: 1,
         http_port: 1,
         zone: None,
+        clock_unset: None,
         // Least tokens: councils do not look at this ring.
         capacity: 1,
         version: String::new(),

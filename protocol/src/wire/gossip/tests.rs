@@ -21,6 +21,7 @@ fn statement(name: &str, key: &SigningKey) -> Statement {
             transfer_port: 5000,
             http_port: 3000,
             zone: Some("z".repeat(63)),
+            clock_unset: None,
             capacity: u64::MAX,
             version: "v".repeat(31),
             level: crate::level::CURRENT,

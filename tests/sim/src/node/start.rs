@@ -89,6 +89,7 @@ impl Node {
                 transfer_port: 5000,
                 http_port: 3000,
                 zone,
+                clock_unset: None,
                 capacity: 1 << 30,
                 version: String::new(),
                 level: kepler_protocol::level::CURRENT,
