@@ -16,7 +16,7 @@ skip() { echo "skipped, not here: $*" >&2; exit 1; }
 
 demand() {
   for program; do
-    command -v "$program" >/dev/null || skip "$program; as root on Debian, make test installs it"
+    command -v "$program" >/dev/null || skip "$program; as root on Debian, tests/install installs it"
   done
 }
 

@@ -89,7 +89,7 @@ fn the_unit_and_the_compose_file_set_variables_that_exist() -> Result<()> {
         ensure!(help.contains(&flag(name)), "kepler-node does not know {name}");
         count += 1;
     }
-    ensure!(count >= 8, "only {count} variables found");
+    ensure!(count >= 10, "only {count} variables found");
     println!("examples: {count} variables of the unit and the compose file");
     Ok(())
 }

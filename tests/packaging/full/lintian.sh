@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The Debian package has no errors or warnings from lintian.
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../lib.sh"
 demand dpkg-deb lintian
 
 package "$built"
