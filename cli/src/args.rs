@@ -4,7 +4,9 @@ mod access;
 mod cluster;
 mod files;
 mod mount;
+mod prefix;
 mod sync;
+mod transfer;
 
 use std::path::PathBuf;
 
@@ -17,7 +19,8 @@ pub use self::access::{Create, Key, Share};
 pub use self::cluster::{Cluster, Dev, Steer};
 pub use self::files::{Append, Copy, Durability, Find, Get, Most, Put, Replace};
 pub use self::mount::{Mount, from_fstab};
-pub use self::sync::Sync;
+pub use self::prefix::in_store;
+pub use self::sync::{RuleArg, Sync};
 
 /// Store files on a few unreliable machines, without a leader.
 #[derive(Parser, Debug)]
@@ -117,6 +120,7 @@ In /etc/fstab:
   kepler watch inbox | while read -r _; do kepler sync kepler:inbox ./inbox; done")]
     Watch {
         /// The folder [default: everything].
+        #[arg(value_parser = prefix::path)]
         folder: Option<String>,
     },
     /// Print files to standard output, each chunk only after it was verified.
@@ -125,7 +129,7 @@ In /etc/fstab:
   kepler cat part-1 part-2 | tar x")]
     Cat {
         /// The files.
-        #[arg(required = true)]
+        #[arg(required = true, value_parser = prefix::name)]
         names: Vec<Name>,
     },
     /// List names, as the node knows them.
@@ -137,6 +141,7 @@ In /etc/fstab:
   kepler ls -r --json | jq -r '.files[].name'")]
     Ls {
         /// Only names in this folder.
+        #[arg(value_parser = prefix::path)]
         prefix: Option<String>,
         /// Go into folders.
         #[arg(short, long)]
@@ -151,6 +156,7 @@ In /etc/fstab:
   kepler du photos --depth 1           each folder in photos, then all of it")]
     Du {
         /// Only what is in this folder.
+        #[arg(value_parser = prefix::path)]
         prefix: Option<String>,
         /// Show folders so many levels down too.
         #[arg(short, long, default_value_t = 0)]
@@ -169,11 +175,17 @@ In /etc/fstab:
   kepler rm docs/a.txt --version node-b.8311d712c8213e9a.1     one side of a conflict")]
     Rm {
         /// The files, or with -r the folders.
-        #[arg(required = true)]
+        #[arg(required = true, value_parser = prefix::path)]
         names: Vec<String>,
         /// Delete everything in the folders.
         #[arg(short, long)]
         recursive: bool,
+        /// Do not ask before deleting a folder.
+        #[arg(short, long)]
+        force: bool,
+        /// List what would be deleted, without deleting it.
+        #[arg(short = 'n', long)]
+        dry_run: bool,
         /// Delete only this version, such as a conflict.
         #[arg(long, conflicts_with = "recursive")]
         version: Option<String>,
@@ -186,6 +198,7 @@ In /etc/fstab:
   kepler stat docs/a.txt")]
     Stat {
         /// The file.
+        #[arg(value_parser = prefix::name)]
         name: Name,
     },
     /// Make folders, which stay when nothing is in them. Others come and go with their files.
@@ -194,7 +207,7 @@ In /etc/fstab:
   kepler mkdir phone --quota 200GB")]
     Mkdir {
         /// The folders.
-        #[arg(required = true)]
+        #[arg(required = true, value_parser = prefix::path)]
         names: Vec<String>,
         /// One that is there is no failure.
         #[arg(short, long)]
@@ -212,6 +225,7 @@ In /etc/fstab:
   kepler quota photos none")]
     Quota {
         /// The folder.
+        #[arg(value_parser = prefix::path)]
         folder: Option<String>,
         /// How much its files may have together, such as 200GB; `none` is as much as there is room for.
         #[arg(value_name = "SIZE", requires = "folder")]
@@ -267,6 +281,7 @@ In /etc/fstab:
   kepler locate docs/a.txt --json | jq -c '.[] | [.cid, .owners]'")]
     Locate {
         /// The file.
+        #[arg(value_parser = prefix::name)]
         name: Name,
         /// Show also where its chunks would belong if this member were down.
         #[arg(long, value_name = "NODE")]

@@ -6,6 +6,7 @@ mod nodes;
 mod tls;
 mod watchdog;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
@@ -23,6 +24,7 @@ pub use self::json::read_json;
 use self::nodes::{ANY_NODE, Nodes};
 use self::watchdog::AnsweredBy;
 use crate::address;
+use crate::bandwidth::{Limiter, Rate};
 use crate::exit::Failure;
 use crate::login::{Given, Login};
 
@@ -70,6 +72,8 @@ pub struct Client {
     login: Login,
     /// See [`Client::watchful`].
     is_watchful: bool,
+    /// See [`Client::limited`].
+    pub limiter: Option<Arc<Limiter>>,
 }
 
 impl Client {
@@ -95,7 +99,7 @@ impl Client {
         let http = builder().read_timeout(SILENCE).build().context(trust.advice())?;
         // A read timeout runs while a body is sent, and would end every upload that takes longer.
         let upload = builder().build().context(trust.advice())?;
-        Ok(Self { http, upload, nodes, login: login.clone(), is_watchful: false })
+        Ok(Self { http, upload, nodes, login: login.clone(), is_watchful: false, limiter: None })
     }
 
     /// A client for addresses that may have been copied from a page of the web UI. A path such as `/files` can also be the
@@ -144,6 +148,16 @@ impl Client {
         let others = members.iter().filter(|member| member.http_port != 0).map(url).filter(|url| *url != own);
         let urls: Vec<String> = std::iter::once(own.clone()).chain(others).collect();
         Self::new(&Login { url: urls.join(","), ..self.login.clone() }).unwrap_or(self)
+    }
+
+    /// The same client, with all its uploads and downloads together limited to `rate`.
+    pub fn limited(&self, rate: Option<Rate>) -> Self {
+        Self { limiter: rate.and_then(Limiter::new).map(Arc::new), ..self.clone() }
+    }
+
+    /// Waits until the limit lets a transfer of `bytes` start. Hold the result until it ends.
+    pub async fn admit(&self, bytes: Option<u64>) -> Option<tokio::sync::SemaphorePermit<'_>> {
+        Some(self.limiter.as_ref()?.admit(bytes).await)
     }
 
     /// The path of a file.
@@ -312,6 +326,9 @@ impl Client {
     /// As [`Client::send`], and [`Failure::Untrusted`].
     pub async fn chunk(&self, id: ChunkId) -> Result<Chunk> {
         let (_, bytes) = self.read(self.request(Method::GET, &format!("/v1/chunks/{id}")), MAX_CHUNK).await?;
+        if let Some(limiter) = &self.limiter {
+            limiter.pace(0).await;
+        }
         Ok(Chunk::verify(id, bytes).map_err(|corrupt| Failure::Untrusted(corrupt.to_string()))?)
     }
 

@@ -18,7 +18,9 @@ mod operate;
 mod put;
 mod quota;
 mod relocate;
+mod remove;
 mod sync;
+mod target;
 mod verify;
 mod watch;
 
@@ -30,6 +32,7 @@ use serde_json::json;
 
 use crate::args::{self, Args, Command};
 use crate::client::Client;
+use crate::confirm::is_interactive;
 use crate::login::{Given, Login, path};
 use crate::output::Output;
 
@@ -70,7 +73,13 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Mount(mount) => mount::run(client, output, mount).await,
         Command::Watch { folder } => watch::run(client, output, &folder.unwrap_or_default()).await,
         Command::Sync(sync) => sync::run(&client, output, sync).await,
-        Command::Rm { names, recursive, version, durability } => {
+        Command::Rm { names, recursive, version, dry_run: true, .. } => {
+            remove::dry_run(&client, output, &names, recursive, version.as_deref()).await
+        }
+        Command::Rm { names, recursive, version, durability, force, .. } => {
+            if recursive && !force && is_interactive(output.is_json()) {
+                remove::confirm(&client, output, &names).await?;
+            }
             names::rm(&client, output, &names, recursive, version.as_deref(), durability).await
         }
         Command::Stat { name } => names::stat(&client, output, &name).await,

@@ -1,4 +1,4 @@
-//! Whether what is there already is replaced.
+//! Questions to a person at a terminal before something is replaced or deleted. Scripts are never asked.
 
 use std::io::{BufRead as _, IsTerminal as _, Write as _};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -34,11 +34,10 @@ pub enum Policy {
 impl Confirm {
     /// By the flags; without any, a person at a terminal is asked.
     pub fn new(flags: Replace, json: bool) -> Self {
-        let person = !json && std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
         let policy = match flags {
             Replace { force: true, .. } => Policy::Replace,
             Replace { no_clobber: true, .. } => Policy::Leave,
-            _ if person => Policy::Ask,
+            _ if is_interactive(json) => Policy::Ask,
             _ => Policy::Replace,
         };
         Self { policy, all: AtomicBool::new(false), turn: Mutex::new(()) }
@@ -60,16 +59,7 @@ impl Confirm {
         }
         let hidden = bar.is_hidden();
         bar.set_draw_target(ProgressDrawTarget::hidden());
-        let question = format!("\r\u{1b}[Kreplace {}? (y)es, (n)o, (a)ll: ", visible(what));
-        // Transfers go on while a person thinks; and nobody waits for this thread when the program ends.
-        let (sender, answer) = oneshot::channel();
-        std::thread::spawn(move || {
-            let mut line = String::new();
-            let asked = std::io::stderr().write_all(question.as_bytes());
-            let read = asked.and_then(|()| std::io::stdin().lock().read_line(&mut line));
-            let _ = sender.send(read.map(|_| line));
-        });
-        let answer = answer.await??.trim().to_lowercase();
+        let answer = ask(&format!("replace {what}? (y)es, (n)o, (a)ll:")).await?;
         if !hidden {
             bar.set_draw_target(ProgressDrawTarget::stderr());
             bar.enable_steady_tick(Duration::from_millis(200));
@@ -78,4 +68,33 @@ impl Confirm {
         self.all.fetch_or(all, Ordering::Relaxed);
         Ok(all || matches!(answer.as_str(), "y" | "yes"))
     }
+}
+
+/// Whether a person is there to answer a question.
+pub fn is_interactive(json: bool) -> bool {
+    !json && std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
+}
+
+/// Asks whether to go on.
+///
+/// # Errors
+/// The answer is not yes, or standard input cannot be read.
+pub async fn require_yes(question: &str) -> Result<()> {
+    let answer = ask(&format!("{question} [y/N]")).await?;
+    anyhow::ensure!(matches!(answer.as_str(), "y" | "yes"), "cancelled: nothing was changed");
+    Ok(())
+}
+
+/// Prints a prompt and returns the answer in lower case.
+async fn ask(prompt: &str) -> Result<String> {
+    let prompt = format!("\r\u{1b}[K{} ", visible(prompt));
+    // A detached thread: transfers continue meanwhile, and the program can exit without an answer.
+    let (sender, answer) = oneshot::channel();
+    std::thread::spawn(move || {
+        let mut line = String::new();
+        let asked = std::io::stderr().write_all(prompt.as_bytes());
+        let read = asked.and_then(|()| std::io::stdin().lock().read_line(&mut line));
+        let _ = sender.send(read.map(|_| line));
+    });
+    Ok(answer.await??.trim().to_lowercase())
 }

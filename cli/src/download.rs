@@ -1,9 +1,12 @@
 //! A file's way from a node to the disk: every chunk is verified against the file's root CID here, so a gateway that lies is
 //! caught, and a fetch that broke off goes on where it ended.
 
+mod sparse;
+
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
-use std::io::{Read, Seek as _, SeekFrom, Write};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::io::{Read, Write};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
@@ -15,10 +18,14 @@ use kepler_protocol::manifest::Walk;
 use kepler_protocol::name::Name;
 use percent_encoding::percent_decode_str;
 use reqwest::Method;
+use tokio::sync::{Mutex, MutexGuard};
+use unicode_normalization::UnicodeNormalization as _;
 
+use self::sparse::Sparse;
 use crate::client::Client;
 use crate::exit::Failure;
 use crate::folder::Folder;
+use crate::item::Time;
 use crate::output::size;
 
 /// Chunks on their way at the same time.
@@ -38,12 +45,16 @@ pub struct Remote {
     pub link: Option<String>,
     /// By which name it may be read where the node gives no chunks; none where only the CID counts.
     pub name: Option<Name>,
+    /// The permission bits that were stored with it.
+    pub mode: Option<u32>,
+    /// The modification time that was stored with it.
+    pub mtime: Option<Time>,
 }
 
 impl Remote {
     /// Of a file of which a listing told.
     pub const fn listed(root: ChunkId, size: u64) -> Self {
-        Self { root, size, version: None, age: None, link: None, name: None }
+        Self { root, size, version: None, age: None, link: None, name: None, mode: None, mtime: None }
     }
 }
 
@@ -51,6 +62,7 @@ impl Remote {
 pub struct Fetched<'a> {
     folder: &'a Folder,
     partial: OsString,
+    _turn: MutexGuard<'static, ()>,
     /// The file.
     pub file: File,
     /// How many bytes of it were there already.
@@ -111,22 +123,25 @@ pub async fn look_up(client: &Client, name: &Name, version: Option<&str>) -> Res
     let missing = |what: &str| Failure::Untrusted(format!("its answer has no usable {what}"));
     let date = |name: &str| header(name).and_then(|date| httpdate::parse_http_date(date).ok());
     let (now, written) = (date("date"), date("last-modified"));
+    let attribute = |key| attribute(header("kepler-attributes")?, key);
     Ok(Remote {
         root: header("kepler-cid").and_then(|v| v.parse().ok()).ok_or_else(|| missing("Kepler-Cid"))?,
         size: header("content-length")
             .and_then(|v| v.parse().ok())
             .ok_or_else(|| missing("Content-Length"))?,
         version: header("etag").map(|tag| tag.trim_matches('"').to_owned()),
-        link: header("kepler-attributes").and_then(link),
+        link: attribute("link"),
+        mode: attribute("mode").and_then(|mode| u32::from_str_radix(&mode, 8).ok()).map(|mode| mode & 0o777),
+        mtime: attribute("mtime").as_deref().and_then(Time::parse),
         name: Some(name.clone()),
         age: now.zip(written).map(|(now, written)| now.duration_since(written).unwrap_or_default()),
     })
 }
 
-/// The target of a link, from the attributes of a file, which are written like a query.
-fn link(attributes: &str) -> Option<String> {
-    let target = attributes.split('&').find_map(|pair| pair.strip_prefix("link="))?;
-    Some(percent_decode_str(target).decode_utf8_lossy().into_owned())
+/// One value of the `Kepler-Attributes` header, which is encoded like a query string.
+fn attribute(attributes: &str, key: &str) -> Option<String> {
+    let value = attributes.split('&').find_map(|pair| pair.strip_prefix(key)?.strip_prefix('='))?;
+    Some(percent_decode_str(value).decode_utf8_lossy().into_owned())
 }
 
 /// Whether `length` bytes of here are those of a file in the store. Only the manifest is fetched, and nothing where there is one chunk.
@@ -151,6 +166,7 @@ pub async fn fetch<'a>(
     bar: &ProgressBar,
 ) -> Result<Fetched<'a>> {
     let partial = partial(base, remote.root);
+    let turn = take_turn(&partial).await;
     let mut file = folder.own_file(&partial, mode).with_context(|| format!("open {}", partial.display()))?;
     if let Err(std::fs::TryLockError::WouldBlock) = file.try_lock() {
         anyhow::bail!("{} is being fetched by another kepler: wait for it", base.display());
@@ -161,10 +177,10 @@ pub async fn fetch<'a>(
         resumed => resumed?,
     };
     file.set_len(resumed)?;
-    file.seek(SeekFrom::Start(resumed))?;
+    let mut sparse = Sparse::new(&file, resumed);
     bar.inc(resumed);
-    if let Err(error) = copy_verified(client, remote, resumed, &mut file, bar).await {
-        let have = file.stream_position().unwrap_or(0);
+    if let Err(error) = copy_verified(client, remote, resumed, &mut sparse, bar).await {
+        let have = sparse.flush().map_or(0, |()| sparse.position);
         if have == 0 {
             // Nothing to resume from, so nothing is left behind.
             let _ = folder.remove(&partial);
@@ -173,7 +189,15 @@ pub async fn fetch<'a>(
         let (have, all) = (size(have), size(remote.size));
         return Err(error.context(format!("{have} of {all} are kept: the same command resumes")));
     }
-    Ok(Fetched { folder, partial, file, resumed })
+    Ok(Fetched { folder, partial, _turn: turn, file, resumed })
+}
+
+/// Keeps two fetches of this process out of one partial file. They meet there if their contents are equal and their names
+/// are very long, or differ only in a way that the disk ignores.
+async fn take_turn(partial: &OsStr) -> MutexGuard<'static, ()> {
+    static TURNS: [Mutex<()>; 1024] = [const { Mutex::const_new(()) }; 1024];
+    let folded: String = partial.to_string_lossy().to_uppercase().nfd().collect();
+    TURNS[BuildHasherDefault::<DefaultHasher>::new().hash_one(folded) as usize % TURNS.len()].lock().await
 }
 
 /// Where a fetch is kept until it is whole. The root CID is in the name: only the same content is resumed.
@@ -286,6 +310,7 @@ async fn copy_named(
         Some(version) => request.query(&[("version", version)]),
         None => request,
     };
+    let _admitted = client.admit(Some(remote.size)).await;
     let response = client.send(request).await?;
     let root = response.headers().get("kepler-cid").and_then(|cid| cid.to_str().ok()?.parse().ok());
     if root != Some(remote.root) {
@@ -297,6 +322,7 @@ async fn copy_named(
         let chunk = Chunk::verify(remote.root, bytes).map_err(|e| Failure::Untrusted(e.to_string()))?;
         target.write_all(chunk.bytes()).context("write")?;
         written = chunk.bytes().len() as u64;
+        pace(client, chunk.bytes()).await;
         bar.inc(written);
     } else {
         let mut pieces = response.bytes_stream();
@@ -304,11 +330,18 @@ async fn copy_named(
             let piece = piece.map_err(|error| client.unreachable(&error))?;
             target.write_all(&piece).context("write")?;
             written += piece.len() as u64;
+            pace(client, &piece).await;
             bar.inc(piece.len() as u64);
         }
     }
     target.flush().context("write")?;
     is_whole(remote, written)
+}
+
+async fn pace(client: &Client, bytes: &[u8]) {
+    if let Some(limiter) = &client.limiter {
+        limiter.pace(bytes.len()).await;
+    }
 }
 
 fn is_whole(remote: &Remote, written: u64) -> Result<()> {
@@ -330,7 +363,10 @@ async fn copy_chunks(
     loop {
         while ahead.len() < IN_FLIGHT {
             let Some(leaf) = walk.poll_leaf() else { break };
-            ahead.push_back(async move { anyhow::Ok((client.chunk(leaf.id).await?, leaf)) });
+            ahead.push_back(async move {
+                let _admitted = client.admit(Some(leaf.take)).await;
+                anyhow::Ok((client.chunk(leaf.id).await?, leaf))
+            });
         }
         if ahead.len() < IN_FLIGHT
             && let Some(node) = walk.poll_wanted()

@@ -1,65 +1,176 @@
-//! What a sync leaves alone on both sides.
+//! Include and exclude rules of `kepler sync`, with rsync's semantics.
+//!
+//! The first rule that matches a path decides. A path that no rule matches is included. Nothing below an excluded folder is
+//! looked at, so a rule cannot include it again.
 
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+use anyhow::{Context as _, Result};
+
+use crate::args::RuleArg;
+use crate::exit::Failure;
 use crate::glob::Glob;
 
-/// A pattern of `--exclude`: with a slash in it for the whole path, without one for any last part; with a slash at its end
-/// for folders alone. `./a` is `/a`.
+/// The most rules of one sync.
+const MAX_RULES: usize = 10_000;
+
+/// The largest file of patterns, in bytes.
+const MAX_FILE: u64 = 1 << 20;
+
+/// Rules in the order in which they were given.
+#[derive(Clone, Debug, Default)]
+pub struct Filter(Vec<Rule>);
+
 #[derive(Clone, Debug)]
-pub struct Exclude {
+struct Rule {
     glob: Glob,
-    whole: bool,
-    folders: bool,
+    folders_only: bool,
+    include: bool,
 }
 
-impl std::str::FromStr for Exclude {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let path = text.strip_suffix('/').unwrap_or(text);
-        let whole = path.contains('/');
-        let path_in = path.strip_prefix('.').filter(|rest| rest.starts_with('/')).unwrap_or(path);
-        let path_in = path_in.strip_prefix('/').unwrap_or(path_in);
-        if path_in.split('/').any(|part| part == "." || part == "..") {
-            return Err("a path in the folder has no . or .. in it".to_owned());
+impl Filter {
+    /// Compiles the rules of a command line, reading the files that it names.
+    ///
+    /// # Errors
+    /// A file cannot be read, a pattern is malformed, or there are too many.
+    pub fn new(args: &[RuleArg]) -> Result<Self> {
+        let mut filter = Self::default();
+        for arg in args {
+            if !arg.is_file {
+                filter.add(&arg.value, arg.include)?;
+                continue;
+            }
+            let text = read_patterns(Path::new(&arg.value))
+                .with_context(|| format!("read patterns from {}", arg.value))?;
+            for (number, line) in (1..).zip(text.lines()) {
+                if !line.trim().is_empty() && !line.starts_with(['#', ';']) {
+                    filter.add(line, arg.include).with_context(|| format!("{}, line {number}", arg.value))?;
+                }
+            }
         }
-        let glob = path_in.parse()?;
-        Ok(Self { glob, whole, folders: path.len() < text.len() })
+        Ok(filter)
+    }
+
+    /// Whether `path` is excluded, given that its parent is not. A folder's path ends in a slash; the top's is empty.
+    pub fn excludes(&self, path: &[u8]) -> bool {
+        if self.0.is_empty() || path.is_empty() {
+            return false;
+        }
+        let is_folder = path.ends_with(b"/");
+        let path = String::from_utf8_lossy(path.strip_suffix(b"/").unwrap_or(path));
+        let first = self.0.iter().find(|rule| (is_folder || !rule.folders_only) && rule.glob.matches(&path));
+        first.is_some_and(|rule| !rule.include)
+    }
+
+    /// Adds a pattern. A leading `+ ` or `- ` overrides `include`, and `!` clears the rules so far.
+    fn add(&mut self, text: &str, include: bool) -> Result<(), Failure> {
+        let (pattern, include) = match text.split_at_checked(2) {
+            Some(("+ ", pattern)) => (pattern, true),
+            Some(("- ", pattern)) => (pattern, false),
+            _ if text == "!" => {
+                self.0.clear();
+                return Ok(());
+            }
+            _ => (text, include),
+        };
+        let patterns = match pattern.strip_suffix("/***") {
+            Some(folder) if !folder.is_empty() => vec![format!("{folder}/"), format!("{folder}/**")],
+            _ => vec![pattern.to_owned()],
+        };
+        for pattern in patterns {
+            let rule = Rule::parse(&pattern, include);
+            self.0.push(rule.map_err(|why| Failure::Usage(format!("invalid pattern {text:?}: {why}")))?);
+        }
+        if self.0.len() > MAX_RULES {
+            return Err(Failure::Usage(format!("more than {MAX_RULES} include and exclude rules")));
+        }
+        Ok(())
     }
 }
 
-/// Whether a path, or a folder that it is in, is excluded. That of a folder ends in a slash.
-pub fn is_excluded(excludes: &[Exclude], path: &str) -> bool {
-    let ends = path.match_indices('/').map(|(at, _)| (at, true));
-    let last = (!path.ends_with('/')).then_some((path.len(), false));
-    ends.chain(last).any(|(end, folder)| {
-        let path = &path[..end];
-        let base = path.rsplit('/').next().unwrap_or(path);
-        let matches = |exclude: &Exclude| exclude.glob.matches(if exclude.whole { path } else { base });
-        excludes.iter().any(|exclude| (folder || !exclude.folders) && matches(exclude))
-    })
+impl Rule {
+    fn parse(text: &str, include: bool) -> Result<Self, String> {
+        let path = text.strip_suffix('/').unwrap_or(text);
+        let anchored = path.strip_prefix("./").or_else(|| path.strip_prefix('/'));
+        let pattern = anchored.unwrap_or(path);
+        if pattern.split('/').any(|segment| matches!(segment, "." | "..")) {
+            return Err("a path with . or .. in it never matches".to_owned());
+        }
+        // A backslash is an escape only in a pattern that has wildcards.
+        let pattern =
+            if pattern.contains(['*', '?', '[']) { pattern.to_owned() } else { pattern.replace('\\', r"\\") };
+        let glob = match anchored {
+            Some(_) => pattern.parse()?,
+            None => Glob::at_any_depth(pattern.strip_prefix("**/").unwrap_or(&pattern))?,
+        };
+        Ok(Self { glob, folders_only: path.len() < text.len(), include })
+    }
+}
+
+/// Reads a file of patterns; `-` is standard input.
+fn read_patterns(path: &Path) -> Result<String> {
+    let source: Box<dyn Read> =
+        if path == Path::new("-") { Box::new(std::io::stdin()) } else { Box::new(File::open(path)?) };
+    let mut bytes = Vec::new();
+    source.take(MAX_FILE + 1).read_to_end(&mut bytes)?;
+    anyhow::ensure!(bytes.len() as u64 <= MAX_FILE, "the file is larger than 1 MiB");
+    Ok(kepler_protocol::typed::decode(&bytes))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn filter(value: &str, is_file: bool) -> Result<Filter> {
+        Filter::new(&[RuleArg { value: value.to_owned(), include: false, is_file }])
+    }
+
+    fn from_file(text: &str) -> Result<Filter> {
+        let file = tempfile::NamedTempFile::new()?;
+        std::fs::write(&file, text)?;
+        filter(file.path().to_str().context("a path")?, true)
+    }
+
     #[test]
-    fn a_pattern_stands_for_last_parts_or_whole_paths() {
+    fn only_a_leading_slash_anchors_a_pattern() {
         for (pattern, excluded, others) in [
-            ("*.o", &["a.o", "x/a.o", "x.o/y"][..], &["a.op", "o"][..]),
-            ("target/", &["target/", "x/target/y"], &["target", "x/target"]),
-            ("/build", &["build", "build/x"], &["x/build"]),
-            ("./build", &["build", "build/x"], &["x/build"]),
-            ("./a/*.o", &["a/x.o"], &["a.o", "x/a/x.o"]),
-            ("docs/*.md", &["docs/a.md"], &["x/docs/a.md", "docs/x/a.md"]),
+            ("*.o", &["a.o", "x/a.o", "x.o/"][..], &["a.op", "o", ""][..]),
+            ("target/", &["target/", "x/target/"], &["target", "x/target"]),
+            ("/build", &["build", "build/"], &["x/build"]),
+            ("./build", &["build"], &["x/build"]),
+            ("app/data", &["app/data", "web/app/data/"], &["myapp/data", "app/x/data"]),
+            ("docs/*.md", &["docs/a.md", "x/docs/a.md"], &["docs/x/a.md"]),
+            ("data/**", &["data/a", "x/data/a/b"], &["data/", "x/data/"]),
+            ("data/***", &["data/", "x/data/a/b"], &["data"]),
             ("**/tmp/*.md", &["tmp/a.md", "x/y/tmp/a.md"], &["tmp/x/a.md"]),
+            (r"a\b", &[r"a\b"], &["ab"]),
         ] {
-            let excludes: [Exclude; 1] = [pattern.parse().expect("a pattern")];
-            assert!(excluded.iter().all(|path| is_excluded(&excludes, path)), "{pattern} {excluded:?}");
-            assert!(!others.iter().any(|path| is_excluded(&excludes, path)), "{pattern} {others:?}");
+            let filter = filter(pattern, false).expect("a pattern");
+            assert!(excluded.iter().all(|path| filter.excludes(path.as_bytes())), "{pattern} {excluded:?}");
+            assert!(!others.iter().any(|path| filter.excludes(path.as_bytes())), "{pattern} {others:?}");
         }
-        for pattern in [".", "./", "..", "../a", "a/./b", "a/.."] {
-            assert!(pattern.parse::<Exclude>().is_err(), "{pattern} would match nothing");
+        for pattern in ["", "/", ".", "./", "..", "../a", "a/./b", "a/.."] {
+            assert!(filter(pattern, false).is_err(), "{pattern} would match nothing");
         }
+    }
+
+    #[test]
+    fn a_file_of_patterns_may_have_a_bom_comments_and_windows_line_ends() {
+        let filter = from_file("\u{feff}+ keep.o\r\n# a\r\n; b\r\n\r\n*.o\r\n- tmp/").expect("rules");
+        let excluded = ["keep.o", "a.o", "tmp/", "# a", "; b"].map(|path| filter.excludes(path.as_bytes()));
+        assert_eq!(excluded, [false, true, true, false, false]);
+        assert!(!from_file("a\n!\nb").expect("rules").excludes(b"a"));
+        let error = from_file("a\n[b").expect_err("malformed");
+        assert!(format!("{error:#}").contains("line 2: invalid pattern \"[b\""), "{error:#}");
+    }
+
+    #[test]
+    fn too_many_rules_are_refused() {
+        let error = from_file(&"#".repeat(MAX_FILE as usize + 1)).expect_err("too large");
+        assert!(format!("{error:#}").contains("1 MiB"), "{error:#}");
+        let mut full = Filter(vec![Rule::parse("a", false).expect("a rule"); MAX_RULES]);
+        assert!(full.add("b", false).is_err());
     }
 }

@@ -13,6 +13,14 @@ use std::path::Path;
 
 use rustix::fs::{AtFlags, CWD, Dir, Mode, OFlags, RenameFlags, Timestamps};
 
+/// A name exists on the disk although its folder did not list it.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "another file or folder has taken this name: the disk ignores case or Unicode form, or it was created just now; \
+     rename or remove one of the two"
+)]
+pub struct NameTaken;
+
 /// An open folder.
 pub struct Folder(OwnedFd);
 
@@ -43,15 +51,12 @@ impl Folder {
         Ok(names.map(|entry| Ok(OsStr::from_bytes(entry?.file_name().to_bytes()).to_owned())))
     }
 
-    /// Makes a folder in this one, unless there is one.
+    /// Creates a folder in this one.
     ///
     /// # Errors
-    /// Something else has the name, or it cannot be made.
+    /// The name exists, or the folder cannot be created.
     pub fn make(&self, name: &OsStr) -> io::Result<()> {
-        match rustix::fs::mkdirat(&self.0, name, Mode::from_raw_mode(0o777)) {
-            Err(rustix::io::Errno::EXIST) => self.enter(name).map(drop),
-            made => Ok(made?),
-        }
+        Ok(rustix::fs::mkdirat(&self.0, name, Mode::from_raw_mode(0o777))?)
     }
 
     /// Lets its owner write into the folder, and says which mode it had, if that was not so. Nothing changes where that is not
@@ -66,17 +71,16 @@ impl Folder {
         Ok(changes.then_some(mode))
     }
 
-    /// Makes a symbolic link, in place of whatever file has the name.
+    /// Creates a symbolic link. With `replace`, a file or link of that name is removed first.
     ///
     /// # Errors
-    /// Whatever the disk says.
-    pub fn link(&self, target: &OsStr, name: &OsStr) -> io::Result<()> {
-        let made = || rustix::fs::symlinkat(target, &self.0, name);
-        if made() == Err(rustix::io::Errno::EXIST) {
-            self.remove(name)?;
-            made()?;
+    /// The name exists, or the disk has no links.
+    pub fn link(&self, target: &OsStr, name: &OsStr, replace: bool) -> io::Result<()> {
+        let make = || rustix::fs::symlinkat(target, &self.0, name);
+        match make() {
+            Err(rustix::io::Errno::EXIST) if replace => self.remove(name).and_then(|()| Ok(make()?)),
+            made => Ok(made?),
         }
-        Ok(())
     }
 
     /// Sets the times of a symbolic link, not of what it points at.
@@ -122,10 +126,14 @@ impl Folder {
             return Ok(rustix::fs::renameat(&self.0, from, &self.0, to)?);
         }
         match rustix::fs::renameat_with(&self.0, from, &self.0, to, RenameFlags::NOREPLACE) {
-            // Some disks cannot: a link refuses as well.
+            // The file system lacks the flag. A hard link also refuses an existing name; without those, the kernel's own
+            // check, which came before EINVAL, has to do.
             Err(rustix::io::Errno::INVAL) => {
-                rustix::fs::linkat(&self.0, from, &self.0, to, AtFlags::empty())?;
-                self.remove(from)
+                match rustix::fs::linkat(&self.0, from, &self.0, to, AtFlags::empty()) {
+                    Ok(()) => self.remove(from),
+                    Err(rustix::io::Errno::EXIST) => Err(io::ErrorKind::AlreadyExists.into()),
+                    Err(_) => self.rename(from, to, true),
+                }
             }
             renamed => Ok(renamed?),
         }

@@ -1,123 +1,122 @@
-//! Patterns for names: `*` and `?` within a segment, `[a-z]`, `[!a-z]`, `**` across segments, `\` before what is meant as it is.
+//! Wildcard patterns in rsync's syntax, matched by `globset`.
 //!
-//! A match takes time in proportion to the lengths of pattern and text, whatever the pattern.
+//! `*` and `?` match within one path segment, `**` also matches slashes, `[a-z]` and `[!a-z]` are character classes, and `\`
+//! escapes the next character. Braces have no special meaning.
 
+use std::borrow::Cow;
 use std::str::FromStr;
+
+use globset::{GlobBuilder, GlobMatcher};
 
 /// The longest pattern, in characters.
 const MAX_PATTERN: usize = 1024;
 
-/// A pattern.
-#[derive(Clone, Debug)]
-pub struct Glob(Vec<Token>);
+/// The most distinct non-ASCII characters that [`narrow`] has placeholders for.
+const MAX_ALPHABET: usize = 15;
 
-#[derive(Clone, Debug, PartialEq)]
-enum Token {
-    Char(char),
-    /// `?`
-    One,
-    /// `*`
-    Some,
-    /// `**`
-    All,
-    /// `**/`: no folder, or any number of them.
-    Folders,
-    /// `[…]`
-    OneOf {
-        negated: bool,
-        ranges: Vec<(char, char)>,
-    },
+/// `**` in the syntax of `globset`, which gives it this meaning only between slashes.
+const ANYTHING: &str = "{*,*/**/*}";
+
+/// A compiled pattern.
+#[derive(Clone, Debug)]
+pub struct Glob {
+    matcher: GlobMatcher,
+    /// The pattern's non-ASCII characters, sorted, if paths must be narrowed before matching.
+    alphabet: Option<Vec<char>>,
 }
 
 impl FromStr for Glob {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        if text.is_empty() || text.chars().count() > MAX_PATTERN {
-            return Err(format!("a pattern has 1 to {MAX_PATTERN} characters"));
-        }
-        let mut tokens = Vec::new();
-        let mut rest = text.chars().peekable();
-        while let Some(c) = rest.next() {
-            tokens.push(match c {
-                '?' => Token::One,
-                '*' if rest.next_if_eq(&'*').is_none() => Token::Some,
-                '*' if rest.next_if_eq(&'/').is_some() => Token::Folders,
-                '*' => Token::All,
-                '[' => one_of(&mut rest).ok_or("the pattern has a [ without its ]")?,
-                '\\' => Token::Char(rest.next().ok_or("the pattern ends in a \\")?),
-                c => Token::Char(c),
-            });
-        }
-        Ok(Self(tokens))
-    }
-}
-
-/// What stands between brackets; a `]` that comes first is meant as it is.
-fn one_of(rest: &mut std::iter::Peekable<std::str::Chars<'_>>) -> Option<Token> {
-    let negated = rest.next_if(|c| matches!(c, '!' | '^')).is_some();
-    let mut ranges = Vec::new();
-    loop {
-        let from = match rest.next()? {
-            ']' if !ranges.is_empty() => return Some(Token::OneOf { negated, ranges }),
-            '\\' => rest.next()?,
-            c => c,
-        };
-        let mut ahead = rest.clone();
-        match (ahead.next(), ahead.next()) {
-            (Some('-'), Some(to)) if to != ']' => {
-                *rest = ahead;
-                ranges.push((from, to));
-            }
-            _ => ranges.push((from, from)),
-        }
+    /// Compiles a pattern that must match a whole path.
+    fn from_str(pattern: &str) -> Result<Self, String> {
+        Self::compile("", pattern)
     }
 }
 
 impl Glob {
-    /// Whether the whole text is as the pattern says.
-    pub fn matches(&self, text: &str) -> bool {
-        // Where in the pattern one may be after what was read: all places at once, so that nothing is tried twice.
-        let mut now = vec![false; self.0.len() + 1];
-        self.enter(&mut now, 0);
-        for c in text.chars() {
-            let mut next = vec![false; now.len()];
-            for at in (0..self.0.len()).filter(|at| now[*at]) {
-                match &self.0[at] {
-                    Token::Some if c != '/' => self.enter(&mut next, at),
-                    Token::All => self.enter(&mut next, at),
-                    Token::Folders if c == '/' => self.enter(&mut next, at),
-                    Token::Folders => next[at] = true,
-                    token if token.takes(c) => self.enter(&mut next, at + 1),
-                    _ => {}
-                }
-            }
-            now = next;
-        }
-        now[self.0.len()]
+    /// Compiles a pattern that must match the last segments of a path.
+    ///
+    /// # Errors
+    /// The pattern is empty, too long or malformed.
+    pub fn at_any_depth(pattern: &str) -> Result<Self, String> {
+        Self::compile("**/", pattern)
     }
 
-    /// Marks a place, and those beyond tokens that may stand for nothing.
-    fn enter(&self, places: &mut [bool], mut at: usize) {
-        places[at] = true;
-        while matches!(self.0.get(at), Some(Token::Some | Token::All | Token::Folders)) {
-            at += 1;
-            places[at] = true;
+    /// Whether the pattern matches `path`.
+    pub fn matches(&self, path: &str) -> bool {
+        match &self.alphabet {
+            Some(alphabet) => self.matcher.is_match(&*narrow(path, alphabet)),
+            None => self.matcher.is_match(path),
+        }
+    }
+
+    fn compile(prefix: &str, pattern: &str) -> Result<Self, String> {
+        if pattern.is_empty() || pattern.chars().count() > MAX_PATTERN {
+            return Err(format!("a pattern must have 1 to {MAX_PATTERN} characters"));
+        }
+        let build = |pattern: &str, alphabet| {
+            let glob = GlobBuilder::new(&format!("{prefix}{}", translate(pattern)))
+                .literal_separator(true)
+                .backslash_escape(true)
+                .build()
+                .map_err(|error| error.kind().to_string())?;
+            Ok(Self { matcher: glob.compile_matcher(), alphabet })
+        };
+        let mut alphabet: Vec<char> = pattern.chars().filter(|c| !c.is_ascii()).collect();
+        alphabet.sort_unstable();
+        alphabet.dedup();
+        if pattern.contains(['?', '[']) && alphabet.len() <= MAX_ALPHABET {
+            build(&narrow(pattern, &alphabet), Some(alphabet)).or_else(|_: String| build(pattern, None))
+        } else {
+            build(pattern, None)
         }
     }
 }
 
-impl Token {
-    fn takes(&self, c: char) -> bool {
-        match self {
-            Self::Char(own) => *own == c,
-            Self::One => c != '/',
-            Self::OneOf { negated, ranges } => {
-                c != '/' && ranges.iter().any(|(from, to)| (*from..=*to).contains(&c)) != *negated
-            }
-            Self::Some | Self::All | Self::Folders => false,
-        }
+/// Rewrites a pattern in the syntax of `globset`.
+fn translate(pattern: &str) -> String {
+    let mut translated = String::new();
+    let mut rest = pattern;
+    while let Some(first) = rest.chars().next() {
+        let length = match first {
+            '*' => rest.len() - rest.trim_start_matches('*').len(),
+            '\\' => rest.chars().take(2).map(char::len_utf8).sum(),
+            '[' => class_length(rest),
+            _ => first.len_utf8(),
+        };
+        let (token, tail) = rest.split_at(length);
+        translated.push_str(match first {
+            '*' if length > 1 => ANYTHING,
+            '{' => r"\{",
+            '}' => r"\}",
+            _ => token,
+        });
+        rest = tail;
     }
+    translated
+}
+
+/// The length in bytes of the character class that `text` starts with. A `]` in first place is a member.
+fn class_length(text: &str) -> usize {
+    let first = if text[1..].starts_with(['!', '^']) { 2 } else { 1 };
+    let is_end = |at: &usize| *at > first && !(text[..*at].ends_with(':') && text[1..*at].contains("[:"));
+    text.match_indices(']').map(|(at, _)| at).find(is_end).map_or(text.len(), |at| at + 1)
+}
+
+/// Replaces each non-ASCII character by one control character, keeping their order relative to `alphabet`.
+///
+/// `globset` matches bytes, so `?` and `[äö]` would otherwise match a fraction of a character. Names in the store contain
+/// no control characters that the placeholders could be confused with.
+fn narrow<'a>(text: &'a str, alphabet: &[char]) -> Cow<'a, str> {
+    if text.is_ascii() {
+        return text.into();
+    }
+    let placeholder = |c: char| match alphabet.binary_search(&c) {
+        Ok(index) => char::from(2 * index as u8 + 2),
+        Err(index) => char::from(2 * index as u8 + 1),
+    };
+    text.chars().map(|c| if c.is_ascii() { c } else { placeholder(c) }).collect()
 }
 
 #[cfg(test)]
@@ -125,28 +124,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patterns_match_whole_texts() {
+    fn patterns_match_whole_paths() {
         for (pattern, matching, others) in [
             ("*.jpg", &["a.jpg", ".jpg"][..], &["a.jpeg", "a/b.jpg", "a.jpg2"][..]),
-            ("a?c", &["abc", "aüc"], &["ac", "a/c"]),
+            ("a?c", &["abc", "aüc", "a語c"], &["ac", "a/c"]),
             ("[a-c]x", &["ax", "cx"], &["dx", "x"]),
-            ("[!a-c]", &["d", "-"], &["a", "/"]),
+            ("[!a-c]", &["d", "-", "é"], &["a", "/"]),
+            ("[äö]?ß", &["äxß", "öüß"], &["üxß", "äxé"]),
+            ("[α-ω]", &["α", "λ", "ω"], &["a", "ä", "я"]),
             ("[]-]", &["]", "-"], &["a"]),
-            ("a/**", &["a/b", "a/b/c", "a/"], &["a", "b/a/c"]),
-            ("**/x", &["x", "a/x", "a/b/x"], &["ax", "a/bx"]),
-            ("a/**/b", &["a/b", "a/x/y/b"], &["ab", "a/xb"]),
+            ("[[:digit:]{]}", &["1}", "{}"], &["a}", "\\}"]),
+            ("{a,b}", &["{a,b}"], &["a"]),
+            ("a/**", &["a/b", "a/b/c"], &["a", "b/a/c"]),
+            ("a/**/b", &["a/x/b", "a/x/y/b"], &["a/b", "a/xb"]),
+            ("a**.o", &["a.o", "ab/c/d.o"], &["b/a.o"]),
             (r"\*", &["*"], &["a"]),
         ] {
             let glob: Glob = pattern.parse().expect("a pattern");
             assert!(matching.iter().all(|text| glob.matches(text)), "{pattern}: {matching:?}");
             assert!(!others.iter().any(|text| glob.matches(text)), "{pattern}: {others:?}");
         }
-        assert!(["", "[a", "a\\"].iter().all(|bad| bad.parse::<Glob>().is_err()));
+        for bad in ["", "[", "[a", "a\\", "[z-a]", &"a".repeat(MAX_PATTERN + 1)] {
+            assert!(bad.parse::<Glob>().is_err(), "{bad}");
+        }
     }
 
     #[test]
-    fn no_pattern_takes_for_ever() {
-        let glob: Glob = "*a".repeat(500).parse().expect("a pattern");
-        assert!(!glob.matches(&format!("{}b", "a".repeat(1000))));
+    fn the_longest_patterns_compile_and_do_not_backtrack() {
+        for part in ["*a", "**a"] {
+            let glob: Glob = part.repeat(MAX_PATTERN / part.len()).parse().expect("a pattern");
+            assert!(!glob.matches(&format!("{}b", "a".repeat(100))));
+        }
     }
 }

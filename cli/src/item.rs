@@ -12,6 +12,7 @@ use kepler_protocol::attributes::Attributes;
 use kepler_protocol::chunk::ChunkId;
 
 pub use self::time::Time;
+use crate::boundary::Stop;
 
 /// Something in the tree. Items come in the byte order of their paths.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,6 +42,17 @@ pub enum Kind {
     Special,
     /// What is here, or in this folder, could not be read, and why.
     Unreadable(String),
+    /// Something that a sync does not look at or into.
+    Skipped(Skipped),
+}
+
+/// Why an item is not looked at.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Skipped {
+    /// A rule excludes it.
+    Excluded,
+    /// It is a mount point.
+    Mount(Stop),
 }
 
 impl Item {
@@ -81,6 +93,23 @@ impl Item {
     /// A folder that is known only from what is in it.
     pub fn implied(path: &str) -> Self {
         Self { path: path.as_bytes().to_vec(), kind: Kind::Folder, mtime: None, mode: None, version: None }
+    }
+
+    /// An item of which only the path is known.
+    pub const fn skipped(path: Vec<u8>, why: Skipped) -> Self {
+        Self { path, kind: Kind::Skipped(why), mtime: None, mode: None, version: None }
+    }
+
+    /// Whether it is a folder without a marker, which disappears with its contents.
+    pub fn is_implied(&self) -> bool {
+        self.kind == Kind::Folder && self.mtime.is_none() && self.version.is_none()
+    }
+
+    /// Whether both are regular files, and this one was modified earlier.
+    pub fn is_older_file_than(&self, other: &Self) -> bool {
+        let is_earlier = |(a, b): (Time, Time)| !a.is_same(b) && SystemTime::from(a) < SystemTime::from(b);
+        matches!((&self.kind, &other.kind), (Kind::File { .. }, Kind::File { .. }))
+            && self.mtime.zip(other.mtime).is_some_and(is_earlier)
     }
 
     /// What is kept of it beside its bytes.

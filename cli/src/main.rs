@@ -9,6 +9,10 @@
 //! | [`confirm`] | whether what is there is replaced |
 //! | [`upload`] | a file's way to a node |
 //! | [`download`] | its way back, each chunk verified |
+//! | [`bandwidth`] | `--bwlimit` |
+//! | [`boundary`] | the mount points at which recursive commands stop |
+//! | [`restore`] | modes and times of fetched files |
+//! | [`warnings`] | conflicts, and metadata that was not copied |
 //! | [`folder`] | local folders that are held open while files are written into them |
 //! | [`given`] | names as people type them |
 //! | [`exclude`] | what a sync leaves alone |
@@ -24,6 +28,8 @@
 
 mod address;
 mod args;
+mod bandwidth;
+mod boundary;
 mod client;
 mod command;
 mod confirm;
@@ -40,7 +46,9 @@ mod mount;
 mod output;
 mod places;
 mod report;
+mod restore;
 mod upload;
+mod warnings;
 
 use std::process::ExitCode;
 

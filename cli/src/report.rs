@@ -75,6 +75,11 @@ impl<'a> Report<'a> {
         self
     }
 
+    /// Reports a dry run: every file gets its line, and there is no bar, since no bytes move.
+    pub fn dry_run(output: &'a Output, verb: &'static str, quiet: bool) -> Self {
+        Self { quiet, lines: usize::MAX, ..Self::new(output, verb, true, false) }
+    }
+
     /// A file of so many bytes is done.
     ///
     /// # Errors
@@ -115,6 +120,11 @@ impl<'a> Report<'a> {
     /// Whether anything was done or deleted.
     pub const fn has_changes(&self) -> bool {
         self.done + self.deleted > 0
+    }
+
+    /// Whether any file has failed.
+    pub const fn has_failures(&self) -> bool {
+        self.failed > 0
     }
 
     /// Something was there, and stays.

@@ -6,9 +6,12 @@
 
 mod again;
 mod parts;
+mod snapshot;
 
+use std::fs::Metadata;
 use std::io::Cursor;
 use std::path::PathBuf;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
@@ -16,7 +19,7 @@ use std::{fmt, io};
 
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
-use futures::Stream as _;
+use futures::{Stream, TryStreamExt as _};
 use indicatif::ProgressBar;
 use kepler_protocol::api::{self, Receipt};
 use kepler_protocol::attributes::Attributes;
@@ -29,11 +32,14 @@ use tokio_util::io::ReaderStream;
 
 use self::again::{Found, again};
 pub use self::parts::LARGE;
+use self::snapshot::{Changed, Snapshot};
+use crate::bandwidth::Limiter;
 use crate::client::{Client, SILENCE};
 use crate::download::{is_same, look_up};
 use crate::exit::{self, Failure};
 
 /// What is stored, and how.
+#[derive(Clone)]
 pub struct Upload {
     /// Where its bytes come from.
     pub source: Source,
@@ -59,6 +65,7 @@ impl Upload {
 }
 
 /// Where the bytes of a file come from.
+#[derive(Clone)]
 pub enum Source {
     /// There are none: for links and folders.
     Nothing,
@@ -124,13 +131,58 @@ impl Condition {
     }
 }
 
-/// Stores a file; `bar` counts its bytes as they are sent.
-///
-/// Where a node fails and there are others, the file is sent again, unless it was stored and replaced since.
+/// The pauses before a file that changed while it was read is sent again.
+const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
+
+/// Stores a source that other programs may be writing to. A file is published only if it was the same from its first byte
+/// to its last; otherwise it is sent again. `attributes` describes the state of the file that is sent.
 ///
 /// # Errors
-/// As [`Client::send`]; or the source is to blame, and nothing was stored.
+/// As [`store`], or the file changed every time.
+pub async fn store_stable(
+    client: &Client,
+    upload: &Upload,
+    attributes: impl Fn(&Metadata) -> Result<Attributes>,
+    bar: &ProgressBar,
+) -> Result<Receipt> {
+    let Source::File(path) = &upload.source else { return store(client, upload, bar).await };
+    let mut pauses = RETRY_PAUSES.into_iter();
+    loop {
+        let snapshot = Snapshot::take(path).await.with_context(|| format!("open {}", path.display()))?;
+        let Some(snapshot) = snapshot else { return store(client, upload, bar).await };
+        let upload = Upload { attributes: attributes(&snapshot.metadata)?, ..upload.clone() };
+        match send(client, &upload, Some(&snapshot), bar).await {
+            Err(error) if Changed::caused(&error) => {}
+            stored => return stored,
+        }
+        let Some(pause) = pauses.next() else {
+            anyhow::bail!(
+                "{} changed while it was read, in {} attempts, and was not stored: stop the program that writes it, or \
+                 store a copy",
+                path.display(),
+                RETRY_PAUSES.len() + 1
+            );
+        };
+        tokio::time::sleep(pause).await;
+    }
+}
+
+/// Stores a source that does not change meanwhile; `bar` counts its bytes as they are sent.
+///
+/// If a node fails and there are others, the file is sent again, unless it was stored and has been replaced since.
+///
+/// # Errors
+/// As [`Client::send`]; or the source cannot be read, and nothing was stored.
 pub async fn store(client: &Client, upload: &Upload, bar: &ProgressBar) -> Result<Receipt> {
+    send(client, upload, None, bar).await
+}
+
+async fn send(
+    client: &Client,
+    upload: &Upload,
+    snapshot: Option<&Snapshot>,
+    bar: &ProgressBar,
+) -> Result<Receipt> {
     let began = Instant::now();
     let mut condition = upload.condition.clone();
     let piped;
@@ -148,7 +200,7 @@ pub async fn store(client: &Client, upload: &Upload, bar: &ProgressBar) -> Resul
         Source::File(path) if !upload.append => {
             let length = path.metadata().ok().filter(|file| file.is_file()).map_or(0, |file| file.len());
             if length >= parts::LARGE {
-                return parts::store_file(client, upload, path, length, &condition, bar).await;
+                return parts::store_file(client, upload, path, length, snapshot, bar).await;
             }
         }
         _ => {}
@@ -158,10 +210,10 @@ pub async fn store(client: &Client, upload: &Upload, bar: &ProgressBar) -> Resul
         if client.nodes.count() > 1 {
             client.send(client.request(Method::GET, "/readyz")).await?;
         }
-        return attempt(client, upload, source, &condition, bar).await;
+        return attempt(client, upload, source, snapshot, &condition, bar).await;
     }
     for _ in 1..client.nodes.count() {
-        let error = match attempt(client, upload, source, &condition, bar).await {
+        let error = match attempt(client, upload, source, snapshot, &condition, bar).await {
             Ok(receipt) => return Ok(receipt),
             Err(error) => error,
         };
@@ -177,7 +229,7 @@ pub async fn store(client: &Client, upload: &Upload, bar: &ProgressBar) -> Resul
             _ => return Err(error),
         }
     }
-    attempt(client, upload, source, &condition, bar).await
+    attempt(client, upload, source, snapshot, &condition, bar).await
 }
 
 /// The MIME type that a name suggests.
@@ -209,6 +261,7 @@ async fn attempt(
     client: &Client,
     upload: &Upload,
     source: &Source,
+    snapshot: Option<&Snapshot>,
     condition: &Condition,
     bar: &ProgressBar,
 ) -> Result<Receipt> {
@@ -223,28 +276,31 @@ async fn attempt(
     if !upload.attributes.is_empty() {
         request = request.header("Kepler-Attributes", as_query(&upload.attributes));
     }
-    let (sending, body) = match source {
-        Source::Nothing => Sending::new(tokio::io::empty(), None, bar),
-        Source::Stdin => Sending::new(tokio::io::stdin(), None, bar),
-        Source::Piped(first, true) => {
-            Sending::new(Cursor::new(first.clone()).chain(tokio::io::stdin()), None, bar)
-        }
-        Source::Piped(bytes, false) => {
-            request = request.header("Content-Length", bytes.len());
-            Sending::new(Cursor::new(bytes.clone()), Some(bytes.len() as u64), bar)
-        }
+    let length = match source {
+        Source::Nothing => Some(0),
+        Source::Piped(bytes, false) => Some(bytes.len() as u64),
+        Source::Stdin | Source::Piped(_, true) => None,
         Source::File(path) => {
-            let file =
-                tokio::fs::File::open(path).await.with_context(|| format!("open {}", path.display()))?;
-            let metadata = file.metadata().await.with_context(|| format!("look at {}", path.display()))?;
+            let metadata = path.metadata().with_context(|| format!("open {}", path.display()))?;
             // A named pipe or device has no length to announce, and the files of /proc say 0 and are not empty.
-            let length = Some(metadata.len()).filter(|length| metadata.is_file() && *length > 0);
-            if let Some(length) = length {
-                request = request.header("Content-Length", length);
-            }
-            Sending::new(file, length, bar)
+            Some(metadata.len()).filter(|length| metadata.is_file() && *length > 0)
         }
     };
+    if let Some(length) = length {
+        request = request.header("Content-Length", length);
+    }
+    let _admitted = client.admit(length).await;
+    let reader: Pin<Box<dyn AsyncRead + Send>> = match source {
+        Source::Nothing => Box::pin(tokio::io::empty()),
+        Source::Stdin => Box::pin(tokio::io::stdin()),
+        Source::Piped(first, true) => Box::pin(Cursor::new(first.clone()).chain(tokio::io::stdin())),
+        Source::Piped(bytes, false) => Box::pin(Cursor::new(bytes.clone())),
+        Source::File(path) => {
+            Box::pin(tokio::fs::File::open(path).await.with_context(|| format!("open {}", path.display()))?)
+        }
+    };
+    let (sending, body) =
+        Sending::new(pieces(reader, length, snapshot.cloned(), client.limiter.clone()), bar);
     let node = client.nodes.current();
     let answer = async { client.parse(client.send(request.body(body)).await?).await };
     let receipt = tokio::select! {
@@ -278,6 +334,41 @@ const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_'
 /// Bytes read from a file or a pipe at a time.
 const PIECE: usize = 256 << 10;
 
+/// Reads `length` bytes of `source`, or all that it has, at the pace of `limiter`.
+///
+/// The end is held back until `snapshot` is verified: a node publishes nothing of an incomplete request.
+fn pieces(
+    source: impl AsyncRead + Send + 'static,
+    length: Option<u64>,
+    snapshot: Option<Snapshot>,
+    limiter: Option<Arc<Limiter>>,
+) -> impl Stream<Item = io::Result<Bytes>> + Send + 'static {
+    let size = limiter.as_ref().map_or(PIECE, |limiter| limiter.piece().min(PIECE));
+    let reader = Box::pin(ReaderStream::with_capacity(source.take(length.unwrap_or(u64::MAX)), size));
+    futures::stream::try_unfold(
+        (reader, 0, snapshot, limiter),
+        move |(mut reader, read, mut snapshot, limiter)| async move {
+            let piece = reader.try_next().await?;
+            let read = read + piece.as_ref().map_or(0, |piece| piece.len() as u64);
+            if let Some(snapshot) = snapshot.take_if(|_| piece.is_none() || Some(read) == length) {
+                snapshot.verify().await?;
+            }
+            let Some(piece) = piece else {
+                return match length.filter(|length| read < *length) {
+                    Some(length) => {
+                        Err(io::Error::other(format!("the file shrank from {length} to {read} bytes")))
+                    }
+                    None => Ok(None),
+                };
+            };
+            if let Some(limiter) = &limiter {
+                limiter.pace(piece.len()).await;
+            }
+            Ok(Some((piece, (reader, read, snapshot, limiter))))
+        },
+    )
+}
+
 #[derive(Clone, Copy)]
 enum Waiting {
     /// For the file or pipe.
@@ -298,26 +389,21 @@ struct State {
 struct Sending(Arc<Mutex<State>>);
 
 impl Sending {
-    /// An upload of `length` bytes of `source`, or of all there are.
-    fn new(source: impl AsyncRead + Send + 'static, length: Option<u64>, bar: &ProgressBar) -> (Self, Body) {
+    /// An upload of `pieces`, and the request body that sends them.
+    fn new(
+        pieces: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
+        bar: &ProgressBar,
+    ) -> (Self, Body) {
         let upload = Self(Arc::new(Mutex::new(State {
             waiting: Waiting::Node(Instant::now()),
             sent: 0,
             broken: None,
         })));
         let (state, bar) = (upload.clone(), bar.clone());
-        let mut pieces =
-            Box::pin(ReaderStream::with_capacity(source.take(length.unwrap_or(u64::MAX)), PIECE));
+        let mut pieces = Box::pin(pieces);
         let mut sent = 0;
         let stream = futures::stream::poll_fn(move |context| {
-            let mut polled = pieces.as_mut().poll_next(context);
-            if let Poll::Ready(None) = polled
-                && let Some(length) = length
-                && sent < length
-            {
-                let error = io::Error::other(format!("the file shrank from {length} to {sent} bytes"));
-                polled = Poll::Ready(Some(Err(error)));
-            }
+            let polled = pieces.as_mut().poll_next(context);
             state.note(match &polled {
                 Poll::Pending => Waiting::Source,
                 Poll::Ready(_) => Waiting::Node(Instant::now()),

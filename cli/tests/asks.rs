@@ -22,6 +22,9 @@ fn conditions(folder: &Path, terminal: bool, answer: &str, flags: &str) -> Vec<S
             let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n{headers}\r\n", body.len());
             Answer { head, body: body.into() }
         };
+        if request.line().1.starts_with("/v1/files?") {
+            return ok("", r#"{"files": []}"#.to_owned());
+        }
         if request.line().0 != "PUT" {
             return ok(&format!("Kepler-Cid: {cid}\r\nETag: \"v1\"\r\n"), String::new());
         }

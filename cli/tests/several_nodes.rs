@@ -64,6 +64,9 @@ fn put_again(found: fn() -> Answer) -> (Option<i32>, Option<String>) {
     let taken = Arc::new(Mutex::new(None));
     let (first, second) = (taken.clone(), taken.clone());
     let silent = http::start(move |request| {
+        if request.line().1.starts_with("/v1/files?") {
+            return ok("", EMPTY);
+        }
         *first.lock().expect("not poisoned") = Some(request.body.clone());
         Answer::default()
     });

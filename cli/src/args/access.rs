@@ -76,7 +76,7 @@ impl Create {
 #[derive(ClapArgs, Debug)]
 pub struct Share {
     /// A file, or a folder.
-    #[arg(value_name = "FILE|FOLDER/")]
+    #[arg(value_name = "FILE|FOLDER/", value_parser = super::prefix::path)]
     pub name: String,
     /// How long the link works, such as 7d or 12h; without this, until it is revoked.
     #[arg(long = "for", value_name = "TIME", value_parser = kepler_protocol::typed::duration)]
@@ -88,7 +88,7 @@ pub struct Share {
 
 /// What a grant is on: a folder, a file, or a slash for everything.
 fn parse_on(text: &str) -> Result<String, String> {
-    match text {
+    match super::prefix::target(text).map_err(|error| error.to_string())?.as_str() {
         "/" => Ok(String::new()),
         name => name.parse::<Name>().map(|name| name.to_string()).map_err(|error| error.to_string()),
     }

@@ -9,6 +9,8 @@ use clap::{Args as ClapArgs, ValueEnum};
 use kepler_protocol::api;
 use kepler_protocol::typed;
 
+use super::prefix;
+use super::transfer::Transfer;
 use crate::glob::Glob;
 
 #[derive(ClapArgs, Debug)]
@@ -34,11 +36,14 @@ pub struct Put {
     /// The MIME type; guessed from the name if not given.
     #[arg(long)]
     pub content_type: Option<String>,
+    #[command(flatten)]
+    pub transfer: Transfer,
 }
 
 #[derive(ClapArgs, Debug)]
 pub struct Get {
     /// The file, or with -r the folder.
+    #[arg(value_parser = prefix::path)]
     pub name: String,
     /// Where to; `-` is standard output. Without it, the last segment of the name.
     pub file: Option<PathBuf>,
@@ -56,13 +61,17 @@ pub struct Get {
     /// Refuse anything but this CID, whatever the node says.
     #[arg(long, conflicts_with = "recursive")]
     pub cid: Option<kepler_protocol::chunk::ChunkId>,
+    #[command(flatten)]
+    pub transfer: Transfer,
 }
 
 #[derive(ClapArgs, Debug)]
 pub struct Copy {
     /// From.
+    #[arg(value_parser = prefix::path)]
     pub from: String,
     /// To; into this folder, if it ends in a slash.
+    #[arg(value_parser = prefix::target)]
     pub to: String,
     #[command(flatten)]
     pub replace: Replace,
@@ -76,6 +85,7 @@ pub struct Append {
     /// What to add; `-` is standard input.
     pub file: String,
     /// The file in the store; it is made if there is none.
+    #[arg(value_parser = prefix::path)]
     pub name: String,
     /// What must be reached before the answer.
     #[arg(long, value_enum, default_value_t)]
@@ -85,6 +95,7 @@ pub struct Append {
 #[derive(ClapArgs, Debug)]
 pub struct Find {
     /// Only in this folder.
+    #[arg(value_parser = prefix::path)]
     pub prefix: Option<String>,
     /// Only names whose last part is like this: `*` and `?` stand for anything, `[a-z]` for one of these.
     #[arg(long, value_name = "PATTERN")]

@@ -1,32 +1,101 @@
 //! `kepler sync`: flags and help texts.
 
-use clap::Args;
+use std::collections::BTreeMap;
+
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
 use super::Durability;
-use crate::exclude::Exclude;
+use super::transfer::Transfer;
 
 #[derive(Args, Debug)]
 pub struct Sync {
-    /// The folder that is as it should be.
+    /// The folder to copy from.
     pub source: String,
-    /// The one that becomes so.
+    /// The folder to update.
     pub target: String,
-    /// Compare the bytes too of what has the same size and time.
+    /// Also compare the contents of files with the same size and time.
     #[arg(short, long)]
     pub checksum: bool,
-    /// Delete what is not in the source.
+    /// Skip files that are newer in the target.
+    #[arg(short, long)]
+    pub update: bool,
+    /// Delete files in the target that are not in the source.
     #[arg(long)]
     pub delete: bool,
-    /// Only say what would be done.
+    /// If more than N files and folders would be deleted, delete none and exit with 1.
+    #[arg(long, value_name = "N")]
+    pub max_delete: Option<u64>,
+    /// Do not ask before deleting most of the target.
+    #[arg(short, long)]
+    pub force: bool,
+    /// Allow --delete although this folder was last synchronized with a different cluster.
+    #[arg(long)]
+    pub new_cluster: bool,
+    /// Show what would be done, without changing anything.
     #[arg(short = 'n', long)]
     pub dry_run: bool,
-    /// Leave alone what is called so, on both sides: `*.o`, `target/` for folders, `/build` at the top; may be repeated.
-    #[arg(long, value_name = "PATTERN")]
-    pub exclude: Vec<Exclude>,
-    /// Say nothing but what failed.
+    #[command(flatten)]
+    pub rules: Rules,
+    /// Print only errors.
     #[arg(short, long)]
     pub quiet: bool,
-    /// What must be reached for each file before the next.
+    /// Durability level of each write.
     #[arg(long, value_enum, default_value_t)]
     pub durability: Durability,
+    #[command(flatten)]
+    pub transfer: Transfer,
+}
+
+/// The include and exclude flags in the order of the command line, which a derived parser would lose.
+#[derive(Debug)]
+pub struct Rules(pub Vec<RuleArg>);
+
+/// One of `--exclude`, `--include`, `--exclude-from` and `--include-from`.
+#[derive(Debug)]
+pub struct RuleArg {
+    /// A pattern, or the path of a file of patterns.
+    pub value: String,
+    pub include: bool,
+    pub is_file: bool,
+}
+
+const RULE_FLAGS: [(&str, &str); 4] = [
+    (
+        "exclude",
+        "Neither copy nor delete paths that match, by rsync's rules: `*.o`, `target/` for folders, `/build` at the top \
+         only. May be repeated; the first matching --exclude or --include decides",
+    ),
+    ("include", "Exempt paths that match from later --exclude rules"),
+    ("exclude-from", "Read --exclude patterns from a file, one per line; `-` is standard input"),
+    ("include-from", "Read --include patterns from a file"),
+];
+
+impl Args for Rules {
+    fn augment_args(command: Command) -> Command {
+        command.args(RULE_FLAGS.map(|(flag, help)| {
+            let value = if flag.ends_with("-from") { "FILE" } else { "PATTERN" };
+            Arg::new(flag).long(flag).value_name(value).action(ArgAction::Append).help(help)
+        }))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl FromArgMatches for Rules {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let mut by_position = BTreeMap::new();
+        for (flag, _) in RULE_FLAGS {
+            let (include, is_file) = (flag.starts_with("include"), flag.ends_with("-from"));
+            let values = matches.get_many::<String>(flag).into_iter().flatten().cloned();
+            let rules = values.map(|value| RuleArg { value, include, is_file });
+            by_position.extend(matches.indices_of(flag).into_iter().flatten().zip(rules));
+        }
+        Ok(Self(by_position.into_values().collect()))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|rules| *self = rules)
+    }
 }

@@ -25,12 +25,17 @@ impl Client {
         if announced > limit as u64 {
             return Err(too_long());
         }
+        let is_content = response.url().path().contains("/v1/chunks/");
         let mut body = BytesMut::with_capacity(announced.min(MAX_ANNOUNCED) as usize);
         while let Some(piece) = self.piece(&mut response).await? {
             if body.len() + piece.len() > limit {
                 return Err(too_long());
             }
             body.extend_from_slice(&piece);
+            // Receipts and errors are not file data.
+            if let Some(limiter) = self.limiter.as_ref().filter(|_| is_content) {
+                limiter.pace_answer(piece.len()).await;
+            }
         }
         Ok(body.freeze())
     }

@@ -4,13 +4,14 @@ use anyhow::Result;
 use kepler_protocol::attributes::Attributes;
 
 use super::put::describe;
+use super::target::is_folder;
 use crate::args::Append;
 use crate::client::Client;
 use crate::download::look_up;
 use crate::exit::{self, Failure};
 use crate::given::parse;
 use crate::output::Output;
-use crate::upload::{Condition, Source, Upload, store};
+use crate::upload::{Condition, Source, Upload, store_stable};
 
 /// So often somebody else may write in between before it is given up.
 const ATTEMPTS: usize = 100;
@@ -21,7 +22,7 @@ const UNLUCKY: usize = 3;
 /// Adds the bytes of a file to the end of one in the store, which is made if there is none.
 ///
 /// # Errors
-/// As [`store`]. What others add at the same moment is never lost.
+/// As [`store_stable`]. What others add at the same moment is never lost.
 pub async fn run(client: &Client, output: &Output, append: Append) -> Result<()> {
     let name = parse(&append.name)?;
     let source = if append.file == "-" { Source::piped().await? } else { Source::File(append.file.into()) };
@@ -41,10 +42,15 @@ pub async fn run(client: &Client, output: &Output, append: Append) -> Result<()>
             Err(error) if exit::code(&error) == 3 => None,
             there => there?.version,
         };
+        if upload.name.is_folder() || (there.is_none() && is_folder(client, &upload.name).await?) {
+            return Err(
+                Failure::Usage(format!("{} is a folder: name a file to append to", upload.name)).into()
+            );
+        }
         upload.append = there.is_some();
         upload.condition = there.map_or(Condition::Absent, Condition::Is);
         let bar = output.progress(upload.name.as_str(), None);
-        let stored = store(client, &upload, &bar).await;
+        let stored = store_stable(client, &upload, |_| Ok(Attributes::default()), &bar).await;
         bar.finish_and_clear();
         match stored {
             Err(error) if exit::code(&error) == 4 && attempt < attempts => attempt += 1,

@@ -1,30 +1,40 @@
 //! `kepler get` and `kepler cat`: where what is fetched goes.
 
+mod target;
+
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 
 use anyhow::{Context as _, Result};
-use futures::future::ready;
-use futures::{StreamExt as _, TryStreamExt as _};
+use futures::StreamExt as _;
 use indicatif::ProgressBar;
+use kepler_protocol::api::FileEntry;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::name::Name;
 use serde::Serialize;
 
+use self::target::{Place, Target, is_listed};
 use super::TRANSFERS;
-use crate::args::Get;
+use super::target::{explain_folder, last_segment};
+use crate::args::{Get, in_store};
+use crate::boundary::Stop;
 use crate::client::Client;
-use crate::confirm::{Confirm, Policy};
+use crate::confirm::Confirm;
 use crate::download::{Remote, copy_verified, fetch, look_up, sweep};
 use crate::exit::Failure;
-use crate::folder::Folder;
+use crate::folder::{Folder, NameTaken};
 use crate::given::{in_folder, no_such, parse};
+use crate::item::Item;
 use crate::links::{make_folder, refuse_foreign};
 use crate::output::{Output, size};
 use crate::places::Places;
 use crate::report::{Report, ends_all};
+use crate::restore::{partial_mode, restore};
+use crate::warnings::{Warning, Warnings};
 
 /// A file that was fetched, for scripts.
 #[derive(Serialize)]
@@ -42,6 +52,12 @@ struct Done {
 /// The failure of a file, or that some of a folder's could not be fetched. A partial file stays beside the target under a
 /// hidden name, to be resumed.
 pub async fn run(client: &Client, output: &Output, get: Get) -> Result<()> {
+    if let Some(file) = get.file.as_deref().and_then(Path::to_str).filter(|file| in_store(file).is_some()) {
+        let message = format!(
+            "{file} is in the store: use `kepler cp` to copy there, or write ./{file} for a local path"
+        );
+        return Err(Failure::Usage(message).into());
+    }
     if get.recursive {
         return folder(client, output, &get).await;
     }
@@ -62,12 +78,13 @@ pub async fn run(client: &Client, output: &Output, get: Get) -> Result<()> {
         Some(file) if file.as_os_str() == "-" => None,
         Some(file) if file.to_string_lossy().ends_with('/') => {
             make_folder(file)?;
-            Some(file.join(last_segment(&name)))
+            Some(file.join(last_segment(name.as_str())))
         }
-        Some(file) if file.is_dir() => Some(file.join(last_segment(&name))),
+        Some(file) if file.is_dir() => Some(file.join(last_segment(name.as_str()))),
         Some(file) => Some(file.clone()),
-        None => Some(PathBuf::from(last_segment(&name))),
+        None => Some(PathBuf::from(last_segment(name.as_str()))),
     };
+    let client = &client.limited(get.transfer.bwlimit);
     let bar = output.progress(name.as_str(), Some(remote.size));
     let Some(target) = target else {
         let copied = copy_verified(client, &remote, 0, &mut std::io::stdout().lock(), &bar).await;
@@ -75,8 +92,13 @@ pub async fn run(client: &Client, output: &Output, get: Get) -> Result<()> {
         return copied.with_context(|| format!("get {name}"));
     };
     let confirm = Confirm::new(get.replace, output.is_json());
-    let fetched = to_disk(client, &remote, &target, &confirm, true, &bar).await;
+    let warnings = Warnings::default();
+    let fetcher = Fetcher { client, confirm: &confirm, bar: &bar, warnings: &warnings };
+    let fetched = fetcher.to_disk(&remote, &target, Part::Single).await;
     bar.finish_and_clear();
+    if !get.quiet {
+        warnings.note(output);
+    }
     let Some(resumed) = fetched.with_context(|| format!("get {name}"))? else {
         return match get.replace.no_clobber {
             true => Err(Failure::Exists(format!("{} is there already", target.display())).into()),
@@ -90,7 +112,12 @@ pub async fn run(client: &Client, output: &Output, get: Get) -> Result<()> {
 /// Looks a name up whose bytes are wanted. A link has none, and is not made here: the next fetch of the name would follow it to
 /// wherever somebody else made it lead.
 async fn look_up_file(client: &Client, name: &Name, version: Option<&str>) -> Result<Remote> {
-    let remote = look_up(client, name, version).await?;
+    let remote = match look_up(client, name, version).await {
+        Err(error) => {
+            return Err(explain_folder(client, error, name, "use `kepler get -r` to fetch it").await);
+        }
+        Ok(remote) => remote,
+    };
     if let Some(to) = &remote.link {
         let what = format!("{name} is a link to {to}, and has no bytes");
         return Err(
@@ -112,145 +139,186 @@ async fn folder(client: &Client, output: &Output, get: &Get) -> Result<()> {
     if names.as_mut().peek().await.is_none() {
         return Err(no_such(&get.name));
     }
+    let target = RefCell::new(Target::new(&root, get.transfer.one_file_system)?);
     let mut report = Report::new(output, "fetched", get.quiet, false);
-    let (bar, mut places) = (report.bar.clone(), Places::default());
+    let (bar, mut places, warnings) = (report.bar.clone(), Places::default(), Warnings::default());
     let confirm = Confirm::new(get.replace, output.is_json());
-    let placed = names.try_filter_map(|file| {
-        // A name has no `.`, `..` or empty segments, so this stays below the root.
-        let Some(relative) = file.name.as_str().strip_prefix(&prefix) else {
-            let error = Failure::Untrusted(format!("it lists {} as in {prefix}", file.name));
-            return ready(Err(error.into()));
-        };
-        let place = places.place(&file.name, prefix.len());
-        let note = match file.attributes.get("link").map(String::from_utf8_lossy) {
-            Some(to) => Some(format!("left out {}: a link to {to}; `kepler sync` makes links", file.name)),
-            None if place == relative => None,
-            None => Some(format!("{} becomes {place}, as disks cannot hold it by its name", file.name)),
-        };
-        if let Some(note) = note.filter(|_| !get.quiet) {
-            bar.suspend(|| output.note(&note));
+    let client = client.limited(get.transfer.bwlimit);
+    let fetcher = &Fetcher { client: &client, confirm: &confirm, bar: &bar, warnings: &warnings };
+    let note = |text: &str| {
+        if !get.quiet {
+            bar.suspend(|| output.note(text));
         }
-        let is_link = file.attributes.get("link").is_some();
-        ready(Ok((!is_link).then(|| (file.name, root.join(place)))))
+    };
+    let jobs = names.map(|file| {
+        let planned = file.and_then(|file| {
+            // A name has no `.`, `..` or empty segments, so this stays below the root.
+            let Some(relative) = file.name.as_str().strip_prefix(&prefix) else {
+                return Err(Failure::Untrusted(format!("it lists {} as in {prefix}", file.name)).into());
+            };
+            let place = places.place(&file.name, prefix.len());
+            if place != relative {
+                note(&format!("{} becomes {place}, because a disk cannot hold its name", file.name));
+            }
+            Ok((plan(&file, &place, &mut target.borrow_mut(), note), file.name))
+        });
+        async move {
+            let (planned, name) = planned?;
+            let got = match planned {
+                Ok(Some((path, part))) => fetcher.one_of_many(&name, path, part).await,
+                other => other.map(|_| Got::NoFile),
+            };
+            anyhow::Ok(got.with_context(|| format!("get {name}")))
+        }
     });
-    let mut running = pin!(
-        placed
-            .map(|placed| async {
-                let (name, target) = placed.map_err(Stopped::All)?;
-                let got = one_of_many(client, &name, target, &confirm, &bar).await;
-                got.with_context(|| format!("get {name}")).map_err(|error| match ends_all(&error) {
-                    true => Stopped::All(error),
-                    false => Stopped::One(error),
-                })
-            })
-            .buffer_unordered(TRANSFERS)
-    );
+    let mut running = Box::pin(jobs.buffer_unordered(TRANSFERS));
     let mut folders = BTreeSet::new();
     while let Some(got) = running.next().await {
         match got {
-            Ok(Got::File(done)) => {
+            Ok(Ok(Got::File(done))) => {
                 report.done(done.size, &done, describe)?;
                 folders.extend(done.file.parent().map(Path::to_owned));
             }
-            Ok(Got::Nothing) => report.left(),
-            Ok(Got::Folder) => {}
-            Err(Stopped::One(error)) => report.failed(&error),
-            Err(Stopped::All(error)) => return Err(report.stop(error)),
+            Ok(Ok(Got::Kept)) => report.left(),
+            Ok(Ok(Got::NoFile)) => {}
+            Ok(Err(error)) if !ends_all(&error) => report.failed(&error),
+            Ok(Err(error)) | Err(error) => return Err(report.stop(error)),
         }
+    }
+    drop(running);
+    if !report.has_failures() {
+        // Everything is fetched, so partial files of other contents are of no use.
+        for place in &folders {
+            if let Ok(folder) = Folder::open(place) {
+                sweep(&folder, |of, _| of.is_empty() || !place.join(of).exists());
+            }
+        }
+    }
+    target.into_inner().finish(&warnings).iter().for_each(|error| report.failed(error));
+    if !get.quiet {
+        bar.suspend(|| warnings.note(output));
     }
     Folder::open(&root)
         .and_then(|root| root.sync_disk())
         .with_context(|| format!("write {}", root.display()))?;
-    report.finish()?;
-    // All is there, so what there is of other contents is of no use.
-    for place in &folders {
-        if let Ok(folder) = Folder::open(place) {
-            sweep(&folder, |of, _| of.is_empty() || !place.join(of).exists());
-        }
-    }
-    Ok(())
+    report.finish()
 }
 
-/// What came of a name.
+/// Prepares the `place` of an entry, and returns its path if it is a file to fetch.
+fn plan(
+    file: &FileEntry,
+    place: &str,
+    target: &mut Target,
+    note: impl Fn(&str),
+) -> Result<Option<(PathBuf, Part)>> {
+    if let Some(to) = file.attributes.get("link").map(String::from_utf8_lossy) {
+        note(&format!("left out {}: a link to {to}; `kepler sync` creates links", file.name));
+        return Ok(None);
+    }
+    match target.prepare(place)? {
+        Place::Beyond(Stop::KeplerMount) if !file.name.is_folder() => {
+            anyhow::bail!("it would be written into a KeplerFS mount")
+        }
+        Place::Beyond(stop) => note(&format!("left out {}: its folder is on {stop}", file.name)),
+        Place::Path { path, .. } if file.name.is_folder() => {
+            let item = Item::remote(place, file);
+            target.restore_later(
+                path,
+                item.mode,
+                item.mtime.filter(|_| file.attributes.get("mtime").is_some()),
+            );
+        }
+        Place::Path { path, is_new } => {
+            return Ok(Some((path, if is_new { Part::New } else { Part::Listed })));
+        }
+    }
+    Ok(None)
+}
+
+/// What became of a name.
 enum Got {
     File(Done),
-    Folder,
-    /// What is there was to stay.
-    Nothing,
+    /// The local file was kept.
+    Kept,
+    /// It is a folder, or was left out.
+    NoFile,
 }
 
-/// What a failure ends.
-enum Stopped {
-    One(anyhow::Error),
-    All(anyhow::Error),
+/// The role of a file in a fetch.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Part {
+    /// The only one: it is flushed to the disk on its own.
+    Single,
+    /// One of a folder, and the local folder listed its name.
+    Listed,
+    /// One of a folder, and the local folder did not list its name.
+    New,
 }
 
-async fn one_of_many(
-    client: &Client,
-    name: &Name,
-    target: PathBuf,
-    confirm: &Confirm,
-    bar: &ProgressBar,
-) -> Result<Got> {
-    if name.is_folder() {
-        make_folder(&target)?;
-        return Ok(Got::Folder);
+/// Writes files of the store to the disk.
+struct Fetcher<'a> {
+    client: &'a Client,
+    confirm: &'a Confirm,
+    bar: &'a ProgressBar,
+    warnings: &'a Warnings,
+}
+
+impl Fetcher<'_> {
+    async fn one_of_many(&self, name: &Name, target: PathBuf, part: Part) -> Result<Got> {
+        let remote = look_up_file(self.client, name, None).await?;
+        let Some(resumed) = self.to_disk(&remote, &target, part).await? else { return Ok(Got::Kept) };
+        Ok(Got::File(Done { name: name.clone(), cid: remote.root, size: remote.size, file: target, resumed }))
     }
-    target.parent().map_or(Ok(()), make_folder)?;
-    let remote = look_up_file(client, name, None).await?;
-    let Some(resumed) = to_disk(client, &remote, &target, confirm, false, bar).await? else {
-        return Ok(Got::Nothing);
-    };
-    Ok(Got::File(Done { name: name.clone(), cid: remote.root, size: remote.size, file: target, resumed }))
-}
 
-/// Fetches into a partial file beside the target, then renames it; says where it resumed, or nothing where what is there
-/// stays. `durable`: on the disk when this returns.
-async fn to_disk(
-    client: &Client,
-    remote: &Remote,
-    target: &Path,
-    confirm: &Confirm,
-    durable: bool,
-    bar: &ProgressBar,
-) -> Result<Option<u64>> {
-    refuse_foreign(target)?;
-    // What is no plain file, such as a device or a pipe, is written to and never replaced.
-    if std::fs::metadata(target).is_ok_and(|found| !found.is_file()) {
-        let file = std::fs::File::options().write(true).open(target);
-        let mut file = file.with_context(|| format!("open {}", target.display()))?;
-        return copy_verified(client, remote, 0, &mut file, bar).await.map(|()| Some(0));
-    }
-    let what = target.display().to_string();
-    let mut replace = confirm.policy() == Policy::Replace;
-    if !replace && target.exists() {
-        replace = confirm.replace(&what, bar).await?;
-        if !replace {
+    /// Fetches into a partial file beside the target, then renames it. Returns the offset at which it resumed, or `None` if
+    /// the local file is kept.
+    async fn to_disk(&self, remote: &Remote, target: &Path, part: Part) -> Result<Option<u64>> {
+        let Self { client, confirm, bar, warnings } = *self;
+        refuse_foreign(target)?;
+        let old = std::fs::metadata(target).ok().filter(|_| part != Part::New);
+        // A device or pipe is written to, not replaced.
+        if old.as_ref().is_some_and(|found| !found.is_file()) {
+            let file = std::fs::File::options().write(true).open(target);
+            let mut file = file.with_context(|| format!("open {}", target.display()))?;
+            return copy_verified(client, remote, 0, &mut file, bar).await.map(|()| Some(0));
+        }
+        let what = target.display().to_string();
+        if old.is_some() && !confirm.replace(&what, bar).await? {
             return Ok(None);
         }
-    }
-    // A link is followed: what it points at is replaced, not the link.
-    let target = target.canonicalize().unwrap_or_else(|_| target.to_owned());
-    let base = target.file_name().context("the target is no file name")?;
-    let parent = target.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let folder = Folder::open(parent).with_context(|| format!("open {}", parent.display()))?;
-    let fetched = fetch(client, remote, &folder, base, 0o666, bar).await?;
-    let resumed = fetched.resumed;
-    if durable {
-        // Of other contents that the file had.
-        sweep(&folder, |of, root| OsStr::new(of) != base || root == remote.root);
-        fetched.file.sync_all().with_context(|| format!("write {}", target.display()))?;
-    }
-    let mut named = fetched.publish(base, replace);
-    if named.as_ref().is_err_and(|error| error.kind() == std::io::ErrorKind::AlreadyExists) {
-        // It has come meanwhile.
-        if !confirm.replace(&what, bar).await? {
-            return fetched.give_up().map(|()| None);
+        // A link is followed: its target is replaced, not the link.
+        let target =
+            old.as_ref().and_then(|_| target.canonicalize().ok()).unwrap_or_else(|| target.to_owned());
+        let base = target.file_name().context("the target is not a file name")?;
+        let parent =
+            target.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        let folder = Folder::open(parent).with_context(|| format!("open {}", parent.display()))?;
+        // Without a stored mode, a private file that is replaced stays private.
+        let mode = remote.mode.or(old.as_ref().map(|old| old.mode() & 0o777));
+        let fetched = fetch(client, remote, &folder, base, partial_mode(mode), bar).await?;
+        if !restore(&fetched.file, mode, remote.mtime)? {
+            warnings.add(Warning::ModeNotSet, &what);
         }
-        named = fetched.publish(base, true);
+        if part == Part::Single {
+            // Partial files of earlier contents of this file.
+            sweep(&folder, |of, root| OsStr::new(of) != base || root == remote.root);
+            fetched.file.sync_all().with_context(|| format!("write {what}"))?;
+        }
+        let mut named = fetched.publish(base, old.is_some());
+        if named.as_ref().is_err_and(|error| error.kind() == std::io::ErrorKind::AlreadyExists) {
+            if part == Part::New && !is_listed(&target) {
+                fetched.give_up()?;
+                return Err(NameTaken).with_context(|| format!("create {what}"));
+            }
+            // It was created meanwhile.
+            if !confirm.replace(&what, bar).await? {
+                return fetched.give_up().map(|()| None);
+            }
+            named = fetched.publish(base, true);
+        }
+        named.with_context(|| format!("rename to {}", target.display()))?;
+        Ok(Some(fetched.resumed))
     }
-    named.with_context(|| format!("rename to {}", target.display()))?;
-    Ok(Some(resumed))
 }
 
 fn describe(done: &Done) -> String {
@@ -271,8 +339,4 @@ pub async fn cat(client: &Client, names: &[Name]) -> Result<()> {
             .with_context(|| format!("cat {name}"))?;
     }
     Ok(())
-}
-
-fn last_segment(name: &Name) -> &str {
-    name.as_str().rsplit('/').next().unwrap_or(name.as_str())
 }

@@ -10,6 +10,7 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::folders;
+use super::target::explain_folder;
 use crate::args::Durability;
 use crate::client::Client;
 use crate::given::{as_folder, in_folder, no_such, parse};
@@ -82,7 +83,9 @@ pub async fn rm(
         if let Some(version) = version {
             request = request.query(&[("version", version)]);
         }
-        client.send(request).await.with_context(|| format!("rm {name}"))?;
+        if let Err(error) = client.send(request).await.with_context(|| format!("rm {name}")) {
+            return Err(explain_folder(client, error, &name, "add -r to delete it").await);
+        }
         output.print(&json!({ "deleted": name }), |_| format!("deleted {name}"))?;
     }
     Ok(())

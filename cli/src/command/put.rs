@@ -12,15 +12,17 @@ use kepler_protocol::name::Name;
 use walkdir::WalkDir;
 
 use super::TRANSFERS;
-use crate::args::Put;
+use super::target::is_folder;
+use crate::args::{Put, in_store};
+use crate::boundary::Boundary;
 use crate::client::Client;
-use crate::confirm::{Confirm, Policy};
+use crate::confirm::{Confirm, Policy, require_yes};
 use crate::download::look_up;
 use crate::exit::{self, Failure};
 use crate::given::parse;
 use crate::output::{Output, count, list, size};
 use crate::report::{LINES, Report, ends_all};
-use crate::upload::{Condition, Source, Upload, store};
+use crate::upload::{Condition, Source, Upload, store_stable};
 
 /// What is stored, and under which name.
 struct Job {
@@ -39,9 +41,11 @@ struct Jobs {
 ///
 /// # Errors
 /// That of a single file; of several, that some were not stored. The others were.
-pub async fn run(client: &Client, output: &Output, put: Put) -> Result<()> {
-    let Jobs { mut jobs, mut bad } = jobs(output, &put)?;
+pub async fn run(client: &Client, output: &Output, mut put: Put) -> Result<()> {
     let confirm = Confirm::new(put.replace, output.is_json());
+    resolve_target(client, &confirm, &mut put).await?;
+    let Jobs { mut jobs, mut bad } = jobs(output, &put)?;
+    let client = &client.limited(put.transfer.bwlimit);
     if jobs.len() + bad.len() == 1 {
         let Some(job) = jobs.pop() else { return bad.pop().map_or(Ok(()), Err) };
         let length = match &job.source {
@@ -78,6 +82,40 @@ pub async fn run(client: &Client, output: &Output, put: Put) -> Result<()> {
     report.finish()
 }
 
+/// Rewrites the last path as a plain name of the store, with a slash at its end if a single file goes into an existing folder.
+async fn resolve_target(client: &Client, confirm: &Confirm, put: &mut Put) -> Result<()> {
+    let [sources @ .., source, target] = put.paths.as_mut_slice() else { return Ok(()) };
+    let local = |path: &str| Path::new(path).canonicalize().ok().filter(|path| path.is_file());
+    match in_store(target) {
+        Some(name) => *target = if name.is_empty() { "/" } else { name }.to_owned(),
+        // A shell pattern such as *.jpg without a target makes its last match the target.
+        None if confirm.policy() == Policy::Ask
+            && source != "-"
+            && local(target).is_some_and(|file| Some(file) != local(source)) =>
+        {
+            let what = match sources.len() {
+                0 => format!("{source} under the name"),
+                more => format!("{} files in the folder", more + 1),
+            };
+            require_yes(&format!(
+                "{target} is a local file, but the last argument is the target; store {what} {target}?"
+            ))
+            .await?;
+        }
+        None => {}
+    }
+    let is_file = source == "-" || Path::new(source).metadata().is_ok_and(|found| !found.is_dir());
+    if sources.is_empty()
+        && is_file
+        && !target.ends_with('/')
+        && put.if_match.is_none()
+        && is_folder(client, &parse(target)?).await?
+    {
+        target.push('/');
+    }
+    Ok(())
+}
+
 /// A file above this, in bytes, is not sent only to hear that there is one.
 const LOOK_FIRST: u64 = 1 << 20;
 
@@ -88,8 +126,10 @@ async fn store_or_leave(
     mut upload: Upload,
     bar: &ProgressBar,
 ) -> Result<Option<Receipt>> {
+    let store =
+        async |upload: &Upload| store_stable(client, upload, |_| Ok(Attributes::default()), bar).await;
     if upload.condition != Condition::None || confirm.policy() != Policy::Ask {
-        return store(client, &upload, bar).await.map(Some);
+        return store(&upload).await.map(Some);
     }
     upload.condition = Condition::Absent;
     let large = matches!(&upload.source, Source::File(path) if path.metadata().is_ok_and(|file| file.len() > LOOK_FIRST));
@@ -101,7 +141,7 @@ async fn store_or_leave(
                 None => return Ok(None),
             }
         }
-        match store(client, &upload, bar).await {
+        match store(&upload).await {
             Err(error) if exit::code(&error) == 4 => ask = true,
             stored => return stored.map(Some),
         }
@@ -166,6 +206,11 @@ fn jobs(output: &Output, put: &Put) -> Result<Jobs> {
         let path = Path::new(source);
         let metadata = match std::fs::metadata(path).with_context(|| format!("look at {source}")) {
             Ok(metadata) => metadata,
+            Err(_) if in_store(source).is_some() => {
+                return usage(&format!(
+                    "{source} is in the store: use `kepler get` to fetch it or `kepler cp` to copy it"
+                ));
+            }
             Err(error) => {
                 found.bad.push(error);
                 continue;
@@ -177,7 +222,8 @@ fn jobs(output: &Output, put: &Put) -> Result<Jobs> {
         // As with `cp`: one folder becomes NAME, several (or any into NAME/) keep their own names.
         let name = if into { under(prefix, &base_name(path)?) } else { target.to_owned() };
         if metadata.is_dir() {
-            walk(output, path, name.trim_end_matches('/'), &mut found);
+            let boundary = Boundary::new(path, put.transfer.one_file_system);
+            walk(output, path, name.trim_end_matches('/'), boundary, &mut found);
         } else {
             found.jobs.push(Job { source: Source::File(path.to_owned()), name: parse(&name)? });
         }
@@ -193,8 +239,23 @@ fn jobs(output: &Output, put: &Put) -> Result<Jobs> {
 }
 
 /// Every file below a folder. Links are followed; what is neither file nor folder is left out, loudly.
-fn walk(output: &Output, folder: &Path, root: &str, found: &mut Jobs) {
-    for entry in WalkDir::new(folder).follow_links(true).sort_by_file_name() {
+fn walk(output: &Output, folder: &Path, root: &str, mut boundary: Boundary, found: &mut Jobs) {
+    let mut entries = WalkDir::new(folder).follow_links(true).sort_by_file_name().into_iter();
+    while let Some(entry) = entries.next() {
+        // A mount whose process has died shows as an error.
+        let below = match &entry {
+            Ok(entry) => Some(entry.path()).filter(|_| entry.file_type().is_dir()),
+            Err(error) => error.path(),
+        };
+        if let Some(path) = below
+            && let Some(stop) = path.strip_prefix(folder).ok().and_then(|relative| boundary.stop_at(relative))
+        {
+            output.note(&format!("left out {}: {stop}", path.display()));
+            if entry.is_ok() {
+                entries.skip_current_dir();
+            }
+            continue;
+        }
         if let Err(error) = &entry
             && let Some(link) = error.path().filter(|path| path.is_symlink() && !path.exists())
         {
@@ -284,6 +345,7 @@ mod tests {
             if_match: None,
             replace: Replace::default(),
             content_type: None,
+            transfer: Default::default(),
         };
         jobs(&Output::new(true), &put)
     }

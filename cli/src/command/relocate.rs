@@ -14,11 +14,12 @@ use reqwest::Method;
 use super::TRANSFERS;
 use super::folders::{self, is_there};
 use super::put::{condition, describe};
+use super::target::{explain_folder, is_folder, last_segment};
 use crate::args::{Copy, Replace};
 use crate::client::Client;
 use crate::confirm::{Confirm, Policy};
 use crate::exit::{self, Failure};
-use crate::given::{as_folder, no_such, parse};
+use crate::given::{as_folder, in_folder, no_such, parse};
 use crate::output::Output;
 use crate::upload::Condition;
 
@@ -41,7 +42,7 @@ pub struct Of {
 /// As the node says.
 pub async fn copy(client: &Client, output: &Output, copy: Copy, of: Of) -> Result<()> {
     let usage = |e: &dyn std::fmt::Display| Failure::Usage(format!("{:?}: {e}", copy.from));
-    if of.recursive {
+    if of.recursive && (copy.from.ends_with('/') || is_there(client, &as_folder(&copy.from)?).await?) {
         return folder(client, output, &copy, true).await;
     }
     if copy.from.ends_with('/') {
@@ -51,6 +52,7 @@ pub async fn copy(client: &Client, output: &Output, copy: Copy, of: Of) -> Resul
         true => (None, Some(copy.from.parse().map_err(|e| usage(&e))?)),
         false => (Some(parse(&copy.from)?), None),
     };
+    let copy = into_existing_folder(client, &copy).await?;
     if cid.is_some() && copy.to.ends_with('/') {
         return Err(usage(&"what has no name needs one: name the file").into());
     }
@@ -62,7 +64,10 @@ pub async fn copy(client: &Client, output: &Output, copy: Copy, of: Of) -> Resul
         to: parse(&target(&copy))?,
         durability: copy.durability.into(),
     };
-    file(client, output, "/v1/copy", &request, copy.replace).await
+    match (file(client, output, "/v1/copy", &request, copy.replace).await, &request.from) {
+        (Err(error), Some(from)) => Err(explain_folder(client, error, from, "add -r to copy it").await),
+        (copied, _) => copied,
+    }
 }
 
 /// Moves a file or folder.
@@ -78,7 +83,7 @@ pub async fn rename(client: &Client, output: &Output, copy: Copy) -> Result<()> 
         version: None,
         cid: None,
         content_type: None,
-        to: parse(&target(&copy))?,
+        to: parse(&target(&into_existing_folder(client, &copy).await?))?,
         durability: copy.durability.into(),
     };
     match file(client, output, "/v1/move", &request, copy.replace).await {
@@ -90,11 +95,22 @@ pub async fn rename(client: &Client, output: &Output, copy: Copy) -> Result<()> 
     }
 }
 
-/// Where it goes: into a folder, if the target ends in a slash.
+/// The new name: the source's last segment inside the target, if that ends in a slash.
 fn target(copy: &Copy) -> String {
-    let from = copy.from.trim_end_matches('/');
-    let base = from.rsplit('/').next().unwrap_or(from);
-    if copy.to.ends_with('/') { format!("{}{base}", copy.to) } else { copy.to.clone() }
+    match copy.to.ends_with('/') {
+        true => format!("{}{}", in_folder(&copy.to), last_segment(&copy.from)),
+        false => copy.to.clone(),
+    }
+}
+
+/// Adds the slash to a target that is an existing folder, so that a file goes into it, as with `cp`.
+async fn into_existing_folder(client: &Client, copy: &Copy) -> Result<Copy> {
+    let needs_slash = !copy.to.ends_with('/') && is_folder(client, &parse(&copy.to)?).await?;
+    Ok(Copy {
+        to: if needs_slash { in_folder(&copy.to) } else { copy.to.clone() },
+        from: copy.from.clone(),
+        ..*copy
+    })
 }
 
 /// Copies or moves a file. What is there is replaced only as `replace` or a person says.
@@ -218,5 +234,6 @@ mod tests {
         assert_eq!(to("a/b", "c"), "c");
         assert_eq!(to("a/b", "c/"), "c/b");
         assert_eq!(to("a/b/", "c/"), "c/b");
+        assert_eq!(to("a/b", "/"), "b");
     }
 }

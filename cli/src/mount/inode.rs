@@ -41,7 +41,9 @@ impl Stat {
         let (kind, size, mode) = match &item.kind {
             Kind::File { size, .. } => (FileType::RegularFile, *size, 0o644),
             Kind::Link(target) => (FileType::Symlink, target.len() as u64, 0o777),
-            Kind::Folder | Kind::Special | Kind::Unreadable(_) => (FileType::Directory, 0, 0o755),
+            Kind::Folder | Kind::Special | Kind::Unreadable(_) | Kind::Skipped(_) => {
+                (FileType::Directory, 0, 0o755)
+            }
         };
         let mtime = item.mtime.map_or(SystemTime::UNIX_EPOCH, SystemTime::from);
         Self { kind, size, mode: item.mode.unwrap_or(mode), mtime, ctime: mtime, atime: mtime }

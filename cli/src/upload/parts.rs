@@ -4,6 +4,7 @@
 //! stores the same file under the same name goes on with it. A pipe is read a part at a time, and no request is open while
 //! it is silent.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Cursor, Read, Seek as _, SeekFrom};
@@ -21,7 +22,8 @@ use kepler_protocol::manifest::Builder;
 use reqwest::Method;
 use tokio::io::AsyncReadExt as _;
 
-use super::{Condition, PIECE, Sending, Upload};
+use super::snapshot::{Changed, Snapshot};
+use super::{PIECE, Sending, Upload, pieces};
 use crate::client::{Client, SILENCE};
 use crate::exit::Failure;
 
@@ -49,7 +51,7 @@ pub async fn store_file(
     upload: &Upload,
     path: &Path,
     length: u64,
-    condition: &Condition,
+    snapshot: Option<&Snapshot>,
     bar: &ProgressBar,
 ) -> Result<Receipt> {
     let begun = begin(client, upload, length).await?;
@@ -60,17 +62,19 @@ pub async fn store_file(
         bar.set_message(format!("{} (resumed)", upload.name));
     }
     let numbers = 1..=u32::try_from(length.div_ceil(part)).context("too many parts")?;
-    let parts = *numbers.end();
+    let counted = &Cell::new(0);
     let sending = numbers.map(|number| {
         let (at, there, id) = (u64::from(number - 1) * part, there.get(&number).cloned(), &begun.id);
         let length = part.min(length - at);
         async move {
+            snapshot.map(Snapshot::check_metadata).transpose()?;
             if let Some(there) = there.filter(|there| there.size == length) {
                 let (path, chunk) = (path.to_owned(), begun.part_bytes as usize);
                 let ours = tokio::task::spawn_blocking(move || cid_of(&path, at, length, chunk)).await??;
                 if ours == there.cid {
                     bar.inc(length);
-                    return anyhow::Ok(());
+                    counted.set(counted.get() + length);
+                    return anyhow::Ok((number, ours));
                 }
             }
             let open = async || {
@@ -78,13 +82,26 @@ pub async fn store_file(
                 tokio::io::AsyncSeekExt::seek(&mut file, SeekFrom::Start(at)).await?;
                 io::Result::Ok(file)
             };
-            send(client, upload, id, number, length, open, bar).await
+            let cid = send(client, upload, id, number, length, open, bar).await?;
+            counted.set(counted.get() + length);
+            Ok((number, cid))
         }
     });
-    futures::stream::iter(sending).buffer_unordered(AT_ONCE).try_collect::<()>().await.with_context(
-        || format!("put {}: what was sent is kept, and the same command goes on with it", upload.name),
-    )?;
-    complete(client, upload, &begun.id, parts, condition).await
+    let sent = futures::stream::iter(sending).buffer_unordered(AT_ONCE).try_collect().await;
+    // Also after a failure: a file that was cut short is a changed file.
+    if let Some(snapshot) = snapshot
+        && let Err(error) = snapshot.verify().await
+    {
+        let error = anyhow::Error::new(error).context(format!("read {}: nothing was stored", path.display()));
+        if Changed::caused(&error) {
+            bar.dec(counted.get());
+            // If this fails, the parts expire after a week.
+            let _ = client.send(client.request(Method::DELETE, &format!("/v1/uploads/{}", begun.id))).await;
+        }
+        return Err(error);
+    }
+    let sent = sent.with_context(|| format!("put {}: run the same command again to resume", upload.name))?;
+    complete(client, upload, &begun.id, &sent).await
 }
 
 /// Stores what a pipe brings after `first`, which is a whole part.
@@ -99,16 +116,16 @@ pub async fn store_pipe(
     bar: &ProgressBar,
 ) -> Result<Receipt> {
     let begun = begin_anew(client, upload, None).await?;
-    let (mut number, mut bytes) = (0, first);
+    let (mut number, mut bytes, mut sent) = (0, first, BTreeMap::new());
     while !bytes.is_empty() {
         number += 1;
         anyhow::ensure!(number <= MAX_PARTS, "the pipe brings more than {MAX_PARTS} parts of {PART} bytes");
         let length = bytes.len() as u64;
         let open = async || Ok(Cursor::new(bytes.clone()));
-        send(client, upload, &begun.id, number, length, open, bar).await?;
+        sent.insert(number, send(client, upload, &begun.id, number, length, open, bar).await?);
         bytes = read_part(&mut pipe).await.with_context(|| format!("read {}", upload.source))?;
     }
-    complete(client, upload, &begun.id, number, &upload.condition).await
+    complete(client, upload, &begun.id, &sent).await
 }
 
 /// The next part of a pipe; less at its end.
@@ -160,19 +177,23 @@ async fn send<R: tokio::io::AsyncRead + Send + 'static>(
     length: u64,
     open: impl AsyncFn() -> io::Result<R>,
     bar: &ProgressBar,
-) -> Result<()> {
+) -> Result<ChunkId> {
+    let _admitted = client.admit(Some(length)).await;
     let began = Instant::now();
     loop {
         let source = open().await.with_context(|| format!("read {}", upload.source))?;
-        let (sending, body) = Sending::new(source, Some(length), bar);
+        let (sending, body) = Sending::new(pieces(source, Some(length), None, client.limiter.clone()), bar);
         let path = format!("/v1/uploads/{id}/{number}");
         let request = client.upload(Method::PUT, &path).header("Content-Length", length).body(body);
         let node = client.nodes.current();
         let sent = tokio::select! {
-            sent = client.send(request) => sent,
+            sent = async { client.parse::<UploadPart>(client.send(request).await?).await } => sent,
             () = sending.stalled(SILENCE) => Err(client.silent(&format!("it did nothing for {SILENCE:?}")).into()),
         };
-        let Err(error) = sent else { return Ok(()) };
+        let error = match sent {
+            Ok(part) => return Ok(part.cid),
+            Err(error) => error,
+        };
         bar.dec(sending.sent());
         if let Some(error) = sending.broken() {
             return Err(error).with_context(|| format!("read {}", upload.source));
@@ -191,9 +212,10 @@ async fn complete(
     client: &Client,
     upload: &Upload,
     id: &str,
-    parts: u32,
-    condition: &Condition,
+    sent: &BTreeMap<u32, ChunkId>,
 ) -> Result<Receipt> {
+    refuse_foreign_parts(client, id, sent).await.with_context(|| format!("put {}", upload.name))?;
+    let (parts, condition) = (u32::try_from(sent.len())?, &upload.condition);
     let began = Instant::now();
     loop {
         let request = client.request(Method::POST, &format!("/v1/uploads/{id}/complete"));
@@ -210,6 +232,21 @@ async fn complete(
         client.nodes.pass_over(node);
         tokio::time::sleep(PAUSE).await;
     }
+}
+
+/// Another command that stores the same name resumes this upload as its own, and may have replaced parts of it.
+async fn refuse_foreign_parts(client: &Client, id: &str, sent: &BTreeMap<u32, ChunkId>) -> Result<()> {
+    let upload: api::Upload = match client.json(&format!("/v1/uploads/{id}")).await {
+        // Completing has retries of its own for a cluster that is briefly unavailable.
+        Err(error) if error.downcast_ref::<Failure>().is_some_and(|f| f.can_repeat(true)) => return Ok(()),
+        upload => upload?,
+    };
+    let is_foreign = |part: &UploadPart| sent.get(&part.number).is_some_and(|cid| *cid != part.cid);
+    anyhow::ensure!(
+        !upload.complete && !upload.parts.iter().any(is_foreign),
+        "another upload to the same name interfered, and this file was not stored: try again when it has ended"
+    );
+    Ok(())
 }
 
 /// The CID of a part of a file, as the nodes compute it.

@@ -52,6 +52,8 @@ fn every_flag_of_the_command_line_is_used_by_a_test() -> Result<()> {
         include_str!("logins.rs"),
         include_str!("cli.rs"),
         include_str!("flags.rs"),
+        include_str!("mirrors.rs"),
+        include_str!("mirrors/rsync.rs"),
         include_str!("mounts.rs"),
         include_str!("mounts/faults.rs"),
         include_str!("../../src/mount.rs"),

@@ -24,6 +24,7 @@ mod hosts;
 mod joins;
 mod logins;
 mod logs;
+mod mirrors;
 mod mounts;
 mod moves;
 mod operations;

@@ -1,64 +1,68 @@
 //! The local tree, in the byte order of its paths, as the store lists names.
 
-use std::ffi::OsString;
+use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::{Path, PathBuf};
 
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
+use crate::boundary::Boundary;
 use crate::download::is_partial;
-use crate::exclude::{Exclude, is_excluded};
-use crate::item::{Item, Kind};
+use crate::exclude::Filter;
+use crate::item::{Item, Kind, Skipped};
 
-/// Items that wait to be compared.
+/// How many items the walk may be ahead of the comparison.
 const AHEAD: usize = 1024;
 
-/// Walks a tree on a thread of its own, without following links. Of each folder on the way the names are kept, and no more.
-pub fn walk(root: PathBuf, excludes: Vec<Exclude>) -> Receiver<Item> {
+/// Walks a tree on a thread of its own, without following links. Only the listings of the folders on the current path are
+/// kept in memory.
+pub fn walk(root: PathBuf, filter: Filter, boundary: Boundary) -> Receiver<Item> {
     let (sender, items) = channel(AHEAD);
     std::thread::spawn(move || {
-        // Whoever listened may have ended.
-        let _ = Walk { excludes, sender }.top(&root);
+        // The sync may have ended early.
+        let _ = Walk { filter, boundary, sender }.top(&root);
     });
     items
 }
 
 struct Walk {
-    excludes: Vec<Exclude>,
+    filter: Filter,
+    boundary: Boundary,
     sender: Sender<Item>,
 }
 
-/// Nobody listens any more.
+/// The receiver is gone.
 struct Gone;
 
 impl Walk {
-    /// The folder that is synced, and what is in it.
-    fn top(&self, root: &Path) -> Result<(), Gone> {
+    fn top(&mut self, root: &Path) -> Result<(), Gone> {
         match fs::metadata(root) {
             Ok(found) => {
-                self.sender.blocking_send(Item::local(Vec::new(), &found, None)).map_err(|_| Gone)?;
+                self.send(Item::local(Vec::new(), &found, None))?;
                 self.folder(root, b"")
             }
             Err(error) => self.unreadable(Vec::new(), &error),
         }
     }
 
-    fn folder(&self, folder: &Path, path: &[u8]) -> Result<(), Gone> {
+    fn folder(&mut self, folder: &Path, path: &[u8]) -> Result<(), Gone> {
         let names = match names(folder) {
             Ok(names) => names,
             Err(error) => return self.unreadable(path.to_vec(), &error),
         };
         for name in names {
             let is_folder = name.ends_with(b"/");
-            let own = name.strip_suffix(b"/").unwrap_or(&name);
-            let path = [path, &name].concat();
-            if is_partial(&OsString::from_vec(own.to_vec()))
-                || is_excluded(&self.excludes, &String::from_utf8_lossy(&path))
-            {
+            let own = OsStr::from_bytes(name.strip_suffix(b"/").unwrap_or(&name));
+            if !is_folder && is_partial(own) {
                 continue;
             }
-            let place = folder.join(std::ffi::OsStr::from_bytes(own));
+            let path = [path, &name].concat();
+            if let Some(why) = self.skip(&path) {
+                self.send(Item::skipped(path, why))?;
+                continue;
+            }
+            let place = folder.join(own);
             let item = fs::symlink_metadata(&place).and_then(|found| {
                 let target = if found.is_symlink() { Some(fs::read_link(&place)?) } else { None };
                 let target = target.map(|target| target.into_os_string().into_vec());
@@ -66,12 +70,12 @@ impl Walk {
             });
             match item {
                 Ok(item) if (item.kind == Kind::Folder) == is_folder => {
-                    self.sender.blocking_send(item).map_err(|_| Gone)?;
+                    self.send(item)?;
                     if is_folder {
                         self.folder(&place, &path)?;
                     }
                 }
-                Ok(_) => self.unreadable(path, &"it changed while it was looked at")?,
+                Ok(_) => self.unreadable(path, &"its type changed during the sync")?,
                 // Deleted since it was listed.
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
                 Err(error) => self.unreadable(path, &error)?,
@@ -80,15 +84,29 @@ impl Walk {
         Ok(())
     }
 
+    fn skip(&mut self, path: &[u8]) -> Option<Skipped> {
+        if self.filter.excludes(path) {
+            return Some(Skipped::Excluded);
+        }
+        self.boundary.stop_at(Path::new(OsStr::from_bytes(path.strip_suffix(b"/")?))).map(Skipped::Mount)
+    }
+
     fn unreadable(&self, path: Vec<u8>, why: &dyn std::fmt::Display) -> Result<(), Gone> {
-        let kind = Kind::Unreadable(why.to_string());
-        self.sender
-            .blocking_send(Item { path, kind, mtime: None, mode: None, version: None })
-            .map_err(|_| Gone)
+        self.send(Item {
+            path,
+            kind: Kind::Unreadable(why.to_string()),
+            mtime: None,
+            mode: None,
+            version: None,
+        })
+    }
+
+    fn send(&self, item: Item) -> Result<(), Gone> {
+        self.sender.blocking_send(item).map_err(|_| Gone)
     }
 }
 
-/// What is in a folder, sorted; folders with a slash, as that is where they stand among whole paths.
+/// The entries of a folder, sorted. Folders get a slash, which is where they sort among whole paths.
 fn names(folder: &Path) -> std::io::Result<Vec<Vec<u8>>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(folder)? {
@@ -119,12 +137,14 @@ mod tests {
         std::os::unix::fs::symlink("/", root.path().join("a/root")).expect("linked");
         let cid = kepler_protocol::chunk::ChunkId::of(kepler_protocol::chunk::Codec::Raw, b"");
         fs::write(root.path().join(format!(".a.{cid}.part")), "half").expect("written");
-        let mut items = walk(root.path().to_owned(), vec!["skipped/".parse().expect("a pattern")]);
+        let rule = crate::args::RuleArg { value: "skipped/".to_owned(), include: false, is_file: false };
+        let filter = Filter::new(&[rule]).expect("a pattern");
+        let mut items = walk(root.path().to_owned(), filter, Boundary::new(root.path(), false));
         let names: Vec<_> = std::iter::from_fn(|| items.blocking_recv()).map(|item| item.name()).collect();
         assert!(names.is_sorted(), "{names:?}");
         let expected = [
             "./", "a b/", "a b/x", "a.txt", "a/", "a/b-c", "a/b.c/", "a/b.c/x", "a/b/", "a/b/x", "a/root",
-            "ab", "ü",
+            "ab", "skipped/", "ü",
         ];
         assert_eq!(names, expected);
     }

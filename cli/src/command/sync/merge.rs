@@ -1,38 +1,66 @@
-//! What a sync has to do: two sorted streams are merged into actions.
+//! Decides what a sync does, by merging the sorted items of source and target into actions.
 //!
-//! No more is kept than what the present path lies in, so memory does not grow with the trees.
+//! Only state about prefixes of the current path is kept, so memory does not grow with the trees. An item is deleted before
+//! another takes its name, and a folder after its contents.
 
 use std::cmp::Ordering;
 use std::collections::VecDeque;
+use std::fmt;
 
-use crate::item::{Item, Kind};
+use kepler_protocol::name::Name;
 
-/// Something to be done at the target.
+use crate::boundary::Stop;
+use crate::item::{Item, Kind, Skipped};
+
+/// Something to do at the target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Make it as `item` is in the source. `over` is what has its path; `differs`: its bytes certainly do.
+    /// Copy `item` from the source. `over` is what the target has at that path. If `differs` is false, the contents may
+    /// turn out to be equal.
     Write { item: Item, over: Option<Item>, differs: bool },
-    /// A folder that is there and right.
+    /// A folder that is up to date.
     Keep(Item),
-    /// Remove it; of a folder, what was in it is gone by then.
+    /// Remove it. A folder is empty by then.
     Delete(Item),
-    /// A pipe, socket or device of the source: nobody keeps it.
-    LeaveOut(Item),
-    /// It cannot be done, for this reason.
+    /// Tell the user that it is neither copied nor deleted.
+    LeaveOut(Item, Reason),
+    /// It cannot be synchronized, for this reason.
     Fail(Item, String),
 }
 
 impl Action {
-    /// What it is about.
+    /// The item that it is about.
     pub const fn item(&self) -> &Item {
         match self {
             Self::Write { item, .. } | Self::Keep(item) | Self::Delete(item) => item,
-            Self::LeaveOut(item) | Self::Fail(item, _) => item,
+            Self::LeaveOut(item, _) | Self::Fail(item, _) => item,
         }
     }
 }
 
-/// Which side goes on to its next item.
+/// Why an item is left out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reason {
+    Special,
+    Mount(Stop),
+    Unstorable,
+    Newer,
+    Partial,
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Special => f.write_str("a pipe, socket or device"),
+            Self::Mount(stop) => stop.fmt(f),
+            Self::Unstorable => f.write_str("not deleted, because the store cannot hold a copy of it"),
+            Self::Newer => f.write_str("the target is newer"),
+            Self::Partial => f.write_str("named like an unfinished download"),
+        }
+    }
+}
+
+/// Which side advances to its next item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Taken {
     Source,
@@ -40,107 +68,209 @@ pub enum Taken {
     Both,
 }
 
-/// Merges two trees.
+/// What the flags ask for.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// Delete what is not in the source.
+    pub delete: bool,
+    /// How many more items may be deleted.
+    pub max_delete: Option<u64>,
+    /// Compare contents even if size and time are equal.
+    pub checksum: bool,
+    /// Keep files that are newer in the target.
+    pub update: bool,
+    /// The folder of the store. A local item that could not be stored there is never deleted for being absent.
+    pub prefix: String,
+}
+
+/// The state of a merge.
 #[derive(Default)]
 pub struct Merge {
-    /// Delete what is not in the source.
-    delete: bool,
-    /// Compare bytes also where size and time are the same.
-    checksum: bool,
-    /// The last folder of the source that could not be read: nothing is known to be missing in it.
-    unread: Option<Vec<u8>>,
-    /// Files of the source with whose paths the present one begins.
-    files: Vec<Vec<u8>>,
-    /// The same of what only the target has, and keeps: it is in the way of a folder.
+    options: Options,
+    /// Source paths whose contents are unknown, so that nothing in them counts as missing.
+    unknown: Vec<Vec<u8>>,
+    /// Files and links of the source whose paths are prefixes of the current one.
+    files: Vec<SourceFile>,
+    /// The same for what only the target has and keeps: it may be in the way of a folder.
     in_way: Vec<Item>,
-    /// Folders to delete once all that is in them is.
-    doomed: Vec<Item>,
+    /// The folders around the current path that are deleted if all their contents are.
+    surplus: Vec<SurplusFolder>,
+    /// A source folder that cannot be written at the target, and the error still to be reported for its first file.
+    barred: Option<(Vec<u8>, Option<&'static str>)>,
+}
+
+struct SourceFile {
+    path: Vec<u8>,
+    /// The write of a new file waits until it is clear that no folder of the target keeps its name.
+    pending: Option<Action>,
+}
+
+struct SurplusFolder {
+    item: Item,
+    /// Something in it stays.
+    is_needed: bool,
 }
 
 impl Merge {
-    /// A merge that deletes at the target what is not in the source, or not; and that trusts size and time, or not.
-    pub fn new(delete: bool, checksum: bool) -> Self {
-        Self { delete, checksum, ..Self::default() }
+    /// A merge at the start of both trees.
+    pub fn new(options: Options) -> Self {
+        Self { options, ..Self::default() }
     }
 
-    /// Looks at the next item of both sides; none is left where it returns nothing.
+    /// Handles the smaller of the next items of both sides. Returns `None` when both sides have ended.
     pub fn step(
         &mut self,
         source: Option<&Item>,
         target: Option<&Item>,
         actions: &mut VecDeque<Action>,
     ) -> Option<Taken> {
-        let taken = match (source, target) {
+        let (taken, next) = match (source, target) {
             (None, None) => {
-                actions.extend(self.doomed.drain(..).rev().map(Action::Delete));
+                self.leave(|_| true, actions);
                 return None;
             }
-            (Some(_), None) => Taken::Source,
-            (None, Some(_)) => Taken::Target,
+            (Some(source), None) => (Taken::Source, source),
+            (None, Some(target)) => (Taken::Target, target),
             (Some(source), Some(target)) => match source.path.cmp(&target.path) {
-                Ordering::Less => Taken::Source,
-                Ordering::Equal => Taken::Both,
-                Ordering::Greater => Taken::Target,
+                Ordering::Less => (Taken::Source, source),
+                Ordering::Equal => (Taken::Both, source),
+                Ordering::Greater => (Taken::Target, target),
             },
         };
-        let next = if taken == Taken::Target { target } else { source }?;
-        while let Some(folder) = self.doomed.pop_if(|folder| !next.path.starts_with(&folder.path)) {
-            actions.push_back(Action::Delete(folder));
-        }
-        self.files.retain(|file| next.path.starts_with(file));
-        self.in_way.retain(|file| next.path.starts_with(&file.path));
+        self.leave(|prefix| !next.path.starts_with(prefix), actions);
         match taken {
-            Taken::Target => actions.extend(self.surplus(next)),
-            Taken::Source => self.wanted(next, None, actions),
-            Taken::Both => self.wanted(next, target, actions),
+            Taken::Target => actions.extend(self.only_in_target(next)),
+            Taken::Source => self.in_source(next, None, actions),
+            Taken::Both => self.in_source(next, target, actions),
         }
         Some(taken)
     }
 
-    /// What only the target has.
-    fn surplus(&mut self, item: &Item) -> Option<Action> {
-        if self.unread.as_ref().is_some_and(|folder| item.path.starts_with(folder)) {
-            return None;
+    /// Finishes with the paths that the merge has passed.
+    fn leave(&mut self, is_passed: impl Fn(&[u8]) -> bool, actions: &mut VecDeque<Action>) {
+        while let Some(folder) = self.surplus.pop_if(|folder| is_passed(&folder.item.path)) {
+            actions.extend(match folder.is_needed {
+                true => self.keep(&folder.item),
+                false if folder.item.is_implied() => None,
+                false => Some(self.delete(&folder.item)),
+            });
         }
-        match &item.kind {
-            Kind::Unreadable(why) => return Some(Action::Fail(item.clone(), why.clone())),
-            Kind::Folder
-                if !self.delete && self.files.iter().any(|file| [file, &b"/"[..]].concat() == item.path) =>
-            {
-                let why = "there is a file of the same name now, and no disk holds both: --delete removes what is in it";
-                return Some(Action::Fail(item.clone(), why.to_owned()));
-            }
-            Kind::Folder if self.delete => self.doomed.push(item.clone()),
-            Kind::Folder => {}
-            _ if self.delete => return Some(Action::Delete(item.clone())),
-            _ => self.in_way.push(item.clone()),
+        while let Some(file) = self.files.pop_if(|file| is_passed(&file.path)) {
+            actions.extend(file.pending);
         }
-        None
+        self.in_way.retain(|file| !is_passed(&file.path));
+        self.unknown.retain(|path| !is_passed(path));
+        self.barred.take_if(|(path, _)| is_passed(path));
     }
 
-    /// What the source has.
-    fn wanted(&mut self, item: &Item, over: Option<&Item>, actions: &mut VecDeque<Action>) {
-        let in_folder = |file: &[u8]| item.path.get(file.len()) == Some(&b'/');
-        if let Some(file) = self.files.iter().find(|file| in_folder(file)) {
-            // Said once, of the folder.
-            if item.path.len() == file.len() + 1 {
-                let why = "there is a file of the same name, and no disk holds both: rename one".to_owned();
-                actions.push_back(Action::Fail(item.clone(), why));
+    fn only_in_target(&mut self, item: &Item) -> Option<Action> {
+        if !self.unknown.is_empty() {
+            return None;
+        }
+        let delete = self.options.delete;
+        let notice = match &item.kind {
+            Kind::Skipped(Skipped::Excluded) => None,
+            Kind::Skipped(Skipped::Mount(stop)) => Some(Action::LeaveOut(item.clone(), Reason::Mount(*stop))),
+            Kind::Unreadable(why) => Some(Action::Fail(item.clone(), why.clone())),
+            _ if delete && !self.is_storable(item) => {
+                Some(Action::LeaveOut(item.clone(), Reason::Unstorable))
             }
+            Kind::Folder if delete || self.replacement(item).is_some() => {
+                self.surplus.push(SurplusFolder { item: item.clone(), is_needed: false });
+                return None;
+            }
+            _ if delete => return Some(self.delete(item)),
+            _ => None,
+        };
+        self.keep(item).or(notice)
+    }
+
+    fn is_storable(&self, item: &Item) -> bool {
+        let is_name = |path| format!("{}{path}", self.options.prefix).parse::<Name>().is_ok();
+        item.version.is_some() || (item.kind != Kind::Special && item.text().is_ok_and(is_name))
+    }
+
+    /// The source's file that has the name of the target's `folder`.
+    fn replacement(&mut self, folder: &Item) -> Option<&mut SourceFile> {
+        let path = folder.path.strip_suffix(b"/")?;
+        self.files.iter_mut().find(|file| file.path == path)
+    }
+
+    fn delete(&mut self, item: &Item) -> Action {
+        if self.options.max_delete == Some(0) && self.options.delete {
+            self.keep(item);
+            return Action::Fail(item.clone(), "not deleted: --max-delete is reached".to_owned());
+        }
+        self.options.max_delete = self.options.max_delete.map(|left| left.saturating_sub(1));
+        Action::Delete(item.clone())
+    }
+
+    /// An item that only the target has stays, and so do the folders around it. Fails if a file was to take a folder's place.
+    fn keep(&mut self, item: &Item) -> Option<Action> {
+        self.surplus.iter_mut().for_each(|folder| folder.is_needed = true);
+        if !item.path.ends_with(b"/") {
+            self.in_way.push(item.clone());
+        }
+        self.replacement(item)?.pending = None;
+        let why = match self.options.delete {
+            true => "a file cannot replace this folder, because it holds excluded or protected files",
+            false => "a file cannot replace this folder, because it is not empty: add --delete",
+        };
+        Some(Action::Fail(item.clone(), why.to_owned()))
+    }
+
+    fn in_source(&mut self, item: &Item, over: Option<&Item>, actions: &mut VecDeque<Action>) {
+        if item.kind == Kind::Skipped(Skipped::Excluded) {
             return;
         }
-        actions.extend(self.in_way.extract_if(.., |file| in_folder(&file.path)).map(Action::Delete));
-        if item.kind != Kind::Folder {
-            self.files.push(item.path.clone());
+        if let Some((_, why)) = &mut self.barred {
+            let why = why.take_if(|_| item.kind != Kind::Folder);
+            return actions.extend(why.map(|why| Action::Fail(item.clone(), why.to_owned())));
         }
-        actions.extend(match &item.kind {
+        if let Some(Kind::Skipped(Skipped::Mount(stop))) = over.map(|over| &over.kind) {
+            let why = "it would be written into a KeplerFS mount, so the rest of that folder is skipped too";
+            self.barred = Some((item.path.clone(), (*stop == Stop::KeplerMount).then_some(why)));
+            return actions.push_back(Action::LeaveOut(item.clone(), Reason::Mount(*stop)));
+        }
+        if let Err(why) = self.make_room(item, actions) {
+            self.barred = Some((item.path.clone(), None));
+            return actions.push_back(Action::Fail(item.clone(), why.to_owned()));
+        }
+        match &item.kind {
             Kind::Unreadable(why) => {
-                self.unread = Some(item.path.clone());
-                Some(Action::Fail(item.clone(), why.clone()))
+                self.unknown.push(item.path.clone());
+                actions.push_back(Action::Fail(item.clone(), why.clone()));
             }
-            Kind::Special => Some(Action::LeaveOut(item.clone())),
-            _ => self.compare(item, over),
-        });
+            Kind::Skipped(Skipped::Mount(stop)) => {
+                // The mount point itself is copied as an empty folder.
+                self.unknown.push(item.path.clone());
+                actions.extend(self.compare(&Item { kind: Kind::Folder, ..item.clone() }, over));
+                actions.push_back(Action::LeaveOut(item.clone(), Reason::Mount(*stop)));
+            }
+            Kind::Special => actions.push_back(Action::LeaveOut(item.clone(), Reason::Special)),
+            Kind::File { .. } | Kind::Link(_) => {
+                let mut action = self.compare(item, over);
+                let pending = action.take_if(|_| over.is_none());
+                self.files.push(SourceFile { path: item.path.clone(), pending });
+                actions.extend(action);
+            }
+            _ => actions.extend(self.compare(item, over)),
+        }
+    }
+
+    /// If `item` is a folder, deletes the target's file of the same name.
+    fn make_room(&mut self, item: &Item, actions: &mut VecDeque<Action>) -> Result<(), &'static str> {
+        let Some(path) = item.path.strip_suffix(b"/") else { return Ok(()) };
+        if self.replacement(item).is_some() {
+            return Err("the store has a file of the same name, and a disk cannot hold both: rename one");
+        }
+        match self.in_way.extract_if(.., |file| file.path == path).next() {
+            Some(Item { kind: Kind::Skipped(_), .. }) => {
+                return Err("an excluded file has the name of this folder");
+            }
+            file => actions.extend(file.map(Action::Delete)),
+        }
+        Ok(())
     }
 
     fn compare(&self, item: &Item, over: Option<&Item>) -> Option<Action> {
@@ -148,8 +278,11 @@ impl Merge {
         let Some(there) = over else { return write(true) };
         match (&item.kind, &there.kind) {
             (Kind::Folder, Kind::Folder) if item.is_dressed_as(there) => Some(Action::Keep(item.clone())),
+            _ if self.options.update && item.is_older_file_than(there) => {
+                Some(Action::LeaveOut(item.clone(), Reason::Newer))
+            }
             (Kind::File { size, .. }, Kind::File { size: there_size, .. }) if size == there_size => {
-                match item.is_as_old_as(there) && item.is_dressed_as(there) && !self.checksum {
+                match item.is_as_old_as(there) && item.is_dressed_as(there) && !self.options.checksum {
                     true => None,
                     false => write(false),
                 }
@@ -161,104 +294,4 @@ impl Merge {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::time::{Duration, SystemTime};
-
-    use super::*;
-
-    /// `a` is a file of a size and a time, `a/` a folder, `a>` a link, `a!` unreadable.
-    fn item(text: &str) -> Item {
-        let mut words = text.split(' ');
-        let path = words.next().expect("a path");
-        let mut number = || words.next().map(|word| word.parse::<u64>().expect("a number"));
-        let (size, time) = (number().unwrap_or(1), number().unwrap_or(1));
-        let (path, kind) = match path.split_at(path.len() - 1) {
-            (_, "/") => (path, Kind::Folder),
-            (path, ">") => (path, Kind::Link(b"to".to_vec())),
-            (path, "!") => (path, Kind::Unreadable("why".to_owned())),
-            _ => (path, Kind::File { size, cid: None }),
-        };
-        let time = SystemTime::UNIX_EPOCH + Duration::from_secs(time);
-        let (path, mtime) = (path.as_bytes().to_vec(), time.try_into().ok());
-        Item { path, kind, mtime, mode: Some(0o644), version: None }
-    }
-
-    fn merge(mut merge: Merge, source: &[&str], target: &[&str]) -> Vec<String> {
-        let [source, target] =
-            [source, target].map(|side| side.iter().map(|text| item(text)).collect::<Vec<_>>());
-        let (mut source, mut target) = (source.iter().peekable(), target.iter().peekable());
-        let mut actions = VecDeque::new();
-        while let Some(taken) = merge.step(source.peek().copied(), target.peek().copied(), &mut actions) {
-            if taken != Taken::Target {
-                source.next();
-            }
-            if taken != Taken::Source {
-                target.next();
-            }
-        }
-        let told = actions.into_iter().filter_map(|action| match action {
-            Action::Write { item, differs: true, .. } => Some(format!("write {}", item.name())),
-            Action::Write { item, .. } => Some(format!("compare {}", item.name())),
-            Action::Delete(item) => Some(format!("delete {}", item.name())),
-            Action::LeaveOut(item) => Some(format!("leave out {}", item.name())),
-            Action::Fail(item, _) => Some(format!("fail {}", item.name())),
-            Action::Keep(_) => None,
-        });
-        told.collect()
-    }
-
-    #[test]
-    fn only_what_differs_is_written() {
-        let tree = ["a/", "a/f 3 5", "a/l>", "b"];
-        assert_eq!(merge(Merge::new(true, false), &tree, &tree), [""; 0]);
-        let checksum = Merge::new(false, true);
-        assert_eq!(merge(checksum, &tree, &tree), ["compare a/f", "compare b"]);
-        assert_eq!(
-            merge(Merge::new(false, false), &tree, &[]),
-            ["write a/", "write a/f", "write a/l", "write b"]
-        );
-        assert_eq!(
-            merge(Merge::new(false, false), &tree, &["a/", "a/f 4 5", "a/l", "b 1 2"]),
-            ["write a/f", "write a/l", "compare b"]
-        );
-    }
-
-    #[test]
-    fn what_is_not_in_the_source_goes_only_if_asked_and_folders_last() {
-        let target = ["a/", "a/b/", "a/b/c", "a/d", "e"];
-        assert_eq!(merge(Merge::new(false, false), &["e"], &target), [""; 0]);
-        assert_eq!(
-            merge(Merge::new(true, false), &["e"], &target),
-            ["delete a/b/c", "delete a/b/", "delete a/d", "delete a/"]
-        );
-        assert_eq!(merge(Merge::new(true, false), &[], &["a/", "a/b/"]), ["delete a/b/", "delete a/"]);
-    }
-
-    #[test]
-    fn what_could_not_be_read_is_not_taken_for_missing() {
-        let target = ["a/", "a/b", "c"];
-        assert_eq!(merge(Merge::new(true, false), &["a/", "a/!"], &target), ["fail a/", "delete c"]);
-        assert_eq!(merge(Merge::new(true, false), &["a/", "a/b!"], &target), ["fail a/b", "delete c"]);
-    }
-
-    #[test]
-    fn a_file_makes_room_for_a_folder_and_both_at_once_cannot_be() {
-        assert_eq!(
-            merge(Merge::new(false, false), &["a/", "a/b"], &["a", "a-b"]),
-            ["delete a", "write a/", "write a/b"]
-        );
-        assert_eq!(
-            merge(Merge::new(true, false), &["a/", "a/b"], &["a", "a-b"]),
-            ["delete a", "delete a-b", "write a/", "write a/b"]
-        );
-        assert_eq!(merge(Merge::new(false, false), &["a"], &["a/", "a/b"]), ["write a", "fail a/"]);
-        assert_eq!(
-            merge(Merge::new(true, false), &["a"], &["a/", "a/b"]),
-            ["write a", "delete a/b", "delete a/"]
-        );
-        assert_eq!(
-            merge(Merge::new(false, false), &["a", "a.txt", "a/", "a/b", "a0"], &[]),
-            ["write a", "write a.txt", "fail a/", "write a0"]
-        );
-    }
-}
+mod tests;

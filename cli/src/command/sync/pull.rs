@@ -1,15 +1,17 @@
-//! From the store to a disk.
+//! Applies the actions of a sync to a local folder.
 //!
-//! Names are taken apart and opened folder by folder, and no link is followed: neither one that was there nor one that the
-//! store has leads out of the target.
+//! Paths are opened one folder at a time and no link is followed, so no link, local or stored, leads out of the target.
+//!
+//! An item that the target did not list is created exclusively. If its name exists anyway, the disk takes it for another
+//! spelling, as exFAT does with `IMG.JPG` and `img.jpg`. The item is then deferred until all deletions are done, and fails if
+//! the name is still taken. So nothing overwrites its twin, and a deletion never hits what was just fetched.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
-use std::fs::{File, Permissions};
+use std::fs::File;
 use std::io::ErrorKind;
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::PermissionsExt as _;
 use std::rc::Rc;
 
 use anyhow::{Context as _, Result};
@@ -17,40 +19,67 @@ use indicatif::ProgressBar;
 use kepler_protocol::chunk::ChunkId;
 
 use super::Change;
-use super::merge::Action;
+use super::merge::{Action, Reason};
 use crate::client::Client;
-use crate::download::{Remote, fetch, is_same, sweep};
-use crate::folder::Folder;
+use crate::download::{Remote, fetch, is_partial, is_same, sweep};
+use crate::folder::{Folder, NameTaken};
 use crate::item::{Item, Kind};
+use crate::restore::{partial_mode, restore};
+use crate::warnings::{Warning, Warnings};
 
-/// Makes a local folder as one of the store is.
+/// Updates a local folder from one of the store.
 pub struct Pull<'a> {
-    pub client: &'a Client,
-    /// What names in the store begin with.
+    client: &'a Client,
+    /// What the names in the store start with.
     prefix: &'a str,
-    pub dry_run: bool,
-    pub bar: ProgressBar,
-    /// The folders that the present path lies in, the target first.
+    dry_run: bool,
+    bar: ProgressBar,
+    warnings: &'a Warnings,
+    /// The folders around the current path, the target first.
     open: RefCell<Vec<(Vec<u8>, Rc<Folder>)>>,
-    /// Folders whose times and modes are set once all is written.
+    /// Folders whose times and modes are set at the end.
     folders: RefCell<Vec<Item>>,
-    /// Folders that were made writable for the time of the sync, and the modes that they had.
+    /// Folders that were made writable for the sync, with the modes that they had.
     unlocked: RefCell<BTreeMap<Vec<u8>, u32>>,
-    /// Files in whose place there was a folder.
-    late: RefCell<Vec<Item>>,
-    /// Files that broke off: the next sync goes on with what there is of them.
+    /// Items whose names were taken, and everything in such folders.
+    deferred: RefCell<Vec<Item>>,
+    /// The last folder whose name was taken.
+    blocked: RefCell<Option<Vec<u8>>>,
+    /// Whether the deferred items are being retried.
+    is_retry: Cell<bool>,
+    /// Interrupted downloads, which the next sync resumes.
     broken: RefCell<BTreeSet<ChunkId>>,
 }
 
 impl<'a> Pull<'a> {
     /// Writes what is below `prefix` into `root`.
-    pub fn new(client: &'a Client, prefix: &'a str, root: Folder, dry_run: bool, bar: ProgressBar) -> Self {
+    pub fn new(
+        client: &'a Client,
+        prefix: &'a str,
+        root: Folder,
+        dry_run: bool,
+        bar: ProgressBar,
+        warnings: &'a Warnings,
+    ) -> Self {
         let open = RefCell::new(vec![(Vec::new(), Rc::new(root))]);
-        let (folders, unlocked, late, broken) = Default::default();
-        Self { client, prefix, dry_run, bar, open, folders, unlocked, late, broken }
+        let (folders, unlocked, deferred, blocked, is_retry, broken) = Default::default();
+        Self {
+            client,
+            prefix,
+            dry_run,
+            bar,
+            warnings,
+            open,
+            folders,
+            unlocked,
+            deferred,
+            blocked,
+            is_retry,
+            broken,
+        }
     }
 
-    /// Does what the merge says, folders and deletions before this returns: what comes next may rest on them.
+    /// Carries out an action. Folders and deletions are done before this returns, since later actions depend on them.
     pub fn act(&self, action: Action) -> impl Future<Output = Result<Option<Change>>> {
         let begun = self.begin(&action);
         async move {
@@ -66,46 +95,90 @@ impl<'a> Pull<'a> {
     }
 
     fn begin(&self, action: &Action) -> Result<Begun> {
-        let (item, over, differs) = match action {
-            Action::Write { item, over, differs } => (item, over, *differs),
+        let left_out = |item: &Item, why: Reason| {
+            Ok(Begun::Over(Some(Change::LeftOut { name: item.name(), reason: why.to_string() })))
+        };
+        match action {
+            Action::Write { item, .. }
+                if item.kind != Kind::Folder && is_partial(OsStr::from_bytes(split(item).1)) =>
+            {
+                left_out(item, Reason::Partial)
+            }
+            Action::Write { item, over, differs } => self.write(item, over.as_ref(), *differs),
             Action::Keep(item) => {
                 self.folders.borrow_mut().push(item.clone());
-                return Ok(Begun::Over(None));
+                Ok(Begun::Over(None))
             }
-            Action::Delete(item) => return self.delete(item).map(Begun::Over),
-            Action::LeaveOut(item) => return Ok(Begun::Over(Some(Change::LeftOut { name: item.name() }))),
+            Action::Delete(item) => self.delete(item).map(Begun::Over),
+            Action::LeaveOut(item, why) => left_out(item, *why),
             Action::Fail(_, why) => anyhow::bail!(why.clone()),
-        };
-        let change = Change::Written { name: item.name(), size: 0 };
-        // The target itself is made before, and is no change.
-        let is_there = item.path.is_empty() || over.as_ref().is_some_and(|over| over.kind == item.kind);
+        }
+    }
+
+    fn write(&self, item: &Item, over: Option<&Item>, differs: bool) -> Result<Begun> {
+        if self.blocked.borrow().as_ref().is_some_and(|folder| item.path.starts_with(folder)) {
+            // On a retry, the folder's error stands for its contents.
+            self.deferred.borrow_mut().extend((!self.is_retry.get()).then(|| item.clone()));
+            return Ok(Begun::Over(None));
+        }
+        // The target itself exists already and is not counted as a change.
+        let is_there = item.path.is_empty() || over.is_some_and(|over| over.kind == item.kind);
+        let change = (!is_there).then(|| written(item));
         if self.dry_run && !matches!(item.kind, Kind::File { .. }) {
-            return Ok(Begun::Over((!is_there).then_some(change)));
+            return Ok(Begun::Over(change));
         }
         if self.dry_run && differs {
-            return Ok(Begun::Over(Some(written(item))));
+            self.warn_if_older(item, over);
+            return Ok(Begun::Over(change));
         }
         let (folder, base) = self.place(item)?;
         if !self.dry_run {
             self.unlock(&folder, item)?;
         }
-        match &item.kind {
-            Kind::Folder => {
-                folder.make(base)?;
-                self.folders.borrow_mut().push(item.clone());
-                Ok(Begun::Over((!is_there).then_some(change)))
+        let created = match &item.kind {
+            Kind::File { .. } => return Ok(Begun::File(folder)),
+            _ if is_there => Ok(()),
+            Kind::Link(target) => folder.link(OsStr::from_bytes(target), base, over.is_some()),
+            _ => folder.make(base),
+        };
+        match created {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+                return self.defer(item).map(Begun::Over);
             }
-            Kind::Link(target) => {
-                if !is_there {
-                    folder.link(OsStr::from_bytes(target), base)?;
-                }
-                if let Some(mtime) = item.mtime {
-                    folder.set_time_of_link(base, &mtime.to_set())?;
-                }
-                Ok(Begun::Over((!is_there).then_some(change)))
-            }
-            _ => Ok(Begun::File(folder)),
+            created => created.context("create it on this disk")?,
         }
+        if item.kind == Kind::Folder {
+            self.folders.borrow_mut().push(item.clone());
+        } else if let Some(mtime) = item.mtime {
+            folder.set_time_of_link(base, &mtime.to_set())?;
+        }
+        Ok(Begun::Over(change))
+    }
+
+    /// Puts off an item whose name is taken, or fails if that was tried already.
+    fn defer(&self, item: &Item) -> Result<Option<Change>> {
+        if item.kind == Kind::Folder {
+            self.blocked.replace(Some(item.path.clone()));
+        }
+        if self.is_retry.get() {
+            return Err(NameTaken.into());
+        }
+        self.deferred.borrow_mut().push(item.clone());
+        Ok(None)
+    }
+
+    fn warn_if_older(&self, item: &Item, over: Option<&Item>) {
+        if over.is_some_and(|over| item.is_older_file_than(over)) {
+            self.warnings.add(Warning::ReplacedNewer, &item.name());
+        }
+    }
+
+    /// Gives a file or folder the time and mode of `item`.
+    fn restore(&self, file: &File, item: &Item) -> Result<()> {
+        if !restore(file, item.mode, item.mtime)? {
+            self.warnings.add(Warning::ModeNotSet, &item.name());
+        }
+        Ok(())
     }
 
     /// The folder that an item lies in, and its own name there. The target itself lies in itself.
@@ -169,49 +242,53 @@ impl<'a> Pull<'a> {
         let path = std::str::from_utf8(&item.path).ok();
         let name = path.and_then(|path| format!("{}{path}", self.prefix).parse().ok());
         let remote = Remote { name, ..Remote::listed(root, size) };
-        let base = item.path.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
-        let base = OsStr::from_bytes(base);
+        let base = OsStr::from_bytes(split(item).1);
         if !differs && is_same(self.client, &remote, size, folder.read(base)?).await? {
             if over.is_some_and(|over| item.is_dressed_as(over)) {
                 return Ok(None);
             }
             if !self.dry_run {
-                dress(&folder.read(base)?, item)?;
+                self.restore(&folder.read(base)?, item)?;
             }
             return Ok(Some(Change::Written { name: item.name(), size: 0 }));
         }
         if !self.dry_run {
-            let mode = item.mode.map_or(0o666, |mode| mode & 0o666 | 0o600);
-            let fetched = fetch(self.client, &remote, folder, base, mode, &self.bar).await;
-            if fetched.is_err() {
-                self.broken.borrow_mut().insert(root);
+            let fetched = fetch(self.client, &remote, folder, base, partial_mode(item.mode), &self.bar).await;
+            let fetched = fetched.inspect_err(|_| self.broken.borrow_mut().extend([root]))?;
+            let has_mode = restore(&fetched.file, item.mode, item.mtime)?;
+            if let Some(Kind::File { .. }) = over.map(|over| &over.kind)
+                && let Ok(old) = folder.read(base)
+            {
+                self.warnings.add_unstored_metadata(&old, &item.name());
             }
-            let fetched = fetched?;
-            dress(&fetched.file, item)?;
-            match fetched.publish(base, true) {
-                Err(error) if error.kind() == ErrorKind::IsADirectory => {
+            match fetched.publish(base, over.is_some()) {
+                Err(error) if error.kind() == ErrorKind::AlreadyExists => {
                     fetched.give_up()?;
-                    self.late.borrow_mut().push(item.clone());
-                    return Ok(None);
+                    return self.defer(item);
                 }
-                published => published?,
+                published => published.context("create it on this disk")?,
+            }
+            if !has_mode {
+                self.warnings.add(Warning::ModeNotSet, &item.name());
             }
         }
+        self.warn_if_older(item, over);
         Ok(Some(written(item)))
     }
 
-    /// Files whose place may be free by now. Ask once all else is done.
-    pub fn take_late(&self) -> Vec<Action> {
-        let late = self.late.take().into_iter();
-        late.map(|item| Action::Write { item, over: None, differs: true }).collect()
+    /// The writes whose names may be free by now. Call it once, after all other actions are done.
+    pub fn take_deferred(&self) -> impl Iterator<Item = Action> + use<> {
+        self.is_retry.set(true);
+        self.blocked.take();
+        let mut deferred = self.deferred.take();
+        deferred.sort_by(|a, b| a.path.cmp(&b.path));
+        deferred.into_iter().map(|item| Action::Write { item, over: None, differs: true })
     }
 
-    /// Says what no place was found for, and gives folders their times and modes. If `all` was seen to, what earlier fetches left
-    /// and no later one needs is removed.
+    /// Gives folders their times and modes, and returns the failures. If the sync saw `all` of the tree, partial files that no
+    /// later sync needs are removed.
     pub fn finish(&self, all: bool) -> Vec<anyhow::Error> {
-        let why = "there is a folder of the same name: --delete removes what is in it";
-        let mut failed: Vec<_> =
-            self.late.take().iter().map(|item| anyhow::anyhow!("{}: {why}", item.name())).collect();
+        let mut failed = Vec::new();
         if self.dry_run {
             return failed;
         }
@@ -229,6 +306,7 @@ impl<'a> Pull<'a> {
             mode: Some(mode),
             version: None,
         }));
+        folders.sort_by(|a, b| a.path.cmp(&b.path));
         let broken = self.broken.take();
         // The innermost first: a folder changes when one in it does.
         for item in folders.iter().rev() {
@@ -237,7 +315,7 @@ impl<'a> Pull<'a> {
                 if all {
                     sweep(&folder, |_, root| broken.contains(&root));
                 }
-                dress(&folder.into(), item)
+                self.restore(&folder.into(), item)
             });
             // One that is gone by now needs nothing.
             let dressed = dressed.or_else(|error| match kind(&error) {
@@ -276,21 +354,10 @@ fn written(item: &Item) -> Change {
     Change::Written { name: item.name(), size }
 }
 
-/// Gives a file or folder the time and mode that the store knows.
-fn dress(file: &File, item: &Item) -> Result<()> {
-    let found = Item::local(Vec::new(), &file.metadata()?, None);
-    if let Some(mode) = item.mode.filter(|mode| found.mode != Some(*mode)) {
-        file.set_permissions(Permissions::from_mode(mode)).context("set its mode")?;
-    }
-    if let Some(mtime) = item.mtime.filter(|_| !item.is_as_old_as(&found)) {
-        rustix::fs::futimens(file, &mtime.to_set()).map_err(std::io::Error::from).context("set its time")?;
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
-    use std::fs;
+    use std::fs::{self, Permissions};
+    use std::os::unix::fs::PermissionsExt as _;
     use std::path::Path;
 
     use kepler_protocol::chunk::Codec;
@@ -324,8 +391,15 @@ mod tests {
         locked.iter().for_each(|folder| set_mode(&at(folder), 0o555));
         let client = Client::new(&Login { url: "http://127.0.0.1:1".to_owned(), ..Login::default() })
             .expect("an address");
-        let pull =
-            Pull::new(&client, "", Folder::open(root.path()).expect("open"), false, ProgressBar::hidden());
+        let warnings = Warnings::default();
+        let pull = Pull::new(
+            &client,
+            "",
+            Folder::open(root.path()).expect("open"),
+            false,
+            ProgressBar::hidden(),
+            &warnings,
+        );
         let write = |path: &str| Action::Write { item: item(path, None), over: None, differs: true };
         let actions = [
             Action::Keep(item("", Some(0o555))),

@@ -2,9 +2,10 @@
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use indicatif::ProgressBar;
 use kepler_protocol::api::{self, ComposePiece, ComposeRequest};
 use kepler_protocol::name::Name;
@@ -16,7 +17,8 @@ use crate::client::Client;
 use crate::download::{Remote, is_same};
 use crate::exit;
 use crate::item::{Item, Kind};
-use crate::upload::{Condition, Source, Upload, content_type, store};
+use crate::upload::{Condition, Source, Upload, content_type, store_stable};
+use crate::warnings::{Warning, Warnings};
 
 /// Makes a folder of the store as a local one is.
 pub struct Push<'a> {
@@ -28,6 +30,7 @@ pub struct Push<'a> {
     pub durability: api::Durability,
     pub dry_run: bool,
     pub bar: ProgressBar,
+    pub warnings: &'a Warnings,
 }
 
 impl Push<'_> {
@@ -37,7 +40,9 @@ impl Push<'_> {
             Action::Write { item, over, differs } => self.write(&item, over.as_ref(), differs).await,
             Action::Delete(item) => self.delete(&item).await,
             Action::Keep(_) => Ok(None),
-            Action::LeaveOut(item) => Ok(Some(Change::LeftOut { name: item.name() })),
+            Action::LeaveOut(item, why) => {
+                Ok(Some(Change::LeftOut { name: item.name(), reason: why.to_string() }))
+            }
             Action::Fail(item, why) => Err(anyhow::anyhow!("{}: {why}", self.place(&item).display())),
         }
     }
@@ -62,34 +67,39 @@ impl Push<'_> {
             Kind::File { size, .. } => (Source::File(place.clone()), *size),
             _ => (Source::Nothing, 0),
         };
+        if !matches!(item.kind, Kind::Link(_))
+            && item.mtime.is_some()
+            && let Ok(file) = open(&place)
+        {
+            self.warnings.add_unstored_metadata(&file, &item.name());
+        }
         if let Some(over) = over.filter(|_| !differs)
             && let Kind::File { size, cid: Some(root) } = over.kind
             && is_same(self.client, &Remote::listed(root, size), size, open(&place)?).await?
         {
             return self.dress(item, over, name).await;
         }
-        // Nobody asks for the folder itself: only for what is in it.
-        let done = (!is_top).then(|| Change::Written { name: item.name(), size });
-        if self.dry_run {
-            return Ok(done);
-        }
-        let upload = Upload {
-            source,
-            name,
-            append: false,
-            content_type: None,
-            durability: self.durability,
-            condition: Condition::None,
-            attributes: item.attributes()?,
+        let size = if self.dry_run {
+            size
+        } else {
+            let upload = Upload {
+                source,
+                name,
+                append: false,
+                content_type: None,
+                durability: self.durability,
+                condition: Condition::None,
+                attributes: item.attributes()?,
+            };
+            // The file may have changed since the walk saw it.
+            let attributes = |now: &_| Item::local(Vec::new(), now, None).attributes();
+            store_stable(self.client, &upload, attributes, &self.bar).await?.size
         };
-        store(self.client, &upload, &self.bar).await?;
-        if size > 0 {
-            let now =
-                std::fs::symlink_metadata(&place).map(|found| Item::local(item.path.clone(), &found, None));
-            let same = now.is_ok_and(|now| now.kind == item.kind && now.mtime == item.mtime);
-            ensure!(same, "{} changed while it was read: sync again", place.display());
+        if over.is_some_and(|over| item.is_older_file_than(over)) {
+            self.warnings.add(Warning::ReplacedNewer, &item.name());
         }
-        Ok(done)
+        // The top folder is not counted as a change.
+        Ok((!is_top).then(|| Change::Written { name: item.name(), size }))
     }
 
     /// Gives a file of the same bytes the time and mode that it has here.
@@ -130,5 +140,8 @@ impl Push<'_> {
 }
 
 fn open(place: &Path) -> Result<std::fs::File> {
-    std::fs::File::open(place).with_context(|| format!("open {}", place.display()))
+    // Without blocking, in case a pipe has taken the file's place.
+    let mut options = std::fs::File::options();
+    options.read(true).custom_flags(rustix::fs::OFlags::NONBLOCK.bits().cast_signed());
+    options.open(place).with_context(|| format!("open {}", place.display()))
 }

@@ -1,0 +1,167 @@
+//! The two sides of a sync, read and merged into a stream of actions.
+
+use std::cell::Cell;
+use std::collections::VecDeque;
+use std::path::Path;
+use std::pin::{Pin, pin};
+
+use anyhow::Result;
+use futures::stream::LocalBoxStream;
+use futures::{Stream, StreamExt as _, TryStreamExt as _};
+use indicatif::ProgressBar;
+
+use super::merge::{Action, Merge, Options, Taken};
+use super::pairing::Pairing;
+use super::{local, remote};
+use crate::boundary::Boundary;
+use crate::client::Client;
+use crate::exclude::Filter;
+use crate::given::no_such;
+use crate::item::{Item, Kind};
+use crate::warnings::{Warning, Warnings};
+
+type Items<'a> = LocalBoxStream<'a, Result<Item>>;
+
+/// A local folder and a folder of the store.
+pub struct Trees<'a> {
+    pub client: &'a Client,
+    pub local: &'a Path,
+    /// What the names in the store start with.
+    pub prefix: &'a str,
+    /// Whether the local folder is the source.
+    pub push: bool,
+    pub filter: Filter,
+    pub boundary: Boundary,
+    pub pairing: &'a Pairing<'a>,
+    pub warnings: &'a Warnings,
+}
+
+/// What `--delete` would do.
+#[derive(Debug)]
+pub struct Survey {
+    /// Files and links in the source.
+    pub source_files: u64,
+    /// Files and links in the target.
+    pub target_files: u64,
+    /// How many of those would be deleted.
+    pub deleted_files: u64,
+    /// All deletions, folders included.
+    pub deletions: u64,
+}
+
+impl Trees<'_> {
+    /// Reads both sides and yields what has to be done, while reading.
+    pub fn actions(&self, options: Options) -> impl Stream<Item = Result<Action>> + '_ {
+        let (source, target) = self.read(options.delete);
+        merge(source, target, Merge::new(options))
+    }
+
+    /// Reads both sides and counts the deletions, without changing anything. `bar` counts the target's files.
+    ///
+    /// # Errors
+    /// The store cannot be listed.
+    pub async fn survey(&self, options: Options, bar: &ProgressBar) -> Result<Survey> {
+        let is_file = |item: &Item| matches!(item.kind, Kind::File { .. } | Kind::Link(_));
+        let (source_files, target_files) = (Cell::new(0), Cell::new(0));
+        let (source, target) = self.read(true);
+        let source =
+            source.inspect_ok(|item| source_files.set(source_files.get() + u64::from(is_file(item))));
+        let target = target.inspect_ok(|item| {
+            target_files.set(target_files.get() + u64::from(is_file(item)));
+            bar.set_length(target_files.get());
+            bar.set_position(target_files.get());
+        });
+        let mut actions = pin!(merge(source, target, Merge::new(Options { max_delete: None, ..options })));
+        let (mut deleted_files, mut deletions) = (0, 0);
+        while let Some(action) = actions.try_next().await? {
+            if let Action::Delete(item) = action {
+                deleted_files += u64::from(is_file(&item));
+                deletions += 1;
+            }
+        }
+        Ok(Survey {
+            source_files: source_files.get(),
+            target_files: target_files.get(),
+            deleted_files,
+            deletions,
+        })
+    }
+
+    /// Lists the store again, to report the conflicts that it has now.
+    ///
+    /// # Errors
+    /// The store cannot be listed.
+    pub async fn find_conflicts(&self) -> Result<()> {
+        self.stored(false).try_for_each(|_| async { Ok(()) }).await
+    }
+
+    /// The source and the target.
+    fn read(&self, delete: bool) -> (Items<'_>, Items<'_>) {
+        let on_disk = if self.push || self.local.exists() {
+            let mut items = local::walk(self.local.to_owned(), self.filter.clone(), self.boundary.clone());
+            futures::stream::poll_fn(move |context| items.poll_recv(context)).map(Ok).boxed_local()
+        } else {
+            // A dry run does not create the target.
+            futures::stream::empty().boxed_local()
+        };
+        // A local file is deleted only if a majority of the nodes confirms that the store lacks it.
+        if self.push { (on_disk, self.stored(false)) } else { (self.stored(delete), on_disk) }
+    }
+
+    fn stored(&self, needs_majority: bool) -> Items<'_> {
+        self.warnings.clear(Warning::Conflict);
+        let pages = self.client.pages(self.prefix, None, needs_majority);
+        let pages = pages.and_then(async |page| self.pairing.check_failover().await.map(|()| page));
+        let mut items =
+            remote::items(pages, self.prefix, &self.filter, self.warnings).boxed_local().peekable();
+        let (prefix, is_source) = (self.prefix, !self.push);
+        let checked = async move {
+            // A folder that vanished after it was first seen is not an empty source.
+            match is_source && Pin::new(&mut items).peek().await.is_none() {
+                true => Err(no_such(prefix)),
+                false => Ok(items),
+            }
+        };
+        futures::stream::once(checked).try_flatten().boxed_local()
+    }
+}
+
+/// Drives `merge` over two streams. The first error of either ends it.
+fn merge(
+    source: impl Stream<Item = Result<Item>> + Unpin,
+    target: impl Stream<Item = Result<Item>> + Unpin,
+    merge: Merge,
+) -> impl Stream<Item = Result<Action>> {
+    let state = (source.peekable(), target.peekable(), merge, VecDeque::new(), false);
+    futures::stream::try_unfold(state, |(mut source, mut target, mut merge, mut todo, mut over)| async move {
+        loop {
+            if let Some(action) = todo.pop_front() {
+                return Ok(Some((action, (source, target, merge, todo, over))));
+            }
+            if over {
+                return Ok(None);
+            }
+            let heads = (Pin::new(&mut source).peek().await, Pin::new(&mut target).peek().await);
+            let taken = match heads {
+                (Some(Err(_)), _) => Taken::Source,
+                (_, Some(Err(_))) => Taken::Target,
+                (a, b) => {
+                    let [a, b] = [a, b].map(|head| head.and_then(|item| item.as_ref().ok()));
+                    match merge.step(a, b, &mut todo) {
+                        Some(taken) => taken,
+                        None => {
+                            over = true;
+                            continue;
+                        }
+                    }
+                }
+            };
+            if taken != Taken::Target {
+                source.try_next().await?;
+            }
+            if taken != Taken::Source {
+                target.try_next().await?;
+            }
+        }
+    })
+}

@@ -1,0 +1,56 @@
+//! Tells whether a name that was given for a file is a folder of the store.
+
+use anyhow::Result;
+use kepler_protocol::name::Name;
+use reqwest::Method;
+
+use super::folders::is_there;
+use crate::client::Client;
+use crate::exit::{self, Failure};
+use crate::given::as_folder;
+
+/// Whether `name` is a folder and not also a file. A key that may not list the folder is told that it is none.
+///
+/// # Errors
+/// As [`Client::send`].
+pub async fn is_folder(client: &Client, name: &Name) -> Result<bool> {
+    let Ok(folder) = as_folder(name.as_str()) else { return Ok(false) };
+    match is_there(client, &folder).await {
+        Ok(true) => {}
+        Err(error) if !matches!(status(&error), Some(401 | 403 | 404)) => return Err(error),
+        _ => return Ok(false),
+    }
+    match client.send(client.request(Method::HEAD, &Client::file_path(name))).await {
+        Err(error) if exit::code(&error) == 3 => Ok(true),
+        file => file.map(|_| false),
+    }
+}
+
+/// If `error` says that the file `name` does not exist and it is a folder, makes it say so and give `advice`.
+pub async fn explain_folder(
+    client: &Client,
+    mut error: anyhow::Error,
+    name: &Name,
+    advice: &str,
+) -> anyhow::Error {
+    if status(&error) == Some(404)
+        && is_folder(client, name).await.unwrap_or(false)
+        && let Some(Failure::Problem(problem)) = error.downcast_mut()
+    {
+        problem.detail = format!("{name} is a folder: {advice}");
+    }
+    error
+}
+
+/// The last segment of a name.
+pub fn last_segment(name: &str) -> &str {
+    let name = name.trim_end_matches('/');
+    name.rsplit('/').next().unwrap_or(name)
+}
+
+fn status(error: &anyhow::Error) -> Option<u16> {
+    match error.downcast_ref() {
+        Some(Failure::Problem(problem)) => Some(problem.status),
+        _ => None,
+    }
+}
