@@ -4,13 +4,16 @@
 //! | --- | --- |
 //! | `kernel`, `replies` | what the kernel asks by FUSE |
 //! | [`drive`], `listing`, `names`, `opened` | what programs do: find, list, make and move, read and write |
-//! | `publish`, `waiting` | what was written, on its way into the store; what did not get there |
+//! | `publish`, `descriptors` | what was written, on its way into the store, and when it goes |
+//! | `waiting`, `unfinished`, `socket` | what did not get there, and how `--status` learns of it |
 //! | `tree`, `inode`, `numbers`, `paths`, `locks` | what is known here, by number and by path |
 //! | `spool`, `ranges`, `state` | what was written, on this disk |
 //! | `reader`, `cache` | what is read |
-//! | `store`, `retry` | questions to the nodes |
+//! | `store`, `retry`, `deadline` | requests to the nodes |
 
 mod cache;
+mod deadline;
+mod descriptors;
 mod drive;
 mod inode;
 mod kernel;
@@ -25,10 +28,12 @@ mod ranges;
 mod reader;
 mod replies;
 mod retry;
+mod socket;
 mod spool;
 mod state;
 mod store;
 mod tree;
+mod unfinished;
 mod waiting;
 
 use std::path::{Path, PathBuf};
@@ -48,6 +53,8 @@ use self::cache::Cache;
 use self::drive::Drive;
 use self::kernel::Kernel;
 use self::reader::Reader;
+pub use self::socket::ask as ask_status;
+use self::spool::Spool;
 pub use self::state::{folder_of, make_private};
 use self::store::Store;
 pub use self::tree::STATUS_NAME;
@@ -70,6 +77,12 @@ pub struct Options {
     pub read_only: bool,
     /// Other users of this machine may use it.
     pub allow_other: bool,
+    /// Programs in it cannot be run.
+    pub no_exec: bool,
+    /// Every write is published before it returns.
+    pub sync: bool,
+    /// The user and group that own all files.
+    pub owner: (u32, u32),
     /// What the mount before could not publish is thrown away.
     pub discard: bool,
     /// The folder of this mount point's own, for what was written.
@@ -80,8 +93,8 @@ pub struct Options {
     pub cache_size: u64,
 }
 
-/// Serves a mount until it is unmounted, or `stop` ends; `mounted` is called once programs can use it. Returns what could not be
-/// published, and is left to the next mount.
+/// Serves a mount until it is unmounted, or `stop` ends; `mounted` is called once programs can use it. Returns what was not
+/// published and stays on this disk.
 ///
 /// # Errors
 /// It cannot be mounted there.
@@ -109,8 +122,8 @@ pub async fn serve(
     let _ = tokio::time::timeout(LAST, drive.reader.finish_caching()).await;
     // Whatever is still being sent lets go of its spool.
     runtime.shutdown_background();
-    drive.keep_all().await;
-    ended.map(|()| drive.status().waiting)
+    let left = drive.keep_all().await;
+    ended.map(|()| left)
 }
 
 /// The drive, with what the mount before has left.
@@ -124,13 +137,14 @@ async fn open(client: Client, options: &Options) -> Result<Drive> {
         && (folder != *top || before.split(", ").all(|url| nodes.split(", ").all(|ours| ours != url)))
     {
         ensure!(
-            options.discard || left_in(state)?.is_empty(),
+            options.discard || Spool::kept(state)?.is_empty(),
             "files wait here that belong in /{folder} at {before}: mount that here once more, or add --discard"
         );
     }
     make_private(cache)?;
     let reader = Reader::new(client.clone(), Cache::new(cache.clone(), options.cache_size), names_chunks);
-    let drive = Drive::new(Store::new(client, top.clone(), state, options.read_only)?, reader, state.clone());
+    let store = Store::new(client, top.clone(), state, options.read_only)?;
+    let drive = Drive::new(store, reader, state.clone(), options.owner);
     drive.take_over(options.discard)?;
     state::save(&noted, &(top, nodes)).with_context(|| format!("write {}", noted.display()))?;
     Ok(drive)
@@ -154,7 +168,11 @@ async fn run(
         MountOption::NoDev,
         MountOption::NoSuid,
         if options.read_only { MountOption::RO } else { MountOption::RW },
+        if options.no_exec { MountOption::NoExec } else { MountOption::Exec },
+        if options.sync { MountOption::Sync } else { MountOption::Async },
     ];
+    // Without it `--status` reads the status file.
+    let listener = socket::listen(&options.state).ok();
     let session =
         Session::new(Kernel::new(Arc::clone(drive), runtime.clone()), at, &config).with_context(|| {
             format!(
@@ -173,6 +191,7 @@ async fn run(
     tokio::select! {
         ended = over => ended.context("the mount ended unexpectedly")?.context("serve the mount"),
         () = stop => unmount(at),
+        () = socket::serve(listener, drive) => Ok(()),
     }
 }
 
@@ -181,7 +200,7 @@ async fn tend(drive: Arc<Drive>) {
     loop {
         drive.publish_waiting(false).await;
         // They stay noted.
-        let _ = drive.store.sweep().await;
+        let _ = drive.deadlines.background(drive.store.sweep()).await;
         tokio::time::sleep(AGAIN).await;
     }
 }

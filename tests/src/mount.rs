@@ -82,13 +82,15 @@ impl Mount {
     /// Ends it by SIGTERM, where all must be published. `umount` would not end it while a process that was started meanwhile in a
     /// namespace of its own has a copy of it.
     pub fn terminate(mut self) -> Result<()> {
+        ensure!(self.stop()? && !self.path(".kepler-mount").try_exists()?, "it did not end cleanly");
+        Ok(())
+    }
+
+    /// Ends it by SIGTERM; whether all was published.
+    pub fn stop(&mut self) -> Result<bool> {
         let mut child = self.child.take().context("it is not mounted")?;
         Command::new("kill").arg(child.id().to_string()).status()?;
-        ensure!(
-            child.wait()?.success() && !self.path(".kepler-mount").try_exists()?,
-            "it did not end cleanly"
-        );
-        Ok(())
+        Ok(child.wait()?.success())
     }
 
     /// `kill -9`.

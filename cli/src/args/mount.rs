@@ -1,5 +1,6 @@
 //! `kepler mount`: flags and help texts.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
@@ -18,6 +19,18 @@ pub struct Mount {
     /// Let other users of this machine in too.
     #[arg(long)]
     pub allow_other: bool,
+    /// Show this user id as the owner of all files [default: yours].
+    #[arg(long, value_name = "ID")]
+    pub uid: Option<u32>,
+    /// Show this group id as the group of all files [default: yours].
+    #[arg(long, value_name = "ID")]
+    pub gid: Option<u32>,
+    /// Refuse to run programs that are stored in the mount.
+    #[arg(long)]
+    pub no_exec: bool,
+    /// Publish every write before it returns, instead of on close and fsync. This is slow.
+    #[arg(long)]
+    pub sync: bool,
     /// How much of what was read is kept on this disk, in $XDG_CACHE_HOME or ~/.cache.
     #[arg(long, value_name = "SIZE", default_value = "1GiB")]
     pub cache_size: ByteSize,
@@ -32,49 +45,108 @@ pub struct Mount {
     pub status: bool,
 }
 
-/// Options of `/etc/fstab` that are for `mount` or systemd, or that make no difference here.
-const IGNORED: [&str; 15] = [
-    "rw", "defaults", "auto", "noauto", "nofail", "_netdev", "user", "users", "dev", "nodev", "suid",
-    "nosuid", "exec", "noatime", "relatime",
-];
+/// The prefix that marks a folder of the store.
+const SOURCE: &str = "kepler:";
 
-/// The arguments as people would type them. For the type `fuse.kepler`, `mount` runs `kepler kepler:FOLDER DIR -o OPTIONS`; any
-/// others stay as they are.
-pub fn from_fstab(arguments: Vec<OsString>) -> Vec<OsString> {
-    let [program, source, dir, flag, options] = &arguments[..] else { return arguments };
-    let Some(folder) =
-        source.to_str().and_then(|source| source.strip_prefix("kepler:")).filter(|_| flag == "-o")
-    else {
-        return arguments;
-    };
-    let (mut flags, mut urls) = (vec!["mount".to_owned()], Vec::new());
-    let options = options.to_string_lossy();
-    for option in options.split(',') {
-        let (key, value) = option.split_at(option.find('=').unwrap_or(option.len()));
-        match key {
-            "ro" => flags.push("--read-only".to_owned()),
-            // Commas part the options, so each address has its own.
-            "url" => urls.push(value.trim_start_matches('=')),
-            key if IGNORED.contains(&key) || key.starts_with("x-") => {}
-            key => flags.push(format!("--{}{value}", key.replace('_', "-"))),
+impl Mount {
+    /// The mount point, and the folder of the store without `kepler:`. That prefix also allows the order of `mount` and
+    /// `rclone mount`, with the source first.
+    pub fn places(&self) -> (PathBuf, &str) {
+        let first = self.dir.to_str().and_then(|dir| dir.strip_prefix(SOURCE));
+        let Some(second) = self.folder.as_deref() else { return (self.dir.clone(), "") };
+        match (first, second.strip_prefix(SOURCE)) {
+            (Some(folder), None) if !self.dir.is_dir() => (second.into(), folder),
+            (_, folder) => (self.dir.clone(), folder.unwrap_or(second)),
         }
     }
-    flags.extend((!urls.is_empty()).then(|| format!("--url={}", urls.join(","))));
-    let places = ["--".into(), dir.clone(), folder.into()];
-    std::iter::once(program.clone()).chain(flags.into_iter().map(Into::into)).chain(places).collect()
+}
+
+/// Options of `/etc/fstab` that are for `mount` or systemd, that always hold here, or that make no difference.
+const IGNORED: &str = "defaults auto noauto nofail _netdev comment user users nouser owner noowner group nogroup \
+    dev nodev suid nosuid atime noatime diratime nodiratime relatime norelatime strictatime nostrictatime lazytime nolazytime \
+    iversion noiversion mand nomand silent loud dirsync default_permissions nonempty fsname subtype";
+
+/// The arguments as a user would type them. For the type `fuse.kepler`, `mount` runs `kepler kepler:FOLDER DIR -o OPTIONS`; any
+/// other arguments stay as they are. Of two options that contradict each other the later one counts.
+pub fn from_fstab(arguments: Vec<OsString>) -> Vec<OsString> {
+    let [program, source, dir, flag, options] = &arguments[..] else { return arguments };
+    if flag != "-o" || !source.to_str().is_some_and(|source| source.starts_with(SOURCE)) {
+        return arguments;
+    }
+    let (mut flags, mut urls) = (BTreeMap::new(), Vec::new());
+    let options = options.to_string_lossy();
+    for option in options.split(',').filter(|option| !option.is_empty()) {
+        let (key, value) = option.split_at(option.find('=').unwrap_or(option.len()));
+        let (flag, value) = match key {
+            "ro" | "rw" => ("read-only", (key == "ro").then_some("")),
+            "noexec" | "exec" => ("no-exec", (key == "noexec").then_some("")),
+            "sync" | "async" => ("sync", (key == "sync").then_some("")),
+            // Commas separate the options, so each address has its own.
+            "url" => {
+                urls.push(value.trim_start_matches('='));
+                continue;
+            }
+            key if IGNORED.split(' ').any(|ignored| ignored == key) => continue,
+            key if key.starts_with("x-") || key.starts_with("X-") => continue,
+            key => (key, Some(value)),
+        };
+        flags.insert(flag.replace('_', "-"), value);
+    }
+    let flags = flags.into_iter().filter_map(|(flag, value)| Some(format!("--{flag}{}", value?)));
+    let flags = flags.chain((!urls.is_empty()).then(|| format!("--url={}", urls.join(","))));
+    let places = ["--".into(), dir.clone(), source.clone()];
+    [program.clone(), "mount".into()].into_iter().chain(flags.map(Into::into)).chain(places).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
+
     use super::*;
+
+    fn words(line: &str) -> Vec<OsString> {
+        line.split(' ').map(OsString::from).collect()
+    }
 
     #[test]
     fn a_line_of_fstab_becomes_the_flags_of_a_mount() {
-        let words = |line: &str| line.split(' ').map(OsString::from).collect::<Vec<_>>();
-        assert_eq!(
-            from_fstab(words("k kepler:a_b /mnt -o ro,_netdev,url=http://a,url=http://b,ca_file=/c_a,x-y=1")),
-            words("k mount --read-only --ca-file=/c_a --url=http://a,http://b -- /mnt a_b")
-        );
+        for (options, flags) in [
+            (
+                "ro,_netdev,url=http://a,url=http://b,ca_file=/c_a,x-y=1",
+                "--ca-file=/c_a --read-only --url=http://a,http://b",
+            ),
+            (
+                "rw,noexec,nosuid,default_permissions,comment=systemd.automount,user=me,X-mount.mkdir,",
+                "--no-exec",
+            ),
+            (
+                "ro,noexec,sync,rw,exec,async,uid=1,uid=1000,allow_other,allow_other",
+                "--allow-other --uid=1000",
+            ),
+        ] {
+            let typed = from_fstab(words(&format!("k kepler:a_b /mnt -o {options}")));
+            assert_eq!(typed, words(&format!("k mount {flags} -- /mnt kepler:a_b")));
+            crate::args::Args::try_parse_from(typed).expect("all are flags of a mount");
+        }
         assert_eq!(from_fstab(words("k sync kepler:a -o b")), words("k sync kepler:a -o b"));
+    }
+
+    #[test]
+    fn the_source_may_have_a_prefix_and_then_come_first() {
+        #[derive(Parser)]
+        struct Line {
+            #[command(flatten)]
+            mount: Mount,
+        }
+        for (line, folder) in [
+            ("k at", ""),
+            ("k at photos", "photos"),
+            ("k at kepler:photos", "photos"),
+            ("k kepler:photos at", "photos"),
+            ("k kepler: at", ""),
+            ("k at kepler:kepler:odd", "kepler:odd"),
+        ] {
+            assert_eq!(Line::parse_from(words(line)).mount.places(), ("at".into(), folder), "{line}");
+        }
     }
 }

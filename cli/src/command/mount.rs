@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use rustix::process::{getgid, getuid};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::args::Mount;
@@ -14,8 +15,10 @@ use crate::client::Client;
 use crate::exit::Failure;
 use crate::given::{in_folder, parse};
 use crate::login::user_folder;
-use crate::mount::{Options, STATUS_NAME, Status, Waiting, folder_of, left_in, make_private, serve, unmount};
-use crate::output::{Output, count, size, table};
+use crate::mount::{
+    Options, STATUS_NAME, Status, Waiting, ask_status, folder_of, left_in, make_private, serve, unmount,
+};
+use crate::output::{Output, complain, count, size, table};
 
 /// Set for the process that stays in the background.
 const DETACHED: &str = "KEPLER_MOUNT_DETACHED";
@@ -28,26 +31,37 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// # Errors
 /// It cannot be mounted, or what was written could not be published before the end.
 pub async fn run(client: Client, output: &Output, mount: Mount) -> Result<()> {
-    // What is left of a mount whose process was killed is in the way.
-    if fs::read_dir(&mount.dir).is_err_and(|error| error.kind() == ErrorKind::NotConnected) {
-        unmount(&mount.dir)?;
+    let (dir, folder) = mount.places();
+    let states = user_folder("XDG_STATE_HOME", ".local/state")?.join("mounts");
+    // First, because anything else that touches a mount may have to wait. A trailing slash would touch it.
+    if mount.status
+        && let Ok(dir) = dir.components().collect::<PathBuf>().canonicalize()
+        && let Some(status) = ask_status(&folder_of(&states, &dir)).await?
+    {
+        return output.print(&status, |status| describe(&status.waiting));
     }
-    let dir = mount
-        .dir
-        .canonicalize()
-        .with_context(|| format!("find {}: `mkdir` makes it", mount.dir.display()))?;
-    let state = folder_of(&user_folder("XDG_STATE_HOME", ".local/state")?.join("mounts"), &dir);
+    // What is left of a mount whose process was killed is in the way.
+    if fs::read_dir(&dir).is_err_and(|error| error.kind() == ErrorKind::NotConnected) {
+        unmount(&dir)?;
+    }
+    let dir = dir.canonicalize().with_context(|| format!("find {}: `mkdir` makes it", dir.display()))?;
+    let state = folder_of(&states, &dir);
     if mount.status {
         return status(output, &dir, &state);
     }
     ensure!(dir.is_dir(), "{} is no folder", dir.display());
     ensure!(!dir.join(STATUS_NAME).exists(), "{} is mounted already: `umount {0}` ends that", dir.display());
-    let folder = mount.folder.unwrap_or_default();
     let options = Options {
         top: in_folder(folder.trim_start_matches('/')),
         source: format!("kepler:{folder}"),
         read_only: mount.read_only,
         allow_other: mount.allow_other,
+        no_exec: mount.no_exec,
+        sync: mount.sync,
+        owner: (
+            mount.uid.unwrap_or_else(|| getuid().as_raw()),
+            mount.gid.unwrap_or_else(|| getgid().as_raw()),
+        ),
         discard: mount.discard,
         state,
         cache: user_folder("XDG_CACHE_HOME", ".cache")?.join("chunks"),
@@ -86,7 +100,15 @@ async fn check(client: &Client, dir: &Path, options: &Options) -> Result<()> {
     if !options.top.is_empty() {
         parse(&options.top)?;
     }
-    client.page(&options.top, None, None, 1).await.map(drop)
+    let (page, is_whole) = client.page(&options.top, None, None, 1).await?;
+    // No error: the first file that is written creates the folder, and scripts rely on that.
+    if page.files.is_empty() && is_whole && !options.top.is_empty() && std::env::var_os(DETACHED).is_none() {
+        complain(&format!(
+            "kepler: warning: the folder {} does not exist in the store, or this key may not read it: the mount starts empty",
+            options.top
+        ));
+    }
+    Ok(())
 }
 
 /// Starts this program once more in the background, and waits until the mount is there.
@@ -123,7 +145,7 @@ async fn detach(output: &Output, dir: &Path, log: PathBuf) -> Result<()> {
     Ok(())
 }
 
-/// Shows what a mount says of itself, or what the last one there has left.
+/// Shows the status file of a mount that has no socket here, or what the last mount at this place has left.
 fn status(output: &Output, dir: &Path, state: &Path) -> Result<()> {
     if let Ok(said) = fs::read(dir.join(STATUS_NAME)) {
         let status: Status = serde_json::from_slice(&said).context("read what the mount says")?;
@@ -148,7 +170,7 @@ fn describe(waiting: &[Waiting]) -> String {
 fn describe_left(left: &[Waiting], dir: &Path) -> String {
     let files = count(left.len() as u64, "file");
     format!(
-        "not in the store: {files}, kept on this disk for the next mount at {}\n{}",
+        "not in the store: {files}, kept on this disk; the next mount at {} publishes those that are finished\n{}",
         dir.display(),
         describe(left)
     )

@@ -10,12 +10,14 @@ use fuser::{Errno, FileAttr, INodeNo};
 use hashlink::LruCache;
 use parking_lot::Mutex;
 
+use super::deadline::Deadlines;
 use super::inode::Stat;
 use super::locks::{Access, PathGuard, PathLocks};
 use super::paths::{LONGEST_PART, join};
 use super::reader::Reader;
 use super::store::Store;
 use super::tree::{STATUS, Tree};
+use super::unfinished::Unfinished;
 
 /// How long the kernel relies on what it was told: others' changes are seen after this.
 pub const FRESH: Duration = Duration::from_secs(1);
@@ -32,6 +34,8 @@ pub struct Drive {
     pub(super) reader: Arc<Reader>,
     /// The folder of its spools.
     pub(super) state: PathBuf,
+    pub(super) unfinished: Unfinished,
+    pub(super) deadlines: Deadlines,
     pub(super) tree: Mutex<Tree>,
     pub(super) paths: PathLocks,
     /// Threads that were told `ESTALE` and have not come back yet: of which path, unless that is one of a conflict copy which the
@@ -43,15 +47,17 @@ pub struct Drive {
 
 impl Drive {
     /// The folder of `store`.
-    pub fn new(store: Store, reader: Reader, state: PathBuf) -> Self {
+    pub fn new(store: Store, reader: Reader, state: PathBuf, owner: (u32, u32)) -> Self {
         Self {
             store,
             reader: Arc::new(reader),
+            unfinished: Unfinished::in_state(&state),
             state,
+            deadlines: Deadlines::default(),
             tree: Mutex::new(Tree::new()),
             paths: PathLocks::default(),
             sent_back: Mutex::new(LruCache::new(MOST_SENT_BACK)),
-            owner: (rustix::process::getuid().as_raw(), rustix::process::getgid().as_raw()),
+            owner,
         }
     }
 

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
 use anyhow::Result;
-use fuser::FileType;
+use fuser::{Errno, FileType};
 use kepler_protocol::attributes::Attributes;
 
+use super::ranges::Ranges;
 use super::spool::Spool;
 use super::store::{Entry, Found};
 use crate::item::{Item, Kind, Time};
@@ -86,6 +87,12 @@ pub struct Inode {
     pub set_aside: Option<Instant>,
     /// A write has failed since it was last opened: the kernel still has those bytes in its pages.
     pub has_refused: bool,
+    /// The bytes of failed writes that were neither written again nor cut off. While there are any, it is not published.
+    pub unwritten: Ranges,
+    /// Why the last failed write failed.
+    pub write_error: Errno,
+    /// Its bytes have changed since it was last closed or synced.
+    pub is_unflushed: bool,
     /// Why it could not be published, if that was tried.
     pub problem: Option<String>,
     /// What is not published yet. Whoever publishes holds this, and so has readers and writers wait.
@@ -104,9 +111,22 @@ impl Inode {
             writers: 0,
             set_aside: None,
             has_refused: false,
+            unwritten: Ranges::default(),
+            write_error: Errno::EIO,
+            is_unflushed: false,
             problem: None,
             spool,
         }
+    }
+
+    /// Whether a program is in the middle of writing it.
+    pub const fn is_being_written(&self) -> bool {
+        self.writers > 0 && self.is_unflushed
+    }
+
+    /// The error of a failed write that keeps it from being published.
+    pub fn failed_write(&self) -> Option<Errno> {
+        (!self.unwritten.is_empty()).then_some(self.write_error)
     }
 
     /// What the store had of it last.

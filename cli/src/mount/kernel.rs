@@ -7,7 +7,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use fuser::{
     BsdFileFlags, Errno, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, InitFlags,
@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 use rustix::fs::OFlags;
 use tokio::runtime::Handle;
 
+use super::deadline;
 use super::drive::{Drive, FRESH};
 use super::inode::Stat;
 use super::listing::{Listed, Listing};
@@ -34,7 +35,8 @@ const MOST: u32 = 1 << 20;
 /// What is kept for something that is open.
 enum Opened {
     File {
-        writes: bool,
+        /// The thread that opened it for writing, or last wrote to it; `None` if it is only read.
+        writer: Option<u32>,
         run: Run,
     },
     Folder(Arc<tokio::sync::Mutex<Listing>>),
@@ -61,6 +63,14 @@ impl Handles {
         self.open.lock().insert(handle, opened);
         FileHandle(handle)
     }
+
+    /// The writer of a file that is open for writing.
+    fn writer(&self, handle: FileHandle) -> Option<u32> {
+        match self.open.lock().get(&handle.0) {
+            Some(Opened::File { writer, .. }) => *writer,
+            _ => None,
+        }
+    }
 }
 
 impl Kernel {
@@ -73,7 +83,7 @@ impl Kernel {
     /// goes on in a task of its own.
     fn run<F: Future<Output = ()> + Send + 'static>(&self, answer: impl FnOnce(Arc<Drive>) -> F) {
         let _within = self.runtime.enter();
-        let mut answer = answer(Arc::clone(&self.drive)).boxed();
+        let mut answer = self.drive.deadlines.call(answer(Arc::clone(&self.drive))).boxed();
         if (&mut answer).now_or_never().is_none() {
             self.runtime.spawn(answer);
         }
@@ -225,14 +235,15 @@ impl Filesystem for Kernel {
             };
         }
         let mut how = FopenFlags::empty();
-        // A reader's close publishes nothing of what somebody else is still writing.
+        // Saves a request for each close; kernels before FUSE 7.35 ignore it.
         how.set(FopenFlags::FOPEN_NOFLUSH, !writes);
         let (thread, handles) = (request.pid(), Arc::clone(&self.handles));
         self.run(|drive| async move {
             match drive.open(number.0, thread, writes).await {
                 Ok(is_cache_right) => {
                     how.set(FopenFlags::FOPEN_KEEP_CACHE, is_cache_right);
-                    reply.opened(handles.add(Opened::File { writes, run: Run::default() }), how);
+                    let opened = Opened::File { writer: writes.then_some(thread), run: Run::default() };
+                    reply.opened(handles.add(opened), how);
                 }
                 Err(error) => reply.error(error),
             }
@@ -241,7 +252,7 @@ impl Filesystem for Kernel {
 
     fn create(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -250,11 +261,11 @@ impl Filesystem for Kernel {
         reply: ReplyCreate,
     ) {
         let (name, exclusive) = (text(name), flags.cast_unsigned() & OFlags::EXCL.bits() != 0);
-        let handles = Arc::clone(&self.handles);
+        let (writer, handles) = (Some(request.pid()), Arc::clone(&self.handles));
         self.run(|drive| async move {
             match async { drive.create(parent.0, &name?, mode, exclusive).await }.await {
                 Ok(new) => {
-                    let handle = handles.add(Opened::File { writes: true, run: Run::default() });
+                    let handle = handles.add(Opened::File { writer, run: Run::default() });
                     reply.created(&FRESH, &new, Generation(0), handle, FopenFlags::empty());
                 }
                 Err(error) => reply.error(error),
@@ -288,9 +299,9 @@ impl Filesystem for Kernel {
 
     fn write(
         &self,
-        _: &Request,
+        request: &Request,
         number: INodeNo,
-        _: FileHandle,
+        handle: FileHandle,
         offset: u64,
         data: &[u8],
         _: WriteFlags,
@@ -298,6 +309,9 @@ impl Filesystem for Kernel {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
+        if let Some(Opened::File { writer: Some(writer), .. }) = self.handles.open.lock().get_mut(&handle.0) {
+            *writer = request.pid();
+        }
         let bytes = data.to_vec();
         self.run(|drive| async move {
             match drive.write(number.0, offset, &bytes).await {
@@ -307,8 +321,11 @@ impl Filesystem for Kernel {
         });
     }
 
-    fn flush(&self, _: &Request, number: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
-        self.run(|drive| async move { replies::done(reply, drive.flush(number.0).await) });
+    fn flush(&self, request: &Request, number: INodeNo, handle: FileHandle, _: LockOwner, reply: ReplyEmpty) {
+        // A reader's close must not publish what another program is still writing.
+        let Some(writer) = self.handles.writer(handle) else { return reply.ok() };
+        let closer = request.pid();
+        self.run(|drive| async move { replies::done(reply, drive.close(number.0, closer, writer).await) });
     }
 
     fn fsync(&self, _: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
@@ -326,7 +343,7 @@ impl Filesystem for Kernel {
         reply: ReplyEmpty,
     ) {
         let closed = self.handles.open.lock().remove(&handle.0);
-        if let Some(Opened::File { writes: true, .. }) = closed {
+        if let Some(Opened::File { writer: Some(_), .. }) = closed {
             self.run(|drive| async move { drive.release(number.0).await });
         }
         // No program waits for this, but the kernel has only so many such requests at a time.
@@ -371,6 +388,9 @@ impl Filesystem for Kernel {
     }
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
-        self.run(|drive| async move { replies::room(reply, drive.store.room().await) });
+        self.run(|drive| async move {
+            let room = deadline::limit(Duration::ZERO, drive.store.room().map(Ok)).await;
+            replies::room(reply, room.ok().flatten());
+        });
     }
 }

@@ -7,6 +7,7 @@ use super::inode::Stat;
 use super::locks::Access;
 use super::opened::Change;
 use super::paths::split;
+use super::publish::When;
 use super::retry::errno;
 use super::store::{Entry, Found};
 use super::tree::{STATUS_NAME, TOP};
@@ -35,7 +36,10 @@ impl Drive {
             self.tree.lock().mark_dirty(made.ino.0);
             made
         };
-        self.tree.lock().get(made.ino.0)?.writers += 1;
+        let mut tree = self.tree.lock();
+        let inode = tree.get(made.ino.0)?;
+        inode.writers += 1;
+        inode.is_unflushed = !exclusive;
         Ok(made)
     }
 
@@ -168,7 +172,7 @@ impl Drive {
         // What was written under the old name has to be found under the new one.
         let waiting = self.tree.lock().waiting_within(&from);
         for number in waiting {
-            self.publish(number).await?;
+            self.publish(number, When::Now).await?;
         }
         // It may have become a conflict copy.
         let from = self.path(number)?;

@@ -8,8 +8,9 @@ use bytes::Bytes;
 use fuser::{Errno, FileAttr, FileType};
 use tokio::sync::OwnedMutexGuard;
 
+use super::descriptors::is_open_for_writing;
 use super::drive::Drive;
-use super::inode::Stat;
+use super::inode::{Inode, Stat};
 use super::reader::Pattern;
 use super::retry::{errno, is_outdated};
 use super::spool::{Part, Spool};
@@ -106,17 +107,28 @@ impl Drive {
     /// # Errors
     /// `ENOSPC` and the like, of this disk.
     pub async fn write(&self, number: u64, offset: u64, bytes: &[u8]) -> Result<(), Errno> {
-        let written = self.edit(number, |spool| spool.write(offset, bytes), Stat::touch).await;
-        self.tree.lock().get(number)?.has_refused |= written.is_err();
+        let range = offset..offset.saturating_add(bytes.len() as u64);
+        let note = |inode: &mut Inode| {
+            inode.stat.touch();
+            inode.is_unflushed = true;
+            inode.unwritten.remove(range.clone());
+        };
+        let written = self.edit(number, |spool| spool.write(offset, bytes), note).await;
+        if let Err(error) = written {
+            let mut tree = self.tree.lock();
+            let inode = tree.get(number)?;
+            inode.unwritten.add(range);
+            (inode.write_error, inode.has_refused) = (error, true);
+        }
         written
     }
 
-    /// Changes a file's spool and, if that succeeds, what `stat` says.
+    /// Changes a file's spool and, if that succeeds, its inode.
     async fn edit(
         &self,
         number: u64,
         bytes: impl FnOnce(&mut Spool) -> io::Result<()>,
-        stat: impl FnOnce(&mut Stat),
+        note: impl FnOnce(&mut Inode),
     ) -> Result<(), Errno> {
         let mut slot = self.spool(number).await?;
         let spool = match &mut *slot {
@@ -131,19 +143,40 @@ impl Drive {
         let mut tree = self.tree.lock();
         let inode = tree.get(number)?;
         inode.stat.size = spool.size();
-        stat(&mut inode.stat);
+        note(inode);
         Ok(())
     }
 
-    /// A file that was open for writing is closed.
+    /// The thread `closer` closes a descriptor that `writer` opened for writing or last wrote to.
+    ///
+    /// Two kinds of `close` do not mean that the file is finished, and publish nothing while the writer has another descriptor: that
+    /// of a child process which only inherited one, and that of a shell, which truncates the target of `>`, duplicates the descriptor
+    /// and closes the first before anything is written.
+    ///
+    /// # Errors
+    /// As [`Drive::flush`].
+    pub async fn close(&self, number: u64, closer: u32, writer: u32) -> Result<(), Errno> {
+        let may_go_on = |inode: &Inode| inode.is_unflushed && (closer != writer || inode.stat.size == 0);
+        let path =
+            self.tree.lock().get(number).map(|inode| inode.path.clone().filter(|_| may_go_on(inode)))?;
+        if let Some(path) = path
+            && is_open_for_writing(writer, number, path).await
+        {
+            return Ok(());
+        }
+        self.flush(number).await
+    }
+
+    /// The last descriptor of a file that was opened for writing is gone.
     pub async fn release(&self, number: u64) {
         let left = self.tree.lock().get(number).map(|inode| {
             inode.writers = inode.writers.saturating_sub(1);
             inode.writers
         });
         if left.is_ok_and(|left| left == 0) {
-            // What was changed by way of memory comes only now. What fails is listed, and tried again.
-            let _ = self.flush(number).await;
+            self.withdraw_failed(number).await;
+            // Changes made through `mmap` arrive only now.
+            self.publish_finished(number).await;
         }
     }
 
@@ -165,7 +198,17 @@ impl Drive {
                     self.revalidate(number, thread).await?;
                 }
                 let resize = |spool: &mut Spool| spool.resize(change.size.unwrap_or(spool.size()));
-                self.edit(number, resize, |stat| change.apply(stat)).await?;
+                let note = |inode: &mut Inode| {
+                    change.apply(&mut inode.stat);
+                    if let Some(size) = change.size {
+                        inode.is_unflushed = true;
+                        inode.unwritten.cut(size);
+                    }
+                };
+                self.edit(number, resize, note).await?;
+                if let (Some(0), Ok(path)) = (change.size, self.path(number)) {
+                    self.unfinished.replace(&path);
+                }
                 if writers()? == 0 {
                     self.flush(number).await?;
                 }

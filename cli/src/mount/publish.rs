@@ -1,14 +1,14 @@
 //! What was written here, on its way into the store.
 //!
 //! A file is published in one step, whatever was changed in it, and only in place of the version that was opened. Where somebody
-//! else has written it meanwhile, it is kept beside theirs.
+//! else has written it meanwhile, it is kept beside theirs. A file with a failed write is not published at all.
 
 use std::fs::File;
 use std::ops::Range;
 use std::path::Path;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
-use anyhow::{Result, anyhow};
+use anyhow::{Result, anyhow, ensure};
 use fuser::Errno;
 use indicatif::ProgressBar;
 use kepler_protocol::api::{Durability, Receipt};
@@ -16,6 +16,7 @@ use kepler_protocol::name::Name;
 use reqwest::{Body, Method};
 use tokio::runtime::Handle;
 
+use super::deadline;
 use super::drive::Drive;
 use super::inode::Stat;
 use super::paths::conflict_path;
@@ -39,27 +40,61 @@ const SLOWEST: u64 = 32 << 10;
 /// Bytes of a request's body that are read at a time.
 const PIECE: u64 = 256 << 10;
 
+/// When a file is published.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum When {
+    /// A program has asked for it.
+    Now,
+    /// Unless a program is in the middle of writing it.
+    Finished,
+}
+
+/// Bytes of the version that was opened are needed, and garbage collection has removed them.
+#[derive(Debug, thiserror::Error)]
+#[error("the version that was opened has been replaced and collected")]
+struct BaseCollected;
+
 impl Drive {
-    /// Has all that was written of a file in the store. What was deleted while it is open is nobody's business.
+    /// Publishes all that was written to a file, for `close` or `fsync`. A file that was deleted while open is not published.
     ///
     /// # Errors
-    /// What stopped it. Its spool is kept, and tried again later.
+    /// That of an earlier write that failed. Or what stopped it: then its spool is kept, and retried later.
     pub async fn flush(&self, number: u64) -> Result<(), Errno> {
-        if !self.tree.lock().is_dirty(number) {
-            return Ok(());
+        {
+            let mut tree = self.tree.lock();
+            let inode = tree.get(number)?;
+            inode.is_unflushed = false;
+            inode.failed_write().map_or(Ok(()), Err)?;
+            if !tree.is_dirty(number) {
+                return Ok(());
+            }
         }
         let Ok(_held) = self.hold(number).await else { return Ok(()) };
-        self.publish(number).await
+        self.publish(number, When::Now).await
     }
 
-    /// The same for who holds its path.
-    pub(super) async fn publish(&self, number: u64) -> Result<(), Errno> {
+    /// Publishes a file that no program is waiting for. A failure is listed in the status.
+    pub(super) async fn publish_finished(&self, number: u64) {
+        let is_dirty = self.tree.lock().is_dirty(number);
+        if is_dirty && let Ok(_held) = self.hold(number).await {
+            let _ = self.deadlines.background(self.publish(number, When::Finished)).await;
+        }
+    }
+
+    /// Publishes a file whose path the caller holds.
+    pub(super) async fn publish(&self, number: u64, when: When) -> Result<(), Errno> {
         let mut slot = self.spool(number).await?;
         let Some(spool) = &mut *slot else { return Ok(()) };
-        let mut sent = self.send(number, spool).await;
-        if sent.as_ref().is_err_and(is_outdated) {
+        let (failed_write, is_being_written) =
+            self.tree.lock().get(number).map(|inode| (inode.failed_write(), inode.is_being_written()))?;
+        failed_write.map_or(Ok(()), Err)?;
+        if when == When::Finished && is_being_written {
+            return Ok(());
+        }
+        let (mut sent, mut is_whole) = (self.send(number, spool).await, true);
+        if sent.as_ref().is_err_and(|error| is_outdated(error) || error.is::<BaseCollected>()) {
             sent = async {
-                self.step_aside(number, spool).await?;
+                is_whole = self.step_aside(number, spool).await?;
                 self.send(number, spool).await
             }
             .await;
@@ -75,7 +110,7 @@ impl Drive {
                 spool.unkeep()?;
                 *slot = None;
                 self.tree.lock().mark_clean(number);
-                Ok(())
+                if is_whole { Ok(()) } else { Err(Errno::EIO) }
             }
             Err(error) => {
                 self.keep(number, spool, &format!("{error:#}"));
@@ -98,30 +133,38 @@ impl Drive {
         self.store.name(path).map_err(|_| anyhow!("{path:?} cannot be a name"))
     }
 
-    /// Somebody else has written the name: this file is a conflict copy from now on.
-    async fn step_aside(&self, number: u64, spool: &mut Spool) -> Result<()> {
+    /// Makes a file a conflict copy, because another client has written its name. Returns whether the copy is whole.
+    ///
+    /// If the version that was opened has been collected, the unchanged bytes that are not in the cache are lost. The copy then has
+    /// zeros in their place, and its name says that it is incomplete.
+    async fn step_aside(&self, number: u64, spool: &mut Spool) -> Result<bool> {
         let (path, base, _) = self.describe(number)?;
-        // Theirs is seen here from now on, also if ours can never be put together.
+        // The other client's version is seen here from now on, even if ours cannot be put together yet.
         self.tree.lock().unlist(number, Some(path.clone()));
-        let now =
-            kepler_protocol::time::UnixMillis::from(SystemTime::now()).to_seconds_string().replace(':', ".");
-        // Two may be in conflict with a third within one second.
-        let beside = conflict_path(&path, &format!("{now} {:.4}", random_id()), self.store.longest_path());
-        let (name, unchanged, mut copy) = (self.name(&beside)?, spool.unchanged(), None);
+        let now = jiff::Timestamp::now().strftime("%Y-%m-%dT%H.%M.%SZ").to_string();
+        // Two machines may be in conflict with a third within one second.
+        let label = format!("{now} {:.4}", random_id());
+        let mut beside = conflict_path(&path, &label, self.store.longest_path());
+        let (unchanged, mut copy, mut lost) = (spool.unchanged(), None, Vec::new());
         if let Some(base) = base.filter(|_| !unchanged.is_empty()) {
-            match self.store.copy(&base, name).await {
+            match self.store.copy(&base, self.name(&beside)?).await {
                 Ok(entry) => copy = Some(entry),
-                // Whoever may not name chunks sends them anew.
-                Err(_) => self.fill(spool, &base, unchanged).await?,
+                // The key may not name chunks, or some are gone.
+                Err(_) => lost = self.fill(spool, &base, unchanged).await?,
             }
         }
+        let is_whole = lost.is_empty();
+        if !is_whole {
+            beside = conflict_path(&path, &format!("{label} incomplete"), self.store.longest_path());
+        }
         self.store.abandon(&self.name(&path)?, &mut spool.attempts);
+        lost.into_iter().for_each(|range| spool.replace_by_zeros(range));
         let mut tree = self.tree.lock();
         tree.relocate(number, &beside);
         if let Ok(inode) = tree.get(number) {
             (inode.base, inode.set_aside) = (copy, Some(Instant::now()));
         }
-        Ok(())
+        Ok(is_whole)
     }
 
     async fn send(&self, number: u64, spool: &mut Spool) -> Result<Entry> {
@@ -130,7 +173,7 @@ impl Drive {
             // So much of the base is sent too that the places are not too many, the smallest gaps first.
             let mut gaps = spool.changed().gaps();
             gaps.truncate((gaps.len() + 1).saturating_sub(MOST_PLACES));
-            self.fill(spool, base, gaps).await?;
+            ensure!(self.fill(spool, base, gaps).await?.is_empty(), BaseCollected);
         }
         let (name, attributes) = (self.name(&path)?, stat.attributes(base.as_ref())?);
         let (file, places) = (spool.path().to_owned(), spool.changed().iter().collect::<Vec<_>>());
@@ -155,23 +198,38 @@ impl Drive {
         };
         let request =
             write.put_on(request).header("Content-Length", length).body(body(File::open(file)?, places));
-        let (node, patience) = (client.nodes.current(), SILENCE + Duration::from_secs(length / SLOWEST));
-        tokio::time::timeout(patience, self.store.receipt(request)).await.unwrap_or_else(|_| {
-            client.nodes.pass_over(node);
-            Err(client.silent("it did not take what was written").into())
-        })
+        let (node, transfer) = (client.nodes.current(), Duration::from_secs(length / SLOWEST));
+        tokio::time::timeout(SILENCE + transfer, self.store.upload(request, transfer)).await.unwrap_or_else(
+            |_| {
+                client.nodes.pass_over(node);
+                Err(client.silent("it did not take what was written").into())
+            },
+        )
     }
 
-    /// Has parts of the base in the spool too.
-    async fn fill(&self, spool: &mut Spool, base: &Entry, mut parts: Vec<Range<u64>>) -> Result<()> {
-        parts.sort_by_key(|part| part.start);
-        for part in cut(parts, FILLED) {
-            let bytes = self.reader.read(base, part.clone(), Pattern::Sequential).await;
-            // Whatever it was, it does not say that somebody else has written the name.
-            let bytes = bytes.map_err(|error| anyhow!("read what it is based on: {error:#}"))?;
-            spool.write(part.start, &bytes.concat())?;
+    /// Copies parts of the base into the spool. Returns those that cannot be read because the base has been collected.
+    async fn fill(
+        &self,
+        spool: &mut Spool,
+        base: &Entry,
+        mut parts: Vec<Range<u64>>,
+    ) -> Result<Vec<Range<u64>>> {
+        let is_collected = !parts.is_empty() && !self.store.has_version(base).await?;
+        if is_collected {
+            self.reader.note_collected(base);
         }
-        Ok(())
+        parts.sort_by_key(|part| part.start);
+        let (begun, mut lost) = (Instant::now(), Vec::new());
+        for part in cut(parts, FILLED) {
+            match self.reader.read(base, part.clone(), Pattern::Sequential).await {
+                Ok(bytes) => spool.write(part.start, &bytes.concat())?,
+                Err(_) if is_collected => lost.push(part),
+                // As text, so that a 404 is not taken for another client's write.
+                Err(error) => return Err(anyhow!("read the version that was opened: {error:#}")),
+            }
+        }
+        deadline::extend(begun.elapsed());
+        Ok(lost)
     }
 }
 

@@ -22,6 +22,22 @@ impl Ranges {
         self.0.insert(start, end);
     }
 
+    /// These bytes no longer.
+    pub fn remove(&mut self, Range { start, end }: Range<u64>) {
+        while start < end
+            && let Some((&from, &until)) = self.0.range(..end).next_back()
+            && until > start
+        {
+            self.0.remove(&from);
+            self.0.extend([(from, start), (end, until)].into_iter().filter(|(from, until)| from < until));
+        }
+    }
+
+    /// Whether there are none.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// None from `end` on.
     pub fn cut(&mut self, end: u64) {
         self.0.split_off(&end);
@@ -80,6 +96,9 @@ mod tests {
                 if rng.u8(..5) == 0 {
                     ranges.cut(a as u64);
                     bytes[a..].fill(false);
+                } else if a < b && rng.u8(..3) == 0 {
+                    ranges.remove(a as u64..b as u64);
+                    bytes[a..b].fill(false);
                 } else if a < b {
                     ranges.add(a as u64..b as u64);
                     bytes[a..b].fill(true);

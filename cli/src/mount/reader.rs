@@ -45,6 +45,9 @@ const WINDOW: u64 = 4 << 20;
 /// Chunks that are fetched at a time, and as many that are written to the cache; further ones are not cached.
 const AT_ONCE: usize = 16;
 
+/// How many versions are remembered as collected.
+const MOST_COLLECTED: usize = 64;
+
 /// How a file is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pattern {
@@ -98,6 +101,8 @@ pub struct Reader {
     /// The key may ask for chunks by their CIDs.
     names_chunks: bool,
     memory: Mutex<Memory>,
+    /// The entity tags of versions whose chunks are not waited for.
+    collected: Mutex<LruCache<String, ()>>,
     fetching: Semaphore,
     caching: Arc<Semaphore>,
 }
@@ -107,7 +112,13 @@ impl Reader {
     pub fn new(client: Client, cache: Cache, names_chunks: bool) -> Self {
         let memory = Mutex::new(Memory { held: LruCache::new_unbounded(), bytes: 0 });
         let (fetching, caching) = (Semaphore::new(AT_ONCE), Arc::new(Semaphore::new(AT_ONCE)));
-        Self { client, cache, names_chunks, memory, fetching, caching }
+        let collected = Mutex::new(LruCache::new(MOST_COLLECTED));
+        Self { client, cache, names_chunks, memory, collected, fetching, caching }
+    }
+
+    /// The store no longer has this version: a chunk of it that cannot be fetched at once will not come back.
+    pub fn note_collected(&self, file: &FileEntry) {
+        self.collected.lock().insert(file.etag.clone(), ());
     }
 
     /// Waits until what is on its way into the cache is there.
@@ -232,7 +243,9 @@ impl Reader {
         {
             return Ok(chunk);
         }
-        let chunk = Retry::default().ask(|| self.download(file, key, place.clone())).await?;
+        let download = || self.download(file, key, place.clone());
+        let is_collected = self.collected.lock().contains_key(&file.etag);
+        let chunk = if is_collected { download().await } else { Retry::default().ask(download).await }?;
         // A file that is too large would push all else out, and its own beginning before that is read again.
         if matches!(key, Key::Chunk(_))
             && file.size <= self.cache.most / 2

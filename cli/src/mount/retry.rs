@@ -1,17 +1,15 @@
 //! Waiting for nodes, and what their refusals are to a program.
 //!
 //! A disk does not say that it cannot be reached. So whatever fails for that is asked again, of the next node if there are
-//! several, until [`PATIENCE`] is over.
+//! several, until [`PATIENCE`] is over or the system call has reached its [`deadline`].
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result};
 use fuser::Errno;
 
+use super::deadline::{self, Expired, PATIENCE};
 use crate::exit::Failure;
-
-/// How long a question is asked again after it first failed.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Between two attempts.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -41,11 +39,15 @@ impl Retry {
     /// # Errors
     /// `error`, where it has not.
     pub async fn pause(&mut self, error: Error) -> Result<()> {
-        if self.failing_since.get_or_insert_with(Instant::now).elapsed() >= PATIENCE {
-            return Err(error);
+        if self.failing_since.get_or_insert_with(Instant::now).elapsed() < PATIENCE && !deadline::has_passed()
+        {
+            tokio::time::sleep(PAUSE).await;
+            if !deadline::has_passed() {
+                return Ok(());
+            }
         }
-        tokio::time::sleep(PAUSE).await;
-        Ok(())
+        deadline::note_timeout();
+        Err(error)
     }
 
     /// Asks until there is an answer.
@@ -54,8 +56,11 @@ impl Retry {
     /// As [`Retry::after`].
     pub async fn ask<T, F: Future<Output = Result<T>>>(&mut self, mut ask: impl FnMut() -> F) -> Result<T> {
         loop {
-            match ask().await {
-                Ok(answer) => return Ok(answer),
+            match deadline::limit(Duration::ZERO, ask()).await {
+                Ok(answer) => {
+                    deadline::note_answer();
+                    return Ok(answer);
+                }
                 Err(error) => self.after(error).await?,
             }
         }
@@ -72,7 +77,9 @@ pub fn status(error: &Error) -> Option<u16> {
 
 /// Whether what was asked may have been done. A proxy's 502 and 504 stand for a lost answer.
 pub fn is_unknown(error: &Error) -> bool {
-    error.downcast_ref().is_some_and(Failure::is_unknown) || matches!(status(error), Some(502 | 504))
+    error.downcast_ref().is_some_and(Failure::is_unknown)
+        || matches!(error.downcast_ref(), Some(Expired { was_sent: true }))
+        || matches!(status(error), Some(502 | 504))
 }
 
 /// Whether a name no longer holds what a request expected of it.

@@ -116,6 +116,19 @@ impl Spool {
         Ok(())
     }
 
+    /// Makes its file an ordinary one at `to`, durably. No mount publishes it afterwards.
+    pub fn move_to(&mut self, to: &Path) -> io::Result<()> {
+        self.file.sync_all()?;
+        fs::rename(&self.path, to)?;
+        state::sync_folder_of(to)?;
+        self.unkeep()
+    }
+
+    /// Takes zeros for unchanged bytes that the base can no longer supply.
+    pub fn replace_by_zeros(&mut self, range: Range<u64>) {
+        self.changed.add(range);
+    }
+
     /// Where it lies.
     pub fn path(&self) -> &Path {
         &self.path

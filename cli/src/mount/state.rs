@@ -70,7 +70,11 @@ pub fn remove(path: &Path) -> io::Result<()> {
     fs::remove_file(path).and_then(|()| sync_folder_of(path))
 }
 
-fn sync_folder_of(path: &Path) -> io::Result<()> {
+/// Makes the name of a file, or its removal, durable.
+///
+/// # Errors
+/// Those of the disk.
+pub fn sync_folder_of(path: &Path) -> io::Result<()> {
     path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
 }
 

@@ -16,6 +16,7 @@ use reqwest::Method;
 
 pub use self::change::{Attempts, Write};
 use self::strays::Strays;
+use super::deadline;
 use super::retry::{Retry, errno, status};
 use crate::client::Client;
 use crate::exit::Failure;
@@ -109,6 +110,7 @@ impl Store {
             && (entry.name == file || Some(&entry.name) == folder.as_ref())
             && self.is_head(entry).await
         {
+            deadline::note_answer();
             return Ok(before.cloned());
         }
         let page = self.page(file.as_str(), Some("/"), None, NEIGHBOURS).await.map_err(errno)?;
@@ -124,14 +126,28 @@ impl Store {
 
     /// Whether a majority says that this is still the head of its name. It costs less than a listing, which asks all members.
     async fn is_head(&self, entry: &FileEntry) -> bool {
-        let asked =
-            self.client.send(self.client.request(Method::HEAD, &Client::file_path(&entry.name))).await;
-        asked.is_ok_and(|answer| {
+        let head = self.client.request(Method::HEAD, &Client::file_path(&entry.name));
+        deadline::limit(Duration::ZERO, self.client.send(head)).await.is_ok_and(|answer| {
             let says = |header, text: &str| answer.headers().get(header).is_some_and(|said| said == text);
             says("etag", &entry.etag)
                 && says("kepler-consistency", "majority")
                 && !answer.headers().contains_key("kepler-conflicts")
         })
+    }
+
+    /// Whether the store still has a version: as a live one, or as one that was replaced less than `GC_GRACE_SECS` ago.
+    ///
+    /// # Errors
+    /// No node answers.
+    pub async fn has_version(&self, entry: &FileEntry) -> Result<bool> {
+        let ask = || {
+            let head = self.client.request(Method::HEAD, &Client::file_path(&entry.name));
+            self.client.send(head.query(&[("version", entry.etag.trim_matches('"'))]))
+        };
+        match Retry::default().ask(ask).await {
+            Err(error) if status(&error) == Some(404) => Ok(false),
+            answer => answer.map(|_| true),
+        }
     }
 
     /// A page of what is in a folder, after `after`.

@@ -1,5 +1,6 @@
-//! What could not be published: kept on this disk, listed, tried again, and left to the next mount.
+//! What could not be published: kept on this disk, listed, retried, and left to the next mount.
 
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -9,8 +10,10 @@ use futures::StreamExt as _;
 use serde::{Deserialize, Serialize};
 
 use super::drive::Drive;
-use super::inode::Stat;
+use super::inode::{Inode, Stat};
 use super::spool::{Record, Spool};
+use super::store::Found;
+use super::unfinished::{Cause, Unfinished};
 use crate::item::Time;
 
 /// Files that are tried again at a time.
@@ -36,6 +39,20 @@ pub struct Waiting {
     pub size: u64,
     /// What stopped it; nothing while it is only being written.
     pub problem: Option<String>,
+    /// Where it is on this disk, if it is unfinished and will not be published.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub local_file: Option<String>,
+}
+
+impl Waiting {
+    fn of(path: &str, inode: &Inode) -> Self {
+        let failed_write = inode.failed_write().map(|error| {
+            let error = io::Error::from_raw_os_error(error.code());
+            format!("not published, because a write to it failed: {error}; save it again or delete it")
+        });
+        let problem = failed_write.or_else(|| inode.problem.clone());
+        Self { name: path.to_owned(), size: inode.stat.size, problem, local_file: None }
+    }
 }
 
 /// What a mount has left in the folder `state`.
@@ -45,24 +62,50 @@ pub struct Waiting {
 pub fn left_in(state: &Path) -> Result<Vec<Waiting>> {
     let mut kept = Spool::kept(state)?;
     kept.sort_by(|(_, one), (_, other)| one.path.cmp(&other.path));
-    let kept = kept.into_iter();
-    Ok(kept.map(|(_, Record { path, size, problem, .. })| Waiting { name: path, size, problem }).collect())
+    let waiting =
+        |(_, Record { path, size, problem, .. })| Waiting { name: path, size, problem, local_file: None };
+    Ok(kept.into_iter().map(waiting).chain(Unfinished::in_state(state).list()).collect())
 }
 
 impl Drive {
     /// What waits to be published, and what stopped it.
     pub fn status(&self) -> Status {
-        let tree = self.tree.lock();
-        let waiting = tree.waiting().map(|(_, path, inode)| Waiting {
-            name: path.to_owned(),
-            size: inode.stat.size,
-            problem: inode.problem.clone(),
-        });
-        Status {
-            folder: self.store.top.clone(),
-            nodes: self.store.client.nodes.to_string(),
-            waiting: waiting.collect(),
+        let mut waiting: Vec<_> =
+            self.tree.lock().waiting().map(|(_, path, inode)| Waiting::of(path, inode)).collect();
+        waiting.extend(self.unfinished.list());
+        Status { folder: self.store.top.clone(), nodes: self.store.client.nodes.to_string(), waiting }
+    }
+
+    /// Brings back the stored version of a file that was closed after a failed write, and keeps the stump as an unfinished file.
+    ///
+    /// A stump that hides no stored bytes stays in place, unpublished, so that its program can delete it as it would on a disk.
+    pub(super) async fn withdraw_failed(&self, number: u64) {
+        let has_failed = self.tree.lock().get(number).is_ok_and(|inode| inode.failed_write().is_some());
+        if !has_failed {
+            return;
         }
+        let Ok(([path], _held)) = self.hold(number).await else { return };
+        let Ok(mut slot) = self.spool(number).await else { return };
+        let is_closed = |inode: &&mut Inode| inode.writers == 0 && inode.failed_write().is_some();
+        let Some(base) = self.tree.lock().get(number).ok().filter(is_closed).map(|inode| inode.base.clone())
+        else {
+            return;
+        };
+        if let Some(spool) = &mut *slot
+            && (base.as_ref().is_none_or(|base| base.size == 0)
+                || self.unfinished.add(spool, &path, Cause::WriteFailed).is_err())
+        {
+            return;
+        }
+        *slot = None;
+        let mut tree = self.tree.lock();
+        if let Ok(inode) = tree.get(number) {
+            inode.stat = base.map_or(inode.stat, |base| Stat::of(&Found::File(base)));
+            (inode.unwritten, inode.problem) = Default::default();
+        }
+        // The kernel has the stump's size and pages, so the stored version becomes another inode.
+        tree.unlist(number, Some(path));
+        tree.mark_clean(number);
     }
 
     /// Notes why a spool is not published, and has it outlive this process.
@@ -96,6 +139,7 @@ impl Drive {
     /// It cannot be read.
     pub fn take_over(&self, discard: bool) -> Result<()> {
         Spool::clear(&self.state)?;
+        self.unfinished.prepare(discard)?;
         let mut tree = self.tree.lock();
         for (mut spool, Record { path, base, size, mode, mtime, problem, .. }) in Spool::kept(&self.state)? {
             if discard {
@@ -115,7 +159,7 @@ impl Drive {
         Ok(())
     }
 
-    /// Tries to publish what waits; what is open for writing only if `also_open`.
+    /// Retries what waits. A file that is open for writing is included only if `also_open`, and never while it is half-written.
     pub async fn publish_waiting(&self, also_open: bool) {
         let numbers: Vec<u64> = {
             let tree = self.tree.lock();
@@ -124,22 +168,52 @@ impl Drive {
                 .map(|(number, ..)| number)
                 .collect()
         };
-        // What fails is listed with its reason.
-        let flush = |number| async move { self.flush(number).await.unwrap_or_default() };
-        futures::stream::iter(numbers).for_each_concurrent(AT_ONCE, flush).await;
+        futures::stream::iter(numbers)
+            .for_each_concurrent(AT_ONCE, |number| self.publish_finished(number))
+            .await;
     }
 
-    /// Keeps all that waits for the next mount. None of it changes any more.
-    pub async fn keep_all(&self) {
-        let waiting: Vec<_> =
-            self.tree.lock().waiting().map(|(number, _, inode)| (number, inode.problem.clone())).collect();
-        for (number, problem) in waiting {
+    /// Ends the mount: finished files are kept for the next mount, half-written ones become unfinished files. Returns all that is
+    /// left on this disk. No file changes afterwards.
+    pub async fn keep_all(&self) -> Vec<Waiting> {
+        let numbers: Vec<_> = self.tree.lock().waiting().map(|(number, ..)| number).collect();
+        let mut left = Vec::new();
+        for number in numbers {
             let Ok(mut slot) = self.spool(number).await else { continue };
-            if let Some(spool) = &mut *slot {
-                self.keep(number, spool, problem.as_deref().unwrap_or("the mount ended before it was sent"));
-            }
-            // A program that still has it open could undo that.
+            left.extend(slot.as_mut().and_then(|spool| self.keep_one(number, spool)));
+            // A program that still has it open could change it otherwise.
             std::mem::forget(slot);
         }
+        left.extend(self.unfinished.list());
+        left
+    }
+
+    /// Keeps one file at the end of the mount, and describes it unless it became an unfinished file.
+    fn keep_one(&self, number: u64, spool: &mut Spool) -> Option<Waiting> {
+        let describe = || {
+            let mut tree = self.tree.lock();
+            let inode = tree.get(number).ok()?;
+            let open = inode.is_being_written().then_some(Cause::StillOpen);
+            Some((
+                Waiting::of(inode.path.as_ref()?, inode),
+                inode.failed_write().map(|_| Cause::WriteFailed).or(open),
+            ))
+        };
+        let (file, cause) = describe()?;
+        let kept = match cause {
+            None => {
+                self.keep(
+                    number,
+                    spool,
+                    file.problem.as_deref().unwrap_or("the mount ended before it was sent"),
+                );
+                return describe().map(|(file, _)| file);
+            }
+            // Nothing was written to it yet.
+            Some(Cause::StillOpen) if spool.size() == 0 => spool.unkeep(),
+            Some(cause) => self.unfinished.add(spool, &file.name, cause),
+        };
+        let problem = format!("half-written, and LOST because this disk did not keep it: {}", kept.err()?);
+        Some(Waiting { problem: Some(problem), ..file })
     }
 }

@@ -13,6 +13,7 @@ use kepler_tests::mount::Mount;
 mod faults;
 mod programs;
 mod sizes;
+mod unfinished;
 
 /// Tries until it holds: others' changes are seen after a second.
 fn soon(what: &str, mut holds: impl FnMut() -> bool) -> Result<()> {

@@ -2,8 +2,9 @@
 //! hitting what somebody else has made since.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, anyhow, ensure};
 use fuser::Errno;
 use kepler_protocol::api::{FileEntry, FolderLine, FolderRequest, NewFolder, Receipt};
 use kepler_protocol::attributes::Attributes;
@@ -17,6 +18,7 @@ use super::strays::{ATTEMPT, Attempt, MOST};
 use super::{Entry, LONGEST_NAME, PAGE, Store, has_same_bytes, is_same};
 use crate::client::{Client, read_json};
 use crate::exit::Failure;
+use crate::mount::deadline;
 use crate::mount::retry::{Retry, errno, is_outdated, is_unknown, status};
 use crate::mount::state::random_id;
 use crate::upload::{Condition, as_query, content_type};
@@ -142,6 +144,9 @@ impl Store {
             if !sent.as_ref().is_err_and(is_unknown) {
                 attempts.unused = attempts.unanswered.pop().map(|(id, _)| id);
             }
+            if sent.as_ref().err().is_none_or(is_outdated) {
+                deadline::note_answer();
+            }
             match sent {
                 Ok(receipt) => {
                     self.strays.add(&write.name, attempts.take(&ids, Some(receipt.cid)), false);
@@ -180,12 +185,17 @@ impl Store {
         Ok(others.count() <= write.base.as_ref().map_or(0, |base| base.conflicts))
     }
 
-    /// Sends a request that is answered with a receipt.
+    /// Sends a request that is answered with a receipt, and whose body may take `transfer` to send.
     ///
     /// # Errors
-    /// As [`Client::send`].
-    pub async fn receipt(&self, request: RequestBuilder) -> Result<Receipt> {
-        self.client.parse(self.client.send(request).await?).await
+    /// As [`Client::send`] and [`deadline::limit`].
+    pub async fn upload(&self, request: RequestBuilder, transfer: Duration) -> Result<Receipt> {
+        deadline::limit(transfer, async { self.client.parse(self.client.send(request).await?).await }).await
+    }
+
+    /// The same for a request with a small body.
+    async fn receipt(&self, request: RequestBuilder) -> Result<Receipt> {
+        self.upload(request, Duration::ZERO).await
     }
 
     /// Writes what has no bytes in place of `base`: an empty file, a link, a folder's marker.
@@ -221,9 +231,16 @@ impl Store {
     /// # Errors
     /// Nobody answers, its chunks are gone, or this key may not name chunks.
     pub async fn copy(&self, from: &FileEntry, name: Name) -> Result<Entry> {
-        let send = |write: Write| {
+        let send = |write: Write| async move {
             let copy = json!({ "cid": from.cid, "to": write.name, "attributes": write.attributes });
-            self.receipt(write.condition().put_on(self.client.request(Method::POST, "/v1/copy").json(&copy)))
+            let post = write.condition().put_on(self.client.request(Method::POST, "/v1/copy").json(&copy));
+            self.receipt(post).await.map_err(|error| match error.downcast_ref() {
+                // Not retried: the chunks may have been collected.
+                Some(Failure::Problem(problem)) if problem.kind == "chunk-unavailable" => {
+                    anyhow!("{error:#}")
+                }
+                _ => error,
+            })
         };
         let write = Write { name, base: None, size: from.size, attributes: from.attributes.clone() };
         self.write(write, &mut Attempts::default(), send).await
@@ -282,7 +299,7 @@ impl Store {
                 && here.as_ref().is_none_or(|here| !is_same(here, &tried))
             {
                 let arrived = there.filter(|there| is_same(there, &tried));
-                break arrived.ok_or_else(|| anyhow::anyhow!("nobody knows whether {from} was moved"))?;
+                break arrived.ok_or_else(|| anyhow!("nobody knows whether {from} was moved"))?;
             }
             let here = here.ok_or_else(|| Failure::NotFound(format!("there is no file {from}")))?;
             // A node may have learnt of one half of an earlier attempt so far.
@@ -348,7 +365,21 @@ impl Store {
             failed.ok_or_else(|| self.client.silent("it did not finish").into())
         };
         let mut retry = Retry::default();
-        match retry.ask(rename).await {
+        let failed = loop {
+            // It takes as long as the folder has names, so only the node's silence ends an attempt.
+            let begun = Instant::now();
+            let attempt: Result<_> = rename().await;
+            deadline::extend(begun.elapsed());
+            match attempt {
+                Ok(failed) => break Ok(failed),
+                Err(error) => {
+                    if let Err(error) = retry.after(error).await {
+                        break Err(error);
+                    }
+                }
+            }
+        };
+        match failed {
             Err(error) if retry.is_unsure && status(&error) == Some(404) => {}
             failed => ensure!(failed? == 0, "not all of {} was moved", request.from),
         }

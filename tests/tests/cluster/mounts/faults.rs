@@ -218,8 +218,9 @@ async fn bytes_that_a_full_disk_has_refused_are_not_read_later() -> Result<()> {
     let file = File::options().write(true).open(mount.path("file"))?;
     let refused = file.write_all_at(&vec![b'n'; 2 << 20], 3_000);
     ensure!(refused.is_err_and(|error| error.kind() == ErrorKind::StorageFull));
-    file.sync_all()?;
+    ensure!(file.sync_all().is_err());
     drop(file);
     ensure!(fs::read(mount.path("file"))? == node.get("file").await?, "this machine alone has those bytes");
-    mount.end()
+    ensure!(!mount.unmount()?, "it reported that everything was published");
+    Ok(())
 }

@@ -1,0 +1,161 @@
+//! Half-written files. They are never published, and kept as ordinary local files until the user deletes them.
+//!
+//! All that is known of one is in its file name, `ID.CAUSE.EXTENT.PATH`, because a full disk has no room for a record beside it.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
+
+use super::spool::Spool;
+use super::state::random_id;
+use super::waiting::Waiting;
+
+/// Within a mount's state folder, where only spools have no extension.
+const FOLDER: &str = "unfinished.d";
+
+/// The most bytes of a path in a file name; a longer one loses its beginning.
+const LONGEST_PATH: usize = 200;
+
+const ESCAPED: &AsciiSet = &CONTROLS.add(b'/').add(b'%');
+
+/// The extent of a file that has all of its bytes.
+const WHOLE: &str = "whole";
+
+/// The extent of a file that has only the changed bytes.
+const CHANGES: &str = "changes";
+
+/// Why a file is unfinished.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Cause {
+    WriteFailed,
+    StillOpen,
+}
+
+impl Cause {
+    const fn label(self) -> &'static str {
+        match self {
+            Self::WriteFailed => "write-failed",
+            Self::StillOpen => "still-open",
+        }
+    }
+}
+
+/// The unfinished files of one mount point.
+pub struct Unfinished(PathBuf);
+
+impl Unfinished {
+    /// Those in the state folder of a mount.
+    pub fn in_state(state: &Path) -> Self {
+        Self(state.join(FOLDER))
+    }
+
+    /// Creates their folder while the disk has room for it. With `discard` it is emptied.
+    ///
+    /// # Errors
+    /// A file cannot be discarded.
+    pub fn prepare(&self, discard: bool) -> io::Result<()> {
+        if discard && self.0.exists() {
+            fs::remove_dir_all(&self.0)?;
+        }
+        // A mount on a full disk can still read.
+        let _ = fs::create_dir_all(&self.0);
+        Ok(())
+    }
+
+    /// Turns the spool of `path` into an unfinished file.
+    ///
+    /// # Errors
+    /// Those of the disk.
+    pub fn add(&self, spool: &mut Spool, path: &str, cause: Cause) -> io::Result<()> {
+        let extent = if spool.unchanged().is_empty() { WHOLE } else { CHANGES };
+        let path = escape(path);
+        let path = &path[path.len().saturating_sub(LONGEST_PATH)..];
+        fs::create_dir_all(&self.0)?;
+        spool.move_to(&self.0.join(format!("{:.8}.{}.{extent}.{path}", random_id(), cause.label())))
+    }
+
+    /// Deletes what failed writes left of `path`, which is being saved anew. On a disk that would replace the stump too.
+    pub fn replace(&self, path: &str) {
+        let path = escape(path);
+        for (file, name) in self.files() {
+            if fields(&name).is_some_and(|[cause, _, own]| cause == Cause::WriteFailed.label() && own == path)
+            {
+                // It stays listed if this fails.
+                let _ = fs::remove_file(file);
+            }
+        }
+    }
+
+    /// All of them, by name.
+    pub fn list(&self) -> Vec<Waiting> {
+        let describe = |(file, name): (PathBuf, String)| {
+            let [cause, extent, path] = fields(&name)?;
+            let cause = match cause == Cause::WriteFailed.label() {
+                true => "a write to it failed",
+                false => "it was still being written when the mount ended",
+            };
+            let extent =
+                if extent == WHOLE { "what was written is" } else { "the changed bytes, among zeros, are" };
+            let local_file = file.display().to_string();
+            Some(Waiting {
+                name: percent_decode_str(path).decode_utf8_lossy().into_owned(),
+                size: fs::metadata(&file).ok()?.len(),
+                problem: Some(format!(
+                    "not published, because {cause}; {extent} in {local_file} until you delete that"
+                )),
+                local_file: Some(local_file),
+            })
+        };
+        let mut all: Vec<_> = self.files().filter_map(describe).collect();
+        all.sort_by(|one, other| one.name.cmp(&other.name));
+        all
+    }
+
+    fn files(&self) -> impl Iterator<Item = (PathBuf, String)> {
+        let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
+        entries.filter_map(|entry| Some((entry.path(), entry.file_name().into_string().ok()?)))
+    }
+}
+
+fn escape(path: &str) -> String {
+    utf8_percent_encode(path, ESCAPED).to_string()
+}
+
+/// Cause, extent and path in a file name.
+fn fields(name: &str) -> Option<[&str; 3]> {
+    let mut fields = name.splitn(4, '.').skip(1);
+    Some([fields.next()?, fields.next()?, fields.next()?])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unfinished_files_are_listed_by_their_paths_until_they_are_replaced_or_discarded() -> io::Result<()> {
+        let state = tempfile::tempdir()?;
+        let unfinished = Unfinished::in_state(state.path());
+        let long = format!("z/{}.txt", "ü".repeat(400));
+        for (path, cause) in
+            [("a/100% ü.c", Cause::WriteFailed), ("b", Cause::StillOpen), (&long, Cause::WriteFailed)]
+        {
+            let mut spool = Spool::new(state.path(), 0)?;
+            spool.write(0, b"half")?;
+            unfinished.add(&mut spool, path, cause)?;
+        }
+        Spool::clear(state.path())?;
+        let is_listed = |name: &str| unfinished.list().iter().any(|file| file.name.ends_with(name));
+        assert!(is_listed("a/100% ü.c") && is_listed("b") && is_listed("üü.txt"));
+        for file in unfinished.list() {
+            assert_eq!(fs::read(file.local_file.unwrap_or_default())?, b"half");
+        }
+        unfinished.replace("a/100% ü.c");
+        unfinished.replace("b");
+        assert!(!is_listed("ü.c") && is_listed("b"));
+        unfinished.prepare(true)?;
+        assert!(unfinished.list().is_empty());
+        Ok(())
+    }
+}
