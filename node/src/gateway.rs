@@ -13,7 +13,7 @@
 //! | [`files`], [`recipes`], [`folders`], [`multipart`], [`chunks`], [`cluster`], [`keys`], [`quotas`] | the calls |
 //! | [`openapi`] | the calls, described for machines |
 //! | [`assets`] | the browser UI, or a plain page where it was not built |
-//! | [`body`], [`headers`] | what else requests are made of |
+//! | [`body`], [`json_body`], [`headers`] | what else requests are made of |
 //! | [`error`] | what went wrong, as problems |
 
 mod accept;
@@ -28,6 +28,7 @@ mod files;
 mod folders;
 mod guard;
 mod headers;
+mod json_body;
 mod keys;
 mod multipart;
 mod openapi;
@@ -168,6 +169,7 @@ async fn answer(shared: &Arc<Shared>, local: IpAddr, request: Request<Incoming>)
             head.extensions.insert(granted);
             answer_s3(shared, head, body).await
         }
+        Ok(Some(_)) if dav::is_discovery(&head) => dav::discovery(),
         Ok(Some(caller)) => {
             Span::current().record("caller", field::display(&caller.id));
             let services = Arc::new(Guarded::new(Arc::clone(&shared.services), caller.clone(), granted));
@@ -290,8 +292,7 @@ impl Call {
     /// The body as JSON of at most `most` bytes; `example` tells people what it looks like.
     async fn json<T: DeserializeOwned>(&mut self, most: usize, example: &str) -> Result<T, Failure> {
         let bytes = self.body.collect(most).await?;
-        serde_json::from_slice(&bytes)
-            .map_err(|e| Failure::bad_parameter(format!("the body is not JSON like {example}: {e}")))
+        json_body::parse(&bytes, example)
     }
 }
 

@@ -22,7 +22,11 @@ const MAX_KEY_BYTES: usize = 255;
 /// A key is text of 1 to 255 bytes without control characters, a value any bytes. In JSON a value is text, in which `%`,
 /// control characters and bytes that are no UTF-8 are written as `%` and two hex digits.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Attributes(BTreeMap<String, Vec<u8>>);
+pub struct Attributes {
+    map: BTreeMap<String, Vec<u8>>,
+    /// Of all keys and values, so that adding many takes linear time.
+    bytes: usize,
+}
 
 /// Why a version cannot have an attribute.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -50,43 +54,44 @@ impl Attributes {
         if !(1..=MAX_KEY_BYTES).contains(&key.len()) || key.chars().any(char::is_control) {
             return Err(InvalidAttribute::Key);
         }
-        if self.0.contains_key(key) {
+        if self.map.contains_key(key) {
             return Err(InvalidAttribute::Twice(key.to_owned()));
         }
         let value = value.into();
-        let length = self.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
-        if length + key.len() + value.len() > MAX_BYTES {
+        let bytes = self.bytes + key.len() + value.len();
+        if bytes > MAX_BYTES {
             return Err(InvalidAttribute::TooMuch);
         }
-        self.0.insert(key.to_owned(), value);
+        self.map.insert(key.to_owned(), value);
+        self.bytes = bytes;
         Ok(())
     }
 
     /// Takes one out.
     pub fn remove(&mut self, key: &str) -> Option<Vec<u8>> {
-        self.0.remove(key)
+        self.map.remove(key).inspect(|value| self.bytes -= key.len() + value.len())
     }
 
     /// The value of a key.
     pub fn get(&self, key: &str) -> Option<&[u8]> {
-        self.0.get(key).map(Vec::as_slice)
+        self.map.get(key).map(Vec::as_slice)
     }
 
     /// All of them, in the order of their keys.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &[u8])> {
-        self.0.iter().map(|(key, value)| (key.as_str(), value.as_slice()))
+        self.map.iter().map(|(key, value)| (key.as_str(), value.as_slice()))
     }
 
     /// Whether there is none.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.map.is_empty()
     }
 }
 
 impl<C> Encode<C> for Attributes {
     fn encode<W: encode::Write>(&self, e: &mut Encoder<W>, _: &mut C) -> Result<(), encode::Error<W::Error>> {
-        e.map(self.0.len() as u64)?;
-        for (key, value) in &self.0 {
+        e.map(self.map.len() as u64)?;
+        for (key, value) in &self.map {
             e.str(key)?.bytes(value)?;
         }
         Ok(())

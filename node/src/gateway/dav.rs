@@ -4,11 +4,14 @@
 //! [`asked`]. docs/DRIVE.md says how each system opens the drive.
 
 mod asked;
+mod conditions;
 mod entry;
 mod file;
 mod filesystem;
 mod locks;
+mod mtime;
 mod tree;
+mod xml_body;
 
 use std::io;
 use std::pin::Pin;
@@ -18,17 +21,18 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use dav_server::DavHandler;
 use dav_server::fs::FsError;
-use futures::{Stream, TryStreamExt as _};
+use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use http_body_util::StreamBody;
 use hyper::body::{Frame, Incoming};
+use jiff::Timestamp;
 use kepler_protocol::access::Caller;
 use parking_lot::Mutex;
 use sync_wrapper::SyncWrapper;
 use warp::http::request::Parts;
-use warp::http::{HeaderValue, Method, Request, StatusCode, header};
+use warp::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, header};
 use warp::reply::{Reply as _, Response};
 
-use self::asked::{is_plain, look_at, measure};
+use self::asked::{look_at, measure};
 use self::locks::LockedPaths;
 use self::tree::Tree;
 use super::body::{PIECE, Upload};
@@ -37,8 +41,22 @@ use super::files::upload_slot;
 use super::routes::DRIVE;
 use crate::service::{Body, ReadError, Services, WriteError};
 
-/// The most bytes of a request that brings no file.
-const MAX_XML: usize = 64 << 10;
+/// Bytes of a listing that are produced before its status is sent, so that a failure among them is a plain 503.
+const HELD_BACK: usize = 1 << 20;
+
+/// Whether a request is `OPTIONS /`. Windows sends it, without a password, before it maps any path of a server.
+pub fn is_discovery(head: &Parts) -> bool {
+    head.method == Method::OPTIONS && head.uri.path() == "/"
+}
+
+/// The answer to [`is_discovery`].
+pub fn discovery() -> Response {
+    let mut response = Response::default();
+    for (name, value) in [("dav", "1,2"), ("ms-author-via", "DAV"), ("allow", "GET, HEAD, OPTIONS")] {
+        response.headers_mut().insert(name, HeaderValue::from_static(value));
+    }
+    response
+}
 
 /// Answers a request.
 pub async fn respond(asked: super::Asked, mut head: Parts, body: Incoming) -> Response {
@@ -55,22 +73,33 @@ pub async fn respond(asked: super::Asked, mut head: Parts, body: Incoming) -> Re
             Ok(length) => body.announced = body.announced.or(length),
             Err(status) => return warp::reply::with_status("", status).into_response(),
         }
-        return answer(services, &caller, head, body.into_body(slot)).await;
+        return match mtime::of_upload(&head.headers) {
+            Ok(mtime) => answer(services, &caller, head, body.into_body(slot), mtime).await,
+            Err(failure) => failure.into_response(),
+        };
     }
-    let xml = match body.collect(MAX_XML).await {
-        Ok(xml) if is_plain(&xml) => xml,
-        Ok(_) => return Failure::bad_parameter("the XML has too many elements, or entities").into_response(),
-        Err(failure) => return failure.into_response(),
-    };
-    let body = futures::stream::iter((!xml.is_empty()).then(|| Ok(Bytes::from(xml))));
-    answer(services, &caller, head, Box::pin(body)).await
+    match body.collect(xml_body::MAX_BYTES).await.and_then(|xml| xml_body::prepare(&head, xml)) {
+        Ok((xml, mtime)) => {
+            let body = stream::iter((!xml.is_empty()).then(|| Ok(Bytes::from(xml))));
+            answer(services, &caller, head, Box::pin(body), mtime).await
+        }
+        Err(failure) => failure.into_response(),
+    }
 }
 
-async fn answer(services: Arc<dyn Services>, caller: &Caller, head: Parts, body: Body) -> Response {
-    let trouble = Trouble::default();
+/// Hands a request to the library. `mtime` is the modification time that it sets.
+async fn answer(
+    services: Arc<dyn Services>,
+    caller: &Caller,
+    head: Parts,
+    body: Body,
+    mtime: Option<Timestamp>,
+) -> Response {
+    let (trouble, method) = (Trouble::default(), head.method.clone());
     let mut tree = Tree::new(Arc::clone(&services), caller.clone(), trouble.clone());
-    let (status, headers, body) = match look_at(head, &mut tree).await {
-        Err(status) => (status, warp::http::HeaderMap::new(), dav_server::body::Body::empty()),
+    tree.mtime = mtime;
+    let (status, mut headers, body) = match look_at(head, &mut tree).await {
+        Err(status) => (status, HeaderMap::new(), dav_server::body::Body::empty()),
         Ok(head) => {
             let locks = LockedPaths::new(services, trouble.clone(), tree.replaced.clone());
             let handler = DavHandler::builder()
@@ -85,9 +114,23 @@ async fn answer(services: Arc<dyn Services>, caller: &Caller, head: Parts, body:
             (head.status, head.headers, body)
         }
     };
-    // A list of what there is that breaks off must not look whole: others would delete the rest.
+    if mtime.is_some() && matches!(status, StatusCode::CREATED | StatusCode::NO_CONTENT) {
+        headers.insert(mtime::HEADER, HeaderValue::from_static("accepted"));
+    }
+    // A listing that lacks names must not look whole: a client would delete its own copies of them.
     let whole = (status == StatusCode::MULTI_STATUS).then(|| trouble.clone());
-    let mut response = warp::reply::stream(Pieces { body: SyncWrapper::new(body), whole }).into_response();
+    let (mut pieces, mut first) = (Pieces { body: SyncWrapper::new(body), whole }.fuse(), Vec::new());
+    if status == StatusCode::MULTI_STATUS && method == "PROPFIND" {
+        while first.len() < HELD_BACK {
+            match pieces.next().await {
+                Some(Ok(piece)) => first.extend_from_slice(&piece),
+                Some(Err(_)) => return unlisted(),
+                None => break,
+            }
+        }
+    }
+    let first = stream::iter((!first.is_empty()).then(|| Ok(Bytes::from(first))));
+    let mut response = warp::reply::stream(first.chain(pieces)).into_response();
     *response.headers_mut() = headers;
     let refused = status.is_client_error() || status.is_server_error();
     *response.status_mut() = trouble.get().filter(|_| refused).unwrap_or(status);
@@ -101,10 +144,19 @@ async fn answer(services: Arc<dyn Services>, caller: &Caller, head: Parts, body:
     response
 }
 
+/// The answer to a listing that could not be completed.
+fn unlisted() -> Response {
+    let detail =
+        "the folder cannot be listed completely, because too few nodes answer: retry when more are up";
+    Failure::new(StatusCode::SERVICE_UNAVAILABLE, "no-quorum", detail)
+        .with_header(header::RETRY_AFTER, "1")
+        .into_response()
+}
+
 /// The body of an answer, which several threads may know: warp asks for that, and only one ever reads it.
 struct Pieces {
     body: SyncWrapper<dav_server::body::Body>,
-    /// What must not have happened by its end.
+    /// Of a 207: where a failed read is noted, which breaks the answer off.
     whole: Option<Trouble>,
 }
 
@@ -113,8 +165,8 @@ impl Stream for Pieces {
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let next = Pin::new(self.body.get_mut()).poll_next(context);
-        let unavailable = |trouble: Trouble| trouble.get() == Some(StatusCode::SERVICE_UNAVAILABLE);
-        if matches!(next, Poll::Ready(None)) && self.whole.take().is_some_and(unavailable) {
+        let unavailable = |trouble: &mut Trouble| trouble.get() == Some(StatusCode::SERVICE_UNAVAILABLE);
+        if next.is_ready() && self.whole.take_if(unavailable).is_some() {
             return Poll::Ready(Some(Err(io::Error::other("not all could be read"))));
         }
         next

@@ -5,6 +5,7 @@ mod callers;
 mod calls;
 mod client;
 mod connections;
+mod dav;
 mod fake;
 mod openapi;
 mod operations;

@@ -1,8 +1,11 @@
 //! Locks that hold on every node: those of all that is in one folder at the top are kept together, under a name of the store's
-//! own that is only changed by who has seen what it says.
+//! own that is changed by conditional writes. A lock ends at its time, or with the key that set it.
+
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use futures::{TryStreamExt as _, stream};
+use kepler_protocol::access::{Caller, CallerId, Right};
 use kepler_protocol::api::Durability;
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::catalog::command::{Consistency, Precondition};
@@ -12,7 +15,9 @@ use kepler_protocol::time::UnixMillis;
 use tokio::time::Instant;
 
 use super::uploads::TRIED_FOR;
-use super::{Description, Locks, Piece, ReadError, Service, WriteError, WriteRequest};
+use super::{
+    Credentials as _, Description, Keys as _, Locks, Piece, ReadError, Service, WriteError, WriteRequest,
+};
 use crate::clock::wall_clock;
 
 /// The attribute that has them while they fit; more are the bytes under that name.
@@ -60,7 +65,7 @@ impl Locks for Service {
 }
 
 impl Service {
-    /// The locks under a name that have not ended, and what must hold of it for who changes them.
+    /// The locks under a name that have not ended, and the precondition for changing them.
     async fn standing(&self, name: &Name) -> Result<(Vec<Lock>, Precondition), ReadError> {
         let version = match self.survivor(name, None, Consistency::Majority).await {
             Err(ReadError::NotFound(_)) => return Ok((Vec::new(), Precondition::Absent)),
@@ -80,7 +85,30 @@ impl Service {
         let mut locks: Vec<Lock> = minicbor::decode(&kept).unwrap_or_default();
         let now = wall_clock();
         locks.retain(|lock| lock.ends > now);
+        self.drop_orphans(&mut locks).await?;
         Ok((locks, Precondition::Head(version.dot)))
+    }
+
+    /// Removes the locks of keys that were revoked or have expired: only an admin could unlock them.
+    async fn drop_orphans(&self, locks: &mut Vec<Lock>) -> Result<(), ReadError> {
+        let holders: BTreeSet<String> = locks.iter().map(|lock| lock.holder.clone()).collect();
+        for holder in holders {
+            match holder.parse() {
+                Ok(CallerId::Key(id)) if self.key(&id).await?.is_none() => {
+                    locks.retain(|lock| lock.holder != holder)
+                }
+                Ok(id @ CallerId::Anyone) => {
+                    let anyone = Caller { id, grants: self.public().await?, knows_cluster: false };
+                    let may_write = |path: &str| {
+                        anyone.may_all(Right::Write, &format!("{path}/"))
+                            || path.parse().is_ok_and(|name| anyone.may(Right::Write, &name))
+                    };
+                    locks.retain(|lock| lock.holder != holder || may_write(&lock.path));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     async fn keep_locks(

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use kepler_protocol::api::CreatedKey;
 use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
 use kepler_tests::programs::demand;
 use kepler_tests::relay::Relay;
@@ -158,6 +159,60 @@ async fn a_lock_holds_against_a_file_that_is_on_its_way_and_beside_many_others()
     }
     ensure!(set > 200 && lock(set).await?.status() == StatusCode::INSUFFICIENT_STORAGE, "{set} were set");
     ensure!(lock(0).await?.status() == StatusCode::LOCKED);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_lock_ends_with_the_key_that_set_it() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let node = &cluster.nodes[0];
+    node.put("notes/file", "before").await?;
+    let json = [("content-type", "application/json")];
+    let key =
+        ask(node, "POST", "/v1/keys", &json, r#"{"grants": [{"right": "write", "on": "notes/"}]}"#).await?;
+    let CreatedKey { id, secret, .. } = key.error_for_status()?.json().await?;
+    let bearer = format!("Bearer {id}.{}", secret.context("a key has a secret")?);
+    ask(node, "LOCK", "/dav/notes/file", &[("authorization", &bearer)], EXCLUSIVE)
+        .await?
+        .error_for_status()?;
+    ensure!(ask(node, "PUT", "/dav/notes/file", &[], "after").await?.status() == StatusCode::LOCKED);
+    ask(node, "DELETE", &format!("/v1/keys/{id}"), &[], "").await?.error_for_status()?;
+    ensure!(ask(node, "PUT", "/dav/notes/file", &[], "after").await?.status() == StatusCode::NO_CONTENT);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_listing_needs_a_majority_and_is_refused_whole_without_one() -> Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    cluster.nodes[0].put("folder/file", "x").await?;
+    for (killed, expected) in [(2, StatusCode::MULTI_STATUS), (1, StatusCode::SERVICE_UNAVAILABLE)] {
+        cluster.nodes[killed].kill();
+        for path in ["/dav/", "/dav/folder/"] {
+            let listed = ask(&cluster.nodes[0], "PROPFIND", path, &[("depth", "1")], "").await?;
+            ensure!(listed.status() == expected, "{path}: {listed:?}");
+            listed.text().await.context("the answer broke off")?;
+        }
+    }
+    Ok(())
+}
+
+/// With the address that docs/DRIVE.md gives.
+#[tokio::test]
+async fn rclone_copies_times_and_edits_that_keep_the_size() -> Result<()> {
+    demand("rclone")?;
+    let (cluster, place) = (Cluster::start(1).await?, tempfile::tempdir()?);
+    let (node, file) = (&cluster.nodes[0], place.path().join("file"));
+    for (text, year) in [("one", 2011), ("two", 2012)] {
+        let date = format!("{year}-01-01T12:00:00Z");
+        std::fs::write(&file, text)?;
+        ensure!(Command::new("touch").args(["-d", &date]).arg(&file).status().await?.success());
+        let remote = format!(":webdav,url='{}/dav',vendor=owncloud:photos", node.url());
+        let mut rclone = Command::new("rclone");
+        rclone.args(["--config", "", "copy"]).arg(place.path()).arg(remote).env("NO_PROXY", "*");
+        ensure!(rclone.status().await?.success() && node.get("photos/file").await? == text);
+        let stored = node.list().await?.pop().context("it is listed")?;
+        ensure!(stored.attributes.get("mtime") == Some(date.as_bytes()), "{stored:?}");
+    }
     Ok(())
 }
 

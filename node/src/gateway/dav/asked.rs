@@ -9,18 +9,9 @@ use warp::http::request::Parts;
 use warp::http::uri::Authority;
 use warp::http::{Method, StatusCode, Uri};
 
+use super::conditions;
 use super::tree::{Found, Tree};
 use crate::gateway::routes::{DRIVE, is_drive};
-
-/// The most elements of a request in XML: the library goes down into them one by one, on a stack.
-const MOST_ELEMENTS: usize = 500;
-
-/// Whether XML is as simple as that of file managers: few elements, no entities, and text that says so as it is read here.
-pub fn is_plain(xml: &[u8]) -> bool {
-    let is_text = std::str::from_utf8(xml).is_ok_and(|text| !text.contains('\0'));
-    let opened = xml.windows(2).filter(|pair| pair[0] == b'<' && pair[1] != b'/').count();
-    is_text && opened <= MOST_ELEMENTS && !xml.windows(2).any(|pair| pair == b"<!")
-}
 
 /// How long a body must be that comes without `Content-Length`, where the client says so in a way of its own. The library would look
 /// only once the file is stored, so it does not get to see that.
@@ -39,40 +30,6 @@ pub fn measure(head: &mut Parts) -> Result<Option<u64>, StatusCode> {
     length.map(|length| length.ok_or(StatusCode::BAD_REQUEST)).transpose()
 }
 
-/// Refuses conditions that the library cannot read: it would do what is asked without them.
-fn check_conditions(headers: &mut HeaderMap) -> Result<(), StatusCode> {
-    let said =
-        |name: &str| -> Vec<&[u8]> { headers.get_all(name).iter().map(HeaderValue::as_bytes).collect() };
-    // It takes that for all of the file.
-    let is_nowhere = said("content-range").iter().any(|range| range.starts_with(b"bytes *"));
-    if is_nowhere || said("if").len() > 1 || !said("if").into_iter().all(is_list_of_conditions) {
-        return Err(StatusCode::BAD_REQUEST);
-    }
-    let overwrite = match said("overwrite")[..] {
-        [] | [b"T" | b"t"] => "T",
-        [b"F" | b"f"] => "F",
-        _ => return Err(StatusCode::BAD_REQUEST),
-    };
-    headers.insert("overwrite", HeaderValue::from_static(overwrite));
-    Ok(())
-}
-
-/// Whether an `If` is made of lists, and closes each token and tag that it opens (RFC 4918, 10.4.2).
-fn is_list_of_conditions(text: &[u8]) -> bool {
-    let (mut closing, mut is_quoted) = (None, false);
-    for byte in text {
-        match (closing, *byte) {
-            (None, b'<') => closing = Some(b'>'),
-            (None, b'[') => closing = Some(b']'),
-            (Some(_), b' ' | b'\t') => return false,
-            (Some(_), b'"') => is_quoted = !is_quoted,
-            (Some(end), byte) if byte == end && !is_quoted => closing = None,
-            _ => {}
-        }
-    }
-    closing.is_none() && matches!(text, [b'(' | b'<', .., b')'])
-}
-
 /// The place on the drive that an address names, without a slash at either end.
 fn place(path: &str) -> Option<String> {
     let path = DavPath::new(path).ok()?;
@@ -86,7 +43,15 @@ fn place(path: &str) -> Option<String> {
 /// How the request is answered instead.
 pub(super) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, StatusCode> {
     let from = place(head.uri.path()).ok_or(StatusCode::BAD_REQUEST)?;
-    check_conditions(&mut head.headers)?;
+    conditions::check(&mut head.headers)?;
+    if conditions::has_date(&head.headers)
+        && let Some(Found::File(version)) = look(tree, &from, head.uri.path()).await?
+        && tree.caller.may(Right::Read, &version.name)
+    {
+        conditions::check_dates(&mut head.headers, &version)?;
+    }
+    // With this header the library would list a whole tree for `Depth: infinity`.
+    head.headers.remove("x-litmus");
     let said = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok());
     tree.path.clone_from(&from);
     tree.unchanged = said("if-match").is_some() || said("if").is_some();
@@ -209,24 +174,5 @@ mod tests {
         ] {
             assert_eq!(place(path).as_deref(), named, "{path}");
         }
-    }
-
-    #[test]
-    fn conditions_that_break_off_are_none() {
-        for good in ["(<a:b>)", r#"<http://x/dav/a(1)> (<a:b> ["x]"]) (Not <DAV:no-lock>)"#] {
-            assert!(is_list_of_conditions(good.as_bytes()), "{good}");
-        }
-        for bad in ["", "garbage", "<", "([", "(<a:b)", r#"(["a])"#, "(<a :b>)", "(<a:b>"] {
-            assert!(!is_list_of_conditions(bad.as_bytes()), "{bad}");
-        }
-    }
-
-    #[test]
-    fn xml_that_goes_too_deep_or_declares_entities_is_not_plain() {
-        assert!(is_plain(b"<a><b/></a>") && is_plain(b""));
-        assert!(!is_plain("<a>".repeat(MOST_ELEMENTS + 1).as_bytes()));
-        let wide: Vec<u8> = "<!DOCTYPE a>".encode_utf16().flat_map(u16::to_le_bytes).collect();
-        assert!(!is_plain(&wide));
-        assert!(!is_plain(b"<!DOCTYPE a [<!ENTITY b 'c'>]><a>&b;</a>"));
     }
 }

@@ -1,16 +1,25 @@
 //! What is said of files and folders.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use dav_server::fs::{DavDirEntry, DavMetaData, DavProp, FsError, FsFuture, FsResult};
 use futures::FutureExt as _;
+use jiff::Timestamp;
 use kepler_protocol::attributes::Attributes;
-use kepler_protocol::time::UnixMillis;
 use kepler_protocol::version::Version;
 use serde::{Deserialize, Serialize};
 
+use super::mtime::{self, MTIME};
+use crate::service::Description;
+
 /// The attribute that has what clients note of a file, which means nothing to the store.
 pub(super) const PROPERTIES: &str = "dav.properties";
+
+/// The attribute with a file's permission bits, which WebDAV can neither show nor set.
+pub(super) const MODE: &str = "mode";
+
+/// The attribute with the ETag that a file had before its properties were changed, and the CID for which that holds.
+pub(super) const ETAG: &str = "dav.etag";
 
 /// What a client notes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,28 +41,68 @@ impl Property {
     }
 }
 
+pub(super) fn attribute<'a>(version: &'a Version, key: &str) -> Option<&'a [u8]> {
+    version.content.as_ref()?.attributes.get(key)
+}
+
 pub(super) fn properties(version: &Version) -> Vec<Property> {
-    let kept = version.content.as_ref().and_then(|content| content.attributes.get(PROPERTIES));
-    kept.and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default()
+    attribute(version, PROPERTIES).and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default()
 }
 
-/// The attributes of a version that clients of the drive have noted.
-pub(super) fn noted(version: &Version) -> Attributes {
-    let mut noted = Attributes::default();
-    let kept = version.content.as_ref().and_then(|content| content.attributes.get(PROPERTIES));
-    if let Some(json) = kept {
-        // It had room before.
-        let _ = noted.insert(PROPERTIES, json);
+/// The attributes of a version that outlast its bytes when a client saves the file.
+pub(super) fn kept_on_save(version: &Version) -> Attributes {
+    let mut kept = Attributes::default();
+    for key in [PROPERTIES, MODE] {
+        if let Some(value) = attribute(version, key) {
+            // It had room before.
+            let _ = kept.insert(key, value);
+        }
     }
-    noted
+    kept
 }
 
-/// What is said of a file or a folder.
+/// The ETag of a file: its version, or the one before its properties were changed, as long as its bytes are the same.
+fn etag(version: &Version) -> String {
+    let pinned =
+        attribute(version, ETAG).and_then(|pinned| std::str::from_utf8(pinned).ok()?.split_once(' '));
+    let is_current =
+        |root: &str| version.content.as_ref().is_some_and(|content| content.root.to_string() == root);
+    let pinned = pinned.filter(|(_, root)| is_current(root)).and_then(|(dot, _)| dot.parse().ok());
+    pinned.unwrap_or(version.dot).to_string()
+}
+
+/// The description for a new version with the same bytes, ETag and modification time as `version`.
+///
+/// # Errors
+/// The attributes have no room for that.
+pub(super) fn unchanged(version: &Version) -> FsResult<Description> {
+    let Some(content) = &version.content else { return Err(FsError::NotFound) };
+    let mut attributes = content.attributes.clone();
+    if !version.name.is_folder() {
+        set(&mut attributes, ETAG, format!("{} {}", etag(version), content.root))?;
+    }
+    if attributes.get(MTIME).is_none() {
+        set(&mut attributes, MTIME, mtime::of(version).to_string())?;
+    }
+    Ok(Description { content_type: content.content_type.clone(), attributes })
+}
+
+/// Adds or replaces an attribute.
+///
+/// # Errors
+/// There is no room for it.
+pub(super) fn set(attributes: &mut Attributes, key: &str, value: impl Into<Vec<u8>>) -> FsResult<()> {
+    attributes.remove(key);
+    attributes.insert(key, value).map_err(|_| FsError::InsufficientStorage)
+}
+
+/// What is reported of a file or a folder.
 #[derive(Clone, Debug)]
 pub(super) struct Metadata {
     pub size: u64,
-    pub written: Option<UnixMillis>,
-    pub version: Option<String>,
+    /// `None` of a folder without a marker.
+    pub modified: Option<Timestamp>,
+    pub etag: Option<String>,
     pub is_folder: bool,
 }
 
@@ -61,14 +110,14 @@ impl Metadata {
     pub fn of(version: &Version) -> Self {
         Self {
             size: version.content.as_ref().map_or(0, |content| content.size),
-            written: Some(version.created_at),
-            version: Some(version.dot.to_string()),
+            modified: Some(mtime::of(version)),
+            etag: Some(etag(version)),
             is_folder: false,
         }
     }
 
     pub fn folder(marker: Option<&Version>) -> Self {
-        Self { size: 0, written: marker.map(|marker| marker.created_at), version: None, is_folder: true }
+        Self { size: 0, modified: marker.map(mtime::of), etag: None, is_folder: true }
     }
 }
 
@@ -78,8 +127,7 @@ impl DavMetaData for Metadata {
     }
 
     fn modified(&self) -> FsResult<SystemTime> {
-        let written = self.written.ok_or(FsError::NotImplemented)?;
-        Ok(UNIX_EPOCH + Duration::from_millis(written.0))
+        self.modified.map(mtime::to_http).ok_or(FsError::NotImplemented)
     }
 
     fn created(&self) -> FsResult<SystemTime> {
@@ -91,7 +139,7 @@ impl DavMetaData for Metadata {
     }
 
     fn etag(&self) -> Option<String> {
-        self.version.clone()
+        self.etag.clone()
     }
 }
 

@@ -13,7 +13,8 @@ use kepler_protocol::version::Version;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use super::entry::{Metadata, noted};
+use super::entry::{ETAG, Metadata, kept_on_save, set};
+use super::mtime::{self, MTIME};
 use super::tree::Tree;
 use crate::gateway::places::{Place, pieces};
 use crate::service::{Body, BodyError, ByteStream, Description, OpenFile, Piece, WriteError, WriteRequest};
@@ -136,6 +137,22 @@ impl Writing {
         Ok(pieces(base, [(place, body)], None))
     }
 
+    /// The type and attributes of the new version. Most of what described the old bytes is not true of a file that replaces them.
+    fn description(&self) -> FsResult<Description> {
+        let edited =
+            self.base.as_ref().and_then(|base| base.content.as_ref()).filter(|_| self.into.is_some());
+        let (content_type, mut attributes) = match edited {
+            Some(content) => (content.content_type.clone(), content.attributes.clone()),
+            None => (None, self.base.as_ref().map(kept_on_save).unwrap_or_default()),
+        };
+        attributes.remove(ETAG);
+        attributes.remove(MTIME);
+        if let Some(mtime) = self.tree.mtime {
+            set(&mut attributes, MTIME, mtime.to_string())?;
+        }
+        Ok(Description { content_type, attributes })
+    }
+
     /// Begins to write, unless that has begun.
     fn begin(&mut self) -> FsResult<&mut Going> {
         if self.going.is_none() {
@@ -147,15 +164,10 @@ impl Writing {
                     None => Err(BodyError::Broken("the client broke off".to_owned())),
                 }
             });
-            // What others said of the bytes that go is not true of these.
-            let description = self.into.is_none().then(|| Description {
-                content_type: None,
-                attributes: self.base.as_ref().map(noted).unwrap_or_default(),
-            });
             let request = WriteRequest {
                 name: self.name.clone(),
                 pieces: self.pieces(super::super::body::in_pieces(body))?,
-                description,
+                description: Some(self.description()?),
                 precondition: match (&self.base, self.tree.of_file(&self.name)) {
                     (Some(base), Precondition::None) if self.into.is_some() => Precondition::Head(base.dot),
                     (None, _) if self.is_new => Precondition::Absent,
@@ -180,8 +192,8 @@ impl Writing {
         let receipt = written.map_err(|error| self.tree.trouble.unwritten(error))?;
         self.done = Some(Metadata {
             size: receipt.size,
-            written: Some(receipt.created_at),
-            version: Some(receipt.version),
+            modified: Some(self.tree.mtime.unwrap_or_else(|| mtime::from_millis(receipt.created_at))),
+            etag: Some(receipt.version),
             is_folder: false,
         });
         Ok(())

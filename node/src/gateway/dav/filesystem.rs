@@ -14,10 +14,11 @@ use kepler_protocol::lock::is_within;
 use kepler_protocol::name::Name;
 use warp::http::StatusCode;
 
-use super::entry::{Entry, Metadata, Property, properties};
+use super::entry::Property;
 use super::file::{Reading, Writing};
-use super::tree::{Found, PAGE, Tree, folder, parsed, text};
-use crate::service::{FolderWork, ListQuery, Listed, Piece, Source, WriteError, WriteRequest};
+use super::mtime;
+use super::tree::{Found, Tree, folder, parsed, text};
+use crate::service::{FolderWork, Piece, Source, WriteError, WriteRequest};
 
 impl DavFileSystem for Tree {
     fn open<'a>(&'a self, path: &'a DavPath, options: OpenOptions) -> FsFuture<'a, Box<dyn DavFile>> {
@@ -71,29 +72,10 @@ impl DavFileSystem for Tree {
                 let prefix = prefix.clone();
                 async move {
                     let Some(after) = after else { return Ok(None) };
-                    let delimiter = Some("/".to_owned());
-                    let query = ListQuery { prefix: prefix.clone(), delimiter, after, limit: PAGE };
-                    let (page, _) =
-                        tree.services.list(query).await.map_err(|error| tree.trouble.unread(error))?;
-                    let noted = page
-                        .files
-                        .iter()
-                        .map(|listed| (listed.head.name.to_string(), properties(&listed.head)));
-                    *tree.noted.lock() = noted.collect();
-                    let files = page.files.into_iter().map(|Listed { head, .. }| {
-                        (head.name.as_str()[prefix.len()..].to_owned(), Metadata::of(&head))
-                    });
-                    let folders = page.prefixes.into_iter().map(|folder| {
-                        (folder[prefix.len()..].trim_end_matches('/').to_owned(), Metadata::folder(None))
-                    });
-                    // The folder's own marker has no name in it.
-                    let entries = files.chain(folders).filter(|(name, _)| !name.is_empty());
-                    let entries: Vec<FsResult<Box<dyn DavDirEntry>>> = entries
-                        .map(
-                            |(name, metadata)| Ok(Box::new(Entry { name, metadata }) as Box<dyn DavDirEntry>),
-                        )
-                        .collect();
-                    Ok(Some((stream::iter(entries), (tree, page.next.map(Some)))))
+                    let (entries, next) = tree.list(&prefix, after).await?;
+                    let entries =
+                        entries.into_iter().map(|entry| Ok(Box::new(entry) as Box<dyn DavDirEntry>));
+                    FsResult::Ok(Some((stream::iter(entries), (tree, next.map(Some)))))
                 }
             });
             Ok(pages.try_flatten().boxed() as FsStream<Box<dyn DavDirEntry>>)
@@ -102,13 +84,7 @@ impl DavFileSystem for Tree {
     }
 
     fn metadata<'a>(&'a self, path: &'a DavPath) -> FsFuture<'a, Box<dyn DavMetaData>> {
-        async move {
-            Ok(match self.see(path).await? {
-                Found::File(version) => Box::new(Metadata::of(&version)) as Box<dyn DavMetaData>,
-                Found::Folder(marker) => Box::new(Metadata::folder(marker.as_ref())),
-            })
-        }
-        .boxed()
+        async move { Ok(Box::new(self.see(path).await?.metadata()) as Box<dyn DavMetaData>) }.boxed()
     }
 
     fn create_dir<'a>(&'a self, path: &'a DavPath) -> FsFuture<'a, ()> {
@@ -143,10 +119,11 @@ impl DavFileSystem for Tree {
         async move {
             let wants_folder = from.is_collection();
             let (from, to) = (text(from)?, text(to)?);
-            if let Found::Folder(_) = self.find(&from, wants_folder).await? {
+            let Found::File(version) = self.find(&from, wants_folder).await? else {
                 return self.work(FolderWork::Move { from: folder(&from)?, to: folder(&to)? }).await;
-            }
+            };
             let (from, to) = (parsed(&from)?, parsed(&to)?);
+            self.inherit_mode(version, &to).await?;
             let moved = self.services.rename(from, None, to, self.of_new_place(), Durability::Quorum).await;
             moved.map(drop).map_err(|error| self.trouble.unwritten(error))
         }
@@ -175,7 +152,7 @@ impl DavFileSystem for Tree {
     fn get_props<'a>(&'a self, path: &'a DavPath, with_values: bool) -> FsFuture<'a, Vec<DavProp>> {
         async move {
             let kept = self.properties(path).await?;
-            Ok(kept.into_iter().map(|property| property.shown(with_values)).collect())
+            Ok(kept.iter().map(|property| property.clone().shown(with_values)).collect())
         }
         .boxed()
     }
@@ -183,8 +160,8 @@ impl DavFileSystem for Tree {
     fn get_prop<'a>(&'a self, path: &'a DavPath, prop: DavProp) -> FsFuture<'a, Vec<u8>> {
         async move {
             let kept = self.properties(path).await?;
-            let found = kept.into_iter().find(|property| property.is(&prop));
-            found.and_then(|property| property.xml).ok_or(FsError::NotFound)
+            let found = kept.iter().find(|property| property.is(&prop));
+            found.and_then(|property| property.xml.clone()).ok_or(FsError::NotFound)
         }
         .boxed()
     }
@@ -197,9 +174,13 @@ impl DavFileSystem for Tree {
         async move {
             let text = text(path)?;
             let found = self.see(path).await?;
-            let mut kept = found.version().map(properties).unwrap_or_default();
+            let mut kept = found.properties();
             let mut done = Vec::with_capacity(patch.len());
             for (is_set, prop) in patch {
+                if let Some(original) = mtime::unmask(&prop).filter(|_| self.mtime.is_some()) {
+                    done.push((StatusCode::OK, original));
+                    continue;
+                }
                 kept.retain(|property| !property.is(&prop));
                 let DavProp { name, prefix, namespace, xml } = prop.clone();
                 if is_set {

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use dav_server::davpath::DavPath;
 use dav_server::fs::{FsError, FsResult};
-use futures::StreamExt as _;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use jiff::Timestamp;
 use kepler_protocol::access::{Caller, Right};
 use kepler_protocol::api::{Durability, FolderLine};
 use kepler_protocol::attributes::Attributes;
-use kepler_protocol::catalog::command::Precondition;
+use kepler_protocol::catalog::command::{Consistency, Precondition};
 use kepler_protocol::lock;
 use kepler_protocol::name::Name;
 use kepler_protocol::version::{Dot, Version};
@@ -17,13 +18,20 @@ use parking_lot::Mutex;
 use warp::http::StatusCode;
 
 use super::Trouble;
-use super::entry::{PROPERTIES, Property, properties};
+use super::entry::{Entry, MODE, Metadata, PROPERTIES, Property, attribute, properties, set, unchanged};
+use super::mtime::MTIME;
 use crate::service::{
-    Description, FolderWork, ListQuery, Listed, Piece, ReadError, Services, Source, WriteRequest,
+    Description, FolderWork, ListQuery, Listed, Page, Piece, ReadError, Services, Source, WriteRequest,
 };
 
 /// Names of a page of a listing.
-pub(super) const PAGE: usize = 1000;
+const PAGE: usize = 1000;
+
+/// How often a node tries to catch up with a majority before a listing fails. One attempt may fail because a member is busy.
+const LIST_ATTEMPTS: usize = 3;
+
+/// Folder markers that are read at a time.
+const AT_ONCE: usize = 16;
 
 /// What is at a path.
 pub(super) enum Found {
@@ -39,6 +47,17 @@ impl Found {
             Self::File(version) | Self::Folder(Some(version)) => Some(version),
             Self::Folder(None) => None,
         }
+    }
+
+    pub fn metadata(&self) -> Metadata {
+        match self {
+            Self::File(version) => Metadata::of(version),
+            Self::Folder(marker) => Metadata::folder(marker.as_ref()),
+        }
+    }
+
+    pub fn properties(&self) -> Vec<Property> {
+        self.version().map(properties).unwrap_or_default()
     }
 }
 
@@ -60,8 +79,10 @@ pub(super) struct Tree {
     pub replaced: Option<String>,
     /// Of a request that brings a file: the text in which it shows its locks.
     pub tokens: Option<String>,
-    /// What clients note of the files of the last page that was listed.
-    pub noted: Arc<Mutex<BTreeMap<String, Vec<Property>>>>,
+    /// The modification time that the request sets.
+    pub mtime: Option<Timestamp>,
+    /// The clients' own properties of the last page that was listed. The library asks for them once for each requested property.
+    noted: Arc<Mutex<BTreeMap<String, Arc<[Property]>>>>,
 }
 
 /// The path without a slash at either end.
@@ -91,6 +112,7 @@ impl Tree {
             keeps: false,
             replaced,
             tokens: None,
+            mtime: None,
             noted,
         }
     }
@@ -100,17 +122,12 @@ impl Tree {
         if path.is_empty() {
             return Ok(Found::Folder(None));
         }
-        let head = async |name: &Name| match self.services.head(name).await {
-            Ok(head) => Ok(Some(head)),
-            Err(ReadError::NotFound(_)) => Ok(None),
-            Err(error) => Err(self.trouble.unread(error)),
-        };
         let file = parsed(path)?;
-        if !wants_folder && let Some(file) = head(&file).await? {
+        if !wants_folder && let Some(file) = self.head(&file).await? {
             return Ok(Found::File(file));
         }
         let folder = folder(path)?;
-        if let Some(marker) = head(&folder).await? {
+        if let Some(marker) = self.head(&folder).await? {
             return Ok(Found::Folder(Some(marker)));
         }
         let query = ListQuery { prefix: folder.to_string(), delimiter: None, after: None, limit: 1 };
@@ -118,8 +135,54 @@ impl Tree {
         if !page.files.is_empty() {
             return Ok(Found::Folder(None));
         }
-        let file = if wants_folder { head(&file).await? } else { None };
+        let file = if wants_folder { self.head(&file).await? } else { None };
         file.map(Found::File).ok_or(FsError::NotFound)
+    }
+
+    async fn head(&self, name: &Name) -> FsResult<Option<Version>> {
+        match self.services.head(name).await {
+            Ok(head) => Ok(Some(head)),
+            Err(ReadError::NotFound(_)) => Ok(None),
+            Err(error) => Err(self.trouble.unread(error)),
+        }
+    }
+
+    /// A page of the folder whose names begin with `prefix`, and the name after which the next page begins.
+    pub async fn list(&self, prefix: &str, after: Option<String>) -> FsResult<(Vec<Entry>, Option<String>)> {
+        let page = self.complete_page(prefix, after).await?;
+        let folders = stream::iter(page.prefixes).map(|path| async move {
+            let marker = match path.parse() {
+                Ok(name) => self.head(&name).await?,
+                Err(_) => None,
+            };
+            Ok((path, Found::Folder(marker)))
+        });
+        let folders: Vec<_> = folders.buffered(AT_ONCE).try_collect().await?;
+        // The folder's own marker is no entry of it.
+        let files =
+            page.files.into_iter().map(|Listed { head, .. }| (head.name.to_string(), Found::File(head)));
+        let (mut entries, mut noted) = (Vec::new(), BTreeMap::new());
+        for (path, found) in files.filter(|(path, _)| path != prefix).chain(folders) {
+            let name = path[prefix.len()..].trim_end_matches('/').to_owned();
+            noted.insert(path, found.properties().into());
+            entries.push(Entry { name, metadata: found.metadata() });
+        }
+        *self.noted.lock() = noted;
+        Ok((entries, page.next))
+    }
+
+    /// A page that lacks no acknowledged name. WebDAV has no way to say that a listing may be incomplete.
+    async fn complete_page(&self, prefix: &str, after: Option<String>) -> FsResult<Page> {
+        for _ in 0..LIST_ATTEMPTS {
+            let (delimiter, after) = (Some("/".to_owned()), after.clone());
+            let query = ListQuery { prefix: prefix.to_owned(), delimiter, after, limit: PAGE };
+            let listed = self.services.list(query).await.map_err(|error| self.trouble.unread(error))?;
+            if let (page, Consistency::Majority) = listed {
+                return Ok(page);
+            }
+        }
+        self.trouble.note(StatusCode::SERVICE_UNAVAILABLE);
+        Err(FsError::GeneralFailure)
     }
 
     /// Whether all that is in the folder `other` is in `ours` too, and each file is the same there.
@@ -214,42 +277,67 @@ impl Tree {
         if self.keeps { Precondition::Absent } else { Precondition::None }
     }
 
-    /// Writes what clients note of what is at a path.
+    /// Stores the clients' own properties of what is at a path, and the modification time if the request sets one.
     pub async fn keep(&self, found: Found, path: &str, kept: &[Property]) -> FsResult<()> {
-        let content = found.version().and_then(|version| version.content.clone());
-        let (content_type, mut attributes) =
-            content.map_or_else(Default::default, |content| (content.content_type, content.attributes));
+        let mut description = found.version().map(unchanged).transpose()?.unwrap_or_default();
+        let before = description.attributes.clone();
+        let attributes = &mut description.attributes;
         attributes.remove(PROPERTIES);
         if !kept.is_empty() {
-            let json = serde_json::to_vec(kept).map_err(|_| FsError::GeneralFailure)?;
-            attributes.insert(PROPERTIES, json).map_err(|_| FsError::InsufficientStorage)?;
+            set(attributes, PROPERTIES, serde_json::to_vec(kept).map_err(|_| FsError::GeneralFailure)?)?;
         }
-        let written = match found {
-            Found::File(version) => {
-                let request = WriteRequest {
-                    name: version.name.clone(),
-                    precondition: Precondition::Head(version.dot),
-                    pieces: vec![Piece::Whole(Source::Version(Box::new(version)))],
-                    description: Some(Description { content_type, attributes }),
-                    durability: Durability::Quorum,
-                    sums: None,
-                };
-                self.services.write(request).await
+        if let Some(mtime) = self.mtime {
+            set(attributes, MTIME, mtime.to_string())?;
+        }
+        match found {
+            Found::File(version) if *attributes == before && self.caller.may(Right::Write, &version.name) => {
+                Ok(())
             }
+            Found::File(version) => self.describe(version, description).await,
             Found::Folder(marker) => {
                 let precondition =
                     marker.map_or(Precondition::Absent, |marker| Precondition::Head(marker.dot));
-                self.services.make_folder(folder(path)?, attributes, precondition).await
+                let made =
+                    self.services.make_folder(folder(path)?, description.attributes, precondition).await;
+                made.map(drop).map_err(|error| self.trouble.unwritten(error))
             }
-        };
-        written.map(drop).map_err(|error| self.trouble.unwritten(error))
+        }
     }
 
-    pub async fn properties(&self, path: &DavPath) -> FsResult<Vec<Property>> {
-        let listed = self.noted.lock().get(&text(path)?).cloned();
+    /// Gives a file without a mode that of the file which it is about to replace, as editors save by moving a new file over the old.
+    pub async fn inherit_mode(&self, new: Version, replaced: &Name) -> FsResult<()> {
+        if attribute(&new, MODE).is_some() || attribute(&new, "link").is_some() || self.keeps {
+            return Ok(());
+        }
+        let old = self.head(replaced).await?;
+        let Some(mode) = old.as_ref().and_then(|old| attribute(old, MODE)) else { return Ok(()) };
+        let mut description = unchanged(&new)?;
+        set(&mut description.attributes, MODE, mode)?;
+        self.describe(new, description).await
+    }
+
+    /// Replaces a version by one with the same bytes and another description.
+    async fn describe(&self, version: Version, description: Description) -> FsResult<()> {
+        let request = WriteRequest {
+            name: version.name.clone(),
+            precondition: Precondition::Head(version.dot),
+            pieces: vec![Piece::Whole(Source::Version(Box::new(version)))],
+            description: Some(description),
+            durability: Durability::Quorum,
+            sums: None,
+        };
+        self.services.write(request).await.map(drop).map_err(|error| self.trouble.unwritten(error))
+    }
+
+    /// The clients' own properties of what is at a path.
+    pub async fn properties(&self, path: &DavPath) -> FsResult<Arc<[Property]>> {
+        let key = text(path)? + if path.is_collection() { "/" } else { "" };
+        let listed = self.noted.lock().get(&key).cloned();
         if let Some(listed) = listed {
             return Ok(listed);
         }
-        Ok(self.see(path).await?.version().map(properties).unwrap_or_default())
+        let properties: Arc<[Property]> = self.see(path).await?.properties().into();
+        self.noted.lock().insert(key, Arc::clone(&properties));
+        Ok(properties)
     }
 }

@@ -81,6 +81,12 @@ impl Fake {
         }
     }
 
+    /// Removes all files and locks.
+    pub fn clear(&self) {
+        self.files.lock().unwrap().clear();
+        self.locks.lock().unwrap().clear();
+    }
+
     pub fn names(&self) -> Vec<String> {
         self.files.lock().unwrap().keys().map(ToString::to_string).collect()
     }
