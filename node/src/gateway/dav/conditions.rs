@@ -32,6 +32,10 @@ pub(super) fn check(headers: &mut HeaderMap) -> Result<(), StatusCode> {
         _ => return Err(StatusCode::BAD_REQUEST),
     };
     headers.insert("overwrite", HeaderValue::from_static(overwrite));
+    // Two versions can have the same date, so only an ETag proves that a range continues what the client has.
+    if headers.get(header::IF_RANGE).is_some_and(|validator| !validator.as_bytes().starts_with(b"\"")) {
+        headers.remove(header::RANGE);
+    }
     Ok(())
 }
 
@@ -86,8 +90,9 @@ pub(super) fn check_dates(headers: &mut HeaderMap, file: &Version) -> Result<(),
     let seconds = |time: SystemTime| time.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
     let is_outdated = |name: HeaderName| {
         let date = headers.get(name).and_then(|date| httpdate::parse_http_date(date.to_str().ok()?).ok());
-        date.map(seconds)
-            .is_some_and(|date| date != seconds(mtime::to_http(mtime::of(file))) && date < file.created_at.0 / 1000)
+        date.map(seconds).is_some_and(|date| {
+            date != seconds(mtime::to_http(mtime::of(file))) && date < file.created_at.0 / 1000
+        })
     };
     if is_outdated(header::IF_UNMODIFIED_SINCE) && !headers.contains_key(header::IF_MATCH) {
         return Err(StatusCode::PRECONDITION_FAILED);

@@ -105,6 +105,9 @@ async fn windows_finds_webdav_at_the_root_without_a_password() {
 async fn a_file_that_is_replaced_by_an_older_one_counts_as_modified() {
     let gateway = Gateway::start(Config::default()).await;
     ask(&gateway, "PUT /dav/a", &["X-OC-Mtime: 631152000"], "restored").await;
+    let resumed =
+        ask(&gateway, "GET /dav/a", &["Range: bytes=2-", &format!("If-Range: {IN_1990}")], "").await;
+    assert_eq!(text(&resumed), "restored", "a date does not prove that the file is the same");
     let seen_before = "Sun, 01 Jan 1995 00:00:00 GMT";
     for (request, condition, date, status) in [
         ("GET /dav/a", "If-Modified-Since", seen_before, 200),
