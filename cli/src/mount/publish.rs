@@ -21,7 +21,7 @@ use super::drive::Drive;
 use super::inode::Stat;
 use super::paths::conflict_path;
 use super::reader::Pattern;
-use super::retry::{errno, is_outdated};
+use super::retry::{errno, is_outdated, status};
 use super::spool::{self, Spool};
 use super::state::random_id;
 use super::store::{Entry, Found, Write};
@@ -150,7 +150,7 @@ impl Drive {
             match self.store.copy(&base, self.name(&beside)?).await {
                 Ok(entry) => copy = Some(entry),
                 // The key may not name chunks, or some are gone.
-                Err(_) => lost = self.fill(spool, &base, unchanged).await?,
+                Err(error) => lost = self.fill(spool, &base, unchanged, status(&error) == Some(404)).await?,
             }
         }
         let is_whole = lost.is_empty();
@@ -173,7 +173,7 @@ impl Drive {
             // So much of the base is sent too that the places are not too many, the smallest gaps first.
             let mut gaps = spool.changed().gaps();
             gaps.truncate((gaps.len() + 1).saturating_sub(MOST_PLACES));
-            ensure!(self.fill(spool, base, gaps).await?.is_empty(), BaseCollected);
+            ensure!(self.fill(spool, base, gaps, false).await?.is_empty(), BaseCollected);
         }
         let (name, attributes) = (self.name(&path)?, stat.attributes(base.as_ref())?);
         let (file, places) = (spool.path().to_owned(), spool.changed().iter().collect::<Vec<_>>());
@@ -208,13 +208,15 @@ impl Drive {
     }
 
     /// Copies parts of the base into the spool. Returns those that cannot be read because the base has been collected.
+    /// `lacks_chunk`: the store has already said that it has lost a chunk of the base.
     async fn fill(
         &self,
         spool: &mut Spool,
         base: &Entry,
         mut parts: Vec<Range<u64>>,
+        lacks_chunk: bool,
     ) -> Result<Vec<Range<u64>>> {
-        let is_collected = !parts.is_empty() && !self.store.has_version(base).await?;
+        let is_collected = lacks_chunk || !parts.is_empty() && !self.store.has_version(base).await?;
         if is_collected {
             self.reader.note_collected(base);
         }

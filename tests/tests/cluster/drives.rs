@@ -167,7 +167,7 @@ async fn a_lock_ends_with_the_key_that_set_it() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let node = &cluster.nodes[0];
     node.put("notes/file", "before").await?;
-    let json = [("content-type", "application/json")];
+    let json = [("content-type", "application/json"), ("kepler-client", "test")];
     let key =
         ask(node, "POST", "/v1/keys", &json, r#"{"grants": [{"right": "write", "on": "notes/"}]}"#).await?;
     let CreatedKey { id, secret, .. } = key.error_for_status()?.json().await?;
