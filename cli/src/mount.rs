@@ -129,7 +129,7 @@ pub async fn serve(
 /// The drive, with what the mount before has left.
 async fn open(client: Client, options: &Options) -> Result<Drive> {
     let Options { top, state, cache, .. } = options;
-    let Me { id, grants, knows_cluster } = client.json("/v1/me").await?;
+    let Me { id, grants, knows_cluster, .. } = client.json("/v1/me").await?;
     let names_chunks = Caller { id, grants, knows_cluster }.may_all(Right::Read, "");
     let client = client.watchful()?;
     let (noted, nodes) = (state.join("source.json"), client.nodes.to_string());

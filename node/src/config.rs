@@ -10,6 +10,7 @@ mod certificate;
 mod host;
 mod manual;
 mod parse;
+mod proxy;
 mod reader;
 mod secret;
 #[cfg(test)]
@@ -27,6 +28,7 @@ use kepler_protocol::node_id::NodeId;
 pub use self::certificate::Certificate;
 pub use self::host::{Authority, Host, InvalidHost, Seed};
 pub use self::manual::write_manual;
+pub use self::proxy::{PublicUrl, TrustedProxies};
 pub use self::secret::{ApiTokens, ClusterKey};
 use crate::telemetry::LogFormat;
 
@@ -85,6 +87,10 @@ pub struct NetworkConfig {
     pub transfer_port: u16,
     /// `SEEDS`; at most 64.
     pub seeds: Vec<Seed>,
+    /// `PUBLIC_URL`: further addresses that clients use. Links are built from the first.
+    pub public_urls: Vec<PublicUrl>,
+    /// `TRUSTED_PROXIES`.
+    pub trusted_proxies: TrustedProxies,
 }
 
 /// How files are cut and kept.

@@ -6,9 +6,9 @@
 //! | module | owns |
 //! | --- | --- |
 //! | [`accept`], [`tls`], [`requests`] | connections and what they ask: deadlines, cap, who makes room, counting, graceful end |
-//! | [`guard`] | who may ask at all: hosts and origins |
+//! | [`guard`], [`forwarded`] | checks before authentication: hosts, origins, proxy headers |
 //! | [`s3`], [`dav`] | the same services for clients of S3, and as a drive for file managers |
-//! | [`access`], [`ticket`] | who asks: tokens, keys, tickets for one file |
+//! | [`access`], [`ticket`], [`handover`] | authentication: tokens, keys and tickets |
 //! | [`routes`], [`url`] | which path is what; names and parameters |
 //! | [`files`], [`recipes`], [`folders`], [`multipart`], [`chunks`], [`cluster`], [`keys`], [`quotas`] | the calls |
 //! | [`openapi`] | the calls, described for machines |
@@ -26,7 +26,9 @@ mod dav;
 mod error;
 mod files;
 mod folders;
+mod forwarded;
 mod guard;
+mod handover;
 mod headers;
 mod json_body;
 mod keys;
@@ -46,7 +48,6 @@ mod tls;
 mod url;
 
 use std::convert::Infallible;
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -72,6 +73,7 @@ use warp::reply::Response;
 pub use self::access::{Access, AccessControl};
 use self::body::Upload;
 use self::error::Failure;
+use self::guard::Endpoints;
 use self::requests::{Connection, Measured};
 use self::routes::Route;
 pub use self::settings::{Config, Limits};
@@ -128,10 +130,10 @@ struct Shared {
     anonymous_followers: Arc<Semaphore>,
 }
 
-/// Answers one request of a connection, to whose address `local` the client connected.
+/// Answers one request of a connection.
 async fn respond(
     shared: Arc<Shared>,
-    local: IpAddr,
+    ends: Endpoints,
     connection: Arc<Connection>,
     request: Request<Incoming>,
 ) -> Result<warp::http::Response<impl Body<Data = Bytes, Error = warp::Error> + Send + 'static>, Infallible> {
@@ -141,25 +143,29 @@ async fn respond(
         return std::future::pending().await;
     };
     // What is logged meanwhile says who asked.
-    let span = tracing::debug_span!("request", caller = Empty);
-    let response = answer(&shared, local, request).instrument(span.clone()).await;
+    let span = tracing::debug_span!("request", client = Empty, caller = Empty);
+    let response = answer(&shared, ends, request).instrument(span.clone()).await;
     Ok(span.in_scope(|| measured.answered(response)))
 }
 
 /// Guards, routes and dresses one request's answer.
-async fn answer(shared: &Arc<Shared>, local: IpAddr, request: Request<Incoming>) -> Response {
+async fn answer(shared: &Arc<Shared>, ends: Endpoints, request: Request<Incoming>) -> Response {
     let (mut head, body) = request.into_parts();
-    let (route, rest) = Route::of(head.uri.path()).unzip();
+    let (route, rest) = Route::of(head.uri.path()).map(|(route, rest)| (route, rest.to_owned())).unzip();
     let is_s3 = shared.config.only_s3 || s3::is_signed(&head);
     let is_drive = !is_s3 && routes::is_drive(head.uri.path());
     // Who asks first whether to send the body does not send it after a refusal, and no byte of it is to be waited for.
     let asks_first = head.headers.contains_key(header::EXPECT);
     // Before whoever asks is let in: what replaces the tokens after that is noticed.
     let granted = shared.config.access.granted();
-    let checked = match guard::check(&head, route, local, &shared.config) {
-        Ok(()) if shared.stop.is_cancelled() => Err(Failure::stopping()),
-        Ok(()) if is_s3 => Ok(None),
-        Ok(()) => access::identify(&head, route, shared).await.map(Some),
+    let checked = guard::check(&mut head, route, ends, &shared.config).inspect(|arrival| {
+        Span::current().record("client", field::display(arrival.client));
+        head.extensions.insert(*arrival);
+    });
+    let checked = match checked {
+        Ok(_) if shared.stop.is_cancelled() => Err(Failure::stopping()),
+        Ok(arrival) if is_s3 => access::admit_s3(&head, arrival, &shared.config.access).map(|()| None),
+        Ok(arrival) => access::identify(&head, route, arrival, shared).await.map(Some),
         Err(failure) => Err(failure),
     };
     let mut response = match checked {
@@ -177,7 +183,7 @@ async fn answer(shared: &Arc<Shared>, local: IpAddr, request: Request<Incoming>)
                 && caller.id == CallerId::Anyone
                 && !caller.may_all(Right::Read, "");
             let gone = CancellationToken::new();
-            let rest = rest.unwrap_or_default().to_owned();
+            let rest = rest.unwrap_or_default();
             let asked =
                 Asked { shared: Arc::clone(shared), caller, services, route, rest, gone: gone.clone() };
             // Dropped with this future, which is when the answer is there or the connection is not.
@@ -319,6 +325,7 @@ async fn handle(route: Option<Route>, call: Call) -> Result<Response, Failure> {
         Route::Uploads => folders::uploads(call).boxed(),
         Route::Upload => folders::upload(call).boxed(),
         Route::Move => recipes::rename(call).boxed(),
+        Route::Handover => handover::answer(call).boxed(),
         Route::Links => files::link(call).boxed(),
         Route::Stat => files::stat(call).boxed(),
         Route::Earlier => files::earlier(call).boxed(),

@@ -106,19 +106,3 @@ test('a partition is shown as what it is on either side, and is over when it is'
 		assert.deepEqual(page.complaints, []);
 	}
 });
-
-test('a page that may not look for other members offers them when its node is gone', async () => {
-	const [a, b, c] = cluster.nodes;
-	const page = await open(browser, `${a.url}/files/`, { allow: [ALLOW.token] });
-	await signIn(page, API_TOKEN);
-	await page.getByText('via node-a').waitFor();
-	await a.kill();
-	const banner = page.getByTestId('lost');
-	await banner.getByText('Another member may answer.').waitFor();
-	await banner.getByRole('link', { name: /^Try node-[bc]$/ }).first().click();
-	await page.waitForURL((url) => [b, c].some((node) => url.href === `${node.url}/files/`));
-	await signIn(page, API_TOKEN);
-	await page.getByText(/via node-[bc]/).waitFor();
-	a.start();
-	await cluster.settled();
-});

@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use anyhow::{Context as _, Result};
 use kepler_protocol::access::{Grant, KeyId, KeyKind, Right};
-use kepler_protocol::api::{CreatedKey, KeyInfo, Keys, NewKey};
+use kepler_protocol::api::{CreatedKey, KeyInfo, Keys, Me, NewKey};
 use kepler_protocol::time::UnixMillis;
 use reqwest::Method;
 use serde::Serialize;
@@ -117,14 +117,16 @@ pub async fn share(client: &Client, output: &Output, share: Share) -> Result<()>
         grants: vec![Grant { right, on }],
         expires_in_secs: share.lasts.map(|time| time.as_secs()),
     };
+    let public_url = client.json::<Me>("/v1/me").await?.public_url;
     let key = make(client, &new).await?;
     let secret = key.secret.as_deref().context("the node made a link without a secret")?;
-    let url = format!("{}/share#{}.{secret}", client.nodes.address(), key.id);
+    let base = public_url.as_deref().unwrap_or(client.nodes.address());
+    let url = format!("{base}/share#{}.{secret}", key.id);
     let (may, id) = (rights(&key.grants), key.id.clone());
     let until = key.expires.map(|end| format!(" until {end}")).unwrap_or_default();
     output.print(&Link { url, key }, |link| link.url.clone())?;
     output.note(&format!("whoever has this address may {may}{until}; `kepler key revoke {id}` ends that"));
-    if client.nodes.is_local() {
+    if public_url.is_none() && client.nodes.is_local() {
         output.note(
             "it works on this machine alone: set --url to an address of a node that your friend can reach",
         );

@@ -84,6 +84,16 @@ pub struct NetworkArgs {
     /// IP address or host name that others reach this node by [default: derived from BIND_ADDR].
     #[arg(long, env = "ADVERTISE_ADDR", hide_env_values = true)]
     pub advertise_addr: Option<String>,
+
+    /// URLs at which clients reach the cluster, such as https://files.example.com, comma separated. Requests without
+    /// credentials are accepted for these hosts too, and share links use the first.
+    #[arg(long, env = "PUBLIC_URL", hide_env_values = true)]
+    pub public_url: Option<String>,
+
+    /// IP addresses or networks of reverse proxies whose X-Forwarded-For, -Host and -Proto headers are trusted, comma
+    /// separated.
+    #[arg(long, env = "TRUSTED_PROXIES", hide_env_values = true)]
+    pub trusted_proxies: Option<String>,
 }
 
 #[derive(Args, Clone, Debug)]

@@ -17,7 +17,8 @@ use kepler_protocol::wire::seal::MAX_KEYS;
 use super::args::{Arguments, LogArgs, NetworkArgs, NodeArgs, SecurityArgs, StorageArgs, TimingArgs};
 use super::{
     Anonymous, ApiTokens, Certificate, ClusterKey, Config, Fault, Faults, Host, LogConfig, NetworkConfig,
-    NodeConfig, SecurityConfig, Seed, Setting, Source, StorageConfig, TimingConfig, parse,
+    NodeConfig, PublicUrl, SecurityConfig, Seed, Setting, Source, StorageConfig, TimingConfig,
+    TrustedProxies, parse,
 };
 use crate::telemetry::LogFormat;
 
@@ -83,6 +84,7 @@ impl Reader {
         let network = self.network(&args.network);
         let storage = self.storage(&args.storage);
         let security = self.security(&args.security, network.bind);
+        self.require_token_for_public_urls(&network, &security);
         let timing = self.timing(&args.timing);
         let logs = self.logs(&args.logs);
         let settings = std::mem::take(&mut self.settings);
@@ -188,7 +190,35 @@ impl Reader {
             });
         let advertise = advertise.or_else(|| (!bind.is_unspecified()).then(|| bind.into()));
         let seeds = seeds.unwrap_or_default();
-        NetworkConfig { bind, advertise, http_port, s3_port, gossip_port, transfer_port, seeds }
+        let public_urls =
+            self.read("PUBLIC_URL", args.public_url.as_deref(), PublicUrl::parse_list).unwrap_or_default();
+        let trusted_proxies = self
+            .read("TRUSTED_PROXIES", args.trusted_proxies.as_deref(), TrustedProxies::parse)
+            .unwrap_or_default();
+        NetworkConfig {
+            bind,
+            advertise,
+            http_port,
+            s3_port,
+            gossip_port,
+            transfer_port,
+            seeds,
+            public_urls,
+            trusted_proxies,
+        }
+    }
+
+    /// A proxy makes a node on loopback as reachable as any other, so it needs a token too.
+    fn require_token_for_public_urls(&mut self, network: &NetworkConfig, security: &SecurityConfig) {
+        let is_open = security.api_tokens.is_empty() && security.anonymous != Anonymous::Read;
+        let is_reported = self.faults.iter().any(|fault| fault.variable.starts_with("API_TOKEN"));
+        let public = network.public_urls.iter().find(|url| !url.host.is_loopback());
+        if let Some(url) = public.filter(|_| is_open && !is_reported) {
+            self.fault(
+                "API_TOKEN",
+                format!("is required with PUBLIC_URL={url}, or every visitor could change and delete all files; set ANONYMOUS=read instead for a read-only node"),
+            );
+        }
     }
 
     fn storage(&mut self, args: &StorageArgs) -> StorageConfig {

@@ -79,6 +79,11 @@ impl ApiTokens {
         self.first.as_deref()
     }
 
+    /// The SHA-256 of each token, in order, to derive keys from.
+    pub fn digests(&self) -> &[[u8; 32]] {
+        &self.digests
+    }
+
     /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.digests.is_empty()

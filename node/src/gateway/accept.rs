@@ -30,6 +30,7 @@ use tracing::{debug, warn};
 use warp::http::StatusCode;
 
 use super::error::{Failure, PROBLEM_JSON};
+use super::guard::Endpoints;
 use super::requests::{Connection, Idle};
 use super::tls::{HandshakeError, Socket};
 use super::{Config, Shared, respond};
@@ -87,7 +88,7 @@ pub async fn run(listener: TcpListener, shared: &Arc<Shared>) {
             let Some(slot) = slot else {
                 return turn_away(stream, &shared);
             };
-            let served = cut_off.run_until_cancelled(connection(stream, &shared, idle)).await;
+            let served = cut_off.run_until_cancelled(connection(stream, peer.ip(), &shared, idle)).await;
             drop(slot);
             if let Some(Err(error)) = served {
                 debug!(%peer, error = format!("{:#}", anyhow::Error::new(error)), "a connection failed");
@@ -115,12 +116,18 @@ async fn displace(stream: &TcpStream, slots: &Arc<Semaphore>, idle: &Idle) -> Op
 }
 
 /// Serves one connection to its end.
-async fn connection(stream: TcpStream, shared: &Arc<Shared>, idle: Arc<Idle>) -> Result<(), hyper::Error> {
+async fn connection(
+    stream: TcpStream,
+    peer: IpAddr,
+    shared: &Arc<Shared>,
+    idle: Arc<Idle>,
+) -> Result<(), hyper::Error> {
     let limits = &shared.config.limits;
     let local = stream.local_addr().map_or(IpAddr::from([127, 0, 0, 1]), |local| local.ip());
+    let ends = Endpoints { local, peer };
     let place = Connection::new(idle, shared.metrics.http.connections.clone());
     let service =
-        service_fn(|request| Box::pin(respond(Arc::clone(shared), local, Arc::clone(&place), request)));
+        service_fn(|request| Box::pin(respond(Arc::clone(shared), ends, Arc::clone(&place), request)));
     // Answers are written whole: waiting for more to send would only delay the last packet.
     drop(stream.set_nodelay(true));
     let Some(Some(socket)) = place.gone.run_until_cancelled(open(stream, &shared.config)).await else {

@@ -1,7 +1,8 @@
-//! Who asks: whoever proves it by a token, a key or a ticket for one file, else anyone.
+//! Authentication: a client proves its identity with a token, a key or a file ticket, or else is anonymous.
 //!
-//! What they may do is decided by the services. Without a token, POST and costly reads need the header `Kepler-Client`
-//! (403): a foreign page can send a simple request, but no header of its own.
+//! The services decide what a client may do. Two rules keep foreign web pages from using a browser's anonymous access: it is
+//! granted only for hosts that the node knows as its own, which defeats DNS rebinding, and anonymous POSTs and expensive
+//! reads need the header `Kepler-Client`, which no cross-origin request can carry.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -9,17 +10,19 @@ use std::sync::Arc;
 use kepler_protocol::access::{Caller, CallerId, KeyId, ROOT, Right};
 use kepler_protocol::name::Name;
 use kepler_protocol::version::Dot;
-use parking_lot::{RwLock, RwLockReadGuard};
+use parking_lot::{MappedRwLockReadGuard, RwLock, RwLockReadGuard};
 use tokio_util::sync::CancellationToken;
 use warp::http::request::Parts;
 use warp::http::{Method, StatusCode, header};
 
 use super::Shared;
 use super::error::Failure;
+use super::guard::Arrival;
 use super::routes::{Route, is_drive};
 use super::ticket::Tickets;
 use super::url::{self, Query};
-use crate::config::{Anonymous, ApiTokens};
+use crate::clock::wall_clock;
+use crate::config::{Anonymous, ApiTokens, ClusterKey};
 use crate::service::{Credentials, is_same};
 
 /// The parameter that carries a ticket.
@@ -37,105 +40,124 @@ pub struct Access {
     pub anonymous: Anonymous,
 }
 
-/// The present [`Access`] of a gateway: changed while it runs; cheap to clone, and all clones are one.
-#[derive(Clone, Debug, Default)]
-pub struct AccessControl(Arc<RwLock<(Access, Tickets, CancellationToken)>>);
+/// A gateway's current [`Access`], which can change at run time. Clones share their state.
+#[derive(Clone, Debug)]
+pub struct AccessControl(Arc<RwLock<State>>);
+
+#[derive(Debug)]
+struct State {
+    access: Access,
+    cluster_keys: Vec<ClusterKey>,
+    /// Derived from the two fields above.
+    tickets: Tickets,
+    granted: CancellationToken,
+}
+
+impl Access {
+    /// Whether every client may do everything.
+    fn is_open(&self) -> bool {
+        self.tokens.is_empty() && self.anonymous == Anonymous::None
+    }
+}
 
 impl AccessControl {
-    /// From now on. Tickets and [`AccessControl::granted`] end with the tokens that they were drawn with.
+    /// Replaces the settings. If they differ, [`AccessControl::granted`] is cancelled.
     pub fn set(&self, access: Access) {
-        let mut present = self.0.write();
-        // A cluster key was replaced, and not a token.
-        if present.0 == access {
-            return;
+        let mut state = self.0.write();
+        if state.access != access {
+            state.tickets = Tickets::new(&state.cluster_keys, &access.tokens);
+            state.access = access;
+            std::mem::take(&mut state.granted).cancel();
         }
-        let (.., granted) = std::mem::replace(&mut *present, now(access));
-        granted.cancel();
     }
 
-    /// Cancelled once there is another: for what would go on long after a token was checked.
+    /// Replaces the cluster keys that tickets are derived from.
+    pub fn set_cluster_keys(&self, cluster_keys: Vec<ClusterKey>) {
+        let mut state = self.0.write();
+        state.tickets = Tickets::new(&cluster_keys, &state.access.tokens);
+        state.cluster_keys = cluster_keys;
+    }
+
+    /// Cancelled when the settings change, to end requests that run long after their token was checked.
     pub(super) fn granted(&self) -> CancellationToken {
-        self.get().2.clone()
+        self.0.read().granted.clone()
     }
 
-    /// Whether there are tokens at all.
+    /// Whether any API token is configured.
     pub fn has_tokens(&self) -> bool {
-        !self.get().0.tokens.is_empty()
+        !self.0.read().access.tokens.is_empty()
     }
 
-    /// What `root` signs with: the first of the tokens, or `open` where everybody is `root`.
+    /// The S3 secret of `root`: the first token, or `open` if every client is `root`.
     pub(super) fn root_secret(&self, open: &str) -> Option<String> {
-        let access = &self.get().0;
-        let is_open = access.tokens.is_empty() && access.anonymous == Anonymous::None;
-        access.tokens.first().or(is_open.then_some(open)).map(str::to_owned)
+        let access = &self.0.read().access;
+        access.tokens.first().or(access.is_open().then_some(open)).map(str::to_owned)
     }
 
-    /// Who proves nothing and may read all the same.
+    /// The anonymous caller, if it may read everything.
     pub(super) fn anyone(&self) -> Option<Caller> {
-        (self.get().0.anonymous == Anonymous::Read).then(|| Caller::new(CallerId::Anyone, Right::Read, ""))
+        (self.0.read().access.anonymous == Anonymous::Read)
+            .then(|| Caller::new(CallerId::Anyone, Right::Read, ""))
     }
 
-    /// Whether reading takes a token.
-    pub fn guards_reads(&self) -> bool {
-        let access = &self.get().0;
-        !access.tokens.is_empty() && access.anonymous != Anonymous::Read
-    }
-
-    /// Draws a ticket for one file; `None` where this system gives no randomness.
-    pub(super) fn ticket(&self, caller: &Caller, name: &Name, version: Option<Dot>) -> Option<String> {
-        self.get().1.draw(&caller.id, name, version)
-    }
-
-    fn get(&self) -> RwLockReadGuard<'_, (Access, Tickets, CancellationToken)> {
-        self.0.read()
+    pub(super) fn tickets(&self) -> MappedRwLockReadGuard<'_, Tickets> {
+        RwLockReadGuard::map(self.0.read(), |state| &state.tickets)
     }
 }
 
 impl From<Access> for AccessControl {
     fn from(access: Access) -> Self {
-        Self(Arc::new(RwLock::new(now(access))))
+        let (tickets, granted) = (Tickets::new(&[], &access.tokens), CancellationToken::new());
+        Self(Arc::new(RwLock::new(State { access, cluster_keys: Vec::new(), tickets, granted })))
     }
 }
 
-fn now(access: Access) -> (Access, Tickets, CancellationToken) {
-    (access, Tickets::default(), CancellationToken::new())
+impl Default for AccessControl {
+    fn default() -> Self {
+        Access::default().into()
+    }
 }
 
-/// What a request shows of who sends it.
-enum Shown {
-    /// The cluster's own token.
+/// What a request presents to identify its sender.
+enum Presented {
+    /// A valid API token.
     Token,
-    /// Nothing that this caller would have to show.
+    /// No credentials, or a valid ticket of `root`; the caller needs no further check.
     Open(Caller),
-    /// A key that is still to be looked up, with its secret.
+    /// A key that still has to be looked up, with its secret.
     Key(KeyId, String),
-    /// A ticket that the holder of a key drew for a file.
+    /// A valid ticket for a file, issued to a key that still has to be looked up.
     Ticket(KeyId, Name),
-    /// Nothing.
+    /// No credentials: only public grants apply.
     Nothing,
 }
 
-/// Says who sends a request.
+/// Identifies the sender of a request.
 ///
 /// # Errors
-/// 401 where that has to be proved and is not, 403 without `Kepler-Client` where that is needed, 503 where a key cannot be
-/// checked now.
-pub async fn identify(head: &Parts, route: Option<Route>, shared: &Shared) -> Result<Caller, Failure> {
+/// 401 if credentials are missing or wrong, 403 if `Kepler-Client` is missing, 421 for an unknown host on a node without
+/// tokens, 503 if a key cannot be checked now.
+pub async fn identify(
+    head: &Parts,
+    route: Option<Route>,
+    arrival: Arrival,
+    shared: &Shared,
+) -> Result<Caller, Failure> {
     if route.is_some_and(Route::is_public) {
         return Ok(nobody());
     }
     let credentials = &*shared.credentials;
-    let shown = shown(head, shared.config.access.get())?;
-    let proved = matches!(shown, Shown::Token | Shown::Key(..));
-    let caller = match shown {
-        Shown::Token => Caller::root(),
-        Shown::Open(caller) => caller,
-        Shown::Key(id, secret) => by_key(credentials, &id, &secret).await?,
-        Shown::Ticket(id, name) => {
+    let presented = classify(head, arrival, &shared.config.access.0.read())?;
+    let proved = matches!(presented, Presented::Token | Presented::Key(..));
+    let caller = match presented {
+        Presented::Token => Caller::root(),
+        Presented::Open(caller) => caller,
+        Presented::Key(id, secret) => by_key(credentials, &id, &secret).await?,
+        Presented::Ticket(id, name) => {
             let holder = credentials.caller(&id).await?.filter(|holder| holder.may(Right::Read, &name));
             holder.map(|holder| only(&holder, &name)).ok_or_else(expired)?
         }
-        Shown::Nothing => {
+        Presented::Nothing => {
             let grants = credentials.public().await?;
             if grants.is_empty() {
                 return Err(unauthorized("this call needs the header Authorization: Bearer TOKEN"));
@@ -147,10 +169,19 @@ pub async fn identify(head: &Parts, route: Option<Route>, shared: &Shared) -> Re
         check_sender(head, route)?;
     }
     if route.is_some_and(Route::tells_of_cluster) && !caller.knows_cluster {
-        let why = format!("{} may use files, and see nothing of the machines that keep them", caller.id);
+        let why = format!("{} may use files but has no permission to see the cluster", caller.id);
         return Err(if caller.id == CallerId::Anyone { unauthorized(&why) } else { Failure::forbidden(why) });
     }
     Ok(caller)
+}
+
+/// Decides whether a request may go on to S3, which checks signatures itself and refuses unsigned requests for unknown hosts.
+///
+/// # Errors
+/// 421 for an unknown host on an open node: its root secret is public, so a signature proves nothing.
+pub fn admit_s3(head: &Parts, arrival: Arrival, control: &AccessControl) -> Result<(), Failure> {
+    let access = &control.0.read().access;
+    if !arrival.is_known_host && access.is_open() { Err(unknown_host(head, access)) } else { Ok(()) }
 }
 
 /// Who holds a key, if the secret is its own.
@@ -164,11 +195,8 @@ async fn by_key(credentials: &dyn Credentials, id: &KeyId, secret: &str) -> Resu
     caller.ok_or_else(|| invalid("the key is wrong, was revoked or has expired"))
 }
 
-fn shown(
-    head: &Parts,
-    present: RwLockReadGuard<'_, (Access, Tickets, CancellationToken)>,
-) -> Result<Shown, Failure> {
-    let (access, tickets, _) = &*present;
+fn classify(head: &Parts, arrival: Arrival, state: &State) -> Result<Presented, Failure> {
+    let access = &state.access;
     let mut authorizations = head.headers.get_all(header::AUTHORIZATION).iter();
     if let Some(first) = authorizations.next() {
         // Given twice, one of them would go unchecked.
@@ -176,7 +204,7 @@ fn shown(
             if authorizations.next().is_none() { presented(head, first.as_bytes()) } else { None };
         let presented = presented.as_deref();
         if let Some((id, secret)) = presented.and_then(key) {
-            return Ok(Shown::Key(id, secret));
+            return Ok(Presented::Key(id, secret));
         }
         let of_root = |token: &[u8]| {
             let secret = token.strip_prefix(ROOT.as_bytes()).and_then(|rest| rest.strip_prefix(b"."));
@@ -184,30 +212,49 @@ fn shown(
         };
         if !access.tokens.is_empty() {
             let accepted = presented.is_some_and(of_root);
-            return if accepted { Ok(Shown::Token) } else { Err(invalid("the token is wrong")) };
+            return if accepted { Ok(Presented::Token) } else { Err(invalid("the token is wrong")) };
         }
     }
     let reads = is_read(head);
-    if access.anonymous == Anonymous::None && access.tokens.is_empty() {
-        return Ok(Shown::Open(Caller::root()));
+    if arrival.is_known_host && access.is_open() {
+        return Ok(Presented::Open(Caller::root()));
     }
-    if access.anonymous == Anonymous::Read && reads {
-        return Ok(Shown::Open(Caller::new(CallerId::Anyone, Right::Read, "")));
+    if arrival.is_known_host && access.anonymous == Anonymous::Read && reads {
+        return Ok(Presented::Open(Caller::new(CallerId::Anyone, Right::Read, "")));
     }
-    let Some((ticket, name, version)) = presented_ticket(head).filter(|_| reads) else {
-        if access.anonymous == Anonymous::Read && access.tokens.is_empty() {
-            return Err(unauthorized(
-                "this node takes no writes: it was started with ANONYMOUS=read and without API_TOKEN",
-            ));
+    if let Some((ticket, name, version)) = presented_ticket(head).filter(|_| reads) {
+        match state.tickets.accept(wall_clock(), &ticket, &name, version).ok_or_else(expired)? {
+            CallerId::Key(id) => return Ok(Presented::Ticket(id, name)),
+            CallerId::Root => return Ok(Presented::Open(only(&Caller::root(), &name))),
+            // An anonymous client's ticket opens only what is public anyway.
+            CallerId::Anyone => {}
         }
-        return Ok(Shown::Nothing);
-    };
-    let whose = tickets.accept(&ticket, &name, version).ok_or_else(expired)?;
-    Ok(match whose {
-        CallerId::Key(id) => Shown::Ticket(id, name),
-        CallerId::Root => Shown::Open(only(&Caller::root(), &name)),
-        CallerId::Anyone => Shown::Open(only(&nobody(), &name)),
-    })
+    }
+    if !arrival.is_known_host {
+        return Err(unknown_host(head, access));
+    }
+    if access.anonymous == Anonymous::Read && access.tokens.is_empty() {
+        return Err(unauthorized(
+            "this node is read-only: it was started with ANONYMOUS=read and without API_TOKEN",
+        ));
+    }
+    Ok(Presented::Nothing)
+}
+
+/// The refusal of an anonymous request for an unknown host. It is 401 if a token would help, so that clients ask for one.
+fn unknown_host(head: &Parts, access: &Access) -> Failure {
+    let host = head.headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or("this host");
+    if access.tokens.is_empty() {
+        let fix = match access.anonymous {
+            Anonymous::None => "use localhost, or set API_TOKEN on the node and sign in",
+            Anonymous::Read => "add this address to PUBLIC_URL",
+        };
+        let detail = format!("this node does not answer anonymous requests for {host}: {fix}");
+        return Failure::new(StatusCode::MISDIRECTED_REQUEST, "foreign-host", detail);
+    }
+    unauthorized(&format!(
+        "this call needs the header Authorization: Bearer TOKEN (public files are served for {host} only if PUBLIC_URL lists it)"
+    ))
 }
 
 fn nobody() -> Caller {
@@ -277,7 +324,7 @@ fn presented<'a>(head: &Parts, value: &'a [u8]) -> Option<Cow<'a, [u8]>> {
 }
 
 /// The token of `Bearer TOKEN`.
-fn bearer(value: &[u8]) -> Option<&[u8]> {
+pub(super) fn bearer(value: &[u8]) -> Option<&[u8]> {
     let (scheme, token) = value.split_at_checked(7)?;
     scheme.eq_ignore_ascii_case(b"bearer ").then(|| token.trim_ascii())
 }

@@ -5,7 +5,6 @@
 //! the others asked for anew. Where the UI was not built there is a plain page, which says
 //! what there is and how to build it.
 
-use kepler_protocol::api::Status;
 use warp::http::StatusCode;
 use warp::http::header::{self, HeaderMap};
 use warp::reply::Response;
@@ -13,7 +12,7 @@ use warp::reply::Response;
 use super::error::Failure;
 use super::headers::nameable_host;
 use super::routes::Route;
-use super::{Call, Shared, set, text};
+use super::{Call, set, text};
 
 /// One embedded file.
 pub(super) struct Asset {
@@ -31,15 +30,11 @@ include!(concat!(env!("OUT_DIR"), "/assets.rs"));
 /// The one inline style there is: the router hides its announcer, which tells screen readers where they are.
 const ANNOUNCER: &str = "'sha256-S8qMpvofolR8Mpjy4kQvEm7m1q8clzU4dfDH0AmvZjo='";
 
-/// Members that the page may look for when this node is gone; more would only make the header long.
-const MAX_LOOKED_FOR: usize = 16;
-
 /// `GET /` and the UI's screens.
 pub(super) async fn index(call: Call) -> Result<Response, Failure> {
     let Some(asset) = find("/index.html") else { return Ok(plain_page()) };
     let mut response = serve(asset, &call.headers);
-    let members = if is_for_friends(&call.rest) { Vec::new() } else { members(&call.shared).await };
-    set(&mut response, header::CONTENT_SECURITY_POLICY, &policy(&programs(&call.headers), &members));
+    set(&mut response, header::CONTENT_SECURITY_POLICY, &policy(&call.headers, &call.rest));
     Ok(response)
 }
 
@@ -112,38 +107,18 @@ fn content_type(path: &str) -> &'static str {
     }
 }
 
-/// Where else the page may look whether somebody answers. Nothing where reading takes a token: this page
-/// is for everybody, and where the members are is not.
-async fn members(shared: &Shared) -> Vec<String> {
-    if shared.config.access.guards_reads() {
-        return Vec::new();
-    }
-    let cluster = shared.services.cluster().await;
-    let alive = cluster.members.iter().filter(|member| member.status == Status::Alive);
-    alive
-        .take(MAX_LOOKED_FOR)
-        .map(|member| match member.addr.contains(':') {
-            true => format!("http://[{}]:{}/healthz", member.addr.trim_matches(['[', ']']), member.http_port),
-            false => format!("http://{}:{}/healthz", member.addr, member.http_port),
-        })
-        // What a header or a policy could misread is no address of a member.
-        .filter(|source| source.bytes().all(|b| b.is_ascii_alphanumeric() || b":/.-_[]".contains(&b)))
-        .collect()
-}
-
-/// Where scripts and workers may come from: the UI's own files, so that what is stored is none even if a page were led to
-/// name it. A policy cannot say "this host" with a path, nor name an IPv6 address: then it is the whole of this host.
-fn programs(headers: &HeaderMap) -> String {
-    nameable_host(headers).map_or_else(|| "'self'".to_owned(), |host| format!("{host}/_app/"))
-}
-
-/// Scripts and styles from files alone, no other origin, nothing framed but a PDF of the page's own making.
-fn policy(programs: &str, members: &[String]) -> String {
-    let elsewhere: String = members.iter().map(|member| format!(" {member}")).collect();
+/// The Content Security Policy of the page at `path`: no inline scripts or styles, no other origin, and no frames except
+/// the page's own PDF previews. It names no host, so it holds behind any proxy and reveals no member's address.
+fn policy(headers: &HeaderMap, path: &str) -> String {
+    // Failover probes the other members.
+    let probes = if is_for_friends(path) { "" } else { " http://*:*/healthz https://*:*/healthz" };
+    // Browsers enforce both policies, so a script must come from this origin *and* from `/_app/`: a stored file never runs,
+    // even if a page were tricked into loading it. Host patterns need not match IPv6 addresses; `harmless` covers those.
+    let scripts = nameable_host(headers).map_or("", |_| ", script-src http://*:*/_app/ https://*:*/_app/");
     format!(
-        "default-src 'none'; script-src {programs}; style-src 'self'; style-src-attr 'unsafe-hashes' {ANNOUNCER}; \
-         img-src 'self' blob:; media-src 'self' blob:; frame-src blob:; connect-src 'self'{elsewhere}; \
-         base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+        "default-src 'none'; script-src 'self'; style-src 'self'; style-src-attr 'unsafe-hashes' {ANNOUNCER}; \
+         img-src 'self' blob:; media-src 'self' blob:; frame-src blob:; connect-src 'self'{probes}; \
+         base-uri 'none'; form-action 'none'; frame-ancestors 'none'{scripts}"
     )
 }
 
@@ -225,33 +200,26 @@ mod tests {
     }
 
     #[test]
-    fn the_policy_has_no_inline_scripts_and_no_wildcards() {
-        let policy = policy("localhost:3001/_app/", &["http://127.0.0.1:3002/healthz".to_owned()]);
-        for bad in ["'unsafe-inline'", "'unsafe-eval'", "*", "data:", " http:;"] {
+    fn the_policy_allows_scripts_only_from_the_files_of_the_ui() {
+        let at = |host: &str| policy(&HeaderMap::from_iter([(header::HOST, host.parse().unwrap())]), "");
+        let policy = at("files.example");
+        for bad in ["'unsafe-inline'", "'unsafe-eval'", "data:", "files.example"] {
             assert!(!policy.contains(bad), "{bad} in {policy}");
         }
-        assert!(policy.contains("connect-src 'self' http://127.0.0.1:3002/healthz;"), "{policy}");
-        assert!(policy.contains("script-src localhost:3001/_app/;"), "{policy}");
+        let (first, second) = policy.split_once(", ").unwrap();
+        assert!(first.contains("script-src 'self';"), "{first}");
+        assert_eq!(second, "script-src http://*:*/_app/ https://*:*/_app/");
+        assert_eq!(at("[::1]:3001"), first);
     }
 
     #[test]
-    fn the_page_of_a_link_names_no_member() {
+    fn the_page_of_a_share_link_connects_to_its_own_origin_only() {
+        let is_confined = |path| policy(&HeaderMap::new(), path).contains("connect-src 'self';");
         for path in ["/share", "/share/", "/share/a"] {
-            assert!(is_for_friends(path), "{path}");
+            assert!(is_confined(path), "{path}");
         }
         for path in ["", "/access", "/files/share", "/sharing"] {
-            assert!(!is_for_friends(path), "{path}");
-        }
-        assert!(policy("'self'", &[]).contains("connect-src 'self';"));
-    }
-
-    #[test]
-    fn scripts_come_from_the_files_of_the_ui_alone() {
-        let from = |host: &str| programs(&HeaderMap::from_iter([(header::HOST, host.parse().unwrap())]));
-        assert_eq!(from("127.0.0.1:3001"), "127.0.0.1:3001/_app/");
-        assert_eq!(from("files.example"), "files.example/_app/");
-        for unfit in ["[::1]:3001", "a b", "a; script-src *", ""] {
-            assert_eq!(from(unfit), "'self'", "{unfit}");
+            assert!(!is_confined(path), "{path}");
         }
     }
 

@@ -17,7 +17,7 @@ use super::body::{self, Upload};
 use super::error::Failure;
 use super::headers::{self, Tags, Verdict};
 use super::places::{pieces, places};
-use super::ticket::TICKET_GOOD_FOR;
+use super::ticket::TICKET_LIFETIME;
 use super::url::{self, VERSION, version_of};
 use super::{Call, Shared, json, set, slot};
 use crate::clock::wall_clock;
@@ -125,7 +125,7 @@ pub(super) async fn get(call: Call) -> Result<Response, Failure> {
         return Err(Failure::not_found(format!("there is no file {name}")));
     };
     let tag = file.version.dot.to_string();
-    let verdict = headers::condition(&call.headers, &tag, file.version.created_at)?;
+    let verdict = headers::condition(&call.headers, &tag, file.version.created_at, file.is_only_version)?;
     let size = content.size;
     let part = match verdict {
         Verdict::Failed => return Err(Failure::precondition_failed(Some(&tag))),
@@ -258,7 +258,7 @@ pub(super) async fn link(mut call: Call) -> Result<Response, Failure> {
     let raw: RawLink = call.json(MAX_LINK_JSON, r#"{"name": "a", "download": true}"#).await?;
     let name = url::parse(&raw.name)?;
     let version = version_of(raw.version)?;
-    let ticket = call.shared.config.access.ticket(&call.caller, &name, version);
+    let ticket = call.shared.config.access.tickets().issue(wall_clock(), &call.caller.id, &name, version);
     let ticket = ticket.ok_or_else(|| Failure::internal(anyhow::anyhow!("no randomness for tickets")))?;
     let mut address = format!("{}?{TICKET}={ticket}", url::location(&name));
     if let Some(version) = version {
@@ -267,7 +267,7 @@ pub(super) async fn link(mut call: Call) -> Result<Response, Failure> {
     if raw.download {
         address.push_str("&download=1");
     }
-    json(&api::Link { url: address, expires_in_secs: TICKET_GOOD_FOR.as_secs() })
+    json(&api::Link { url: address, expires_in_secs: TICKET_LIFETIME.as_secs() })
 }
 
 /// 200 with a receipt.

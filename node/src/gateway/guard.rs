@@ -1,25 +1,85 @@
-//! Who may ask at all: foreign hosts and foreign pages may not.
+//! Checks that come before authentication: malformed requests, and requests that a foreign web page had a browser send.
 //!
-//! Checked before anything else, in this order: size of the head (431), `Host` (421: DNS rebinding), `Origin` and
-//! `Sec-Fetch-Site` (403: pages of others), `Sec-Fetch-Dest` (403: what is stored is no program). There is no CORS: a
-//! preflight is answered like any other request that is not taken.
+//! In order: size and framing of the head (431, 400, 411), `Host` (400), `Origin` and `Sec-Fetch-Site` (403: cross-origin
+//! request), `Sec-Fetch-Dest` (403: stored files never run as scripts). There is no CORS, so every preflight fails.
+//!
+//! An unknown `Host` is not refused here. It may be DNS rebinding, but such a page has no credentials, so it only loses
+//! what the node grants without them ([`Arrival::is_known_host`]).
 
 use std::net::IpAddr;
 
-use warp::http::header::{self, HeaderMap};
+use warp::http::header::{self, HeaderMap, HeaderValue};
 use warp::http::request::Parts;
 use warp::http::{Method, StatusCode, Version};
 
 use super::Config;
 use super::error::Failure;
+use super::forwarded::Forwarded;
 use super::routes::Route;
-use crate::config::{Authority, Host};
+use crate::config::{Authority, PublicUrl};
 
-/// Turns away whoever may not ask; the client connected to the address `local`.
+/// The two ends of a connection.
+#[derive(Clone, Copy, Debug)]
+pub struct Endpoints {
+    /// The address that the peer connected to.
+    pub local: IpAddr,
+    /// The client, or a proxy.
+    pub peer: IpAddr,
+}
+
+/// How a request reached the node, as the client sees it.
+#[derive(Clone, Copy, Debug)]
+pub struct Arrival {
+    /// The client's address.
+    pub client: IpAddr,
+    /// Whether the request is for a host that the node knows as its own. If not, it needs credentials.
+    pub is_known_host: bool,
+}
+
+/// Checks a request. If a trusted proxy has replaced the `Host` header, the client's is restored: S3 signatures and WebDAV
+/// destinations refer to it.
 ///
 /// # Errors
-/// The failures listed in the module's head.
-pub fn check(head: &Parts, route: Option<Route>, local: IpAddr, config: &Config) -> Result<(), Failure> {
+/// The failures listed in the module's documentation.
+pub fn check(
+    head: &mut Parts,
+    route: Option<Route>,
+    ends: Endpoints,
+    config: &Config,
+) -> Result<Arrival, Failure> {
+    framing(head, config)?;
+    let sent = host(head)?;
+    let forwarded = Forwarded::read(&head.headers, ends.peer, &config.trusted_proxies);
+    let original = forwarded.host.map(forwarded_host).transpose()?;
+    // Both must be known: a rebinding page can add X-Forwarded-Host to a request that a proxy passes on unchanged.
+    let mut hosts = sent.iter().chain(original.iter().map(|(authority, _)| authority));
+    let is_known_host = hosts.all(|authority| config.is_known_host(&authority.host, ends.local));
+    let is_https = forwarded.is_https.unwrap_or(config.tls.is_some());
+    let arrival = Arrival { client: forwarded.client, is_known_host };
+    // nginx's `$host` has no port. The same name in `Host` is then the more complete one.
+    let differs = |original: &Authority| {
+        original.port.is_some() || sent.as_ref().is_none_or(|sent| sent.host != original.host)
+    };
+    let host = match original.filter(|(authority, _)| differs(authority)) {
+        Some((authority, value)) => {
+            head.headers.insert(header::HOST, value);
+            Some(authority)
+        }
+        None => sent,
+    };
+    // On the S3 port, each bucket's CORS rules say which pages may use it.
+    if !config.only_s3 {
+        // No other origin can attach a token without a preflight, so it is this node's page, whatever a proxy did to `Host`.
+        if !(config.access.has_tokens() && has_bearer_token(&head.headers)) {
+            origin(&head.headers, host.as_ref(), is_https, &config.public_urls)?;
+        }
+        browser(&head.headers, route)?;
+    }
+    Ok(arrival)
+}
+
+/// Refuses a head that is too large, or that does not say where its body ends.
+fn framing(head: &Parts, config: &Config) -> Result<(), Failure> {
     // Such a target is for proxies; the router counts on a path.
     if head.uri.path_and_query().is_none() {
         return Err(Failure::bad_parameter(
@@ -49,29 +109,17 @@ pub fn check(head: &Parts, route: Option<Route>, local: IpAddr, config: &Config)
             "in HTTP/1.0 only Content-Length says where a body ends: without it nothing would be stored",
         ));
     }
-    let host = host(head)?;
-    if let Some(authority) = &host {
-        let ours = authority.host.is_loopback()
-            || authority.host == Host::from(local)
-            || config.hosts.contains(&authority.host)
-            || config.tls.as_ref().is_some_and(|tls| tls.is_for(&authority.host));
-        if !ours {
-            return Err(Failure::new(
-                StatusCode::MISDIRECTED_REQUEST,
-                "foreign-host",
-                format!(
-                    "this node is not {}: use localhost, its bound or its advertised address (ADVERTISE_ADDR), or a name in its certificate",
-                    authority.host
-                ),
-            ));
-        }
-    }
-    if config.only_s3 {
-        // Buckets say which pages may use them.
-        return Ok(());
-    }
-    origin(&head.headers, host.as_ref(), config.tls.is_some())?;
-    browser(&head.headers, route)
+    Ok(())
+}
+
+fn forwarded_host(text: &str) -> Result<(Authority, HeaderValue), Failure> {
+    let parsed = text.parse().ok().zip(HeaderValue::from_str(text).ok());
+    parsed.ok_or_else(|| Failure::bad_parameter("the proxy sent a malformed X-Forwarded-Host header"))
+}
+
+fn has_bearer_token(headers: &HeaderMap) -> bool {
+    let scheme = headers.get(header::AUTHORIZATION).and_then(|value| value.as_bytes().get(..7));
+    scheme.is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"bearer "))
 }
 
 /// The authority a request is for: of its target where that is absolute, else of its `Host`.
@@ -101,34 +149,31 @@ fn host(head: &Parts) -> Result<Option<Authority>, Failure> {
     }
 }
 
-/// An `Origin`, if sent, must be the host that the request is for; of a node that is `secure` no page comes by plain HTTP,
-/// into which others can write. Where it is not, a proxy may speak https before it.
-fn origin(headers: &HeaderMap, host: Option<&Authority>, secure: bool) -> Result<(), Failure> {
-    for value in headers.get_all(header::ORIGIN) {
-        let text = value.to_str().unwrap_or_default();
-        let parsed = match text.split_once("://") {
-            Some(("http", rest)) if !secure => rest.parse::<Authority>().ok().map(|a| (a, 80)),
-            Some(("https", rest)) => rest.parse::<Authority>().ok().map(|a| (a, 443)),
-            _ => None,
-        };
-        let ours = parsed.is_some_and(|(origin, default_port)| {
-            host.is_some_and(|host| {
-                origin.host == host.host
-                    && origin.port.unwrap_or(default_port) == host.port.unwrap_or(default_port)
-            })
-        });
-        if !ours {
-            return Err(foreign_origin());
-        }
+/// An `Origin`, if sent, must be a public URL or the host that the request is for. A page loaded over plain HTTP may have
+/// been tampered with, so it may not use https. The reverse is allowed: a proxy may have terminated TLS.
+fn origin(
+    headers: &HeaderMap,
+    host: Option<&Authority>,
+    is_https: bool,
+    public_urls: &[PublicUrl],
+) -> Result<(), Failure> {
+    let is_ours = |origin: PublicUrl| {
+        let is_same_host = host.is_some_and(|host| origin.is_at(host));
+        public_urls.contains(&origin) || is_same_host && (origin.is_https || !is_https)
+    };
+    let mut origins = headers.get_all(header::ORIGIN).iter().map(|value| value.to_str().unwrap_or_default());
+    if origins.all(|origin| PublicUrl::parse(origin).is_ok_and(is_ours)) {
+        Ok(())
+    } else {
+        Err(foreign_origin())
     }
-    Ok(())
 }
 
 fn foreign_origin() -> Failure {
     Failure::new(
         StatusCode::FORBIDDEN,
         "foreign-origin",
-        "pages of other origins may not use this node: open the page from the node itself",
+        "cross-origin requests are not allowed; if this page is served through a proxy, add its address to PUBLIC_URL",
     )
 }
 

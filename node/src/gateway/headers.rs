@@ -146,9 +146,17 @@ pub enum Verdict {
 
 /// Evaluates the conditional headers of a read. `modified` is when the file was written.
 ///
+/// `If-Modified-Since` with a later date gives 304 only if `is_only_version`. Otherwise the date may be that of another
+/// version, written by a node whose clock was ahead or removed from a conflict, and the client would keep it forever.
+///
 /// # Errors
 /// `bad-parameter` where a list of ETags is malformed. Malformed dates are ignored, as RFC 9110 asks.
-pub fn condition(headers: &HeaderMap, tag: &str, modified: UnixMillis) -> Result<Verdict, Failure> {
+pub fn condition(
+    headers: &HeaderMap,
+    tag: &str,
+    modified: UnixMillis,
+    is_only_version: bool,
+) -> Result<Verdict, Failure> {
     let seconds = modified.0 / 1000;
     if let Some(tags) = Tags::parse(headers, header::IF_MATCH)? {
         if !tags.match_strongly(tag) {
@@ -161,8 +169,9 @@ pub fn condition(headers: &HeaderMap, tag: &str, modified: UnixMillis) -> Result
         if tags.match_weakly(tag) {
             return Ok(Verdict::NotModified);
         }
-    } else if date(headers, &header::IF_MODIFIED_SINCE) == Some(seconds) {
-        // Any other date, a later one too, may be of another version: clocks of members differ.
+    } else if date(headers, &header::IF_MODIFIED_SINCE)
+        .is_some_and(|since| since == seconds || since > seconds && is_only_version)
+    {
         return Ok(Verdict::NotModified);
     }
     let range = match headers.get(header::IF_RANGE) {

@@ -18,7 +18,8 @@ const LONGEST: u64 = 100 * 366 * 86_400;
 pub(super) async fn me(call: Call) -> Result<Response, Failure> {
     call.query(&[])?;
     let caller = call.caller;
-    json(&Me { id: caller.id, grants: caller.grants, knows_cluster: caller.knows_cluster })
+    let public_url = call.shared.config.public_urls.first().map(ToString::to_string);
+    json(&Me { id: caller.id, grants: caller.grants, knows_cluster: caller.knows_cluster, public_url })
 }
 
 /// `GET` and `POST /v1/keys`

@@ -218,6 +218,8 @@ fn operations(s: &mut SchemaGenerator) -> Vec<Operation> {
             of::<api::Receipt>(s),
         ),
         Operation(Route::Links, "post", "", &[], of::<RawLink>(s), of::<api::Link>(s)),
+        Operation(Route::Handover, "get", "", &[], Nothing, of::<api::Handover>(s)),
+        Operation(Route::Handover, "post", "", &[], of::<api::Handover>(s), of::<api::HandedOver>(s)),
         Operation(Route::Stat, "get", "", &[], Nothing, of::<api::Stat>(s)),
         Operation(Route::Earlier, "get", "", &[], Nothing, of::<api::Earlier>(s)),
         Operation(Route::Chunk, "get", "", &[], Nothing, bytes()),

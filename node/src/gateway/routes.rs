@@ -21,6 +21,7 @@ pub enum Route {
     Uploads,
     Upload,
     Links,
+    Handover,
     Stat,
     Earlier,
     Chunk,
@@ -47,7 +48,7 @@ pub enum Route {
 const READ: &str = "GET, HEAD";
 
 /// Each route as the API's description writes it, the methods that it takes, and what it is for.
-static ROUTES: [(Route, &str, &str, &str); 39] = [
+static ROUTES: &[(Route, &str, &str, &str)] = &[
     (Route::Page, "/", READ, "this page"),
     (Route::Asset, "/_app/{path}", READ, "files of the browser UI"),
     (Route::Healthz, "/healthz", READ, "the process answers"),
@@ -86,6 +87,7 @@ static ROUTES: [(Route, &str, &str, &str); 39] = [
         "store a part, complete, give up; any node takes any part",
     ),
     (Route::Links, "/v1/links", "POST", "an address that opens one file without a token for ten minutes"),
+    (Route::Handover, "/v1/handover", "GET, POST", "keep the web UI signed in when it moves to another node"),
     (Route::Stat, "/v1/stat/{name}", READ, "everything known of a name"),
     (Route::Earlier, "/v1/earlier/{name}", READ, "versions that were replaced or deleted and are remembered"),
     (Route::Chunk, "/v1/chunks/{cid}", READ, "a chunk by its CID"),
@@ -134,7 +136,7 @@ impl Route {
 
     /// The route of a raw path, and what follows its prefix.
     pub fn of(path: &str) -> Option<(Self, &str)> {
-        for &(route, pattern, ..) in &ROUTES {
+        for &(route, pattern, ..) in ROUTES {
             match pattern.find('{') {
                 None if path == pattern => return Some((route, "")),
                 Some(at) if path.starts_with(&pattern[..at]) => return Some((route, &path[at..])),
@@ -195,7 +197,7 @@ impl Route {
 
     /// Whether it answers without a token, whatever is configured: it tells nothing of the files.
     pub const fn is_public(self) -> bool {
-        matches!(self, Self::Page | Self::Asset | Self::Healthz | Self::Readyz)
+        matches!(self, Self::Page | Self::Asset | Self::Healthz | Self::Readyz | Self::Handover)
     }
 }
 

@@ -1,17 +1,21 @@
 //! What a gateway is told when it starts: who may ask, deadlines and caps.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use super::access::{Access, AccessControl};
 use super::tls::Tls;
-use crate::config::Host;
+use crate::config::{Host, PublicUrl, TrustedProxies};
 
 /// What the gateway needs to know.
 #[derive(Clone, Debug, Default)]
 pub struct Config {
-    /// Hosts that requests may be for beside localhost, loopback addresses and the address that the
-    /// client connected to: the bound and the advertised address. Any port.
+    /// The bound and the advertised address.
     pub hosts: Vec<Host>,
+    /// Further addresses that clients use. Links are built from the first.
+    pub public_urls: Vec<PublicUrl>,
+    /// The peers whose `X-Forwarded-*` headers are believed.
+    pub trusted_proxies: TrustedProxies,
     /// Who may do what.
     pub access: AccessControl,
     /// What proves who the node is, where it speaks https.
@@ -26,13 +30,29 @@ impl Config {
     /// What the node's settings say, with the usual limits.
     pub fn new(network: &crate::config::NetworkConfig, security: &crate::config::SecurityConfig) -> Self {
         let bound = (!network.bind.is_unspecified()).then(|| network.bind.into());
+        let access = AccessControl::from(Access {
+            tokens: security.api_tokens.clone(),
+            anonymous: security.anonymous,
+        });
+        access.set_cluster_keys(security.cluster_keys.clone());
         Self {
             hosts: bound.into_iter().chain(network.advertise.clone()).collect(),
-            access: Access { tokens: security.api_tokens.clone(), anonymous: security.anonymous }.into(),
+            public_urls: network.public_urls.clone(),
+            trusted_proxies: network.trusted_proxies.clone(),
+            access,
             tls: security.certificate.clone().map(Tls::new),
             only_s3: false,
             limits: Limits::default(),
         }
+    }
+
+    /// Whether a host is known to be this node, on any port. The client connected to the address `local`.
+    pub(super) fn is_known_host(&self, host: &Host, local: IpAddr) -> bool {
+        host.is_loopback()
+            || *host == Host::from(local)
+            || self.hosts.contains(host)
+            || self.public_urls.iter().any(|url| url.host == *host)
+            || self.tls.as_ref().is_some_and(|tls| tls.is_for(host))
     }
 }
 

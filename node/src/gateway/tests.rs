@@ -10,5 +10,6 @@ mod fake;
 mod openapi;
 mod operations;
 mod problems;
+mod proxies;
 mod security;
 mod tls;

@@ -91,6 +91,7 @@ async fn replace(
     handles.gossip.set_keys(ring).await?;
     service.set_cluster_keys(security.cluster_keys.clone());
     service.set_api_tokens(&security.api_tokens);
+    gateway.access.set_cluster_keys(security.cluster_keys.clone());
     gateway.access.set(Access { tokens: security.api_tokens.clone(), anonymous: security.anonymous });
     if let (Some(tls), Some(certificate)) = (&gateway.tls, &security.certificate) {
         tls.set(certificate.clone());

@@ -39,6 +39,8 @@ pub struct OpenFile {
     pub version: Version,
     /// Surviving versions beside it that are not tombstones.
     pub conflicts: usize,
+    /// Whether the name is not known to have had any other version, earlier or concurrent.
+    pub is_only_version: bool,
     /// Whether a majority was asked.
     pub consistency: Consistency,
     /// Gives the bytes of a range that lies within the file.
@@ -57,6 +59,8 @@ impl OpenFile {
 pub(super) struct Found {
     pub(super) survivors: Vec<Version>,
     pub(super) consistency: Consistency,
+    /// Whether another version of the name was deleted.
+    has_tombstone: bool,
 }
 
 #[async_trait::async_trait]
@@ -72,7 +76,11 @@ impl Files for Service {
         let (version, found) = match (self.survivor(name, version, Consistency::Local).await, version) {
             (Err(ReadError::NotFound(what)), Some(dot)) => {
                 let version = self.remembered(name, dot).await.ok_or_else(|| ReadError::NotFound(what))?;
-                let found = Found { survivors: vec![version.clone()], consistency: Consistency::Local };
+                let found = Found {
+                    survivors: vec![version.clone()],
+                    consistency: Consistency::Local,
+                    has_tombstone: false,
+                };
                 (version, found)
             }
             (found, _) => found?,
@@ -81,6 +89,7 @@ impl Files for Service {
         let (service, dot) = (self.clone(), version.dot);
         let reader = move |range: Range<u64>| service.read_range(&content, dot, range);
         Ok(OpenFile {
+            is_only_version: version.count == 1 && found.survivors.len() == 1 && !found.has_tombstone,
             version,
             conflicts: found.survivors.len() - 1,
             consistency: found.consistency,
@@ -286,21 +295,42 @@ impl Service {
         let pieces = vec![Piece::Whole(Source::Version(Box::new(version)))];
         let request =
             WriteRequest { name: to, pieces, description: None, precondition, durability, sums: None };
-        self.write_cut(request, self.chunk_size, moved).await.map_err(|error| match error {
+        let written = match (moved, self.requires(level::FOLDERS).await) {
+            (Some(moved), Err(WriteError::MemberTooOld(_))) => self.copy_then_delete(request, moved).await,
+            (moved, _) => self.write_cut(request, self.chunk_size, moved).await,
+        };
+        written.map_err(|error| match error {
             WriteError::NotFound(_) => not_found(),
             error => error,
         })
+    }
+
+    /// Moves a file in two steps, for a cluster with a member that predates atomic moves. The old name is deleted only once
+    /// a majority has the new one, so a failure in between leaves the file under both names, never under none.
+    async fn copy_then_delete(&self, copy: WriteRequest, moved: Moved) -> Result<api::Receipt, WriteError> {
+        let durability = copy.durability;
+        let receipt = self.write_cut(copy, self.chunk_size, None).await?;
+        match self.delete_name(&moved.name, Some(moved.dot), Precondition::None, durability).await {
+            Ok(()) | Err(WriteError::NotFound(_)) => Ok(receipt),
+            // "No quorum" would tell the client that nothing has changed.
+            Err(WriteError::NoQuorum { answered, needed }) => {
+                let version = receipt.version.parse().expect("a receipt names a version");
+                Err(WriteError::Unknown { version, answered, needed })
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// The survivors of a name. Whoever writes what it reads takes nothing less than a majority's word.
     pub(super) async fn find(&self, name: &Name, least: Consistency) -> Result<Found, ReadError> {
         match self.catalog.command(Command::Read { name: name.clone(), least }).await? {
             Outcome::Read { mut survivors, consistency } => {
+                let has_tombstone = survivors.iter().any(Version::is_tombstone);
                 survivors.retain(|v| !v.is_tombstone());
                 if survivors.is_empty() {
                     return Err(ReadError::NotFound(name.to_string()));
                 }
-                Ok(Found { survivors, consistency })
+                Ok(Found { survivors, consistency, has_tombstone })
             }
             Outcome::Refused(command::Refusal::NotReady(reason)) => Err(ReadError::NotReady(reason)),
             Outcome::Refused(command::Refusal::NoQuorum { answered, needed }) => {

@@ -89,6 +89,26 @@ pub struct Me {
     pub grants: Vec<Grant>,
     /// Whether they may see how the cluster is.
     pub knows_cluster: bool,
+    /// The address to build share links from: the first entry of `PUBLIC_URL`, if that is set.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub public_url: Option<String>,
+}
+
+/// The response to `GET /v1/handover`, and the body of `POST /v1/handover`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Handover {
+    /// The client's token, encrypted so that only the nodes of this cluster can read it.
+    pub ticket: String,
+    /// How long the ticket is valid.
+    #[serde(default)]
+    pub expires_in_secs: u64,
+}
+
+/// The response to `POST /v1/handover`.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct HandedOver {
+    /// The token that the ticket was issued for.
+    pub token: String,
 }
 
 /// `GET /v1/quotas`.

@@ -16,7 +16,7 @@ const ROOT = new URL('../../../', import.meta.url).pathname;
 const BIN = join(process.env.KEPLER_BIN_DIR ?? join(process.env.CARGO_TARGET_DIR ?? join(ROOT, 'target'), 'debug'), 'kepler-node');
 
 /** A port that is free now, for TCP and UDP. */
-async function freePort() {
+export async function freePort() {
 	for (;;) {
 		const port = await new Promise((resolve, reject) => {
 			const server = net.createServer().once('error', reject);

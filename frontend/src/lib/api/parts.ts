@@ -46,7 +46,7 @@ async function persist<T>(signal: AbortSignal, attempt: () => Promise<T>): Promi
 		try {
 			return await attempt();
 		} catch (error) {
-			const mayPass = error instanceof Unreachable || (error instanceof ApiError && (error.status === 429 || error.status === 503));
+			const mayPass = error instanceof Unreachable || (error instanceof ApiError && [429, 502, 503, 504].includes(error.status));
 			if (!mayPass || signal.aborted || Date.now() > end) throw error;
 			await new Promise((done) => setTimeout(done, PAUSE_MS));
 		}

@@ -224,7 +224,7 @@ export type Right = Infer<typeof Right>;
 export const Grant = object({ right: Right, on: text });
 export type Grant = Infer<typeof Grant>;
 
-export const Me = object({ id: text, grants: list(Grant), knows_cluster: flag });
+export const Me = object({ id: text, grants: list(Grant), knows_cluster: flag, public_url: maybe(text) });
 export type Me = Infer<typeof Me>;
 
 /** How many bytes the files in a folder may have together, and have. */

@@ -12,7 +12,12 @@
 </script>
 
 <div role="status" aria-live="polite">
-	{#if lost}
+	{#if lost && live.refusal}
+		<div class="banner tone-bad" data-testid="refused">
+			<Icon name="warn" />
+			<p><strong>Address refused:</strong> {live.refusal}.</p>
+		</div>
+	{:else if lost}
 		<div class="banner tone-bad" data-testid="lost">
 			<Icon name="warn" />
 			<p>

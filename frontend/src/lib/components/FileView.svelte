@@ -120,7 +120,7 @@
 		</div>
 		{#if head}
 			<div class="row">
-				<span class="plain-link"><Copy text={location.origin + api.filePath(name)} label="Copy the link" shown="Copy link" /></span>
+				<span class="plain-link"><Copy text={session.publicOrigin + api.filePath(name)} label="Copy the link" shown="Copy link" /></span>
 				{#if session.may('admin', name)}<button class="button" onclick={() => (sharing = true)}><Icon name="share" />Share…</button>{/if}
 				<button class="button primary" onclick={() => void download(name)}><Icon name="download" />Download</button>
 				{#if session.writes}<Menu label="More to do with this file" items={more} small={false} />{/if}

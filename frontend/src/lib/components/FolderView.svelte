@@ -147,7 +147,7 @@
 		{
 			label: 'Copy link',
 			icon: 'link',
-			run: () => void copyText(location.origin + api.filePath(file.name)).then((ok) => ok && toasts.show('Link copied'))
+			run: () => void copyText(session.publicOrigin + api.filePath(file.name)).then((ok) => ok && toasts.show('Link copied'))
 		},
 		{ label: 'Copy CID', icon: 'copy', run: () => void copyText(file.cid).then((ok) => ok && toasts.show('CID copied')) },
 		{ label: 'Rename…', icon: 'rename', may: session.may('write', file.name), run: () => (naming = { name: file.name, how: 'move' }) },

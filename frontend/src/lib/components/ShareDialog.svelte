@@ -6,6 +6,7 @@
 	import { isLoopback, linkAddress } from '$lib/format/links';
 	import { isFolder, shortName } from '$lib/format/names';
 	import { copyText } from '$lib/state/clipboard';
+	import { session } from '$lib/state/session.svelte';
 	import Dialog from './Dialog.svelte';
 	import EndChooser from './EndChooser.svelte';
 	import Icon from './Icon.svelte';
@@ -36,7 +37,7 @@
 				grants: grant(choice, name),
 				...(ends > 0 ? { expires_in_secs: ends } : {})
 			});
-			made = { address: linkAddress(location.origin, id, secret ?? ''), expires: expires ?? null };
+			made = { address: linkAddress(session.publicOrigin, id, secret ?? ''), expires: expires ?? null };
 		} catch (e) {
 			error = e instanceof Error ? e.message : String(e);
 		}
@@ -53,8 +54,8 @@
 			<span>Whoever has this link can open it, without signing in</span>
 			<input class="input mono" readonly value={address} onfocus={(e) => e.currentTarget.select()} data-testid="link" />
 		</label>
-		{#if isLoopback(location.hostname)}
-			<p class="notice tone-warn"><Icon name="warn" />Only this machine reaches {location.host}: others need an address at which they reach a node.</p>
+		{#if isLoopback(new URL(address).hostname)}
+			<p class="notice tone-warn"><Icon name="warn" />Only this machine reaches {new URL(address).host}: others need an address at which they reach a node.</p>
 		{/if}
 		<p class="muted">{expires ? `It ends on ${dateTime(expires)}.` : 'It has no end.'} You can revoke it at any time under <a href="/access">Access</a>.</p>
 	{:else}

@@ -6,28 +6,41 @@
  */
 import { api, type Member } from '$lib/api';
 import { live } from './live.svelte';
+import { session } from './session.svelte';
 import { uploads } from './uploads.svelte';
 
 /** Seconds between finding another member and going there. */
 const GRACE_SECS = 15;
+/** How often the handover ticket is renewed. It is valid for ten minutes. */
+const RENEW_MS = 120_000;
 
 class Failover {
 	/** A member that answers, and its address. */
 	found = $state.raw<{ id: string; origin: string } | null>(null);
-	/** Members that may answer, to be tried by hand: a node that asks for a token lets this page look for none. */
+	/** Members to try by hand while none has answered, such as one whose certificate the browser has yet to accept. */
 	others = $state.raw<{ id: string; origin: string }[]>([]);
 	/** Seconds until the page goes there by itself; null where it does not. */
 	left = $state<number | null>(null);
 	/** The loss for which this page stays: another one is asked about anew. */
 	#stays: number | null = null;
 	#looking = false;
+	/** The URL fragment that keeps this tab signed in on another member. Only a running node can issue it. */
+	#handover = $state('');
+	#renewAt = 0;
 	/** Everybody seen so far, by name: just after a restart a node knows nobody but itself. */
 	#known = new Map<string, Member>();
 
 	/** Watches the connection until the returned function is called. */
 	start(): () => void {
 		const timer = setInterval(() => void this.#tick(), 1_000);
-		return () => clearInterval(timer);
+		const unsubscribe = session.whenChanged(() => {
+			this.#handover = '';
+			this.#renewAt = 0;
+		});
+		return () => {
+			clearInterval(timer);
+			unsubscribe();
+		};
 	}
 
 	stay(): void {
@@ -37,11 +50,19 @@ class Failover {
 
 	/** This screen on another member. */
 	target(origin = this.found?.origin ?? ''): string {
-		return `${origin}${location.pathname}${location.search}`;
+		return `${origin}${location.pathname}${location.search}${this.#handover}`;
+	}
+
+	async #renewHandover(): Promise<void> {
+		const due = (this.#renewAt = Date.now() + RENEW_MS);
+		const fragment = await api.handover.issue().catch(() => null);
+		// The token may have changed in the meantime.
+		if (fragment !== null && this.#renewAt === due) this.#handover = fragment;
 	}
 
 	async #tick(): Promise<void> {
 		for (const member of live.members) this.#known.set(member.id, member);
+		if (live.link === 'live' && session.signedIn && Date.now() >= this.#renewAt) void this.#renewHandover();
 		if (live.link !== 'lost' || live.lostAt === null) {
 			this.found = null;
 			this.left = null;

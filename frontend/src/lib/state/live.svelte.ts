@@ -38,6 +38,8 @@ class Live {
 	link = $state<Link>('connecting');
 	/** When the connection was lost. */
 	lostAt = $state<number | null>(null);
+	/** Why the node refuses this page's address, if it does. */
+	refusal = $state<string | null>(null);
 	cluster = $state.raw<Cluster | null>(null);
 	status = $state.raw<NodeStatus | null>(null);
 	health = $state.raw<Health | null>(null);
@@ -158,6 +160,7 @@ class Live {
 			} catch (error) {
 				if (signal.aborted) return;
 				if (error instanceof ApiError && error.status === 401) return;
+				this.refusal = error instanceof ApiError && error.kind.startsWith('foreign-') ? error.message : null;
 				if (this.lostAt === null) {
 					this.lostAt = Date.now();
 					activity.note({ topic: 'connection', tone: 'bad', text: 'The connection to the node was lost' });

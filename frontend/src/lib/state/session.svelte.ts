@@ -26,6 +26,8 @@ export class Session {
 	readonly managesKeys = $derived(this.me === null || managesKeys(this.me.grants));
 	/** Whether anything at all may be written. */
 	readonly writes = $derived(this.me === null || this.me.grants.some(({ right }) => right !== 'read'));
+	/** The origin for links that others will open: the node's `PUBLIC_URL`, or else this page's. */
+	readonly publicOrigin = $derived(this.me?.public_url ?? location.origin);
 	#token: string | null = null;
 	#listeners = new Set<() => void>();
 	/** The other tabs of this origin. */

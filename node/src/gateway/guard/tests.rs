@@ -3,22 +3,22 @@ use warp::http::{HeaderValue, Request};
 
 use super::*;
 
-fn check_one(version: Version, pairs: &[(&'static str, &str)], local: &str) -> Result<(), Failure> {
+fn check_one(version: Version, pairs: &[(&'static str, &str)], local: &str) -> Result<Arrival, Failure> {
     let (mut head, ()) = Request::get("/v1/ring").version(version).body(()).unwrap().into_parts();
     for (name, value) in pairs {
         head.headers.append(*name, HeaderValue::from_str(value).unwrap());
     }
     let config = Config { hosts: vec!["kepler.example".parse().unwrap()], ..Config::default() };
-    check(&head, Some(Route::Ring), local.parse().unwrap(), &config).map(drop)
+    let ends = Endpoints { local: local.parse().unwrap(), peer: "192.0.2.1".parse().unwrap() };
+    check(&mut head, Some(Route::Ring), ends, &config)
 }
 
 #[test]
 fn the_address_that_the_client_connected_to_is_ours() {
     let host = [("host", "192.0.2.7:3000")];
-    assert!(check_one(Version::HTTP_11, &host, "192.0.2.7").is_ok());
-    assert!(check_one(Version::HTTP_11, &host, "::ffff:192.0.2.7").is_ok());
-    let foreign = check_one(Version::HTTP_11, &host, "192.0.2.8").unwrap_err();
-    assert_eq!(foreign.kind(), "foreign-host");
+    for (local, is_known) in [("192.0.2.7", true), ("::ffff:192.0.2.7", true), ("192.0.2.8", false)] {
+        assert_eq!(check_one(Version::HTTP_11, &host, local).unwrap().is_known_host, is_known, "{local}");
+    }
 }
 
 #[test]
@@ -36,7 +36,8 @@ proptest! {
     ) {
         // The dot keeps it from being localhost or an address by chance.
         let foreign = format!("{host}.evil.test");
-        prop_assert!(check_one(Version::HTTP_11, &[("host", &foreign)], "127.0.0.1").is_err());
+        let arrival = check_one(Version::HTTP_11, &[("host", &foreign)], "127.0.0.1");
+        prop_assert!(!arrival.is_ok_and(|arrival| arrival.is_known_host));
         let pairs = [("host", "localhost"), ("origin", &origin)];
         let passed = check_one(Version::HTTP_11, &pairs, "127.0.0.1").is_ok();
         prop_assert!(!passed, "{}", origin);

@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{Span, field};
 
 use super::super::access::AccessControl;
+use super::super::guard::Arrival;
 use super::error::read_error;
 use super::seen::Seen;
 use crate::service::{Credentials, Guarded, Services};
@@ -58,6 +59,8 @@ impl S3Auth for Doorkeeper {
 #[async_trait::async_trait]
 impl S3Access for Doorkeeper {
     async fn check(&self, context: &mut S3AccessContext<'_>) -> S3Result<()> {
+        let is_known_host =
+            context.extensions_mut().get::<Arrival>().is_some_and(|arrival| arrival.is_known_host);
         let caller = match context.credentials().map(|credentials| credentials.access_key.clone()) {
             Some(id) if id == ROOT => Caller::root(),
             Some(id) => {
@@ -66,6 +69,12 @@ impl S3Access for Doorkeeper {
                     .map_err(|_| s3_error!(InvalidAccessKeyId, "There is no such key, or it was revoked."))?;
                 let caller = self.credentials.caller(&id).await.map_err(read_error)?;
                 caller.ok_or_else(|| s3_error!(InvalidAccessKeyId, "The key was revoked or has expired."))?
+            }
+            None if !is_known_host => {
+                return Err(s3_error!(
+                    AccessDenied,
+                    "Unsigned requests need a host that is listed in PUBLIC_URL."
+                ));
             }
             // Only a port of its own takes what is not signed: then it does what everybody may.
             None => match self.control.anyone() {

@@ -241,7 +241,13 @@ impl Files for Fake {
                 }
             }
         };
-        Ok(OpenFile { version: found, conflicts, consistency, reader: Box::new(read) })
+        Ok(OpenFile {
+            version: found,
+            conflicts,
+            is_only_version: false,
+            consistency,
+            reader: Box::new(read),
+        })
     }
 
     async fn head(&self, name: &Name) -> Result<Version, ReadError> {

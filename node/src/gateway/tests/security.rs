@@ -28,7 +28,7 @@ async fn a_foreign_host_is_turned_away() {
         assert_eq!(answer.status, 200, "{host}");
     }
     for host in ["evil.example", "kepler.example.evil", "10.0.0.8:3000", "localhost.evil", "[2001:db8::1]"] {
-        for path in ["/v1/ring", "/", "/healthz", "/nothing"] {
+        for path in ["/v1/ring", "/dav/", "/nothing"] {
             let answer = gateway.send(&format!("GET {path} HTTP/1.1\r\nHost: {host}"), "").await;
             assert_eq!(answer.problem(), p(421, "foreign-host"), "{host} {path}");
         }
@@ -107,7 +107,7 @@ async fn with_tokens_every_call_but_the_public_ones_needs_one() {
     assert_eq!(gateway.get("/_app/none.js").await.problem(), p(404, "not-found"));
     // Where the members are is not for everybody.
     let policy = gateway.get("/").await.header("content-security-policy").unwrap_or_default().to_owned();
-    assert!(!policy.contains("http://"), "{policy}");
+    assert!(!policy.contains("127.0.0.1"), "{policy}");
     for token in [TOKEN, second] {
         let head = format!("GET /v1/ring HTTP/1.1\r\nAuthorization: bearer  {token}");
         assert_eq!(gateway.send(&head, "").await.status, 200);
