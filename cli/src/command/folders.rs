@@ -1,6 +1,9 @@
 //! `kepler mkdir`, and what is done with whole folders: the node does it, and tells how far it is.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Context as _, Result};
+use futures::TryStreamExt as _;
 use kepler_protocol::api::{FolderLine, FolderRequest, NewFolder, Receipt};
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::name::Name;
@@ -73,7 +76,7 @@ pub async fn relocate(
     let verb = if copies { "copied" } else { "moved" };
     let request = FolderRequest { from, to };
     let post = || client.request(Method::POST, path).json(&request);
-    change(client, output, &request.from, verb, before, post).await
+    change(client, output, &request.from, verb, before, BTreeSet::new(), post).await
 }
 
 /// Deletes a folder with all that is in it, and says how many names it had.
@@ -82,10 +85,23 @@ pub async fn relocate(
 /// As [`change`].
 pub async fn delete(client: &Client, output: &Output, folder: &Name) -> Result<u64> {
     let path = Client::file_path(folder).replacen("/v1/files/", "/v1/folders/", 1);
-    change(client, output, folder, "deleted", 0, || client.request(Method::DELETE, &path)).await
+    let files = if output.is_json() { files_in(client, folder).await? } else { BTreeSet::new() };
+    change(client, output, folder, "deleted", 0, files, || client.request(Method::DELETE, &path)).await
+}
+
+/// The names of the files below a folder; none if the key may delete them but not list them.
+async fn files_in(client: &Client, folder: &Name) -> Result<BTreeSet<Name>> {
+    let names = client.files(folder.as_str()).map_ok(|file| file.name);
+    match names.try_filter(|name| std::future::ready(!name.is_folder())).try_collect().await {
+        Err(error) if matches!(error.downcast_ref(), Some(Failure::Problem(p)) if p.status == 403) => {
+            Ok(BTreeSet::new())
+        }
+        names => names,
+    }
 }
 
 /// Has a node do something with each name in a folder. Where it breaks off, the next one goes on: what is done is done.
+/// Scripts get a line for each name in `deleted` that did not fail, before the total.
 ///
 /// # Errors
 /// Some names stay as they were, and all others do not; or it broke off.
@@ -95,6 +111,7 @@ async fn change(
     folder: &Name,
     verb: &str,
     mut before: u64,
+    mut deleted: BTreeSet<Name>,
     request: impl Fn() -> RequestBuilder,
 ) -> Result<u64> {
     let bar = output.counter("names");
@@ -112,6 +129,7 @@ async fn change(
                         bar.set_position(done);
                     }
                     FolderLine::Failed { name, problem } => {
+                        deleted.remove(&name);
                         bar.suspend(|| output.error(&anyhow::anyhow!("{name}: {problem}")));
                     }
                     FolderLine::Total { done, failed } => total = Some((done, failed)),
@@ -123,6 +141,9 @@ async fn change(
         let told = told.await;
         if let Some((done, failed)) = total {
             bar.finish_and_clear();
+            for name in &deleted {
+                output.print(&json!({ "deleted": name }), |_| String::new())?;
+            }
             let done = done + before;
             if done + failed > 0 {
                 let line = json!({ "name": folder, "done": done, "failed": failed });
