@@ -304,6 +304,16 @@ In /etc/fstab:
         #[arg(long)]
         watch: bool,
     },
+    /// Check the cluster's setup, and show a fix for each finding.
+    ///
+    /// Checks ports, connections between members, clocks, file systems, limits, free space, certificate expiry, API
+    /// tokens, versions and zones. It changes nothing. Run it where each member's HTTP port can be reached.
+    ///
+    /// Exit codes: 0 nothing to fix, 1 a warning or a problem, 5 no node answers.
+    #[command(after_help = "Examples:
+  kepler doctor
+  kepler doctor --json | jq -r '.checks[].findings[].fix'")]
+    Doctor,
     /// Hash every copy again, and say what is wrong.
     ///
     /// Without --all: the disk of the node that is asked. With it: every copy on every member, put side by

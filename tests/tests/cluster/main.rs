@@ -15,6 +15,7 @@ mod crowds;
 mod databases;
 mod deaths;
 mod disks;
+mod doctor;
 mod drives;
 mod examples;
 mod flags;

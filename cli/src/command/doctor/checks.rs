@@ -1,0 +1,316 @@
+//! The checks of `kepler doctor`: pure functions from a [`Survey`] to findings.
+
+use std::collections::BTreeMap;
+
+use kepler_protocol::api::{HealthStatus, HostFindingKind, HostStatus, MIN_OPEN_FILES, Status};
+use kepler_protocol::node_id::NodeId;
+use serde::Serialize;
+
+use super::survey::{Answer, Member, Report, Survey};
+use crate::output::{list, size};
+
+const DAY_MS: u64 = 86_400_000;
+/// A certificate with fewer days left is reported. Automatic renewal normally happens well before.
+const CERTIFICATE_DAYS: u64 = 14;
+/// How far this machine's clock may differ from every node's. S3 signatures fail at 15 minutes.
+const LOCAL_CLOCK_MS: u64 = 5 * 60_000;
+
+/// How serious a finding is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    Ok,
+    /// Something could not be checked, or may be intended.
+    Note,
+    Warning,
+    Problem,
+}
+
+/// The result of one check.
+#[derive(Serialize)]
+pub struct Check {
+    pub name: &'static str,
+    /// The severity of its worst finding.
+    pub status: Severity,
+    pub findings: Vec<Finding>,
+}
+
+/// Something that is wrong, and what to do about it.
+#[derive(Serialize)]
+pub struct Finding {
+    severity: Severity,
+    nodes: Vec<NodeId>,
+    pub problem: String,
+    pub fix: String,
+}
+
+fn finding(severity: Severity, nodes: &[NodeId], problem: String, fix: impl Into<String>) -> Finding {
+    Finding { severity, nodes: nodes.to_vec(), problem, fix: fix.into() }
+}
+
+/// Runs every check.
+pub fn run(survey: &Survey) -> Vec<Check> {
+    let checks = [
+        ("ports", ports(survey)),
+        ("peers", peers(survey)),
+        ("clocks", clocks(survey)),
+        ("file-system", file_systems(survey)),
+        ("limits", limits(survey)),
+        ("free-space", free_space(survey)),
+        ("certificates", certificates(survey)),
+        ("tokens", tokens(survey)),
+        ("versions", versions(survey)),
+        ("zones", reported(survey, HostFindingKind::SharedMachine, Severity::Warning)),
+        ("health", health(survey)),
+    ];
+    let check = |(name, findings): (_, Vec<Finding>)| {
+        let status = findings.iter().map(|finding| finding.severity).max().unwrap_or(Severity::Ok);
+        Check { name, status, findings }
+    };
+    checks.into_iter().map(check).collect()
+}
+
+/// The members that answer the node that was asked.
+fn running(survey: &Survey) -> impl Iterator<Item = &Member> {
+    let answers = |id| survey.health.nodes.iter().any(|node| node.node == id && node.answered);
+    survey.members.iter().filter(move |member| answers(member.info.id))
+}
+
+fn reports(survey: &Survey) -> impl Iterator<Item = (NodeId, &Report)> {
+    survey.members.iter().filter_map(|member| match &member.answer {
+        Answer::Report(report) => Some((member.info.id, &**report)),
+        _ => None,
+    })
+}
+
+fn hosts(survey: &Survey) -> impl Iterator<Item = (NodeId, &HostStatus)> {
+    survey.health.nodes.iter().filter_map(|node| Some((node.node, node.host.as_ref()?)))
+}
+
+/// What the cluster has found out by itself.
+fn reported(survey: &Survey, kind: HostFindingKind, severity: Severity) -> Vec<Finding> {
+    let found = survey.health.host_findings.iter().filter(|found| found.kind == kind);
+    found.map(|found| finding(severity, &found.nodes, found.problem.clone(), &found.fix)).collect()
+}
+
+/// A firewall may keep this machine out on purpose, so these are notes. [`peers`] checks what the members need.
+fn ports(survey: &Survey) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for Member { info, closed_ports, answer } in running(survey) {
+        let (id, addr) = (info.id, &info.addr);
+        for (setting, port) in closed_ports {
+            let problem =
+                format!("{setting} of {id} ({addr}, TCP {port}) cannot be reached from this machine");
+            let fix =
+                format!("unless that is intended, open TCP {port} on {id} and check its ADVERTISE_ADDR");
+            findings.push(finding(Severity::Note, &[id], problem, fix));
+        }
+        if let Answer::None(why) = answer {
+            let problem = format!("the free space and peer connections of {id} were not checked: {why}");
+            findings.push(finding(
+                Severity::Note,
+                &[id],
+                problem,
+                "run `kepler doctor` on a member, with that member's URL",
+            ));
+        }
+    }
+    findings
+}
+
+fn peers(survey: &Survey) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for Member { info, answer, .. } in &survey.members {
+        let (id, addr) = (info.id, &info.addr);
+        if matches!(answer, Answer::None(_)) && !running(survey).any(|member| member.info.id == id) {
+            let fix = format!(
+                "start it (`systemctl start kepler-node`; `journalctl -u kepler-node` shows why it stopped); if it is running, \
+                 open UDP {} and TCP {} on {addr}",
+                info.gossip_port, info.transfer_port
+            );
+            findings.push(finding(Severity::Problem, &[id], format!("{id} does not answer"), fix));
+            continue;
+        }
+        let no_tcp =
+            |report: &Report| report.health.nodes.iter().any(|node| node.node == id && !node.answered);
+        let no_udp = |report: &Report| {
+            report
+                .cluster
+                .members
+                .iter()
+                .any(|seen| seen.id == id && matches!(seen.status, Status::Suspect | Status::Dead))
+        };
+        let members_with = |fails: &dyn Fn(&Report) -> bool| -> Vec<NodeId> {
+            reports(survey).filter(|(_, report)| fails(report)).map(|(from, _)| from).collect()
+        };
+        for (protocol, port, cut_off) in [
+            ("TCP", info.transfer_port, members_with(&no_tcp)),
+            ("UDP", info.gossip_port, members_with(&no_udp)),
+        ] {
+            if !cut_off.is_empty() {
+                let problem = format!("{} cannot reach {id} by {protocol}", list(&cut_off));
+                let fix = format!(
+                    "open {protocol} {port} on {addr} to all members, and check that they share one CLUSTER_KEY"
+                );
+                findings.push(finding(Severity::Problem, &[id], problem, fix));
+            }
+        }
+    }
+    findings
+}
+
+fn clocks(survey: &Survey) -> Vec<Finding> {
+    let mut findings = reported(survey, HostFindingKind::Clock, Severity::Problem);
+    let nearest = hosts(survey).map(|(_, host)| host.clock.0.abs_diff(survey.now.0)).min();
+    if let Some(difference) = nearest.filter(|difference| *difference > LOCAL_CLOCK_MS) {
+        let problem = format!(
+            "this machine's clock differs from every node's by {} minutes or more",
+            difference / 60_000
+        );
+        findings.push(finding(
+            Severity::Warning,
+            &[],
+            problem,
+            "run `timedatectl set-ntp true` wherever the time is wrong",
+        ));
+    }
+    findings
+}
+
+fn file_systems(survey: &Survey) -> Vec<Finding> {
+    let unsupported = hosts(survey).filter_map(|(id, host)| {
+        let problem = format!("the data directory of {id} is on {}", host.file_system);
+        Some(finding(Severity::Warning, &[id], problem, host.file_system_warning.as_ref()?))
+    });
+    let unreported =
+        survey.health.nodes.iter().filter(|node| node.answered && node.host.is_none()).map(|node| {
+            let problem = format!("{} is too old to report its clock, file system and limits", node.node);
+            finding(Severity::Note, &[node.node], problem, "upgrade it")
+        });
+    unsupported.chain(unreported).collect()
+}
+
+fn limits(survey: &Survey) -> Vec<Finding> {
+    let low = hosts(survey).filter(|(_, host)| host.open_files_limit < MIN_OPEN_FILES);
+    low.map(|(id, host)| {
+        let problem = format!("{id} may open only {} files and sockets", host.open_files_limit);
+        let fix = format!("raise the hard limit to at least {MIN_OPEN_FILES}: LimitNOFILE= in its unit, or `docker run --ulimit nofile=`");
+        finding(Severity::Warning, &[id], problem, fix)
+    })
+    .collect()
+}
+
+fn free_space(survey: &Survey) -> Vec<Finding> {
+    const FIX: &str = "delete files, free its disk, raise its CAPACITY, or add a node";
+    let low = survey.health.nodes.iter().filter_map(|node| {
+        let id = node.node;
+        if node.room_left.is_some() {
+            return Some(finding(Severity::Problem, &[id], format!("{id} is full and refuses writes"), FIX));
+        }
+        let storage = &reports(survey).find(|(from, _)| *from == id)?.1.status.storage;
+        // With a capacity, `free` may already be what is left of that, and the reserve does not apply to it.
+        let left = if storage.capacity.is_some() {
+            storage.free
+        } else {
+            storage.free.saturating_sub(storage.reserve)
+        };
+        let problem = format!("{id} is over 90% full: {} left", size(left));
+        (left < storage.bytes / 9).then(|| finding(Severity::Warning, &[id], problem, FIX))
+    });
+    low.collect()
+}
+
+fn certificates(survey: &Survey) -> Vec<Finding> {
+    const FIX: &str = "renew it; a node reloads TLS_CERT_FILE and TLS_KEY_FILE when they change";
+    let expiring = survey.certificates.iter().filter_map(|(url, expires)| {
+        let (severity, when) = match expires.0.checked_sub(survey.now.0).map(|left| left / DAY_MS) {
+            None => (Severity::Problem, format!("expired at {expires}")),
+            Some(..CERTIFICATE_DAYS) => (Severity::Warning, format!("expires at {expires}")),
+            Some(_) => return None,
+        };
+        Some(finding(severity, &[], format!("the certificate of {url} {when}"), FIX))
+    });
+    expiring.collect()
+}
+
+fn tokens(survey: &Survey) -> Vec<Finding> {
+    let mut findings = reported(survey, HostFindingKind::ApiTokens, Severity::Problem);
+    let refusing = survey.members.iter().filter(|member| matches!(member.answer, Answer::Unauthorized));
+    let refusing: Vec<NodeId> = refusing.map(|member| member.info.id).collect();
+    if findings.is_empty() && !refusing.is_empty() {
+        let problem = format!("your token is refused by {} but accepted by the node asked", list(&refusing));
+        findings.push(finding(Severity::Problem, &refusing, problem, "give every node the same API token"));
+    }
+    findings
+}
+
+fn versions(survey: &Survey) -> Vec<Finding> {
+    let mut versions: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
+    for Member { info, .. } in &survey.members {
+        versions.entry(&info.version).or_default().push(info.id);
+    }
+    if versions.len() < 2 {
+        return Vec::new();
+    }
+    let each: Vec<String> =
+        versions.iter().map(|(version, nodes)| format!("{version} on {}", list(nodes))).collect();
+    let problem = format!("members run different versions: {}", each.join("; "));
+    let fix = "upgrade the older nodes one at a time, and wait for `kepler health --watch` after each";
+    vec![finding(Severity::Warning, &versions.into_values().flatten().collect::<Vec<_>>(), problem, fix)]
+}
+
+fn health(survey: &Survey) -> Vec<Finding> {
+    let severity = match survey.health.status {
+        HealthStatus::Ok => return Vec::new(),
+        HealthStatus::Degraded => Severity::Warning,
+        HealthStatus::AtRisk | HealthStatus::Unavailable => Severity::Problem,
+    };
+    let problem = survey.health.reasons.first().cloned().unwrap_or_default();
+    vec![finding(severity, &[], problem, "resolve the findings above; `kepler health` lists every reason")]
+}
+
+#[cfg(test)]
+mod tests {
+    use kepler_protocol::api::{Health, NodeHealth};
+    use kepler_protocol::time::UnixMillis;
+
+    use super::*;
+
+    const NOW: u64 = 1_800_000_000_000;
+
+    /// The checks that are not ok after `change` is made to a sound machine.
+    fn failed(
+        change: impl FnOnce(&mut HostStatus, &mut Vec<(String, UnixMillis)>),
+    ) -> Vec<(&'static str, Severity)> {
+        let mut host =
+            HostStatus { clock: UnixMillis(NOW), open_files_limit: MIN_OPEN_FILES, ..HostStatus::default() };
+        let mut certificates = Vec::new();
+        change(&mut host, &mut certificates);
+        let node = NodeHealth { host: Some(host), ..NodeHealth::idle("node-a".parse().expect("an id")) };
+        let health = Health { nodes: vec![node], ..Health::default() };
+        let checks = run(&Survey { now: UnixMillis(NOW), health, members: Vec::new(), certificates });
+        checks
+            .iter()
+            .filter(|check| check.status != Severity::Ok)
+            .map(|check| (check.name, check.status))
+            .collect()
+    }
+
+    #[test]
+    fn each_fault_of_a_machine_fails_its_own_check() {
+        assert_eq!(failed(|_, _| {}), []);
+        assert_eq!(failed(|host, _| host.open_files_limit -= 1), [("limits", Severity::Warning)]);
+        assert_eq!(failed(|host, _| host.clock.0 += DAY_MS), [("clocks", Severity::Warning)]);
+        let warned = failed(|host, _| host.file_system_warning = Some("move it".to_owned()));
+        assert_eq!(warned, [("file-system", Severity::Warning)]);
+    }
+
+    #[test]
+    fn a_certificate_is_reported_two_weeks_before_it_expires() {
+        let expiring =
+            |at| failed(|_, certificates| certificates.push(("https://a".to_owned(), UnixMillis(at))));
+        assert_eq!(expiring(NOW + 14 * DAY_MS), []);
+        assert_eq!(expiring(NOW + 14 * DAY_MS - 1), [("certificates", Severity::Warning)]);
+        assert_eq!(expiring(NOW - 1), [("certificates", Severity::Problem)]);
+    }
+}

@@ -1,0 +1,149 @@
+//! Collects the facts for `kepler doctor`: what the cluster reports, and what this machine finds at each member's ports.
+
+use std::time::{Duration, SystemTime};
+
+use anyhow::Result;
+use futures::StreamExt as _;
+use kepler_protocol::api::{Cluster, Health, MemberInfo, NodeStatus, Status};
+use kepler_protocol::time::UnixMillis;
+use reqwest::tls::TlsInfo;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use crate::client::Client;
+use crate::exit::Failure;
+use crate::output::Output;
+
+/// How long a port may take to accept a connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a member may take to report. It asks all the others first.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(30);
+/// How many members are probed at once.
+const CONCURRENCY: usize = 8;
+
+/// Everything that the checks look at.
+pub struct Survey {
+    /// This machine's clock.
+    pub now: UnixMillis,
+    /// The cluster's health according to the node that was asked.
+    pub health: Health,
+    /// The members that have not left.
+    pub members: Vec<Member>,
+    /// The expiry of the certificate at each https address: those given, which may be proxies, and the members'.
+    pub certificates: Vec<(String, UnixMillis)>,
+}
+
+/// A member, as seen from this machine.
+pub struct Member {
+    pub info: MemberInfo,
+    /// The settings of its TCP ports that refuse this machine, with their numbers.
+    pub closed_ports: Vec<(&'static str, u16)>,
+    pub answer: Answer,
+}
+
+/// What came back from a member's own HTTP port.
+pub enum Answer {
+    Report(Box<Report>),
+    /// It refuses the token that the node asked accepts.
+    Unauthorized,
+    /// It could not be asked, for this reason.
+    None(String),
+}
+
+/// A member's own view.
+pub struct Report {
+    pub status: NodeStatus,
+    pub cluster: Cluster,
+    pub health: Health,
+}
+
+/// Asks the cluster, then each member.
+///
+/// # Errors
+/// As [`Client::send`], for the node that is asked first.
+pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
+    let Report { cluster, health, .. } = report(client).await?;
+    let now = SystemTime::now().into();
+    let infos: Vec<_> = cluster.members.into_iter().filter(|member| member.status != Status::Left).collect();
+    let bar = output.counter("members");
+    bar.set_length(infos.len() as u64);
+    let probes = futures::stream::iter(infos).map(|info| probe(client, info)).buffered(CONCURRENCY);
+    let members: Vec<Member> = probes.inspect(|_| bar.inc(1)).collect().await;
+    bar.finish_and_clear();
+
+    let given = (0..client.nodes.count()).map(|node| client.nodes.address_of(node).to_owned());
+    let mut urls: Vec<String> = given.filter(|url| url.starts_with("https:")).collect();
+    let probed = members.iter().filter(|member| is_probed(client, &member.info));
+    urls.extend(probed.map(|member| https_url(&member.info)));
+    urls.sort();
+    urls.dedup();
+    let expiries =
+        futures::stream::iter(urls).map(async |url| certificate_expiry(&url).await.map(|at| (url, at)));
+    let certificates = expiries.buffered(CONCURRENCY).filter_map(std::future::ready).collect().await;
+    Ok(Survey { now, health, members, certificates })
+}
+
+async fn report(client: &Client) -> Result<Report> {
+    let (status, cluster, health) =
+        futures::try_join!(client.json("/v1/status"), client.json("/v1/cluster"), client.json("/v1/health"))?;
+    Ok(Report { status, cluster, health })
+}
+
+/// A remote cluster's loopback address would lead to this machine instead.
+fn is_probed(client: &Client, member: &MemberInfo) -> bool {
+    client.nodes.is_local() || !member.addr.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
+}
+
+async fn probe(client: &Client, info: MemberInfo) -> Member {
+    if !is_probed(client, &info) {
+        let answer = Answer::None("it listens on the loopback address of another machine".to_owned());
+        return Member { info, closed_ports: Vec::new(), answer };
+    }
+    let mut closed_ports = Vec::new();
+    for (setting, port) in [("HTTP_PORT", info.http_port), ("TRANSFER_PORT", info.transfer_port)] {
+        if !matches!(
+            timeout(CONNECT_TIMEOUT, TcpStream::connect((info.addr.as_str(), port))).await,
+            Ok(Ok(_))
+        ) {
+            closed_ports.push((setting, port));
+        }
+    }
+    let ask = async { report(&client.at(&info.addr, info.http_port)?).await };
+    let answer = match timeout(REPORT_TIMEOUT, ask).await {
+        Ok(Ok(report)) if report.status.id == info.id => Answer::Report(Box::new(report)),
+        Ok(Ok(report)) => Answer::None(format!("{} answers at its address", report.status.id)),
+        Ok(Err(error)) => match error.downcast_ref() {
+            Some(Failure::Problem(problem)) if problem.status == 401 => Answer::Unauthorized,
+            Some(Failure::Unreachable { reason, .. } | Failure::Insecure { reason, .. }) => {
+                Answer::None(reason.clone())
+            }
+            _ => Answer::None(format!("{error:#}")),
+        },
+        Err(_) => Answer::None("it did not answer in time".to_owned()),
+    };
+    Member { info, closed_ports, answer }
+}
+
+fn https_url(MemberInfo { addr, http_port, .. }: &MemberInfo) -> String {
+    if addr.contains(':') {
+        format!("https://[{addr}]:{http_port}")
+    } else {
+        format!("https://{addr}:{http_port}")
+    }
+}
+
+/// When the certificate at `url` expires; `None` if nothing speaks https there.
+async fn certificate_expiry(url: &str) -> Option<UnixMillis> {
+    // An expired certificate has to be read too. The request carries no token, and only the date is used.
+    let builder = reqwest::Client::builder().tls_danger_accept_invalid_certs(true).tls_info(true);
+    let http = builder
+        .redirect(reqwest::redirect::Policy::none())
+        .no_proxy()
+        .timeout(CONNECT_TIMEOUT)
+        .build()
+        .ok()?;
+    let response = http.head(format!("{url}/healthz")).send().await.ok()?;
+    let der = response.extensions().get::<TlsInfo>()?.peer_certificate()?;
+    let (_, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
+    Some(UnixMillis(u64::try_from(certificate.validity().not_after.timestamp()).unwrap_or(0) * 1000))
+}
