@@ -164,6 +164,17 @@ async fn a_cluster_is_upgraded_node_by_node_under_load_and_loses_nothing() -> Re
         node.program = kepler_tests::cluster::binary("kepler-node");
         node.start()?;
         cluster.settle().await?;
+        // An upgraded node moves a file whether or not the others know atomic moves.
+        let node = &cluster.nodes[index];
+        node.put("from", "moved").await?;
+        let request = node.client().post(format!("{}/v1/move", node.url())).header("Kepler-Client", "test");
+        request.body(r#"{"from": "from", "to": "to"}"#).send().await?.error_for_status()?;
+        let other = &cluster.nodes[2];
+        ensure!(
+            other.get("to").await? == "moved"
+                && other.try_get("from").await?.status() == StatusCode::NOT_FOUND
+        );
+        node.client().delete(node.file_url("to")).send().await?.error_for_status()?;
         more(&format!("{} of three are upgraded, and all serve", index + 1)).await?;
     }
     let node = &cluster.nodes[0];

@@ -22,6 +22,7 @@ mod flags;
 mod formats;
 mod healing;
 mod hosts;
+mod interface;
 mod joins;
 mod logins;
 mod logs;
