@@ -47,8 +47,12 @@ const SEGMENT: &AsciiSet = &CONTROLS
     .add(b'|')
     .add(b'}');
 
-/// How long a node may be silent: in the middle of an answer, or while it should take an upload.
+/// How long a node may be silent, in the middle of an answer or while it should take an upload, unless it is moving data to or
+/// from other nodes.
 pub const SILENCE: Duration = Duration::from_secs(60);
+
+/// How long it may be silent in an answer even then: the data that it moves may be another client's.
+const LONGEST_SILENCE: Duration = Duration::from_secs(1_800);
 
 /// How long an unused connection is kept: a node closes it after 20 s, and who sends on it at that moment fails.
 const IDLE: Duration = Duration::from_secs(10);
@@ -96,9 +100,13 @@ impl Client {
                 .redirect(reqwest::redirect::Policy::none())
                 .no_proxy()
         };
-        let http = builder().read_timeout(SILENCE).build().context(trust.advice())?;
+        let http = builder().read_timeout(LONGEST_SILENCE).build().context(trust.advice())?;
         // A read timeout runs while a body is sent, and would end every upload that takes longer.
-        let upload = builder().build().context(trust.advice())?;
+        let upload = builder();
+        // By default the kernel ends a connection whose peer takes nothing for 30 s, as a node behind a slow link does.
+        #[cfg(target_os = "linux")]
+        let upload = upload.tcp_user_timeout(None);
+        let upload = upload.build().context(trust.advice())?;
         Ok(Self { http, upload, nodes, login: login.clone(), is_watchful: false, limiter: None })
     }
 
@@ -212,18 +220,22 @@ impl Client {
         let node = self.nodes.current();
         self.nodes.direct(&mut request, node);
         let changes = !request.method().is_safe();
-        let failure = match self.while_alive(node, http.execute(request)).await? {
+        let is_upload = request.body().is_some_and(|body| body.as_bytes().is_none());
+        let answer = self.while_alive(node, http.execute(request));
+        let answer = if is_upload { answer.await } else { self.unless_silent(node, answer).await };
+        let answer = match answer {
+            Ok(answer) => answer,
+            Err(Failure::Unreachable { url, reason, .. }) if changes => return Err(maybe_done(url, &reason)),
+            Err(failure) => return Err(failure),
+        };
+        let failure = match answer {
             Ok(mut response) if response.status().is_success() => {
                 response.extensions_mut().insert(AnsweredBy(node));
                 return Ok(response);
             }
             Ok(response) => self.problem(response).await,
             Err(error) => match self.unreachable(&error) {
-                Failure::Unreachable { url, reason, reached: true } if changes => {
-                    let reason =
-                        format!("{reason}, and what was asked may have been done: look before you repeat it");
-                    Failure::Unreachable { url, reason, reached: true }
-                }
+                Failure::Unreachable { url, reason, reached: true } if changes => maybe_done(url, &reason),
                 failure => failure,
             },
         };
@@ -389,6 +401,12 @@ impl Client {
     pub fn files<'a>(&'a self, prefix: &'a str) -> impl Stream<Item = Result<api::FileEntry>> + 'a {
         files(self.pages(prefix, None, false))
     }
+}
+
+/// The failure of a request that changes something and reached the node.
+fn maybe_done(url: String, reason: &str) -> Failure {
+    let reason = format!("{reason}, and what was asked may have been done: look before you repeat it");
+    Failure::Unreachable { url, reason, reached: true }
 }
 
 /// The files of a listing that comes in pages.

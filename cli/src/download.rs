@@ -325,9 +325,8 @@ async fn copy_named(
         pace(client, chunk.bytes()).await;
         bar.inc(written);
     } else {
-        let mut pieces = response.bytes_stream();
-        while let Some(piece) = pieces.next().await {
-            let piece = piece.map_err(|error| client.unreachable(&error))?;
+        let mut response = response;
+        while let Some(piece) = client.piece(&mut response).await? {
             target.write_all(&piece).context("write")?;
             written += piece.len() as u64;
             pace(client, &piece).await;

@@ -305,7 +305,7 @@ async fn attempt(
     let answer = async { client.parse(client.send(request.body(body)).await?).await };
     let receipt = tokio::select! {
         receipt = answer => receipt,
-        () = sending.stalled(SILENCE) => {
+        () = client.idle_after(node, || sending.stalled(SILENCE)) => {
             client.nodes.pass_over(node);
             Err(client.silent(&format!("it did nothing for {SILENCE:?}")).into())
         }

@@ -7,6 +7,7 @@
 mod connect;
 mod founding;
 mod inbound;
+mod link_metrics;
 mod measure;
 mod membership;
 mod secrets;

@@ -18,6 +18,7 @@ mod check;
 mod chunks;
 mod cluster;
 mod columns;
+mod commit_times;
 mod direct;
 mod disk_quota;
 mod error;
@@ -138,6 +139,8 @@ pub struct Meters {
     pub commits: Counter,
     /// Seconds that making a chunk's file or a transaction durable took.
     pub sync_seconds: Histogram,
+    /// How long the latest transactions took to commit.
+    pub commit_times: Arc<parking_lot::Mutex<commit_times::CommitTimes>>,
     /// Commits that are to find a full disk.
     #[cfg(test)]
     planted: Arc<AtomicU64>,
@@ -148,6 +151,7 @@ impl Default for Meters {
         Self {
             commits: Counter::default(),
             sync_seconds: Histogram::new(exponential_buckets(0.0001, 2.0, 18)),
+            commit_times: Arc::default(),
             #[cfg(test)]
             planted: Arc::default(),
         }

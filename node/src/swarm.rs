@@ -8,6 +8,7 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `limits` | every bound and deadline, the slots that keep them, and what is counted |
+//! | `links`, `backlog` | the measured link to each peer; short queues below Yamux |
 //! | `transport`, `tls`, `proof` | from a TCP socket to streams of a proved peer |
 //! | `connection` | who may connect, where members are, opening and serving streams |
 //! | `codec`, `transfer`, `calls`, `line` | what is said on a stream, both sides |
@@ -17,11 +18,12 @@
 //! - Only members of the current view that are not dead or left hold connections.
 //! - Nothing is allocated by a size that a peer declares; every size is checked first.
 //! - Every request is answered: with a result or with a typed refusal, never by a bare end of stream.
-//! - Every wait has a deadline.
+//! - Every wait ends: at a deadline, or for bulk data when it stops moving.
 //!
 //! libp2p's own request-response behaviour is deliberately absent: it cannot refuse a chunk before its
 //! bytes were sent, drops what exceeds its stream limit, and answers codec errors by closing.
 
+mod backlog;
 mod calls;
 mod codec;
 mod connection;
@@ -29,6 +31,7 @@ mod driver;
 mod handle;
 mod limits;
 mod line;
+mod links;
 mod proof;
 mod tls;
 mod transfer;
@@ -52,6 +55,7 @@ pub use driver::{Config, StartError, start};
 pub use handle::Handle;
 pub use kepler_protocol::roster::council::Peer;
 pub use limits::{Limits, Stats};
+pub use links::{Link, Links, Ticket};
 pub use transfer::{MAX_DOTS, MAX_IDS, MAX_PACK_BYTES, MAX_PACKED};
 
 /// The largest body of a call and of its answer, in bytes.

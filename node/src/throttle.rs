@@ -94,6 +94,11 @@ impl Throttle {
         Bandwidth { cap_bytes_per_second: *self.inner.cap.borrow(), used_bytes_per_second: recent.sum() }
     }
 
+    /// The cap, in bytes a second.
+    pub fn cap(&self) -> u64 {
+        *self.inner.cap.borrow()
+    }
+
     /// Changes the cap; at least [`MIN_CAP`].
     pub fn set_cap(&self, cap: u64) {
         let mut machine = self.inner.machine.lock();

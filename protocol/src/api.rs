@@ -6,6 +6,7 @@ mod access;
 mod cluster;
 mod events;
 mod host;
+mod link;
 mod operations;
 mod writing;
 
@@ -22,6 +23,7 @@ pub use access::*;
 pub use cluster::*;
 pub use events::*;
 pub use host::*;
+pub use link::*;
 pub use operations::*;
 pub use writing::*;
 

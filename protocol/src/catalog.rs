@@ -119,6 +119,8 @@ pub struct Catalog {
     audit: audit::Auditor,
     /// Members that the view does not rule out, where there is a view.
     reachable: Option<BTreeSet<NodeId>>,
+    /// Members that a write does not wait for once it has its majority.
+    lagging: BTreeSet<NodeId>,
     /// Whether this node may vote, as the electorate said last.
     standing: Result<(), String>,
     /// No write begins here any more.
@@ -159,6 +161,7 @@ impl Catalog {
             collect: collect::Collector::new(now),
             audit: audit::Auditor::new(now + config.audit_interval),
             reachable: None,
+            lagging: BTreeSet::new(),
             standing: Ok(()),
             closed: false,
             undone: BTreeSet::new(),
@@ -263,6 +266,11 @@ impl Catalog {
             self.ask_again(step, &returned)?;
         }
         Ok(())
+    }
+
+    /// These members are regularly late. They are still sent every version, and still count where they are needed.
+    pub fn handle_lagging(&mut self, members: BTreeSet<NodeId>) {
+        self.lagging = members;
     }
 
     /// The roster, its floor or this node's standing changed: standing reservations are void if the

@@ -305,6 +305,12 @@ fn work(nodes: &[NodeHealth], health: &Health, findings: &mut Findings) {
     let full = " is full: files and copies are refused there. Delete files, or add nodes";
     degraded_on(|n| n.room_left.is_some(), "the disk of", full);
     degraded_on(|n| n.scrub.paused, "scrubbing is paused on", ": kepler scrub --resume --all");
+    for (id, millis) in nodes.iter().filter_map(|n| Some((n.node, n.slow_commit_ms?))) {
+        let reason = format!(
+            "the disk of {id} is slow: a commit takes {millis} ms. Check the disk and what else uses it"
+        );
+        findings.0.push((HealthStatus::Degraded, reason, Some(id)));
+    }
     if health.moving > 0 {
         let (chunks, bytes) = (count(health.moving, "chunk"), health.moving_bytes);
         let are = verb(health.moving, "is", "are");

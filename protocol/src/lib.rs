@@ -25,6 +25,7 @@
 //! | [`hint`] | where an owed copy goes when owners change |
 //! | [`replicator`] | what to send, fetch, vouch for, delete and re-hash, so that copies are where they belong |
 //! | [`recent`] | what a node remembers of the last hour, for people |
+//! | [`link`] | what is measured of the link to a peer: windows, frame sizes, hedged reads, lagging peers |
 //! | [`throttle`] | when how many bytes of background traffic may pass |
 //! | [`quorum`] | when enough replicas have acknowledged, and whom to try instead |
 //! | [`upload`] | what a write has left to do, from its first chunk to its end |
@@ -47,6 +48,7 @@ pub mod health;
 pub mod hint;
 pub mod identity;
 pub mod level;
+pub mod link;
 pub mod lock;
 pub mod manifest;
 pub mod name;

@@ -42,6 +42,8 @@ pub enum Bug {
     CountRepeats,
     /// Answers one acknowledgement early.
     AckOneShort,
+    /// Ignores the progress of transfers, so that a slow link fails a write.
+    FixedDeadline,
     // In the council.
     /// A restarted node does not wait for any answer before it takes its database for the latest.
     ReadyWithoutNonces,

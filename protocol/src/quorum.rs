@@ -1,9 +1,10 @@
-//! When enough replicas have a chunk, and whom to try instead of one that does not answer.
+//! When enough replicas have a chunk, and which node to try instead of one that does not answer.
 //!
 //! A [`Placement`] leads one chunk (or manifest node) to the durability its writer asked for. Its
 //! invariants: success is reported only with acknowledgements of as many *distinct* nodes as the
-//! durability needs; it ends within its deadline; every owner that has not acknowledged by then is
-//! owed the chunk. Deliberately absent: the queue that pays what is owed, and the votes on names.
+//! durability needs; it fails when the transfers that it needs have stalled for its deadline, never because they
+//! are slow; every owner that has not acknowledged at the end is owed the chunk. Deliberately absent: the queue that
+//! delivers what is owed, and the votes on names.
 //!
 //! Writing to the nodes beyond the owners where owners do not answer is the sloppy quorum of Dynamo
 //! (DeCandia et al., 2007, section 4.6). It is sound here because chunks are immutable.
@@ -21,8 +22,12 @@ use crate::view::{self, View};
 /// Nodes beyond the owners that may take over for those that do not answer.
 const FALLBACKS: usize = 8;
 
-/// How long a node may take before the next one clockwise is tried beside it.
+/// How long a transfer may make no progress before the next node clockwise is tried beside it.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A straggler that keeps receiving is waited for this many times as long as the majority took. Peers that share an uplink
+/// end within that; a much slower one must not set the pace of the write.
+const STRAGGLER_PATIENCE: u32 = 2;
 
 /// How often a node that failed is tried again where no other is left to try.
 const RETRIES: u32 = 2;
@@ -39,14 +44,14 @@ pub struct Config {
     pub wanted: usize,
     /// The least number of copies that is a majority of N; at least 1.
     pub majority: usize,
-    /// How long a straggler is waited for once a majority has the chunk (`ACK_GRACE_MS`).
+    /// How long a straggler without progress is waited for once a majority has the chunk (`ACK_GRACE_MS`).
     pub ack_grace: Duration,
-    /// How long the whole may take.
+    /// How long the placement may go without the progress that it needs.
     pub deadline: Duration,
 }
 
 impl Config {
-    /// The defaults: a grace of 500 ms, 10 s in all.
+    /// The defaults: a grace of 500 ms, a deadline of 10 s.
     pub fn new(durability: Durability, wanted: usize) -> Self {
         let wanted = wanted.max(1);
         Self {
@@ -58,8 +63,8 @@ impl Config {
         }
     }
 
-    /// The defaults for a chunk that is written now. Whoever asks for all copies waits until those who leave are gone; else
-    /// those who stay are enough.
+    /// The defaults for a chunk that is written now. `all` counts leaving members until they are gone; otherwise
+    /// the members that stay are enough.
     pub fn of(durability: Durability, roster: &Roster, view: &View) -> Self {
         let wanted = match durability {
             Durability::All => roster.replicas(),
@@ -84,13 +89,13 @@ impl Config {
     }
 }
 
-/// Whom to try to place the chunk of `key` on, in order: the `wanted` owners by the view's ring, a few
+/// The nodes to try for the chunk of `key`, in order: the `wanted` owners by the view's ring, a few
 /// fallbacks clockwise, and, where the ring is smaller than the roster asks, those of the roster's
 /// owners that are reachable though not on the ring yet.
 ///
 /// The last are members that were just admitted: the roster counts them from its adoption on, the
 /// ring only once they are ready. They can hold a chunk before they can vote, and without them no
-/// write would succeed in between. Who leaves takes none, unless all do.
+/// write would succeed in between. A leaving member takes none, unless all are leaving.
 pub fn candidates(view: &View, key: u64, wanted: usize, owners: &[NodeId]) -> Vec<NodeId> {
     let mut candidates = view.ring().candidates(key, wanted, wanted + FALLBACKS);
     if candidates.len() < wanted {
@@ -111,7 +116,7 @@ pub fn candidates(view: &View, key: u64, wanted: usize, owners: &[NodeId]) -> Ve
 pub enum Outcome {
     /// The chunk has its durability.
     Done {
-        /// Who has it durably, in the order of the acknowledgements: where a copy can be had.
+        /// The nodes that have it durably, in the order of the acknowledgements: where a copy can be had.
         acked: Vec<NodeId>,
         /// Owners that have not acknowledged, dead ones included: queue the chunk for them.
         owed: Vec<NodeId>,
@@ -128,7 +133,8 @@ pub enum Outcome {
 /// The way of one chunk to its durability.
 ///
 /// Drive it so: send the chunk to every [`Placement::poll_transmit`], report what becomes of it
-/// with [`Placement::handle_ack`] and [`Placement::handle_failure`], call
+/// with [`Placement::handle_ack`] and [`Placement::handle_failure`], report the latest progress with
+/// [`Placement::handle_progress`] before each of these calls, and call
 /// [`Placement::handle_timeout`] at [`Placement::poll_timeout`], until there is an
 /// [`Placement::outcome`]. Transfers still under way then may go on: what they report changes nothing.
 #[derive(Clone, Debug)]
@@ -136,15 +142,15 @@ pub struct Placement {
     config: Config,
     /// The owners by the roster's ring.
     owners: Vec<NodeId>,
-    /// Whom to try next: owners by the view's ring, then the others clockwise.
+    /// The nodes to try next: owners by the view's ring, then the others clockwise.
     candidates: VecDeque<NodeId>,
     /// Everyone tried.
     attempts: BTreeMap<NodeId, Attempt>,
     /// In the order in which they came; distinct, but for a planted fault.
     acked: Vec<NodeId>,
-    deadline: Instant,
-    /// When stragglers are no longer waited for; set by the majority.
-    grace_until: Option<Instant>,
+    started: Instant,
+    /// When enough nodes had acknowledged.
+    enough_at: Option<Instant>,
     transmits: VecDeque<NodeId>,
     outcome: Option<Outcome>,
 }
@@ -153,6 +159,10 @@ pub struct Placement {
 struct Attempt {
     state: State,
     failures: u32,
+    /// When bytes last moved to the node; the start of the placement if none have.
+    moved: Instant,
+    /// The node is not waited for once there are enough acknowledgements.
+    is_lagging: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -192,8 +202,8 @@ impl Placement {
             candidates,
             attempts: BTreeMap::new(),
             acked: Vec::new(),
-            deadline: now + config.deadline,
-            grace_until: None,
+            started: now,
+            enough_at: None,
             transmits: VecDeque::new(),
             outcome: None,
         };
@@ -201,14 +211,41 @@ impl Placement {
         placement
     }
 
-    /// To whom to send the chunk next, this node included.
+    /// The node to send the chunk to next, this node included.
     pub fn poll_transmit(&mut self) -> Option<NodeId> {
         self.transmits.pop_front()
     }
 
+    /// Bytes moved on the link to `node` at the instant `at`: of this chunk, or of those that it is queued behind.
+    pub fn handle_progress(&mut self, at: Instant, node: NodeId) {
+        let Some(attempt) = self.attempts.get_mut(&node) else { return };
+        if at <= attempt.moved || Bug::FixedDeadline.is_planted() {
+            return;
+        }
+        attempt.state = match attempt.state {
+            State::Waiting(until) => State::Waiting(until.max(at + ATTEMPT_TIMEOUT)),
+            State::Slow => State::Waiting(at + ATTEMPT_TIMEOUT),
+            State::Failed(_) | State::Acked => return,
+        };
+        attempt.moved = at;
+    }
+
+    /// `node`, which was just sent the chunk, is regularly late: it is waited for only if its copy is needed.
+    pub fn handle_lagging(&mut self, node: NodeId) {
+        if let Some(attempt) = self.attempts.get_mut(&node) {
+            attempt.is_lagging = true;
+        }
+    }
+
+    /// The latest instant until which a straggler is waited for, once there are enough acknowledgements.
+    pub fn stragglers_due(&self) -> Option<Instant> {
+        let patience = |at: Instant| self.config.ack_grace.max(at.since(self.started) * STRAGGLER_PATIENCE);
+        self.enough_at.map(|at| at + patience(at))
+    }
+
     /// `node` has the chunk, synced to its disk.
     pub fn handle_ack(&mut self, now: Instant, node: NodeId) {
-        // Whoever was never asked has promised nothing.
+        // A node that was never asked has promised nothing.
         let Some(attempt) = self.attempts.get_mut(&node) else { return };
         if attempt.state == State::Acked && !Bug::CountRepeats.is_planted() {
             return;
@@ -226,7 +263,7 @@ impl Placement {
         }
         let pause = RETRY_AFTER * (1 << attempt.failures);
         let retry_at = (attempt.failures < RETRIES).then(|| now + pause);
-        *attempt = Attempt { state: State::Failed(retry_at), failures: attempt.failures + 1 };
+        *attempt = Attempt { state: State::Failed(retry_at), failures: attempt.failures + 1, ..*attempt };
         self.decide(now);
     }
 
@@ -252,7 +289,7 @@ impl Placement {
             State::Failed(retry_at) if wants_more => retry_at,
             _ => None,
         });
-        attempts.chain(self.grace_until).chain([self.deadline]).min()
+        attempts.chain(self.grace_end()).chain([self.deadline()]).min()
     }
 
     /// How it ended, once it has. It does not change any more then.
@@ -274,7 +311,8 @@ impl Placement {
             let next = self.candidates.pop_front().or_else(|| self.due_retry(now));
             let Some(node) = next else { break };
             let until = now + ATTEMPT_TIMEOUT;
-            let attempt = self.attempts.entry(node).or_insert(Attempt { state: State::Slow, failures: 0 });
+            let first = Attempt { state: State::Slow, failures: 0, moved: self.started, is_lagging: false };
+            let attempt = self.attempts.entry(node).or_insert(first);
             attempt.state = State::Waiting(until);
             self.transmits.push_back(node);
         }
@@ -285,23 +323,49 @@ impl Placement {
     fn verdict(&mut self, now: Instant) -> Option<Outcome> {
         let needed = self.config.needed() - usize::from(Bug::AckOneShort.is_planted());
         let enough = self.acked.len() >= needed;
-        if enough && self.grace_until.is_none() {
-            self.grace_until = Some(now + self.config.ack_grace);
+        if enough {
+            self.enough_at.get_or_insert(now);
         }
-        let in_time = now < self.deadline && self.grace_until.is_none_or(|until| now < until);
+        let deadline = self.deadline();
+        let in_time = now < deadline && self.grace_end().is_none_or(|end| now < end);
         let nobody_left = self.in_flight() == 0 && self.candidates.is_empty();
-        // As many as are wanted, or everybody who answers.
-        let settled = self.acked.len() >= self.config.copies() || nobody_left;
+        let only_laggards =
+            self.awaited().next().is_none() && (self.candidates.is_empty() || !self.wants_more());
+        // As many as are wanted, or every node that answers promptly.
+        let settled = self.acked.len() >= self.config.copies() || only_laggards;
         if enough && (settled || !in_time) {
             let acked: BTreeSet<&NodeId> = self.acked.iter().collect();
             let owed = self.owners.iter().filter(|owner| !acked.contains(owner)).copied().collect();
             return Some(Outcome::Done { acked: self.acked.clone(), owed });
         }
         let hopeless = nobody_left && self.acked.len() + self.hopes() < needed;
-        if !enough && (now >= self.deadline || hopeless) {
+        if !enough && (now >= deadline || hopeless) {
             return Some(Outcome::Failed { answered: self.acked.len(), needed: self.config.needed() });
         }
         None
+    }
+
+    /// When fewer transfers than are still needed will have moved within the configured deadline. So a transfer that moves
+    /// does not hide another one that is needed too and has stalled.
+    fn deadline(&self) -> Instant {
+        let open = self.attempts.values().filter(|attempt| attempt.state != State::Acked);
+        let mut moved: Vec<Instant> = open.map(|attempt| attempt.moved).collect();
+        moved.sort_unstable_by(|a, b| b.cmp(a));
+        let lacking = self.config.needed().saturating_sub(self.acked.len()).max(1);
+        *moved.get(lacking - 1).unwrap_or(&self.started) + self.config.deadline
+    }
+
+    /// When stragglers are no longer waited for, once there are enough acknowledgements.
+    fn grace_end(&self) -> Option<Instant> {
+        let last = self.awaited().map(|attempt| attempt.moved).fold(self.enough_at?, Instant::max);
+        self.stragglers_due().min(Some(last + self.config.ack_grace))
+    }
+
+    /// The attempts that are waited for even when there are enough acknowledgements.
+    fn awaited(&self) -> impl Iterator<Item = &Attempt> {
+        self.attempts
+            .values()
+            .filter(|attempt| matches!(attempt.state, State::Waiting(_)) && !attempt.is_lagging)
     }
 
     /// Whether fewer copies are made or under way than the placement tries to make.

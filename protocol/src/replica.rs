@@ -123,6 +123,7 @@ impl Replica {
                 let step = &mut Step { storage, now, electorate: &self.council.electorate() };
                 self.catalog.handle_reachable(step, here)?;
             }
+            Input::Lagging(members) => self.catalog.handle_lagging(members),
             Input::Announced { from, announcement } => {
                 let Announcement { seen_digest, database, mark, roster } = announcement;
                 self.council.handle_announcement(storage, now, from, roster, database, mark)?;

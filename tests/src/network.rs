@@ -179,6 +179,33 @@ impl Network {
         self.change(|faults| faults.loss = percent)
     }
 
+    /// Limits what a host sends to the other hosts to so many Mbit/s, behind a queue of 100 ms, as a home's router does. What
+    /// it sends to the machine that runs the test is not limited. [`Network::heal`] leaves the limit in place.
+    pub fn limit_uplink(&self, host: usize, megabits: u32) -> Result<()> {
+        let (namespace, outside) = (self.namespace(host), self.outside());
+        // Segments of one packet, as on a wire. The test is reached by a second link, which has no queue.
+        let hub = self.hub();
+        if run("ip", &["-n", &namespace, "link", "show", "eth1"], "").is_err() {
+            let lines = format!(
+                "link add side{host} type veth peer name eth1 netns {namespace}\n\
+                 link set side{host} master bridge up\n"
+            );
+            run("ip", &["-n", &hub, "-batch", "-"], &lines)?;
+            let lines =
+                format!("link set eth0 gso_max_segs 1\nlink set eth1 up\nroute add {outside}/32 dev eth1\n");
+            run("ip", &["-n", &namespace, "-batch", "-"], &lines)?;
+        }
+        let line = format!("qdisc replace dev eth0 root tbf rate {megabits}mbit burst 32k latency 100ms\n");
+        run("tc", &["-n", &namespace, "-batch", "-"], &line).map(drop)
+    }
+
+    /// Bytes that a host has sent over its limited uplink, headers included.
+    pub fn uplink_bytes(&self, host: usize) -> Result<u64> {
+        let json = run("ip", &["-n", &self.namespace(host), "-s", "-j", "link", "show", "eth0"], "")?;
+        let links: serde_json::Value = serde_json::from_str(&json)?;
+        links[0]["stats64"]["tx"]["bytes"].as_u64().context("ip shows no counter of bytes")
+    }
+
     /// Everybody hears everybody, and nothing is lost.
     pub fn heal(&self) -> Result<()> {
         self.change(|faults| *faults = Faults::default())

@@ -61,8 +61,13 @@ impl Client {
         Ok(())
     }
 
-    async fn piece(&self, response: &mut Response) -> Result<Option<Bytes>, Failure> {
+    /// The next bytes of an answer; `None` at its end.
+    ///
+    /// # Errors
+    /// The answer broke off, or the node fell silent.
+    pub async fn piece(&self, response: &mut Response) -> Result<Option<Bytes>, Failure> {
         let node = response.extensions().get().map_or_else(|| self.nodes.current(), |AnsweredBy(node)| *node);
-        self.while_alive(node, response.chunk()).await?.map_err(|error| self.unreachable(&error))
+        let piece = self.unless_silent(node, self.while_alive(node, response.chunk())).await?;
+        piece.map_err(|error| self.unreachable(&error))
     }
 }

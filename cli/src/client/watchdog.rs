@@ -5,8 +5,10 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use kepler_protocol::api::NodeStatus;
+use reqwest::Method;
 
-use super::Client;
+use super::{Client, SILENCE};
 use crate::exit::Failure;
 
 /// Between two probes of a node that keeps somebody waiting.
@@ -27,6 +29,49 @@ impl Client {
     /// As [`Client::new`].
     pub fn watchful(&self) -> Result<Self> {
         Ok(Self { is_watchful: self.nodes.count() > 1, nodes: self.nodes.clone(), ..Self::new(&self.login)? })
+    }
+
+    /// Ends once `silence` has ended and the node has no transfer under way. A node behind a slow link can take minutes for
+    /// one chunk, and ends transfers that stall by itself.
+    pub async fn idle_after<F: Future<Output = ()>>(&self, node: usize, silence: impl Fn() -> F) {
+        loop {
+            silence().await;
+            if !self.is_transferring(node).await {
+                return;
+            }
+            tokio::time::sleep(PROBE).await;
+        }
+    }
+
+    /// Waits for something from a node, unless that is silent for [`SILENCE`] and idle.
+    pub(super) async fn unless_silent<T>(
+        &self,
+        node: usize,
+        awaited: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        tokio::select! {
+            biased;
+            done = awaited => done,
+            () = self.idle_after(node, || tokio::time::sleep(SILENCE)) => {
+                self.nodes.pass_over(node);
+                Err(self.silent(&format!("it sent nothing for {SILENCE:?}")))
+            }
+        }
+    }
+
+    /// Asked twice, because the first look may fall between two transfers.
+    async fn is_transferring(&self, node: usize) -> bool {
+        let transfers = async || {
+            let mut request = self.request(Method::GET, "/v1/status").timeout(PROBE).build().ok()?;
+            self.nodes.direct(&mut request, node);
+            let status: NodeStatus = self.http.execute(request).await.ok()?.json().await.ok()?;
+            Some(status.transfers)
+        };
+        match transfers().await {
+            Some(0) => tokio::time::sleep(BETWEEN).await,
+            other => return other.is_some(),
+        }
+        transfers().await.is_some_and(|transfers| transfers > 0)
     }
 
     /// Waits for something from a node, as long as that answers probes.

@@ -26,9 +26,19 @@ pub async fn status(client: &Client, output: &Output) -> Result<()> {
         }
         let rows = cluster.members.iter().map(|m| {
             let share = format!("{:.1} %", m.share * 100.0);
-            [m.id.to_string(), word(&m.status), share, size(m.used), m.version.clone()]
+            let [round_trip, send, receive] = m.link.unwrap_or_default().columns();
+            [
+                m.id.to_string(),
+                word(&m.status),
+                share,
+                size(m.used),
+                m.version.clone(),
+                round_trip,
+                send,
+                receive,
+            ]
         });
-        text.push_str(&table(["NODE", "STATE", "SHARE", "USED", "VERSION"], rows));
+        text.push_str(&table(["NODE", "STATE", "SHARE", "USED", "VERSION", "RTT", "SEND", "RECEIVE"], rows));
         text
     })
 }

@@ -218,6 +218,13 @@ impl From<WriteError> for Failure {
             WriteError::NoQuorum { answered, needed } => {
                 Self::no_quorum(answered, needed, "nothing was changed")
             }
+            WriteError::Stalled { answered, needed, links } => {
+                warn!(answered, needed, links, "a write stalled");
+                let detail = format!(
+                    "{links}; nothing was changed: check the network and those nodes, then try again"
+                );
+                Self::unavailable("no-quorum", detail, RETRY_SOON).counts(answered, needed)
+            }
             WriteError::Unknown { version, answered, needed } => {
                 warn!(%version, answered, needed, "the outcome of a write is unknown");
                 let detail = format!(

@@ -7,6 +7,7 @@ use kepler_protocol::node_id::NodeId;
 use kepler_protocol::swim;
 use kepler_protocol::wire::Load;
 
+use super::link_metrics::LinkMetrics;
 use crate::replication::Handles;
 use crate::replication::catalog::CatalogHandle;
 use crate::service::Service;
@@ -33,6 +34,7 @@ pub(super) async fn loads(handles: Handles, service: Service) {
         }
         let now = view.borrow().clone();
         service.forget_strangers(&now);
+        swarm.links().retain(|node| now.member(node).is_some());
         let reachable = now.members().filter(|m| m.state.is_reachable() && m.id != me).map(|m| m.id);
         let asked = following(reachable.collect(), last, LOADS_AT_ONCE);
         last = asked.last().copied().unwrap_or(last);
@@ -41,6 +43,8 @@ pub(super) async fn loads(handles: Handles, service: Service) {
             let load = answer.ok().and_then(|body| minicbor::decode::<Load>(&body).ok());
             if load.is_some() {
                 service.heard_from(node, load);
+                // Measures the round trip.
+                swarm.ping(node, LOAD_WITHIN).await;
             }
         }))
         .await;
@@ -64,6 +68,7 @@ pub(super) async fn gauges(handles: Handles, catalog: CatalogHandle) {
     let Handles { store, gossip, swarm, roster_status, metrics, tasks, .. } = handles;
     // What the gossip thread had dropped when it was last asked.
     let mut dropped = 0;
+    let links = LinkMetrics::register(&metrics);
     loop {
         if let Ok(usage) = store.usage().await {
             metrics.disk.set(usage.chunks, usage.bytes, usage.free);
@@ -84,6 +89,7 @@ pub(super) async fn gauges(handles: Handles, catalog: CatalogHandle) {
             metrics.membership.datagrams_dropped.inc_by(total.saturating_sub(dropped));
             dropped = total;
         }
+        links.set(swarm.links());
         let stats = swarm.stats();
         metrics.transfers.in_flight.set(i64::try_from(stats.in_flight).unwrap_or(i64::MAX));
         if let Some(suite) = stats.cipher_suite {

@@ -1,46 +1,43 @@
 //! Chunks by name: placing them on their owners and fetching them from wherever they are.
 //!
-//! Whom to try and when enough have acknowledged is decided by [`Placement`]; this file carries
-//! it out. Every byte that leaves here is verified against its id.
+//! This file holds what the parts share: `place` writes, `fetch` reads, `background` repairs. Every byte that leaves here is verified against its id.
 
 mod background;
 mod fetch;
+mod place;
 mod refer;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures::StreamExt as _;
-use futures::future::{Either, join_all};
-use futures::stream::FuturesUnordered;
-use kepler_protocol::api::{self, Durability};
-use kepler_protocol::chunk::{Chunk, ChunkId};
+use futures::future::join_all;
+use kepler_protocol::api;
+use kepler_protocol::chunk::{Chunk, ChunkId, SMALL_BYTES};
 use kepler_protocol::node_id::NodeId;
-use kepler_protocol::quorum::{self, Placement};
 use kepler_protocol::time::Instant;
-use kepler_protocol::version::Dot;
 use kepler_protocol::view::View;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
-use tokio_util::task::AbortOnDropHandle;
-use tracing::debug;
 
 use super::{Budget, Handles};
 use crate::store;
-use crate::swarm::{PeerError, Refusal};
+use crate::swarm::PeerError;
 use crate::telemetry::{Direction, Purpose};
 
-/// Within this a placement has succeeded or is refused.
+/// A placement is refused when it has made no progress for this long.
 pub const PLACEMENT_DEADLINE: Duration = Duration::from_secs(9);
 
 /// Bytes of chunks that uploads have under way at once, over all clients.
 const UPLOAD_BYTES: usize = 32 << 20;
 
+/// The same of small chunks, which must not wait behind large ones on a slow link.
+const SMALL_UPLOAD_BYTES: usize = 8 << 20;
+
 /// Bytes of chunks held for readers, over all clients: what each is given now, and what is fetched ahead.
 const READING_BYTES: usize = 64 << 20;
 
-/// Bytes of pieces on their way to clients, over all of them; whoever has no share goes on with small ones.
+/// Bytes of pieces on their way to clients, over all of them; a download without a share goes on with small ones.
 const PIECES_BYTES: usize = 64 << 20;
 
 /// Bytes of chunks still on their way to stragglers after the answer was given.
@@ -58,9 +55,6 @@ const UNKNOWN_BYTES: usize = 4 << 20;
 /// Repairs that readers queue at the same time; further ones are left to the next reader.
 const REPAIRS_AT_ONCE: usize = 64;
 
-/// How long a straggler is sent to after the answer; the queue owes it the chunk in any case.
-const STRAGGLE_FOR: Duration = Duration::from_secs(10);
-
 /// Why a chunk did not reach its durability.
 #[derive(Debug, thiserror::Error)]
 pub enum PlaceError {
@@ -74,6 +68,16 @@ pub enum PlaceError {
         answered: usize,
         /// How many were needed.
         needed: usize,
+    },
+    /// Too few nodes acknowledged it because transfers to members that are alive stopped half-way.
+    #[error("{links}")]
+    Stalled {
+        /// How many acknowledged.
+        answered: usize,
+        /// How many were needed.
+        needed: usize,
+        /// Which links stalled and how fast they were, for people.
+        links: String,
     },
     /// There were enough nodes, but their disks are full, or they hold all that they offer.
     #[error("the nodes that should store it have no room")]
@@ -105,10 +109,12 @@ pub struct Unavailable {
 pub struct Placed {
     /// The chunk.
     pub id: ChunkId,
-    /// Who holds it durably.
+    /// The nodes that hold it durably.
     pub acked: Vec<NodeId>,
-    /// Owners who do not, yet.
+    /// Owners that do not, yet.
     pub owed: Vec<NodeId>,
+    /// When a transfer for it last made progress, by the store's clock.
+    pub progressed: Option<Instant>,
 }
 
 /// What is to be placed: bytes in hand, or a chunk that somebody should hold already.
@@ -140,9 +146,12 @@ struct Shared {
     ack_grace: Duration,
     /// What a chunk counts for in a budget that is not here.
     unknown_bytes: usize,
-    /// Smoothed seconds that fetches from each member took.
-    latency: Mutex<BTreeMap<NodeId, f64>>,
+    /// Held while a read chooses its replica and queues there, so that concurrent reads see each other.
+    choosing: Mutex<()>,
+    /// See [`Chunks::sending`].
+    sending: Mutex<BTreeMap<(NodeId, ChunkId), Weak<tokio::sync::Mutex<()>>>>,
     uploads: Budget,
+    small_uploads: Budget,
     reading: Budget,
     pieces: Budget,
     stragglers: Budget,
@@ -157,7 +166,9 @@ impl Chunks {
         let shared = Shared {
             ack_grace,
             unknown_bytes: chunk_bytes.max(UNKNOWN_BYTES),
-            latency: Mutex::default(),
+            choosing: Mutex::default(),
+            sending: Mutex::default(),
+            small_uploads: Budget::new(SMALL_UPLOAD_BYTES),
             uploads: Budget::new(UPLOAD_BYTES),
             reading: Budget::new(READING_BYTES),
             pieces: Budget::new(PIECES_BYTES),
@@ -173,9 +184,9 @@ impl Chunks {
         self.handles.view.borrow().clone()
     }
 
-    /// What uploads share.
-    pub fn uploads(&self) -> &Budget {
-        &self.shared.uploads
+    /// What uploaded chunks of this size share.
+    pub fn uploads(&self, bytes: usize) -> &Budget {
+        if bytes <= SMALL_BYTES { &self.shared.small_uploads } else { &self.shared.uploads }
     }
 
     /// What chunks that are held for readers share.
@@ -193,134 +204,14 @@ impl Chunks {
         self.handles.me
     }
 
-    /// Brings a chunk to its owners under `dot`, as `durability` asks, within `within` and
-    /// [`PLACEMENT_DEADLINE`].
-    ///
-    /// Copies to peers that are still under way then are given up if it failed, and go on for a
-    /// while if it succeeded and there is memory for them. A copy to this node's disk goes on in any
-    /// case: cut off, it would leave a file without its row.
-    ///
-    /// # Errors
-    /// [`PlaceError::NoQuorum`] if too few acknowledged in time, [`PlaceError::NoRoom`] if the others were full, or what
-    /// made this node's own copy fail if that is why.
-    pub async fn place(
-        &self,
-        source: Source,
-        dot: Dot,
-        durability: Durability,
-        within: Duration,
-    ) -> Result<Placed, PlaceError> {
-        let id = source.id();
-        let Handles { me, store, swarm, tasks, .. } = &self.handles;
-        swarm.throttle().serves_client();
-        let roster_status = self.handles.roster_status.borrow().clone();
-        let roster = roster_status.roster().ok_or_else(|| PlaceError::NotReady(roster_status.reason()))?;
-        let view = self.view();
-        let config = quorum::Config {
-            ack_grace: self.shared.ack_grace,
-            deadline: within.min(PLACEMENT_DEADLINE),
-            ..quorum::Config::of(durability, roster, &view)
-        };
-        let owners = roster_status.owners(id.key());
-        let candidates = quorum::candidates(&view, id.key(), config.wanted, &owners);
-        let mut machine = Placement::new(store.now(), config, candidates, owners, *me);
-        let mut attempts = FuturesUnordered::new();
-        let (mut local_failure, mut full) = (None, BTreeSet::new());
-        loop {
-            while let Some(target) = machine.poll_transmit() {
-                let (chunks, source) = (self.clone(), source.clone());
-                let copy = tasks.spawn(async move { chunks.copy_to(target, source, dot).await });
-                // A copy to a peer is given up with whoever waits for it.
-                let copy = match target == *me {
-                    true => Either::Left(copy),
-                    false => Either::Right(AbortOnDropHandle::new(copy)),
-                };
-                attempts.push(async move { (target, copy.await) });
-            }
-            match machine.outcome() {
-                Some(quorum::Outcome::Done { acked, owed }) => {
-                    if let Source::Chunk(chunk) = &source {
-                        self.spare(attempts, chunk.bytes().len());
-                    }
-                    return Ok(Placed { id, acked: acked.clone(), owed: owed.clone() });
-                }
-                Some(quorum::Outcome::Failed { answered, needed }) => {
-                    let (answered, needed) = (*answered, *needed);
-                    return Err(match local_failure {
-                        Some(error) => error,
-                        None if answered + full.len() >= needed => PlaceError::NoRoom,
-                        None => PlaceError::NoQuorum { answered, needed },
-                    });
-                }
-                None => {}
-            }
-            let timer = machine.poll_timeout().map_or(PLACEMENT_DEADLINE, |at| at - store.now());
-            tokio::select! {
-                Some((target, result)) = attempts.next() => {
-                    let now = store.now();
-                    match result {
-                        Ok(Ok(())) => machine.handle_ack(now, target),
-                        Ok(Err(error)) => {
-                            debug!(peer = %target, chunk = %id, %error, "a copy failed");
-                            if target == *me {
-                                local_failure = Some(error);
-                            } else if matches!(
-                                error,
-                                PlaceError::Transfer(PeerError::Refused(Refusal::DiskFull))
-                            ) {
-                                full.insert(target);
-                            }
-                            machine.handle_failure(now, target);
-                        }
-                        Err(_) => machine.handle_failure(now, target),
-                    }
-                }
-                () = tokio::time::sleep(timer) => machine.handle_timeout(store.now()),
-            }
-        }
-    }
-
-    /// Lets copies to stragglers go on, as far as memory allows; the rest is for the queue alone.
-    fn spare<T: Send + 'static>(
-        &self,
-        mut attempts: FuturesUnordered<impl Future<Output = T> + Send + 'static>,
-        bytes: usize,
-    ) {
-        if attempts.is_empty() {
-            return;
-        }
-        let Some(share) = self.shared.stragglers.try_take(bytes) else { return };
-        let stop = self.handles.tasks.stop().clone();
-        self.handles.tasks.spawn(async move {
-            let _share = share;
-            let finishing = stop.run_until_cancelled(async { while attempts.next().await.is_some() {} });
-            let _ = tokio::time::timeout(STRAGGLE_FOR, finishing).await;
-        });
-    }
-
-    async fn copy_to(&self, target: NodeId, source: Source, dot: Dot) -> Result<(), PlaceError> {
-        let Handles { me, store, swarm, .. } = &self.handles;
-        let (dots, is_here) = (&[dot], target == *me);
-        let chunk = match source {
-            Source::Chunk(chunk) => chunk,
-            Source::Id(id) => {
-                let has_it = match is_here {
-                    true => matches!(store.adopt(id, dots).await, Ok(true)),
-                    false => matches!(swarm.adopt(target, id, dots).await, Ok(true)),
-                };
-                if has_it {
-                    return Ok(());
-                }
-                self.fetch(id, None).await?
-            }
-        };
-        if is_here {
-            return Ok(store.put(chunk, dots).await?);
-        }
-        let (bytes, started) = (chunk.bytes().len() as u64, store.now());
-        let result = swarm.push(target, chunk, dots).await;
-        self.count(Direction::Out, Purpose::Client, result.is_ok().then_some(bytes), started);
-        Ok(result?)
+    /// The lock that is held while a chunk is sent to a peer. Background traffic waits for it, and then finds the chunk
+    /// there instead of sending it a second time.
+    fn sending(&self, to: NodeId, id: ChunkId) -> Arc<tokio::sync::Mutex<()>> {
+        let mut sending = self.shared.sending.lock();
+        sending.retain(|_, lock| lock.strong_count() > 0);
+        let lock = sending.get(&(to, id)).and_then(Weak::upgrade).unwrap_or_default();
+        sending.insert((to, id), Arc::downgrade(&lock));
+        lock
     }
 
     /// Counts a transfer: how many bytes it moved, or `None` where it failed.
@@ -339,7 +230,7 @@ impl Chunks {
         let _ = self.handles.events.send(api::Event::Quarantined { cid: id });
     }
 
-    /// Who of the reachable members holds each of `ids`, this node included, in the order of `ids`. Who does not
+    /// Which reachable members hold each of `ids`, this node included, in the order of `ids`. A member that does not
     /// answer `within` this time is taken to hold none.
     pub async fn holders(
         &self,

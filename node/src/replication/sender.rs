@@ -1,6 +1,7 @@
 //! Delivers the rows of the replication queue.
 //!
-//! A row is deleted only after its target has acknowledged the chunk durably. Each target has its
+//! A row is deleted only after its target has acknowledged the chunk durably, or is full and has a substitute
+//! ([`substitute`]). Each target has its
 //! own lane, so that a dead one holds up nobody else; when it turns alive its rows are due at once.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,19 +9,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use kepler_protocol::api;
+use kepler_protocol::api::{self, Durability};
 use kepler_protocol::catalog::command::Command;
 use kepler_protocol::hint::{Aim, Aims};
 use kepler_protocol::node_id::NodeId;
+use kepler_protocol::replica::Input;
 use kepler_protocol::time::Instant;
 use kepler_protocol::upload::Owed;
 use tokio::sync::Notify;
-use tracing::{debug, warn};
+use tracing::{debug, info, warn};
 
 use super::Handles;
 use super::catalog::CatalogHandle;
-use super::chunks::Chunks;
-use crate::store::{DatabaseError, DueRow};
+use super::chunks::{Chunks, PLACEMENT_DEADLINE, Source};
+use crate::store::{DatabaseError, DueRow, Store};
+use crate::swarm::{PeerError, Refusal};
 
 /// Rows of one target that are read from the queue at a time.
 const BATCH: usize = 256;
@@ -63,6 +66,7 @@ impl Sender {
         let mut lanes: BTreeMap<NodeId, tokio::task::JoinHandle<()>> = BTreeMap::new();
         let mut aims = Aims::default();
         let mut re_aimed: Option<Instant> = None;
+        let mut lagging = BTreeSet::new();
         while !stop.is_cancelled() {
             let view = self.handles.view.borrow_and_update().clone();
             let now_alive: BTreeSet<NodeId> =
@@ -89,12 +93,16 @@ impl Sender {
                 match self.due(*target, returned.contains_key(target), &aims).await {
                     Ok(rows) if rows.is_empty() => {}
                     Ok(rows) => {
-                        lanes.insert(*target, self.handles.tasks.spawn(self.lane(*target, rows)));
+                        lanes.insert(
+                            *target,
+                            self.handles.tasks.spawn(self.lane(*target, rows, aims.most_owed())),
+                        );
                     }
                     Err(error) => warn!(peer = %target, %error, "could not look at what is owed"),
                 }
             }
             self.settle(&aims).await;
+            self.report_lagging(&mut lagging).await;
             tokio::select! {
                 () = self.grew.notified() => {}
                 _ = self.handles.view.changed() => {}
@@ -159,7 +167,12 @@ impl Sender {
     }
 
     /// Delivers one batch to one target, until the node stops: what is not answered for stays queued.
-    fn lane(&self, target: NodeId, rows: Vec<DueRow>) -> impl Future<Output = ()> + Send + 'static {
+    fn lane(
+        &self,
+        target: NodeId,
+        rows: Vec<DueRow>,
+        most_owed: Option<usize>,
+    ) -> impl Future<Output = ()> + Send + 'static {
         let (chunks, grew) = (self.chunks.clone(), self.grew.clone());
         let Handles { store, events, metrics, tasks, .. } = self.handles.clone();
         let running = async move {
@@ -172,9 +185,16 @@ impl Sender {
                 warn!(peer = %target, %error, "could not record deliveries");
             }
             let attempts = futures::stream::iter(rows).map(|row| {
-                let chunks = chunks.clone();
+                let (chunks, store) = (chunks.clone(), store.clone());
                 async move {
                     let result = chunks.deliver(target, row.chunk, &row.dots).await;
+                    let refusal = result.as_ref().err().and_then(|error| error.downcast_ref::<PeerError>());
+                    if let (Some(PeerError::Refused(Refusal::DiskFull)), Some(most_owed)) =
+                        (refusal, most_owed)
+                        && let Err(error) = substitute(&chunks, &store, &row, most_owed).await
+                    {
+                        debug!(peer = %target, chunk = %row.chunk, %error, "no substitute for a full node");
+                    }
                     (row, result)
                 }
             });
@@ -206,6 +226,15 @@ impl Sender {
         }
     }
 
+    /// Tells the catalog which members are regularly late, if that differs from what it was `told`.
+    async fn report_lagging(&self, told: &mut BTreeSet<NodeId>) {
+        let lagging = self.handles.swarm.links().lagging();
+        if lagging != *told && self.catalog.tell(Input::Lagging(lagging.clone())).await.is_ok() {
+            info!(?lagging, "the members that writes do not wait for have changed");
+            *told = lagging;
+        }
+    }
+
     /// Publishes `fast` versions whose every chunk has a majority of its owners.
     async fn settle(&self, aims: &Aims) {
         let Some(most_owed) = aims.most_owed() else { return };
@@ -221,4 +250,15 @@ impl Sender {
             }
         }
     }
+}
+
+/// A `fast` version is published once a majority of the owners has its chunks, which a full owner may prevent for ever. Where it
+/// does, the chunk is placed as a `quorum` write would place it, with the next nodes clockwise standing in, and is no longer
+/// owed under that version. Repair moves it to the owner when that has room again.
+async fn substitute(chunks: &Chunks, store: &Store, row: &DueRow, most_owed: usize) -> anyhow::Result<()> {
+    for dot in store.held_up_by(row.chunk, most_owed).await? {
+        chunks.place(Source::Id(row.chunk), dot, Durability::Quorum, PLACEMENT_DEADLINE).await?;
+        store.delivered(vec![DueRow { dots: vec![dot], ..row.clone() }]).await?;
+    }
+    Ok(())
 }

@@ -23,10 +23,11 @@ use crate::replication::chunks::Unavailable;
 use crate::replication::{Budget, Share};
 
 /// Chunks of one reader fetched at once: the one it waits for, and others ahead of it as far as the
-/// bytes fetched ahead of all readers allow.
+/// bytes fetched ahead of all readers allow. Long, fast links get more.
 const READ_AHEAD: usize = 4;
 
-/// How long a reader waits for room for its next chunk; others who do not read let go of theirs meanwhile.
+/// How long a reader waits for room for its next chunk while no chunk arrives from a peer. Readers that take nothing
+/// release theirs meanwhile.
 const TURN_WITHIN: Duration = Duration::from_secs(30);
 
 /// Bytes given at a time.
@@ -50,17 +51,19 @@ impl Service {
             return Box::pin(SyncStream::new(futures::stream::once(async move {
                 let leaf = Walk::new(content.root, content.size, range)?.poll_leaf();
                 let Some(leaf) = leaf else { return Ok(Bytes::new()) };
-                Ok(leaf.slice(&service.chunks.fetch(leaf.id, Some(dot)).await?)?)
+                Ok(leaf.slice(&service.chunks.fetch_sized(leaf.id, Some(leaf.size), Some(dot)).await?)?)
             })));
         }
         self.stream(|client| async move {
-            let mut ahead = READ_AHEAD;
-            while let Some(next) = service.send_range(&content, dot, range.clone(), ahead, &client).await? {
+            let mut reads_ahead = true;
+            while let Some(next) =
+                service.send_range(&content, dot, range.clone(), reads_ahead, &client).await?
+            {
                 if !client.goes_on().await {
                     break;
                 }
-                // Whoever is slow needs nothing ahead: it would only be fetched again.
-                (range.start, ahead) = (next, 1);
+                // A slow client needs no read-ahead: it would only be fetched again.
+                (range.start, reads_ahead) = (next, false);
             }
             Ok(())
         })
@@ -95,21 +98,25 @@ impl Service {
         content: &Content,
         dot: Dot,
         range: Range<u64>,
-        most_ahead: usize,
+        reads_ahead: bool,
         client: &PieceSender,
     ) -> Result<Option<u64>, ReadError> {
         let mut at = range.start;
         let mut walk = Walk::new(content.root, content.size, range)?;
         let mut ahead = FuturesOrdered::new();
         let mut next_leaf = None;
+        let mut most_ahead = if reads_ahead { READ_AHEAD } else { 1 };
         loop {
             while ahead.len() < most_ahead {
                 let Some(leaf) = next_leaf.take().or_else(|| walk.poll_leaf()) else { break };
+                if reads_ahead && leaf.take > SMALL_BYTES as u64 {
+                    most_ahead = self.swarm.links().download_depth(leaf.size, READ_AHEAD);
+                }
                 let share = match self.chunks.reading().try_take(bytes_of(leaf.size)) {
                     Some(share) => Some(share),
                     // The client gets it in one piece, so it is held for no time: those who do not read hold up nobody.
                     None if leaf.size <= SMALL_BYTES as u64 => None,
-                    // Whoever holds nothing waits for its turn; the others go on with what they have.
+                    // A reader that holds nothing waits for its turn; the others go on with what they have.
                     None if ahead.is_empty() => Some(self.turn(leaf.size).await?),
                     None => {
                         next_leaf = Some(leaf);
@@ -123,7 +130,7 @@ impl Service {
                     if let Some(pieces) = service.store.read_part(leaf.id, leaf.size, part).await {
                         return Ok((Fetched::Pieces(pieces), leaf.take, share));
                     }
-                    let chunk = service.chunks.fetch(leaf.id, Some(dot)).await?;
+                    let chunk = service.chunks.fetch_sized(leaf.id, Some(leaf.size), Some(dot)).await?;
                     Ok::<_, ReadError>((Fetched::InChunk(leaf.slice(&chunk)?), leaf.take, share))
                 })));
             }
@@ -150,9 +157,17 @@ impl Service {
 
     /// Room for a chunk that is held for a reader, once it is its turn.
     async fn turn(&self, bytes: u64) -> Result<Share, ReadError> {
-        let turn = self.chunks.reading().take(bytes_of(bytes));
-        let crowded = || ReadError::NotReady("too many downloads are waiting for memory".to_owned());
-        tokio::time::timeout(TURN_WITHIN, turn).await.map_err(|_| crowded())
+        let mut turn = std::pin::pin!(self.chunks.reading().take(bytes_of(bytes)));
+        let links = self.swarm.links();
+        loop {
+            let since = links.now();
+            if let Ok(share) = tokio::time::timeout(TURN_WITHIN, turn.as_mut()).await {
+                return Ok(share);
+            }
+            if links.last_received().is_none_or(|at| at < since) {
+                return Err(ReadError::NotReady("too many downloads are waiting for memory".to_owned()));
+            }
+        }
     }
 
     /// A chunk, and the room for it: both are held until it is sent or its client is too slow for another that waits.

@@ -58,6 +58,16 @@ pub enum WriteError {
         /// How many were needed.
         needed: usize,
     },
+    /// Too few replicas answered because the links to members that are alive stalled; nothing was published.
+    #[error("{links}; nothing was changed")]
+    Stalled {
+        /// How many answered.
+        answered: usize,
+        /// How many were needed.
+        needed: usize,
+        /// Which links stalled and how fast they were.
+        links: String,
+    },
     /// It may or may not have been kept.
     #[error("the write may or may not have been kept: {answered} of the {needed} needed replicas answered")]
     Unknown {
@@ -291,6 +301,7 @@ impl From<PlaceError> for WriteError {
         match error {
             PlaceError::NotReady(reason) => Self::NotReady(reason),
             PlaceError::NoQuorum { answered, needed } => Self::NoQuorum { answered, needed },
+            PlaceError::Stalled { answered, needed, links } => Self::Stalled { answered, needed, links },
             PlaceError::NoRoom => Self::NoRoom,
             PlaceError::Store(error) => error.into(),
             PlaceError::Transfer(error) => Self::Store(error.into()),

@@ -66,6 +66,8 @@ impl Service {
             health.queue_oldest_secs = queue.oldest.map(|oldest| oldest.as_secs());
         }
         health.host = Some(self.own_host());
+        health.slow_commit_ms =
+            self.store.meters().commit_times.lock().slow().map(|took| took.as_millis() as u64);
         Some(health)
     }
 
@@ -245,6 +247,7 @@ impl Service {
         let lately = lately.ok().and_then(Result::ok).unwrap_or_default();
         let roster_status = &*self.roster_status.borrow();
         let view = self.chunks.view();
+        let links = self.swarm.links().all();
         let heard = self.heard.lock();
         let now = wall_clock();
         let members = view.members().map(|member| {
@@ -266,6 +269,7 @@ impl Service {
                 version: member.metadata.version.clone(),
                 share: view.ring().share(&member.id),
                 last_seen,
+                link: links.get(&member.id).filter(|_| member.state.is_reachable()).map(api::LinkInfo::from),
             }
         });
         let roster = roster_status.roster().map(|roster| api::RosterInfo {

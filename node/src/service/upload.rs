@@ -12,7 +12,7 @@ use futures::StreamExt as _;
 use futures::stream::FuturesOrdered;
 use kepler_protocol::api::{self, Durability};
 use kepler_protocol::catalog::command::{Command, Outcome, Precondition};
-use kepler_protocol::chunk::{Chunk, ChunkId};
+use kepler_protocol::chunk::{Chunk, ChunkId, SMALL_BYTES};
 use kepler_protocol::chunker::Leaf;
 use kepler_protocol::manifest::{Builder, Finished, Node};
 use kepler_protocol::name::Name;
@@ -32,14 +32,14 @@ use crate::clock::wall_clock;
 use crate::replication::catalog::CommandError;
 use crate::replication::chunks::{PLACEMENT_DEADLINE, Placed, Source};
 
-/// Within this after the last byte a write has succeeded, or is refused.
+/// A write has succeeded or is refused within this after its last byte, or after the last of its chunks reached a peer.
 const ANSWER_WITHIN: Duration = Duration::from_millis(9_500);
 
 /// How long an answer waits for a dot to be closed.
 const CLOSED_WITHIN: Duration = Duration::from_secs(1);
 
 /// Chunks of one upload that are hashed, written and sent at the same time, as far as all uploads'
-/// bytes in flight allow.
+/// bytes in flight allow. Slow links get fewer, long ones more.
 const CHUNKS_IN_FLIGHT: usize = 6;
 
 /// The most stored leaves that are referred to at a time.
@@ -109,11 +109,11 @@ impl Service {
         let mut leaves = std::pin::pin!(pieces.leaves());
         let (mut kept, mut ended) = (Vec::new(), false);
         let mut builder = Builder::default();
-        let mut in_flight = FuturesOrdered::new();
+        let (mut in_flight, mut depth) = (FuturesOrdered::new(), CHUNKS_IN_FLIGHT);
         // Both at once, so that a refusal does not wait for a client that sends slowly.
         loop {
             tokio::select! {
-                next = leaves.next(), if !ended && in_flight.len() < CHUNKS_IN_FLIGHT => {
+                next = leaves.next(), if !ended && in_flight.len() < depth => {
                     let leaf = match next.transpose()? {
                         Some(Next::New(leaf)) => {
                             admitted.add(leaf.len()).await?;
@@ -137,6 +137,9 @@ impl Service {
                         in_flight.push_back(self.refer_to(write, std::mem::take(&mut kept)));
                     }
                     if let Some(leaf) = leaf {
+                        if leaf.len() > SMALL_BYTES && write.durability != Durability::Fast {
+                            depth = self.swarm.links().upload_depth(leaf.len() as u64, CHUNKS_IN_FLIGHT);
+                        }
                         in_flight.push_back(self.store_leaf(write, leaf).await);
                     }
                 }
@@ -169,7 +172,7 @@ impl Service {
 
     /// Hashes a leaf and brings it to its owners.
     async fn store_leaf(&self, write: &Write, leaf: Leaf) -> Storing {
-        let share = self.chunks.uploads().take(leaf.len()).await;
+        let share = self.chunks.uploads(leaf.len()).take(leaf.len()).await;
         let (service, dot, durability) = (self.clone(), write.begun.dot, write.durability);
         // Dropping the handle ends the task: nothing goes on for an upload that failed.
         AbortOnDropHandle::new(self.tasks.spawn(async move {
@@ -202,6 +205,7 @@ impl Service {
 
     /// Counts a placed chunk, and queues what is owed by now if that is much.
     async fn reach(&self, write: &mut Write, placed: &Placed) -> Result<(), WriteError> {
+        write.due = write.due.map(|due| placed.progressed.map_or(due, |at| due.max(at + ANSWER_WITHIN)));
         write.progress.placed(placed.id, &placed.acked, &placed.owed);
         if write.progress.unqueued() >= OWED_BATCH { self.queue(&mut write.progress).await } else { Ok(()) }
     }

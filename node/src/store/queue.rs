@@ -224,6 +224,20 @@ impl Store {
         .await
     }
 
+    /// The unpublished versions that wait for this chunk, because it is owed to more than `owed` nodes under their dots.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn held_up_by(&self, chunk: ChunkId, owed: usize) -> Result<Vec<Dot>, DatabaseError> {
+        self.query(move |db| {
+            let sql = "SELECT dot FROM replication_queue_dots WHERE chunk_id = ?1 \
+                     AND EXISTS (SELECT 1 FROM files WHERE id = dot AND published = 0) \
+                 GROUP BY dot HAVING count(*) > ?2";
+            all(db, sql, params![chunk.to_string(), saturate(owed)], |row| parse(row, 0, "a dot"))
+        })
+        .await
+    }
+
     /// The queue as a whole.
     ///
     /// # Errors

@@ -205,7 +205,9 @@ impl Writer {
         }
         if busy {
             self.parts.meters.commits.inc();
-            self.parts.meters.sync_seconds.observe(self.clock.running().saturating_sub(begun).as_secs_f64());
+            let took = self.clock.running().saturating_sub(begun);
+            self.parts.meters.sync_seconds.observe(took.as_secs_f64());
+            self.parts.meters.commit_times.lock().record(took);
         }
         Ok(())
     }

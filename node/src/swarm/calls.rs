@@ -34,7 +34,8 @@ pub(super) async fn call(
     let sending = write_body(&mut writer, &request, limits.stall);
     // The caller's deadline is the one that counts; this one only has to be there.
     let patience = limits.answer * 4;
-    let (status, answer) = converse(sending, read_answer(&mut reader), patience).await?;
+    let late = async { tokio::time::sleep(patience).await };
+    let (status, answer) = converse(sending, read_answer(&mut reader), patience, late).await?;
     Ok(said(status, answer)?)
 }
 
@@ -77,7 +78,8 @@ async fn read_and_answer(
     let limits = &server.limits;
     let length = within(limits.stall, read_length(io, MAX_BODY_BYTES)).await?;
     let _share = server.share(length).await?;
-    let body = within(limits.allowance(false, length as u64), read_body(io, length)).await?;
+    // No caller waits longer than this for the whole call.
+    let body = within(limits.answer, read_body(io, length)).await?;
     Ok(answer(service, body, from, server).await?)
 }
 

@@ -16,11 +16,13 @@ use kepler_protocol::throttle::Pace;
 use kepler_protocol::version::Dot;
 use minicbor::{Decode, Encode};
 
-use super::limits::PIECE_BYTES;
 use super::{PeerError, Refusal};
 
 /// What is reserved before the first byte of a body has come.
 const FIRST_RESERVE_BYTES: usize = 64 << 10;
+
+/// Bytes of a body that are written at once. They become one frame, which other streams wait for on a slow link.
+const BODY_FRAME_BYTES: usize = 16 << 10;
 
 /// How long a broken sender listens for the reason.
 const LAST_WORDS: Duration = Duration::from_secs(1);
@@ -71,6 +73,21 @@ where
     match tokio::time::timeout(limit, work).await {
         Ok(done) => Ok(done?),
         Err(_) => Err(StreamError::TimedOut(limit)),
+    }
+}
+
+/// Waits for `work` until `stalled` ends, which it does after `limit` without progress.
+pub(super) async fn unless_stalled<T, E>(
+    limit: Duration,
+    stalled: impl Future<Output = ()>,
+    work: impl Future<Output = Result<T, E>>,
+) -> Result<T, StreamError>
+where
+    StreamError: From<E>,
+{
+    match select(pin!(work), pin!(stalled)).await {
+        Either::Left((done, _)) => Ok(done?),
+        Either::Right(_) => Err(StreamError::TimedOut(limit)),
     }
 }
 
@@ -136,23 +153,25 @@ pub(super) async fn write_body(
     body: &[u8],
     stall: Duration,
 ) -> Result<(), StreamError> {
-    for piece in body.chunks(PIECE_BYTES) {
+    for piece in body.chunks(BODY_FRAME_BYTES) {
         within(stall, io.write_all(piece)).await?;
     }
     within(stall, io.flush()).await
 }
 
 /// Sends while listening: an answer that comes before everything was sent ends the sending, so that a
-/// refusal is heard by a sender whom the receiver no longer reads from.
+/// refusal is heard even if the receiver no longer reads. Once all is sent, the answer is awaited until `stalled` ends,
+/// which it does after `patience` without progress.
 pub(super) async fn converse<T>(
     sending: impl Future<Output = Result<(), StreamError>>,
     answer: impl Future<Output = Result<T, StreamError>>,
     patience: Duration,
+    stalled: impl Future<Output = ()>,
 ) -> Result<T, StreamError> {
     let sending = pin!(sending);
     let mut answer = pin!(answer);
     match select(sending, answer.as_mut()).await {
-        Either::Left((Ok(()), _)) => within(patience, answer).await,
+        Either::Left((Ok(()), _)) => unless_stalled(patience, stalled, answer).await,
         Either::Left((Err(broken), _)) => within(LAST_WORDS, answer).await.map_err(|_| broken),
         Either::Right((answer, _)) => answer,
     }
@@ -216,12 +235,22 @@ pub(super) struct Offer {
     #[n(4)]
     #[cbor(default)]
     pub recovered: bool,
+    /// Whether the sender wants [`Reply::Receiving`]. Earlier releases neither ask for it nor send it.
+    #[n(5)]
+    pub progress: Option<bool>,
 }
 
 impl Offer {
     pub(super) fn new(chunk: &Chunk, dots: &[Dot], how: How) -> Self {
         let (id, size, dots) = (chunk.id(), chunk.bytes().len() as u64, dots.to_vec());
-        Self { id, size, dots, background: how.pace.is_some(), recovered: how.recovered }
+        Self {
+            id,
+            size,
+            dots,
+            background: how.pace.is_some(),
+            recovered: how.recovered,
+            progress: Some(true),
+        }
     }
 }
 
@@ -269,6 +298,9 @@ pub(super) enum Reply {
     /// None of these; a [`Refusal`] by number.
     #[n(6)]
     Refused(#[n(0)] u8),
+    /// Bytes keep arriving; the answer follows. Sent only to a peer that asked for it in its [`Offer`].
+    #[n(7)]
+    Receiving,
 }
 
 /// How a chunk is pushed: by default for a client.
@@ -362,12 +394,15 @@ mod tests {
         let id = ChunkId::of(Codec::Raw, b"kepler");
         let origin = Origin { node: "a".parse().expect("a node id"), generation: 1 };
         let dots = vec![Dot { origin, sequence: 1 }];
+        let offer =
+            Offer { id, size: 6, dots: dots.clone(), background: true, recovered: false, progress: None };
         let requests = [
-            Request::Push(Offer { id, size: 6, dots: dots.clone(), background: true, recovered: false }),
+            Request::Push(offer.clone()),
+            Request::Push(Offer { progress: Some(true), ..offer.clone() }),
             Request::Fetch(Fetch { id, background: false }),
             Request::Held(Held { ids: vec![id] }),
-            Request::Adopt(Adopt { id, dots: dots.clone() }),
-            Request::Pack(vec![Offer { id, size: 6, dots, background: true, recovered: false }]),
+            Request::Adopt(Adopt { id, dots }),
+            Request::Pack(vec![offer]),
             Request::Refer(Refer { ids: vec![id], dot: Dot { origin, sequence: 1 } }),
         ];
         let kind = |request: &Request| format!("{request:?}");
@@ -380,6 +415,7 @@ mod tests {
             Reply::Missing,
             Reply::Present(vec![true, false]),
             Reply::Refused(1),
+            Reply::Receiving,
         ];
         let kind = |reply: &Reply| format!("{reply:?}");
         recorded::hold(recorded, "transfer.reply", &replies, kind, encode, |bytes| decode(bytes).ok());
@@ -389,7 +425,7 @@ mod tests {
     fn a_sender_that_is_not_read_from_still_hears_the_refusal() {
         let answer = async { Ok("refused") };
         let sending = std::future::pending();
-        let heard = block_on(converse(sending, answer, Duration::from_secs(1)));
+        let heard = block_on(converse(sending, answer, Duration::ZERO, std::future::pending()));
         assert!(matches!(heard, Ok("refused")), "{heard:?}");
     }
 }

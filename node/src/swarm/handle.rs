@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
-use kepler_protocol::chunk::{Chunk, ChunkId, MAX_CHUNK_BYTES};
+use kepler_protocol::chunk::{Chunk, ChunkId};
+use kepler_protocol::link::Direction;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::throttle::Pace;
 use kepler_protocol::version::Dot;
@@ -16,14 +17,17 @@ use libp2p::swarm::Stream;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::limits::{BACKGROUND_PER_PEER, CALLS_PER_PEER, CONNECT, Counters, Limits, Stats, semaphore};
 use super::line::{self, LINE_BYTES, LINE_DOTS, Line, Question};
+use super::links::{Link, Links};
 use super::proof::ClusterKeys;
+use super::transfer::Hop;
 use super::{
-    How, Lane, MAX_BODY_BYTES, MAX_DOTS, MAX_IDS, Open, OpenError, PeerError, Protocol, Service, calls,
-    transfer,
+    How, Lane, MAX_BODY_BYTES, MAX_DOTS, MAX_IDS, Open, OpenError, PeerError, Protocol, Refusal, Service,
+    calls, transfer,
 };
 use crate::store::Entry;
 use crate::throttle::Throttle;
@@ -43,7 +47,7 @@ struct Inner {
     counters: Arc<Counters>,
     keys: ClusterKeys,
     turns: Mutex<BTreeMap<NodeId, Turns>>,
-    lines: Mutex<BTreeMap<NodeId, Line>>,
+    lines: Mutex<BTreeMap<(NodeId, LineKind), Line>>,
     stop: CancellationToken,
     /// Done once the driver has ended.
     driver: Shared<BoxFuture<'static, ()>>,
@@ -55,19 +59,34 @@ const RETRY_AFTER: [Duration; 2] = [Duration::from_millis(50), Duration::from_mi
 /// Peers above which those without requests are forgotten.
 const MOST_TURNS: usize = 4096;
 
+/// Bytes of small chunks that may be under way on the line of the calls, which wait behind them.
+const SHARED_LINE_BYTES: usize = 96 << 10;
+
+/// Which of the two lines to a peer.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum LineKind {
+    /// Calls, and small chunks up to [`SHARED_LINE_BYTES`].
+    Shared,
+    /// Further small chunks.
+    Overflow,
+}
+
 /// What may be under way to one peer.
 #[derive(Clone)]
 struct Turns {
     chunks: Arc<Semaphore>,
     background: Arc<Semaphore>,
     calls: Arc<Semaphore>,
-    /// Bytes of chunks that it gave.
-    given: Arc<AtomicU64>,
+    /// Small chunks, and the bytes of those on the shared line.
+    small_chunks: Arc<Semaphore>,
+    shared_line: Arc<Semaphore>,
 }
 
 impl Turns {
     fn in_use(&self) -> bool {
-        [&self.chunks, &self.background, &self.calls].iter().any(|turns| Arc::strong_count(turns) > 1)
+        [&self.chunks, &self.background, &self.calls, &self.small_chunks]
+            .iter()
+            .any(|turns| Arc::strong_count(turns) > 1)
     }
 }
 
@@ -90,6 +109,11 @@ impl Handle {
     /// The bound on background traffic, which gives way to clients.
     pub fn throttle(&self) -> &Throttle {
         &self.inner.limits.throttle
+    }
+
+    /// The measured links to the other members.
+    pub fn links(&self) -> &Links {
+        &self.inner.counters.links
     }
 
     /// Uses these cluster keys for every connection made from now on: the first is proved, each is
@@ -116,7 +140,13 @@ impl Handle {
             return Err(PeerError::TooLarge(body.len()));
         }
         if body.len() <= LINE_BYTES {
-            return self.on_line(to, Question::call(service, body), deadline).await;
+            let asking = async {
+                let (_turn, asked) = (turn(self.turns(to).calls).await, Instant::now());
+                let answer = self.on_line(to, LineKind::Shared, Question::call(service, body)).await?;
+                self.links().to(to).record(|link, now| link.handle_answer(now, asked.elapsed()));
+                Ok(answer)
+            };
+            return tokio::time::timeout(deadline, asking).await.unwrap_or(Err(PeerError::TimedOut));
         }
         let (body, limits) = (&body[..], &self.inner.limits);
         let calling = async {
@@ -130,7 +160,7 @@ impl Handle {
 
     /// Puts a chunk and its references on a member's disk. If it has the chunk, no byte of it is sent.
     ///
-    /// The time allowed grows with the chunk's size. References beyond [`MAX_DOTS`] go in further offers.
+    /// It fails when it stalls, however long it has taken. References beyond [`MAX_DOTS`] go in further offers.
     ///
     /// # Errors
     /// See [`PeerError`]; after [`PeerError::Unreachable`] and [`PeerError::TimedOut`] the
@@ -150,20 +180,18 @@ impl Handle {
         dots: &[Dot],
         how: How,
     ) -> Result<bool, PeerError> {
-        let (limits, counters) = (&self.inner.limits, &*self.inner.counters);
+        let hop = &self.hop(to);
         let (bytes, background) = (chunk.bytes().len() as u64, how.pace.is_some());
         // A line has no pace, and says nothing of lost references.
         let by_line = bytes <= LINE_BYTES as u64 && !background && !how.recovered;
         let mut sent = false;
         for page in pages(dots) {
             if by_line && page.len() <= LINE_DOTS {
-                let allowed = limits.allowance(false, bytes) + limits.answer;
-                self.on_line(to, Question::push(chunk, page), allowed).await?;
-                counters.chunk_bytes_out.fetch_add(bytes, Ordering::Relaxed);
+                self.push_small(to, &hop.link, chunk, page).await?;
                 sent = true;
             } else {
-                let push = |stream| transfer::push(stream, chunk, page, how, limits, counters);
-                sent |= self.transfer(to, bytes, background, push).await?;
+                let push = |stream| transfer::push(stream, chunk, page, how, hop);
+                sent |= self.transfer(to, background, push).await?;
             }
         }
         Ok(sent)
@@ -181,10 +209,9 @@ impl Handle {
         pack: &[Entry],
         pace: Pace,
     ) -> Result<Vec<Option<u64>>, PeerError> {
-        let (limits, counters) = (&self.inner.limits, &*self.inner.counters);
-        let bytes = pack.iter().map(|one| one.chunk.bytes().len() as u64).sum();
-        let push = |stream| transfer::push_pack(stream, pack, pace, limits, counters);
-        limits.throttle.beside_clients(self.transfer(to, bytes, true, push)).await
+        let hop = &self.hop(to);
+        let push = |stream| transfer::push_pack(stream, pack, pace, hop);
+        self.throttle().beside_clients(self.transfer(to, true, push)).await
     }
 
     /// Adds references to a chunk if a member has it, which hashes its copy again, and says whether it
@@ -196,7 +223,7 @@ impl Handle {
         let limits = &self.inner.limits;
         for page in pages(dots) {
             let adopt = |stream| transfer::adopt(stream, id, page, limits);
-            if !self.transfer(at, MAX_CHUNK_BYTES as u64, false, adopt).await? {
+            if !self.transfer(at, false, adopt).await? {
                 return Ok(false);
             }
         }
@@ -209,19 +236,8 @@ impl Handle {
     /// # Errors
     /// See [`PeerError`].
     pub async fn fetch(&self, from: NodeId, id: ChunkId, pace: Option<Pace>) -> Result<Chunk, PeerError> {
-        let (limits, counters) = (&self.inner.limits, &*self.inner.counters);
-        let given = &*self.turns(from).given;
-        let moved = |bytes| {
-            counters.chunk_bytes_in.fetch_add(bytes, Ordering::Relaxed);
-            given.fetch_add(bytes, Ordering::Relaxed);
-        };
-        let fetch = |stream| transfer::fetch(stream, id, pace, limits, moved);
-        self.transfer(from, MAX_CHUNK_BYTES as u64, pace.is_some(), fetch).await
-    }
-
-    /// Bytes of chunks that a member has given so far: whether it is at work at all.
-    pub fn given_by(&self, node: NodeId) -> u64 {
-        self.turns(node).given.load(Ordering::Relaxed)
+        let hop = &self.hop(from);
+        self.transfer(from, pace.is_some(), |stream| transfer::fetch(stream, id, pace, hop)).await
     }
 
     /// Asks a member which of these chunks it has; the answers are in the order asked.
@@ -232,7 +248,7 @@ impl Handle {
         let limits = &self.inner.limits;
         let mut present = Vec::with_capacity(ids.len());
         for page in ids.chunks(MAX_IDS) {
-            let asking = self.transfer(at, 0, false, |stream| transfer::held(stream, page, limits));
+            let asking = self.transfer(at, false, |stream| transfer::held(stream, page, limits));
             present.extend(asking.await?);
         }
         Ok(present)
@@ -247,14 +263,19 @@ impl Handle {
         let mut referred = Vec::with_capacity(ids.len());
         for page in ids.chunks(MAX_IDS) {
             let refer = |stream| transfer::refer(stream, page, dot, limits);
-            referred.extend(self.transfer(at, 0, false, refer).await?);
+            referred.extend(self.transfer(at, false, refer).await?);
         }
         Ok(referred)
     }
 
-    /// Whether a member answers on a stream within `deadline`. It waits for no turn.
+    /// Whether a member answers on a stream within `deadline`. It waits for no turn, and measures the round trip.
     pub async fn ping(&self, to: NodeId, deadline: Duration) -> bool {
-        let ping = async |stream: Stream| Ok(calls::ping(stream).await?);
+        let ping = async |stream: Stream| {
+            let sent = Instant::now();
+            calls::ping(stream).await?;
+            self.links().to(to).record(|link, now| link.handle_ping(now, sent.elapsed()));
+            Ok(())
+        };
         let pinging = self.attempt(to, Protocol::Ping, ping);
         matches!(tokio::time::timeout(deadline, pinging).await, Ok(Ok(())))
     }
@@ -276,25 +297,68 @@ impl Handle {
         self.inner.counters.read()
     }
 
-    /// Runs one transfer of `bytes` in its turn and within the time its size allows.
+    fn hop(&self, peer: NodeId) -> Hop<'_> {
+        Hop::new(peer, &self.inner.limits, &self.inner.counters)
+    }
+
+    /// Ends once no chunk has moved on a link, in either direction, for as long as one exchange may wait for its answer.
+    async fn gone_quiet(&self, link: &Link) {
+        let limits = &self.inner.limits;
+        link.stalled(CONNECT + limits.slot_wait + limits.stall + limits.answer).await;
+    }
+
+    /// Runs one transfer in its turn. Each of its steps ends when it stalls, so the whole has no deadline.
     async fn transfer<T, F: Future<Output = Result<T, PeerError>>>(
         &self,
         to: NodeId,
-        bytes: u64,
         background: bool,
         run: impl Fn(Stream) -> F,
     ) -> Result<T, PeerError> {
-        let limits = &self.inner.limits;
-        let turns = self.turns(to);
-        let queued = turn(if background { turns.background } else { turns.chunks });
-        // Those before it may each take their time, as long as they move.
-        let patience = limits.allowance(background, bytes.max(64 << 20));
-        let _turn = tokio::time::timeout(patience, queued).await.map_err(|_| PeerError::TimedOut)?;
+        let (turns, link) = (self.turns(to), self.links().to(to));
+        let _turn = tokio::select! {
+            biased;
+            turn = turn(if background { turns.background } else { turns.chunks }) => turn,
+            () = self.gone_quiet(&link) => return Err(PeerError::TimedOut),
+        };
         let _busy = self.inner.counters.in_flight.clone();
-        // Boxed, or each small chunk would carry the kilobytes of this future along.
-        let running = Box::pin(self.attempt(to, Protocol::Transfer, run));
-        let allowed = limits.allowance(background, bytes) + limits.answer;
-        tokio::time::timeout(allowed, running).await.unwrap_or(Err(PeerError::TimedOut))
+        loop {
+            let asked = self.links().now();
+            // Boxed, or each small chunk would carry the kilobytes of this future along.
+            let result = Box::pin(self.attempt(to, Protocol::Transfer, &run)).await;
+            // On a slow link this node's own transfers hold the peer's slots for longer than a request waits for one.
+            let is_queued = || {
+                self.links().now().since(asked) >= self.inner.limits.slot_wait / 2
+                    && link.last_moved().is_some_and(|moved| moved > asked)
+            };
+            if !(matches!(result, Err(PeerError::Refused(Refusal::Busy))) && is_queued()) {
+                return result;
+            }
+        }
+    }
+
+    /// Sends a small chunk whole, on a line.
+    async fn push_small(
+        &self,
+        to: NodeId,
+        link: &Link,
+        chunk: &Chunk,
+        dots: &[Dot],
+    ) -> Result<(), PeerError> {
+        let (turns, bytes) = (self.turns(to), chunk.bytes().len());
+        let pushing = async {
+            let _turn = turn(turns.small_chunks).await;
+            let room = turns.shared_line.try_acquire_many(bytes as u32);
+            let kind = if room.is_ok() { LineKind::Shared } else { LineKind::Overflow };
+            self.on_line(to, kind, Question::push(chunk, dots)).await
+        };
+        tokio::select! {
+            biased;
+            pushed = pushing => pushed?,
+            () = self.gone_quiet(link) => return Err(PeerError::TimedOut),
+        };
+        link.record(|link, now| link.half_mut(Direction::Send).moved = Some(now));
+        self.inner.counters.chunk_bytes_out.fetch_add(bytes as u64, Ordering::Relaxed);
+        Ok(())
     }
 
     /// Opens a stream and talks on it, again if the connection turns out to be one that is just ending:
@@ -320,25 +384,21 @@ impl Handle {
         talk(stream).await
     }
 
-    /// Asks on the line to a member in its turn, again if that one turns out to have ended.
-    async fn on_line(&self, to: NodeId, question: Question, within: Duration) -> Result<Bytes, PeerError> {
-        let asking = async {
-            let _turn = turn(self.turns(to).calls).await;
-            let _busy = self.inner.counters.in_flight.clone();
-            for pause in RETRY_AFTER {
-                match line::ask(self.line(to), question.clone()).await {
-                    Err(OpenError::Stream(_)) => tokio::time::sleep(pause).await,
-                    done => return Ok(done??),
-                }
+    /// Asks on a line to a member, again if that line turns out to have ended. The caller sets the deadline.
+    async fn on_line(&self, to: NodeId, kind: LineKind, question: Question) -> Result<Bytes, PeerError> {
+        let _busy = self.inner.counters.in_flight.clone();
+        for pause in RETRY_AFTER {
+            match line::ask(self.line(to, kind), question.clone()).await {
+                Err(OpenError::Stream(_)) => tokio::time::sleep(pause).await,
+                done => return Ok(done??),
             }
-            Ok(line::ask(self.line(to), question).await??)
-        };
-        tokio::time::timeout(within, asking).await.unwrap_or(Err(PeerError::TimedOut))
+        }
+        Ok(line::ask(self.line(to, kind), question).await??)
     }
 
-    fn line(&self, to: NodeId) -> Line {
+    fn line(&self, to: NodeId, kind: LineKind) -> Line {
         let mut lines = self.inner.lines.lock();
-        if let Some(line) = lines.get(&to).filter(|line| !line.is_closed()) {
+        if let Some(line) = lines.get(&(to, kind)).filter(|line| !line.is_closed()) {
             return line.clone();
         }
         if lines.len() >= MOST_TURNS {
@@ -348,7 +408,7 @@ impl Handle {
         // Dropped once it is open: a line keeps no swarm alive.
         let opening = async move { handle.open(to, Protocol::Line).await };
         let line = line::open(opening, self.inner.stop.clone(), self.inner.limits.stall);
-        lines.insert(to, line.clone());
+        lines.insert((to, kind), line.clone());
         line
     }
 
@@ -376,7 +436,8 @@ impl Handle {
             chunks: semaphore(self.inner.limits.chunks_per_peer),
             background: semaphore(BACKGROUND_PER_PEER),
             calls: semaphore(CALLS_PER_PEER),
-            given: Arc::default(),
+            small_chunks: semaphore(CALLS_PER_PEER),
+            shared_line: semaphore(SHARED_LINE_BYTES),
         };
         if turns.len() >= MOST_TURNS {
             turns.retain(|_, turns| turns.in_use());

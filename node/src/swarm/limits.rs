@@ -16,6 +16,7 @@ use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::links::Links;
 use super::{ChunkStore, Inbound, Refusal};
 use crate::store::ALIGNMENT;
 use crate::throttle::Throttle;
@@ -27,8 +28,9 @@ pub(super) const PIECE_BYTES: usize = 256 << 10;
 /// peer opens stays far below: see [`Limits::chunks_per_peer`] and [`CALLS_PER_PEER`].
 pub(super) const MAX_STREAMS_PER_CONNECTION: usize = 1024;
 
-/// The most bytes that unread streams of one connection may hold; Yamux needs 256 KiB a stream.
-pub(super) const MAX_CONNECTION_WINDOW: usize = MAX_STREAMS_PER_CONNECTION * (256 << 10);
+/// The most bytes that unread streams of one connection may hold: the 256 KiB that Yamux reserves for each, and 16 MiB by which
+/// their windows may grow together. A window grows only while its stream is read as fast as the round trip lets data come.
+pub(super) const MAX_CONNECTION_WINDOW: usize = MAX_STREAMS_PER_CONNECTION * (256 << 10) + (16 << 20);
 
 /// Chunks of background traffic that this node sends to or asks of one peer at once. They have turns of their own and so
 /// never wait before clients.
@@ -76,12 +78,6 @@ pub(super) const CONNECT: Duration = Duration::from_secs(5);
 /// How long a connection without streams is kept.
 pub(super) const IDLE: Duration = Duration::from_secs(60);
 
-/// The slowest transfer allowed: a chunk has [`Limits::stall`] and its size at this rate.
-const BYTES_PER_SECOND: u64 = 1 << 20;
-
-/// The same of background traffic, which shares its bound with much else.
-const BACKGROUND_BYTES_PER_SECOND: u64 = 16 << 10;
-
 /// Those bounds and deadlines of a swarm that differ from one to another; what they bound is waited for, not dropped.
 #[derive(Clone, Debug)]
 pub struct Limits {
@@ -122,13 +118,6 @@ impl Limits {
         (slots - slots.div_ceil(4)).max(1)
     }
 
-    /// How long moving `bytes` may take in all, waiting for a slot included.
-    pub(super) fn allowance(&self, background: bool, bytes: u64) -> Duration {
-        let bytes_per_second = if background { BACKGROUND_BYTES_PER_SECOND } else { BYTES_PER_SECOND };
-        let moving = Duration::from_millis(bytes.saturating_mul(1000) / bytes_per_second);
-        CONNECT + self.slot_wait + self.stall + moving
-    }
-
     /// Bytes of a chunk that go at once. What a client waits for has no pace; everything else has one.
     pub(super) fn piece(&self, pace: Option<Pace>) -> usize {
         if pace.is_some() { self.throttle.piece() } else { PIECE_BYTES }
@@ -160,7 +149,7 @@ pub(super) struct Server {
     pub pieces: Pieces,
     pub counters: Arc<Counters>,
     pub tasks: TaskTracker,
-    /// From now on whoever asks for a slot is told that this node is busy.
+    /// Once cancelled, requests for a slot are refused as busy.
     pub stop: CancellationToken,
 }
 
@@ -243,7 +232,7 @@ impl Slots {
     }
 
     async fn take(&self, peer: NodeId) -> Result<Slot, AcquireError> {
-        // The peer's first: whoever waits for its own turn must not hold up others.
+        // The peer's first: a peer that waits for its own share must not hold up others.
         let own = self.of(peer).acquire_owned().await?;
         Ok((own, Arc::clone(&self.all).acquire_owned().await?))
     }
@@ -344,6 +333,7 @@ pub(super) struct Counters {
     pub in_flight: Arc<()>,
     /// The same for requests of peers.
     pub serving: Arc<()>,
+    pub links: Links,
 }
 
 impl Counters {

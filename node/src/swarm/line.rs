@@ -132,7 +132,7 @@ async fn run(
     let ended = match select(std::pin::pin!(reading), std::pin::pin!(writing)).await {
         Either::Left((ended, _)) | Either::Right((ended, _)) => ended,
     };
-    // Whoever still waits is told by his sender being dropped, and asks again on another line.
+    // Requests that still wait see their sender dropped, and are repeated on another line.
     if let Err(error) = ended {
         debug!(%error, "a line to a peer broke");
     }

@@ -9,6 +9,9 @@
 //! pack   offers ─►                   ◄─ present | refused         bytes of the others ─►   ◄─ present | refused
 //! ```
 //!
+//! While bytes arrive slowly the receiver says *receiving* ten times a second, so the sender knows the difference between a
+//! slow link and a stalled one whatever buffers lie between them. No transfer has a limit on its total time.
+//!
 //! The receiver answers *send* only when it holds one of its slots and has a place for the bytes, so
 //! no byte travels in vain and a sender is held back instead of being turned away. Received bytes go
 //! to the [`ChunkStore`](super::ChunkStore) in pieces; no large chunk that is pushed is ever whole in the receiver's memory.
@@ -20,17 +23,20 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use kepler_protocol::chunk::{Chunk, ChunkId, MAX_CHUNK_BYTES};
+use kepler_protocol::chunk::{Chunk, ChunkId, MAX_CHUNK_BYTES, SMALL_BYTES};
+use kepler_protocol::link::Direction;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::throttle::Pace;
 use kepler_protocol::version::Dot;
+use tokio::time::Instant;
 use tracing::debug;
 
 use super::codec::{
-    Adopt, Fetch, Held, How, Offer, Refer, Reply, Request, StreamError, converse, read_message, within,
-    write_message,
+    Adopt, Fetch, Held, How, Offer, Refer, Reply, Request, StreamError, converse, read_message,
+    unless_stalled, within, write_message,
 };
 use super::limits::{Counters, Limits, PIECE_BYTES, Server};
+use super::links::{Flow, Link};
 use super::{Incoming, PeerError, Refusal};
 
 pub(super) use pack::push_pack;
@@ -51,21 +57,40 @@ const MAX_REPLY_BYTES: usize = 64 << 10;
 /// Chunks below this are hashed where they are: handing them over would take longer.
 const HASH_INLINE_BYTES: usize = 64 << 10;
 
+/// How often a receiver says that bytes keep arriving.
+const PROGRESS_EVERY: Duration = Duration::from_millis(100);
+
+/// What a transfer to or from one peer is bounded and measured by.
+pub(super) struct Hop<'a> {
+    limits: &'a Limits,
+    counters: &'a Counters,
+    pub link: Link,
+}
+
+impl<'a> Hop<'a> {
+    pub(super) fn new(peer: NodeId, limits: &'a Limits, counters: &'a Counters) -> Self {
+        Self { limits, counters, link: counters.links.to(peer) }
+    }
+
+    fn of(peer: NodeId, server: &'a Server) -> Self {
+        Self::new(peer, &server.limits, &server.counters)
+    }
+}
+
 /// Sends a chunk, if the peer lacks it, with at most [`MAX_DOTS`] references; says whether bytes went.
 pub(super) async fn push(
     mut io: impl AsyncRead + AsyncWrite + Unpin,
     chunk: &Chunk,
     dots: &[Dot],
     how: How,
-    limits: &Limits,
-    counters: &Counters,
+    hop: &Hop<'_>,
 ) -> Result<bool, PeerError> {
-    match ask(&mut io, Request::Push(Offer::new(chunk, dots, how)), limits).await? {
+    match ask(&mut io, Request::Push(Offer::new(chunk, dots, how)), hop.limits).await? {
         Reply::Have => return Ok(false),
         Reply::Send => {}
         other => return Err(other.into_error()),
     }
-    match send(io, chunk.bytes(), how.pace, limits, counters).await? {
+    match send(io, chunk.bytes(), how.pace, hop).await? {
         Reply::Stored => Ok(true),
         other => Err(other.into_error()),
     }
@@ -110,23 +135,23 @@ pub(super) async fn refer(
     }
 }
 
-/// Gets a chunk and verifies it; `moved` is told of its bytes as they come. With a pace it is background
-/// traffic.
+/// Gets a chunk and verifies it. With a pace it is background traffic.
 pub(super) async fn fetch(
     mut io: impl AsyncRead + AsyncWrite + Unpin,
     id: ChunkId,
     pace: Option<Pace>,
-    limits: &Limits,
-    moved: impl Fn(u64),
+    hop: &Hop<'_>,
 ) -> Result<Chunk, PeerError> {
-    let size = match ask(&mut io, Request::Fetch(Fetch { id, background: pace.is_some() }), limits).await? {
-        Reply::Found(size) => size,
-        other => return Err(other.into_error()),
-    };
+    let size =
+        match ask(&mut io, Request::Fetch(Fetch { id, background: pace.is_some() }), hop.limits).await? {
+            Reply::Found(size) => size,
+            other => return Err(other.into_error()),
+        };
     let size = usize::try_from(size).ok().filter(|size| *size <= MAX_CHUNK_BYTES);
     let size = size.ok_or(PeerError::Corrupt)?;
-    let reading = read_chunk(&mut io, size, pace, limits, moved);
-    let bytes = within(limits.allowance(pace.is_some(), size as u64), reading).await?;
+    let bytes = read_chunk(&mut io, size, pace, hop).await?;
+    // The end of the stream tells the peer that all has arrived.
+    drop(io);
     let verified = if size <= HASH_INLINE_BYTES {
         Chunk::verify(id, bytes)
     } else {
@@ -151,58 +176,117 @@ async fn ask(
     within(slot_wait + limits.answer, read_message(io, MAX_REPLY_BYTES)).await
 }
 
-/// Sends the bytes that the peer waits for, and hears what became of them.
+/// Sends the bytes that the peer waits for, and returns its answer.
 async fn send(
     io: impl AsyncRead + AsyncWrite + Unpin,
     bytes: &[u8],
     pace: Option<Pace>,
-    limits: &Limits,
-    counters: &Counters,
+    hop: &Hop<'_>,
 ) -> Result<Reply, StreamError> {
     let (mut reader, mut writer) = io.split();
-    let sending = write_chunk(&mut writer, bytes, pace, limits, counters);
-    converse(sending, read_message(&mut reader, MAX_REPLY_BYTES), limits.answer).await
+    let flow = hop.link.flow(Direction::Send, bytes.len() as u64);
+    let sending = write_chunk(&mut writer, bytes, pace, hop, &flow, hop.limits.stall);
+    let answer = async {
+        loop {
+            match read_message(&mut reader, MAX_REPLY_BYTES).await? {
+                Reply::Receiving => flow.advance(0),
+                reply => return Ok(reply),
+            }
+        }
+    };
+    let reply = converse(sending, answer, hop.limits.answer, flow.stalled(hop.limits.answer)).await?;
+    if !matches!(reply, Reply::Refused(_)) {
+        flow.complete();
+    }
+    Ok(reply)
 }
 
-/// Writes bytes of chunks as fast as their pace allows. Pieces of background traffic are flushed one by one,
-/// so that they leave as evenly as they were let through.
+/// Writes bytes of chunks as fast as their pace allows, in frames that suit the link, unless that stalls for `patience`.
 async fn write_chunk(
     io: &mut (impl AsyncWrite + Unpin),
-    bytes: &[u8],
+    mut bytes: &[u8],
     pace: Option<Pace>,
-    limits: &Limits,
-    counters: &Counters,
+    hop: &Hop<'_>,
+    flow: &Flow<'_>,
+    patience: Duration,
 ) -> Result<(), StreamError> {
-    for piece in bytes.chunks(limits.piece(pace)) {
-        limits.pass(piece.len(), pace).await;
-        within(limits.stall, io.write_all(piece)).await?;
+    while !bytes.is_empty() {
+        let most = hop.limits.piece(pace).min(hop.link.measured().frame_bytes() as usize);
+        let (frame, rest) = bytes.split_at(most.min(bytes.len()));
         if pace.is_some() {
-            within(limits.stall, io.flush()).await?;
+            hop.link.pace(frame.len(), hop.limits.throttle.cap()).await;
         }
-        counters.chunk_bytes_out.fetch_add(piece.len() as u64, Ordering::Relaxed);
+        hop.limits.pass(frame.len(), pace).await;
+        let writing = async {
+            io.write_all(frame).await?;
+            // Background traffic leaves as evenly as it was let through.
+            if pace.is_some() || rest.is_empty() { io.flush().await } else { Ok(()) }
+        };
+        unless_stalled(patience, flow.stalled(patience), writing).await?;
+        flow.advance(frame.len());
+        hop.counters.chunk_bytes_out.fetch_add(frame.len() as u64, Ordering::Relaxed);
+        bytes = rest;
     }
-    within(limits.stall, io.flush()).await
+    Ok(())
+}
+
+/// Reads the bytes of one transfer, however slowly they come.
+struct Intake<'a> {
+    hop: &'a Hop<'a>,
+    flow: Flow<'a>,
+    pace: Option<Pace>,
+    /// When the sender is next told of progress, if it asked for that.
+    report_at: Option<Instant>,
+}
+
+impl<'a> Intake<'a> {
+    fn new(hop: &'a Hop<'a>, bytes: u64, pace: Option<Pace>, reports: bool) -> Self {
+        let report_at = reports.then(|| Instant::now() + PROGRESS_EVERY);
+        Self { hop, flow: hop.link.flow(Direction::Receive, bytes), pace, report_at }
+    }
+
+    /// Fills `buffer` with the next bytes.
+    async fn fill(
+        &mut self,
+        io: &mut (impl AsyncRead + AsyncWrite + Unpin),
+        mut buffer: &mut [u8],
+    ) -> Result<(), StreamError> {
+        let Hop { limits, counters, .. } = self.hop;
+        limits.pass(buffer.len(), self.pace).await;
+        while !buffer.is_empty() {
+            let read = within(limits.stall, io.read(buffer)).await?;
+            if read == 0 {
+                return Err(std::io::Error::from(std::io::ErrorKind::UnexpectedEof).into());
+            }
+            buffer = &mut buffer[read..];
+            self.flow.advance(read);
+            counters.chunk_bytes_in.fetch_add(read as u64, Ordering::Relaxed);
+            if self.report_at.is_some_and(|at| at <= Instant::now()) {
+                within(limits.stall, write_message(io, &Reply::Receiving)).await?;
+                self.report_at = Some(Instant::now() + PROGRESS_EVERY);
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Reads a whole chunk of a size that has been bounded; memory grows with what comes.
 async fn read_chunk(
-    io: &mut (impl AsyncRead + Unpin),
+    io: &mut (impl AsyncRead + AsyncWrite + Unpin),
     size: usize,
     pace: Option<Pace>,
-    limits: &Limits,
-    moved: impl Fn(u64),
+    hop: &Hop<'_>,
 ) -> Result<Bytes, StreamError> {
+    let mut intake = Intake::new(hop, size as u64, pace, false);
     let mut bytes = Vec::new();
     while bytes.len() < size {
         let start = bytes.len();
-        let piece = limits.piece(pace).min(size - start);
-        limits.pass(piece, pace).await;
+        let piece = hop.limits.piece(pace).min(size - start);
         if bytes.capacity() < start + piece {
             bytes.reserve_exact((start.max(4 * PIECE_BYTES)).min(size - start));
         }
         bytes.resize(start + piece, 0);
-        within(limits.stall, io.read_exact(&mut bytes[start..])).await?;
-        moved(piece as u64);
+        intake.fill(io, &mut bytes[start..]).await?;
     }
     Ok(bytes.into())
 }
@@ -251,7 +335,7 @@ async fn receive(
     from: NodeId,
     server: &Server,
 ) -> Result<Reply, StreamError> {
-    let Offer { id, size, dots, background, recovered } = offer;
+    let Offer { id, size, dots, background, recovered, progress } = offer;
     let limits = &server.limits;
     if size > MAX_CHUNK_BYTES as u64 || dots.len() > MAX_DOTS {
         return Err(Refusal::TooLarge.into());
@@ -267,9 +351,9 @@ async fn receive(
     }
     let mut incoming = server.ask(server.chunks.receive(id, size)).await?;
     within(limits.stall, write_message(io, &Reply::Send)).await?;
-    let taking = take(io, &mut *incoming, size, background.then_some(Pace::Full), server);
-    let taken = tokio::time::timeout(limits.allowance(background, size), taking).await;
-    taken.map_err(|_| Refusal::Busy)??;
+    let hop = Hop::of(from, server);
+    let intake = Intake::new(&hop, size, background.then_some(Pace::Full), progress == Some(true));
+    take(io, &mut *incoming, size, intake, server).await?;
     server.ask(incoming.finish(dots)).await?;
     server.note_recovered(id, recovered).await?;
     Ok(Reply::Stored)
@@ -288,21 +372,18 @@ async fn answer_adopt(Adopt { id, dots }: Adopt, from: NodeId, server: &Server) 
 
 /// Hands `size` bytes from the stream to the store, piece by piece.
 async fn take(
-    io: &mut (impl AsyncRead + Unpin),
+    io: &mut (impl AsyncRead + AsyncWrite + Unpin),
     incoming: &mut dyn Incoming,
     size: u64,
-    pace: Option<Pace>,
+    mut intake: Intake<'_>,
     server: &Server,
 ) -> Result<(), StreamError> {
-    let limits = &server.limits;
     let mut left = size;
     while left > 0 {
-        let most = limits.piece(pace);
+        let most = server.limits.piece(intake.pace);
         let length = usize::try_from(left).map_or(most, |left| left.min(most));
-        limits.pass(length, pace).await;
         let mut piece = server.pieces.take();
-        within(limits.stall, io.read_exact(&mut piece[..length])).await?;
-        server.counters.chunk_bytes_in.fetch_add(length as u64, Ordering::Relaxed);
+        intake.fill(io, &mut piece[..length]).await?;
         let piece = server.pieces.freeze(piece, length);
         server.ask(incoming.write(piece)).await?;
         left -= length as u64;
@@ -312,7 +393,7 @@ async fn take(
 
 /// Sends a chunk that a peer asked for, or says why not.
 async fn give(
-    io: &mut (impl AsyncWrite + Unpin),
+    io: &mut (impl AsyncRead + AsyncWrite + Unpin),
     Fetch { id, background }: Fetch,
     from: NodeId,
     server: &Server,
@@ -322,12 +403,18 @@ async fn give(
         limits.throttle.serves_client();
     }
     let slots = if background { &server.background_serve_slots } else { &server.serve_slots };
-    let _slot = server.slot(slots, from).await?;
+    let slot = server.slot(slots, from).await?;
     let Some(chunk) = server.ask(server.chunks.read(id)).await? else { return Ok(Some(Reply::Missing)) };
-    let bytes = chunk.bytes();
-    within(limits.stall, write_message(io, &Reply::Found(bytes.len() as u64))).await?;
-    let sending = write_chunk(io, bytes, background.then_some(Pace::Full), limits, &server.counters);
-    within(limits.allowance(background, bytes.len() as u64), sending).await?;
+    let (hop, size) = (Hop::of(from, server), chunk.bytes().len());
+    within(limits.stall, write_message(io, &Reply::Found(size as u64))).await?;
+    let flow = hop.link.flow(Direction::Send, size as u64);
+    // Progress shows here only as window updates, which are far apart on a slow link. The reader sees a stall sooner.
+    write_chunk(io, chunk.bytes(), background.then_some(Pace::Full), &hop, &flow, limits.answer).await?;
+    drop((chunk, slot));
+    // The reader ends the stream when it has everything, which completes the measurement.
+    if size > SMALL_BYTES && tokio::time::timeout(limits.stall, io.read(&mut [0])).await.is_ok() {
+        flow.complete();
+    }
     Ok(None)
 }
 

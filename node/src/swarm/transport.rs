@@ -22,6 +22,7 @@ use libp2p::identity::PeerId;
 use libp2p::{Transport, tcp};
 use yamux::{Connection, ConnectionError, Mode};
 
+use super::backlog::{self, Gate};
 use super::limits::{Counters, HANDSHAKE, MAX_CONNECTION_WINDOW, MAX_STREAMS_PER_CONNECTION, PIECE_BYTES};
 use super::tls::Tls;
 
@@ -35,6 +36,7 @@ const MAX_WAITING: usize = 256;
 pub(super) fn build(tls: Tls, counters: Arc<Counters>) -> Boxed<(PeerId, StreamMuxerBox)> {
     tcp::tokio::Transport::new(tcp::Config::default().nodelay(true))
         .map(move |socket, _| {
+            backlog::limit(&socket.0);
             BufReader::with_capacity(READ_BUFFER_BYTES, Counted { socket, counters: counters.clone() })
         })
         .upgrade(Version::V1)
@@ -106,7 +108,7 @@ impl Yamux {
             .set_max_num_streams(MAX_STREAMS_PER_CONNECTION)
             .set_max_connection_receive_window(Some(MAX_CONNECTION_WINDOW))
             .set_split_send_size(PIECE_BYTES);
-        let connection = Some(Connection::new(io, config, mode));
+        let connection = Some(Connection::new(Gate::new(io), config, mode));
         Muxer { connection, waiting: VecDeque::new(), waker: None }
     }
 }
@@ -144,7 +146,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> OutboundConnectionUpgrade<C> for Yamux {
 /// that turn up while the swarm did not ask for any wait here.
 struct Muxer<C> {
     /// `None` once it is closed.
-    connection: Option<Connection<C>>,
+    connection: Option<Connection<Gate<C>>>,
     waiting: VecDeque<yamux::Stream>,
     waker: Option<Waker>,
 }

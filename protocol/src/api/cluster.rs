@@ -55,6 +55,9 @@ pub struct MemberInfo {
     pub share: f64,
     /// When it was last heard from, RFC 3339; null for never.
     pub last_seen: Option<UnixMillis>,
+    /// The link from the answering node to it; absent for that node itself and for members that are gone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub link: Option<super::LinkInfo>,
 }
 
 /// Which ring the answering node sees.
@@ -318,6 +321,10 @@ pub struct NodeHealth {
     #[n(19)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub room_left: Option<u64>,
+    /// How many milliseconds its disk takes for a commit, where the latest ones were all slow.
+    #[n(30)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slow_commit_ms: Option<u64>,
 }
 
 impl NodeHealth {
@@ -351,6 +358,7 @@ impl NodeHealth {
             clock_unset: false,
             comparing_secs: None,
             room_left: None,
+            slow_commit_ms: None,
         }
     }
 }

@@ -273,6 +273,7 @@ impl Catalog {
         let settled = |node: &NodeId| {
             publishing.acks.has(node)
                 || publishing.refused.contains(node)
+                || self.lagging.contains(node)
                 || op.targets.get(node).is_some_and(|target| target.failures > 0)
         };
         let everybody = op.targets.keys().all(settled);

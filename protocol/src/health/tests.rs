@@ -92,6 +92,17 @@ fn a_full_disk_is_named() {
 }
 
 #[test]
+fn a_slow_disk_is_named() {
+    let health = health(3, &[], |n, node| node.slow_commit_ms = (n == 2).then_some(300));
+    assert_eq!((health.status, &health.about[..]), (HealthStatus::Degraded, &[Some(id("n2"))][..]));
+    assert!(
+        reasons(&health).starts_with("the disk of n2 is slow: a commit takes 300 ms"),
+        "{}",
+        reasons(&health)
+    );
+}
+
+#[test]
 fn one_dead_of_three_degrades_and_is_named() {
     let health = health(3, &[1], |_, _| ());
     assert_eq!((health.status, reasons(&health).as_str()), (HealthStatus::Degraded, "n1 is dead"));

@@ -196,6 +196,60 @@ fn a_node_that_failed_is_tried_again_where_no_other_is_left() {
     assert_eq!(p.outcome().cloned(), failed(1, 2), "long before the deadline");
 }
 
+/// Lets time pass, with bytes moving to `moving` every 100 ms, until the placement ends or `to` is reached; when it stopped.
+fn transfer(placement: &mut Placement, from: u64, to: u64, moving: &[usize]) -> u64 {
+    let ends = |now: &u64| {
+        moving.iter().for_each(|n| placement.handle_progress(at(*now), node(*n)));
+        placement.handle_timeout(at(*now));
+        placement.outcome().is_some()
+    };
+    (from + 100..=to).step_by(100).find(ends).unwrap_or(to)
+}
+
+#[test]
+fn transfers_that_move_are_neither_given_up_nor_duplicated() {
+    let mut p = place(Durability::Quorum, &[0, 1, 2, 3], &[0, 1, 2]);
+    sent(&mut p);
+    p.handle_ack(at(5), node(0));
+    transfer(&mut p, 0, 60_000, &[1, 2]);
+    p.handle_ack(at(60_000), node(1));
+    transfer(&mut p, 60_000, 90_000, &[2]);
+    assert_eq!((sent(&mut p), p.outcome()), (vec![], None));
+    p.handle_ack(at(90_000), node(2));
+    assert_eq!(p.outcome().cloned(), done(&[0, 1, 2], &[]));
+}
+
+#[test]
+fn a_needed_transfer_that_stalls_fails_the_write_although_another_moves() {
+    let mut p = place(Durability::All, &[0, 1, 2], &[0, 1, 2]);
+    p.handle_ack(at(5), node(0));
+    transfer(&mut p, 0, 30_000, &[1, 2]);
+    assert_eq!(transfer(&mut p, 30_000, 99_000, &[1]), 40_000);
+    assert_eq!(p.outcome().cloned(), failed(1, 3));
+}
+
+#[test]
+fn a_much_slower_straggler_does_not_set_the_pace() {
+    let mut p = place(Durability::Quorum, &[0, 1, 2], &[0, 1, 2]);
+    p.handle_ack(at(5), node(0));
+    transfer(&mut p, 0, 1000, &[1, 2]);
+    p.handle_ack(at(1000), node(1));
+    assert_eq!(transfer(&mut p.clone(), 1000, 99_000, &[]), 1500, "it has stopped");
+    assert_eq!(transfer(&mut p, 1000, 99_000, &[2]), 3000);
+    assert_eq!(p.outcome().cloned(), done(&[0, 1], &[2]));
+}
+
+#[test]
+fn a_lagging_node_is_waited_for_only_when_it_is_needed() {
+    for (durability, outcome) in [(Durability::Quorum, done(&[0, 1], &[2])), (Durability::All, None)] {
+        let mut p = place(durability, &[0, 1, 2, 3], &[0, 1, 2]);
+        p.handle_lagging(node(2));
+        p.handle_ack(at(1), node(0));
+        p.handle_ack(at(2), node(1));
+        assert_eq!(p.outcome().cloned(), outcome);
+    }
+}
+
 /// What a node does with the chunk it is sent.
 #[derive(Clone, Copy, Debug)]
 enum Answer {

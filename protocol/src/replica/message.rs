@@ -72,6 +72,8 @@ pub enum Input {
     },
     /// Who is here has changed.
     View(Arc<View>),
+    /// These members are regularly late: a write that has its majority does not wait for them.
+    Lagging(BTreeSet<NodeId>),
     /// A member's datagram said what it has.
     Announced {
         /// The member.

@@ -27,6 +27,8 @@ pub mod run;
 pub mod world;
 
 #[cfg(test)]
+mod slow_links;
+#[cfg(test)]
 mod toy;
 
 use node::{Node, Setup};

@@ -72,6 +72,8 @@ pub struct Traffic {
 pub struct Network {
     links: BTreeMap<(Place, Place), Link>,
     busy: BTreeMap<(Place, Place), Instant>,
+    /// Bytes a second that a node sends to all others together, and until when its queue is busy.
+    uplinks: BTreeMap<Place, (u64, Instant)>,
     usual: Link,
     random: fastrand::Rng,
     /// What went over it.
@@ -81,7 +83,14 @@ pub struct Network {
 impl Network {
     /// A network where every link is `usual`.
     pub fn new(usual: Link, random: fastrand::Rng) -> Self {
-        Self { links: BTreeMap::new(), busy: BTreeMap::new(), usual, random, traffic: Traffic::default() }
+        Self {
+            links: BTreeMap::new(),
+            busy: BTreeMap::new(),
+            uplinks: BTreeMap::new(),
+            usual,
+            random,
+            traffic: Traffic::default(),
+        }
     }
 
     /// The link from one node to another.
@@ -92,6 +101,11 @@ impl Network {
     /// Changes one direction of a link.
     pub fn change(&mut self, from: Place, to: Place, change: impl FnOnce(&mut Link)) {
         change(self.links.entry((from, to)).or_insert(self.usual));
+    }
+
+    /// Gives a node an uplink of so many bytes a second, in whose one queue all its messages wait.
+    pub fn limit_uplink(&mut self, node: Place, bandwidth: u64) {
+        self.uplinks.insert(node, (bandwidth.max(1), Instant::ZERO));
     }
 
     /// Makes every link as usual.
@@ -135,6 +149,10 @@ impl Network {
     }
 
     fn arrivals(&mut self, now: Instant, from: Place, to: Place, bytes: usize, link: Link) -> Vec<Instant> {
+        let now = self.uplinks.get_mut(&from).map_or(now, |(bandwidth, busy)| {
+            *busy = (*busy).max(now) + Duration::from_micros(bytes as u64 * 1_000_000 / *bandwidth);
+            *busy
+        });
         let busy = self.busy.entry((from, to)).or_default();
         let sending = Duration::from_micros(bytes as u64 * 1_000_000 / link.bandwidth.max(1));
         *busy = (*busy).max(now) + sending;

@@ -34,6 +34,7 @@ mod partitions;
 mod pieces;
 mod quotas;
 mod readme;
+mod slow_links;
 mod strangers;
 mod syncs;
 mod trees;

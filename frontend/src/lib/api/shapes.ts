@@ -94,6 +94,7 @@ export const Member = object({
 	used: number,
 	version: text,
 	share: number,
+	link: maybe(object({ round_trip_ms: maybe(number), send_bytes_per_second: maybe(number), receive_bytes_per_second: maybe(number) })),
 	last_seen: maybe(text)
 });
 export type Member = Infer<typeof Member>;
@@ -147,6 +148,7 @@ export const NodeHealth = object({
 	paused: maybe(flag),
 	breaker: maybe(flag),
 	room_left: maybe(number),
+	slow_commit_ms: maybe(number),
 	repair: maybe(Repair),
 	waiting: maybe(list(Waiting))
 });

@@ -41,6 +41,7 @@ pub fn write_error(error: WriteError) -> S3Error {
         WriteError::NotReady(_) | WriteError::NoQuorum { .. } | WriteError::Unknown { .. } => {
             unavailable(error)
         }
+        WriteError::Stalled { .. } => unavailable(error),
         WriteError::PreconditionFailed { .. } => {
             s3_error!(PreconditionFailed, "The object is not what the request's condition says.")
         }

@@ -47,6 +47,7 @@ impl Chunks {
             let chunk = self.gather(id, &[]).await?;
             return Ok(store.put(chunk, dots).await?);
         }
+        let _only_copy = self.sending(target, id).lock_owned().await;
         if swarm.adopt(target, id, dots).await? {
             return Ok(());
         }
@@ -125,6 +126,7 @@ impl Chunks {
 
     async fn send_one(&self, id: ChunkId, to: NodeId, pace: Pace) -> Sent {
         let Handles { store, swarm, .. } = &self.handles;
+        let _only_copy = self.sending(to, id).lock_owned().await;
         let kept = match store.kept_references(vec![id]).await.map(|mut kept| kept.pop().flatten()) {
             Ok(Some(kept)) => kept,
             Ok(None) => return Sent::NotHere,

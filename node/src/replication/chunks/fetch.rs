@@ -1,4 +1,4 @@
-//! Fetching: a chunk from this disk, else from the member that answers best, verified.
+//! Fetching: a chunk from this disk, else from the replica that will deliver it soonest, verified.
 //!
 //! What a reader finds missing or rotten is owed from then on; the reader does not wait for that.
 
@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use kepler_protocol::chunk::{Chunk, ChunkId};
+use kepler_protocol::chunk::{Chunk, ChunkId, Codec, SMALL_BYTES};
+use kepler_protocol::link::{self, Direction::Receive};
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::roster::Roster;
 use kepler_protocol::upload::Owed;
@@ -15,27 +16,41 @@ use kepler_protocol::version::Dot;
 use tracing::{debug, warn};
 
 use super::{Chunks, Unavailable};
+use crate::replication::Handles;
 use crate::store::{self, Unreadable};
-use crate::swarm::PeerError;
+use crate::swarm::{Link, PeerError, Ticket};
 use crate::telemetry::{Direction, Purpose};
 
-/// How long the best replica has before a second one is asked beside it.
-const HEDGE_AFTER: Duration = Duration::from_millis(400);
+/// How often a read in progress is checked for whether to hedge it or give it up.
+const CHECK_EVERY: Duration = Duration::from_millis(100);
 
-/// When nobody who was asked has given a byte for so long, nobody will: they are up and frozen, or cut
-/// off. Two of these, for a manifest node and a leaf, are what a reader waits at most for a first byte.
+/// When no replica that was asked has sent a byte for this long, they are frozen or cut off. A reader waits at most twice
+/// this for its first byte: for a manifest node and for a leaf.
 const GIVE_UP_AFTER: Duration = Duration::from_millis(4_500);
 
 impl Chunks {
     /// A chunk from here or from another member, verified.
     ///
-    /// Owners are asked first, those that answered fastest first among them; then the nodes onward
-    /// clockwise, then every reachable member. A slow one is hedged by the next. Where `reader` names
-    /// the version that is read, owners that turn out not to have the chunk are owed it from then on.
+    /// Owners are asked first, in the order in which their links would deliver it; then the nodes onward
+    /// clockwise, then every reachable member. The next is asked too where [`link::Link::should_hedge`] says so. Where
+    /// `reader` names the version that is read, owners that turn out not to have the chunk are owed it from then on.
     ///
     /// # Errors
-    /// [`Unavailable`] if nobody who answers has an intact copy.
+    /// [`Unavailable`] if no member that answers has an intact copy.
     pub async fn fetch(&self, id: ChunkId, reader: Option<Dot>) -> Result<Chunk, Unavailable> {
+        self.fetch_sized(id, None, reader).await
+    }
+
+    /// The same with the chunk's size, if it is known: a large chunk then waits for the window of its link.
+    ///
+    /// # Errors
+    /// As [`Chunks::fetch`].
+    pub async fn fetch_sized(
+        &self,
+        id: ChunkId,
+        size: Option<u64>,
+        reader: Option<Dot>,
+    ) -> Result<Chunk, Unavailable> {
         self.handles.swarm.throttle().serves_client();
         let local = self.read_local(id).await;
         let mut lacking = Lacking::default();
@@ -44,7 +59,7 @@ impl Chunks {
             Local::Missing => lacking.missing.push(self.handles.me),
             Local::Damaged | Local::Quarantined => lacking.damaged.push(self.handles.me),
         }
-        let found = self.fetch_remote(id, &mut lacking).await;
+        let found = self.fetch_remote(id, size, &mut lacking).await;
         if let Ok(chunk) = &found {
             if matches!(local, Local::Quarantined) {
                 lacking.damaged.clear();
@@ -110,75 +125,121 @@ impl Chunks {
         }
     }
 
-    /// Adds to `lacking` who answered that it has no intact copy.
-    async fn fetch_remote(&self, id: ChunkId, lacking: &mut Lacking) -> Result<Chunk, Unavailable> {
-        let mut candidates = self.candidates(id).into_iter();
-        let mut attempts = FuturesUnordered::new();
-        let mut asked = Vec::new();
-        let given =
-            |asked: &[NodeId]| asked.iter().map(|peer| self.handles.swarm.given_by(*peer)).sum::<u64>();
-        let mut before = 0;
-        let mut patience = std::pin::pin!(tokio::time::sleep(GIVE_UP_AFTER));
+    /// Adds to `lacking` the members that answered that they have no intact copy.
+    async fn fetch_remote(
+        &self,
+        id: ChunkId,
+        size: Option<u64>,
+        lacking: &mut Lacking,
+    ) -> Result<Chunk, Unavailable> {
+        let links = self.handles.swarm.links();
+        let bytes = size.unwrap_or(match id.codec() {
+            Codec::Raw => self.shared.unknown_bytes as u64,
+            Codec::DagPb => SMALL_BYTES as u64,
+        });
+        let ask = |peer: NodeId| {
+            let link = links.to(peer);
+            let read = link::Read { asked: links.now(), bytes, ahead: link.measured().half(Receive).queued };
+            let fetching = self.fetch_from(peer, id, link.enqueue(Receive, bytes), size.is_some());
+            (Asked { peer, link, read }, fetching)
+        };
+        let (mut candidates, mut next) = {
+            let _choosing = self.shared.choosing.lock();
+            let mut candidates = self.candidates(id, bytes).into_iter().peekable();
+            let first = candidates.next().map(ask);
+            (candidates, first)
+        };
+        let started = links.now();
+        let (mut open, mut attempts) = (Vec::<Asked>::new(), FuturesUnordered::new());
         loop {
-            if let Some(peer) = candidates.next() {
-                before += self.handles.swarm.given_by(peer);
-                asked.push(peer);
-                attempts.push(self.fetch_from(peer, id));
-            } else if attempts.is_empty() {
+            if let Some((asked, fetching)) = next.take() {
+                open.push(asked);
+                attempts.push(fetching);
+            }
+            let Some(latest) = open.last() else {
                 let roster_status = self.handles.roster_status.borrow();
                 let everybody =
                     |roster: &Arc<Roster>| roster.members.keys().all(|m| lacking.missing.contains(m));
                 return Err(Unavailable { id, nowhere: roster_status.roster().is_some_and(everybody) });
-            }
+            };
             tokio::select! {
-                Some((peer, result)) = attempts.next() => match result {
-                    Ok(chunk) => return Ok(chunk),
-                    Err(error) => {
-                        debug!(chunk = %id, %peer, %error, "fetching a chunk failed");
-                        match error {
-                            PeerError::Missing => lacking.missing.push(peer),
-                            PeerError::Corrupt => lacking.damaged.push(peer),
-                            _ => {}
+                Some((peer, result)) = attempts.next() => {
+                    let error = match result {
+                        Ok(chunk) => {
+                            let overtaken = open.iter().take_while(|asked| asked.peer != peer);
+                            overtaken.for_each(|asked| asked.link.record(link::Link::handle_failed_read));
+                            return Ok(chunk);
                         }
+                        Err(error) => error,
+                    };
+                    debug!(chunk = %id, %peer, %error, "fetching a chunk failed");
+                    match error {
+                        PeerError::Missing => lacking.missing.push(peer),
+                        PeerError::Corrupt => lacking.damaged.push(peer),
+                        _ => {}
                     }
-                },
-                () = tokio::time::sleep(HEDGE_AFTER), if candidates.len() > 0 => {}
-                () = patience.as_mut() => {
-                    let now = given(&asked);
-                    if now == before && candidates.len() == 0 {
+                    links.to(peer).record(link::Link::handle_failed_read);
+                    open.retain(|asked| asked.peer != peer);
+                    next = candidates.next().map(ask);
+                }
+                () = tokio::time::sleep(CHECK_EVERY) => {
+                    let now = links.now();
+                    if let Some(peer) = candidates.peek() {
+                        if latest.link.measured().should_hedge(now, &latest.read, &links.to(*peer).measured()) {
+                            next = candidates.next().map(ask);
+                        }
+                        continue;
+                    }
+                    let moved = open.iter().filter_map(|asked| asked.link.moved(Receive)).fold(started, Ord::max);
+                    if now.since(moved) >= GIVE_UP_AFTER && now.since(latest.read.asked) >= link::HEDGE_AFTER {
                         return Err(Unavailable { id, nowhere: false });
                     }
-                    before = now;
-                    patience.as_mut().reset(tokio::time::Instant::now() + GIVE_UP_AFTER);
                 }
             }
         }
     }
 
-    async fn fetch_from(&self, peer: NodeId, id: ChunkId) -> (NodeId, Result<Chunk, PeerError>) {
+    /// A chunk of unknown size may be small, so it does not wait for the window.
+    async fn fetch_from(
+        &self,
+        peer: NodeId,
+        id: ChunkId,
+        mut ticket: Ticket,
+        is_sized: bool,
+    ) -> (NodeId, Result<Chunk, PeerError>) {
+        if is_sized {
+            ticket.admit().await;
+        }
         let started = self.handles.store.now();
         let result = self.handles.swarm.fetch(peer, id, None).await;
         let moved = result.as_ref().ok().map(|chunk| chunk.bytes().len() as u64);
         self.count(Direction::In, Purpose::Client, moved, started);
-        let seconds = (self.handles.store.now() - started).as_secs_f64();
-        let mut latency = self.shared.latency.lock();
-        let smoothed = latency.entry(peer).or_insert(seconds);
-        // A failure counts as a slow answer, so that it is asked later next time.
-        let sample = if result.is_ok() { seconds } else { seconds + 1.0 };
-        *smoothed += 0.2 * (sample - *smoothed);
         (peer, result)
     }
 
-    /// Whom to ask for a chunk, best first, without this node.
-    fn candidates(&self, id: ChunkId) -> Vec<NodeId> {
-        let wanted = self.handles.roster_status.borrow().replicas().map_or(1, |(wanted, _)| wanted);
-        let latency = self.shared.latency.lock();
-        let seconds = |node: &NodeId| latency.get(node).copied().unwrap_or(0.0);
-        self.view().sources(id.key(), wanted, self.handles.me, seconds)
+    /// The members to ask for a chunk of so many bytes, best first, without this node.
+    fn candidates(&self, id: ChunkId, bytes: u64) -> Vec<NodeId> {
+        let Handles { me, swarm, roster_status, .. } = &self.handles;
+        let wanted = roster_status.borrow().replicas().map_or(1, |(wanted, _)| wanted);
+        // A snapshot, because the order must not change while it is sorted.
+        let (view, now) = (self.view(), swarm.links().now());
+        let owners = view.ring().owners(id.key(), wanted).into_iter().filter(|owner| owner != me);
+        let times: Vec<_> =
+            owners.map(|peer| (peer, swarm.links().to(peer).measured().read_time(now, bytes))).collect();
+        let seconds =
+            |node: &NodeId| times.iter().find(|(peer, _)| peer == node).map_or(0.0, |(_, t)| t.as_secs_f64());
+        view.sources(id.key(), wanted, *me, seconds)
     }
 }
 
-/// Who has no intact copy of a chunk.
+/// A replica that was asked and has not answered.
+struct Asked {
+    peer: NodeId,
+    link: Link,
+    read: link::Read,
+}
+
+/// The members that have no intact copy of a chunk.
 #[derive(Debug, Default)]
 struct Lacking {
     /// They said that they have none.

@@ -32,7 +32,7 @@ impl Chunks {
             targets.truncate(wanted);
             targets.iter().for_each(|target| asked.entry(*target).or_default().push(at));
             let owed = owners.into_iter().filter(|owner| !targets.contains(owner)).collect();
-            referred.push(Some(Placed { id: *id, acked: targets, owed }));
+            referred.push(Some(Placed { id: *id, acked: targets, owed, progressed: None }));
         }
         let asking = asked.into_iter().map(async |(node, places)| {
             let ids = places.iter().map(|at| ids[*at]).collect();

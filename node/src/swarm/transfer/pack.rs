@@ -1,19 +1,16 @@
 //! Many small chunks in one exchange. They are offered together, travel one after another, and come into one transaction of the
 //! receiver: so neither a round trip nor a sync is paid for each.
 
-use std::sync::atomic::Ordering;
-
-use bytes::Bytes;
 use futures::future::join_all;
 use futures::{AsyncRead, AsyncWrite};
 use kepler_protocol::chunk::{Chunk, ChunkId};
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::throttle::Pace;
 
-use super::{How, MAX_DOTS, Offer, Reply, Request, ask, send};
+use super::{Hop, How, Intake, MAX_DOTS, Offer, Reply, Request, ask, send};
 use crate::store::Entry;
-use crate::swarm::codec::{StreamError, read_body, within, write_message};
-use crate::swarm::limits::{Counters, Limits, Server};
+use crate::swarm::codec::{StreamError, within, write_message};
+use crate::swarm::limits::Server;
 use crate::swarm::{PeerError, Refusal};
 
 /// The most chunks in one pack.
@@ -28,12 +25,11 @@ pub(in crate::swarm) async fn push_pack(
     mut io: impl AsyncRead + AsyncWrite + Unpin,
     pack: &[Entry],
     pace: Pace,
-    limits: &Limits,
-    counters: &Counters,
+    hop: &Hop<'_>,
 ) -> Result<Vec<Option<u64>>, PeerError> {
     let pace = Some(pace);
     let offer = |one: &Entry| Offer::new(&one.chunk, &one.dots, How { pace, recovered: one.recovered });
-    let present = match ask(&mut io, Request::Pack(pack.iter().map(offer).collect()), limits).await? {
+    let present = match ask(&mut io, Request::Pack(pack.iter().map(offer).collect()), hop.limits).await? {
         Reply::Present(present) if present.len() == pack.len() => present,
         other => return Err(other.into_error()),
     };
@@ -42,7 +38,7 @@ pub(in crate::swarm) async fn push_pack(
     }
     let wanted = pack.iter().zip(&present).filter(|(_, present)| !**present);
     let bytes: Vec<&[u8]> = wanted.map(|(one, _)| one.chunk.bytes().as_ref()).collect();
-    let stored = match send(io, &bytes.concat(), pace, limits, counters).await? {
+    let stored = match send(io, &bytes.concat(), pace, hop).await? {
         Reply::Present(stored) if stored.len() == pack.len() => stored,
         other => return Err(other.into_error()),
     };
@@ -71,15 +67,20 @@ pub(super) async fn receive_pack(
         return Ok(Reply::Present(present));
     }
     within(server.limits.stall, write_message(io, &Reply::Present(present.clone()))).await?;
+    let (hop, reports) = (Hop::of(from, server), offers.iter().any(|offer| offer.progress == Some(true)));
+    let mut intake = Intake::new(&hop, bytes, Some(Pace::Full), reports);
     let mut pack = Vec::new();
     // Whether the bytes of each that was wanted are what was announced.
     let mut intact = Vec::new();
     for (offer, _) in offers.into_iter().zip(&present).filter(|(_, present)| !**present) {
-        let bytes = read(io, &offer, server).await?;
-        let chunk = Chunk::verify(offer.id, bytes);
+        // At most `MAX_PACK_BYTES`, as checked above.
+        let mut bytes = vec![0; offer.size as usize];
+        intake.fill(io, &mut bytes).await?;
+        let chunk = Chunk::verify(offer.id, bytes.into());
         intact.push(chunk.is_ok());
         pack.extend(chunk.ok().map(|chunk| Entry { chunk, dots: offer.dots, recovered: offer.recovered }));
     }
+    drop(intake);
     let mut stored = server.ask(server.chunks.store_all(pack)).await.unwrap_or_default().into_iter();
     let mut came = intact.into_iter().map(|intact| intact && stored.next() == Some(true));
     Ok(Reply::Present(present.into_iter().map(|present| present || came.next() == Some(true)).collect()))
@@ -102,16 +103,4 @@ async fn present(offers: &[Offer], server: &Server) -> Result<Vec<bool>, Refusal
         Ok(server.note_recovered(offer.id, offer.recovered).await.is_ok())
     });
     join_all(adopted).await.into_iter().collect()
-}
-
-async fn read(
-    io: &mut (impl AsyncRead + Unpin),
-    offer: &Offer,
-    server: &Server,
-) -> Result<Bytes, StreamError> {
-    let (limits, length) = (&server.limits, usize::try_from(offer.size).unwrap_or(usize::MAX));
-    limits.pass(length, Some(Pace::Full)).await;
-    let bytes = within(limits.stall, read_body(io, length)).await?;
-    server.counters.chunk_bytes_in.fetch_add(offer.size, Ordering::Relaxed);
-    Ok(bytes)
 }

@@ -86,7 +86,7 @@ fn offer(size: u64, dots: usize) -> Request {
     let id = ChunkId::of(Codec::Raw, b"kepler");
     let origin = kepler_protocol::version::Origin { node: "a".parse().expect("a node id"), generation: 1 };
     let dots = vec![Dot { origin, sequence: 1 }; dots];
-    Request::Push(Offer { id, size, dots, background: false, recovered: false })
+    Request::Push(Offer { id, size, dots, background: false, recovered: false, progress: None })
 }
 
 fn peer() -> NodeId {
@@ -121,6 +121,7 @@ async fn one_chunk_of_a_pack_that_is_not_what_was_announced_costs_the_others_not
         dots: Vec::new(),
         background: true,
         recovered: false,
+        progress: None,
     });
     let (mut io, theirs) = pipe();
     let sending = async {
@@ -185,6 +186,28 @@ async fn a_sender_that_stalls_loses_its_slot() {
 }
 
 #[tokio::test]
+async fn progress_is_reported_only_to_a_sender_that_asks_for_it() {
+    for progress in [None, Some(true)] {
+        let (mut server, _) = server();
+        server.limits.stall = Duration::from_secs(60);
+        let Request::Push(offer) = offer(6, 1) else { unreachable!("it is an offer") };
+        let (mut io, theirs) = pipe();
+        let sending = async {
+            write_message(&mut io, &Request::Push(Offer { progress, ..offer })).await.expect("it is read");
+            assert_eq!(reply(&mut io).await, Reply::Send);
+            tokio::time::sleep(PROGRESS_EVERY * 2).await;
+            io.write_all(b"kepler").await.expect("it is read");
+            if progress.is_some() {
+                assert_eq!(reply(&mut io).await, Reply::Receiving);
+            }
+            assert_eq!(reply(&mut io).await, Reply::Stored);
+        };
+        let (served, ()) = tokio::join!(serve(theirs, peer(), &server), sending);
+        served.expect("the exchange is complete");
+    }
+}
+
+#[tokio::test]
 async fn a_giver_cannot_make_us_take_more_less_or_other_than_we_asked() {
     let id = ChunkId::of(Codec::Raw, b"kepler");
     type Expected = fn(&PeerError) -> bool;
@@ -201,8 +224,9 @@ async fn a_giver_cannot_make_us_take_more_less_or_other_than_we_asked() {
             theirs.write_all(&answer).await.expect("it is read");
             theirs.close().await.expect("it is read");
         };
-        let limits = limits();
-        let (fetched, ()) = tokio::join!(fetch(io, id, None, &limits, |_| ()), answering);
+        let (limits, counters) = (limits(), Counters::default());
+        let hop = Hop::new(peer(), &limits, &counters);
+        let (fetched, ()) = tokio::join!(fetch(io, id, None, &hop), answering);
         let error = fetched.expect_err("it is not the chunk");
         assert!(expected(&error), "case {n}: {error:?}");
     }

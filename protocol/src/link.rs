@@ -1,0 +1,323 @@
+//! What a node has measured of its link to one peer, and the decisions that follow from it.
+//!
+//! Nobody configures a network profile. Transfers report their progress to a [`Link`], which answers how much may be in
+//! flight, how large a frame may be, which replica to read from, when to ask a second one, and whether writes should wait
+//! for the peer. [`Uplink`] sums the links that leave the local network, to keep background traffic to a share of them.
+
+use std::time::Duration;
+
+use crate::time::Instant;
+
+/// Bytes of large chunks that may always be in flight to or from one peer: two chunks of the default size, so that the link
+/// is not idle while one of them is synced.
+pub const MIN_WINDOW: u64 = 8 << 20;
+
+/// The window holds what the link moves in this time plus [`RAMP_ROUND_TRIPS`].
+const WINDOW_TIME: Duration = Duration::from_secs(2);
+
+/// Round trips that a chunk needs on an unlimited link: the offer, the growth of its stream's window, the answer.
+const RAMP_ROUND_TRIPS: u32 = 8;
+
+/// The smallest and the largest frame of a chunk, in bytes. A small request waits for a few frames, so a frame holds what the
+/// link moves in 1/[`FRAMES_PER_SECOND`] s. Large frames cost less CPU.
+const FRAME_BYTES: (u64, u64) = (8 << 10, 256 << 10);
+const FRAMES_PER_SECOND: u64 = 200;
+
+/// Bytes a second assumed of a link that was not measured: fast enough that it gets tried.
+const ASSUMED_RATE: u64 = 10_000_000;
+
+/// A link whose shortest round trip is at least this leaves the local network.
+const DISTANT: Duration = Duration::from_millis(10);
+
+/// The shortest round trip is that of the last one or two such periods, so that it can rise when a machine moves.
+const ROUND_TRIP_PERIOD: Duration = Duration::from_secs(60);
+
+/// How long a replica may send nothing before a second one is asked, beyond four round trips.
+pub const HEDGE_AFTER: Duration = Duration::from_millis(400);
+
+/// The same once it has begun to send: a pause is then more likely a lost packet than a dead peer.
+const HEDGE_PAUSED_AFTER: Duration = Duration::from_secs(2);
+
+/// How many times faster another replica must be for a read in progress to be duplicated.
+const HEDGE_SPEEDUP: u32 = 4;
+
+/// A replica that failed a read counts as this much slower, for this long.
+const PENALTY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
+
+/// A peer is lagging after so many late copies in a row, each at least [`LATE_APART`] after the one before. One pause
+/// makes many copies late at once, and says little.
+const LATE_COPIES: u32 = 3;
+const LATE_APART: Duration = Duration::from_millis(750);
+
+/// How long a peer counts as lagging after its last late copy.
+const LAGGING_FOR: Duration = Duration::from_secs(60);
+
+/// Which way bytes go, as seen from this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Direction {
+    /// To the peer.
+    Send,
+    /// From the peer.
+    Receive,
+}
+
+/// Throughput while at least one transfer runs. Idle time does not count.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Meter {
+    transfers: u32,
+    /// Busy time is counted up to here.
+    counted: Instant,
+    bytes: f64,
+    seconds: f64,
+    rate: Option<u64>,
+}
+
+impl Meter {
+    /// The rate is that of about the last so many busy seconds.
+    const MEMORY: f64 = 3.0;
+
+    /// A longer pause is a fault of the peer, and says nothing of the link's speed.
+    const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+
+    /// After this much idle time the old measurement weighs only [`Meter::LEAST`].
+    const STALE: Duration = Duration::from_secs(10);
+
+    /// A first rate needs so many seconds or so many bytes.
+    const LEAST: (f64, f64) = (0.2, 512.0 * 1024.0);
+
+    /// A transfer begins.
+    pub fn begin(&mut self, now: Instant) {
+        if self.transfers == 0 {
+            if now.since(self.counted) >= Self::STALE {
+                self.shrink_to(Self::LEAST.0);
+            }
+            self.counted = now;
+        }
+        self.transfers += 1;
+    }
+
+    /// So many more bytes have arrived at the other end.
+    pub fn add(&mut self, now: Instant, bytes: u64) {
+        self.seconds += now.since(self.counted).min(Self::LONGEST_PAUSE).as_secs_f64();
+        self.counted = self.counted.max(now);
+        self.bytes += bytes as f64;
+        self.shrink_to(Self::MEMORY);
+        if self.bytes > 0.0 && (self.seconds >= Self::LEAST.0 || self.bytes >= Self::LEAST.1) {
+            self.rate = Some(((self.bytes / self.seconds.max(1e-6)) as u64).max(1));
+        }
+    }
+
+    /// A transfer has ended, in whatever way.
+    pub const fn end(&mut self) {
+        self.transfers = self.transfers.saturating_sub(1);
+    }
+
+    /// Bytes a second, once enough has moved to tell.
+    pub const fn rate(&self) -> Option<u64> {
+        self.rate
+    }
+
+    fn shrink_to(&mut self, seconds: f64) {
+        if self.seconds > seconds {
+            self.bytes *= seconds / self.seconds;
+            self.seconds = seconds;
+        }
+    }
+}
+
+/// One direction of a link.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Half {
+    /// Throughput of large chunks.
+    pub meter: Meter,
+    /// When bytes of any chunk last moved.
+    pub moved: Option<Instant>,
+    /// Bytes of clients' chunks that are in flight or wait for the window.
+    pub queued: u64,
+    /// Those of them that are in the window.
+    pub admitted: u64,
+}
+
+/// A read that was sent to a replica.
+#[derive(Clone, Copy, Debug)]
+pub struct Read {
+    /// When.
+    pub asked: Instant,
+    /// The size of the chunk.
+    pub bytes: u64,
+    /// Bytes that were queued on the link before it.
+    pub ahead: u64,
+}
+
+/// The link to one peer.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Link {
+    halves: [Half; 2],
+    /// Smoothed, including time in queues.
+    round_trip: Option<Duration>,
+    /// The shortest round trips of the present period and the one before.
+    shortest: [Option<Duration>; 2],
+    period_began: Instant,
+    read_failed: Option<Instant>,
+    /// Late copies in a row, and when the last one was counted.
+    late: Option<(u32, Instant)>,
+}
+
+impl Link {
+    /// One direction.
+    pub const fn half(&self, direction: Direction) -> &Half {
+        &self.halves[direction as usize]
+    }
+
+    /// One direction, to record what happens in it.
+    pub const fn half_mut(&mut self, direction: Direction) -> &mut Half {
+        &mut self.halves[direction as usize]
+    }
+
+    /// Bytes a second in this direction, once measured.
+    pub const fn rate(&self, direction: Direction) -> Option<u64> {
+        self.half(direction).meter.rate()
+    }
+
+    /// The smoothed round trip, once measured.
+    pub const fn round_trip(&self) -> Option<Duration> {
+        self.round_trip
+    }
+
+    /// A ping was answered after `took`.
+    pub fn handle_ping(&mut self, now: Instant, took: Duration) {
+        self.round_trip = Some(self.round_trip.map_or(took, |smoothed| (smoothed + took) / 2));
+        self.handle_answer(now, took);
+    }
+
+    /// A request was answered after `took`, which includes the peer's work: the round trip is at most that.
+    pub fn handle_answer(&mut self, now: Instant, took: Duration) {
+        if now.since(self.period_began) >= ROUND_TRIP_PERIOD {
+            (self.shortest, self.period_began) = ([None, self.shortest[0]], now);
+        }
+        self.shortest[0] = Some(self.shortest[0].map_or(took, |shortest| shortest.min(took)));
+    }
+
+    fn shortest_round_trip(&self) -> Duration {
+        self.shortest.into_iter().flatten().min().unwrap_or_default()
+    }
+
+    /// Whether the link leaves the local network, so that it shares an uplink with other traffic.
+    pub fn is_distant(&self) -> bool {
+        self.shortest_round_trip() >= DISTANT
+    }
+
+    /// Bytes that must be in flight to fill the link despite its round trip.
+    pub fn bandwidth_delay(&self, direction: Direction) -> u64 {
+        self.bytes_in(direction, self.shortest_round_trip() * RAMP_ROUND_TRIPS)
+    }
+
+    /// Bytes of large chunks that may be in flight. On a slow link few chunks share it, so that each ends soon.
+    pub fn window(&self, direction: Direction) -> u64 {
+        MIN_WINDOW.max(self.bytes_in(direction, WINDOW_TIME).saturating_add(self.bandwidth_delay(direction)))
+    }
+
+    /// Takes a place in the window if there is one. A chunk larger than the window goes alone.
+    pub fn try_admit(&mut self, direction: Direction, bytes: u64) -> bool {
+        let (window, half) = (self.window(direction), self.half_mut(direction));
+        let fits = half.admitted == 0 || half.admitted + bytes <= window;
+        if fits {
+            half.admitted += bytes;
+        }
+        fits
+    }
+
+    /// Bytes of a chunk to send in one frame.
+    pub fn frame_bytes(&self) -> u64 {
+        let bytes = self.rate(Direction::Send).unwrap_or(0) / FRAMES_PER_SECOND;
+        1 << bytes.clamp(FRAME_BYTES.0, FRAME_BYTES.1).ilog2()
+    }
+
+    /// When a chunk would have arrived that is asked for now. Reads go to the replica for which this is least.
+    pub fn read_time(&self, now: Instant, bytes: u64) -> Duration {
+        let failed_lately = self.read_failed.is_some_and(|at| now.since(at) < PENALTY.1);
+        let penalty = if failed_lately { PENALTY.0 } else { Duration::ZERO };
+        penalty + self.shortest_round_trip() + self.receive_time(self.half(Direction::Receive).queued + bytes)
+    }
+
+    /// The peer did not deliver a chunk, or another replica delivered it first.
+    pub const fn handle_failed_read(&mut self, now: Instant) {
+        self.read_failed = Some(now);
+    }
+
+    /// Whether to ask `next` too for a chunk that was asked of this peer. A replica that is merely slow is not duplicated:
+    /// only one that is silent, far behind its own pace, or much slower than `next`.
+    pub fn should_hedge(&self, now: Instant, read: &Read, next: &Self) -> bool {
+        let (half, waited) = (self.half(Direction::Receive), now.since(read.asked));
+        let first_byte = HEDGE_AFTER + self.round_trip.unwrap_or_default() * 4;
+        let is_silent = match half.moved.filter(|moved| *moved > read.asked) {
+            Some(moved) => now.since(moved) >= HEDGE_PAUSED_AFTER.max(first_byte),
+            None => waited >= first_byte,
+        };
+        let needed = self.receive_time(read.ahead + read.bytes);
+        let at_worst = needed.max(self.receive_time(half.queued)) * HEDGE_SPEEDUP + HEDGE_PAUSED_AFTER;
+        let is_outrun = waited >= first_byte
+            && half.meter.rate().is_some()
+            && next.rate(Direction::Receive).is_some()
+            && next.read_time(now, read.bytes) * HEDGE_SPEEDUP < needed.saturating_sub(waited);
+        is_silent || is_outrun || waited >= at_worst.max(first_byte)
+    }
+
+    /// The peer stored a copy, in time for the write or later than a write waits for a straggler.
+    pub fn handle_copy(&mut self, now: Instant, in_time: bool) {
+        self.late = match self.late {
+            _ if in_time => None,
+            Some((_, last)) if now.since(last) < LATE_APART => self.late,
+            Some((count, last)) if now.since(last) < LAGGING_FOR => Some((count.saturating_add(1), now)),
+            _ => Some((1, now)),
+        };
+    }
+
+    /// Whether the peer is late so regularly that writes which have their majority should not wait for it. It still gets
+    /// its copies, and the first one that is in time ends this.
+    pub fn is_lagging(&self, now: Instant) -> bool {
+        self.late.is_some_and(|(count, last)| count >= LATE_COPIES && now.since(last) < LAGGING_FOR)
+    }
+
+    fn bytes_in(&self, direction: Direction, time: Duration) -> u64 {
+        (self.rate(direction).unwrap_or(0) as f64 * time.as_secs_f64()) as u64
+    }
+
+    fn receive_time(&self, bytes: u64) -> Duration {
+        Duration::from_secs_f64(bytes as f64 / self.rate(Direction::Receive).unwrap_or(ASSUMED_RATE) as f64)
+    }
+}
+
+/// All distant links of a node together, outbound.
+///
+/// A link's capacity shows only while it is full. So background traffic runs unpaced until the uplink has been busy for
+/// [`Uplink::PROBE`], gets half of what was measured for [`Uplink::PACED_FOR`], and then measures again.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Uplink {
+    /// Throughput of all chunks, those of clients included.
+    pub meter: Meter,
+    /// The rate of background traffic, and until when it holds.
+    share: Option<(u64, Instant)>,
+}
+
+impl Uplink {
+    const PROBE: Duration = Duration::from_millis(2_500);
+    const PACED_FOR: Duration = Duration::from_secs(120);
+
+    /// Bytes a second that background traffic may send now, given the operator's `cap`; `None` while it is measured.
+    pub fn background_rate(&mut self, now: Instant, cap: u64) -> Option<u64> {
+        if self.share.take_if(|(_, until)| *until <= now).is_some() {
+            self.meter.shrink_to(0.0);
+        }
+        if self.share.is_none() && self.meter.seconds >= Self::PROBE.as_secs_f64() {
+            let measured = self.meter.rate()?;
+            // Near the cap it is the cap that was measured, not the link.
+            let is_capped = (cap / 5 * 4..=cap.saturating_add(cap / 5)).contains(&measured);
+            self.share = Some((if is_capped { cap } else { measured / 2 }, now + Self::PACED_FOR));
+        }
+        self.share.map(|(rate, _)| rate)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,103 @@
+//! The placement of a large chunk through a slow uplink. Chunks of whole-cluster runs are a few bytes; here one travels frame by
+//! frame, and queues behind the other copies.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kepler_protocol::api::Durability;
+use kepler_protocol::node_id::NodeId;
+use kepler_protocol::planted::{Bug, Bugs};
+use kepler_protocol::quorum::{Config, Outcome, Placement};
+use kepler_protocol::time::Instant;
+
+use crate::network::{Link, Network, Place};
+
+const FRAME_BYTES: usize = 64 << 10;
+const FRAMES: usize = 64;
+
+/// Frames of one copy that may be unacknowledged.
+const WINDOW: usize = 2;
+
+const WRITER: Place = 0;
+
+/// How a placement ended, when, and how many frames it sent.
+struct Placed {
+    outcome: Outcome,
+    at: Instant,
+    frames: usize,
+}
+
+/// Places one chunk on three of five nodes. The writer is an owner; it is cut off from the others at `cut`.
+fn place(seed: u64, megabits: u64, cut: Option<Instant>) -> Placed {
+    let mut random = fastrand::Rng::with_seed(seed);
+    let usual = Link { latency: Duration::from_millis(random.u64(20..=75)), loss: 10_000, ..Link::default() };
+    let mut network = Network::new(usual, random);
+    network.limit_uplink(WRITER, megabits * 125_000);
+    let nodes: Vec<NodeId> = (0..5).map(|n| format!("n{n}").parse().expect("a node id")).collect();
+    let (mut now, config) = (Instant::ZERO, Config::new(Durability::Quorum, 3));
+    let mut placement = Placement::new(now, config, nodes.clone(), nodes[..3].to_vec(), nodes[WRITER]);
+    // When the acknowledgement of which frame comes, and from which node.
+    let mut acks = BTreeMap::<(Instant, usize), Place>::new();
+    let (mut sent, mut acked, mut to_send) = ([0; 5], [0; 5], Vec::new());
+    loop {
+        while let Some(node) = placement.poll_transmit() {
+            match nodes.iter().position(|known| *known == node).expect("one of the five") {
+                WRITER => placement.handle_ack(now, node),
+                peer => to_send.extend([peer; WINDOW]),
+            }
+        }
+        let frames: usize = sent.iter().sum();
+        if let Some(outcome) = placement.outcome() {
+            return Placed { outcome: outcome.clone(), at: now, frames };
+        }
+        for (number, peer) in (frames..).zip(to_send.drain(..)) {
+            sent[peer] += 1;
+            let arrived = network.stream(now, WRITER, peer, FRAME_BYTES)[0];
+            let answered = network.stream(arrived, peer, WRITER, 16)[0];
+            if cut.is_none_or(|cut| answered < cut) {
+                acks.insert((answered, number), peer);
+            }
+        }
+        let timeout = placement.poll_timeout().expect("it is not over");
+        let Some(ack) = acks.first_entry().filter(|ack| ack.key().0 < timeout) else {
+            now = timeout;
+            placement.handle_timeout(now);
+            continue;
+        };
+        let ((at, _), peer) = ack.remove_entry();
+        now = at;
+        acked[peer] += 1;
+        placement.handle_progress(now, nodes[peer]);
+        if acked[peer] == FRAMES {
+            placement.handle_ack(now, nodes[peer]);
+        } else if sent[peer] < FRAMES {
+            to_send.push(peer);
+        }
+    }
+}
+
+#[test]
+fn a_chunk_is_placed_at_any_speed_and_each_copy_is_sent_once() {
+    for (seed, megabits) in (0..200).zip([2, 5, 20, 100].into_iter().cycle()) {
+        let Placed { outcome, frames, .. } = place(seed, megabits, None);
+        assert!(matches!(outcome, Outcome::Done { .. }), "seed {seed}: {outcome:?}");
+        assert!(frames <= 2 * FRAMES, "seed {seed}: {frames} frames");
+    }
+}
+
+#[test]
+fn a_writer_that_is_cut_off_is_refused_within_the_deadline() {
+    for seed in 0..20 {
+        let cut = Instant::ZERO + Duration::from_secs(seed);
+        let Placed { outcome, at, .. } = place(seed, 2, Some(cut));
+        assert!(matches!(outcome, Outcome::Failed { .. }), "seed {seed}: {outcome:?}");
+        assert!(at.since(cut) <= Duration::from_secs(10), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_planted_fixed_deadline_is_found() {
+    let _planted = Bugs::from([Bug::FixedDeadline]).plant();
+    assert!(matches!(place(0, 2, None).outcome, Outcome::Failed { .. }));
+    assert!(place(0, 20, None).frames > 2 * FRAMES, "copies that move are duplicated");
+}
