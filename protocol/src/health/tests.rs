@@ -105,8 +105,9 @@ fn a_slow_disk_is_named() {
 #[test]
 fn one_dead_of_three_degrades_and_is_named() {
     let health = health(3, &[1], |_, _| ());
-    assert_eq!((health.status, reasons(&health).as_str()), (HealthStatus::Degraded, "n1 is dead"));
-    assert_eq!(health.about, [Some(id("n1"))]);
+    assert_eq!((health.status, health.reasons[0].as_str()), (HealthStatus::Degraded, "n1 is dead"));
+    assert!(health.reasons[1].ends_with("kepler cluster forget n1"), "{health:?}");
+    assert_eq!(health.about, [Some(id("n1")); 2]);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Councils from one to seven, in a small world of their own.
 #![allow(clippy::unwrap_used)]
 
+mod away;
 mod duel;
 mod lost;
 mod model;
