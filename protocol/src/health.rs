@@ -99,7 +99,7 @@ pub fn judge(facts: Facts<'_>, nodes: Vec<NodeHealth>) -> Health {
         voting(&facts, &nodes, &mut findings);
         presence(&facts, &nodes, &mut findings);
         work(&nodes, &health, &mut findings);
-        network::report(&facts, &mut findings);
+        network::report(&facts, &nodes, &mut findings);
     }
     findings.conclude(Health { nodes, host_findings, ..health })
 }

@@ -95,7 +95,10 @@ export const Member = object({
 	version: text,
 	share: number,
 	link: maybe(object({ round_trip_ms: maybe(number), send_bytes_per_second: maybe(number), receive_bytes_per_second: maybe(number) })),
-	last_seen: maybe(text)
+	last_seen: maybe(text),
+	host: maybe(text),
+	path: maybe(text),
+	relays: maybe(list(text))
 });
 export type Member = Infer<typeof Member>;
 
