@@ -16,7 +16,7 @@ use libp2p::connection_limits::{self, ConnectionLimits};
 use libp2p::core::transport::ListenerId;
 use libp2p::core::upgrade::Version;
 use libp2p::identity::Keypair;
-use libp2p::swarm::{ConnectionId, NetworkBehaviour, SwarmEvent};
+use libp2p::swarm::{ConnectionId, FromSwarm, NetworkBehaviour, NewExternalAddrCandidate, SwarmEvent};
 use libp2p::{Swarm, TransportError, dcutr, identify, memory_connection_limits, ping, relay};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior};
@@ -273,6 +273,12 @@ impl Driver {
         }
         // The relay serves once it has an address to give to its clients.
         self.swarm.add_external_address(multiaddr(addr));
+        // The swarm does not pass an external address on as a candidate, but behind a firewall it is the one to punch.
+        let candidate = NewExternalAddrCandidate { addr: &multiaddr(addr) };
+        self.swarm
+            .behaviour_mut()
+            .hole_punching
+            .on_swarm_event(FromSwarm::NewExternalAddrCandidate(candidate));
     }
 
     fn maintain(&mut self) {

@@ -10,14 +10,14 @@ use reqwest::StatusCode;
 
 const PATIENCE: Duration = Duration::from_secs(90);
 
-/// The first node is reachable; the other two are behind firewalls and cannot reach each other at all.
-async fn three_homes() -> Result<Cluster> {
+/// The first node is reachable; the other two are behind firewalls, which let them `punch` through or not.
+async fn three_homes(punch: bool) -> Result<Cluster> {
     let mut cluster = Cluster::start_apart(1, &[]).await?;
     for host in 1..3 {
         cluster.prepare()?.set("USE_RELAY", "always");
         cluster.network().firewall(host)?;
     }
-    cluster.network().cut_both(1, 2, Traffic::All)?;
+    cluster.network().cut_both(1, 2, if punch { Traffic::Udp } else { Traffic::All })?;
     cluster.nodes[1..].iter_mut().try_for_each(Node::start)?;
     cluster.settle().await?;
     Ok(cluster)
@@ -43,7 +43,7 @@ async fn writes_everywhere(cluster: &Cluster, through: usize, reader: usize, see
 
 #[tokio::test]
 async fn members_that_cannot_reach_each_other_use_a_relay_also_after_its_restart() -> Result<()> {
-    let mut cluster = three_homes().await?;
+    let mut cluster = three_homes(false).await?;
     writes_everywhere(&cluster, 1, 2, 1).await?;
     eventually("the relay is reported", PATIENCE, async || {
         let other = member(&cluster.nodes[1], "node-c").await;
@@ -57,6 +57,18 @@ async fn members_that_cannot_reach_each_other_use_a_relay_also_after_its_restart
     cluster.nodes[0].start()?;
     cluster.settle().await?;
     writes_everywhere(&cluster, 2, 1, 2).await
+}
+
+#[tokio::test]
+async fn hole_punching_replaces_the_relay() -> Result<()> {
+    let cluster = three_homes(true).await?;
+    writes_everywhere(&cluster, 1, 2, 1).await?;
+    // Long enough for a second round of hole punching.
+    eventually("the two are connected directly", 2 * PATIENCE, async || {
+        member(&cluster.nodes[1], "node-c").await.is_some_and(|other| other.path == Some(LinkPath::Direct))
+    })
+    .await
+    .inspect_err(|_| cluster.print_logs())
 }
 
 #[tokio::test]
