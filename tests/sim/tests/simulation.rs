@@ -123,7 +123,7 @@ fn every_promise_holds_where_members_are_removed_and_return() {
         options.nodes = [3, 4, 5][(seed % 3) as usize];
         options
     });
-    assert!(sum.rosters > 6 * seeds(60), "hardly any roster was decided: {sum}");
+    assert!(sum.rosters > 10 * seeds(60), "hardly any roster was decided: {sum}");
 }
 
 #[test]

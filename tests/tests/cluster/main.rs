@@ -33,7 +33,6 @@ mod operations;
 mod partitions;
 mod pieces;
 mod quotas;
-mod reachability;
 mod readme;
 mod slow_links;
 mod strangers;

@@ -99,7 +99,6 @@ impl Stranger {
             node: id,
             identity: identity.to_bytes(),
             cluster_keys: vec![key],
-            use_relay: Default::default(),
             listen: bind,
             limits: Limits::default(),
         };
@@ -115,8 +114,6 @@ impl Stranger {
             capacity: CAPACITY,
             version: "0.1.0".into(),
             level,
-            host: None,
-            relays: Vec::new(),
         };
         let swim = swim::Config {
             id,

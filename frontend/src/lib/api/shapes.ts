@@ -95,10 +95,7 @@ export const Member = object({
 	version: text,
 	share: number,
 	link: maybe(object({ round_trip_ms: maybe(number), send_bytes_per_second: maybe(number), receive_bytes_per_second: maybe(number) })),
-	last_seen: maybe(text),
-	host: maybe(text),
-	path: maybe(text),
-	relays: maybe(list(text))
+	last_seen: maybe(text)
 });
 export type Member = Infer<typeof Member>;
 

@@ -112,7 +112,7 @@ impl Council {
             return learned(held);
         }
         // What all members understand may have been written already: it must not become less.
-        if self.presence.level(&from.node, &from.key).is_some_and(|theirs| theirs < level::REQUIRED) {
+        if self.presence.level(&from.node, &from.key).is_some_and(|theirs| theirs < level::CURRENT) {
             return Answer::refused(
                 "its program is older than this member's: it needs the same or a newer one",
             );
