@@ -213,7 +213,7 @@ pub struct Version {
     /// What it supersedes.
     #[n(2)]
     pub context: Context,
-    /// 1 + the greatest count in its context.
+    /// 1 + the greatest count in its context; for an unconditional write, of all survivors that its coordinator knew.
     #[n(3)]
     pub count: u64,
     /// The file, or `None` in a tombstone.
@@ -231,7 +231,7 @@ pub struct Version {
 }
 
 impl Version {
-    /// What orders concurrent versions: 1 + the greatest count in the context, and the dot where that is the same.
+    /// What orders concurrent versions: the count, then the dot.
     pub const fn stamp(&self) -> (u64, Dot) {
         (self.count, self.dot)
     }

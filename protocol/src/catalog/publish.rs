@@ -133,7 +133,12 @@ impl Catalog {
         if op.is_fenced() {
             superseded.truncate(MAX_CONTEXT);
         }
-        let greatest = superseded.iter().map(|s| s.version.count).max().unwrap_or(0);
+        let mut greatest = superseded.iter().map(|s| s.version.count).max().unwrap_or(0);
+        if content.is_some() && op.precondition == Precondition::None {
+            // A write that finished since the name was read stays as a conflict, but the later of the two is the head.
+            let present = step.storage.survivors(&op.name)?;
+            greatest = present.iter().map(|s| s.version.count).fold(greatest, u64::max);
+        }
         let count =
             if Bug::WallClockStamp.is_planted() { created_at.0.max(1) } else { greatest.saturating_add(1) };
         // Others never learn of an unpublished version that is replaced here: what it was to replace has to be

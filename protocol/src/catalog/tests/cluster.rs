@@ -100,6 +100,28 @@ fn overwrites_and_deletes_supersede_what_they_saw_through_any_node() {
 }
 
 #[test]
+fn of_two_overlapping_writes_the_one_that_finishes_last_is_the_head() {
+    for quick_node in 0..3 {
+        let mut net = Net::new(3, 3, 3);
+        let file = name("x");
+        dot_of(&net.put(0, &file, 1, NONE, QUORUM));
+        let begin =
+            Command::Begin { name: file.clone(), precondition: NONE, durability: QUORUM, moved: None };
+        let Outcome::Begun { dot: slow } = net.ask(0, begin) else { panic!("not begun") };
+        net.run_for(Duration::from_millis(100));
+        let quick = dot_of(&net.put(quick_node, &file, 2, NONE, QUORUM));
+        net.run_for(Duration::from_millis(100));
+        let (content, created_at, within) = (Some(content(3)), net.clock(0), Duration::from_secs(9));
+        dot_of(&net.ask(0, Command::Publish { dot: slow, content, created_at, by: None, within }));
+        for node in 0..3 {
+            let survivors = survivors_of(net.read(node, &file));
+            assert_eq!(head(&survivors).map(|v| v.dot), Some(slow));
+            assert!(survivors.iter().any(|v| v.dot == quick), "the other write is kept");
+        }
+    }
+}
+
+#[test]
 fn a_minority_refuses_quorum_writes_within_ten_seconds_and_serves_what_it_has() {
     let mut net = Net::new(4, 3, 3);
     let file = name("x");
