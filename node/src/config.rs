@@ -81,6 +81,8 @@ pub struct NetworkConfig {
     pub http_port: u16,
     /// `S3_PORT` (TCP), where there is one; 0 picks a free one.
     pub s3_port: Option<u16>,
+    /// `S3_DOMAIN`: host names of S3 endpoints, whose subdomains name buckets.
+    pub s3_domains: Vec<Host>,
     /// `GOSSIP_PORT` (UDP); 0 picks a free one.
     pub gossip_port: u16,
     /// `TRANSFER_PORT` (TCP); 0 picks a free one.

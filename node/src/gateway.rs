@@ -95,8 +95,9 @@ pub async fn serve(
 ) -> anyhow::Result<()> {
     let addr = listener.local_addr()?;
     tracing::info!(%addr, "serving HTTP");
+    let hosts = s3::Hosts::new(&config.s3_domains, &config.public_urls, &config.hosts);
     let shared = Arc::new(Shared {
-        s3: s3::Door::new(Arc::clone(&services), Arc::clone(&credentials), config.access.clone()),
+        s3: s3::Door::new(Arc::clone(&services), Arc::clone(&credentials), config.access.clone(), hosts),
         uploads: Arc::new(Semaphore::new(config.limits.max_uploads)),
         followers: Arc::new(Semaphore::new(config.limits.max_followers)),
         anonymous_followers: Arc::new(Semaphore::new(config.limits.max_followers.div_ceil(2))),
@@ -152,7 +153,7 @@ async fn respond(
 async fn answer(shared: &Arc<Shared>, ends: Endpoints, request: Request<Incoming>) -> Response {
     let (mut head, body) = request.into_parts();
     let (route, rest) = Route::of(head.uri.path()).map(|(route, rest)| (route, rest.to_owned())).unzip();
-    let is_s3 = shared.config.only_s3 || s3::is_signed(&head);
+    let is_s3 = shared.config.only_s3 || s3::is_for_s3(&head, shared.s3.hosts());
     let is_drive = !is_s3 && routes::is_drive(head.uri.path());
     // Who asks first whether to send the body does not send it after a refusal, and no byte of it is to be waited for.
     let asks_first = head.headers.contains_key(header::EXPECT);
@@ -229,14 +230,14 @@ async fn answer_s3(shared: &Arc<Shared>, head: Parts, body: Incoming) -> Respons
     let reads = matches!(head.method, Method::GET | Method::HEAD | Method::DELETE | Method::OPTIONS);
     let slot = match (!reads).then(|| files::upload_slot(shared)).transpose() {
         Ok(slot) => slot,
-        Err(_) => return s3::busy(),
+        Err(_) => return s3::busy().await,
     };
     let gone = CancellationToken::new();
     let pieces = http_body_util::BodyDataStream::new(body);
     let body = Upload::new(Arc::clone(shared), pieces, &head.headers, gone.clone());
     let _guard = gone.drop_guard();
     if shared.config.only_s3 {
-        shared.s3.answer_anybody(head, body, slot).await
+        shared.s3.answer_with_cors(head, body, slot).await
     } else {
         shared.s3.answer(head, body, slot).await
     }

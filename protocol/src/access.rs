@@ -86,6 +86,9 @@ pub enum Right {
     /// To bring new files, and to change nothing that is there.
     #[n(3)]
     Add,
+    /// To read a file by its name, but not to list names. Releases before 0.2 ignore a key that has it.
+    #[n(4)]
+    Get,
 }
 
 /// Something that a caller may do.
@@ -150,6 +153,15 @@ impl Caller {
 
     /// Whether they may do this with a name.
     pub fn may(&self, right: Right, name: &Name) -> bool {
+        self.is_granted(right, name) || right == Right::Read && self.is_granted(Right::Get, name)
+    }
+
+    /// Whether they may learn a name that they did not ask for, from a listing or an event.
+    pub fn may_list(&self, name: &Name) -> bool {
+        self.is_granted(Right::Read, name)
+    }
+
+    fn is_granted(&self, right: Right, name: &Name) -> bool {
         let name = name.as_str();
         self.grants.iter().any(|grant| grant.allows(right) && (grant.on == name || grant.covers_all(name)))
     }
@@ -196,6 +208,16 @@ mod tests {
 
     fn may(caller: &Caller, right: Right, name: &str) -> bool {
         caller.may(right, &name.parse().unwrap())
+    }
+
+    #[test]
+    fn the_right_to_get_reveals_no_names() {
+        let (caller, name) = (Caller::new(CallerId::Anyone, Right::Get, "a/"), "a/b".parse().unwrap());
+        assert!(caller.may(Right::Read, &name) && !caller.may(Right::Read, &"b".parse().unwrap()));
+        assert!(
+            !caller.may_list(&name) && !caller.may_all(Right::Read, "a/") && !caller.may(Right::Add, &name)
+        );
+        assert!(caller.reads_below("").is_empty());
     }
 
     #[test]

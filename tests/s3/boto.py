@@ -44,9 +44,9 @@ def code(call, **arguments):
 
 
 def buckets():
-    """A bucket is there for all nodes, is made once, and goes when it is empty."""
+    """A bucket is there for all nodes, may be made again, and goes when it is empty."""
     ONE.create_bucket(Bucket="made")
-    assert code(OTHER.create_bucket, Bucket="made") == "BucketAlreadyOwnedByYou"
+    OTHER.create_bucket(Bucket="made")
     assert "made" in [bucket["Name"] for bucket in OTHER.list_buckets()["Buckets"]]
     OTHER.put_object(Bucket="made", Key="a", Body=b"x")
     assert code(ONE.delete_bucket, Bucket="made") == "BucketNotEmpty"

@@ -8,6 +8,5 @@ export AWS_ENDPOINT_URL=${endpoints[0]} AWS_REGION=$AWS_DEFAULT_REGION
 grep --count PASSED results
 diff - <(sed -n 's/^FAILED //p' results | sort) <<END
 Advanced/STS/test_assume_role
-Advanced/Tagging/test_object_tagging
 Basic/Put/test_put_object_with_non_ascii_metadata
 END

@@ -160,6 +160,7 @@ pub fn spoken(grant: &Grant) -> String {
     };
     match grant.right {
         Right::Read => format!("read {on}"),
+        Right::Get => format!("read {on} without listing"),
         Right::Write => format!("write {on}"),
         Right::Add if grant.on.is_empty() => "add files anywhere".to_owned(),
         Right::Add => format!("add files to {on}"),

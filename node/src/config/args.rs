@@ -64,6 +64,11 @@ pub struct NetworkArgs {
     #[arg(long, env = "S3_PORT", hide_env_values = true)]
     pub s3_port: Option<String>,
 
+    /// Host names that S3 clients use as their endpoint, such as s3.example.com, comma separated. BUCKET.NAME then
+    /// addresses a bucket, as it does below localhost and the hosts of PUBLIC_URL.
+    #[arg(long, env = "S3_DOMAIN", hide_env_values = true)]
+    pub s3_domain: Option<String>,
+
     /// UDP port to gossip on; 0 picks a free one.
     #[arg(long, env = "GOSSIP_PORT", hide_env_values = true, default_value = "4000")]
     pub gossip_port: String,

@@ -22,6 +22,12 @@ impl Host {
         }
     }
 
+    /// The labels before `domain`, if this is a name below it.
+    pub fn subdomain_of(&self, domain: &Self) -> Option<&str> {
+        let (Self::Name(name), Self::Name(domain)) = (self, domain) else { return None };
+        name.strip_suffix(domain.as_str())?.strip_suffix('.')
+    }
+
     /// Looks a name up; of several addresses the first, IPv4 preferred.
     ///
     /// # Errors

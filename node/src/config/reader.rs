@@ -16,8 +16,8 @@ use kepler_protocol::wire::seal::MAX_KEYS;
 
 use super::args::{Arguments, LogArgs, NetworkArgs, NodeArgs, SecurityArgs, StorageArgs, TimingArgs};
 use super::{
-    Anonymous, ApiTokens, Certificate, ClusterKey, Config, Fault, Faults, Host, LogConfig, NetworkConfig,
-    NodeConfig, PublicUrl, SecurityConfig, Seed, Setting, Source, StorageConfig, TimingConfig,
+    Anonymous, ApiTokens, Authority, Certificate, ClusterKey, Config, Fault, Faults, Host, LogConfig,
+    NetworkConfig, NodeConfig, PublicUrl, SecurityConfig, Seed, Setting, Source, StorageConfig, TimingConfig,
     TrustedProxies, parse,
 };
 use crate::telemetry::LogFormat;
@@ -158,6 +158,13 @@ impl Reader {
                 Ok(port)
             }
         });
+        let s3_domains = self.read("S3_DOMAIN", args.s3_domain.as_deref(), |text| {
+            let domain = |part: &str| match part.trim_start_matches("*.").parse() {
+                Ok(Authority { host: host @ Host::Name(_), .. }) => Ok(host),
+                _ => Err(format!("{} is not a host name such as s3.example.com", parse::quoted(part))),
+            };
+            parse::list(text).map(domain).collect()
+        });
         let seeds = self.read("SEEDS", args.seeds.as_deref(), |text| {
             let seed = |part: &str| {
                 let wrong =
@@ -200,6 +207,7 @@ impl Reader {
             advertise,
             http_port,
             s3_port,
+            s3_domains: s3_domains.unwrap_or_default(),
             gossip_port,
             transfer_port,
             seeds,

@@ -34,6 +34,8 @@ pub struct Arrival {
     pub client: IpAddr,
     /// Whether the request is for a host that the node knows as its own. If not, it needs credentials.
     pub is_known_host: bool,
+    /// Whether the client used TLS, to this node or to a trusted proxy.
+    pub is_https: bool,
 }
 
 /// Checks a request. If a trusted proxy has replaced the `Host` header, the client's is restored: S3 signatures and WebDAV
@@ -55,7 +57,7 @@ pub fn check(
     let mut hosts = sent.iter().chain(original.iter().map(|(authority, _)| authority));
     let is_known_host = hosts.all(|authority| config.is_known_host(&authority.host, ends.local));
     let is_https = forwarded.is_https.unwrap_or(config.tls.is_some());
-    let arrival = Arrival { client: forwarded.client, is_known_host };
+    let arrival = Arrival { client: forwarded.client, is_known_host, is_https };
     // nginx's `$host` has no port. The same name in `Host` is then the more complete one.
     let differs = |original: &Authority| {
         original.port.is_some() || sent.as_ref().is_none_or(|sent| sent.host != original.host)

@@ -1,70 +1,88 @@
-//! S3: a protocol of others, translated for the services. It decides nothing, and keeps nothing that another node lacks.
+//! The S3 API, translated into calls of the services. It keeps no state that another node lacks.
 //!
-//! docs/S3.md lists what there is of it, and where it differs.
+//! A request passes these steps:
+//!
+//! 1. [`hosts`] finds its bucket and key, and [`query`] its parameters.
+//! 2. [`signature`] has `s3s` verify it. A browser form is verified by [`form`] instead.
+//! 3. [`operations`] finds the operation, and refuses every header and parameter that it would otherwise ignore.
+//!    [`document`] does the same for an XML body.
+//! 4. `s3s` parses what is left and hands it to [`calls`].
+//!
+//! `s3s` is used twice because it would otherwise parse headers straight after verifying them, and it rejects values that
+//! AWS accepts. docs/S3.md lists the operations and the differences from AWS.
 
 mod access;
+mod acl;
+mod answer;
 mod buckets;
 mod calls;
+mod completion;
+mod conditions;
 mod cors;
+mod document;
 mod error;
+mod form;
+mod hosts;
 mod listing;
 mod metadata;
 mod multipart;
 mod names;
+mod operations;
+mod policy;
+mod query;
 mod reading;
 mod seen;
-mod signed;
+mod signature;
 mod sums;
+mod tags;
+#[cfg(test)]
+mod tests;
 mod uploads;
 mod writing;
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-use futures::{StreamExt as _, TryStreamExt as _};
-use http_body_util::StreamBody;
-use hyper::body::{Body as _, Frame};
-use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::service::{S3Service, S3ServiceBuilder};
+use s3s::{HttpResponse, S3Result, s3_error};
 use tokio::sync::OwnedSemaphorePermit;
+use tracing::Instrument as _;
 use warp::http::request::Parts;
-use warp::http::{Method, Request, StatusCode, header};
-use warp::reply::{Reply as _, Response};
+use warp::http::{Method, Request, header};
+use warp::reply::Response;
 
-use self::access::Doorkeeper;
+use self::access::{Asker, Doorkeeper, Payload};
+use self::answer::RequestId;
 use self::calls::Translator;
+use self::error::Refusal;
+pub use self::hosts::Hosts;
+use self::hosts::Target;
 use self::names::AnyFolder;
-pub use self::signed::is_signed;
+use self::operations::{BodyKind, Operation};
+use self::query::Query;
+use self::signature::Verifier;
+use self::signature::is_signed;
 use super::access::AccessControl;
-use super::body::{PIECE, Upload};
-use super::error::Failure;
+use super::body::Upload;
 use crate::service::{Credentials, Services};
 
-/// The most bytes of a request in XML: 10,000 parts or 1,000 names.
-const MAX_XML: usize = 4 << 20;
-
-/// How far a client's clock may be off.
-const MAX_SKEW_SECS: u32 = 15 * 60;
-
-/// The answer where there are too many uploads: clients try again.
-pub fn busy() -> Response {
-    refuse(StatusCode::SERVICE_UNAVAILABLE, "SlowDown", "This node takes no more uploads at once.")
+/// The answer when every upload slot is taken. Clients retry it.
+pub async fn busy() -> Response {
+    let refusal = Refusal::from(s3_error!(SlowDown, "This node is at its limit of concurrent uploads."));
+    answer::finish(refusal.into(), &RequestId::new()).await
 }
 
-/// A refusal as S3 writes it.
-fn refuse(status: StatusCode, code: &str, message: &str) -> Response {
-    let declaration = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>";
-    let body = format!("{declaration}\n<Error><Code>{code}</Code><Message>{message}</Message></Error>");
-    let mut response = Response::new(body.into());
-    *response.status_mut() = status;
-    response.headers_mut().insert(header::CONTENT_TYPE, header::HeaderValue::from_static("application/xml"));
-    response
+/// Whether a request to the HTTP port is meant for S3.
+pub fn is_for_s3(head: &Parts, hosts: &Hosts) -> bool {
+    let is_to_bucket = || hosts.target(head).is_ok_and(|target| target.bucket_alone().is_some());
+    is_signed(head) || signature::is_form(head) && is_to_bucket()
 }
 
-/// Answers requests that are signed.
+/// Answers S3 requests.
 pub struct Door {
+    doorkeeper: Arc<Doorkeeper>,
+    verifier: Verifier,
     translator: S3Service,
-    services: Arc<dyn Services>,
+    hosts: Hosts,
 }
 
 impl Door {
@@ -72,131 +90,98 @@ impl Door {
         services: Arc<dyn Services>,
         credentials: Arc<dyn Credentials>,
         control: AccessControl,
+        hosts: Hosts,
     ) -> Self {
-        let (all, seen) = (Arc::clone(&services), Arc::default());
-        let doorkeeper = Doorkeeper { control, credentials, services, seen };
-        let mut builder = S3ServiceBuilder::new(Translator);
-        builder.set_auth(doorkeeper.clone());
-        builder.set_access(doorkeeper);
-        builder.set_validation(AnyFolder);
-        let mut config = S3Config::default();
-        (config.xml_max_body_size, config.presigned_url_max_skew_time_secs) = (MAX_XML, MAX_SKEW_SECS);
-        builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
-        Self { translator: builder.build(), services: all }
+        let doorkeeper = Arc::new(Doorkeeper { control, credentials, services, seen: Default::default() });
+        let mut translator = S3ServiceBuilder::new(Translator);
+        translator.set_validation(AnyFolder);
+        Self { verifier: Verifier::new(&doorkeeper), doorkeeper, translator: translator.build(), hosts }
+    }
+
+    /// The names that can carry a bucket.
+    pub const fn hosts(&self) -> &Hosts {
+        &self.hosts
     }
 
     /// Answers a request.
     pub async fn answer(&self, head: Parts, body: Upload, slot: Option<OwnedSemaphorePermit>) -> Response {
-        if let Some(why) = signed::uncovered(&head) {
-            return refuse(StatusCode::FORBIDDEN, "AccessDenied", why);
-        }
-        if !signed::is_known(&head) {
-            return refuse(StatusCode::NOT_IMPLEMENTED, "NotImplemented", "This call is not known here.");
-        }
-        if head.method == Method::POST && body.announced.is_some_and(|bytes| bytes > MAX_XML as u64) {
-            return refuse(StatusCode::BAD_REQUEST, "EntityTooLarge", "No request of this kind is as long.");
-        }
         // Without either header there is no body (RFC 9112, section 6.3).
         let is_chunked = head.headers.contains_key(header::TRANSFER_ENCODING);
-        let announced = if is_chunked { body.announced } else { Some(body.announced.unwrap_or(0)) };
-        let stream = body.into_body(slot).map_ok(Frame::data);
-        let body = s3s::Body::http_body_unsync(Sized { stream: StreamBody::new(stream), announced });
-        let is_completion = head.method == Method::POST;
-        match self.translator.call(Request::from_parts(head, body)).await {
-            Ok(answer) => respond(answer, is_completion).await,
-            Err(error) => Failure::internal(anyhow::anyhow!("{error:?}")).into_response(),
-        }
+        let length = if is_chunked { body.announced } else { Some(body.announced.unwrap_or(0)) };
+        let payload = Payload { body: body.into_body(slot), length, trailers: None };
+        let id = RequestId::new();
+        // At this level the id appears in every line that is logged for the request.
+        let span = tracing::error_span!("s3", request_id = %id);
+        let answered = async {
+            let answer = self.handle(head, payload).await.unwrap_or_else(Into::into);
+            answer::finish(answer, &id).await
+        };
+        answered.instrument(span).await
     }
 
-    /// Answers a request to the port that is for S3 alone: pages of others are told what their bucket allows them.
-    pub async fn answer_anybody(
+    /// Answers a request to the S3 port, where the bucket's CORS rules apply.
+    pub async fn answer_with_cors(
         &self,
         head: Parts,
         body: Upload,
         slot: Option<OwnedSemaphorePermit>,
     ) -> Response {
-        let told = cors::of(&*self.services, &head).await;
+        let allowed = cors::allowed(&*self.doorkeeper.services, &self.hosts, &head).await;
         if head.method == Method::OPTIONS {
-            return cors::answer(told);
+            return cors::answer_preflight(allowed);
         }
-        let may_come = is_signed(&head) || signed::is_plain(&head);
-        let mut response = match may_come {
-            true => self.answer(head, body, slot).await,
-            false => refuse(StatusCode::FORBIDDEN, "AccessDenied", "This call takes a signature."),
-        };
-        response.headers_mut().extend(told.unwrap_or_default());
+        let mut response = self.answer(head, body, slot).await;
+        response.headers_mut().extend(allowed.unwrap_or_default());
         response
     }
-}
 
-/// A body of which it is known how long it is: some requests are refused otherwise.
-struct Sized<S> {
-    stream: S,
-    announced: Option<u64>,
-}
-
-impl<S: hyper::body::Body<Data = Bytes> + Unpin> hyper::body::Body for Sized<S> {
-    type Data = Bytes;
-    type Error = S::Error;
-
-    fn poll_frame(
-        mut self: std::pin::Pin<&mut Self>,
-        context: &mut std::task::Context<'_>,
-    ) -> std::task::Poll<Option<Result<Frame<Bytes>, S::Error>>> {
-        std::pin::Pin::new(&mut self.stream).poll_frame(context)
-    }
-
-    fn size_hint(&self) -> hyper::body::SizeHint {
-        self.announced.map_or_else(hyper::body::SizeHint::default, hyper::body::SizeHint::with_exact)
-    }
-}
-
-/// Short answers are sent whole, so that their length is told; others as they come. What a long completion says at last begins as
-/// if nothing had been sent before.
-async fn respond(answer: s3s::HttpResponse, is_completion: bool) -> Response {
-    let (head, mut body) = answer.into_parts();
-    let short = body.size_hint().exact().is_some_and(|length| length <= PIECE as u64);
-    let mut response = if short {
-        let mut whole = Vec::new();
-        while let Some(piece) = body.next().await {
-            let Ok(piece) = piece else {
-                let why = "A part of this object cannot be read just now. Try again.";
-                return refuse(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", why);
-            };
-            whole.extend_from_slice(&piece);
+    async fn handle(&self, mut head: Parts, payload: Payload) -> Result<HttpResponse, Refusal> {
+        let target = self.hosts.target(&head)?;
+        let mut query = Query::parse(head.uri.query());
+        if signature::is_form(&head) && !is_signed(&head) {
+            return Ok(form::post(&self.doorkeeper, &target, head, &query, payload).await?);
         }
-        Response::new(whole.into())
-    } else {
-        let mut begun = false;
-        let pieces = body.map_ok(move |piece| {
-            if is_completion && std::mem::replace(&mut begun, true) { undeclared(piece) } else { piece }
-        });
-        warp::reply::stream(pieces).into_response()
+        let (signer, payload) = self.verifier.verify(&mut head, &mut query, &target, payload).await?;
+        let operation = Operation::find(&head.method, &target, &query, &head.headers)?;
+        // A document is held in memory, and an upload in parts takes up space unseen.
+        let needs_signature = match operation.body {
+            BodyKind::Xml(..) | BodyKind::Policy => true,
+            BodyKind::None | BodyKind::Data => {
+                matches!(head.method, Method::PUT | Method::POST) && query.names().any(|name| name != "x-id")
+            }
+        };
+        if signer.is_none() && needs_signature && operation.name != "CreateBucket" {
+            return Err(s3_error!(AccessDenied, "{} needs a signature.", operation.name).into());
+        }
+        let method = head.method.clone();
+        let asker = self.doorkeeper.admit(signer.as_deref(), head, &target, query).await?;
+        let request = translate(method, operation, &target, asker, payload).await?;
+        let answer = self.translator.call(request).await.map_err(Refusal::internal)?;
+        Ok(answer::correct(operation, answer))
+    }
+}
+
+/// The request as the translator gets it: path style, without a signature, with only what `s3s` is to parse.
+async fn translate(
+    method: Method,
+    operation: &Operation,
+    target: &Target,
+    asker: Asker,
+    payload: Payload,
+) -> S3Result<Request<s3s::Body>> {
+    let body = match operation.body {
+        BodyKind::None => s3s::Body::empty(),
+        BodyKind::Data => {
+            asker.set_payload(payload);
+            s3s::Body::empty()
+        }
+        BodyKind::Xml(..) | BodyKind::Policy => document::read(operation, &asker, payload).await?.into(),
     };
-    *response.status_mut() = head.status;
-    *response.headers_mut() = head.headers;
-    response
-}
-
-/// XML without its declaration, which only stands at the beginning.
-fn undeclared(piece: Bytes) -> Bytes {
-    let end = piece.windows(2).position(|end| end == b"?>").filter(|_| piece.starts_with(b"<?xml"));
-    end.map_or(piece.clone(), |end| piece.slice(end + 2..))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_follows_in_an_answer_declares_nothing() {
-        for (piece, expected) in [
-            ("<?xml version=\"1.0\"?><Error/>", "<Error/>"),
-            (" ", " "),
-            ("<Key/>?>", "<Key/>?>"),
-            ("<?xml", "<?xml"),
-        ] {
-            assert_eq!(undeclared(Bytes::from_static(piece.as_bytes())), expected);
-        }
-    }
+    let uri = format!("{}?{}", target.path, operation.query_to_parse(&asker.query));
+    let mut request = Request::new(body);
+    *request.method_mut() = method;
+    *request.uri_mut() = uri.parse().map_err(|_| s3_error!(InvalidURI, "The URL is too long."))?;
+    *request.headers_mut() = operations::headers_to_parse(&asker.headers);
+    request.extensions_mut().insert(Arc::new(asker));
+    Ok(request)
 }

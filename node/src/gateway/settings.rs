@@ -14,6 +14,8 @@ pub struct Config {
     pub hosts: Vec<Host>,
     /// Further addresses that clients use. Links are built from the first.
     pub public_urls: Vec<PublicUrl>,
+    /// S3 endpoints, whose subdomains name buckets.
+    pub s3_domains: Vec<Host>,
     /// The peers whose `X-Forwarded-*` headers are believed.
     pub trusted_proxies: TrustedProxies,
     /// Who may do what.
@@ -38,6 +40,7 @@ impl Config {
         Self {
             hosts: bound.into_iter().chain(network.advertise.clone()).collect(),
             public_urls: network.public_urls.clone(),
+            s3_domains: network.s3_domains.clone(),
             trusted_proxies: network.trusted_proxies.clone(),
             access,
             tls: security.certificate.clone().map(Tls::new),
@@ -52,6 +55,8 @@ impl Config {
             || *host == Host::from(local)
             || self.hosts.contains(host)
             || self.public_urls.iter().any(|url| url.host == *host)
+            || self.s3_domains.iter().any(|domain| host == domain || host.subdomain_of(domain).is_some())
+            || self.only_s3 && self.public_urls.iter().any(|url| host.subdomain_of(&url.host).is_some())
             || self.tls.as_ref().is_some_and(|tls| tls.is_for(host))
     }
 }

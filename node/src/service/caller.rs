@@ -278,7 +278,7 @@ impl Uploads for Guarded {
         let mut known = self.services.uploads().await?;
         // To write a name is not to see it.
         known.uploads.retain(|upload| {
-            self.caller.may(Right::Write, &upload.name) && self.caller.may(Right::Read, &upload.name)
+            self.caller.may(Right::Write, &upload.name) && self.caller.may_list(&upload.name)
         });
         Ok(known)
     }

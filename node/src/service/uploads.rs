@@ -17,7 +17,7 @@ use kepler_protocol::api::{self, Durability, MAX_PARTS, NewUpload, UploadPart};
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::catalog::command::{Command, Consistency, Outcome, Precondition};
 use kepler_protocol::name::Name;
-use kepler_protocol::sums::Sums;
+use kepler_protocol::sums::{self, Sums};
 use kepler_protocol::version::{Content, Moved, Version};
 use tokio::time::Instant;
 use tracing::debug;
@@ -309,6 +309,7 @@ impl Service {
         open: Moved,
     ) -> Result<api::Receipt, WriteError> {
         let Description { content_type, mut attributes } = upload.description.clone();
+        attributes.remove(sums::UPLOAD_CHECKSUM);
         let marked = attributes.insert(UPLOAD, id.to_string());
         marked.map_err(|error| WriteError::NoSuchPart(error.to_string()))?;
         let pieces = made_of

@@ -130,7 +130,7 @@ impl Event {
     /// Whether this caller may be told of it.
     pub fn is_for(&self, caller: &Caller) -> bool {
         match self {
-            Self::Written { name, .. } | Self::Conflict { name } => caller.may(Right::Read, name),
+            Self::Written { name, .. } | Self::Conflict { name } => caller.may_list(name),
             // By its CID a chunk tells what is in a file, whatever that is called.
             Self::Quarantined { .. } | Self::Moved { .. } => caller.may_all(Right::Read, ""),
             _ => caller.knows_cluster,

@@ -21,16 +21,26 @@ fn folder() -> PathBuf {
 /// Runs a script against three nodes. `needs` is a program that it cannot do without.
 async fn run(script: &str, needs: &str) -> Result<()> {
     demand(needs)?;
-    let mut cluster = Cluster::start(3).await?;
+    let settings =
+        [("S3_PORT", "0"), ("S3_DOMAIN", "s3.localhost"), ("PUBLIC_URL", "http://files.localhost")];
+    let mut cluster = Cluster::start_with(3, &settings).await?;
+    let ports: serde_json::Value =
+        serde_json::from_slice(&std::fs::read(cluster.nodes[0].data.join("addresses.json"))?)?;
     let endpoints: Vec<String> = cluster.nodes.iter().map(|node| node.url()).collect();
     let place = tempfile::tempdir()?;
-    let program = if script.ends_with(".py") { "python3" } else { "bash" };
+    let program = match script.rsplit('.').next() {
+        Some("py") => "python3",
+        Some("mjs") => "node",
+        _ => "bash",
+    };
     let mut child = Command::new(program)
         .arg(folder().join(script))
         .current_dir(place.path())
         .env("PATH", search_path())
         .env("S3_ENDPOINTS", endpoints.join(" "))
+        .env("S3_PUBLIC_ENDPOINT", format!("http://127.0.0.1:{}", ports["s3_port"]))
         .envs([
+            ("AWS_EC2_METADATA_DISABLED", "true"),
             ("AWS_ACCESS_KEY_ID", "root"),
             ("AWS_SECRET_ACCESS_KEY", "kepler"),
             ("AWS_DEFAULT_REGION", "us-east-1"),
@@ -113,4 +123,39 @@ async fn s3fs_mounts_a_bucket_while_a_node_dies() -> Result<()> {
 #[ignore = "part of `make conformance`"]
 async fn an_independent_suite_finds_nothing_new() -> Result<()> {
     run("s3s_e2e.sh", "s3s-e2e").await
+}
+
+#[tokio::test]
+async fn default_settings_never_get_the_wrong_object_or_a_false_success() -> Result<()> {
+    run("defaults.py", "aws").await
+}
+
+#[tokio::test]
+#[ignore = "part of `make conformance`"]
+async fn the_javascript_sdk_works_by_host_name() -> Result<()> {
+    run("js_sdk.mjs", "node").await
+}
+
+#[tokio::test]
+#[ignore = "part of `make conformance`"]
+async fn the_minio_client_works_by_host_name() -> Result<()> {
+    run("mc.sh", "mc").await
+}
+
+#[tokio::test]
+#[ignore = "part of `make conformance`"]
+async fn s5cmd_works_by_host_name() -> Result<()> {
+    run("s5cmd.sh", "s5cmd").await
+}
+
+#[tokio::test]
+#[ignore = "part of `make conformance`"]
+async fn pyarrow_works_by_host_name() -> Result<()> {
+    run("arrow.py", "aws").await
+}
+
+#[tokio::test]
+#[ignore = "part of `make conformance`"]
+async fn opentofu_keeps_and_locks_its_state_by_host_name() -> Result<()> {
+    run("tofu.sh", "tofu").await
 }

@@ -219,7 +219,7 @@ export type Accepted = Infer<typeof Accepted>;
 export const Link = object({ url: text, expires_in_secs: number });
 export type Link = Infer<typeof Link>;
 
-export const Right = oneOf('read', 'write', 'add', 'admin');
+export const Right = oneOf('read', 'write', 'add', 'admin', 'get');
 export type Right = Infer<typeof Right>;
 
 /** What a key may do with a folder, a file or, where `on` is a slash, with everything. */

@@ -37,6 +37,7 @@ function say(on: string, rights: Set<Right>): string {
 		if (rights.has('write')) return `Read and write ${what}`;
 		return rights.has('add') ? `Read ${what} and add new ${on === '/' ? 'ones' : 'files'}` : `Read ${what}`;
 	}
+	if (rights.has('get') && rights.size === 1) return `Read ${what} without listing`;
 	if (rights.has('write')) return `Write ${what}, and not read it`;
 	return on === '/' ? 'Only drop new files, anywhere' : `Only drop new files into ${what}`;
 }

@@ -1,102 +1,166 @@
-//! Who signs a request, and what they may do: keys are checked like those of the other doors.
+//! Finds the secret of an access key, and the permissions of the caller once its signature is verified.
 
 use std::sync::Arc;
 
 use kepler_protocol::access::{Caller, CallerId, KeyId, ROOT};
-use s3s::access::{S3Access, S3AccessContext};
-use s3s::auth::{S3Auth, SecretKey};
-use s3s::{S3Result, s3_error};
+use parking_lot::Mutex;
+use s3s::{S3Error, S3Result, TrailingHeaders, s3_error};
 use tokio_util::sync::CancellationToken;
 use tracing::{Span, field};
+use warp::http::HeaderMap;
+use warp::http::request::Parts;
 
 use super::super::access::AccessControl;
 use super::super::guard::Arrival;
 use super::error::read_error;
+use super::hosts::Target;
+use super::query::Query;
 use super::seen::Seen;
-use crate::service::{Credentials, Guarded, Services};
+use crate::service::{Body, Credentials, Guarded, ListQuery, Services};
 
-/// The secret of `root` where everybody may do everything: some clients must sign.
-pub const OPEN_SECRET: &str = "kepler";
+/// The secrets of `root` on a cluster without a token. The MinIO client needs at least eight characters.
+pub const OPEN_SECRETS: [&str; 2] = ["kepler", "keplerfs"];
 
-/// What callers are found by.
-#[derive(Clone)]
+/// What all requests share.
 pub struct Doorkeeper {
     pub control: AccessControl,
     pub credentials: Arc<dyn Credentials>,
+    /// The services without permission checks.
     pub services: Arc<dyn Services>,
-    pub seen: Arc<Seen>,
+    pub seen: Seen,
 }
 
-/// Who asks, and the services as they may use them.
-#[derive(Clone)]
+/// A request body that has not been read.
+pub struct Payload {
+    pub body: Body,
+    /// Its length without `aws-chunked` framing, if announced.
+    pub length: Option<u64>,
+    /// The trailers of an `aws-chunked` body, available once it is read.
+    pub trailers: Option<TrailingHeaders>,
+}
+
+/// An authenticated request.
 pub struct Asker {
     pub caller: Caller,
+    /// The services as the caller may use them.
     pub services: Arc<dyn Services>,
-    /// All that there is, to find out whether a bucket exists.
-    pub all: Arc<dyn Services>,
-    pub seen: Arc<Seen>,
+    pub shared: Arc<Doorkeeper>,
+    /// The request's headers, with those that a presigned URL carries in its query.
+    pub headers: HeaderMap,
+    pub query: Query,
+    /// The bucket's URL as the client addressed it, with a final slash.
+    pub bucket_url: String,
+    payload: Mutex<Option<Payload>>,
 }
 
-#[async_trait::async_trait]
-impl S3Auth for Doorkeeper {
-    async fn get_secret_key(&self, access_key: &str) -> S3Result<SecretKey> {
-        if access_key == ROOT {
-            let secret = self.control.root_secret(OPEN_SECRET);
-            return secret
-                .map(SecretKey::from)
-                .ok_or_else(|| s3_error!(InvalidAccessKeyId, "There is no such key, or it was revoked."));
-        }
-        let id: KeyId = access_key
-            .parse()
-            .map_err(|_| s3_error!(InvalidAccessKeyId, "There is no such key, or it was revoked."))?;
-        let secret = self.credentials.secret(&id).await.map_err(read_error)?;
-        secret
-            .map(SecretKey::from)
-            .ok_or_else(|| s3_error!(InvalidAccessKeyId, "There is no such key, or it was revoked."))
+impl Asker {
+    /// The services without permission checks.
+    pub fn unchecked(&self) -> &dyn Services {
+        &*self.shared.services
+    }
+
+    /// The value of a header, unless it is missing or empty.
+    pub fn header(&self, name: &str) -> Option<&str> {
+        header(&self.headers, name)
+    }
+
+    pub fn set_payload(&self, payload: Payload) {
+        *self.payload.lock() = Some(payload);
+    }
+
+    /// The body of an operation that stores data.
+    pub fn take_payload(&self) -> S3Result<Payload> {
+        self.payload.lock().take().ok_or_else(|| s3_error!(InternalError, "The request has no body."))
     }
 }
 
-#[async_trait::async_trait]
-impl S3Access for Doorkeeper {
-    async fn check(&self, context: &mut S3AccessContext<'_>) -> S3Result<()> {
-        let is_known_host =
-            context.extensions_mut().get::<Arrival>().is_some_and(|arrival| arrival.is_known_host);
-        let caller = match context.credentials().map(|credentials| credentials.access_key.clone()) {
-            Some(id) if id == ROOT => Caller::root(),
+/// The value of a header, unless it is missing, empty or not UTF-8.
+pub fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    std::str::from_utf8(headers.get(name)?.as_bytes()).ok().filter(|value| !value.is_empty())
+}
+
+fn unknown_key() -> S3Error {
+    s3_error!(InvalidAccessKeyId, "The access key does not exist, was revoked or has expired.")
+}
+
+impl Doorkeeper {
+    /// The secret of an access key. `open` is that of `root` if the cluster has no token.
+    pub async fn secret(&self, access_key: &str, open: &str) -> S3Result<String> {
+        if access_key == ROOT {
+            return self.control.root_secret(open).ok_or_else(unknown_key);
+        }
+        let id: KeyId = access_key.parse().map_err(|_| unknown_key())?;
+        self.credentials.secret(&id).await.map_err(read_error)?.ok_or_else(unknown_key)
+    }
+
+    /// The permissions of a request without a signature.
+    pub async fn anyone(&self) -> S3Result<Caller> {
+        if let Some(caller) = self.control.anyone() {
+            return Ok(caller);
+        }
+        let grants = self.credentials.public().await.map_err(read_error)?;
+        Ok(Caller { id: CallerId::Anyone, grants, knows_cluster: false })
+    }
+
+    /// Admits a request whose signature by `signer` was verified, or that has none.
+    pub async fn admit(
+        self: &Arc<Self>,
+        signer: Option<&str>,
+        head: Parts,
+        target: &Target,
+        query: Query,
+    ) -> S3Result<Asker> {
+        let is_known_host = head.extensions.get::<Arrival>().is_some_and(|arrival| arrival.is_known_host);
+        let caller = match signer {
+            Some(ROOT) => Caller::root(),
             Some(id) => {
-                let id = id
-                    .parse()
-                    .map_err(|_| s3_error!(InvalidAccessKeyId, "There is no such key, or it was revoked."))?;
-                let caller = self.credentials.caller(&id).await.map_err(read_error)?;
-                caller.ok_or_else(|| s3_error!(InvalidAccessKeyId, "The key was revoked or has expired."))?
+                let id = id.parse().map_err(|_| unknown_key())?;
+                self.credentials.caller(&id).await.map_err(read_error)?.ok_or_else(unknown_key)?
             }
-            None if !is_known_host => {
-                return Err(s3_error!(
-                    AccessDenied,
-                    "Unsigned requests need a host that is listed in PUBLIC_URL."
-                ));
+            None if is_known_host => self.anyone().await?,
+            None => {
+                let why = "Unsigned requests need a host that is listed in PUBLIC_URL or S3_DOMAIN.";
+                return Err(s3_error!(AccessDenied, "{why}"));
             }
-            // Only a port of its own takes what is not signed: then it does what everybody may.
-            None => match self.control.anyone() {
-                Some(caller) => caller,
-                None => {
-                    let grants = self.credentials.public().await.map_err(read_error)?;
-                    Caller { id: CallerId::Anyone, grants, knows_cluster: false }
-                }
-            },
         };
-        if let Some(request) = context.extensions_mut().get::<Span>() {
+        if let Some(request) = head.extensions.get::<Span>() {
             request.record("caller", field::display(&caller.id));
         }
-        let granted = context.extensions_mut().get::<CancellationToken>().cloned().unwrap_or_default();
-        let services: Arc<dyn Services> =
-            Arc::new(Guarded::new(Arc::clone(&self.services), caller.clone(), granted));
-        context.extensions_mut().insert(Asker {
+        if let Some(host) = &target.doubtful_host {
+            self.refuse_if_bucket(host, &caller).await?;
+        }
+        let granted = head.extensions.get::<CancellationToken>().cloned().unwrap_or_default();
+        Ok(Asker {
+            services: Arc::new(Guarded::new(Arc::clone(&self.services), caller.clone(), granted)),
             caller,
-            services,
-            all: Arc::clone(&self.services),
-            seen: Arc::clone(&self.seen),
-        });
-        Ok(())
+            shared: Arc::clone(self),
+            headers: head.headers,
+            query,
+            bucket_url: target.bucket_url.clone(),
+            payload: Mutex::default(),
+        })
+    }
+
+    /// Refuses a request that would be read in path style although its host begins with the name of a bucket.
+    async fn refuse_if_bucket(&self, host: &str, caller: &Caller) -> S3Result<()> {
+        let buckets = match self.seen.buckets_in_host(host) {
+            Some(buckets) => buckets,
+            None => {
+                let prefix = host.split('.').next().unwrap_or_default().to_owned();
+                let query = ListQuery { prefix, delimiter: Some("/".to_owned()), after: None, limit: 1000 };
+                let (page, _) = self.services.list(query).await.map_err(read_error)?;
+                let mut buckets = page.prefixes;
+                buckets.retain(|folder| host.starts_with(&folder.replace('/', ".")));
+                self.seen.set_buckets_in_host(host, buckets.clone());
+                buckets
+            }
+        };
+        let Some(folder) = buckets.iter().find(|folder| caller.touches(folder)) else { return Ok(()) };
+        let (bucket, domain) = (folder.trim_end_matches('/'), &host[folder.len()..]);
+        Err(s3_error!(
+            InvalidRequest,
+            "The host {host} may name the bucket {bucket} or this node. Set S3_DOMAIN on the node to the client's \
+             endpoint: {domain} if the host names the bucket, {host} if the path does."
+        ))
     }
 }

@@ -9,30 +9,33 @@ use kepler_protocol::attributes::Attributes;
 use kepler_protocol::catalog::command::{Consistency, Precondition};
 use kepler_protocol::name::Name;
 use s3s::dto::{Bucket, CreateBucketOutput, ListBucketsInput, ListBucketsOutput};
-use s3s::{S3Result, s3_error};
+use s3s::{S3Error, S3Result, s3_error};
 
 use super::access::Asker;
 use super::error::{read_error, write_error};
 use super::names::{self, date, owner};
 use crate::service::{ListQuery, Listed, Page, ReadError, Services, WriteError};
 
-/// Buckets that are looked at at a time.
+/// Buckets whose creation dates are looked up concurrently.
 const AT_ONCE: usize = 64;
+
+/// How often a change of settings is tried.
+const ATTEMPTS: usize = 5;
 
 /// The most buckets of an answer.
 const MOST: usize = 1000;
 
-/// The first names of a folder, of which its marker may be one.
+/// The first names in a folder. Its marker, if it has one, comes first.
 async fn begin(services: &dyn Services, folder: &Name, limit: usize) -> S3Result<Vec<Listed>> {
     let query = ListQuery { prefix: folder.to_string(), delimiter: None, after: None, limit };
     Ok(page(services, query).await?.files)
 }
 
-/// How long a listing waits for others, before the client is asked to come again.
+/// How long a listing waits for a majority before it is refused.
 const SURE_WITHIN: Duration = Duration::from_secs(2);
 
-/// A page that has all that any node acknowledged. Clients of S3 have no way to be told that it may not: they would delete what
-/// seems to be gone. So it is refused then.
+/// A page with everything that any node has acknowledged. S3 cannot mark a listing as incomplete, and clients delete what
+/// seems to be gone, so a page that may lack something is refused.
 pub async fn page(services: &dyn Services, query: ListQuery) -> S3Result<Page> {
     let began = Instant::now();
     loop {
@@ -47,42 +50,85 @@ pub async fn page(services: &dyn Services, query: ListQuery) -> S3Result<Page> {
     }
 }
 
-/// Whether there is such a bucket, for who may do anything in it. A write takes the word of a moment ago.
-pub async fn is_seen(asker: &Asker, bucket: &str) -> S3Result<bool> {
-    let folder = names::folder(bucket)?;
-    Ok(asker.caller.touches(folder.as_str()) && asker.seen.has(&folder) || exists(asker, bucket).await?)
+fn missing() -> S3Error {
+    s3_error!(NoSuchBucket, "The bucket does not exist.")
 }
 
-/// Whether there is such a bucket, for who may do anything in it.
+/// Whether a bucket exists and the caller has any permission in it.
 pub async fn exists(asker: &Asker, bucket: &str) -> S3Result<bool> {
     let folder = names::folder(bucket)?;
     if !asker.caller.touches(folder.as_str()) {
         return Ok(false);
     }
-    let is_there = match asker.all.head(&folder).await {
+    let is_there = match asker.unchecked().head(&folder).await {
         Ok(_) => true,
-        Err(ReadError::NotFound(_)) => !begin(&*asker.all, &folder, 1).await?.is_empty(),
+        Err(ReadError::NotFound(_)) => !begin(asker.unchecked(), &folder, 1).await?.is_empty(),
         Err(error) => return Err(read_error(error)),
     };
     if is_there {
-        asker.seen.add(folder);
+        asker.shared.seen.add(folder);
     }
     Ok(is_there)
 }
 
-/// Refuses to write into no bucket.
+/// Like [`demand`], but relies on a recent answer.
 pub async fn demand_for_write(asker: &Asker, bucket: &str) -> S3Result<()> {
-    let is_there = is_seen(asker, bucket).await?;
-    if is_there { Ok(()) } else { Err(s3_error!(NoSuchBucket, "There is no such bucket.")) }
-}
-
-/// Refuses what is in no bucket.
-pub async fn demand(asker: &Asker, bucket: &str) -> S3Result<()> {
-    if exists(asker, bucket).await? {
+    let folder = names::folder(bucket)?;
+    if asker.caller.touches(folder.as_str()) && asker.shared.seen.has(&folder) {
         Ok(())
     } else {
-        Err(s3_error!(NoSuchBucket, "There is no such bucket."))
+        demand(asker, bucket).await
     }
+}
+
+/// Fails unless the bucket exists for the caller.
+pub async fn demand(asker: &Asker, bucket: &str) -> S3Result<()> {
+    if exists(asker, bucket).await? { Ok(()) } else { Err(missing()) }
+}
+
+/// Like [`demand`]. Afterwards this node also knows every key that another one has acknowledged.
+pub async fn demand_synced(asker: &Asker, bucket: &str) -> S3Result<()> {
+    let folder = names::folder(bucket)?;
+    let exists =
+        asker.caller.touches(folder.as_str()) && !begin(asker.unchecked(), &folder, 1).await?.is_empty();
+    if exists { Ok(()) } else { Err(missing()) }
+}
+
+/// The attributes of a bucket's marker, and the precondition for replacing them.
+async fn marker(services: &dyn Services, folder: &Name) -> S3Result<(Attributes, Precondition)> {
+    match services.head(folder).await {
+        Ok(head) => Ok((
+            head.content.map(|content| content.attributes).unwrap_or_default(),
+            Precondition::Head(head.dot),
+        )),
+        Err(ReadError::NotFound(_)) => Ok((Attributes::default(), Precondition::Absent)),
+        Err(error) => Err(read_error(error)),
+    }
+}
+
+/// The settings of a bucket.
+pub async fn attributes(asker: &Asker, bucket: &str) -> S3Result<Attributes> {
+    demand(asker, bucket).await?;
+    Ok(marker(asker.unchecked(), &names::folder(bucket)?).await?.0)
+}
+
+/// Changes the settings of a bucket. Tools set several at once, so a lost race is retried.
+pub async fn change(
+    asker: &Asker,
+    bucket: &str,
+    edit: impl Fn(&mut Attributes) -> S3Result<()>,
+) -> S3Result<()> {
+    demand(asker, bucket).await?;
+    let folder = names::folder(bucket)?;
+    for _ in 0..ATTEMPTS {
+        let (mut attributes, precondition) = marker(asker.unchecked(), &folder).await?;
+        edit(&mut attributes)?;
+        match asker.services.make_folder(folder.clone(), attributes, precondition).await {
+            Err(WriteError::PreconditionFailed { .. }) => {}
+            done => return done.map(drop).map_err(write_error),
+        }
+    }
+    Err(s3_error!(OperationAborted, "Other requests kept changing the bucket's settings. Try again."))
 }
 
 pub async fn list(asker: &Asker, input: ListBucketsInput) -> S3Result<ListBucketsOutput> {
@@ -98,9 +144,9 @@ pub async fn list(asker: &Asker, input: ListBucketsInput) -> S3Result<ListBucket
     let looking = page.prefixes.into_iter().map(async |folder| {
         let name: Name = folder.parse().map_err(|_| s3_error!(InternalError))?;
         let first = begin(&*asker.services, &name, 1).await?;
-        Ok::<_, s3s::S3Error>(Bucket {
+        Ok::<_, S3Error>(Bucket {
             name: Some(folder.trim_end_matches('/').to_owned()),
-            // Some clients die without one.
+            // The AWS CLI fails without one.
             creation_date: Some(date(first.first().map(|listed| listed.head.created_at).unwrap_or_default())),
             ..Bucket::default()
         })
@@ -110,37 +156,35 @@ pub async fn list(asker: &Asker, input: ListBucketsInput) -> S3Result<ListBucket
     Ok(ListBucketsOutput { buckets: Some(buckets), owner: Some(owner()), continuation_token: next, prefix })
 }
 
+/// Creates a bucket. As in AWS's default region, it is no error if it exists.
 pub async fn create(asker: &Asker, bucket: &str) -> S3Result<CreateBucketOutput> {
     let folder = names::folder(bucket)?;
-    if exists(asker, bucket).await? {
-        return Err(s3_error!(BucketAlreadyOwnedByYou, "The bucket is there already."));
-    }
-    let made = asker.services.make_folder(folder.clone(), Attributes::default(), Precondition::Absent).await;
-    match made {
-        Ok(_) => {
-            asker.seen.add(folder);
-            Ok(CreateBucketOutput { location: Some(format!("/{bucket}")) })
+    if !exists(asker, bucket).await? {
+        match asker.services.make_folder(folder.clone(), Attributes::default(), Precondition::Absent).await {
+            Ok(_) | Err(WriteError::PreconditionFailed { .. }) => asker.shared.seen.forget(&folder),
+            Err(error) => return Err(write_error(error)),
         }
-        Err(WriteError::PreconditionFailed { .. }) => {
-            Err(s3_error!(BucketAlreadyOwnedByYou, "The bucket is there already."))
-        }
-        Err(error) => Err(write_error(error)),
     }
+    Ok(CreateBucketOutput { location: Some(names::url("/", bucket)) })
 }
 
-pub async fn delete(asker: &Asker, bucket: &str) -> S3Result<()> {
+/// The folder of a bucket that is empty and that the caller may delete.
+pub async fn demand_deletable(asker: &Asker, bucket: &str) -> S3Result<Name> {
     let folder = names::folder(bucket)?;
     demand(asker, bucket).await?;
     if !asker.caller.may(Right::Write, &folder) {
         return Err(s3_error!(AccessDenied, "This key may not delete the bucket."));
     }
-    let found = begin(&*asker.all, &folder, 2).await?;
-    if found.iter().any(|listed| listed.head.name != folder) {
-        return Err(s3_error!(BucketNotEmpty, "There is something in the bucket: delete that first."));
+    if begin(asker.unchecked(), &folder, 2).await?.iter().any(|listed| listed.head.name != folder) {
+        return Err(s3_error!(BucketNotEmpty, "The bucket is not empty. Delete its objects first."));
     }
-    asker.seen.forget(&folder);
-    match asker.services.delete(&folder, None, Precondition::None, Durability::Quorum).await {
-        Err(WriteError::NotFound(_)) => Err(s3_error!(NoSuchBucket, "There is no such bucket.")),
+    Ok(folder)
+}
+
+pub async fn delete(asker: &Asker, folder: &Name) -> S3Result<()> {
+    asker.shared.seen.forget(folder);
+    match asker.services.delete(folder, None, Precondition::None, Durability::Quorum).await {
+        Err(WriteError::NotFound(_)) => Err(missing()),
         done => done.map_err(write_error),
     }
 }

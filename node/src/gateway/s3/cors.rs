@@ -1,9 +1,8 @@
-//! Which pages of others may use a bucket, as its owner says (CORS). The rules are an attribute of the bucket's folder.
+//! CORS: which web pages may use a bucket. The rules are an attribute of the bucket's folder marker.
 //!
-//! They count on the port that is for S3 alone: on the others no foreign page gets past the guard.
+//! They apply on the S3 port only. The HTTP port refuses every cross-origin request.
 
 use kepler_protocol::attributes::Attributes;
-use kepler_protocol::catalog::command::Precondition;
 use s3s::dto::{CORSConfiguration, CORSRule};
 use s3s::{S3Result, s3_error};
 use warp::http::request::Parts;
@@ -12,9 +11,9 @@ use warp::reply::Response;
 
 use super::access::Asker;
 use super::buckets;
-use super::error::{read_error, write_error};
+use super::hosts::Hosts;
 use super::names;
-use crate::service::{ReadError, Services};
+use crate::service::Services;
 
 /// The attribute that holds the rules, as JSON.
 const RULES: &str = "cors";
@@ -34,37 +33,26 @@ async fn rules(services: &dyn Services, bucket: &str) -> Option<Vec<CORSRule>> {
 }
 
 pub async fn get(asker: &Asker, bucket: &str) -> S3Result<Vec<CORSRule>> {
-    buckets::demand(asker, bucket).await?;
-    let rules = rules(&*asker.all, bucket).await;
-    rules.ok_or_else(|| s3_error!(NoSuchCORSConfiguration, "This bucket has none."))
+    let rules = read(&buckets::attributes(asker, bucket).await?);
+    rules.ok_or_else(|| s3_error!(NoSuchCORSConfiguration, "The bucket has no CORS rules."))
 }
 
-/// Replaces the rules of a bucket, or takes them away.
+/// Replaces or removes the rules of a bucket.
 pub async fn set(asker: &Asker, bucket: &str, rules: Option<CORSConfiguration>) -> S3Result<()> {
-    buckets::demand(asker, bucket).await?;
-    let folder = names::folder(bucket)?;
-    let (mut attributes, precondition) = match asker.all.head(&folder).await {
-        Ok(head) => {
-            (head.content.map(|content| content.attributes).unwrap_or_default(), Precondition::Head(head.dot))
-        }
-        Err(ReadError::NotFound(_)) => (Attributes::default(), Precondition::Absent),
-        Err(error) => return Err(read_error(error)),
-    };
-    attributes.remove(RULES);
-    if let Some(rules) = rules {
-        if !(1..=MOST_RULES).contains(&rules.cors_rules.len()) {
-            return Err(s3_error!(MalformedXML, "A bucket has 1 to 100 rules."));
-        }
-        let json = serde_json::to_vec(&rules).map_err(|error| s3_error!(MalformedXML, "{error}"))?;
-        attributes
-            .insert(RULES, json)
-            .map_err(|_| s3_error!(InvalidRequest, "The rules are longer than 8 KiB."))?;
+    if rules.as_ref().is_some_and(|rules| !(1..=MOST_RULES).contains(&rules.cors_rules.len())) {
+        return Err(s3_error!(MalformedXML, "A bucket has 1 to {MOST_RULES} CORS rules."));
     }
-    asker.services.make_folder(folder, attributes, precondition).await.map_err(write_error)?;
-    Ok(())
+    let json = rules.map(|rules| serde_json::to_vec(&rules).expect("the rules are text and numbers"));
+    let edit = |attributes: &mut Attributes| {
+        attributes.remove(RULES);
+        let inserted = json.clone().map_or(Ok(()), |json| attributes.insert(RULES, json));
+        inserted
+            .map_err(|_| s3_error!(InvalidRequest, "A bucket's CORS rules and tags are limited to 8 KiB."))
+    };
+    buckets::change(asker, bucket, edit).await
 }
 
-/// Whether a text is as a rule has it, where one `*` stands for anything.
+/// Whether a text matches a pattern in which one `*` stands for anything.
 fn fits(pattern: &str, text: &str) -> bool {
     match pattern.split_once('*') {
         None => pattern == text,
@@ -74,7 +62,7 @@ fn fits(pattern: &str, text: &str) -> bool {
     }
 }
 
-/// What a browser is told of a request from a page of `origin`; nothing where no rule lets it.
+/// The CORS headers for a request from `origin`, if a rule allows it.
 fn told(rules: &[CORSRule], origin: &str, method: &str, headers: &str) -> Option<HeaderMap> {
     let asked: Vec<String> = headers
         .split(',')
@@ -111,19 +99,17 @@ fn told(rules: &[CORSRule], origin: &str, method: &str, headers: &str) -> Option
     Some(told)
 }
 
-/// What the bucket of a request has its page's browser told.
-pub async fn of(services: &dyn Services, head: &Parts) -> Option<HeaderMap> {
+/// The CORS headers for a request, if its bucket allows it.
+pub async fn allowed(services: &dyn Services, hosts: &Hosts, head: &Parts) -> Option<HeaderMap> {
     let text = |name: HeaderName| head.headers.get(name).and_then(|value| value.to_str().ok());
     let origin = text(header::ORIGIN)?;
     let method = text(header::ACCESS_CONTROL_REQUEST_METHOD).unwrap_or(head.method.as_str());
     let asked = text(header::ACCESS_CONTROL_REQUEST_HEADERS).unwrap_or_default();
-    let bucket = head.uri.path().trim_start_matches('/').split('/').next()?;
-    let bucket = percent_encoding::percent_decode_str(bucket).decode_utf8().ok()?;
+    let bucket = hosts.target(head).ok()?.bucket;
     told(&rules(services, &bucket).await?, origin, method, asked)
 }
 
-/// Answers the question that a browser asks before the request of a foreign page.
-pub fn answer(told: Option<HeaderMap>) -> Response {
+pub fn answer_preflight(told: Option<HeaderMap>) -> Response {
     let mut response = Response::default();
     match told {
         Some(told) => *response.headers_mut() = told,

@@ -1,11 +1,50 @@
 //! What went wrong, in the codes of S3. Clients try again on 503, and on nothing else.
 
 use kepler_protocol::attributes::InvalidAttribute;
-use s3s::{S3Error, S3ErrorCode, s3_error};
+use s3s::{HttpResponse, S3Error, S3ErrorCode, s3_error};
 use tracing::error;
 use warp::http::StatusCode;
 
 use crate::service::{BodyError, ReadError, WriteError};
+
+/// An error as an HTTP answer. `s3s` returns its own errors in this form.
+pub struct Refusal(Box<HttpResponse>);
+
+impl Refusal {
+    pub fn internal(cause: s3s::HttpError) -> Self {
+        internal(&anyhow::anyhow!("{cause:?}")).into()
+    }
+}
+
+impl From<S3Error> for Refusal {
+    fn from(error: S3Error) -> Self {
+        error.to_http_response().expect("writing XML to memory cannot fail").into()
+    }
+}
+
+impl From<HttpResponse> for Refusal {
+    fn from(answer: HttpResponse) -> Self {
+        Self(Box::new(answer))
+    }
+}
+
+impl From<Refusal> for HttpResponse {
+    fn from(refusal: Refusal) -> Self {
+        *refusal.0
+    }
+}
+
+/// An error with a code that `s3s` does not know.
+pub fn custom(code: &'static str, status: StatusCode, message: impl std::fmt::Display) -> S3Error {
+    let mut error = S3Error::with_message(S3ErrorCode::Custom(code.into()), message.to_string());
+    error.set_status_code(status);
+    error
+}
+
+/// Recovers our own error where a parser only passed it on.
+pub fn body_error(error: s3s::StdError) -> BodyError {
+    error.downcast().map_or_else(|error| BodyError::Broken(error.to_string()), |error| *error)
+}
 
 fn unavailable(error: impl std::fmt::Display) -> S3Error {
     S3Error::with_message(S3ErrorCode::ServiceUnavailable, error.to_string())
@@ -17,10 +56,7 @@ fn internal(cause: &anyhow::Error) -> S3Error {
 }
 
 fn full(error: impl std::fmt::Display) -> S3Error {
-    let mut full =
-        S3Error::with_message(S3ErrorCode::Custom("InsufficientStorage".into()), error.to_string());
-    full.set_status_code(StatusCode::INSUFFICIENT_STORAGE);
-    full
+    custom("InsufficientStorage", StatusCode::INSUFFICIENT_STORAGE, error)
 }
 
 pub fn read_error(error: ReadError) -> S3Error {

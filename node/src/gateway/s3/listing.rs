@@ -1,5 +1,6 @@
-//! Listings: one page of names, written as each of the three calls wants it.
+//! ListObjects, ListObjectsV2 and ListObjectVersions: one page of names, in three formats.
 
+use kepler_protocol::access::{CallerId, Right};
 use kepler_protocol::sums::Sums;
 use s3s::dto::{
     CommonPrefix, EncodingType, ListObjectVersionsInput, ListObjectVersionsOutput, ListObjectsInput,
@@ -60,6 +61,11 @@ impl Asked {
 
     async fn page(&self, asker: &Asker) -> S3Result<Page> {
         let folder = names::folder(&self.bucket)?.to_string();
+        let caller = &asker.caller;
+        let may_list = caller.may_all(Right::Read, &folder) || !caller.reads_below(&folder).is_empty();
+        if caller.id == CallerId::Anyone && caller.touches(&folder) && !may_list {
+            return Err(s3_error!(AccessDenied, "Listing this bucket needs a signature."));
+        }
         let mut page = Page { objects: Vec::new(), prefixes: Vec::new(), next: None };
         if self.most > 0 {
             let query = ListQuery {
@@ -76,11 +82,8 @@ impl Asked {
             page.prefixes = found.prefixes.iter().map(|prefix| key(prefix)).collect();
             page.next = found.next.map(|next| key(&next));
         }
-        if page.objects.is_empty()
-            && page.prefixes.is_empty()
-            && !buckets::exists(asker, &self.bucket).await?
-        {
-            return Err(s3_error!(NoSuchBucket, "There is no such bucket."));
+        if page.objects.is_empty() && page.prefixes.is_empty() {
+            buckets::demand(asker, &self.bucket).await?;
         }
         Ok(page)
     }
@@ -90,7 +93,7 @@ impl Asked {
         Some(page.prefixes.iter().map(prefix).collect())
     }
 
-    fn objects(&self, page: Page) -> Option<Vec<Object>> {
+    fn objects(&self, page: Page, with_owner: bool) -> Option<Vec<Object>> {
         let object = |(key, Listed { head, .. }): (String, Listed)| {
             let content = head.content?;
             Some(Object {
@@ -99,7 +102,7 @@ impl Asked {
                 e_tag: Some(etag(Sums::etag(&content))),
                 last_modified: Some(date(head.created_at)),
                 storage_class: Some(ObjectStorageClass::from_static(ObjectStorageClass::STANDARD)),
-                owner: Some(owner()),
+                owner: with_owner.then(owner),
                 ..Object::default()
             })
         };
@@ -121,6 +124,7 @@ pub async fn second(asker: &Asker, input: ListObjectsV2Input) -> S3Result<ListOb
         start_after,
         max_keys,
         encoding_type,
+        fetch_owner,
         ..
     } = input;
     let went_on = continuation_token.as_ref().map(|token| {
@@ -142,7 +146,7 @@ pub async fn second(asker: &Asker, input: ListObjectsV2Input) -> S3Result<ListOb
         is_truncated: Some(page.next.is_some()),
         next_continuation_token: page.next.as_deref().map(token),
         common_prefixes: asked.common(&page),
-        contents: asked.objects(page),
+        contents: asked.objects(page, fetch_owner == Some(true)),
         ..ListObjectsV2Output::default()
     })
 }
@@ -161,7 +165,7 @@ pub async fn first(asker: &Asker, input: ListObjectsInput) -> S3Result<ListObjec
         is_truncated: Some(page.next.is_some()),
         next_marker: page.next.as_deref().map(|next| asked.encoding.write(next)),
         common_prefixes: asked.common(&page),
-        contents: asked.objects(page),
+        contents: asked.objects(page, true),
         ..ListObjectsOutput::default()
     })
 }
@@ -173,7 +177,7 @@ pub async fn versions(asker: &Asker, input: ListObjectVersionsInput) -> S3Result
     let asked = Asked::new(bucket, prefix, delimiter, key_marker.clone(), max_keys, encoding_type.as_ref())?;
     let page = asked.page(asker).await?;
     let (common_prefixes, next) = (asked.common(&page), page.next.clone());
-    let versions = asked.objects(page).into_iter().flatten().map(|object| ObjectVersion {
+    let versions = asked.objects(page, true).into_iter().flatten().map(|object| ObjectVersion {
         key: object.key,
         size: object.size,
         e_tag: object.e_tag,

@@ -1,129 +1,86 @@
-//! What S3 keeps of an object beside its bytes, as attributes of a file: its headers by their names in small letters, what
-//! users say of it after `meta.`.
+//! The headers that S3 stores with an object, kept as attributes of the file: standard headers under their names, user
+//! metadata under `meta.`. Values are stored and returned as the client sent them.
 
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::sums;
-use kepler_protocol::version::Content;
-use s3s::dto::{Metadata, Timestamp, TimestampFormat};
+use kepler_protocol::version::{Content, MAX_CONTENT_TYPE_BYTES, is_content_type};
+use s3s::dto::Metadata;
 use s3s::{S3Result, s3_error};
+use warp::http::{HeaderMap, HeaderName, HeaderValue, header};
 
 use super::error::too_much;
 use super::sums::base64;
 use crate::service::Description;
 
-const CACHE_CONTROL: &str = "cache-control";
-const CONTENT_DISPOSITION: &str = "content-disposition";
+/// The standard headers that are stored, apart from `Content-Type`.
+pub const STORED: [&str; 5] =
+    ["cache-control", "content-disposition", CONTENT_ENCODING, "content-language", "expires"];
+
 const CONTENT_ENCODING: &str = "content-encoding";
-const CONTENT_LANGUAGE: &str = "content-language";
-const EXPIRES: &str = "expires";
 
-/// What users' own metadata begin with.
-const USERS: &str = "meta.";
+/// The prefix of the attributes that hold user metadata.
+const USER: &str = "meta.";
 
-/// How a body is framed, which says nothing of the object.
+/// An encoding that describes the request's body and not the object.
 const FRAMING: &str = "aws-chunked";
 
-/// What is said of an object.
-#[derive(Default)]
-pub struct Said {
-    pub cache_control: Option<String>,
-    pub content_disposition: Option<String>,
-    pub content_encoding: Option<String>,
-    pub content_language: Option<String>,
-    pub content_type: Option<String>,
-    pub expires: Option<Timestamp>,
-    pub metadata: Option<Metadata>,
-}
-
-/// Takes what is said of an object out of a request.
-macro_rules! said {
-    ($input:expr) => {
-        $crate::gateway::s3::metadata::Said {
-            cache_control: $input.cache_control.take(),
-            content_disposition: $input.content_disposition.take(),
-            content_encoding: $input.content_encoding.take(),
-            content_language: $input.content_language.take(),
-            content_type: $input.content_type.take(),
-            expires: $input.expires.take(),
-            metadata: $input.metadata.take(),
+/// What a request says about the object it creates.
+///
+/// # Errors
+/// It exceeds the limits of a version.
+pub fn describe(headers: &HeaderMap, metadata: Option<Metadata>) -> S3Result<Description> {
+    let mut attributes = Attributes::default();
+    for name in STORED {
+        let values: Vec<&[u8]> = headers.get_all(name).iter().map(HeaderValue::as_bytes).collect();
+        let mut value = values.join(&b',');
+        if name == CONTENT_ENCODING {
+            let kept = value.split(|byte| *byte == b',').filter(|one| one.trim_ascii() != FRAMING.as_bytes());
+            value = kept.collect::<Vec<_>>().join(&b',').trim_ascii().to_vec();
         }
-    };
-}
-pub(super) use said;
-
-impl Said {
-    /// As it is kept.
-    ///
-    /// # Errors
-    /// It is too much, or malformed.
-    pub fn describe(self) -> S3Result<Description> {
-        let encodings = self.content_encoding.unwrap_or_default();
-        let encodings = encodings
-            .split(',')
-            .map(str::trim)
-            .filter(|encoding| !encoding.is_empty() && *encoding != FRAMING);
-        let encoding = encodings.collect::<Vec<_>>().join(",");
-        let mut date = Vec::new();
-        if let Some(expires) = &self.expires {
-            let written = expires.format(TimestampFormat::HttpDate, &mut date);
-            written.map_err(|_| s3_error!(InvalidArgument, "The date in Expires is not one."))?;
-        }
-        let headers = [
-            (CACHE_CONTROL, self.cache_control.unwrap_or_default().into_bytes()),
-            (CONTENT_DISPOSITION, self.content_disposition.unwrap_or_default().into_bytes()),
-            (CONTENT_ENCODING, encoding.into_bytes()),
-            (CONTENT_LANGUAGE, self.content_language.unwrap_or_default().into_bytes()),
-            (EXPIRES, date),
-        ];
-        let mut attributes = Attributes::default();
-        for (key, value) in headers.into_iter().filter(|(_, value)| !value.is_empty()) {
-            attributes.insert(key, value).map_err(too_much)?;
-        }
-        for (key, value) in self.metadata.into_iter().flatten() {
-            attributes.insert(&format!("{USERS}{}", key.to_ascii_lowercase()), value).map_err(too_much)?;
-        }
-        let content_type = self.content_type.filter(|text| !text.is_empty());
-        if content_type.as_deref().is_some_and(|text| !super::super::headers::is_media_type(text)) {
-            return Err(s3_error!(InvalidArgument, "The Content-Type is not a media type."));
-        }
-        Ok(Description { content_type, attributes })
-    }
-
-    /// What is said of a stored file.
-    pub fn read(content: &Content) -> Self {
-        let text = |key: &str| Some(std::str::from_utf8(content.attributes.get(key)?).ok()?.to_owned());
-        let users = content.attributes.iter().filter_map(|(key, value)| {
-            // What sync and a mount keep is shown as well, and what clients check the bytes by is not metadata.
-            let known = [
-                CACHE_CONTROL,
-                CONTENT_DISPOSITION,
-                CONTENT_ENCODING,
-                CONTENT_LANGUAGE,
-                EXPIRES,
-                sums::ATTRIBUTE,
-            ];
-            if known.contains(&key) || key.starts_with("kepler.") {
-                return None;
-            }
-            let name = key.strip_prefix(USERS).unwrap_or(key);
-            let value = std::str::from_utf8(value).ok()?;
-            let is_plain = |text: &str| text.bytes().all(|byte| byte.is_ascii_graphic() || byte == b' ');
-            // Headers are ASCII: the rest is written as in mail (RFC 2047), as AWS does it.
-            let shown = if is_plain(value) {
-                value.to_owned()
-            } else {
-                format!("=?UTF-8?B?{}?=", base64(value.as_bytes()))
-            };
-            (is_plain(name) && !name.contains([' ', ':'])).then(|| (name.to_owned(), shown))
-        });
-        Self {
-            cache_control: text(CACHE_CONTROL),
-            content_disposition: text(CONTENT_DISPOSITION),
-            content_encoding: text(CONTENT_ENCODING),
-            content_language: text(CONTENT_LANGUAGE),
-            content_type: content.content_type.clone(),
-            expires: text(EXPIRES).and_then(|date| Timestamp::parse(TimestampFormat::HttpDate, &date).ok()),
-            metadata: Some(users.collect()),
+        if !value.is_empty() {
+            attributes.insert(name, value).map_err(too_much)?;
         }
     }
+    for (key, value) in metadata.into_iter().flatten() {
+        attributes.insert(&format!("{USER}{}", key.to_ascii_lowercase()), value).map_err(too_much)?;
+    }
+    let content_type = headers.get(header::CONTENT_TYPE).filter(|value| !value.is_empty());
+    let content_type = content_type.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
+    if content_type.as_deref().is_some_and(|text| !is_content_type(text)) {
+        return Err(s3_error!(
+            InvalidArgument,
+            "Content-Type is limited to {MAX_CONTENT_TYPE_BYTES} ASCII characters."
+        ));
+    }
+    Ok(Description { content_type, attributes })
+}
+
+/// The standard headers of a stored file.
+pub fn headers(content: &Content) -> HeaderMap {
+    let content_type = content.content_type.as_deref().unwrap_or("binary/octet-stream");
+    let stored = STORED.into_iter().filter_map(|name| Some((name, content.attributes.get(name)?)));
+    stored
+        .chain([("content-type", content_type.as_bytes())])
+        .filter_map(|(name, value)| {
+            Some((HeaderName::from_static(name), HeaderValue::from_bytes(value).ok()?))
+        })
+        .collect()
+}
+
+/// The user metadata of a stored file. The attributes that `kepler sync` and mounts write are included.
+pub fn user_metadata(content: &Content) -> Metadata {
+    let shown = content.attributes.iter().filter_map(|(key, value)| {
+        if STORED.contains(&key) || key == sums::ATTRIBUTE || key.starts_with("kepler.") {
+            return None;
+        }
+        let name = key.strip_prefix(USER).unwrap_or(key);
+        HeaderName::try_from(name).ok()?;
+        let value = std::str::from_utf8(value).ok()?;
+        // Anything but ASCII is encoded as in mail (RFC 2047), as AWS does it.
+        let is_ascii = value.bytes().all(|byte| byte.is_ascii_graphic() || byte == b' ');
+        let value =
+            if is_ascii { value.to_owned() } else { format!("=?UTF-8?B?{}?=", base64(value.as_bytes())) };
+        Some((name.to_owned(), value))
+    });
+    shown.collect()
 }

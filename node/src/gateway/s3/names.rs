@@ -1,17 +1,17 @@
-//! What things are called in S3. Buckets and keys are names: a bucket is a folder at the top, a key what follows in it.
+//! Buckets and keys as names: a bucket is a top-level folder, and a key is the rest of the name.
 
 use std::time::SystemTime;
 
 use kepler_protocol::name::{InvalidName, Name};
 use kepler_protocol::time::UnixMillis;
-use percent_encoding::{AsciiSet, utf8_percent_encode};
+use percent_encoding::{AsciiSet, percent_decode_str, utf8_percent_encode};
 use s3s::dto::{ETag, EncodingType, Owner, Timestamp};
 use s3s::validation::NameValidation;
 use s3s::{S3Error, S3Result, s3_error};
 
 use super::super::url::all_but;
 
-/// Any folder at the top is a bucket, also those that AWS would not have.
+/// Any top-level folder is a bucket, even one whose name AWS would refuse.
 pub struct AnyFolder;
 
 impl NameValidation for AnyFolder {
@@ -37,14 +37,37 @@ pub fn object(bucket: &str, key: &str) -> S3Result<Name> {
             _ => s3_error!(InvalidArgument, "This key cannot be a name here: {error}."),
         }
     };
-    // XML has no way to write them, so a listing could not.
-    if key.contains(['\u{fffe}', '\u{ffff}']) {
-        return Err(s3_error!(InvalidArgument, "A key has no U+FFFE and no U+FFFF."));
-    }
     format!("{bucket}/{key}").parse().map_err(invalid)
 }
 
-/// What stays as it is in a key of a listing that is encoded.
+/// The name of an object that is to be created.
+pub fn new_object(bucket: &str, key: &str) -> S3Result<Name> {
+    // XML cannot express them, so a listing could not.
+    if key.is_empty() || key.contains(['\u{fffe}', '\u{ffff}']) {
+        return Err(s3_error!(InvalidArgument, "A key cannot be empty, or contain U+FFFE or U+FFFF."));
+    }
+    object(bucket, key)
+}
+
+/// The bucket, key and version id in `x-amz-copy-source`. As in a query, `+` is a space.
+pub fn copy_source(header: &str) -> S3Result<(String, String, Option<&str>)> {
+    let (path, version) =
+        header.split_once("?versionId=").map_or((header, None), |(path, id)| (path, Some(id)));
+    let invalid = || s3_error!(InvalidArgument, "x-amz-copy-source is not a URL-encoded bucket/key.");
+    let path = path.replace('+', " ");
+    let path = percent_decode_str(&path).decode_utf8().map_err(|_| invalid())?;
+    let parts = path.strip_prefix('/').unwrap_or(&path).split_once('/');
+    let (bucket, key) =
+        parts.filter(|(bucket, key)| !bucket.is_empty() && !key.is_empty()).ok_or_else(invalid)?;
+    Ok((bucket.to_owned(), key.to_owned(), version))
+}
+
+/// The URL of a key below `base`, which ends in a slash.
+pub fn url(base: &str, key: &str) -> String {
+    format!("{base}{}", utf8_percent_encode(key, &KEY))
+}
+
+/// The characters that are escaped in a URL-encoded key.
 const KEY: AsciiSet = all_but(b"/-._~");
 
 /// Keys as a listing was asked to write them.

@@ -1,202 +1,212 @@
-//! Objects read: their bytes, what is said of them, or both.
+//! GetObject, HeadObject and GetObjectAttributes.
 
 use std::ops::Range;
 
 use futures::StreamExt as _;
-use kepler_protocol::catalog::command::Consistency;
 use kepler_protocol::sums::Sums;
 use kepler_protocol::version::Content;
 use s3s::dto::{
-    Checksum, ChecksumType, ETagCondition, GetObjectAttributesInput, GetObjectAttributesOutput,
-    GetObjectInput, GetObjectOutput, HeadObjectInput, HeadObjectOutput, ObjectAttributes, StreamingBlob,
-    Timestamp,
+    Checksum, GetObjectAttributesInput, GetObjectAttributesOutput, GetObjectAttributesParts, GetObjectInput,
+    GetObjectOutput, HeadObjectInput, HeadObjectOutput, ObjectAttributes, ObjectPart, StorageClass,
+    StreamingBlob,
 };
-use s3s::{S3Result, s3_error};
+use s3s::{S3Response, S3Result, s3_error};
+use warp::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 
+use super::super::files::KEPLER_CONSISTENCY;
+use super::super::headers::http_date;
 use super::access::Asker;
-use super::buckets;
-use super::error::read_error;
-use super::metadata::Said;
+use super::error::{custom, read_error};
 use super::names::{self, date, etag};
-use super::sums::with_sums;
+use super::sums::{ALGORITHMS, checksum_type, with_sums};
+use super::tags::TagSet;
+use super::{buckets, conditions, metadata};
 use crate::service::{OpenFile, ReadError};
 
-/// The only version id there is.
-pub fn check_version(id: Option<&str>) -> S3Result<()> {
-    if id.is_none_or(|id| id == "null") {
-        Ok(())
-    } else {
-        Err(s3_error!(NoSuchVersion, "There is one version of each object, called null."))
-    }
-}
+/// The most parts in one answer.
+const MAX_LISTED_PARTS: i32 = 1000;
 
-/// Opens an object, and says whether its key or its bucket is missing.
+/// Opens an object. The error tells a missing key from a missing bucket.
 pub async fn open(asker: &Asker, bucket: &str, key: &str) -> S3Result<(OpenFile, Content)> {
+    let missing = || s3_error!(NoSuchKey, "The object does not exist.");
     match asker.services.open(&names::object(bucket, key)?, None).await {
-        Ok(mut file) => {
-            let content =
-                file.version.content.take().ok_or_else(|| s3_error!(NoSuchKey, "There is no such key."))?;
-            Ok((file, content))
-        }
-        Err(ReadError::NotFound(_)) => {
-            buckets::demand(asker, bucket).await?;
-            Err(s3_error!(NoSuchKey, "There is no such key."))
-        }
+        Ok(file) => file.version.content.clone().map(|content| (file, content)).ok_or_else(missing),
+        Err(ReadError::NotFound(_)) => buckets::demand(asker, bucket).await.and_then(|()| Err(missing())),
         Err(error) => Err(read_error(error)),
     }
 }
 
-/// What a request wants to hold of an object.
-#[derive(Default)]
-pub struct Conditions {
-    pub if_match: Option<ETagCondition>,
-    pub if_none_match: Option<ETagCondition>,
-    pub if_modified_since: Option<Timestamp>,
-    pub if_unmodified_since: Option<Timestamp>,
+fn set(headers: &mut HeaderMap, name: &str, value: impl ToString) {
+    if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), HeaderValue::try_from(value.to_string())) {
+        headers.insert(name, value);
+    }
 }
 
-impl Conditions {
-    /// In the order of RFC 9110, section 13.2.2.
-    pub fn check(&self, etag: &str, written: &Timestamp) -> S3Result<()> {
-        let is = |condition: &ETagCondition| match condition {
-            ETagCondition::Any => true,
-            ETagCondition::ETag(tag) => tag.value() == etag,
-        };
-        let unmodified = || self.if_unmodified_since.as_ref().is_none_or(|since| written <= since);
-        if !self.if_match.as_ref().map_or_else(unmodified, is) {
-            return Err(s3_error!(
-                PreconditionFailed,
-                "The object is not what the request's condition says."
-            ));
+/// The headers that describe an object.
+///
+/// # Errors
+/// A condition of the request fails, or the client's copy is current (304).
+fn describe(asker: &Asker, file: &OpenFile, content: &Content, etag: &str) -> S3Result<HeaderMap> {
+    let mut headers = metadata::headers(content);
+    for (parameter, value) in asker.query.iter() {
+        let Some(name) = parameter.strip_prefix("response-") else { continue };
+        if name == "content-type" || metadata::STORED.contains(&name) {
+            HeaderValue::try_from(value)
+                .map_err(|_| s3_error!(InvalidArgument, "{parameter} is not a valid header."))?;
+            set(&mut headers, name, value);
         }
-        let modified = || self.if_modified_since.as_ref().is_none_or(|since| written > since);
-        if !self.if_none_match.as_ref().map_or_else(modified, |condition| !is(condition)) {
-            return Err(s3_error!(NotModified));
+    }
+    set(&mut headers, "etag", format_args!("\"{etag}\""));
+    set(&mut headers, "last-modified", http_date(file.version.created_at));
+    // Stored content is data: no browser may run it.
+    headers.insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static("sandbox; default-src 'none'"));
+    headers.insert(KEPLER_CONSISTENCY, HeaderValue::from_static(file.consistency.as_str()));
+    if conditions::is_modified(&asker.headers, "", etag, file.version.created_at)? {
+        return Ok(headers);
+    }
+    for name in [
+        header::CONTENT_DISPOSITION,
+        header::CONTENT_ENCODING,
+        header::CONTENT_LANGUAGE,
+        header::CONTENT_TYPE,
+    ] {
+        headers.remove(name);
+    }
+    let mut not_modified = s3_error!(NotModified);
+    not_modified.set_headers(headers);
+    Err(not_modified)
+}
+
+/// The bytes of a part. An object whose parts are unknown has one, which is the whole object.
+fn part(sums: &Sums, number: i32) -> S3Result<Option<Range<u64>>> {
+    let found = match &sums.parts {
+        Some(parts) => {
+            usize::try_from(number.saturating_sub(1)).ok().and_then(|at| parts.ranges().nth(at)).map(Some)
         }
-        Ok(())
-    }
-
-    /// The same of what a copy is made from: nobody keeps a copy of that which would still be good.
-    pub fn check_source(&self, etag: &str, written: &Timestamp) -> S3Result<()> {
-        let failed =
-            |_| s3_error!(PreconditionFailed, "The object is not what the request's condition says.");
-        self.check(etag, written).map_err(failed)
-    }
-}
-
-/// Whether checksums are those of all bytes, or of those of parts.
-pub fn checksum_type(sums: &Sums) -> Option<ChecksumType> {
-    let composite = sums.others.values().any(|sum| sum.contains('-'));
-    let kind = if composite { ChecksumType::COMPOSITE } else { ChecksumType::FULL_OBJECT };
-    (!sums.others.is_empty()).then(|| ChecksumType::from_static(kind))
-}
-
-/// Fills in what an answer says of an object.
-macro_rules! answer {
-    ($output:ident, $content:expr, $written:expr, $part:expr, $whole:expr) => {{
-        let (content, part): (&Content, &Option<Range<u64>>) = ($content, &$part);
-        let said = Said::read(content);
-        let sums = Sums::read(content).filter(|_| $whole && part.is_none()).unwrap_or_default();
-        let output = $output {
-            accept_ranges: Some("bytes".to_owned()),
-            cache_control: said.cache_control,
-            content_disposition: said.content_disposition,
-            content_encoding: said.content_encoding,
-            content_language: said.content_language,
-            content_type: Some(said.content_type.unwrap_or_else(|| "binary/octet-stream".to_owned())),
-            expires: said.expires,
-            metadata: said.metadata,
-            e_tag: Some(etag(Sums::etag(content))),
-            last_modified: Some($written),
-            content_length: Some(part.as_ref().map_or(content.size, |part| part.end - part.start) as i64),
-            content_range: part
-                .as_ref()
-                .map(|part| format!("bytes {}-{}/{}", part.start, part.end - 1, content.size)),
-            checksum_type: checksum_type(&sums),
-            ..$output::default()
-        };
-        with_sums!(output, &sums)
-    }};
-}
-
-fn part(range: Option<s3s::dto::Range>, number: Option<i32>, size: u64) -> S3Result<Option<Range<u64>>> {
-    // Where parts met is not remembered.
-    if number.is_some_and(|number| number != 1) {
-        return Err(s3_error!(InvalidPart, "Objects are read by ranges here, not by the numbers of parts."));
-    }
-    if range.is_some() && size == 0 {
-        return Err(s3_error!(InvalidRange, "There are no bytes."));
-    }
-    range
-        .map(|range| {
-            range.check(size).map_err(|_| s3_error!(InvalidRange, "The range is not within the object."))
-        })
-        .transpose()
-}
-
-pub async fn get(asker: &Asker, input: GetObjectInput) -> S3Result<(GetObjectOutput, Consistency)> {
-    check_version(input.version_id.as_deref())?;
-    let (file, content) = open(asker, &input.bucket, &input.key).await?;
-    let written = date(file.version.created_at);
-    let conditions = Conditions {
-        if_match: input.if_match,
-        if_none_match: input.if_none_match,
-        if_modified_since: input.if_modified_since,
-        if_unmodified_since: input.if_unmodified_since,
+        None => (number == 1).then_some(None),
     };
-    conditions.check(&Sums::etag(&content), &written)?;
-    let part = part(input.range, input.part_number, content.size)?;
-    let mut bytes = file.read(part.clone().unwrap_or(0..content.size));
-    // The head promises the bytes: it waits for the first of them, and says so where none come.
-    let first = match bytes.next().await {
+    let why = || format!("The object has no part {number}.");
+    found.ok_or_else(|| custom("InvalidPartNumber", StatusCode::RANGE_NOT_SATISFIABLE, why()))
+}
+
+/// What GET and HEAD have in common.
+struct Selection {
+    file: OpenFile,
+    content: Content,
+    bytes: Range<u64>,
+    content_range: Option<String>,
+    headers: HeaderMap,
+}
+
+async fn select(
+    asker: &Asker,
+    bucket: &str,
+    key: &str,
+    range: Option<s3s::dto::Range>,
+    part_number: Option<i32>,
+) -> S3Result<Selection> {
+    let (file, content) = open(asker, bucket, key).await?;
+    let sums = Sums::read(&content)
+        .unwrap_or_else(|| Sums { etag: Sums::of_root(&content.root), ..Sums::default() });
+    let mut headers = describe(asker, &file, &content, &sums.etag)?;
+    let selected = match (range, part_number) {
+        (Some(_), Some(_)) => {
+            return Err(s3_error!(InvalidRequest, "Give a Range or a partNumber, not both."));
+        }
+        (Some(range), None) if conditions::range_applies(&asker.headers, &sums.etag) => {
+            let within = range.check(content.size).ok().filter(|range| !range.is_empty());
+            Some(within.ok_or_else(|| s3_error!(InvalidRange, "The object has {} bytes.", content.size))?)
+        }
+        (None, Some(number)) => part(&sums, number)?,
+        _ => None,
+    };
+    set(&mut headers, "accept-ranges", "bytes");
+    if let (Some(parts), Some(_)) = (&sums.parts, part_number) {
+        set(&mut headers, "x-amz-mp-parts-count", parts.count());
+    }
+    if let tags @ 1.. = TagSet::read(&content.attributes).count() {
+        set(&mut headers, "x-amz-tagging-count", tags);
+    }
+    if let (Some(kind), None, Some(_)) =
+        (checksum_type(&sums), &selected, asker.header("x-amz-checksum-mode"))
+    {
+        set(&mut headers, "x-amz-checksum-type", kind.as_str());
+        for (name, sum) in sums.others.iter().filter(|(name, _)| ALGORITHMS.contains(&name.as_str())) {
+            set(&mut headers, &format!("x-amz-checksum-{name}"), sum);
+        }
+    }
+    let content_range = selected.as_ref().filter(|bytes| !bytes.is_empty());
+    let content_range =
+        content_range.map(|bytes| format!("bytes {}-{}/{}", bytes.start, bytes.end - 1, content.size));
+    Ok(Selection { file, bytes: selected.unwrap_or(0..content.size), content, content_range, headers })
+}
+
+pub async fn get(asker: &Asker, input: GetObjectInput) -> S3Result<S3Response<GetObjectOutput>> {
+    let Selection { file, content, bytes, content_range, headers } =
+        select(asker, &input.bucket, &input.key, input.range, input.part_number).await?;
+    let content_length = Some((bytes.end - bytes.start) as i64);
+    let mut pieces = file.read(bytes);
+    // Wait for the first piece, so that an unreadable object is answered with an error status.
+    let first = match pieces.next().await {
         Some(Err(error)) => return Err(read_error(error)),
         first => futures::stream::iter(first),
     };
-    let body = first.chain(bytes).inspect(|piece| {
+    let body = first.chain(pieces).inspect(|piece| {
         if let Err(error) = piece {
-            tracing::warn!(%error, "a download broke off");
+            tracing::warn!(%error, "a download failed");
         }
     });
-    let mut output = answer!(GetObjectOutput, &content, written, part, input.checksum_mode.is_some());
-    output.body = Some(StreamingBlob::wrap(body));
-    Ok((output, file.consistency))
+    let (body, metadata) = (Some(StreamingBlob::wrap(body)), Some(metadata::user_metadata(&content)));
+    let output =
+        GetObjectOutput { body, content_length, content_range, metadata, ..GetObjectOutput::default() };
+    Ok(S3Response::with_headers(output, headers))
 }
 
-pub async fn head(asker: &Asker, input: HeadObjectInput) -> S3Result<(HeadObjectOutput, Consistency)> {
-    check_version(input.version_id.as_deref())?;
-    let (file, content) = open(asker, &input.bucket, &input.key).await?;
-    let written = date(file.version.created_at);
-    let conditions = Conditions {
-        if_match: input.if_match,
-        if_none_match: input.if_none_match,
-        if_modified_since: input.if_modified_since,
-        if_unmodified_since: input.if_unmodified_since,
-    };
-    conditions.check(&Sums::etag(&content), &written)?;
-    let part = part(input.range, input.part_number, content.size)?;
-    let output = answer!(HeadObjectOutput, &content, written, part, input.checksum_mode.is_some());
-    Ok((output, file.consistency))
+pub async fn head(asker: &Asker, input: HeadObjectInput) -> S3Result<S3Response<HeadObjectOutput>> {
+    let Selection { content, bytes, content_range, headers, .. } =
+        select(asker, &input.bucket, &input.key, input.range, input.part_number).await?;
+    let (content_length, metadata) =
+        (Some((bytes.end - bytes.start) as i64), Some(metadata::user_metadata(&content)));
+    let output = HeadObjectOutput { content_length, content_range, metadata, ..HeadObjectOutput::default() };
+    Ok(S3Response::with_headers(output, headers))
 }
 
 pub async fn attributes(
     asker: &Asker,
     input: GetObjectAttributesInput,
 ) -> S3Result<GetObjectAttributesOutput> {
-    check_version(input.version_id.as_deref())?;
     let (file, content) = open(asker, &input.bucket, &input.key).await?;
-    let wants = |attribute: &str| {
-        input
-            .object_attributes
-            .iter()
-            .any(|wanted| wanted.as_str().split(',').any(|word| word.trim() == attribute))
-    };
+    describe(asker, &file, &content, &Sums::etag(&content))?;
+    let wanted = || input.object_attributes.iter().flat_map(|list| list.as_str().split(','));
+    let wants = |attribute: &str| wanted().any(|word| word.trim() == attribute);
     let sums = Sums::read(&content).unwrap_or_default();
-    let checksum = Checksum { checksum_type: checksum_type(&sums), ..Checksum::default() };
-    let checksum = with_sums!(checksum, &sums);
+    let checksum = with_sums!(Checksum { checksum_type: checksum_type(&sums), ..Checksum::default() }, &sums);
+    let object_parts = sums.parts.as_ref().filter(|_| wants(ObjectAttributes::OBJECT_PARTS)).map(|parts| {
+        let max = input.max_parts.unwrap_or(MAX_LISTED_PARTS).clamp(0, MAX_LISTED_PARTS);
+        let after = input.part_number_marker.unwrap_or_default();
+        let mut rest =
+            parts.ranges().zip(1..).filter(|(_, number)| *number > after).map(|(bytes, number)| ObjectPart {
+                part_number: Some(number),
+                size: Some((bytes.end - bytes.start) as i64),
+                ..ObjectPart::default()
+            });
+        let listed: Vec<ObjectPart> = rest.by_ref().take(max as usize).collect();
+        GetObjectAttributesParts {
+            is_truncated: Some(rest.next().is_some()),
+            max_parts: Some(max),
+            part_number_marker: Some(after),
+            next_part_number_marker: listed.last().and_then(|part| part.part_number),
+            total_parts_count: Some(parts.count() as i32),
+            parts: Some(listed),
+        }
+    });
     Ok(GetObjectAttributesOutput {
         e_tag: wants(ObjectAttributes::ETAG).then(|| etag(Sums::etag(&content))),
         object_size: wants(ObjectAttributes::OBJECT_SIZE).then_some(content.size as i64),
         checksum: (wants(ObjectAttributes::CHECKSUM) && !sums.others.is_empty()).then_some(checksum),
+        storage_class: wants(ObjectAttributes::STORAGE_CLASS)
+            .then(|| StorageClass::from_static(StorageClass::STANDARD)),
+        object_parts,
         last_modified: Some(date(file.version.created_at)),
         ..GetObjectAttributesOutput::default()
     })

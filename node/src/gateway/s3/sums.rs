@@ -1,94 +1,166 @@
-//! MD5 and checksums, found while bytes pass on their way to be stored, on other threads than those that hash chunks.
+//! MD5 and checksums, computed while a body is stored and verified before the object is published.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures::future::{BoxFuture, Shared};
-use futures::{FutureExt as _, StreamExt as _, stream};
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use kepler_protocol::sums::Sums;
 use md5::{Digest as _, Md5};
 use s3s::checksum::ChecksumHasher;
-use s3s::crypto::Checksum as _;
-use s3s::dto::Checksum;
+use s3s::crypto::{Checksum as _, Sha256};
+use s3s::dto::{Checksum, ChecksumType};
 use s3s::{S3Result, TrailingHeaders, s3_error};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use warp::http::HeaderMap;
 
-use crate::service::{Body, BodyError, SumsLater};
+use super::access::header;
+use super::error::read_error;
+use crate::service::{Body, BodyError, OpenFile, SumsLater};
 
-/// Bytes that are hashed at once: handing fewer over would take longer than to hash them.
+/// Bytes that go to another thread at once. Fewer would take longer to hand over than to hash.
 const BATCH: usize = 256 << 10;
 
-/// What their headers begin with.
+/// The prefix of the checksum headers.
 const HEADER: &str = "x-amz-checksum-";
 
-/// The checksums of S3.
+/// The checksum algorithms that are implemented.
 pub const ALGORITHMS: [&str; 5] = ["crc32", "crc32c", "crc64nvme", "sha1", "sha256"];
 
-/// What a client announced of a body.
+/// The algorithm that a client names, in any case.
+pub fn algorithm(name: &str) -> S3Result<&'static str> {
+    let known = ALGORITHMS.into_iter().find(|algorithm| algorithm.eq_ignore_ascii_case(name));
+    known.ok_or_else(|| {
+        s3_error!(
+            NotImplemented,
+            "The checksum {name} is not implemented. Use one of {}.",
+            ALGORITHMS.join(", ")
+        )
+    })
+}
+
+fn too_many() -> s3s::S3Error {
+    s3_error!(InvalidRequest, "Expecting a single x-amz-checksum- header.")
+}
+
+/// The checksum in the headers, with its algorithm.
+pub fn in_headers(headers: &HeaderMap) -> S3Result<Option<(&'static str, &str)>> {
+    let mut given =
+        ALGORITHMS.into_iter().filter_map(|name| Some((name, header(headers, &format!("{HEADER}{name}"))?)));
+    let first = given.next();
+    given.next().map_or(Ok(first), |_| Err(too_many()))
+}
+
+/// The JavaScript SDK presigns a PUT before there is a body, and puts the checksum of no bytes into the URL.
+pub fn drop_placeholder(headers: &mut HeaderMap) {
+    if let Ok(Some((algorithm, sum))) = in_headers(headers)
+        && sum == of_bytes(algorithm, b"")
+    {
+        headers.remove(format!("{HEADER}{algorithm}"));
+    }
+}
+
+/// What a client announced about a body.
 #[derive(Clone, Default)]
 pub struct Announced {
-    /// Its MD5 in base 64.
-    pub md5: Option<String>,
-    /// A checksum: its algorithm and its value, where that came before the body.
-    sum: Option<(&'static str, Option<String>)>,
-    /// Whether the checksum follows the body.
-    follows: bool,
+    md5: Option<Vec<u8>>,
+    /// The SHA-256 that the signature covers.
+    sha256: Option<Vec<u8>>,
+    /// A checksum and its value, which is `None` if it follows in a trailer.
+    checksum: Option<(&'static str, Option<String>)>,
+    /// The checksums to compute.
+    algorithms: Vec<&'static str>,
     trailers: Option<TrailingHeaders>,
-    /// How many bytes there are beside their framing.
+    /// The number of bytes without framing.
     length: Option<u64>,
 }
 
 impl Announced {
-    /// Reads it off a request.
-    ///
     /// # Errors
-    /// There are several checksums.
-    pub fn read(
-        headers: &HeaderMap,
-        md5: Option<String>,
-        trailers: Option<TrailingHeaders>,
-    ) -> S3Result<Self> {
-        let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-        let given = ALGORITHMS.into_iter().filter_map(|algorithm| {
-            Some((algorithm, Some(text(&format!("{HEADER}{algorithm}"))?.to_owned())))
+    /// The MD5 is malformed, an algorithm is unknown, or there are several checksums.
+    pub fn read(headers: &HeaderMap, trailers: Option<TrailingHeaders>) -> S3Result<Self> {
+        let text = |name| header(headers, name);
+        let md5 = text("content-md5").map(|text| {
+            let md5 = base64_simd::STANDARD.decode_to_vec(text).ok().filter(|md5| md5.len() == 16);
+            md5.ok_or_else(|| s3_error!(InvalidDigest, "Content-MD5 is not 16 bytes in base 64."))
         });
-        let later = text("x-amz-trailer").unwrap_or_default().to_ascii_lowercase();
-        let later = ALGORITHMS.into_iter().filter(|algorithm| {
-            later.split(',').any(|name| name.trim().strip_prefix(HEADER) == Some(algorithm))
-        });
-        let wanted = text("x-amz-sdk-checksum-algorithm").unwrap_or_default().to_ascii_lowercase();
-        let mut sums: Vec<_> = given.chain(later.map(|algorithm| (algorithm, None))).collect();
-        let follows = sums.first().is_some_and(|(_, value)| value.is_none());
-        let length = text("x-amz-decoded-content-length").and_then(|length| length.parse().ok());
-        if sums.len() > 1 {
-            return Err(s3_error!(InvalidRequest, "Expecting a single x-amz-checksum- header."));
+        let mut checksum = in_headers(headers)?.map(|(algorithm, sum)| (algorithm, Some(sum.to_owned())));
+        for trailer in text("x-amz-trailer").into_iter().flat_map(|names| names.split(',')) {
+            let trailer = trailer.trim().to_ascii_lowercase();
+            if checksum
+                .replace((algorithm(trailer.strip_prefix(HEADER).unwrap_or(&trailer))?, None))
+                .is_some()
+            {
+                return Err(too_many());
+            }
         }
-        let asked = || {
-            ALGORITHMS.into_iter().find(|algorithm| *algorithm == wanted).map(|algorithm| (algorithm, None))
-        };
-        Ok(Self { md5, sum: sums.pop().or_else(asked), follows, trailers, length })
+        let named = text("x-amz-sdk-checksum-algorithm").or_else(|| text("x-amz-checksum-algorithm"));
+        let named = named.map(algorithm).transpose()?;
+        Ok(Self {
+            md5: md5.transpose()?,
+            sha256: text("x-amz-content-sha256").and_then(|text| hex::decode(text).ok()),
+            algorithms: checksum.as_ref().map(|(algorithm, _)| *algorithm).or(named).into_iter().collect(),
+            checksum,
+            trailers,
+            length: text("x-amz-decoded-content-length").and_then(|length| length.parse().ok()),
+        })
     }
 
-    /// Holds what came to it.
-    fn check(self, received: u64, md5: &[u8; 16], found: Option<&String>) -> Result<(), BodyError> {
+    pub fn also_compute(mut self, algorithm: Option<&'static str>) -> Self {
+        self.algorithms.extend(algorithm);
+        self
+    }
+
+    /// For a request whose checksum header does not describe its body.
+    pub fn ignore_checksum(&mut self) {
+        (self.checksum, self.algorithms) = (None, Vec::new());
+    }
+
+    fn check(self, received: u64, md5: &[u8], found: &BTreeMap<String, String>) -> Result<(), BodyError> {
         if let Some(length) = self.length.filter(|length| *length != received) {
-            return Err(BodyError::Broken(format!("{received} of the {length} announced bytes came")));
+            return Err(BodyError::Broken(format!("received {received} of {length} announced bytes")));
         }
-        if self.md5.is_some_and(|announced| announced != base64(md5)) {
+        if self.md5.is_some_and(|announced| announced != md5) {
             return Err(BodyError::Mismatch("MD5"));
         }
-        let Some((algorithm, given)) = self.sum else { return Ok(()) };
+        let Some((algorithm, given)) = self.checksum else { return Ok(()) };
         let name = format!("{HEADER}{algorithm}");
-        let trailer =
-            |trailers: TrailingHeaders| trailers.read(|all| Some(all.get(&name)?.to_str().ok()?.to_owned()));
+        let trailer = |trailers: TrailingHeaders| trailers.read(|all| header(all, &name).map(str::to_owned));
         let announced = given.or_else(|| self.trailers.and_then(trailer).flatten());
-        if (self.follows || announced.is_some()) && announced.as_ref() != found {
-            return Err(BodyError::Mismatch("checksum"));
-        }
-        Ok(())
+        if announced.as_ref() == found.get(algorithm) { Ok(()) } else { Err(BodyError::Mismatch("checksum")) }
     }
+}
+
+/// Whether a checksum is that of the checksums of parts.
+pub fn is_composite(sum: &str) -> bool {
+    sum.contains('-')
+}
+
+/// The type of an object's checksum, if it has one.
+pub fn checksum_type(sums: &Sums) -> Option<ChecksumType> {
+    let sum = sums.others.values().next()?;
+    Some(ChecksumType::from_static(if is_composite(sum) {
+        ChecksumType::COMPOSITE
+    } else {
+        ChecksumType::FULL_OBJECT
+    }))
+}
+
+/// The checksum of some bytes.
+pub fn of_bytes(algorithm: &'static str, bytes: &[u8]) -> String {
+    let mut hasher = hasher(&[algorithm]);
+    hasher.update(bytes);
+    by_name(hasher.finalize()).into_values().collect()
+}
+
+/// The checksum of a stored file, which is read for it.
+pub async fn of_stored(file: &OpenFile, size: u64, algorithm: &'static str) -> S3Result<String> {
+    let (mut pieces, mut hasher) = (file.read(0..size), hasher(&[algorithm]));
+    while let Some(piece) = pieces.try_next().await.map_err(read_error)? {
+        hasher.update(&piece);
+    }
+    Ok(by_name(hasher.finalize()).into_values().collect())
 }
 
 /// Base 64, as S3 writes checksums.
@@ -96,18 +168,14 @@ pub fn base64(bytes: &[u8]) -> String {
     base64_simd::STANDARD.encode_to_string(bytes)
 }
 
-/// What finds the checksum of this name, or none.
-pub fn hasher(algorithm: Option<&str>) -> ChecksumHasher {
-    let mut hasher = ChecksumHasher::default();
-    match algorithm {
-        Some("crc32") => hasher.crc32 = Some(s3s::crypto::Crc32::new()),
-        Some("crc32c") => hasher.crc32c = Some(s3s::crypto::Crc32c::new()),
-        Some("crc64nvme") => hasher.crc64nvme = Some(s3s::crypto::Crc64Nvme::new()),
-        Some("sha1") => hasher.sha1 = Some(s3s::crypto::Sha1::new()),
-        Some("sha256") => hasher.sha256 = Some(s3s::crypto::Sha256::new()),
-        _ => {}
+fn hasher(algorithms: &[&str]) -> ChecksumHasher {
+    ChecksumHasher {
+        crc32: algorithms.contains(&"crc32").then(s3s::crypto::Crc32::new),
+        crc32c: algorithms.contains(&"crc32c").then(s3s::crypto::Crc32c::new),
+        crc64nvme: algorithms.contains(&"crc64nvme").then(s3s::crypto::Crc64Nvme::new),
+        sha1: algorithms.contains(&"sha1").then(s3s::crypto::Sha1::new),
+        sha256: algorithms.contains(&"sha256").then(Sha256::new),
     }
-    hasher
 }
 
 /// An answer with the checksums that are known.
@@ -132,8 +200,8 @@ struct Hasher {
 }
 
 impl Hasher {
-    fn new(algorithm: Option<&str>) -> Self {
-        Self { md5: Md5::new(), others: hasher(algorithm) }
+    fn new(algorithms: &[&str]) -> Self {
+        Self { md5: Md5::new(), others: hasher(algorithms) }
     }
 
     fn update(&mut self, pieces: &[Bytes]) {
@@ -149,7 +217,7 @@ impl Hasher {
 }
 
 /// Checksums by the names of their algorithms.
-pub fn by_name(sums: Checksum) -> BTreeMap<String, String> {
+fn by_name(sums: Checksum) -> BTreeMap<String, String> {
     let Checksum {
         checksum_crc32, checksum_crc32c, checksum_crc64nvme, checksum_sha1, checksum_sha256, ..
     } = sums;
@@ -157,7 +225,7 @@ pub fn by_name(sums: Checksum) -> BTreeMap<String, String> {
     ALGORITHMS.into_iter().zip(sums).filter_map(|(name, sum)| Some((name.to_owned(), sum?))).collect()
 }
 
-/// Where hashing is: here, or in a task that has what came before.
+/// The hasher: idle here, or busy with the previous batch on another thread.
 enum At {
     Here(Box<Hasher>),
     Away(JoinHandle<Box<Hasher>>),
@@ -166,6 +234,8 @@ enum At {
 struct Passing {
     body: Body,
     at: At,
+    /// Runs on this thread, in parallel with the MD5.
+    sha256: Option<Sha256>,
     waiting: Vec<Bytes>,
     bytes: usize,
     received: u64,
@@ -182,6 +252,7 @@ impl Passing {
     }
 
     async fn take(mut self, piece: &Bytes) -> Result<Self, BodyError> {
+        self.sha256.iter_mut().for_each(|sha256| sha256.update(piece));
         self.waiting.push(piece.clone());
         self.bytes += piece.len();
         self.received += piece.len() as u64;
@@ -200,8 +271,11 @@ impl Passing {
         let mut hasher = Self::hasher(self.at).await?;
         hasher.update(&self.waiting);
         let (md5, others) = hasher.finish();
-        self.announced.check(self.received, &md5, others.values().next())?;
-        let _ = self.done.send(Sums { etag: hex::encode(md5), others });
+        if self.sha256.map(|sha256| sha256.finalize().to_vec()) != self.announced.sha256 {
+            return Err(BodyError::Mismatch("SHA-256"));
+        }
+        self.announced.check(self.received, &md5, &others)?;
+        let _ = self.done.send(Sums { etag: hex::encode(md5), others, parts: None });
         Ok(())
     }
 }
@@ -209,11 +283,12 @@ impl Passing {
 /// Sums that several may wait for.
 pub type Known = Shared<BoxFuture<'static, Option<Sums>>>;
 
-/// The same bytes, with their sums once all have passed. It ends in an error where they are not as announced.
+/// The same body, and its sums once it has been read. The body ends in an error if it is not as announced.
 pub fn summed(body: Body, announced: Announced) -> (Body, Known) {
     let (done, known) = oneshot::channel();
-    let at = At::Here(Box::new(Hasher::new(announced.sum.as_ref().map(|(algorithm, _)| *algorithm))));
-    let passing = Passing { body, at, waiting: Vec::new(), bytes: 0, received: 0, announced, done };
+    let at = At::Here(Box::new(Hasher::new(&announced.algorithms)));
+    let sha256 = announced.sha256.is_some().then(Sha256::new);
+    let passing = Passing { body, at, sha256, waiting: Vec::new(), bytes: 0, received: 0, announced, done };
     let passed = stream::try_unfold(Some(passing), async |passing| {
         let Some(mut passing) = passing else { return Ok(None) };
         match passing.body.next().await.transpose()? {
@@ -227,15 +302,13 @@ pub fn summed(body: Body, announced: Announced) -> (Body, Known) {
     (Box::pin(passed), known.map(Result::ok).boxed().shared())
 }
 
-/// For a write that keeps them.
+/// The sums as a write takes them.
 pub fn later(known: Known) -> Option<SumsLater> {
     Some(Box::pin(known))
 }
 
 #[cfg(test)]
 mod tests {
-    use futures::TryStreamExt as _;
-
     use super::*;
 
     async fn pass(bytes: usize, announced: Announced) -> (Result<usize, BodyError>, Option<Sums>) {
@@ -257,8 +330,7 @@ mod tests {
         let (passed, sums) = pass(1, Announced::default()).await;
         assert_eq!((passed.unwrap(), sums.unwrap().etag.as_str()), (1, "0cc175b9c0f1b6a831c399e269772661"));
         // More than is hashed at once.
-        let announced =
-            Announced::read(&headers(&[("x-amz-checksum-crc32", "3CW/vA==")]), None, None).unwrap();
+        let announced = Announced::read(&headers(&[("x-amz-checksum-crc32", "3CW/vA==")]), None).unwrap();
         let (passed, sums) = pass(1_000_000, announced).await;
         let sums = sums.unwrap_or_else(|| panic!("{passed:?}"));
         assert_eq!((passed.unwrap(), sums.etag.as_str()), (1_000_000, "7707d6ae4e027c70eea2a935c2296f21"));
@@ -267,11 +339,16 @@ mod tests {
 
     #[tokio::test]
     async fn what_is_not_as_announced_ends_in_an_error() {
-        let wrong = Announced { md5: Some(base64(&[0; 16])), ..Announced::default() };
+        let wrong = Announced { md5: Some(vec![0; 16]), ..Announced::default() };
         assert!(matches!(pass(5, wrong).await, (Err(BodyError::Mismatch("MD5")), None)));
-        let wrong = Announced::read(&headers(&[("x-amz-checksum-sha1", "AAAA")]), None, None).unwrap();
+        let wrong = Announced::read(&headers(&[("x-amz-checksum-sha1", "AAAA")]), None).unwrap();
         assert!(matches!(pass(5, wrong).await, (Err(BodyError::Mismatch("checksum")), None)));
+        let wrong = Announced { sha256: Some(vec![0; 32]), ..Announced::default() };
+        assert!(matches!(pass(5, wrong).await, (Err(BodyError::Mismatch("SHA-256")), None)));
+        let missing = Announced::read(&headers(&[("x-amz-trailer", "x-amz-checksum-crc32")]), None).unwrap();
+        assert!(matches!(pass(5, missing).await, (Err(BodyError::Mismatch("checksum")), None)));
+        assert!(Announced::read(&headers(&[("x-amz-trailer", "x-amz-checksum-sha512")]), None).is_err());
         let two = headers(&[("x-amz-checksum-sha1", "AAAA"), ("x-amz-checksum-crc32", "AAAA")]);
-        assert!(Announced::read(&two, None, None).is_err());
+        assert!(Announced::read(&two, None).is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! Uploads in parts that are under way, and their parts, listed.
+//! ListParts and ListMultipartUploads.
 
 use kepler_protocol::api;
 use s3s::S3Result;
@@ -15,7 +15,7 @@ use super::names::{self, Encoding, date, etag, owner};
 use super::sums::with_sums;
 
 pub async fn parts(asker: &Asker, input: ListPartsInput) -> S3Result<ListPartsOutput> {
-    let (id, _) = find(asker, &input.upload_id, &names::object(&input.bucket, &input.key)?).await?;
+    let (id, _) = find(asker, &input.upload_id, &input.bucket, &input.key).await?;
     let upload = asker.services.parts(&id).await.map_err(no_upload)?;
     let most = input.max_parts.unwrap_or(1000).clamp(0, 1000);
     let after = input.part_number_marker.unwrap_or_default();
