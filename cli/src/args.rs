@@ -3,6 +3,7 @@
 mod access;
 mod cluster;
 mod files;
+mod groups;
 mod mount;
 mod prefix;
 mod sync;
@@ -18,32 +19,33 @@ use kepler_protocol::node_id::NodeId;
 pub use self::access::{Create, Key, Share};
 pub use self::cluster::{Cluster, Dev, Steer};
 pub use self::files::{Append, Copy, Durability, Find, Get, Most, Put, Replace};
+pub use self::groups::parse;
 pub use self::mount::{Mount, from_fstab};
 pub use self::prefix::in_store;
 pub use self::sync::{RuleArg, Sync};
 
-/// Store files on a few unreliable machines, without a leader.
+/// The command line client of KeplerFS, a leaderless file store for a few unreliable machines.
 #[derive(Parser, Debug)]
 #[command(name = "kepler", version = kepler_version::VERSION, arg_required_else_help = true, after_help = EXAMPLES)]
 pub struct Args {
-    /// The node to talk to. Of several, with commas between them, the next one is asked when one is down
-    /// [default: that of `kepler login`, else http://127.0.0.1:3000].
+    /// Address of a node, or several separated by commas for failover [default: the address saved by `kepler
+    /// login`, else http://127.0.0.1:3000].
     #[arg(long, alias = "node", env = "KEPLER_URL", global = true)]
     pub url: Option<String>,
 
-    /// The key (ID.SECRET) or API token that lets you in, if the node asks for one.
+    /// Access key (ID.SECRET) or API token, if the node requires one.
     #[arg(long, env = "KEPLER_TOKEN", hide_env_values = true, global = true)]
     pub token: Option<String>,
 
-    /// For https: trust the authorities whose certificates (PEM) are in this file, not those of the system.
+    /// Trust the CA certificates in this PEM file instead of the system's.
     #[arg(long, value_name = "FILE", env = "KEPLER_CA_FILE", global = true)]
     pub ca_file: Option<PathBuf>,
 
-    /// Print JSON for scripts: one document a line, errors too.
+    /// Print JSON for scripts: one document per line, including errors.
     #[arg(long, global = true)]
     pub json: bool,
 
-    /// What to do.
+    /// The command to run.
     #[command(subcommand)]
     pub command: Command,
 }
@@ -51,22 +53,22 @@ pub struct Args {
 const EXAMPLES: &str = "Examples:
   kepler dev --nodes 3                     start a cluster on this machine
   export KEPLER_URL=http://127.0.0.1:3001,http://127.0.0.1:3002
-  kepler put photo.jpg photos/photo.jpg    store a file
-  kepler get photos/photo.jpg              fetch it, verified chunk by chunk
-  tar c . | kepler put - backup.tar        store what a pipe gives
-  kepler ls -r photos                      list names
-  kepler health                            how the cluster is, and why
+  kepler put photo.jpg photos/photo.jpg    upload a file
+  kepler get photos/photo.jpg              download and verify it
+  tar c . | kepler put - backup.tar        upload from a pipe
+  kepler ls -r photos                      list files
+  kepler health                            show the cluster's health
 
-Exit codes: 0 done, 1 failed, 2 usage, 3 not found, 4 precondition failed, 5 unavailable";
+Exit codes: 0 success, 1 failed, 2 usage, 3 not found, 4 precondition failed, 5 unavailable";
 
 #[derive(Subcommand, Debug)]
 pub enum Command {
-    /// Store files.
+    /// Upload files.
     ///
-    /// With one FILE, NAME is its name; with several, or with a / at its end, NAME is a folder. With -r a
-    /// folder becomes NAME; several become folders in NAME. Links are followed. One file that cannot be stored keeps
-    /// none of the others back. The node gives up on a pipe that is silent for 30 s, or slower than 1 KiB/s beyond a
-    /// minute of waiting.
+    /// With one FILE, NAME is its name in the store. With several files, or if NAME ends in /, NAME is a
+    /// folder. With -r, one folder becomes NAME and several become subfolders of NAME. Symbolic links are
+    /// followed. A file that fails does not stop the others. The node aborts an upload from a pipe that is
+    /// idle for 30 s, or that stays below 1 KiB/s after a minute of waiting.
     #[command(after_help = "Examples:
   kepler put a.txt                      store it as a.txt
   kepler put a.txt docs/a.txt
@@ -75,46 +77,47 @@ pub enum Command {
   kepler put -r ./site www/             site/index.html becomes www/site/index.html
   pg_dump db | kepler put - dumps/db.sql --durability all")]
     Put(Put),
-    /// Fetch a file, verify every chunk against its CID, and resume where a broken fetch ended.
+    /// Download files, verifying checksums and resuming interrupted downloads.
     ///
-    /// With -r, what no disk holds by its name gets another one, and you are told: a segment of more than 255 bytes
-    /// is shortened, and a folder `a` beside a file `a` becomes `a (folder)`. Your own symbolic links in the target are
-    /// followed, so that folders can lie on other disks; `kepler sync` follows none.
+    /// With -r, names that a local disk cannot hold are changed and reported: a segment over 255 bytes is
+    /// shortened, and a folder `a` beside a file `a` becomes `a (folder)`. Symbolic links that you own in the
+    /// target are followed, so folders can be on other disks; `kepler sync` follows none.
     #[command(after_help = "Examples:
   kepler get docs/a.txt                into ./a.txt
   kepler get docs/a.txt -              to standard output
   kepler get docs/a.txt ./-            into a file called -
   kepler get -r photos ./backup        a whole folder")]
     Get(Get),
-    /// Make a folder as another one is: send or fetch only what differs.
+    /// Synchronize a local folder with one in the store.
     ///
-    /// One of SOURCE and TARGET is kepler:FOLDER, the other a folder here. What is in the one is in the other then, with times,
-    /// modes, symbolic links and empty folders. Files of the same size and time count as equal. What cannot be
-    /// synced is told at the end and stops nothing else. Broken off, the next sync goes on. Of two at once neither loses
-    /// anything: what both wrote has conflicts then, which are told at the end too.
+    /// One of SOURCE and TARGET is kepler:FOLDER, the other a local folder. Only differences are transferred,
+    /// with times, modes, symbolic links and empty folders. Files with the same size and time count as equal.
+    /// Failures are reported at the end and do not stop other files. An interrupted sync resumes on the next
+    /// run. If two syncs write the same file at once, both versions are kept and the conflict is reported.
     #[command(after_help = "Examples:
   kepler sync ./site kepler:www                  ./site/index.html becomes www/index.html
-  kepler sync kepler:photos ./photos --delete    here is nothing then that is not there
+  kepler sync kepler:photos ./photos --delete    also delete extra local files
   kepler sync . kepler:home --exclude target/ --exclude '*.o' --dry-run")]
     Sync(Sync),
-    /// Mount the store, or a folder of it, as a folder of this machine.
+    /// Mount the store, or one of its folders, as a local file system.
     ///
-    /// Programs work in it as on a disk. What they write is in the store once they close the file or call fsync; what was
-    /// changed in a large file is sent, and not the rest. If the node dies it goes on at another. It needs /dev/fuse
-    /// and, unless you are root, the package fuse3.
+    /// A file is uploaded when a program closes it or calls fsync; for a large file, only the changed parts
+    /// are sent. If the node fails, the mount switches to another. Requires /dev/fuse and, unless you are
+    /// root, the package fuse3.
     #[command(after_help = "Examples:
   kepler mount ~/kepler
   kepler mount ~/photos photos --read-only
-  kepler mount --status ~/kepler       what is not in the store yet
+  kepler mount --status ~/kepler       show changes not uploaded yet
   umount ~/kepler
 
 In /etc/fstab:
   kepler:photos /mnt/photos fuse.kepler _netdev,nofail,allow_other,url=http://10.0.0.4:3000 0 0")]
     Mount(Mount),
-    /// Show what anybody writes and deletes in a folder, until interrupted; if the node dies it goes on at another.
+    /// Print writes and deletes in a folder until interrupted.
     ///
-    /// On a terminal a sentence each; in a pipe, or with --json, a JSON document a line. One of the type `watching` comes
-    /// first, and again wherever changes may have been missed: list the folder then.
+    /// Prints text on a terminal, and JSON lines in a pipe or with --json. If the node fails, the watch
+    /// switches to another. An event of type `watching` comes first, and again whenever changes may have been
+    /// missed: list the folder then.
     #[command(after_help = "Examples:
   kepler watch photos
   kepler watch inbox | while read -r _; do kepler sync kepler:inbox ./inbox; done")]
@@ -123,7 +126,7 @@ In /etc/fstab:
         #[arg(value_parser = prefix::path)]
         folder: Option<String>,
     },
-    /// Print files to standard output, each chunk only after it was verified.
+    /// Print files to standard output, verifying each chunk first.
     #[command(after_help = "Examples:
   kepler cat notes.txt
   kepler cat part-1 part-2 | tar x")]
@@ -132,9 +135,9 @@ In /etc/fstab:
         #[arg(required = true, value_parser = prefix::name)]
         names: Vec<Name>,
     },
-    /// List names, as the node knows them.
+    /// List files and folders.
     ///
-    /// With --json: one page of the listing a line.
+    /// With --json, each line is one page of the listing.
     #[command(after_help = "Examples:
   kepler ls                            files and folders at the top
   kepler ls -l photos                  those in photos, with sizes and times
@@ -143,26 +146,26 @@ In /etc/fstab:
         /// Only names in this folder.
         #[arg(value_parser = prefix::path)]
         prefix: Option<String>,
-        /// Go into folders.
+        /// List subfolders too.
         #[arg(short, long)]
         recursive: bool,
-        /// Sizes, times and types too.
+        /// Show sizes, times and types.
         #[arg(short, long)]
         long: bool,
     },
-    /// Say how much there is in a folder: bytes, files, and its name.
+    /// Show the size and file count of a folder.
     #[command(after_help = "Examples:
   kepler du                            everything
-  kepler du photos --depth 1           each folder in photos, then all of it")]
+  kepler du photos --depth 1           each subfolder, then the total")]
     Du {
         /// Only what is in this folder.
         #[arg(value_parser = prefix::path)]
         prefix: Option<String>,
-        /// Show folders so many levels down too.
+        /// Also show subfolders down to this depth.
         #[arg(short, long, default_value_t = 0)]
         depth: usize,
     },
-    /// Find names by pattern, size and time, as the node knows them.
+    /// Find files by name, size and time.
     #[command(after_help = "Examples:
   kepler find --name '*.jpg' photos
   kepler find --larger 1GB --json | jq -r '[.size, .name] | @tsv'
@@ -177,7 +180,7 @@ In /etc/fstab:
         /// The files, or with -r the folders.
         #[arg(required = true, value_parser = prefix::path)]
         names: Vec<String>,
-        /// Delete everything in the folders.
+        /// Delete folders and their contents.
         #[arg(short, long)]
         recursive: bool,
         /// Do not ask before deleting a folder.
@@ -189,11 +192,11 @@ In /etc/fstab:
         /// Delete only this version, such as a conflict.
         #[arg(long, conflicts_with = "recursive")]
         version: Option<String>,
-        /// What must be reached before the answer.
+        /// Durability level of the write.
         #[arg(long, value_enum, default_value_t)]
         durability: Durability,
     },
-    /// Show everything known of a file: its versions, conflicts among them.
+    /// Show a file's metadata, versions and conflicts.
     #[command(after_help = "Example:
   kepler stat docs/a.txt")]
     Stat {
@@ -201,7 +204,7 @@ In /etc/fstab:
         #[arg(value_parser = prefix::name)]
         name: Name,
     },
-    /// Make folders, which stay when nothing is in them. Others come and go with their files.
+    /// Create folders that remain even when empty.
     #[command(after_help = "Example:
   kepler mkdir inbox photos/2026
   kepler mkdir phone --quota 200GB")]
@@ -209,36 +212,37 @@ In /etc/fstab:
         /// The folders.
         #[arg(required = true, value_parser = prefix::path)]
         names: Vec<String>,
-        /// One that is there is no failure.
+        /// Do not fail if a folder already exists.
         #[arg(short, long)]
         parents: bool,
-        /// How much the files in each may have together, such as 200GB.
+        /// Quota of each folder, such as 200GB.
         #[arg(long, value_name = "SIZE")]
         quota: Option<ByteSize>,
     },
-    /// Show how much folders may hold, and do; or set it.
+    /// Show quotas and usage, or set a quota.
     ///
-    /// The files in a folder count together, those in folders below it too. What would go beyond is refused before it is sent.
+    /// A quota covers a folder and its subfolders. An upload that would exceed it is refused before its data
+    /// is sent.
     #[command(after_help = "Examples:
-  kepler quota                     all quotas, and how much of each is used
+  kepler quota                     list quotas and usage
   kepler quota photos 200GB
   kepler quota photos none")]
     Quota {
         /// The folder.
         #[arg(value_parser = prefix::path)]
         folder: Option<String>,
-        /// How much its files may have together, such as 200GB; `none` is as much as there is room for.
+        /// The new quota, such as 200GB, or `none` to remove it.
         #[arg(value_name = "SIZE", requires = "folder")]
         size: Option<Most>,
     },
-    /// Add bytes to the end of a file; those that are there are not sent again.
+    /// Append to a file without uploading its existing content again.
     ///
-    /// Of several who append at once nobody loses anything.
+    /// Concurrent appends are all kept.
     #[command(after_help = "Examples:
   kepler append today.log logs/all.log
   date | kepler append - notes.txt")]
     Append(Append),
-    /// Copy a file, or bring an earlier or deleted version back; no bytes move.
+    /// Copy files within the store, or restore an earlier version.
     #[command(after_help = "Examples:
   kepler cp docs/a.txt docs/b.txt
   kepler cp -r docs archive/               docs/a.txt becomes archive/docs/a.txt too
@@ -248,59 +252,59 @@ In /etc/fstab:
         /// What to copy.
         #[command(flatten)]
         copy: Copy,
-        /// Copy a folder with everything in it.
+        /// Copy a folder and its contents.
         #[arg(short, long, conflicts_with_all = ["version", "cid"])]
         recursive: bool,
-        /// This surviving version instead of the head.
+        /// Copy this version instead of the current one.
         #[arg(long)]
         version: Option<String>,
-        /// FROM is a CID that a version had: of one that was replaced or deleted, while its chunks are still there.
+        /// FROM is the CID of a replaced or deleted version whose chunks have not been garbage collected yet.
         #[arg(long, conflicts_with = "version")]
         cid: bool,
         /// With --cid: the MIME type of the copy.
         #[arg(long, value_name = "TYPE", requires = "cid")]
         content_type: Option<String>,
     },
-    /// Move a file or folder; no bytes move.
+    /// Move or rename a file or folder within the store.
     ///
-    /// A folder that is there already keeps its files, but for those that have the name of one that comes.
+    /// Moving onto an existing folder merges the two; files with the same name are replaced.
     #[command(after_help = "Examples:
   kepler mv docs/a.txt archive/a.txt --durability all
   kepler mv photos/2026 archive/           it becomes archive/2026")]
     Mv(Copy),
-    /// Look at the cluster; leave it, forget a member.
+    /// Show the cluster's members, or remove one.
     #[command(subcommand)]
     Cluster(Cluster),
-    /// Explain where a file's chunks belong and why, and show who holds them.
+    /// Show which nodes own and hold a file's chunks.
     ///
-    /// From a chunk's place on the ring the tokens are walked clockwise; the first nodes that are met take
-    /// it. Each node on the way is shown, with why it takes the chunk or is passed over.
+    /// The owners of a chunk are the first nodes clockwise from its position on the ring. Each node on the
+    /// way is shown with the reason it is chosen or skipped.
     #[command(after_help = "Examples:
   kepler locate docs/a.txt
-  kepler locate docs/a.txt --if-down node-b     what would move if node-b were away
+  kepler locate docs/a.txt --if-down node-b     placement if node-b were down
   kepler locate docs/a.txt --json | jq -c '.[] | [.cid, .owners]'")]
     Locate {
         /// The file.
         #[arg(value_parser = prefix::name)]
         name: Name,
-        /// Show also where its chunks would belong if this member were down.
+        /// Also show the placement if this member were down.
         #[arg(long, value_name = "NODE")]
         if_down: Option<NodeId>,
     },
-    /// Say how the cluster is: one word first, then why.
+    /// Show the cluster's health and the reasons for it.
     ///
-    /// ok: everything is where it belongs. degraded: something is away or behind, nothing is lost by one
-    /// more failure. at risk: one more failure may lose data. data unavailable: some data cannot be read, or
-    /// some names cannot be written, now.
+    /// ok: all data is fully replicated. degraded: a node is down or behind, but one more failure loses
+    /// nothing. at risk: one more failure may lose data. data unavailable: some data cannot be read, or some
+    /// names cannot be written.
     ///
     /// Exit codes: 0 ok, 1 degraded or at risk, 5 data unavailable, or no node answers.
     #[command(after_help = "Examples:
   kepler health
   kepler health --json | jq -r .status
-  kepler health --watch                    until it is ok, with a bar and the time left")]
+  kepler health --watch                    wait until the cluster is ok")]
     Health {
-        /// Go on until it is ok: a bar shows the copies that are still to be made, and the time left. With --json, and
-        /// off a terminal, a line of JSON each second.
+        /// Wait until the cluster is ok, showing missing replicas and the time left. With --json or in a
+        /// pipe, print one JSON line per second.
         #[arg(long)]
         watch: bool,
     },
@@ -316,24 +320,24 @@ In /etc/fstab:
     Doctor,
     /// Hash every copy again, and say what is wrong.
     ///
-    /// Without --all: the disk of the node that is asked. With it: every copy on every member, put side by
-    /// side, and every file: whether each chunk has all its copies, and each file all its chunks. What is
-    /// rotten is set aside and fetched anew, as whenever it is met.
+    /// Without --all, verifies the disk of one node. With --all, verifies every replica on every member, and
+    /// checks that each chunk has all its replicas and each file all its chunks. Corrupt replicas are
+    /// quarantined and fetched again.
     ///
-    /// Exit codes: 0 nothing is wrong, 1 something is, 5 a chunk has no intact copy or the verification
-    /// did not come to its end.
+    /// Exit codes: 0 no problems, 1 problems found, 5 a chunk has no intact replica or the verification did
+    /// not finish.
     #[command(after_help = "Examples:
   kepler verify
   kepler verify --all
   kepler verify --all --json | jq -c 'select(.type == \"damaged\")'")]
     Verify {
-        /// On all members.
+        /// Apply to all members.
         #[arg(short, long)]
         all: bool,
     },
-    /// Re-hash the node's disk now instead of when its time comes, or pause that.
+    /// Start, pause or resume the background checksum scan.
     #[command(after_help = "Examples:
-  kepler scrub                  begin now; `kepler health` shows how far it is
+  kepler scrub                  start now; `kepler health` shows the progress
   kepler scrub --all            on every member
   kepler scrub --pause --all
   kepler scrub --resume --all")]
@@ -341,25 +345,25 @@ In /etc/fstab:
         #[command(flatten)]
         steer: Steer,
     },
-    /// Look for missing copies now instead of when their time comes, or pause repair; set its cap.
+    /// Start, pause or resume repair, or set its bandwidth limit.
     ///
-    /// Repair goes on by itself: this only hurries it. A pause and a cap last until they are changed or the
-    /// node is started again. What clients do is never held back by the cap.
+    /// Repair is automatic; this command only starts a check early. A pause or limit lasts until it is
+    /// changed or the node restarts. The limit never applies to client requests.
     #[command(after_help = "Examples:
-  kepler repair                             hurry
+  kepler repair                             start now
   kepler repair --all --bandwidth 200       200 MB/s of background traffic on each member
-  kepler repair --pause --all               during a maintenance, say
+  kepler repair --pause --all               for example during maintenance
   kepler repair --resume --all")]
     Repair {
         #[command(flatten)]
         steer: Steer,
-        /// Cap on background traffic in MB/s, 0.1 to 1000000 (REBALANCE_BANDWIDTH_MBPS is the cap at start).
+        /// Limit for background traffic in MB/s, 0.1 to 1000000 (initially REBALANCE_BANDWIDTH_MBPS).
         #[arg(short, long, value_name = "MBPS")]
         bandwidth: Option<f64>,
     },
-    /// Follow what happens on the node, until interrupted.
+    /// Print a node's events until interrupted.
     ///
-    /// On a terminal a sentence each; in a pipe, or with --json, a JSON document a line.
+    /// Prints text on a terminal, and JSON lines in a pipe or with --json.
     #[command(after_help = "Examples:
   kepler events
   kepler events --type member --type health
@@ -373,7 +377,7 @@ In /etc/fstab:
         #[arg(long, value_name = "WHAT")]
         about: Vec<String>,
     },
-    /// Run a node: the `kepler-node` beside this program, else on PATH, with the same flags.
+    /// Run kepler-node, found beside this program or on PATH.
     #[command(
         disable_help_flag = true,
         after_help = "Example:
@@ -384,37 +388,39 @@ In /etc/fstab:
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         flags: Vec<String>,
     },
-    /// Run a whole cluster on this machine until Ctrl-C.
+    /// Run a test cluster on this machine until Ctrl-C.
     ///
-    /// A node that dies is reported, and the others go on. A second Ctrl-C does not wait for the nodes.
+    /// If a node exits, it is reported and the others keep running. A second Ctrl-C exits without waiting for
+    /// the nodes.
     #[command(after_help = "Examples:
   kepler dev
   kepler dev --nodes 5 --dir /tmp/five --http-port 6001")]
     Dev(Dev),
-    /// Let people, devices and programs in by keys; make the key that machines share.
+    /// Manage access keys, or generate a cluster key.
     #[command(subcommand)]
     Key(Key),
-    /// Print an address by which a friend reads a file or folder, without a key of their own.
+    /// Create a share link for a file or folder.
     ///
-    /// `kepler key list` shows what was shared, `kepler key revoke` ends it.
+    /// The recipient needs no key. `kepler key list` shows the links, and `kepler key revoke` disables one.
     #[command(after_help = "Examples:
   kepler share photos/cat.jpg --for 7d
   kepler share photos/2026/
-  kepler share --upload inbox/             others can only drop files")]
+  kepler share --upload inbox/             a link for uploads only")]
     Share(Share),
-    /// Keep a cluster's address and your key, for all that comes where no flag or variable says otherwise.
+    /// Save a cluster's address and your key as defaults.
     ///
-    /// The key is asked for, or read from standard input. Both go into a file that only you can read:
-    /// kepler/login.json in $XDG_CONFIG_HOME or ~/.config.
+    /// The key is read from a prompt or from standard input. Address and key are saved in kepler/login.json
+    /// under $XDG_CONFIG_HOME or ~/.config, readable only by you. Flags and environment variables override
+    /// them.
     #[command(after_help = "Examples:
   kepler login https://nas.home:3000
   kepler login --ca-file home-ca.pem https://nas.home:3000,https://attic.home:3000 < my.key")]
     Login {
-        /// Addresses of nodes, with commas between them.
+        /// Node addresses, separated by commas.
         #[arg(value_name = "URL")]
         address: Option<String>,
     },
-    /// Forget what `kepler login` keeps.
+    /// Remove the saved login.
     Logout,
     /// Print a completion script for a shell.
     #[command(after_help = "Example:

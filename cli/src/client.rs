@@ -254,7 +254,7 @@ impl Client {
             title: status.to_string(),
             status: status.as_u16(),
             detail: format!(
-                "{} answered {status}: is it a KeplerFS node? `kepler version` shows",
+                "{} answered {status}: run `kepler version` to check that it is a KeplerFS node",
                 self.nodes
             ),
             answered: None,
@@ -311,7 +311,7 @@ impl Client {
             source = cause.source();
         }
         if error.is_builder() {
-            return Failure::Usage(format!("that cannot be asked of a node: {reason}"));
+            return Failure::Usage(format!("invalid request: {reason}"));
         }
         if let Some((reason, advice)) = tls::refusal(error) {
             return Failure::Insecure { url: self.nodes.address().to_owned(), reason, advice };
@@ -387,7 +387,7 @@ impl Client {
             }
             let next = page.next.clone();
             if next.is_some() && next <= after {
-                return Err(Failure::Untrusted("its pages of names go in a circle".to_owned()).into());
+                return Err(Failure::Untrusted("its listing repeats a page".to_owned()).into());
             }
             let ended = next.is_none();
             Ok(Some((page, (next, ended))))

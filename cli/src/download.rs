@@ -113,14 +113,14 @@ pub async fn look_up(client: &Client, name: &Name, version: Option<&str>) -> Res
     }
     let response = response.map_err(|error| match error.downcast::<Failure>() {
         Ok(Failure::Problem(mut problem)) if problem.status == 404 => {
-            problem.detail = format!("{}: `kepler ls` shows what there is", problem.detail);
+            problem.detail = format!("{}: `kepler ls` lists the files", problem.detail);
             Failure::Problem(problem).into()
         }
         Ok(other) => other.into(),
         Err(other) => other,
     })?;
     let header = |name: &str| response.headers().get(name).and_then(|v| v.to_str().ok());
-    let missing = |what: &str| Failure::Untrusted(format!("its answer has no usable {what}"));
+    let missing = |what: &str| Failure::Untrusted(format!("its response has no valid {what}"));
     let date = |name: &str| header(name).and_then(|date| httpdate::parse_http_date(date).ok());
     let (now, written) = (date("date"), date("last-modified"));
     let attribute = |key| attribute(header("kepler-attributes")?, key);
@@ -169,7 +169,7 @@ pub async fn fetch<'a>(
     let turn = take_turn(&partial).await;
     let mut file = folder.own_file(&partial, mode).with_context(|| format!("open {}", partial.display()))?;
     if let Err(std::fs::TryLockError::WouldBlock) = file.try_lock() {
-        anyhow::bail!("{} is being fetched by another kepler: wait for it", base.display());
+        anyhow::bail!("another kepler process is downloading {}: wait for it to finish", base.display());
     }
     let resumed = match verified_prefix(client, remote, file.metadata()?.len(), &mut file).await {
         // Without its chunks nobody can say what is here already.
@@ -187,7 +187,7 @@ pub async fn fetch<'a>(
             return Err(error);
         }
         let (have, all) = (size(have), size(remote.size));
-        return Err(error.context(format!("{have} of {all} are kept: the same command resumes")));
+        return Err(error.context(format!("{have} of {all} are kept: run the same command to resume")));
     }
     Ok(Fetched { folder, partial, _turn: turn, file, resumed })
 }
@@ -314,7 +314,7 @@ async fn copy_named(
     let response = client.send(request).await?;
     let root = response.headers().get("kepler-cid").and_then(|cid| cid.to_str().ok()?.parse().ok());
     if root != Some(remote.root) {
-        return Err(anyhow::anyhow!("{name} was replaced meanwhile: fetch it again"));
+        return Err(anyhow::anyhow!("{name} was replaced during the download: try again"));
     }
     let mut written = 0;
     if remote.root.codec() == Codec::Raw {
@@ -347,7 +347,7 @@ fn is_whole(remote: &Remote, written: u64) -> Result<()> {
     if written == remote.size {
         return Ok(());
     }
-    Err(Failure::Untrusted(format!("{written} of {} bytes came", remote.size)).into())
+    Err(Failure::Untrusted(format!("received {written} of {} bytes", remote.size)).into())
 }
 
 async fn copy_chunks(

@@ -13,7 +13,7 @@ pub enum Failure {
     #[error("{}", .0.detail)]
     Problem(Box<Problem>),
     /// The node could not be asked.
-    #[error("no answer from {url}: {reason}; is the node running? Set --url or KEPLER_URL to one that is")]
+    #[error("no response from {url}: {reason}; check that the node is running, or set --url or KEPLER_URL")]
     Unreachable {
         /// Who was asked.
         url: String,
@@ -34,7 +34,8 @@ pub enum Failure {
     },
     /// Names may be missing in a listing, where all are needed.
     #[error(
-        "too few nodes are up to say that these are all names, so nothing is deleted by them: try again when more are"
+        "too few nodes are up to confirm that the listing is complete, so nothing is deleted: retry \
+         when more are up"
     )]
     Partial,
     /// The arguments make no sense together.
@@ -47,7 +48,7 @@ pub enum Failure {
     #[error("{0}")]
     Exists(String),
     /// The node served bytes that are not what their CID says.
-    #[error("the node's answer cannot be trusted: {0}; ask another node with --url")]
+    #[error("invalid response from the node: {0}; try another node with --url")]
     Untrusted(String),
     /// What was asked has been told, and it is not good news: this is only the exit code.
     #[error("exit code {0}")]

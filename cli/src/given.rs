@@ -7,7 +7,7 @@ use crate::exit::Failure;
 
 /// A name as a person typed it.
 pub fn parse(text: &str) -> Result<Name> {
-    text.parse().map_err(|e| Failure::Usage(format!("{text:?} is no name: {e}")).into())
+    text.parse().map_err(|e| Failure::Usage(format!("{text:?} is not a valid name: {e}")).into())
 }
 
 /// A folder's name, with its slash.
@@ -28,5 +28,5 @@ pub fn in_folder(folder: &str) -> String {
 
 /// There is nothing of this name.
 pub fn no_such(name: &str) -> anyhow::Error {
-    Failure::NotFound(format!("there is no file or folder {name}: `kepler ls -r` shows what there is")).into()
+    Failure::NotFound(format!("no such file or folder: {name}; `kepler ls -r` lists the files")).into()
 }

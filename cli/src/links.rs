@@ -39,14 +39,14 @@ pub fn refuse_foreign(path: &Path) -> Result<()> {
             continue;
         }
         if ![me, 0].contains(&found.uid()) {
-            bail!("{} is a link or pipe of another user: remove it, or write elsewhere", at.display());
+            bail!("{} is a link or pipe owned by another user: remove it, or write elsewhere", at.display());
         }
         if !found.is_symlink() {
             continue;
         }
         followed += 1;
         if followed > MAX_LINKS {
-            bail!("{} leads through too many links", path.display());
+            bail!("{} has too many levels of symbolic links", path.display());
         }
         let target = fs::read_link(&at).with_context(|| format!("read the link {}", at.display()))?;
         at.pop();

@@ -99,7 +99,10 @@ impl Login {
             Err(error) => Err(error).with_context(|| format!("read {}", path.display())),
             Ok(_) => serde_json::from_str(&json_text(&json)).map(Some).map_err(|error| {
                 let path = path.display();
-                Failure::Usage(format!("{path} is no login: {error}; `kepler login` writes it anew")).into()
+                Failure::Usage(format!(
+                    "{path} is not a valid login file: {error}; run `kepler login` to replace it"
+                ))
+                .into()
             }),
         }
     }
@@ -140,8 +143,11 @@ pub fn user_folder(variable: &str, default: &str) -> Result<PathBuf> {
     let folder =
         |variable: &str| std::env::var_os(variable).map(PathBuf::from).filter(|path| path.is_absolute());
     let found = folder(variable).or_else(|| folder("HOME").map(|home| home.join(default)));
-    let unset =
-        || Failure::Usage(format!("HOME is not set, nor {variable}: they say where kepler keeps its files"));
+    let unset = || {
+        Failure::Usage(format!(
+            "neither HOME nor {variable} is set: kepler needs one of them for its own files"
+        ))
+    };
     Ok(found.ok_or_else(unset)?.join("kepler"))
 }
 

@@ -52,11 +52,9 @@ mod warnings;
 
 use std::process::ExitCode;
 
-use clap::Parser as _;
-
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    let args = match args::Args::try_parse_from(args::from_fstab(std::env::args_os().collect())) {
+    let args = match args::parse(args::from_fstab(std::env::args_os().collect())) {
         Ok(args) => args,
         Err(error) => return usage(&error),
     };
@@ -73,14 +71,14 @@ async fn main() -> ExitCode {
     }
 }
 
-/// Help and version, or what is wrong with the arguments: in JSON too, if they ask for it.
+/// Prints help, the version or a usage error; the error is JSON if `--json` was given.
 fn usage(error: &clap::Error) -> ExitCode {
     if error.use_stderr() && std::env::args_os().any(|arg| arg == "--json") {
         let text = error.render().to_string();
         let failure = exit::Failure::Usage(text.trim().trim_start_matches("error: ").to_owned());
         output::Output::new(true).error(&failure.into());
     } else {
-        // Nobody is left to be told that it could not be printed.
+        // There is nowhere left to report a failure to print.
         let _ = error.print();
     }
     u8::try_from(error.exit_code()).map_or(ExitCode::FAILURE, ExitCode::from)

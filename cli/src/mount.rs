@@ -176,14 +176,15 @@ async fn run(
     let session =
         Session::new(Kernel::new(Arc::clone(drive), runtime.clone()), at, &config).with_context(|| {
             format!(
-                "mount at {}: is it an empty folder of yours, and is the package fuse3 installed?",
+                "mount at {}: check that it is an empty folder that you own, and that the package \
+                 fuse3 is installed",
                 at.display()
             )
         })?;
     let (ended, over) = oneshot::channel();
     std::thread::Builder::new().name("kernel".into()).spawn(move || ended.send(session.run()))?;
     // From now on the kernel knows that name.
-    tokio::fs::metadata(at.join(STATUS_NAME)).await.context("look at the new mount")?;
+    tokio::fs::metadata(at.join(STATUS_NAME)).await.context("check the new mount")?;
     mounted();
     if !options.read_only {
         runtime.spawn(tend(Arc::clone(drive)));

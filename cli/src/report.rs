@@ -156,7 +156,7 @@ impl<'a> Report<'a> {
             self.output.print(&total, |_| {
                 let seconds = self.since.elapsed().as_secs_f64();
                 let mut text = format!("{} {verb}, {} in {seconds:.1} s", count(done, "file"), size(bytes));
-                for (number, what) in [(deleted, "deleted"), (left, "left as it was")] {
+                for (number, what) in [(deleted, "deleted"), (left, "left unchanged")] {
                     if number > 0 {
                         text.push_str(&format!("; {number} {what}"));
                     }
@@ -169,7 +169,7 @@ impl<'a> Report<'a> {
             _ => Err(anyhow::anyhow!(
                 "{failed} of {} not {verb}, for the reasons above{}",
                 if all == 1 { "1 file was".to_owned() } else { format!("{all} files were") },
-                if all == failed { "" } else { "; all others were" },
+                if all == failed { "" } else { "; all others succeeded" },
             )),
         }
     }

@@ -252,7 +252,7 @@ async fn look(client: &Client, upload: &Upload, source: &Source) -> Result<Optio
         Source::Piped(bytes, _) => is_same(client, &remote, bytes.len() as u64, &bytes[..]).await?,
         Source::Nothing | Source::Stdin => remote.size == 0,
     };
-    let version = remote.version.context("the node names no version")?;
+    let version = remote.version.context("the node returned no version")?;
     Ok(Some(Found { version, same, age: remote.age }))
 }
 
@@ -307,7 +307,7 @@ async fn attempt(
         receipt = answer => receipt,
         () = client.idle_after(node, || sending.stalled(SILENCE)) => {
             client.nodes.pass_over(node);
-            Err(client.silent(&format!("it did nothing for {SILENCE:?}")).into())
+            Err(client.silent(&format!("it made no progress for {SILENCE:?}")).into())
         }
     };
     if receipt.is_err() {

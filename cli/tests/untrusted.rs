@@ -267,7 +267,7 @@ fn every_lie_is_caught_before_a_wrong_byte_is_written() {
         assert_eq!(out.status.code(), Some(expected), "{lie:?}: {}", stderr(&out));
         assert!(!folder.path().join("file").exists(), "{lie:?}: a file under the final name");
         if expected == 1 {
-            assert!(stderr(&out).contains("cannot be trusted"), "{lie:?}: {}", stderr(&out));
+            assert!(stderr(&out).contains("invalid response"), "{lie:?}: {}", stderr(&out));
         }
         let cat = gateway.kepler(folder.path(), &["cat", "file"]);
         assert!(!cat.status.success(), "{lie:?}");
@@ -284,7 +284,7 @@ fn a_broken_fetch_resumes_and_does_not_ask_for_what_it_has() {
     gateway.lie(Lie::Bytes);
     let out = gateway.kepler(folder.path(), &["get", "file"]);
     assert_eq!(out.status.code(), Some(1));
-    assert!(stderr(&out).contains("resumes"), "{}", stderr(&out));
+    assert!(stderr(&out).contains("to resume"), "{}", stderr(&out));
     gateway.lie(Lie::None);
     let out = gateway.kepler(folder.path(), &["--json", "get", "file"]);
     assert!(out.status.success(), "{}", stderr(&out));
@@ -318,7 +318,7 @@ fn another_cid_than_the_one_asked_for_is_refused() {
     let gateway = Gateway::start(&file);
     let out = gateway.kepler(folder.path(), &["get", "file", "--cid", &file.second]);
     assert_eq!(out.status.code(), Some(1));
-    assert!(stderr(&out).contains("cannot be trusted"), "{}", stderr(&out));
+    assert!(stderr(&out).contains("invalid response"), "{}", stderr(&out));
     let out = gateway.kepler(folder.path(), &["get", "file", "--cid", &file.root]);
     assert!(out.status.success(), "{}", stderr(&out));
 }

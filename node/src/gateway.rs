@@ -110,7 +110,7 @@ pub async fn serve(
     });
     accept::run(listener, &shared).await;
     if tokio::time::timeout(shared.config.limits.drain, shared.services.finish_writes()).await.is_err() {
-        tracing::warn!("leaving writes behind that did not finish in time");
+        tracing::warn!("abandoning writes that did not finish before shutdown");
     }
     tracing::info!("stopped serving HTTP");
     Ok(())
@@ -197,7 +197,7 @@ async fn answer(shared: &Arc<Shared>, ends: Endpoints, request: Request<Incoming
             };
             // Whoever only forgot the token is told so; nobody else learns whether there is such a file.
             if is_stranger && matches!(response.status(), StatusCode::FORBIDDEN | StatusCode::NOT_FOUND) {
-                access::unauthorized("there is nothing here for who sends no token").into_response()
+                access::unauthorized("this path requires a token").into_response()
             } else {
                 response
             }
@@ -305,8 +305,7 @@ impl Call {
 
 /// Hands a call to the handler of its route, if it takes the method.
 async fn handle(route: Option<Route>, call: Call) -> Result<Response, Failure> {
-    let route =
-        route.ok_or_else(|| Failure::not_found("there is no such path: GET / lists what there is"))?;
+    let route = route.ok_or_else(|| Failure::not_found("no such path: GET / lists the routes"))?;
     if !route.allow().split(", ").any(|method| method == call.method.as_str()) {
         return Err(Failure::method_not_allowed(route.allow()));
     }

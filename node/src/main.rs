@@ -54,10 +54,10 @@ fn run(config: Config) -> anyhow::Result<()> {
             };
             told().await;
             stop.cancel();
-            tracing::info!("stopping: finishing what runs; once more stops at once");
+            tracing::info!("shutting down: finishing running requests; a second signal exits immediately");
             told().await;
             // Nothing is lost: what was acknowledged is durable, and the next start closes the rest.
-            tracing::warn!("told twice: stopping at once");
+            tracing::warn!("second signal: exiting immediately");
             telemetry::flush_logs();
             std::process::exit(1);
         });

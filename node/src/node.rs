@@ -67,7 +67,7 @@ pub struct Node {
 /// Random numbers that nobody else draws.
 fn random<const N: usize>() -> Result<[u8; N]> {
     let mut bytes = [0; N];
-    getrandom::fill(&mut bytes).map_err(|e| anyhow!("draw random numbers: {e}"))?;
+    getrandom::fill(&mut bytes).map_err(|e| anyhow!("generate random numbers: {e}"))?;
     Ok(bytes)
 }
 
@@ -154,8 +154,8 @@ impl Node {
         info!(node = %id, founds, http_port, gossip_port, transfer_port, "started");
         if !config.network.bind.is_loopback() && config.security.certificate.is_none() {
             warn!(
-                "keys, tokens and files travel in the clear over HTTP: set TLS_CERT_FILE and TLS_KEY_FILE, or put a \
-                 proxy that speaks https before this node"
+                "keys, tokens and files are sent unencrypted over HTTP: set TLS_CERT_FILE and \
+                 TLS_KEY_FILE, or put an https proxy in front of this node"
             );
         }
         let gateway = gateway::Config::new(&config.network, &config.security);
@@ -185,7 +185,7 @@ impl Node {
                     biased; // A failed database ends other parts too, and is the reason to tell.
                     () = left.cancelled() => None,
                     reason = store.stopped() => {
-                        Some(format!("the database failed, and nothing more can be promised: {reason}"))
+                        Some(format!("the database failed, so writes can no longer be made durable: {reason}"))
                     }
                     reason = tasks.failed() => Some(reason),
                     () = swarm.closed() => Some("the transfer port was closed".to_owned()),
@@ -216,7 +216,7 @@ impl Node {
             // Who left takes its place on the roster along; who merely stops is expected back.
             if left.is_cancelled() { gossip.left().await } else { gossip.announce_dead().await }
         };
-        in_time(goodbye, "could not say goodbye").await;
+        in_time(goodbye, "could not announce the shutdown to other members").await;
         in_time(tasks.finish(), "some tasks did not finish in time").await;
         in_time(swarm.shutdown(), "the swarm did not close in time").await;
         in_time(store.close(), "the store did not close in time").await;

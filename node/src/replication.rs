@@ -66,7 +66,7 @@ async fn ask<T, E: Display>(
 ) -> Option<T> {
     let answer = swarm.call(to, service, question.into(), deadline).await;
     let answer = answer.inspect_err(|error| debug!(peer = %to, %error, "no answer")).ok()?;
-    parse(&answer).inspect_err(|error| debug!(peer = %to, %error, "an answer that does not parse")).ok()
+    parse(&answer).inspect_err(|error| debug!(peer = %to, %error, "malformed response")).ok()
 }
 
 /// The present roster and whether this node may vote by it; a cheap snapshot.

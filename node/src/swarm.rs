@@ -103,7 +103,7 @@ pub enum PeerError {
     #[error("the node does not have the chunk")]
     Missing,
     /// What arrived, or what the peer has, is not what the id says.
-    #[error("the bytes are not those of the chunk")]
+    #[error("the bytes do not match the chunk id")]
     Corrupt,
     /// The peer answered that it does not do it.
     #[error("the node refused: {0}")]
@@ -115,7 +115,7 @@ pub enum PeerError {
     #[error("the node did not answer in time")]
     TimedOut,
     /// The request is larger than [`MAX_BODY_BYTES`]; nothing was sent.
-    #[error("the request has {0} bytes, more than a call may have")]
+    #[error("the request has {0} bytes, which exceeds the limit")]
     TooLarge(usize),
 }
 

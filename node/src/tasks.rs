@@ -68,7 +68,7 @@ impl Tasks {
                 Ok(()) => format!("the task {name} ended early"),
                 Err(error) => format!("the task {name} failed: {error}"),
             };
-            error!(task = name, reason, "a part of the node is gone");
+            error!(task = name, reason, "a component of the node has stopped");
             failed.send_if_modified(|first| {
                 let is_first = first.is_none();
                 first.get_or_insert(reason);

@@ -127,7 +127,7 @@ pub struct HttpMetrics {
 impl HttpMetrics {
     fn new(registry: &mut Registry) -> Self {
         let by_route = Family::new_with_constructor(seconds as fn() -> Histogram);
-        let head = "Time from a request's head to its answer's head";
+        let head = "Latency from request headers to response headers";
         let content = "Bytes of files and chunks sent to clients";
         let refused = "HTTP connections refused at the connection cap";
         Self {
@@ -136,7 +136,7 @@ impl HttpMetrics {
             bytes_in: zero(registry, "http_received_bytes", "Body bytes received from clients"),
             bytes_out: zero(registry, "http_sent_bytes", "Body bytes sent to clients"),
             content_out: zero(registry, "http_sent_content_bytes", content),
-            in_flight: zero(registry, "http_requests_in_flight", "HTTP requests under way"),
+            in_flight: zero(registry, "http_requests_in_flight", "HTTP requests in progress"),
             connections: zero(registry, "http_connections", "HTTP connections open"),
             connections_refused: zero(registry, "http_connections_refused", refused),
         }
@@ -159,9 +159,9 @@ pub struct QueueMetrics {
 impl QueueMetrics {
     fn new(registry: &mut Registry) -> Self {
         Self {
-            depth: zero(registry, "queue_depth", "Copies owed to other nodes"),
-            oldest_seconds: zero(registry, "queue_oldest_seconds", "Age of the oldest copy owed"),
-            delivered: zero(registry, "queue_delivered", "Owed copies delivered"),
+            depth: zero(registry, "queue_depth", "Copies queued for other nodes"),
+            oldest_seconds: zero(registry, "queue_oldest_seconds", "Age of the oldest queued copy"),
+            delivered: zero(registry, "queue_delivered", "Queued copies delivered"),
             failed: zero(registry, "queue_failed_attempts", "Deliveries that failed"),
         }
     }
@@ -227,12 +227,17 @@ pub struct CipherLabels {
 impl TransferMetrics {
     fn new(registry: &mut Registry) -> Self {
         Self {
-            cipher: zero(registry, "transfer_cipher", "What the last connection negotiated"),
+            cipher: zero(registry, "transfer_cipher", "Cipher suite of the latest connection"),
             chunks: zero(registry, "transfer_chunks", "Chunks moved between members"),
             bytes: zero(registry, "transfer_bytes", "Chunk bytes moved between members"),
             failed: zero(registry, "transfer_failures", "Transfers between members that failed"),
-            in_flight: zero(registry, "transfers_in_flight", "Transfers between members under way"),
-            seconds: register(registry, "transfer_duration_seconds", "Time to move a chunk", seconds()),
+            in_flight: zero(registry, "transfers_in_flight", "Transfers between members in progress"),
+            seconds: register(
+                registry,
+                "transfer_duration_seconds",
+                "Latency of a chunk transfer",
+                seconds(),
+            ),
         }
     }
 
@@ -274,7 +279,7 @@ impl MembershipMetrics {
     fn new(registry: &mut Registry) -> Self {
         Self {
             members: zero(registry, "members", "Members by state"),
-            roster: zero(registry, "roster_number", "Number of the agreed list of members"),
+            roster: zero(registry, "roster_number", "Number of the current roster"),
             ready: zero(registry, "ready", "Whether this node is ready"),
             datagrams_dropped: zero(registry, "gossip_dropped", "Datagrams dropped as invalid"),
         }

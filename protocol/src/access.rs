@@ -112,7 +112,7 @@ fn write_on<S: Serializer>(on: &str, serializer: S) -> Result<S::Ok, S::Error> {
 fn read_on<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     let on = String::deserialize(deserializer)?;
     match on.as_str() {
-        "" => Err(serde::de::Error::custom("a grant is on something: a file, a folder, or / for everything")),
+        "" => Err(serde::de::Error::custom("a grant needs a target: a file, a folder, or / for everything")),
         "/" => Ok(String::new()),
         _ => Ok(on),
     }

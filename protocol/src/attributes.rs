@@ -32,16 +32,16 @@ pub struct Attributes {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidAttribute {
     /// The key is empty, too long, or has a control character.
-    #[error("the key of an attribute has 1 to 255 bytes and no control character")]
+    #[error("an attribute key must have 1 to 255 bytes and no control character")]
     Key,
     /// The same key was given before.
     #[error("the attribute {0} is given twice")]
     Twice(String),
     /// There are too many bytes.
-    #[error("the attributes have more than 8,192 bytes: leave some out")]
+    #[error("the attributes exceed 8,192 bytes: remove some")]
     TooMuch,
     /// A `%` in a text that no two hex digits follow.
-    #[error("a % in an attribute is followed by two hex digits")]
+    #[error("a % in an attribute must be followed by two hex digits")]
     Escape,
 }
 

@@ -58,15 +58,13 @@ impl std::fmt::Display for Why {
         match self {
             Self::Next => f.write_str("next clockwise"),
             Self::ZonesUsed => f.write_str("next clockwise; every zone has a copy"),
-            Self::SameZone(other) => write!(f, "passed over: {other} is in the same zone"),
-            Self::OffRing(State::Dead) => f.write_str("passed over: it is dead"),
-            Self::OffRing(State::Joining) => f.write_str("passed over: it is joining"),
-            Self::OffRing(State::Leaving) => f.write_str("passed over: it is leaving"),
-            Self::OffRing(State::Left) => f.write_str("passed over: it has left"),
-            Self::OffRing(State::Alive | State::Suspect) => {
-                f.write_str("passed over: it is not on the ring yet")
-            }
-            Self::SupposedDown => f.write_str("passed over: it is supposed to be down"),
+            Self::SameZone(other) => write!(f, "skipped: {other} is in the same zone"),
+            Self::OffRing(State::Dead) => f.write_str("skipped: it is dead"),
+            Self::OffRing(State::Joining) => f.write_str("skipped: it is joining"),
+            Self::OffRing(State::Leaving) => f.write_str("skipped: it is leaving"),
+            Self::OffRing(State::Left) => f.write_str("skipped: it has left"),
+            Self::OffRing(State::Alive | State::Suspect) => f.write_str("skipped: it is not on the ring yet"),
+            Self::SupposedDown => f.write_str("skipped: it is assumed to be down"),
         }
     }
 }

@@ -163,16 +163,18 @@ fn data(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth], findings: &mut
         let chunks_have = count(health.missing, "chunk has|chunks have");
         let away = |n: &NodeHealth| !n.answered || facts.states.get(&n.node) == Some(&State::Dead);
         let what = if nodes.iter().any(away) {
-            "no copy that can be reached: start the nodes that are down; `kepler verify --all` names the files"
+            "no reachable copy: start the nodes that are down; `kepler verify --all` lists the \
+             affected files"
         } else {
-            "no intact copy left on any node of the cluster: `kepler verify --all` names the files. Bring back a node \
-             that was given up or has left, if it may have one; else write those files again, or delete them"
+            "no intact copy left on any node: `kepler verify --all` lists the affected files. Bring \
+             back a forgotten or decommissioned node that may have a copy; otherwise upload those \
+             files again or delete them"
         };
         findings.unavailable(format!("{chunks_have} {what}"));
     }
     if health.single_copy > 0 {
         let chunks_have = count(health.single_copy, "chunk has|chunks have");
-        findings.at_risk(format!("{chunks_have} one copy left that can be reached"));
+        findings.at_risk(format!("{chunks_have} only one reachable copy"));
     }
     let others = health.under_replicated.saturating_sub(health.single_copy);
     if others > 0 {
@@ -184,10 +186,10 @@ fn data(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth], findings: &mut
 fn voting(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
     let Some(roster) = facts.roster else {
         let why = facts.standing.err().unwrap_or("it has no roster");
-        return findings.unavailable(format!("the node asked is not admitted to a cluster: {why}"));
+        return findings.unavailable(format!("this node is not admitted to a cluster: {why}"));
     };
     if let Err(why) = facts.standing {
-        findings.degraded(format!("the node asked is not ready: {why}"));
+        findings.degraded(format!("this node is not ready: {why}"));
     }
     let silent = silent_members(facts, nodes, roster);
     let is = verb(silent.len() as u64, "is", "are");
@@ -196,9 +198,9 @@ fn voting(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
     let awaited = nodes.iter().filter(|n| n.clock_unset && silent.contains(&n.node)).count();
     if members - silent.len() + awaited <= members / 2 {
         findings.unavailable(format!(
-            "{} of the {} of the roster {is} silent or {} lost their disks ({}): without a majority nobody joins, \
-             and nothing is forgotten by itself. Start one; if their disks are lost for good: \
-             kepler cluster forget --lost {}",
+            "{} of the {} of the roster {is} unreachable or {} lost their disks ({}): without a \
+             majority no node can join and none is removed automatically. Start one; if their disks \
+             are permanently lost, run: kepler cluster forget --lost {}",
             silent.len(),
             count(members as u64, "member"),
             verb(silent.len() as u64, "has", "have"),
@@ -212,8 +214,9 @@ fn voting(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
     let lost = names_without_majority(roster, &voteless);
     if lost > 0.0 {
         findings.unavailable(format!(
-            "for {} no majority of the home replicas can vote ({} {} silent, replaced or not ready): they cannot be \
-             written, and are read as this node knows them, until one is back or has been forgotten",
+            "for {} no majority of the home replicas can vote ({} {} unreachable, replaced or not \
+             ready): these names cannot be written, and reads of them may be stale, until one is back \
+             or has been forgotten",
             share_of_names(lost),
             listed(&voteless),
             verb(voteless.len() as u64, "is", "are"),
@@ -249,7 +252,7 @@ fn presence(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
             (Some(State::Left), _) | (Some(State::Alive) | None, true) => continue,
             (Some(State::Leaving), true) => {
                 let chunks = count(node.surplus, "chunk");
-                findings.note_about(id, format!("{id} is leaving: {chunks} to hand over"));
+                findings.note_about(id, format!("{id} is leaving: {chunks} to hand off"));
                 continue;
             }
             (Some(State::Joining), true) if !on_roster(&id) => {
@@ -258,13 +261,16 @@ fn presence(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
             }
             (Some(State::Joining), true) => "is not ready yet",
             (Some(State::Dead), false) => "is dead",
-            (Some(State::Dead), true) => "answers, but is dead in the view: its UDP does not arrive",
+            (Some(State::Dead), true) => {
+                "answers over TCP, but is dead in gossip: check that its UDP port is reachable"
+            }
             (Some(State::Suspect), false) => "is suspected to be dead",
             (Some(State::Suspect), true) => {
-                "answers, but is suspected to be dead: it is slow or frozen, or its UDP does not arrive"
+                "answers, but is suspected to be dead: it is overloaded, or its UDP port is \
+                 unreachable"
             }
-            (None, false) => "is on the roster and nobody knows where it is",
-            (Some(_), false) => "did not answer the question: its counts are missing",
+            (None, false) => "is on the roster, but its address is unknown",
+            (Some(_), false) => "did not answer the health query: its counts are missing",
         };
         findings.0.push((HealthStatus::Degraded, format!("{id} {reason}"), Some(id)));
     }
@@ -277,14 +283,15 @@ fn work(nodes: &[NodeHealth], health: &Health, findings: &mut Findings) {
     if health.queue_depth > 0 {
         let copies_are = count(health.queue_depth, "copy is|copies are");
         let oldest = health.queue_oldest_secs.unwrap_or(0);
-        let owed = format!("{copies_are} owed to nodes that should have them, the oldest for {oldest} s");
+        let owed = format!("{copies_are} queued for other nodes, the oldest for {oldest} s");
         if oldest >= OWED_FOR_LONG_SECS { findings.degraded(owed) } else { findings.note(owed) }
     }
     let comparing = named(|n| n.comparing);
     if !comparing.is_empty() {
         let longest = nodes.iter().filter_map(|n| n.comparing_secs).max();
         findings.degraded(format!(
-            "{} {} not compared all chunks with the other members {}: copies may be lacking that nobody counts",
+            "{} {} not compared all chunks with the other members {}: the count of missing copies may \
+             be too low",
             listed(&comparing),
             verb(comparing.len() as u64, "has", "have"),
             longest.map_or_else(|| "yet".to_owned(), |secs| format!("for {secs} s")),
@@ -298,7 +305,7 @@ fn work(nodes: &[NodeHealth], health: &Health, findings: &mut Findings) {
     };
     degraded_on(
         |n| n.breaker,
-        "more than a third of the members is dead in the eyes of",
+        "more than a third of the members are dead as seen by",
         ": no chunk is deleted there until they are back or forgotten",
     );
     degraded_on(|n| n.paused, "repair is paused on", ": kepler repair --resume --all");
@@ -314,12 +321,13 @@ fn work(nodes: &[NodeHealth], health: &Health, findings: &mut Findings) {
     if health.moving > 0 {
         let (chunks, bytes) = (count(health.moving, "chunk"), health.moving_bytes);
         let are = verb(health.moving, "is", "are");
-        findings.note(format!("{chunks} ({bytes} bytes) {are} on the way to new owners"));
+        findings.note(format!("{chunks} ({bytes} bytes) {are} moving to new owners"));
     }
     for node in nodes.iter().filter(|n| n.scrub.bad > 0) {
         let (id, bad) = (node.node, count(node.scrub.bad, "chunk"));
         let reason = format!(
-            "the last scrub of {id} found {bad} bad: copies are fetched from other nodes; watch that disk"
+            "the last scrub of {id} found {bad} corrupt: they are refetched from other nodes; check \
+             that disk"
         );
         findings.note_about(id, reason);
     }

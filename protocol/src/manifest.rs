@@ -135,7 +135,7 @@ pub const MAX_FILE_BYTES: u64 = 1 << 62;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BuildError {
     /// A manifest node in place of a leaf.
-    #[error("{0} is no leaf")]
+    #[error("{0} is not a leaf")]
     NoLeaf(ChunkId),
     /// Too large, or empty beside others.
     #[error("a leaf of a file cannot have {0} bytes")]
@@ -175,13 +175,13 @@ pub enum DecodeError {
     #[error("not the canonical form of a UnixFS file node")]
     Malformed,
     /// Too many links or none.
-    #[error("{0} links, where 1 to {MAX_LINKS} are taken")]
+    #[error("{0} links, but 1 to {MAX_LINKS} are allowed")]
     Links(usize),
     /// Leaves and nodes side by side.
-    #[error("links to leaves and to nodes side by side")]
+    #[error("links to both leaves and inner nodes")]
     MixedLevels,
     /// Sizes that do not add up.
-    #[error("sizes that contradict each other")]
+    #[error("inconsistent sizes")]
     Sizes,
 }
 

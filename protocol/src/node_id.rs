@@ -44,7 +44,7 @@ impl PartialOrd for NodeId {
 
 /// A text that is no node id.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no node id: use 1 to 63 of a-z 0-9 . _ - and begin with a letter or digit")]
+#[error("{0:?} is not a valid node id: use 1 to 63 of a-z 0-9 . _ - and begin with a letter or digit")]
 pub struct InvalidNodeId(String);
 
 impl FromStr for NodeId {

@@ -34,7 +34,7 @@ impl Quota {
 impl fmt::Display for Quota {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { folder, bytes, used } = self;
-        write!(f, "the files in {folder} may have {bytes} bytes together, and have {used}")
+        write!(f, "the quota of {folder} is {bytes} bytes, of which {used} are used")
     }
 }
 

@@ -223,12 +223,12 @@ impl Replica {
                 let standing = match member {
                     true => self.council.standing().and_then(|()| self.council.leaves_a_majority()),
                     false if self.council.is_succeeded() => Ok(()),
-                    false => Err("no member knows yet what its successors start from".into()),
+                    false => Err("no member has confirmed the floor of the next roster yet".into()),
                 };
                 let may = standing.and(self.catalog.is_shared(storage, &self.council.electorate(), seen)?);
                 if member && may.is_ok() {
                     self.council.resign(storage, now)?;
-                    Err(OperatorRefused::NotYet("the members have not taken it off their roster yet".into()))
+                    Err(OperatorRefused::NotYet("the members have not removed it from the roster yet".into()))
                 } else {
                     may.map_err(OperatorRefused::NotYet)
                 }

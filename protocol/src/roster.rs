@@ -66,7 +66,9 @@ impl Entry {
     /// Checks what was decoded as part of something else.
     fn check(&self) -> Result<(), &'static str> {
         match &self.zone {
-            Some(zone) if zone.is_empty() || zone.len() > MAX_ZONE_BYTES => Err("a zone has 1 to 63 bytes"),
+            Some(zone) if zone.is_empty() || zone.len() > MAX_ZONE_BYTES => {
+                Err("a zone must have 1 to 63 bytes")
+            }
             _ => Ok(()),
         }
     }

@@ -72,7 +72,7 @@ impl fmt::Debug for Dot {
 
 /// A text that is no version token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not a version: expected <node id>.<generation>.<sequence>, as ETag and `version` give it")]
+#[error("invalid version: expected <node id>.<generation>.<sequence>, as in an ETag or the field `version`")]
 pub struct InvalidDot;
 
 impl FromStr for Dot {

@@ -126,7 +126,7 @@ test('whoever manages a folder makes keys for it and sees no others', async () =
 	await dialog.getByLabel('Name').fill('guest');
 	await dialog.getByLabel('In the folder').fill('backups/');
 	await dialog.getByRole('button', { name: 'Make the key' }).click();
-	await dialog.getByRole('alert').getByText('may make keys only for').waitFor();
+	await dialog.getByRole('alert').getByText('may create keys only where').waitFor();
 	await dialog.getByLabel('In the folder').fill('photos/2026');
 	await dialog.getByRole('button', { name: 'Make the key' }).click();
 	await dialog.getByRole('button', { name: 'Done' }).click();

@@ -71,10 +71,10 @@ test('what one member refuses to do is said with its name', async () => {
 	const [a] = cluster.nodes;
 	const page = await open(browser, `${a.url}/settings`);
 	await page.route('**/v1/repair', (route) =>
-		route.fulfill({ status: 202, json: { nodes: [{ node: 'node-a', accepted: true }, { node: 'node-b', accepted: false, detail: 'it did not answer: say it again' }] } })
+		route.fulfill({ status: 202, json: { nodes: [{ node: 'node-a', accepted: true }, { node: 'node-b', accepted: false, detail: 'it did not respond: try again' }] } })
 	);
 	await page.getByRole('button', { name: 'Repair now' }).click();
-	await page.getByText('Not on node-b: it did not answer: say it again').waitFor();
+	await page.getByText('Not on node-b: it did not respond: try again').waitFor();
 	assert.deepEqual(page.complaints, []);
 });
 

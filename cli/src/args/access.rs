@@ -8,18 +8,19 @@ use kepler_protocol::name::Name;
 
 #[derive(Subcommand, Debug)]
 pub enum Key {
-    /// Make a key for a person, a device or a program: it may do what you say here and nothing else.
+    /// Create an access key with specific permissions.
     ///
-    /// Each right is on a folder, which ends in a slash, on one file, or on / for everything, and can be given
-    /// more than once. The secret is shown this once. A key is never changed: make another one and revoke it.
+    /// Each permission applies to a folder (ending in a slash), to one file, or to / for everything, and may
+    /// be repeated. The secret is shown only once. Keys cannot be edited: create a new one and revoke the old
+    /// one.
     #[command(after_help = "Examples:
   kepler key create --name phone --read photos/ --add inbox/ --expires 90d
   kepler key create --name backup --read backup/ --write backup/
-  kepler key create --public --read www/          everybody may, without a secret")]
+  kepler key create --public --read www/          readable without a secret")]
     Create(Create),
-    /// List keys and links: what each may do, until when, and when it was last used.
+    /// List keys and links with their permissions, expiry and last use.
     List,
-    /// Revoke keys and links: here at once, on the other nodes within about a second.
+    /// Revoke keys and links; other nodes follow within about a second.
     #[command(after_help = "Example:
   kepler key revoke KPABCDEFGHIJKLMNOPQR")]
     Revoke {
@@ -27,7 +28,7 @@ pub enum Key {
         #[arg(required = true, value_name = "ID")]
         ids: Vec<KeyId>,
     },
-    /// Print a new CLUSTER_KEY, which all nodes share: for machines that join, not for people.
+    /// Print a new CLUSTER_KEY, the secret that all nodes of a cluster share.
     #[command(after_help = "Example:
   (umask 077; kepler key generate > cluster.key) && CLUSTER_KEY_FILE=cluster.key kepler node --node-id node-a")]
     Generate,
@@ -36,25 +37,25 @@ pub enum Key {
 #[derive(ClapArgs, Debug)]
 #[command(group = ArgGroup::new("rights").required(true).multiple(true).args(["read", "write", "add", "admin"]))]
 pub struct Create {
-    /// What you call it, such as the device that it is for.
+    /// A label, such as the device that uses the key.
     #[arg(long, default_value = "", hide_default_value = true)]
     pub name: String,
-    /// Read files, and see that they are there.
+    /// Permission to list and read files.
     #[arg(long, value_name = "FOLDER/", value_parser = parse_on)]
     read: Vec<String>,
-    /// Write and delete files; this is not to read them.
+    /// Permission to write and delete files, but not to read them.
     #[arg(long, value_name = "FOLDER/", value_parser = parse_on)]
     write: Vec<String>,
-    /// Bring new files, and neither see nor change what is there.
+    /// Permission to add new files, without seeing or changing existing ones.
     #[arg(long, value_name = "FOLDER/", value_parser = parse_on)]
     add: Vec<String>,
-    /// All of that, and make and revoke keys for it.
+    /// All permissions, including creating and revoking keys.
     #[arg(long, value_name = "FOLDER/", value_parser = parse_on)]
     admin: Vec<String>,
     /// When it ends, such as 90d or 12h from now; without this, when it is revoked.
     #[arg(long, value_name = "TIME", value_parser = kepler_protocol::typed::duration)]
     pub expires: Option<Duration>,
-    /// For everybody who can reach a node: there is no secret.
+    /// Grant the permissions to every client, without a secret.
     #[arg(long)]
     pub public: bool,
 }
@@ -81,12 +82,12 @@ pub struct Share {
     /// How long the link works, such as 7d or 12h; without this, until it is revoked.
     #[arg(long = "for", value_name = "TIME", value_parser = kepler_protocol::typed::duration)]
     pub lasts: Option<Duration>,
-    /// Others can drop files into the folder, and neither see nor change what is there.
+    /// Allow only uploads into the folder, without seeing or changing its contents.
     #[arg(long)]
     pub upload: bool,
 }
 
-/// What a grant is on: a folder, a file, or a slash for everything.
+/// Parses a grant's target: a folder, a file, or a slash for everything.
 fn parse_on(text: &str) -> Result<String, String> {
     match super::prefix::target(text).map_err(|error| error.to_string())?.as_str() {
         "/" => Ok(String::new()),

@@ -1,4 +1,4 @@
-//! `kepler cluster` and what else is for operators: flags and help texts.
+//! `kepler cluster` and other operator commands: flags and help texts.
 
 use std::path::PathBuf;
 
@@ -8,18 +8,18 @@ use kepler_protocol::node_id::NodeId;
 
 #[derive(Subcommand, Debug)]
 pub enum Cluster {
-    /// One line for each member, and whether this node is ready.
+    /// Show each member's state and whether this node is ready.
     Status,
-    /// Every member with its addresses and load.
+    /// List members with their addresses and load.
     Members,
-    /// Each member's share of the ring.
+    /// Show each member's share of the ring.
     Ring,
-    /// Bring everything that the node holds elsewhere, then take it out of the cluster.
+    /// Decommission a node: move its data to other members and remove it.
     ///
-    /// The node that is asked (--url or KEPLER_URL) leaves. Until every chunk it holds has all its copies on
-    /// others, it serves on; then it stops. Nothing has a copy fewer because of it, unless too few members are
-    /// left: that is refused without --fewer-copies. Interrupted, this program no longer watches, and the node goes
-    /// on. Until it has left, --cancel has it stay. Somebody stays: of members that are all told to leave one does.
+    /// The node given by --url or KEPLER_URL leaves. It keeps serving until all its chunks are fully
+    /// replicated on other members, then exits. If too few members would remain for all replicas, the command
+    /// is refused unless you pass --fewer-copies. Interrupting the command does not stop the node from
+    /// leaving; --cancel does. If all members are told to leave, one stays.
     #[command(after_help = "Examples:
   kepler --url http://10.0.0.4:3000 cluster leave
   kepler --url http://10.0.0.4:3000 cluster leave --cancel
@@ -28,18 +28,19 @@ pub enum Cluster {
         /// Do not wait until it has left.
         #[arg(long)]
         no_wait: bool,
-        /// Leave although there are fewer copies of everything then.
+        /// Leave even if the remaining members hold fewer replicas.
         #[arg(long)]
         fewer_copies: bool,
-        /// Have a node stay that is leaving.
+        /// Cancel a leave in progress.
         #[arg(long, conflicts_with_all = ["no_wait", "fewer_copies"])]
         cancel: bool,
     },
-    /// Take a member that will not return from the roster, without waiting for FORGET_AFTER_SECS.
+    /// Remove a member that will not return.
     ///
-    /// Ask any other member. One that is alive is not forgotten: let it leave. With --lost, where more than
-    /// half of the members are gone for good (`kepler health` says so), the remaining ones become the cluster on your word alone:
-    /// name all that are lost. What only they had is lost; should one return, it joins as a newcomer.
+    /// Send this to any other member. A live member cannot be forgotten: use `kepler cluster leave`. If a
+    /// majority of the members is permanently lost (`kepler health` reports it), list all of them with
+    /// --lost, and the remaining members become the cluster. Data that only the lost members held is gone,
+    /// and one that returns joins as a new node.
     #[command(after_help = "Examples:
   kepler cluster forget node-c
   kepler cluster forget --lost node-b node-c")]
@@ -47,7 +48,7 @@ pub enum Cluster {
         /// The members.
         #[arg(required = true, value_name = "NODE")]
         nodes: Vec<NodeId>,
-        /// A majority is lost for good; make the remaining members the cluster.
+        /// A majority is permanently lost: make the remaining members the cluster.
         #[arg(long)]
         lost: bool,
     },
@@ -55,33 +56,33 @@ pub enum Cluster {
 
 #[derive(ClapArgs, Debug)]
 pub struct Dev {
-    /// How many nodes.
+    /// Number of nodes.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=26))]
     pub nodes: u16,
-    /// Where they keep their data.
+    /// Folder for their data and logs.
     #[arg(long, default_value = "kepler-data/dev")]
     pub dir: PathBuf,
-    /// HTTP port of the first node; gossip is 1,000 and transfer 2,000 above.
+    /// HTTP port of the first node; the gossip port is 1,000 higher and the transfer port 2,000.
     #[arg(long, default_value_t = 3001)]
     pub http_port: u16,
 }
 
-/// Now, later, or go on; here or everywhere.
+/// Flags that start, pause or resume background work.
 #[derive(ClapArgs, Clone, Copy, Debug)]
 pub struct Steer {
-    /// Stop it until it is resumed.
+    /// Pause until resumed.
     #[arg(long, conflicts_with = "resume")]
     pub pause: bool,
-    /// Go on after a pause.
+    /// Resume after a pause.
     #[arg(long)]
     pub resume: bool,
-    /// On all members.
+    /// Apply to all members.
     #[arg(short, long)]
     pub all: bool,
 }
 
 impl Steer {
-    /// What is asked for.
+    /// The requested action.
     pub const fn action(self) -> api::Action {
         match self {
             Self { pause: true, .. } => api::Action::Pause,

@@ -1,4 +1,4 @@
-//! What is said of files: flags and help texts.
+//! File commands: flags and help texts.
 
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -15,20 +15,20 @@ use crate::glob::Glob;
 
 #[derive(ClapArgs, Debug)]
 pub struct Put {
-    /// Files to store (`-` is standard input), then the name or folder to store them under; of one file, its own name
-    /// if none is given.
+    /// Files to upload (`-` for standard input), then the name or folder in the store. A single file keeps
+    /// its own name by default.
     #[arg(required = true, num_args = 1.., value_name = "FILE... NAME")]
     pub paths: Vec<String>,
-    /// Store folders with everything in them.
+    /// Upload folders and their contents.
     #[arg(short, long)]
     pub recursive: bool,
-    /// Say nothing but what failed.
+    /// Print only errors.
     #[arg(short, long)]
     pub quiet: bool,
-    /// What must be reached before the answer.
+    /// Durability level of the write.
     #[arg(long, value_enum, default_value_t)]
     pub durability: Durability,
-    /// Only if the file still is this version.
+    /// Write only if the file is still at this version.
     #[arg(long, value_name = "VERSION", conflicts_with = "no_clobber")]
     pub if_match: Option<String>,
     #[command(flatten)]
@@ -45,20 +45,20 @@ pub struct Get {
     /// The file, or with -r the folder.
     #[arg(value_parser = prefix::path)]
     pub name: String,
-    /// Where to; `-` is standard output. Without it, the last segment of the name.
+    /// Local target, or `-` for standard output [default: the last segment of the name].
     pub file: Option<PathBuf>,
-    /// Fetch everything in the folder.
+    /// Download a folder and its contents.
     #[arg(short, long)]
     pub recursive: bool,
-    /// Say nothing but what failed.
+    /// Print only errors.
     #[arg(short, long)]
     pub quiet: bool,
     #[command(flatten)]
     pub replace: Replace,
-    /// Fetch this version, such as a conflict.
+    /// Download this version, such as one side of a conflict.
     #[arg(long, conflicts_with = "recursive")]
     pub version: Option<String>,
-    /// Refuse anything but this CID, whatever the node says.
+    /// Fail unless the content has this CID.
     #[arg(long, conflicts_with = "recursive")]
     pub cid: Option<kepler_protocol::chunk::ChunkId>,
     #[command(flatten)]
@@ -75,19 +75,19 @@ pub struct Copy {
     pub to: String,
     #[command(flatten)]
     pub replace: Replace,
-    /// What must be reached before the answer.
+    /// Durability level of the write.
     #[arg(long, value_enum, default_value_t)]
     pub durability: Durability,
 }
 
 #[derive(ClapArgs, Debug)]
 pub struct Append {
-    /// What to add; `-` is standard input.
+    /// Local file to append, or `-` for standard input.
     pub file: String,
     /// The file in the store; it is made if there is none.
     #[arg(value_parser = prefix::path)]
     pub name: String,
-    /// What must be reached before the answer.
+    /// Durability level of the write.
     #[arg(long, value_enum, default_value_t)]
     pub durability: Durability,
 }
@@ -97,7 +97,7 @@ pub struct Find {
     /// Only in this folder.
     #[arg(value_parser = prefix::path)]
     pub prefix: Option<String>,
-    /// Only names whose last part is like this: `*` and `?` stand for anything, `[a-z]` for one of these.
+    /// Only files whose base name matches this pattern (`*`, `?`, `[a-z]`).
     #[arg(long, value_name = "PATTERN")]
     pub name: Option<Glob>,
     /// Only files above this size, such as 500k or 2GiB.
@@ -111,7 +111,7 @@ pub struct Find {
     pub newer: Option<SystemTime>,
 }
 
-/// How many bytes there may be; `None` for any number.
+/// A quota in bytes; `None` means unlimited.
 #[derive(Clone, Copy, Debug)]
 pub struct Most(pub Option<u64>);
 
@@ -127,21 +127,21 @@ impl FromStr for Most {
     }
 }
 
-/// What happens where something is already. Without a flag a person at a terminal is asked, and scripts replace it.
+/// How to treat an existing target. Without a flag, a terminal user is prompted and a script replaces it.
 #[derive(ClapArgs, Clone, Copy, Debug, Default)]
 pub struct Replace {
-    /// Replace what is there, without a question.
+    /// Replace existing files without prompting.
     #[arg(short, long)]
     pub force: bool,
-    /// Leave what is there.
+    /// Do not replace existing files.
     #[arg(long, conflicts_with = "force")]
     pub no_clobber: bool,
 }
 
-/// What a write must have reached before it is answered.
+/// Durability level of a write.
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]
 pub enum Durability {
-    /// Durable on the receiving node; the rest follows.
+    /// Durable on the receiving node; replicated in the background.
     Fast,
     /// Durable on a majority of the owners.
     #[default]

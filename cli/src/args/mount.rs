@@ -9,14 +9,14 @@ use clap::Args;
 
 #[derive(Args, Debug)]
 pub struct Mount {
-    /// Where: an empty folder of this machine.
+    /// The mount point: an empty local folder.
     pub dir: PathBuf,
-    /// Only this folder of the store.
+    /// The folder of the store to mount [default: everything].
     pub folder: Option<String>,
-    /// Nothing can be written.
+    /// Mount read-only.
     #[arg(long)]
     pub read_only: bool,
-    /// Let other users of this machine in too.
+    /// Allow access by other users of this machine.
     #[arg(long)]
     pub allow_other: bool,
     /// Show this user id as the owner of all files [default: yours].
@@ -34,13 +34,13 @@ pub struct Mount {
     /// How much of what was read is kept on this disk, in $XDG_CACHE_HOME or ~/.cache.
     #[arg(long, value_name = "SIZE", default_value = "1GiB")]
     pub cache_size: ByteSize,
-    /// Stay until it is unmounted, instead of going on in the background.
+    /// Stay in the foreground until unmounted.
     #[arg(long)]
     pub foreground: bool,
-    /// Throw away what the last mount at this place could not publish, instead of publishing it.
+    /// Discard changes that the previous mount here could not upload.
     #[arg(long)]
     pub discard: bool,
-    /// Show what of a mount is not in the store yet, and why.
+    /// Show the changes that are not uploaded yet, and why.
     #[arg(long, conflicts_with_all = ["folder", "read_only", "allow_other", "foreground", "discard"])]
     pub status: bool,
 }

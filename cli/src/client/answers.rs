@@ -56,7 +56,7 @@ impl Client {
                 let line: Vec<u8> = rest.drain(..=end).collect();
                 each(String::from_utf8_lossy(&line).trim_end())?;
             }
-            anyhow::ensure!(rest.len() < MAX_LINE, "the node sent an endless line");
+            anyhow::ensure!(rest.len() < MAX_LINE, "the node sent a line that exceeds the size limit");
         }
         Ok(())
     }

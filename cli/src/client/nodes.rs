@@ -34,7 +34,7 @@ impl Nodes {
         };
         if let Some(bad) = urls.iter().find(|url| !good(url)) {
             return Err(Failure::Usage(format!(
-                "{bad:?} is no address: use http://HOST:PORT or https://HOST:PORT"
+                "{bad:?} is not a valid address: use http://HOST:PORT or https://HOST:PORT"
             )));
         }
         Ok(Self { urls: urls.into(), current: Arc::default() })

@@ -43,7 +43,7 @@ impl Trust {
         let pem = typed::lines(&typed::decode(&pem)).collect::<Vec<_>>().join("\n");
         let found = Certificate::from_pem_bundle(pem.as_bytes()).map_err(|error| wrong(error.to_string()))?;
         if found.is_empty() {
-            return Err(wrong("it holds no certificate in PEM".to_owned()));
+            return Err(wrong("it contains no PEM certificate".to_owned()));
         }
         Ok(Self::Private(found))
     }
@@ -63,7 +63,8 @@ impl Trust {
         match self {
             Self::Nobody => "set up HTTP",
             Self::System => {
-                "set up https: install ca-certificates, or name your own authority with --ca-file"
+                "set up https: install ca-certificates, or pass your own CA certificate with \
+                 --ca-file"
             }
             Self::Private(_) => "set up https with the certificates of --ca-file",
         }
@@ -76,18 +77,18 @@ pub fn refusal(error: &reqwest::Error) -> Option<(String, &'static str)> {
     let advice = match error {
         rustls::Error::InvalidCertificate(why) => match why {
             CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-                "if an authority of your own signed it, name its certificate with --ca-file or KEPLER_CA_FILE"
+                "if your own CA signed it, pass the CA certificate with --ca-file or KEPLER_CA_FILE"
             }
             CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-                "use an address that the certificate names, or have one made that names this address"
+                "use an address that the certificate lists, or issue a certificate for this address"
             }
             CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-                "renew it: the node reads the new one by itself"
+                "renew it: the node reloads the certificate automatically"
             }
             _ => "the node needs another certificate (TLS_CERT_FILE)",
         },
         rustls::Error::InvalidMessage(_) => "if the node speaks plain HTTP, write http:// in its address",
-        _ => "look at TLS_CERT_FILE and TLS_KEY_FILE of the node",
+        _ => "check TLS_CERT_FILE and TLS_KEY_FILE on the node",
     };
     Some((error.to_string(), advice))
 }

@@ -95,7 +95,7 @@ impl Client {
             done = awaited => Ok(done),
             () = silence, if self.is_watchful => {
                 self.nodes.pass_over(node);
-                Err(self.silent("it has stopped answering"))
+                Err(self.silent("it stopped responding"))
             }
         }
     }

@@ -61,7 +61,7 @@ struct Interrupts([unix::Signal; 3]);
 
 impl Interrupts {
     fn new() -> Result<Self> {
-        let on = |kind| unix::signal(kind).context("listen to signals");
+        let on = |kind| unix::signal(kind).context("install signal handlers");
         Ok(Self([
             on(unix::SignalKind::interrupt())?,
             on(unix::SignalKind::terminate())?,
@@ -86,7 +86,8 @@ impl Interrupts {
 pub async fn run(output: &Output, options: Dev) -> Result<()> {
     if options.http_port > u16::MAX - TRANSFER - options.nodes {
         let message = format!(
-            "--http-port {} leaves no room: gossip is {GOSSIP} and transfer {TRANSFER} above it",
+            "--http-port {} is too high: the gossip port is {GOSSIP} above it and the transfer port \
+             {TRANSFER}",
             options.http_port
         );
         return Err(Failure::Usage(message).into());
@@ -102,7 +103,10 @@ pub async fn run(output: &Output, options: Dev) -> Result<()> {
             (http + TRANSFER, free(http + TRANSFER)),
         ];
         if let Some((port, _)) = taken.into_iter().find(|(_, free)| !free) {
-            bail!("port {port} is in use: end what uses it, or choose other ports with --http-port");
+            bail!(
+                "port {port} is in use: stop the program that uses it, or choose other ports with \
+             --http-port"
+            );
         }
     }
     let mut interrupts = Interrupts::new()?;
@@ -184,10 +188,11 @@ fn look_after(output: &Output, nodes: &mut [Running]) -> Result<()> {
         let (id, log, again) = (node.id.clone(), node.log.clone(), node.again.clone());
         let left = nodes.iter().filter(|node| !node.ended).count();
         if left == 0 {
-            bail!("all nodes have ended, {id} last with {status}; its log is {}", log.display());
+            bail!("all nodes have exited, {id} last with {status}; its log is {}", log.display());
         }
         output.note(&format!(
-            "{id} ended with {status}, {left} of {} go on; its log is {}; to start it again:\n  {again}",
+            "{id} exited with {status}, {left} of {} still running; its log is {}; to restart it:\n \
+             {again}",
             nodes.len(),
             log.display(),
         ));

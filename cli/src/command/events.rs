@@ -35,7 +35,7 @@ const TYPES: [&str; 16] = [
 pub async fn run(client: &Client, output: &Output, types: &[String], about: &[String]) -> Result<()> {
     if let Some(unknown) = types.iter().find(|wanted| !TYPES.contains(&wanted.as_str())) {
         let known = TYPES.join(", ");
-        return Err(Failure::Usage(format!("there are no events of type {unknown:?}: use {known}")).into());
+        return Err(Failure::Usage(format!("unknown event type {unknown:?}: use {known}")).into());
     }
     let each = |event: Value| {
         let kind = event["type"].as_str().unwrap_or_default();
@@ -56,7 +56,7 @@ pub async fn follow(
     // Names and heartbeats are for browsers: the data says it all.
     let event = |line: &str| read_json(line.strip_prefix("data:")?.as_bytes()).ok();
     client.lines(response, |line| event(line).map_or(Ok(()), &mut each)).await?;
-    Err(client.silent("the node ended the stream of events").into())
+    Err(client.silent("the node closed the event stream").into())
 }
 
 /// Whether one of its fields, or of the lists in them, is one of the texts.
@@ -79,7 +79,9 @@ pub fn text(event: &Value) -> String {
 fn describe(event: &Value) -> String {
     let Ok(event) = serde_json::from_value::<Event>(event.clone()) else {
         return match event["missed"].as_u64() {
-            Some(missed) => format!("{} lost: this program was too slow", count(missed, "event")),
+            Some(missed) => {
+                format!("{} dropped: this client did not read fast enough", count(missed, "event"))
+            }
             None => event.to_string(),
         };
     };
@@ -91,26 +93,26 @@ fn describe(event: &Value) -> String {
             format!("{name} {done}{}", by.unwrap_or_default())
         }
         Event::Delivered { node, chunks } => format!("{} delivered to {node}", count(chunks, "owed copy")),
-        Event::Quarantined { cid } => format!("chunk {cid} is rotten and was set aside"),
+        Event::Quarantined { cid } => format!("chunk {cid} is corrupt and was quarantined"),
         Event::Roster { number, members } => format!("roster {number}: {}", list(&members)),
         Event::Ready { ready } => format!("this node is {}", if ready { "ready" } else { "not ready" }),
-        Event::RepairStarted { node, chunks } => format!("bringing {} to {node}", count(chunks, "chunk")),
+        Event::RepairStarted { node, chunks } => format!("sending {} to {node}", count(chunks, "chunk")),
         Event::Repaired { node, chunks, bytes } => {
-            format!("brought {} ({}) to {node}", count(chunks, "chunk"), size(bytes))
+            format!("sent {} ({}) to {node}", count(chunks, "chunk"), size(bytes))
         }
         Event::Moved { cid, from, to, bytes } => {
             format!("chunk {cid} ({}) copied from {from} to {to}", size(bytes))
         }
         Event::Released { chunks } => {
-            format!("{} deleted here: every owner promised to keep its copy", count(chunks, "surplus chunk"))
+            format!("{} deleted here: all owners confirmed their replicas", count(chunks, "surplus chunk"))
         }
         Event::Collected { chunks, bytes } => {
-            format!("{} ({}) deleted here: no file needs them", count(chunks, "chunk"), size(bytes))
+            format!("{} ({}) garbage collected: no file refers to them", count(chunks, "chunk"), size(bytes))
         }
         Event::Scrubbed { checked, bad } => format!("{} hashed, {bad} bad", count(checked, "chunk")),
         Event::Conflict { name } => format!("{name} has concurrent versions: kepler stat {name}"),
         Event::Leaving { node, left_chunks } => {
-            format!("{node} is leaving: {} to hand over", count(left_chunks, "chunk"))
+            format!("{node} is leaving: {} to hand off", count(left_chunks, "chunk"))
         }
         Event::Health { status } => format!("health: {}", super::health::spoken(status)),
     }

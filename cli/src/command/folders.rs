@@ -34,7 +34,7 @@ pub async fn make(
         match client.send(Condition::Absent.put_on(post)).await {
             Err(error) if exit::code(&error) == 4 => {
                 if !parents {
-                    return Err(Failure::Exists(format!("there is a folder {} already", folder.name)).into());
+                    return Err(Failure::Exists(format!("folder {} already exists", folder.name)).into());
                 }
             }
             answer => {
@@ -151,7 +151,7 @@ async fn change(
             }
             return if failed == 0 { Ok(done) } else { Err(Failure::Told(1).into()) };
         }
-        let cut_off = || client.silent("the answer was cut off").into();
+        let cut_off = || client.silent("the response was truncated").into();
         let error = told.err().unwrap_or_else(cut_off);
         if !matches!(error.downcast_ref(), Some(Failure::Unreachable { .. })) {
             return Err(error);
@@ -162,5 +162,5 @@ async fn change(
     }
     bar.finish_and_clear();
     let error = broken.context("there is a node at least")?;
-    Err(error.context(format!("{folder} is not {verb} to the end: say it again, and it goes on")))
+    Err(error.context(format!("{folder} was only partly {verb}: run the same command again to resume")))
 }

@@ -63,12 +63,12 @@ pub async fn run(client: &Client, output: &Output, get: Get) -> Result<()> {
     }
     let name: Name = parse(&get.name)?;
     if name.is_folder() {
-        return Err(Failure::Usage(format!("{name} is a folder: add -r to fetch what is in it")).into());
+        return Err(Failure::Usage(format!("{name} is a folder: add -r to download its contents")).into());
     }
     let mut remote = look_up_file(client, &name, get.version.as_deref()).await?;
     if let Some(expected) = get.cid {
         if expected != remote.root {
-            return Err(Failure::Untrusted(format!("{name} is {} there, not {expected}", remote.root)).into());
+            return Err(Failure::Untrusted(format!("{name} has CID {}, not {expected}", remote.root)).into());
         }
         // Then no byte counts that its CID does not prove.
         remote.name = None;
@@ -101,7 +101,7 @@ pub async fn run(client: &Client, output: &Output, get: Get) -> Result<()> {
     }
     let Some(resumed) = fetched.with_context(|| format!("get {name}"))? else {
         return match get.replace.no_clobber {
-            true => Err(Failure::Exists(format!("{} is there already", target.display())).into()),
+            true => Err(Failure::Exists(format!("{} already exists", target.display())).into()),
             false => Ok(()),
         };
     };
@@ -119,10 +119,11 @@ async fn look_up_file(client: &Client, name: &Name, version: Option<&str>) -> Re
         Ok(remote) => remote,
     };
     if let Some(to) = &remote.link {
-        let what = format!("{name} is a link to {to}, and has no bytes");
-        return Err(
-            Failure::Usage(format!("{what}: fetch what it leads to; `kepler sync` makes links")).into()
-        );
+        let what = format!("{name} is a symbolic link to {to} and has no content");
+        return Err(Failure::Usage(format!(
+            "{what}: download its target, or use `kepler sync`, which creates links"
+        ))
+        .into());
     }
     Ok(remote)
 }
@@ -132,7 +133,7 @@ async fn folder(client: &Client, output: &Output, get: &Get) -> Result<()> {
     let prefix = in_folder(&get.name);
     let root = get.file.clone().unwrap_or_else(|| PathBuf::from("."));
     if root.as_os_str() == "-" {
-        let message = "a folder cannot go to standard output: name a folder to fetch it into";
+        let message = "cannot write a folder to standard output: name a target folder";
         return Err(Failure::Usage(message.to_owned()).into());
     }
     let mut names = pin!(client.files(&prefix).peekable());

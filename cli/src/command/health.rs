@@ -34,7 +34,7 @@ pub async fn watch(client: &Client, output: &Output) -> Result<()> {
     loop {
         let health: Health = match client.json("/v1/health").await {
             Err(error) if answered.is_some_and(|at| at.elapsed() < AWAY) => {
-                bar.set_message(visible(&format!("waiting for an answer: {error:#}")));
+                bar.set_message(visible(&format!("waiting for a response: {error:#}")));
                 tokio::time::sleep(WATCH_EVERY).await;
                 continue;
             }
@@ -62,7 +62,7 @@ fn left(health: &Health) -> String {
     match (health.under_replicated, health.repair_secs_left) {
         (0, _) => health.reasons.first().map(|reason| format!(": {reason}")).unwrap_or_default(),
         (_, Some(secs)) => format!(", {speed}, {} left", HumanDuration(Duration::from_secs(secs))),
-        (_, None) => ", nothing moves yet".to_owned(),
+        (_, None) => ", no transfer yet".to_owned(),
     }
 }
 
@@ -88,7 +88,7 @@ fn text(health: &Health) -> String {
     let mut lines = vec![spoken(health.status).to_owned()];
     lines.extend(health.reasons.iter().map(|reason| format!("  {reason}")));
     if health.under_replicated > 0 {
-        lines.push(format!("  copies to be made: {}{}", size(health.repair.lacking_bytes), left(health)));
+        lines.push(format!("  replicas to create: {}{}", size(health.repair.lacking_bytes), left(health)));
     }
     lines.push(table(
         ["NODE", "LACKING", "ONE COPY", "MISSING", "SURPLUS", "MOVING", "OWED", "LAST SCRUB", "WAITING FOR"],

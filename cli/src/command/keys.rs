@@ -37,10 +37,12 @@ fn told(key: &CreatedKey) -> String {
     lines.extend(key.expires.map(|end| format!("until   {end}")));
     lines.push(match &key.secret {
         Some(secret) => format!(
-            "The secret is shown this once. Programs take both as KEPLER_TOKEN={}.{secret}, people by `kepler login`.",
+            "The secret is shown only once. Use KEPLER_TOKEN={}.{secret} in scripts, or `kepler \
+             login`.",
             key.id
         ),
-        None => "Everybody who can reach a node may do this: there is no secret.".to_owned(),
+        None => "This key is public: it applies to every client that can reach a node, without a secret."
+            .to_owned(),
     });
     lines.join("\n")
 }
@@ -56,7 +58,7 @@ pub async fn list(client: &Client, output: &Output) -> Result<()> {
         match page.next {
             None => break,
             next if next <= after => {
-                return Err(Failure::Untrusted("its pages of keys go in a circle".to_owned()).into());
+                return Err(Failure::Untrusted("its list of keys repeats a page".to_owned()).into());
             }
             next => after = next,
         }
@@ -128,7 +130,8 @@ pub async fn share(client: &Client, output: &Output, share: Share) -> Result<()>
     output.note(&format!("whoever has this address may {may}{until}; `kepler key revoke {id}` ends that"));
     if public_url.is_none() && client.nodes.is_local() {
         output.note(
-            "it works on this machine alone: set --url to an address of a node that your friend can reach",
+            "this link works only on this machine: set --url to an address that the recipient can \
+             reach",
         );
     }
     Ok(())
@@ -187,8 +190,8 @@ mod tests {
         let grants = vec![Grant { right: Right::Read, on: "a/".to_owned() }];
         let mut key = CreatedKey { id, secret: Some("S".to_owned()), grants, expires: None };
         let text = told(&key);
-        assert!(text.contains("KEPLER_TOKEN=KPAAAAAAAAAAAAAAAAAA.S") && text.contains("this once"), "{text}");
+        assert!(text.contains("KEPLER_TOKEN=KPAAAAAAAAAAAAAAAAAA.S") && text.contains("only once"), "{text}");
         key.secret = None;
-        assert!(told(&key).contains("no secret") && !told(&key).contains("KEPLER_TOKEN"));
+        assert!(told(&key).contains("without a secret") && !told(&key).contains("KEPLER_TOKEN"));
     }
 }

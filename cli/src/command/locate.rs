@@ -90,7 +90,7 @@ mod tests {
             size: 1,
             key: "f".repeat(16),
             tokens_walked: 3,
-            walk: vec![step("a", true, "next clockwise"), step("b", false, "passed over: it is dead")],
+            walk: vec![step("a", true, "next clockwise"), step("b", false, "skipped: it is dead")],
             owners: vec![id("a"), id("c")],
             holders: vec![
                 Holder { node: id("a"), verified_at: None },
@@ -101,7 +101,7 @@ mod tests {
         let text = explain(&chunk, Some(id("a")));
         for expected in [
             "after 3 tokens",
-            "b: passed over: it is dead",
+            "b: skipped: it is dead",
             "owners   a c",
             "a verified never",
             "d verified 2026-01-01T00:00:00.000Z; not an owner",

@@ -39,7 +39,7 @@ pub async fn login(output: &Output, address: Option<String>, given: Given) -> Re
     let told = json!({ "url": login.url, "id": me.id, "grants": me.grants, "file": path });
     output.print(&told, |_| {
         let rights: Vec<String> = me.grants.iter().map(spoken).collect();
-        format!("logged in at {} as {}, who may {}", login.url, me.id, rights.join(", "))
+        format!("logged in at {} as {}, with permission to {}", login.url, me.id, rights.join(", "))
     })?;
     if elsewhere.is_some_and(|url| {
         !login.is_for(&url) && !address::without_pages(&url).is_some_and(|url| login.is_for(&url))
@@ -58,7 +58,7 @@ pub fn logout(output: &Output) -> Result<()> {
     };
     output.print(&json!({ "logged_out": was_there }), |_| {
         let said =
-            if was_there { "logged out; the key works until it is revoked" } else { "there was no login" };
+            if was_there { "logged out; the key stays valid until it is revoked" } else { "not logged in" };
         said.to_owned()
     })
 }

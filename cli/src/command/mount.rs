@@ -82,7 +82,8 @@ pub async fn run(client: Client, output: &Output, mount: Mount) -> Result<()> {
             _ = terminate.recv() => {}
         }
     };
-    let mounted = || output.note(&format!("{} is mounted; `umount {0}` or Ctrl-C ends that", dir.display()));
+    let mounted =
+        || output.note(&format!("{} is mounted; unmount it with `umount {0}` or Ctrl-C", dir.display()));
     let left = serve(client.with_members().await, &dir, options, mounted, stop).await?;
     ensure!(left.is_empty(), "{}", describe_left(&left, &dir));
     Ok(())
@@ -141,27 +142,27 @@ async fn detach(output: &Output, dir: &Path, log: PathBuf) -> Result<()> {
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    output.note(&format!("{} is mounted; `umount {0}` ends that", dir.display()));
+    output.note(&format!("{} is mounted; unmount it with `umount {0}`", dir.display()));
     Ok(())
 }
 
 /// Shows the status file of a mount that has no socket here, or what the last mount at this place has left.
 fn status(output: &Output, dir: &Path, state: &Path) -> Result<()> {
     if let Ok(said) = fs::read(dir.join(STATUS_NAME)) {
-        let status: Status = serde_json::from_slice(&said).context("read what the mount says")?;
+        let status: Status = serde_json::from_slice(&said).context("read the mount's status")?;
         return output.print(&status, |status| describe(&status.waiting));
     }
     let waiting = if state.exists() { left_in(state)? } else { Vec::new() };
     ensure!(
         !waiting.is_empty(),
-        Failure::NotFound(format!("nothing of kepler is mounted at {}, and nothing waits", dir.display()))
+        Failure::NotFound(format!("no KeplerFS mount at {}, and no pending changes", dir.display()))
     );
     output.print(&Status { waiting, ..Status::default() }, |status| describe_left(&status.waiting, dir))
 }
 
 fn describe(waiting: &[Waiting]) -> String {
     if waiting.is_empty() {
-        return "all is in the store".to_owned();
+        return "all changes are uploaded".to_owned();
     }
     let row = |file: &Waiting| [file.name.clone(), size(file.size), file.problem.clone().unwrap_or_default()];
     table(["WAITS", "SIZE", "PROBLEM"], waiting.iter().map(row))

@@ -26,20 +26,20 @@ const FAREWELL_LOOKS: u32 = 30;
 pub async fn scrub(client: &Client, output: &Output, steer: Steer) -> Result<()> {
     let request = ScrubRequest { action: steer.action(), all: steer.all };
     let what =
-        if steer.pause { "scrubbing pauses" } else { "scrubbing; `kepler health` shows how far it is" };
+        if steer.pause { "scrubbing pauses" } else { "scrub started; `kepler health` shows its progress" };
     post(client, output, "/v1/scrub", Some(&request), what).await
 }
 
 /// Hurries or pauses repair, and sets its cap.
 pub async fn repair(client: &Client, output: &Output, steer: Steer, bandwidth: Option<f64>) -> Result<()> {
     if bandwidth.is_some_and(|mbps| !BANDWIDTH_MBPS.contains(&mbps)) {
-        return Err(Failure::Usage("--bandwidth is in MB/s, from 0.1 to 1000000".to_owned()).into());
+        return Err(Failure::Usage("--bandwidth must be between 0.1 and 1000000 MB/s".to_owned()).into());
     }
     let request = RepairRequest { action: steer.action(), bandwidth_mbps: bandwidth, all: steer.all };
     let what = if steer.pause {
-        "repair pauses; `kepler repair --resume` goes on"
+        "repair paused; resume it with `kepler repair --resume`"
     } else {
-        "repairing; `kepler health` shows what is lacking"
+        "repair started; `kepler health` shows missing replicas"
     };
     post(client, output, "/v1/repair", Some(&request), what).await
 }
@@ -49,10 +49,10 @@ pub async fn forget(client: &Client, output: &Output, nodes: &[NodeId], lost: bo
     if lost {
         let all = nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(",");
         let path = format!("/v1/cluster/forget/{all}?lost=1");
-        return post::<()>(client, output, &path, None, "the remaining members are the cluster").await;
+        return post::<()>(client, output, &path, None, "the remaining members now form the cluster").await;
     }
     for node in nodes {
-        let what = format!("{node} is being forgotten; `kepler cluster ring` shows the roster");
+        let what = format!("{node} is being removed; `kepler cluster ring` shows the roster");
         post::<()>(client, output, &format!("/v1/cluster/forget/{node}"), None, &what).await?;
     }
     Ok(())
@@ -62,17 +62,26 @@ pub async fn forget(client: &Client, output: &Output, nodes: &[NodeId], lost: bo
 fn one_node(client: &Client) -> Result<()> {
     match client.nodes.count() {
         1 => Ok(()),
-        _ => {
-            Err(Failure::Usage("the node that is asked leaves: name that one alone with --url".to_owned())
-                .into())
-        }
+        _ => Err(Failure::Usage(
+            "this command decommissions the node that receives it: give exactly one address with \
+             --url"
+                .to_owned(),
+        )
+        .into()),
     }
 }
 
 /// Has the node stay that is leaving.
 pub async fn stay(client: &Client, output: &Output) -> Result<()> {
     one_node(client)?;
-    post::<()>(client, output, "/v1/cluster/leave?cancel=1", None, "staying: it owns its share again").await
+    post::<()>(
+        client,
+        output,
+        "/v1/cluster/leave?cancel=1",
+        None,
+        "leave cancelled: the node owns its share again",
+    )
+    .await
 }
 
 /// Has the node leave, and with `wait` watches until it has. `fewer_copies`: also where there are fewer of everything
@@ -87,21 +96,21 @@ pub async fn leave(client: &Client, output: &Output, wait: bool, fewer_copies: b
     let node = status.id;
     if !wait {
         return output.print(&json!({ "node": node, "leaving": true }), |_| {
-            format!("{node} is leaving; `kepler health` shows how far it is")
+            format!("{node} is leaving; `kepler health` shows its progress")
         });
     }
-    output.note(&format!("{node} is leaving; it goes on if this program is interrupted"));
+    output.note(&format!("{node} is leaving; interrupting this command does not stop it"));
     let mut told = None;
     while let Ok(status) = client.json::<NodeStatus>("/v1/status").await {
         let left = status.healing.map(|healing| healing.surplus);
         if left.is_some() && told != left {
             told = left;
-            output.note(&format!("{} to hand over", count(left.unwrap_or(0), "chunk")));
+            output.note(&format!("{} to hand off", count(left.unwrap_or(0), "chunk")));
         }
         match state(client, node).await {
             Some(Status::Left) => return farewell(output, node),
             Some(Status::Alive) if told.is_some() => {
-                return Err(anyhow::anyhow!("{node} stays after all: the leave was called off"));
+                return Err(anyhow::anyhow!("{node} stays in the cluster: the leave was cancelled"));
             }
             _ => {}
         }
@@ -119,8 +128,7 @@ pub async fn leave(client: &Client, output: &Output, wait: bool, fewer_copies: b
             match state(other, node).await {
                 Some(Status::Left) => return farewell(output, node),
                 Some(Status::Dead) => {
-                    let why =
-                        format!("{node} stopped before it had left: start it again, and it goes on leaving");
+                    let why = format!("{node} stopped before it had left: restart it to resume leaving");
                     return Err(anyhow::anyhow!(why));
                 }
                 _ => {}
@@ -130,7 +138,8 @@ pub async fn leave(client: &Client, output: &Output, wait: bool, fewer_copies: b
     }
     Err(client
         .silent(&format!(
-            "{node} stopped, and nobody says that it has left: ask `kepler cluster members` on another node"
+            "{node} stopped, but no member confirms that it has left: run `kepler cluster members` on \
+             another node"
         ))
         .into())
 }

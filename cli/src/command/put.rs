@@ -159,7 +159,7 @@ pub async fn condition(
         Err(error) if exit::code(&error) == 3 => return Ok(Some(Condition::Absent)),
         there => there?,
     };
-    let version = there.version.context("the node names no version")?;
+    let version = there.version.context("the node returned no version")?;
     let replace = confirm.replace(&format!("{name} ({})", size(there.size)), bar).await?;
     Ok(replace.then_some(Condition::Is(version)))
 }
@@ -204,7 +204,7 @@ fn jobs(output: &Output, put: &Put) -> Result<Jobs> {
             continue;
         }
         let path = Path::new(source);
-        let metadata = match std::fs::metadata(path).with_context(|| format!("look at {source}")) {
+        let metadata = match std::fs::metadata(path).with_context(|| format!("read metadata of {source}")) {
             Ok(metadata) => metadata,
             Err(_) if in_store(source).is_some() => {
                 return usage(&format!(
@@ -217,7 +217,7 @@ fn jobs(output: &Output, put: &Put) -> Result<Jobs> {
             }
         };
         if metadata.is_dir() && !put.recursive {
-            return usage(&format!("{source} is a folder: add -r to store what is in it"));
+            return usage(&format!("{source} is a folder: add -r to upload its contents"));
         }
         // As with `cp`: one folder becomes NAME, several (or any into NAME/) keep their own names.
         let name = if into { under(prefix, &base_name(path)?) } else { target.to_owned() };
@@ -259,7 +259,7 @@ fn walk(output: &Output, folder: &Path, root: &str, mut boundary: Boundary, foun
         if let Err(error) = &entry
             && let Some(link) = error.path().filter(|path| path.is_symlink() && !path.exists())
         {
-            output.note(&format!("left out {}: a link to nothing", link.display()));
+            output.note(&format!("skipped {}: a dangling symbolic link", link.display()));
             continue;
         }
         let entry = match entry.with_context(|| format!("walk {}", folder.display())) {
@@ -276,7 +276,7 @@ fn walk(output: &Output, folder: &Path, root: &str, mut boundary: Boundary, foun
                 Err(error) => found.bad.push(error),
             }
         } else if !entry.file_type().is_dir() {
-            output.note(&format!("left out {}: neither a file nor a folder", path.display()));
+            output.note(&format!("skipped {}: neither a file nor a folder", path.display()));
         }
     }
 }
@@ -297,10 +297,10 @@ fn under(prefix: &str, relative: &str) -> String {
 fn base_name(path: &Path) -> Result<String> {
     let whole = match path.file_name() {
         Some(_) => path.to_owned(),
-        None => path.canonicalize().with_context(|| format!("look at {}", path.display()))?,
+        None => path.canonicalize().with_context(|| format!("read metadata of {}", path.display()))?,
     };
     let base = whole.file_name().and_then(|base| base.to_str());
-    let error = || Failure::Usage(format!("{}: it has no name in UTF-8", path.display()));
+    let error = || Failure::Usage(format!("{}: its name is not UTF-8", path.display()));
     Ok(base.ok_or_else(error)?.to_owned())
 }
 

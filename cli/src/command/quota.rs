@@ -20,8 +20,8 @@ pub async fn run(client: &Client, output: &Output, folder: Option<&str>, most: O
     if let (Some(folder), Some(Most(bytes))) = (&folder, most) {
         set(client, folder, bytes).await?;
         return output.print(&json!({ "folder": folder, "bytes": bytes }), |_| match bytes {
-            Some(bytes) => format!("{folder} may hold {}", size(bytes)),
-            None => format!("{folder} may hold as much as there is room for"),
+            Some(bytes) => format!("the quota of {folder} is {}", size(bytes)),
+            None => format!("{folder} has no quota"),
         });
     }
     let mut known: Quotas = client.json("/v1/quotas").await?;
@@ -29,8 +29,8 @@ pub async fn run(client: &Client, output: &Output, folder: Option<&str>, most: O
         known.quotas.retain(|quota| quota.folder == *folder);
     }
     output.print(&known, |known| match (&folder, &*known.quotas) {
-        (None, []) => "no folder has a quota: kepler quota FOLDER SIZE sets one".to_owned(),
-        (Some(folder), []) => format!("{folder} may hold as much as there is room for"),
+        (None, []) => "no quotas are set: add one with `kepler quota FOLDER SIZE`".to_owned(),
+        (Some(folder), []) => format!("{folder} has no quota"),
         (_, quotas) => table(["USED", "OF", "", "FOLDER"], quotas.iter().map(row)),
     })
 }

@@ -46,7 +46,7 @@ pub async fn copy(client: &Client, output: &Output, copy: Copy, of: Of) -> Resul
         return folder(client, output, &copy, true).await;
     }
     if copy.from.ends_with('/') {
-        return Err(usage(&"it is a folder: add -r to copy what is in it").into());
+        return Err(usage(&"it is a folder: add -r to copy its contents").into());
     }
     let (name, cid) = match of.cid {
         true => (None, Some(copy.from.parse().map_err(|e| usage(&e))?)),
@@ -54,7 +54,7 @@ pub async fn copy(client: &Client, output: &Output, copy: Copy, of: Of) -> Resul
     };
     let copy = into_existing_folder(client, &copy).await?;
     if cid.is_some() && copy.to.ends_with('/') {
-        return Err(usage(&"what has no name needs one: name the file").into());
+        return Err(usage(&"the source has no name: give the target a file name").into());
     }
     let request = CopyRequest {
         from: name,
@@ -145,10 +145,10 @@ async fn folder(client: &Client, output: &Output, copy: &Copy, copies: bool) -> 
     let (from, to): (Name, Name) = (as_folder(&copy.from)?, as_folder(&target(copy))?);
     let confirm = Confirm::new(copy.replace, output.is_json());
     if confirm.policy() != Policy::Replace && is_there(client, &to).await? {
-        let what = format!("files in {to} by those in {from}");
+        let what = format!("files in {to} with those in {from}");
         if !confirm.replace(&what, &ProgressBar::hidden()).await? {
             return match copy.replace.no_clobber {
-                true => Err(Failure::Exists(format!("there is a folder {to} already")).into()),
+                true => Err(Failure::Exists(format!("folder {to} already exists")).into()),
                 false => Ok(()),
             };
         }

@@ -31,7 +31,7 @@ pub async fn run(client: &Client, output: &Output, all: bool) -> Result<()> {
     told.await?;
     bar.finish_and_clear();
     let Some(total) = total else {
-        return Err(client.silent("the verification was not finished; run it again").into());
+        return Err(client.silent("verification did not finish; run it again").into());
     };
     match code(&total) {
         0 => Ok(()),
@@ -55,12 +55,12 @@ fn text(line: &Value) -> String {
         Ok(VerifyLine::UnderReplicated { cid, intact, wanted, lacking }) => {
             let lacking = list(&lacking);
             format!(
-                "too few: chunk {cid} has {} of {wanted}; it lacks one on {lacking}",
+                "too few replicas: chunk {cid} has {} of {wanted}; missing on {lacking}",
                 count(intact, "copy")
             )
         }
         Ok(VerifyLine::Missing { cid }) => {
-            format!("missing: chunk {cid} has no intact copy on any node that answers")
+            format!("missing: chunk {cid} has no intact replica on any reachable node")
         }
         Ok(VerifyLine::Damaged { name, version, cid }) => {
             format!("damaged: file {name} (version {version}) lacks chunk {cid}")
@@ -74,7 +74,7 @@ fn text(line: &Value) -> String {
 fn summary(total: &VerifyTotal) -> String {
     let mut text = format!(
         "{}: {} of {} hashed ({}) on {}",
-        if total.ok { "all is well" } else { "not all is well" },
+        if total.ok { "no problems found" } else { "problems found" },
         count(total.copies, "copy"),
         count(total.chunks, "chunk"),
         size(total.bytes),
@@ -89,8 +89,8 @@ fn summary(total: &VerifyTotal) -> String {
         (total.single_copy, "with a single copy"),
         (total.missing, "missing"),
         (total.damaged, "files damaged"),
-        (total.silent, "nodes without an answer"),
-        (total.surplus, "copies more than needed"),
+        (total.silent, "unreachable nodes"),
+        (total.surplus, "surplus copies"),
     ] {
         if number > 0 {
             text.push_str(&format!("; {number} {what}"));
@@ -128,7 +128,7 @@ mod tests {
             ..VerifyTotal::default()
         };
         let line = serde_json::to_value(VerifyLine::Total(total)).expect("JSON");
-        assert_eq!(text(&line), "not all is well: 3 copies of 1 chunk hashed (0 B) on a; 1 bad copies");
+        assert_eq!(text(&line), "problems found: 3 copies of 1 chunk hashed (0 B) on a; 1 bad copies");
         let silent = VerifyLine::Silent { node: "b".parse().expect("an id"), problem: "so".to_owned() };
         assert_eq!(text(&serde_json::to_value(silent).expect("JSON")), "no answer: b: so");
     }

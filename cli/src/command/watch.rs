@@ -24,7 +24,7 @@ pub async fn run(client: Client, output: &Output, folder: &str) -> Result<()> {
     let watching = || {
         let line = json!({ "type": "watching", "folder": prefix, "node": client.nodes.address() });
         output.stream(&line, |_| {
-            format!("watching /{prefix} at {}; changes before now are not shown", client.nodes.address())
+            format!("watching /{prefix} at {}; earlier changes are not shown", client.nodes.address())
         })
     };
     let each = |event: Value| match event["type"].as_str() {

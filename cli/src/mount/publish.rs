@@ -130,7 +130,7 @@ impl Drive {
     }
 
     fn name(&self, path: &str) -> Result<Name> {
-        self.store.name(path).map_err(|_| anyhow!("{path:?} cannot be a name"))
+        self.store.name(path).map_err(|_| anyhow!("{path:?} is not a valid name"))
     }
 
     /// Makes a file a conflict copy, because another client has written its name. Returns whether the copy is whole.

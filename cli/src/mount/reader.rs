@@ -160,11 +160,7 @@ impl Reader {
                 continue;
             }
             let whole = self.get(file, key, Some(place.clone())).await?;
-            ensure!(
-                whole.bytes().len() as u64 == size,
-                "a chunk of {} has another size than it should",
-                file.name
-            );
+            ensure!(whole.bytes().len() as u64 == size, "a chunk of {} has an unexpected size", file.name);
             pieces.push(
                 whole
                     .bytes()

@@ -29,7 +29,7 @@ pub fn folder_of(states: &Path, at: &Path) -> PathBuf {
 pub fn make_private(folder: &Path) -> Result<()> {
     make_folder(folder)?;
     fs::set_permissions(folder, fs::Permissions::from_mode(0o700))
-        .with_context(|| format!("close {} to others", folder.display()))
+        .with_context(|| format!("restrict the permissions of {}", folder.display()))
 }
 
 /// Keeps other processes out of a folder until what is returned is dropped.
@@ -42,7 +42,7 @@ pub async fn lock(folder: &Path) -> Result<File> {
     while file.try_lock().is_err() {
         ensure!(
             begun.elapsed() < PATIENCE,
-            "the mount that was here before is still in use: end the programs that have files of it open"
+            "the previous mount here is still in use: close the programs that have its files open"
         );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
@@ -88,7 +88,7 @@ pub fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
         read => {
             let json = read.with_context(|| format!("read {}", path.display()))?;
             serde_json::from_slice(&json)
-                .with_context(|| format!("{} is damaged: move it away", path.display()))
+                .with_context(|| format!("{} is damaged: move it out of the way", path.display()))
         }
     }
 }

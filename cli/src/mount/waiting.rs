@@ -124,7 +124,10 @@ impl Drive {
         });
         let problem = match record.map(|record| spool.keep(&record)) {
             Some(Err(error)) => {
-                format!("{problem}; it is LOST when the mount ends, as this disk did not keep it: {error}")
+                format!(
+                    "{problem}; it will be LOST at unmount, because the local disk could not save it: \
+                 {error}"
+                )
             }
             _ => problem.to_owned(),
         };

@@ -119,7 +119,7 @@ pub async fn store_pipe(
     let (mut number, mut bytes, mut sent) = (0, first, BTreeMap::new());
     while !bytes.is_empty() {
         number += 1;
-        anyhow::ensure!(number <= MAX_PARTS, "the pipe brings more than {MAX_PARTS} parts of {PART} bytes");
+        anyhow::ensure!(number <= MAX_PARTS, "the input exceeds {MAX_PARTS} parts of {PART} bytes");
         let length = bytes.len() as u64;
         let open = async || Ok(Cursor::new(bytes.clone()));
         sent.insert(number, send(client, upload, &begun.id, number, length, open, bar).await?);

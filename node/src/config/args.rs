@@ -34,7 +34,7 @@ pub struct NodeArgs {
     #[arg(long, env = "NODE_ID", hide_env_values = true)]
     pub node_id: Option<String>,
 
-    /// Where everything is kept; a second process on it is refused [default: kepler-data/NODE_ID].
+    /// Data directory, used by one process at a time [default: kepler-data/NODE_ID].
     #[arg(long, env = "DATA_DIR", hide_env_values = true)]
     pub data_dir: Option<String>,
 
@@ -47,7 +47,8 @@ pub struct NodeArgs {
     #[arg(long, env = "ZONE", hide_env_values = true)]
     pub zone: Option<String>,
 
-    /// Bytes this node offers, such as 500GB or 2TiB: decides its share, and it takes no more [default: size of the disk].
+    /// Storage that this node offers, such as 500GB or 2TiB; sets its share of the data and its limit
+    /// [default: size of the disk].
     #[arg(long, env = "CAPACITY", hide_env_values = true)]
     pub capacity: Option<String>,
 }
@@ -59,8 +60,8 @@ pub struct NetworkArgs {
     #[arg(long, env = "HTTP_PORT", hide_env_values = true, default_value = "3000")]
     pub http_port: String,
 
-    /// TCP port on which everything is S3, also what is not signed: public files, and pages of others as buckets allow
-    /// them [default: none; HTTP_PORT takes what is signed].
+    /// TCP port that serves only S3, including unsigned requests for public files and CORS [default: none;
+    /// HTTP_PORT serves signed S3 requests].
     #[arg(long, env = "S3_PORT", hide_env_values = true)]
     pub s3_port: Option<String>,
 
@@ -73,20 +74,21 @@ pub struct NetworkArgs {
     #[arg(long, env = "GOSSIP_PORT", hide_env_values = true, default_value = "4000")]
     pub gossip_port: String,
 
-    /// TCP port for chunks and versions between members; 0 picks a free one.
+    /// TCP port for data transfer between members; 0 picks a free one.
     #[arg(long, env = "TRANSFER_PORT", hide_env_values = true, default_value = "5000")]
     pub transfer_port: String,
 
-    /// Members to join through, as host:gossip_port, comma separated; none founds a cluster.
+    /// Members to join through, as comma-separated host:gossip_port; without seeds the node founds a new
+    /// cluster.
     #[arg(long, env = "SEEDS", hide_env_values = true)]
     pub seeds: Option<String>,
 
-    /// IP address that all three ports listen on; off loopback a cluster key is required, and an API
-    /// token unless ANONYMOUS is read.
+    /// IP address that all ports listen on. Any address but loopback requires a cluster key, and an API token
+    /// unless ANONYMOUS is read.
     #[arg(long, env = "BIND_ADDR", hide_env_values = true, default_value = "127.0.0.1")]
     pub bind_addr: String,
 
-    /// IP address or host name that others reach this node by [default: derived from BIND_ADDR].
+    /// IP address or host name at which other nodes reach this one [default: derived from BIND_ADDR].
     #[arg(long, env = "ADVERTISE_ADDR", hide_env_values = true)]
     pub advertise_addr: Option<String>,
 
@@ -104,7 +106,7 @@ pub struct NetworkArgs {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Storage")]
 pub struct StorageArgs {
-    /// Copies of each chunk and name; a constant of the cluster, set by its founder.
+    /// Replicas of each chunk and name; fixed when the cluster is founded.
     #[arg(long, env = "REPLICATION_FACTOR", hide_env_values = true, default_value = "3")]
     pub replication_factor: String,
 
@@ -112,11 +114,11 @@ pub struct StorageArgs {
     #[arg(long, env = "CHUNK_SIZE_MB", hide_env_values = true, default_value = "4")]
     pub chunk_size_mb: String,
 
-    /// Cap of all background traffic, in MB/s.
+    /// Bandwidth limit for repair and rebalancing, in MB/s.
     #[arg(long, env = "REBALANCE_BANDWIDTH_MBPS", hide_env_values = true, default_value = "50")]
     pub rebalance_bandwidth_mbps: String,
 
-    /// MiB of the disk kept free; writes that would go below are refused.
+    /// Disk space to keep free, in MiB; writes that would use it are refused.
     #[arg(long, env = "MIN_FREE_MB", hide_env_values = true, default_value = "1024")]
     pub min_free_mb: String,
 }
@@ -142,16 +144,16 @@ pub struct SecurityArgs {
     #[arg(long, env = "API_TOKEN_FILE", hide_env_values = true)]
     pub api_token_file: Option<String>,
 
-    /// File of the certificate by which the HTTP port speaks https, in PEM, with the chain to its authority. Read
-    /// again when it changes, as all files of secrets are.
+    /// PEM file with the https certificate and its chain. It is reloaded when it changes, like all secret
+    /// files.
     #[arg(long, env = "TLS_CERT_FILE", hide_env_values = true)]
     pub tls_cert_file: Option<String>,
 
-    /// File of its private key in PEM, mode 0600.
+    /// PEM file with the certificate's private key, mode 0600.
     #[arg(long, env = "TLS_KEY_FILE", hide_env_values = true)]
     pub tls_key_file: Option<String>,
 
-    /// What clients without a token may do: none, or read.
+    /// Permission of clients without a token: none or read.
     #[arg(long, env = "ANONYMOUS", hide_env_values = true, default_value = "none")]
     pub anonymous: String,
 }
@@ -163,11 +165,11 @@ pub struct TimingArgs {
     #[arg(long, env = "SWIM_PERIOD_MS", hide_env_values = true, default_value = "500")]
     pub swim_period_ms: String,
 
-    /// Milliseconds a write waits for stragglers once a majority has it.
+    /// Milliseconds that a write waits for the remaining replicas after a majority has it.
     #[arg(long, env = "ACK_GRACE_MS", hide_env_values = true, default_value = "500")]
     pub ack_grace_ms: String,
 
-    /// Seconds after a death before its chunks are copied again.
+    /// Seconds after a member dies before its chunks are re-replicated.
     #[arg(long, env = "REPAIR_DELAY_SECS", hide_env_values = true, default_value = "30")]
     pub repair_delay_secs: String,
 
@@ -175,19 +177,19 @@ pub struct TimingArgs {
     #[arg(long, env = "HANDOFF_GRACE_SECS", hide_env_values = true, default_value = "600")]
     pub handoff_grace_secs: String,
 
-    /// Seconds a chunk that nothing refers to is kept.
+    /// Seconds before an unreferenced chunk is garbage collected.
     #[arg(long, env = "GC_GRACE_SECS", hide_env_values = true, default_value = "3600")]
     pub gc_grace_secs: String,
 
-    /// Seconds after which a dead member leaves the roster.
+    /// Seconds after which a dead member is removed from the roster.
     #[arg(long, env = "FORGET_AFTER_SECS", hide_env_values = true, default_value = "3600")]
     pub forget_after_secs: String,
 
-    /// Seconds in which everything on disk is hashed once.
+    /// Seconds for one full checksum scan of the disk.
     #[arg(long, env = "SCRUB_INTERVAL_SECS", hide_env_values = true, default_value = "604800")]
     pub scrub_interval_secs: String,
 
-    /// Seconds between offers of all chunks to their owners.
+    /// Seconds between anti-entropy rounds, which compare chunks with their other owners.
     #[arg(long, env = "INVENTORY_INTERVAL_SECS", hide_env_values = true, default_value = "600")]
     pub inventory_interval_secs: String,
 }
@@ -195,12 +197,11 @@ pub struct TimingArgs {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Logs")]
 pub struct LogArgs {
-    /// How log lines look: text, or json.
+    /// Log format: text or json.
     #[arg(long, env = "LOG_FORMAT", hide_env_values = true, default_value = "text")]
     pub log_format: String,
 
-    /// What is logged: a level (error, warn, info, debug, trace) or a filter such as
-    /// info,kepler_node::gateway=debug.
+    /// Log level (error, warn, info, debug, trace) or a filter such as info,kepler_node::gateway=debug.
     #[arg(long, env = "LOG_LEVEL", hide_env_values = true, default_value = "info")]
     pub log_level: String,
 }

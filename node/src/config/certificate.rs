@@ -28,17 +28,15 @@ impl Certificate {
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
         let chain = chain.map_err(|error| in_chain(format!("is not PEM: {error}")))?;
         let Some(own) = chain.first() else {
-            return Err(in_chain(
-                "holds no certificate: it begins with -----BEGIN CERTIFICATE-----".to_owned(),
-            ));
+            return Err(in_chain("contains no certificate: expected -----BEGIN CERTIFICATE-----".to_owned()));
         };
         ParsedCertificate::try_from(own).map_err(|error| in_chain(format!("cannot be used: {error}")))?;
         let text = parse::secret_file(key_file).map_err(in_key)?;
         let key = PrivateKeyDer::from_pem_slice(text.as_bytes())
-            .map_err(|_| in_key("holds no private key in PEM without a password".to_owned()))?;
+            .map_err(|_| in_key("contains no unencrypted PEM private key".to_owned()))?;
         CertifiedKey::from_der(chain, key, &aws_lc_rs::default_provider())
             .map(|pair| Self(Arc::new(pair)))
-            .map_err(|error| in_key(format!("does not belong to TLS_CERT_FILE, or cannot be used: {error}")))
+            .map_err(|error| in_key(format!("does not match TLS_CERT_FILE, or cannot be used: {error}")))
     }
 
     /// For the code that speaks TLS.

@@ -102,7 +102,7 @@ fn read_file(path: &str, is_secret: bool) -> Result<String, String> {
         .custom_flags(libc::O_NONBLOCK)
         .open(Path::new(path))
         .map_err(|e| format!("open {shown}: {e}"))?;
-    let metadata = file.metadata().map_err(|e| format!("look at {shown}: {e}"))?;
+    let metadata = file.metadata().map_err(|e| format!("read metadata of {shown}: {e}"))?;
     if !metadata.is_file() {
         return Err(format!("{shown} is not a regular file"));
     }

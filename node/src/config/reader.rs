@@ -147,13 +147,13 @@ impl Reader {
         let gossip_port = self.number("GOSSIP_PORT", &args.gossip_port, 0..=65_535) as u16;
         let transfer_port = self.number("TRANSFER_PORT", &args.transfer_port, 0..=65_535) as u16;
         if transfer_port == http_port && http_port != 0 {
-            self.fault("TRANSFER_PORT", format!("is {transfer_port}, like HTTP_PORT: both are TCP"));
+            self.fault("TRANSFER_PORT", format!("is {transfer_port}, the same TCP port as HTTP_PORT"));
         }
         let s3_port = self.read("S3_PORT", args.s3_port.as_deref(), |text| {
             let port = parse::number(text, 0..=65_535)? as u16;
             let is_taken = port != 0 && [http_port, transfer_port].contains(&port);
             if is_taken {
-                Err("is like HTTP_PORT or TRANSFER_PORT: all are TCP".to_owned())
+                Err("is the same TCP port as HTTP_PORT or TRANSFER_PORT".to_owned())
             } else {
                 Ok(port)
             }
@@ -190,7 +190,7 @@ impl Reader {
         let advertise =
             self.read("ADVERTISE_ADDR", args.advertise_addr.as_deref(), |text| match text.parse::<Host>() {
                 Ok(Host::Ip(ip)) if ip.is_unspecified() || ip.is_multicast() => {
-                    Err(format!("{} is not an address that others can reach", parse::quoted(text)))
+                    Err(format!("{} is not an address that other nodes can reach", parse::quoted(text)))
                 }
                 Ok(host) => Ok(host),
                 Err(_) => Err(format!("{} is not an IP address or host name", parse::quoted(text))),
@@ -251,7 +251,7 @@ impl Reader {
                 let keys = keys.iter().copied().map(ClusterKey::parse).collect::<Result<Vec<_>, _>>()?;
                 if keys.len() > MAX_KEYS {
                     return Err(format!(
-                        "there are more than {MAX_KEYS} keys: leave out those that no node uses any more"
+                        "there are more than {MAX_KEYS} keys: remove those that no node uses any more"
                     ));
                 }
                 Ok(keys)
@@ -287,13 +287,19 @@ impl Reader {
             if no_key {
                 self.fault(
                     "CLUSTER_KEY",
-                    format!("is required with BIND_ADDR={bind}, which others can reach: make one with `kepler key generate`"),
+                    format!(
+                        "is required with BIND_ADDR={bind}, which other machines can reach: create one \
+                     with `kepler key generate`"
+                    ),
                 );
             }
             if no_token && anonymous != Anonymous::Read {
                 self.fault(
                     "API_TOKEN",
-                    format!("is required with BIND_ADDR={bind}, which others can reach; or ANONYMOUS=read for reads alone"),
+                    format!(
+                        "is required with BIND_ADDR={bind}, which other machines can reach; or set \
+                     ANONYMOUS=read for read-only access"
+                    ),
                 );
             }
         }
@@ -392,7 +398,7 @@ impl Reader {
         }
         let (blamed, text) = match (text, path) {
             (Some(_), Some(_)) => {
-                (variable, Err(format!("is set and so is {file_variable}: keep one of them")))
+                (variable, Err(format!("is set together with {file_variable}: keep only one of them")))
             }
             (Some(text), None) => (variable, Ok(text.to_owned())),
             (None, Some(path)) => (file_variable, parse::secret_file(path)),

@@ -22,9 +22,9 @@ impl ClusterKey {
     pub fn parse(text: &str) -> Result<Self, String> {
         let mut key = [0; 32];
         hex::decode_to_slice(text, &mut key)
-            .map_err(|_| "a key is not 64 hex digits: make one with `kepler key generate`".to_owned())?;
+            .map_err(|_| "a key must be 64 hex digits: create one with `kepler key generate`".to_owned())?;
         if key == [0; 32] {
-            return Err("a key is all zeros: make one with `kepler key generate`".to_owned());
+            return Err("a key must not be all zeros: create one with `kepler key generate`".to_owned());
         }
         Ok(Self(key))
     }
@@ -63,7 +63,7 @@ impl ApiTokens {
         let (mut digests, mut first) = (Vec::new(), None);
         for token in tokens {
             if !(16..=256).contains(&token.len()) || !token.bytes().all(|b| b.is_ascii_graphic()) {
-                return Err("a token is not 16 to 256 visible ASCII characters".to_owned());
+                return Err("a token must be 16 to 256 visible ASCII characters".to_owned());
             }
             digests.push(sha256(token.as_bytes()));
             first.get_or_insert_with(|| token.to_owned());

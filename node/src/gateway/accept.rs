@@ -98,7 +98,7 @@ pub async fn run(listener: TcpListener, shared: &Arc<Shared>) {
     drop(listener);
     connections.close();
     if timeout(limits.drain, connections.wait()).await.is_err() {
-        warn!(connections = connections.len(), "cutting off connections that did not finish in time");
+        warn!(connections = connections.len(), "closing connections that did not finish before shutdown");
         cut_off.cancel();
         connections.wait().await;
     }
@@ -230,7 +230,7 @@ fn refuse(socket: Socket) {
     let failure = Failure::new(
         StatusCode::SERVICE_UNAVAILABLE,
         "overloaded",
-        "this node has as many connections as it takes: try again or ask another node",
+        "this node has reached its connection limit: retry, or use another node",
     );
     let answer = plain_answer(&failure);
     // The socket does not block, and its empty buffer takes a few hundred bytes.
@@ -273,7 +273,7 @@ impl Wire {
         let deadline = Instant::now() + self.write_idle;
         let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep_until(deadline)));
         ready!(stalled.as_mut().poll(cx));
-        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the client took nothing for too long")))
+        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the client stopped reading")))
     }
 
     /// Recognises a bare answer of hyper's to a head it cannot parse.
@@ -282,10 +282,11 @@ impl Wire {
             return false;
         }
         let failure = if bytes.starts_with(b"HTTP/1.1 400 ") {
-            Failure::bad_parameter("this is no HTTP/1.1 request")
+            Failure::bad_parameter("this is not a valid HTTP/1.1 request")
         } else if bytes.starts_with(b"HTTP/1.1 431 ") {
             let status = StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE;
-            let detail = format!("the head is too large: send at most {MAX_HEADERS} short headers");
+            let detail =
+                format!("the request headers are too large: send at most {MAX_HEADERS} short headers");
             Failure::new(status, "headers-too-large", detail)
         } else if bytes.starts_with(b"HTTP/1.1 414 ") {
             let status = StatusCode::URI_TOO_LONG;

@@ -280,7 +280,8 @@ fn check_sender(head: &Parts, route: Option<Route>) -> Result<(), Failure> {
         return Err(Failure::new(
             StatusCode::FORBIDDEN,
             "client-header-missing",
-            "without a token this call needs a Kepler-Client header of any value, which no foreign page can send",
+            "without a token this call needs a Kepler-Client header with any value, to prevent \
+             cross-site requests",
         ));
     }
     Ok(())
@@ -295,7 +296,7 @@ fn presented_ticket(head: &Parts) -> Option<(String, Name, Option<Dot>)> {
 }
 
 fn expired() -> Failure {
-    unauthorized("this address has expired, or is not of this file: ask for another one with POST /v1/links")
+    unauthorized("this link has expired or is for another file: request a new one with POST /v1/links")
 }
 
 /// 401 for who proves nothing.

@@ -49,7 +49,7 @@ pub(super) async fn asset(call: Call) -> Result<Response, Failure> {
     match find(&path) {
         Some(asset) => Ok(serve(asset, &call.headers)),
         None => {
-            Err(Failure::not_found("there is no such file: the page may be of another version, load it anew"))
+            Err(Failure::not_found("no such UI file: the page may be from another version, so reload it"))
         }
     }
 }

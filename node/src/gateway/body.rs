@@ -79,7 +79,7 @@ impl Upload {
         match timeout(deadline, read).await {
             Ok(Ok(())) => Ok(whole),
             Ok(Err(error)) => Err(error.into()),
-            Err(_) => Err(Failure::timeout(format!("the body did not come within {deadline:?}"))),
+            Err(_) => Err(Failure::timeout(format!("the request body did not arrive within {deadline:?}"))),
         }
     }
 
@@ -109,7 +109,7 @@ impl Upload {
             // The HTTP library closes the stream without an error when it drops the connection.
             Ok(None) => match self.announced {
                 Some(announced) if announced != self.received => Err(BodyError::Broken(format!(
-                    "{} of the {announced} announced bytes came",
+                    "received {} of the {announced} announced bytes",
                     self.received
                 ))),
                 _ if self.gone.is_cancelled() => {
@@ -166,7 +166,7 @@ pub fn in_pieces(bytes: impl Stream<Item = Result<Bytes, BodyError>> + Send + 's
 pub fn download(bytes: ByteStream) -> impl Stream<Item = anyhow::Result<Bytes>> + Send + Sync {
     bytes.map_err(|error| {
         let error = anyhow::Error::new(error);
-        tracing::warn!(error = format!("{error:#}"), "a download broke off");
+        tracing::warn!(error = format!("{error:#}"), "a download was interrupted");
         error
     })
 }

@@ -42,12 +42,12 @@ pub(super) async fn ipfs(call: Call) -> Result<Response, Failure> {
             return Err(Failure::new(
                 StatusCode::NOT_ACCEPTABLE,
                 "not-acceptable",
-                format!("this gateway serves raw blocks alone: add ?format=raw or Accept: {RAW}"),
+                format!("this gateway serves only raw blocks: add ?format=raw or Accept: {RAW}"),
             ));
         }
         (None, Accepted::Anything) => {
             return Err(Failure::bad_parameter(format!(
-                "this is a trustless gateway, which serves raw blocks alone: add ?format=raw or Accept: {RAW}"
+                "this trustless gateway serves only raw blocks: add ?format=raw or Accept: {RAW}"
             )));
         }
     }
@@ -66,7 +66,9 @@ pub(super) async fn ipfs(call: Call) -> Result<Response, Failure> {
 
 fn parse(text: &str) -> Result<ChunkId, Failure> {
     if text.contains('/') {
-        return Err(Failure::bad_parameter("a block has no paths below it: end the path with its CID"));
+        return Err(Failure::bad_parameter(
+            "paths below a block are not supported: end the path with its CID",
+        ));
     }
     text.parse()
         .map_err(|error: kepler_protocol::chunk::InvalidChunkId| Failure::bad_parameter(error.to_string()))

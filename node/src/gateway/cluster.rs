@@ -153,7 +153,7 @@ pub(super) async fn forget(call: Call) -> Result<Response, Failure> {
         nodes.collect::<Result<_, _>>().map_err(|error| Failure::bad_parameter(error.to_string()))?;
     if nodes.len() > 1 && !lost {
         return Err(Failure::bad_parameter(
-            "several members are forgotten at once only with lost=1; without it, one after another",
+            "forgetting several members at once requires lost=1; otherwise forget them one at a time",
         ));
     }
     if nodes.len() > MOST_FORGOTTEN {
@@ -176,7 +176,7 @@ fn accepted(accepted: &api::Accepted) -> Result<Response, Failure> {
 pub(super) async fn events(call: Call) -> Result<Response, Failure> {
     call.query(&[])?;
     let shared = Arc::clone(&call.shared);
-    let slot = |slots| slot(slots, "this node has as many followers of its events as it takes");
+    let slot = |slots| slot(slots, "this node has reached its limit of event subscribers");
     // Strangers leave room for whoever has a token, which was checked if it was sent.
     let known = !shared.config.access.has_tokens() || call.headers.contains_key(header::AUTHORIZATION);
     let anonymous = if known { None } else { Some(slot(&shared.anonymous_followers)?) };

@@ -187,7 +187,7 @@ impl Trouble {
         match error {
             ReadError::NotFound(_) => FsError::NotFound,
             error => {
-                tracing::debug!(%error, "the drive could not read");
+                tracing::debug!(%error, "a WebDAV read failed");
                 self.note(StatusCode::SERVICE_UNAVAILABLE);
                 FsError::GeneralFailure
             }
@@ -211,7 +211,7 @@ impl Trouble {
             | WriteError::OverQuota(_) => FsError::InsufficientStorage,
             WriteError::Read(error) => self.unread(error),
             error => {
-                tracing::debug!(%error, "the drive could not write");
+                tracing::debug!(%error, "a WebDAV write failed");
                 self.note(StatusCode::SERVICE_UNAVAILABLE);
                 FsError::GeneralFailure
             }

@@ -97,7 +97,7 @@ impl Failure {
 
     /// 405: the route knows other methods only.
     pub fn method_not_allowed(allow: &str) -> Self {
-        Self::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed", format!("this path takes {allow}"))
+        Self::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed", format!("this path allows {allow}"))
             .with_header(header::ALLOW, allow)
     }
 
@@ -110,7 +110,7 @@ impl Failure {
     pub fn precondition_failed(head: Option<&str>) -> Self {
         let failed = |detail| Self::new(StatusCode::PRECONDITION_FAILED, "precondition-failed", detail);
         let Some(version) = head else {
-            let detail = "the file is not what the request's precondition says: read it again, then retry";
+            let detail = "precondition failed: read the file again, then retry";
             return failed(detail.to_owned());
         };
         failed(format!("the file is now version {version}: read it, then send its ETag in If-Match"))
@@ -119,7 +119,7 @@ impl Failure {
 
     /// 416: no byte of the file is asked for.
     pub fn range_not_satisfiable(size: u64) -> Self {
-        let detail = format!("the range is not within the {size} bytes there are: ask for bytes=FIRST-LAST");
+        let detail = format!("the range is outside the file's {size} bytes: request bytes=FIRST-LAST");
         Self::new(StatusCode::RANGE_NOT_SATISFIABLE, "range-not-satisfiable", detail)
             .with_header(header::CONTENT_RANGE, &format!("bytes */{size}"))
     }
@@ -136,13 +136,13 @@ impl Failure {
 
     /// 503: this node cannot answer yet.
     pub fn not_ready(why: &str) -> Self {
-        let detail = format!("this node is not ready: {why}; try again soon or ask another node");
+        let detail = format!("this node is not ready: {why}; retry shortly or use another node");
         Self::unavailable("not-ready", detail, RETRY_SOON)
     }
 
     /// 503: this node is going away.
     pub fn stopping() -> Self {
-        Self::unavailable("stopping", "this node is stopping: ask another node", RETRY_LATER)
+        Self::unavailable("stopping", "this node is shutting down: use another node", RETRY_LATER)
     }
 
     /// 503: too few replicas answered, with this `outcome`.
@@ -163,7 +163,7 @@ impl Failure {
     /// 507: a folder may hold no more.
     fn over_quota(quota: Option<Quota>) -> Self {
         let why = WriteError::OverQuota(quota.clone());
-        let detail = format!("{why}, so this does not fit: delete files there, or ask for a larger quota");
+        let detail = format!("{why}, so this write does not fit: delete files there, or raise the quota");
         let mut failure = Self::new(StatusCode::INSUFFICIENT_STORAGE, "quota-exceeded", detail);
         failure.problem.quota = quota;
         failure
@@ -172,7 +172,7 @@ impl Failure {
     /// 500: our fault; the cause is logged and not told.
     pub fn internal(cause: impl Into<anyhow::Error>) -> Self {
         error!(error = format!("{:#}", cause.into()), "a request failed");
-        let detail = "this node failed to do it; its log says why";
+        let detail = "internal error; see the node's log for the cause";
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", detail)
     }
 
@@ -228,8 +228,8 @@ impl From<WriteError> for Failure {
             WriteError::Unknown { version, answered, needed } => {
                 warn!(%version, answered, needed, "the outcome of a write is unknown");
                 let detail = format!(
-                    "{answered} of the {needed} needed replicas answered: version {version} may or may not \
-                     have been kept; look with a stat before you repeat the write"
+                    "{answered} of the {needed} needed replicas answered: version {version} may or \
+                     may not have been stored; check with stat before you retry"
                 );
                 Self::unavailable("unknown", detail, RETRY_LATER)
                     .counts(answered, needed)
@@ -246,13 +246,16 @@ impl From<WriteError> for Failure {
             | WriteError::Taken(_)
             | WriteError::MemberTooOld(_) => Self::new(StatusCode::CONFLICT, "conflict", error.to_string()),
             WriteError::TooManyConflicts(_) => {
-                let detail = format!("{error}; a plain overwrite or delete resolves all that it has seen");
+                let detail = format!(
+                    "{error}; an unconditional overwrite or delete resolves all versions that the node \
+                 knows"
+                );
                 Self::new(StatusCode::CONFLICT, "too-many-conflicts", detail)
             }
             WriteError::DiskFull { free, reserve } => {
-                warn!(free, reserve, "refused a write: the disk is at its reserve");
+                warn!(free, reserve, "refused a write: free disk space is down to the reserve");
                 let why = match (free, reserve) {
-                    (0, 0) => "it has no room for the database: 32 MiB have to be free again".to_owned(),
+                    (0, 0) => "the disk has no room for the database: free at least 32 MiB".to_owned(),
                     _ => format!("{free} bytes are free and {reserve} are kept in reserve"),
                 };
                 Self::disk_full(&why)
@@ -273,7 +276,7 @@ impl From<ReadError> for Failure {
             ReadError::NotReady(why) => Self::not_ready(&why),
             ReadError::NotFound(_) => Self::not_found(error.to_string()),
             ReadError::NoQuorum { answered, needed } => {
-                Self::no_quorum(answered, needed, "whether the file exists is not known")
+                Self::no_quorum(answered, needed, "it is unknown whether the file exists")
             }
             ReadError::ChunkUnavailable(_) | ReadError::FileUnavailable { .. } => {
                 warn!(%error, "a chunk is unavailable");
@@ -281,7 +284,7 @@ impl From<ReadError> for Failure {
                 Self::unavailable("chunk-unavailable", detail, RETRY_LATER)
             }
             ReadError::TooManyChunks { .. } => {
-                let detail = format!("{error}: a HEAD of the file says its size and CID");
+                let detail = format!("{error}: a HEAD request returns the file's size and CID");
                 Self::new(StatusCode::PAYLOAD_TOO_LARGE, "too-many-chunks", detail)
             }
             ReadError::NotAMember(_) => Self::bad_parameter(error.to_string()),
@@ -299,7 +302,7 @@ impl From<OperatorError> for Failure {
             OperatorError::NotAMember(_) => Self::not_found(format!("{error}: GET /v1/cluster lists them")),
             OperatorError::Conflict(why) => Self::new(StatusCode::CONFLICT, "conflict", why),
             OperatorError::Denied(_) => Self::forbidden(error.to_string()),
-            OperatorError::Busy => Self::too_many(format!("{error}: wait for it, or ask another node")),
+            OperatorError::Busy => Self::too_many(format!("{error}: wait for it, or use another node")),
             OperatorError::Stopping => Self::stopping(),
         }
     }
@@ -311,7 +314,7 @@ impl From<BodyError> for Failure {
         match error {
             BodyError::Revoked => Self::forbidden(format!("{error}; nothing was stored")),
             BodyError::Broken(_) | BodyError::Mismatch(_) => {
-                let detail = format!("{error}; nothing was stored: send it again");
+                let detail = format!("{error}; nothing was stored: retry the upload");
                 Self::new(StatusCode::BAD_REQUEST, "broken-upload", detail)
             }
             BodyError::Idle(_) | BodyError::Slow { .. } => {

@@ -286,13 +286,13 @@ pub(super) fn durability(text: Option<&str>) -> Result<api::Durability, Failure>
         Some("fast") => Ok(api::Durability::Fast),
         Some("quorum") => Ok(api::Durability::Quorum),
         Some("all") => Ok(api::Durability::All),
-        Some(_) => Err(Failure::bad_parameter("the durability is none of fast, quorum, all")),
+        Some(_) => Err(Failure::bad_parameter("durability must be fast, quorum or all")),
     }
 }
 
 /// One of the uploads that may run at once.
 pub(super) fn upload_slot(shared: &Shared) -> Result<OwnedSemaphorePermit, Failure> {
-    slot(&shared.uploads, "this node takes no more uploads at once: try again or ask another node")
+    slot(&shared.uploads, "this node has reached its limit of concurrent uploads: retry, or use another node")
 }
 
 /// A file is stored as it is sent and in one go.
@@ -308,7 +308,7 @@ fn refuse_partial(headers: &HeaderMap) -> Result<(), Failure> {
         return Err(Failure::new(
             StatusCode::UNSUPPORTED_MEDIA_TYPE,
             "unsupported-encoding",
-            "nothing is decompressed here: send the file without Content-Encoding",
+            "compressed request bodies are not supported: send the file without Content-Encoding",
         ));
     }
     Ok(())
@@ -333,12 +333,12 @@ pub(super) async fn precondition(
         Some(Tags::Any) if matches.is_none() && unmodified.is_none() => return Ok(Precondition::Absent),
         Some(Tags::List(_)) if matches.is_none() => {
             return Err(Failure::bad_parameter(
-                "a write takes If-None-Match: * (only if there is no file) or If-Match with an ETag",
+                "a write accepts If-None-Match: * (create only) or If-Match with an ETag",
             ));
         }
         Some(_) => {
             return Err(Failure::bad_parameter(
-                "If-None-Match excludes If-Match and If-Unmodified-Since: the one wants no file, the others want one",
+                "If-None-Match cannot be combined with If-Match or If-Unmodified-Since",
             ));
         }
     }

@@ -49,7 +49,7 @@ pub(super) fn folder(name: Name) -> Result<Name, Failure> {
     if name.is_folder() {
         Ok(name)
     } else {
-        Err(Failure::bad_name(format!("{name} is no folder: write {name}/")))
+        Err(Failure::bad_name(format!("{name} is not a folder name: write {name}/")))
     }
 }
 
@@ -72,7 +72,7 @@ pub(super) async fn uploads(mut call: Call) -> Result<Response, Failure> {
     }
     let new: NewUpload = call.json(MAX_JSON, r#"{"name": "a", "content_type": "text/plain"}"#).await?;
     if new.content_type.as_deref().is_some_and(|text| !is_media_type(text)) {
-        return Err(Failure::bad_parameter("the content_type is no media type"));
+        return Err(Failure::bad_parameter("content_type is not a valid media type"));
     }
     json(&call.services.begin_upload(new).await?)
 }
@@ -99,7 +99,7 @@ pub(super) async fn upload(mut call: Call) -> Result<Response, Failure> {
             let durability = durability(query.get("durability"))?;
             let CompleteRequest { parts } = call.json(MAX_JSON, r#"{"parts": 3}"#).await?;
             if !is_part(parts) {
-                return Err(Failure::bad_parameter("an upload has 1 to 10000 parts"));
+                return Err(Failure::bad_parameter("an upload must have 1 to 10000 parts"));
             }
             let name = services.parts(&id).await?.name;
             let precondition = precondition(&*call.services, &call.headers, &name).await?;
@@ -120,7 +120,7 @@ pub(super) async fn upload(mut call: Call) -> Result<Response, Failure> {
             // 1 is not also called 01.
             let number = parsed.filter(|parsed| parsed.to_string() == number);
             let number =
-                number.ok_or_else(|| Failure::bad_parameter("a part is a number from 1 to 10000"))?;
+                number.ok_or_else(|| Failure::bad_parameter("a part number must be from 1 to 10000"))?;
             call.query(&[])?;
             let slot = upload_slot(&call.shared)?;
             let piece = Piece::Bytes(call.body.into_body(Some(slot)));

@@ -85,7 +85,7 @@ fn framing(head: &Parts, config: &Config) -> Result<(), Failure> {
     // Such a target is for proxies; the router counts on a path.
     if head.uri.path_and_query().is_none() {
         return Err(Failure::bad_parameter(
-            "the request names no path: it begins like GET /healthz HTTP/1.1",
+            "the request has no path: expected a request line like GET /healthz HTTP/1.1",
         ));
     }
     let size: usize = head.headers.iter().map(|(name, value)| name.as_str().len() + value.len() + 4).sum();
@@ -99,16 +99,14 @@ fn framing(head: &Parts, config: &Config) -> Result<(), Failure> {
     }
     let encodings = head.headers.get_all(header::TRANSFER_ENCODING);
     if encodings.iter().any(|coding| !coding.as_bytes().eq_ignore_ascii_case(b"chunked")) {
-        return Err(Failure::bad_parameter(
-            "the only Transfer-Encoding is chunked: compressed bytes would be stored as they come",
-        ));
+        return Err(Failure::bad_parameter("only Transfer-Encoding: chunked is supported"));
     }
     let endless = head.version < Version::HTTP_11 && !head.headers.contains_key(header::CONTENT_LENGTH);
     if endless && matches!(head.method, Method::PUT | Method::PATCH) {
         return Err(Failure::new(
             StatusCode::LENGTH_REQUIRED,
             "length-required",
-            "in HTTP/1.0 only Content-Length says where a body ends: without it nothing would be stored",
+            "an HTTP/1.0 request with a body needs Content-Length",
         ));
     }
     Ok(())
@@ -126,7 +124,7 @@ fn has_bearer_token(headers: &HeaderMap) -> bool {
 
 /// The authority a request is for: of its target where that is absolute, else of its `Host`.
 fn host(head: &Parts) -> Result<Option<Authority>, Failure> {
-    let bad = || Failure::bad_parameter("the Host header is missing, given twice or malformed");
+    let bad = || Failure::bad_parameter("the Host header is missing, repeated or malformed");
     let mut values = head.headers.get_all(header::HOST).iter();
     let (first, second) = (values.next(), values.next());
     if second.is_some() {
@@ -204,7 +202,7 @@ fn browser(headers: &HeaderMap, route: Option<Route>) -> Result<(), Failure> {
         return Err(Failure::new(
             StatusCode::FORBIDDEN,
             "not-a-program",
-            "scripts, workers and styles come from /_app/ alone: what is stored is data",
+            "stored files cannot be loaded as scripts, workers or styles; those come only from /_app/",
         ));
     }
     Ok(())

@@ -32,9 +32,7 @@ pub(super) async fn keys(mut call: Call) -> Result<Response, Failure> {
     let example = r#"{"name": "phone", "grants": [{"right": "read", "on": "photos/"}]}"#;
     let new: NewKey = call.json(MAX_JSON, example).await?;
     if new.expires_in_secs.is_some_and(|secs| !(1..=LONGEST).contains(&secs)) {
-        return Err(Failure::bad_parameter(
-            "expires_in_secs is not a number from 1 to those of a hundred years",
-        ));
+        return Err(Failure::bad_parameter("expires_in_secs must be between 1 second and 100 years"));
     }
     json(&call.services.create_key(new).await?)
 }

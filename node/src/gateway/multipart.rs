@@ -68,7 +68,7 @@ pub(super) async fn post(call: Call) -> Result<Response, Failure> {
         stored.push(receipt);
     }
     if stored.is_empty() {
-        return Err(Failure::bad_parameter("the form has no parts: every part is a file"));
+        return Err(Failure::bad_parameter("the form has no parts: send each file as one part"));
     }
     json(&Uploaded { files: stored })
 }
@@ -124,7 +124,7 @@ fn held_back(
         let Some(piece) = upload.try_next().await? else { return Ok(None) };
         let held = unparsed.fetch_add(piece.len(), Ordering::Relaxed) + piece.len();
         if held > MAX_UNPARSED {
-            return Err(BodyError::Broken("a part's head is too large".to_owned()));
+            return Err(BodyError::Broken("a part's headers are too large".to_owned()));
         }
         Ok(Some((piece, (upload, unparsed))))
     })

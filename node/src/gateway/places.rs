@@ -30,7 +30,7 @@ pub fn places(
         return match (size, announced) {
             (None, _) => Ok(None),
             (Some(_), Some(0)) => Ok(Some(Vec::new())),
-            (Some(_), _) => Err(bad("with a size and no place the body has to be empty")),
+            (Some(_), _) => Err(bad("with size and without at, the body must be empty")),
         };
     };
     let announced =
@@ -41,21 +41,22 @@ pub fn places(
         Some(Place { offset: offset.parse().ok()?, length })
     };
     let places: Option<Vec<Place>> = at.split(',').map(read).collect();
-    let places = places.ok_or_else(|| bad("the parameter at is not OFFSET, or OFFSET:LENGTH with commas"))?;
+    let places = places
+        .ok_or_else(|| bad("the parameter at must be OFFSET, or a comma-separated list of OFFSET:LENGTH"))?;
     if places.len() > MOST_PLACES {
-        return Err(bad("the parameter at has more than 1,000 places"));
+        return Err(bad("the parameter at has more than 1,000 ranges"));
     }
     let (mut end, mut sum) = (0_u64, 0_u64);
     for Place { offset, length } in &places {
         let next = offset.checked_add(*length).filter(|_| *offset >= end);
-        end = next.ok_or_else(|| bad("the places in the parameter at are out of order"))?;
+        end = next.ok_or_else(|| bad("the ranges in the parameter at are out of order"))?;
         sum += length;
     }
     if sum != announced {
-        return Err(bad("the places in the parameter at are not as long together as the body"));
+        return Err(bad("the ranges in the parameter at do not add up to the body's length"));
     }
     if size.is_some_and(|size| size < end) {
-        return Err(bad("the file would end before what is written"));
+        return Err(bad("the write extends past the requested file size"));
     }
     Ok(Some(places))
 }

@@ -40,7 +40,7 @@ pub(super) async fn compose(mut call: Call) -> Result<Response, Failure> {
         return Err(Failure::bad_parameter(format!("a file has at most {} pieces", api::MAX_PIECES)));
     }
     if content_type.as_deref().is_some_and(|text| !headers::is_media_type(text)) {
-        return Err(Failure::bad_parameter("the content_type is no media type"));
+        return Err(Failure::bad_parameter("content_type is not a valid media type"));
     }
     let is_described = content_type.is_some() || !attributes.is_empty();
     let description = is_described.then_some(Description { content_type, attributes });
@@ -63,7 +63,7 @@ pub(super) async fn compose(mut call: Call) -> Result<Response, Failure> {
 pub(super) async fn rename(mut call: Call) -> Result<Response, Failure> {
     let (raw, to, durability) = copy_request(&mut call).await?;
     let (Source::Name(from, version), _) = raw.source()? else {
-        return Err(Failure::bad_parameter("a move takes no cid: copy does"));
+        return Err(Failure::bad_parameter("a move does not accept cid; use copy"));
     };
     if from == to {
         return Err(same_name());
@@ -93,7 +93,8 @@ struct RawCopy {
 impl RawCopy {
     /// What is copied, and what is said of it where the file does not say so itself.
     fn source(self) -> Result<(Source, Option<Description>), Failure> {
-        let both = "name what to copy by either from, with a version if not the head is meant, or cid, with a content_type and attributes";
+        let both = "give the source either as from, with an optional version, or as cid, with optional \
+         content_type and attributes";
         match (self.from, self.version, self.cid, self.content_type) {
             (Some(from), version, None, None) if self.attributes.is_empty() => {
                 let from = url::parse(&from).map_err(|f| f.explain("from"))?;
@@ -102,7 +103,7 @@ impl RawCopy {
             (None, None, Some(cid), content_type) => {
                 let root = cid.parse().map_err(|e| Failure::bad_parameter(format!("cid: {e}")))?;
                 if content_type.as_deref().is_some_and(|text| !headers::is_media_type(text)) {
-                    return Err(Failure::bad_parameter("the content_type is no media type"));
+                    return Err(Failure::bad_parameter("content_type is not a valid media type"));
                 }
                 let description = Description { content_type, attributes: self.attributes };
                 Ok((Source::Root(root), Some(description)))
@@ -117,7 +118,7 @@ async fn copy_request(call: &mut Call) -> Result<(RawCopy, Name, api::Durability
     let raw: RawCopy = call.json(MAX_JSON, r#"{"from": "a", "to": "b", "durability": "quorum"}"#).await?;
     let durability = match (query.get("durability"), raw.durability.as_deref()) {
         (Some(a), Some(b)) if a != b => {
-            return Err(Failure::bad_parameter("the durability of the query and of the body differ"));
+            return Err(Failure::bad_parameter("the query and the body specify different durability levels"));
         }
         (a, b) => durability(a.or(b))?,
     };

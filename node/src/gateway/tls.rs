@@ -40,10 +40,10 @@ impl ResolvesServerCert for Present {
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
     /// It began with plain HTTP, and nothing was read of that.
-    #[error("plain HTTP where https is spoken")]
+    #[error("plain HTTP request on an https port")]
     Plain(TcpStream),
     /// It broke off, was no TLS, or took too long.
-    #[error("shake hands by TLS")]
+    #[error("TLS handshake")]
     Failed(#[from] io::Error),
 }
 
@@ -74,7 +74,7 @@ impl Tls {
     /// # Errors
     /// It spoke no TLS within this time.
     pub async fn accept(&self, stream: TcpStream, within: Duration) -> Result<Socket, HandshakeError> {
-        let late = || io::Error::new(io::ErrorKind::TimedOut, "the client took too long");
+        let late = || io::Error::new(io::ErrorKind::TimedOut, "the client timed out");
         let shake = async {
             let mut first = [0];
             stream.peek(&mut first).await?;

@@ -30,9 +30,8 @@ pub const fn all_but(mut kept: &[u8]) -> AsciiSet {
 /// # Errors
 /// `bad-name`: what is wrong and what to write instead.
 pub fn decode(raw: &str) -> Result<Name, Failure> {
-    let text = percent_decode(raw).ok_or_else(|| {
-        Failure::bad_name("the name has a % that two hex digits do not follow, or is not UTF-8")
-    })?;
+    let text = percent_decode(raw)
+        .ok_or_else(|| Failure::bad_name("the name has invalid percent-encoding or is not UTF-8"))?;
     if text.matches('/').count() > raw.matches('/').count() {
         return Err(Failure::bad_name("the name has %2F: a slash separates segments, write it as /"));
     }
@@ -83,7 +82,7 @@ impl Query {
                 let shown: String = key.chars().take(40).collect();
                 let takes = if known.is_empty() { "no parameters".to_owned() } else { known.join(", ") };
                 return Err(Failure::bad_parameter(format!(
-                    "there is no parameter {shown:?}: this call takes {takes}"
+                    "unknown parameter {shown:?}: this call accepts {takes}"
                 )));
             }
             if pairs.iter().any(|(k, _)| *k == key) {
@@ -121,7 +120,7 @@ impl Query {
 }
 
 /// The form of a version.
-pub const VERSION: &str = "a version, as ETag gives it without the quotes";
+pub const VERSION: &str = "a version: an ETag without the quotes";
 
 /// The version that a body names.
 pub fn version_of(text: Option<String>) -> Result<Option<Dot>, Failure> {

@@ -167,7 +167,7 @@ impl Driver {
         if !sent && !self.events.is_closed() {
             self.dropped += 1;
             if self.dropped.is_power_of_two() {
-                warn!(dropped = self.dropped, "gossip events are not fetched fast enough");
+                warn!(dropped = self.dropped, "gossip events are not consumed fast enough");
             }
         }
         sent

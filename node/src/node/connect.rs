@@ -58,7 +58,7 @@ pub(super) fn connect(
     let meters = store.meters().clone();
     metrics.register(|registry| {
         registry.register("database_commits", "Transactions committed", meters.commits);
-        registry.register("disk_sync_duration_seconds", "Time to make bytes durable", meters.sync_seconds);
+        registry.register("disk_sync_duration_seconds", "Latency of fsync", meters.sync_seconds);
     });
 
     let throttle = Throttle::new(config.storage.background_bytes_per_second);
@@ -104,7 +104,7 @@ pub(super) fn connect(
             .with_context(|| format!("GOSSIP_PORT: listen on UDP {bind}"))?;
     let round_trips = gossip.round_trips();
     metrics.register(|registry| {
-        registry.register("gossip_round_trip_seconds", "Time from a probe to its answer", round_trips);
+        registry.register("gossip_round_trip_seconds", "Round-trip time of gossip probes", round_trips);
     });
 
     let (roster_source, roster_status) = watch::channel(RosterStatus::default());
@@ -128,15 +128,19 @@ pub(super) fn connect(
 /// The name is unknown, or there is no way to others.
 pub(super) async fn advertised(network: &NetworkConfig, seeds: &[SocketAddr]) -> Result<IpAddr> {
     if let Some(host) = &network.advertise {
-        return host.resolve().await.context("ADVERTISE_ADDR: look it up");
+        return host.resolve().await.context("ADVERTISE_ADDR: resolve the name");
     }
     let anywhere = ANYWHERE.iter().filter_map(|address| address.parse().ok());
     let mut ways = seeds.iter().copied().chain(anywhere).filter_map(|to| source(network.bind, to));
     // Nodes of other machines join as well: loopback is of no use to them.
     let found = ways.find(|ip| !ip.is_loopback()).with_context(|| {
-        format!("ADVERTISE_ADDR: is required with BIND_ADDR={}: this machine has no way to others that would tell at which address they reach it", network.bind)
+        format!(
+            "ADVERTISE_ADDR: is required with BIND_ADDR={}: this machine has no route from which to \
+         derive its address",
+            network.bind
+        )
     })?;
-    info!(address = %found, "others are told this address; ADVERTISE_ADDR sets another");
+    info!(address = %found, "advertising this address; set ADVERTISE_ADDR to change it");
     Ok(found)
 }
 

@@ -42,7 +42,7 @@ pub(super) async fn answer(
                 let service = service.clone();
                 tasks.spawn(async move {
                     let Ok(question) = minicbor::decode::<Question>(&call.body) else {
-                        debug!(peer = %call.from.node, "a question that is not known");
+                        debug!(peer = %call.from.node, "unknown peer request");
                         return;
                     };
                     if let Some(answer) = service.answer(question).await {
@@ -144,7 +144,7 @@ impl swarm::ChunkStore for PeerStore {
 
     async fn mark_recovered(&self, id: ChunkId) -> Result<(), Refusal> {
         self.store.mark_recovered(id).await.map_err(|error| {
-            warn!(chunk = %id, %error, "could not note that references may be lost");
+            warn!(chunk = %id, %error, "could not record that references may be lost");
             Refusal::Failed
         })
     }
@@ -157,7 +157,7 @@ impl swarm::ChunkStore for PeerStore {
                 // To say that there is none would say that it never was here; but it was, and is lost.
                 Ok(true) => Err(Refusal::Corrupt),
                 Err(error) => {
-                    warn!(chunk = %id, %error, "could not look whether a chunk was lost here");
+                    warn!(chunk = %id, %error, "could not check whether a chunk was lost here");
                     Err(Refusal::Failed)
                 }
             },
@@ -189,7 +189,7 @@ impl swarm::ChunkStore for PeerStore {
         match self.store.held(ids).await {
             Ok(held) => Ok(held.iter().map(Option::is_some).collect()),
             Err(error) => {
-                warn!(%error, "could not look chunks up for a peer");
+                warn!(%error, "could not look up chunks for a peer");
                 Err(Refusal::Failed)
             }
         }

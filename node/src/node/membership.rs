@@ -77,7 +77,7 @@ pub(super) async fn events(
                         swarm.call(to, swarm::Service::Gossip, payload.into(), PUSH_PULL_WITHIN).await;
                     match answer {
                         Ok(answer) => drop(gossip.push_pull_answer(&answer).await),
-                        Err(error) => debug!(peer = %to, %error, "no full exchange of membership"),
+                        Err(error) => debug!(peer = %to, %error, "full membership exchange failed"),
                     }
                 });
             }
@@ -138,7 +138,7 @@ impl Latest {
                 if let Some(peers) = peers
                     && let Err(error) = store.save_peers(peers).await
                 {
-                    warn!(%error, "could not remember the peers");
+                    warn!(%error, "could not save the peer table");
                 }
             }
         };

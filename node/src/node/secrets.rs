@@ -61,15 +61,15 @@ async fn reread(handles: &Handles, service: &Service, gateway: &gateway::Config)
     let read = tokio::task::spawn_blocking(Config::parse).await;
     let config = match read {
         Ok(Ok(config)) => config,
-        Ok(Err(faults)) => return warn!(%faults, "keys and tokens stay as they are"),
-        Err(error) => return warn!(%error, "keys and tokens stay as they are"),
+        Ok(Err(faults)) => return warn!(%faults, "keeping the current keys and tokens"),
+        Err(error) => return warn!(%error, "keeping the current keys and tokens"),
     };
     match replace(handles, service, gateway, &config.security).await {
         Ok(()) => {
             let (keys, tokens) = (config.security.cluster_keys.len(), config.security.api_tokens.len());
-            info!(keys, tokens, "read keys and tokens again");
+            info!(keys, tokens, "reloaded keys and tokens");
         }
-        Err(error) => warn!(error = format!("{error:#}"), "could not take over keys and tokens"),
+        Err(error) => warn!(error = format!("{error:#}"), "could not apply the new keys and tokens"),
     }
 }
 

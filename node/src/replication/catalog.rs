@@ -46,16 +46,16 @@ const MAX_BACKLOG: usize = 65_536;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
     /// Too much is under way; nothing was done.
-    #[error("too many operations are under way")]
+    #[error("too many operations are in progress")]
     Busy,
     /// The disk is too full for it; nothing was done.
     #[error("the disk is full")]
     Full,
     /// The catalog is gone, and the command was not taken: the node is stopping, or its database failed.
-    #[error("it is stopping")]
+    #[error("it is shutting down")]
     Stopped,
     /// The command was taken and the catalog is gone: whether it was done is unknown.
-    #[error("it stopped while the operation was under way")]
+    #[error("it stopped during the operation")]
     Lost,
     /// See [`CatalogHandle::halt`]; nothing was done.
     #[error(
@@ -198,7 +198,7 @@ impl CatalogHandle {
                 Err(_) => Err(None),
             }
         };
-        let late = || Err(Some(OperatorRefused::NotYet("its disk is full, or does not answer".into())));
+        let late = || Err(Some(OperatorRefused::NotYet("its disk is full or unresponsive".into())));
         let answered = tokio::time::timeout(COMMAND_WITHIN, asked).await.unwrap_or_else(|_| late());
         self.waiting.words.lock().remove(&id);
         answered?.map_err(Some)
@@ -207,12 +207,12 @@ impl CatalogHandle {
     /// Hands a peer's request to the catalog. One that cannot be taken is dropped: the peer is told so.
     pub fn inbound(&self, inbound: Inbound) {
         if self.is_busy() {
-            debug!(peer = %inbound.from.node, "a request is dropped: too much waits");
+            debug!(peer = %inbound.from.node, "dropped a request: the queue is full");
             return;
         }
         let request = match Request::from_bytes(&inbound.body) {
             Ok(request) => request,
-            Err(error) => return debug!(peer = %inbound.from.node, %error, "a request that does not parse"),
+            Err(error) => return debug!(peer = %inbound.from.node, %error, "malformed request"),
         };
         let token = self.waiting.next.fetch_add(1, Ordering::Relaxed);
         {
@@ -327,11 +327,14 @@ impl Driver {
                 let sender = self.catalog.waiting.words.lock().remove(&id);
                 let _ = sender.map(|sender| sender.send(result));
             }
-            Output::MajorityLost(lost) if lost.is_empty() => info!("a majority of the roster is here again"),
+            Output::MajorityLost(lost) if lost.is_empty() => {
+                info!("a majority of the roster is reachable again")
+            }
             Output::MajorityLost(lost) => {
                 warn!(
                     ?lost,
-                    "a majority of the roster seems lost for good: only `kepler cluster forget --lost` helps then"
+                    "a majority of the roster appears permanently lost: if it is, run `kepler cluster \
+                     forget --lost`"
                 );
             }
             Output::Roster(roster) => {
@@ -357,7 +360,7 @@ impl Driver {
                 });
             }
             Output::Announce(announcement) => gossip.set_announcement(announcement),
-            Output::Refused(reason) => warn!(reason, "this node is refused by the cluster"),
+            Output::Refused(reason) => warn!(reason, "the cluster refused this node"),
             // The store's own names are nobody's business.
             Output::Written { name, .. } | Output::Conflict { name } if name.is_system() => {}
             Output::Written { name, dot, created_at, deleted, by } => {
@@ -366,10 +369,7 @@ impl Driver {
                 let _ = events.send(api::Event::Written { name, version, created_at, deleted, by });
             }
             Output::Repaired(versions) => {
-                warn!(
-                    versions,
-                    "this node's database had lost versions or brought old ones back: watch that disk"
-                );
+                warn!(versions, "this node's database lost versions or reverted to old ones: check the disk");
             }
             Output::Conflict { name } => {
                 warn!(%name, "concurrent versions of one name");

@@ -80,7 +80,7 @@ pub enum PlaceError {
         links: String,
     },
     /// There were enough nodes, but their disks are full, or they hold all that they offer.
-    #[error("the nodes that should store it have no room")]
+    #[error("the nodes that should store it have no free space")]
     NoRoom,
     /// This node's own copy failed, and that is why.
     #[error(transparent)]
@@ -95,7 +95,7 @@ pub enum PlaceError {
 
 /// No reachable member has an intact copy of a chunk.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("no node that answers has an intact copy of chunk {id}")]
+#[error("no reachable node has an intact copy of chunk {id}")]
 pub struct Unavailable {
     /// The chunk.
     pub id: ChunkId,

@@ -234,13 +234,13 @@ impl Healer {
             if self.told.is_none()
                 && let Err(error) = self.handles.store.is_home(roster.constants.cluster).await
             {
-                warn!(%error, "could not note of which cluster the chunks here are");
+                warn!(%error, "could not record which cluster the local chunks belong to");
             }
             if let Some(entry) = roster.members.get(&self.handles.me)
                 && let Err(error) = self.handles.store.doubt_if_other(entry.database).await
             {
                 // Nothing is released or collected by a database that cannot be written.
-                warn!(%error, "could not note that references may be lost");
+                warn!(%error, "could not record that references may be lost");
                 return;
             }
             self.told = Some(roster.number);
@@ -279,7 +279,7 @@ impl Healer {
                     let from = call.from.node;
                     self.machine.handle(now, Input::Question { from, token, question });
                 }
-                Err(error) => debug!(peer = %call.from.node, %error, "a question that does not parse"),
+                Err(error) => debug!(peer = %call.from.node, %error, "malformed replicator request"),
             },
             Command::Bad(id) => self.worker.look_again(id),
             Command::Lost(id) => {
@@ -298,7 +298,7 @@ impl Healer {
                     let noting = async move {
                         before.await;
                         if let Err(error) = store.note(note).await {
-                            warn!(%error, "could not keep marks about chunks");
+                            warn!(%error, "could not save chunk marks");
                         }
                     };
                     self.noted = noting.boxed().shared();
@@ -338,7 +338,7 @@ impl Healer {
         if let Some(next) = noted.follow(roster, roster_status.standing().is_ok())
             && let Err(error) = store.note_databases(next).await
         {
-            warn!(%error, "could not note which databases are bound");
+            warn!(%error, "could not record which databases are bound");
         }
     }
 
@@ -346,7 +346,7 @@ impl Healer {
         let health = self.health().await;
         self.teller.measure(&health);
         if let Err(error) = self.handles.store.forget_promises().await {
-            debug!(%error, "could not forget promises that are over");
+            debug!(%error, "could not remove expired promises");
         }
         self.end_lost_logs().await;
     }

@@ -82,7 +82,7 @@ impl Sender {
             {
                 re_aimed = Some(at);
                 if let Err(error) = self.re_aim_strangers(&aims).await {
-                    warn!(%error, "could not re-aim what is owed to nodes that are gone");
+                    warn!(%error, "could not redirect copies queued for removed nodes");
                 }
             }
             // This node too: what it should have and lacks is fetched. And who joins: it can hold chunks already.
@@ -98,7 +98,7 @@ impl Sender {
                             self.handles.tasks.spawn(self.lane(*target, rows, aims.most_owed())),
                         );
                     }
-                    Err(error) => warn!(peer = %target, %error, "could not look at what is owed"),
+                    Err(error) => warn!(peer = %target, %error, "could not read the replication queue"),
                 }
             }
             self.settle(&aims).await;
@@ -130,7 +130,7 @@ impl Sender {
             };
             // The others' may be deleted, which makes room.
             if let Err(error) = all.await {
-                warn!(peer = %target, %error, "could not re-aim what is owed to a node that is gone");
+                warn!(peer = %target, %error, "could not redirect copies queued for a removed node");
             }
         }
         Ok(())
@@ -158,7 +158,7 @@ impl Sender {
             }
         }
         if !moved.is_empty() {
-            debug!(rows = moved.len(), "owed copies go to the owners of today");
+            debug!(rows = moved.len(), "redirected queued copies to the current owners");
             self.handles.store.enqueue(copies).await?;
             self.handles.store.delivered(moved).await?;
             self.grew.notify_one();
@@ -242,11 +242,11 @@ impl Sender {
         // was acknowledged.
         let settled = match self.handles.store.settled(most_owed, SETTLE_BATCH).await {
             Ok(settled) => settled,
-            Err(error) => return warn!(%error, "could not look for versions to publish"),
+            Err(error) => return warn!(%error, "could not find versions to publish"),
         };
         for dot in settled {
             if let Err(error) = self.catalog.command(Command::Settle { dot }).await {
-                debug!(version = %dot, %error, "settling failed; it is tried again");
+                debug!(version = %dot, %error, "could not publish a fast write; retrying later");
             }
         }
     }

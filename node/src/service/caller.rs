@@ -116,7 +116,7 @@ impl Guarded {
                 WriteError::OverQuota(quota.filter(reads))
             }
             WriteError::Busy(folder) if !self.caller.may_all(Right::Read, folder.as_str()) => {
-                WriteError::NotReady("something else is being done with the folder".to_owned())
+                WriteError::NotReady("another operation on the folder is in progress".to_owned())
             }
             error => error,
         })

@@ -162,7 +162,9 @@ impl Cluster for Service {
     async fn forget(&self, nodes: BTreeSet<NodeId>, lost: bool) -> Result<api::Accepted, OperatorError> {
         if nodes.contains(&self.me) {
             return Err(OperatorError::Conflict(
-                "this node is asked to forget itself: ask another one, or let it leave".to_owned(),
+                "a node cannot forget itself: send the request to another node, or use `kepler \
+                 cluster leave`"
+                    .to_owned(),
             ));
         }
         let words: Vec<Operator> = match lost {
@@ -238,7 +240,7 @@ fn not_forgotten(refused: Option<OperatorRefused>) -> OperatorError {
         }
         Some(OperatorRefused::NotAMember(node)) => OperatorError::NotAMember(node),
         Some(alive @ OperatorRefused::Alive(_)) => {
-            OperatorError::Conflict(format!("{alive}; one that is alive is let go by: kepler cluster leave"))
+            OperatorError::Conflict(format!("{alive}; decommission a live member with: kepler cluster leave"))
         }
         Some(left @ OperatorRefused::MajorityLeft { .. }) => OperatorError::Conflict(left.to_string()),
     }

@@ -20,7 +20,7 @@ use crate::store::DatabaseError;
 #[derive(Debug, thiserror::Error)]
 pub enum BodyError {
     /// The client went away.
-    #[error("the upload broke off: {0}")]
+    #[error("the upload was interrupted: {0}")]
     Broken(String),
     /// Nothing came for longer than the idle deadline.
     #[error("the upload sent nothing for {0:?}")]
@@ -34,10 +34,10 @@ pub enum BodyError {
         waited: Duration,
     },
     /// The key of whoever sends it was revoked, or has ended.
-    #[error("the key was revoked or has expired meanwhile")]
+    #[error("the key was revoked or expired during the request")]
     Revoked,
     /// What came is not what the client says it sent.
-    #[error("the {0} of what came is not the one that was announced")]
+    #[error("{0} mismatch in request body")]
     Mismatch(&'static str),
     /// More bytes than a file may have.
     #[error("the file is larger than {0} bytes")]
@@ -69,7 +69,7 @@ pub enum WriteError {
         links: String,
     },
     /// It may or may not have been kept.
-    #[error("the write may or may not have been kept: {answered} of the {needed} needed replicas answered")]
+    #[error("the write may or may not have been stored: {answered} of the {needed} needed replicas answered")]
     Unknown {
         /// The version that may surface.
         version: Dot,
@@ -79,7 +79,7 @@ pub enum WriteError {
         needed: usize,
     },
     /// The precondition does not hold.
-    #[error("the file is not what the request's precondition says")]
+    #[error("the file does not match the request's precondition")]
     PreconditionFailed {
         /// The head now, if there is one.
         head: Option<Dot>,
@@ -94,22 +94,21 @@ pub enum WriteError {
     #[error("{0}")]
     NoSuchPart(String),
     /// Something else is done with a folder.
-    #[error("something else is being done with the folder {0}: ask again when it is done")]
+    #[error("another operation on folder {0} is in progress: retry when it has finished")]
     Busy(Name),
     /// What a folder brings is not put in the place of what is there.
-    #[error("there is a file at {0} already")]
+    #[error("file {0} already exists")]
     Taken(Name),
     /// A member runs a program that would refuse what is to be written.
-    #[error(
-        "the member {0} runs an earlier version, which knows no folders and no attributes: upgrade it first"
-    )]
+    #[error("member {0} runs an older version without folders and attributes: upgrade it first")]
     MemberTooOld(NodeId),
     /// A chunk of what is to be copied is on no member any more.
-    #[error("chunk {0} is on no node any more: it was collected, so the file cannot come back")]
+    #[error("chunk {0} was garbage collected, so the file cannot be restored")]
     Collected(ChunkId),
     /// A name with conflicts is not moved: one of its versions would be left behind, or lost.
     #[error(
-        "{0} has conflicts: resolve them first, by a PUT of the right content or a DELETE of the wrong version"
+        "{0} has conflicts: resolve them first with a PUT of the right content or a DELETE of the \
+         wrong version"
     )]
     Conflicted(String),
     /// The name has too many concurrent versions.
@@ -124,7 +123,7 @@ pub enum WriteError {
         reserve: u64,
     },
     /// This node would hold more than it offers.
-    #[error("this node holds {held} of the {capacity} bytes that it offers by its CAPACITY")]
+    #[error("this node holds {held} of the {capacity} bytes that its CAPACITY allows")]
     AtCapacity {
         /// Bytes of the chunks that are here, or on their way.
         held: u64,
@@ -132,10 +131,10 @@ pub enum WriteError {
         capacity: u64,
     },
     /// The members that should store it are full.
-    #[error("the nodes that should store it have no room")]
+    #[error("the nodes that should store it have no free space")]
     NoRoom,
     /// A folder would have more than its quota; none where whoever asks may not know what is in it.
-    #[error("{}", .0.as_ref().map_or_else(|| "a folder that it is in may hold no more".to_owned(), Quota::to_string))]
+    #[error("{}", .0.as_ref().map_or_else(|| "a parent folder has reached its quota".to_owned(), Quota::to_string))]
     OverQuota(Option<Quota>),
     /// The upload ended early.
     #[error(transparent)]
@@ -166,10 +165,10 @@ pub enum ReadError {
         needed: usize,
     },
     /// No live member has an intact copy of a chunk.
-    #[error("no node that answers has an intact copy of chunk {0}")]
+    #[error("no reachable node has an intact copy of chunk {0}")]
     ChunkUnavailable(ChunkId),
     /// The same, of a file that was asked for by its name.
-    #[error("{name} cannot be read: no node that answers has an intact copy of its chunk {chunk}")]
+    #[error("{name} cannot be read: no reachable node has an intact copy of its chunk {chunk}")]
     FileUnavailable {
         /// The file.
         name: Name,
@@ -185,7 +184,7 @@ pub enum ReadError {
         most: u64,
     },
     /// A file was to be located as if this node were down, which is no member.
-    #[error("{0} is no member of the cluster: `kepler cluster members` lists them")]
+    #[error("{0} is not a member of the cluster: `kepler cluster members` lists them")]
     NotAMember(NodeId),
     /// A manifest node is not what manifests are.
     #[error("the manifest of the file is damaged: {0}")]
@@ -212,7 +211,7 @@ pub enum OperatorError {
     #[error("this node is not ready: {0}")]
     NotReady(String),
     /// There is no such member.
-    #[error("{0} is no member of the cluster")]
+    #[error("{0} is not a member of the cluster")]
     NotAMember(NodeId),
     /// What is asked would do harm.
     #[error("{0}")]
@@ -221,16 +220,16 @@ pub enum OperatorError {
     #[error("{0}")]
     Denied(String),
     /// Another one runs.
-    #[error("a verification runs on this node already")]
+    #[error("a verification is already running on this node")]
     Busy,
     /// This node is stopping.
-    #[error("this node is stopping")]
+    #[error("this node is shutting down")]
     Stopping,
 }
 
 /// Whoever asks may not any more: their key was revoked, or the token replaced.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("the key that this began with was revoked or replaced meanwhile; nothing was done")]
+#[error("the key was revoked or replaced during the operation; nothing was changed")]
 pub(super) struct Ended;
 
 impl From<Ended> for WriteError {
@@ -257,9 +256,7 @@ pub(super) fn refused(outcome: Outcome, name: &impl ToString) -> WriteError {
         Refusal::Unknown { dot, answered, needed } => WriteError::Unknown { version: dot, answered, needed },
         Refusal::NotFound => WriteError::NotFound(name.to_string()),
         Refusal::TooManyConflicts => WriteError::TooManyConflicts(name.to_string()),
-        Refusal::NotBegun => {
-            WriteError::NotReady("it restarted its catalog while the write was under way".to_owned())
-        }
+        Refusal::NotBegun => WriteError::NotReady("it restarted its catalog during the write".to_owned()),
     }
 }
 

@@ -356,7 +356,7 @@ impl Service {
             Some(version) => Ok((version.clone(), found)),
             None => Err(ReadError::NotFound(match version {
                 None => name.to_string(),
-                Some(dot) => format!("{name} in version {dot}, which neither survives nor is remembered"),
+                Some(dot) => format!("{name} in version {dot}, which is neither current nor retained"),
             })),
         }
     }

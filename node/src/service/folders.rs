@@ -90,7 +90,7 @@ impl Folders for Service {
         if let Some(to) = work.to()
             && to.as_str().starts_with(work.from().as_str())
         {
-            return Err(WriteError::NoSuchPart(format!("{to} is in {} itself", work.from())));
+            return Err(WriteError::NoSuchPart(format!("{to} is inside {}", work.from())));
         }
         self.catalog.command(Command::Sync).await?;
         self.admit_folder(&work).await?;
@@ -108,7 +108,7 @@ impl Folders for Service {
                 begun = match service.begin_job(&mut job, &seen).await {
                     Ok(begun) => begun,
                     Err(error) => {
-                        return warn!(%error, folder = %job.work.from(), "work on a folder did not begin");
+                        return warn!(%error, folder = %job.work.from(), "a folder operation did not start");
                     }
                 };
             }
@@ -130,7 +130,9 @@ impl Service {
         };
         match done {
             Ok(total) => listener.tell(total).await,
-            Err(error) => warn!(%error, folder = %from, "work on a folder broke off: it is gone on with"),
+            Err(error) => {
+                warn!(%error, folder = %from, "a folder operation was interrupted and will be resumed")
+            }
         }
     }
 

@@ -46,8 +46,10 @@ const REVOKED: &str = "access/revoked/";
 const USED: &str = "access/used/";
 
 /// What health says while the secret is not sealed by the first cluster key.
-const SEALED_BEFORE: &str = "the secret of all keys is still sealed with an earlier CLUSTER_KEY: leave that in place until this line is gone, or no key opens anything";
-const SEALED_BY_OTHERS: &str = "the secret of all keys is sealed with a CLUSTER_KEY that the node asked was not given: it can let nobody in but who has the API token";
+const SEALED_BEFORE: &str = "the master secret of the access keys is still encrypted with an earlier CLUSTER_KEY: keep that key \
+ configured until this message disappears, or all access keys stop working";
+const SEALED_BY_OTHERS: &str = "the master secret of the access keys is encrypted with a CLUSTER_KEY that this node does not have: \
+ it accepts only the API token";
 
 /// The attribute that holds what is kept.
 const RECORD: &str = "record";
@@ -107,7 +109,7 @@ impl Keys for Service {
         let api::NewKey { name, kind, grants, expires_in_secs } = new;
         let mut random = [0; RANDOM];
         getrandom::fill(&mut random)
-            .map_err(|error| WriteError::Store(anyhow::anyhow!("draw an id: {error}")))?;
+            .map_err(|error| WriteError::Store(anyhow::anyhow!("generate an id: {error}")))?;
         let created_at = wall_clock();
         let end = |secs: u64| UnixMillis(created_at.0.saturating_add(secs.saturating_mul(1000)));
         let (id, expires, made_by) =
@@ -158,7 +160,7 @@ impl Keys for Service {
         match write(Durability::Quorum).await {
             // On the smaller side of a split it holds where it is heard, and everywhere afterwards.
             Err(WriteError::NoQuorum { .. } | WriteError::Unknown { .. }) => {
-                warn!(key = %id, "a key is revoked here, and elsewhere once more members answer");
+                warn!(key = %id, "revoked a key on this node; other members follow when they are reachable");
                 write(Durability::Fast).await?;
             }
             done => drop(done?),
@@ -170,7 +172,7 @@ impl Keys for Service {
         self.tasks.spawn(async move {
             for name in [name_of(KEYS, &id), name_of(USED, &id)] {
                 if let Err(error) = service.delete_now(&name).await {
-                    debug!(%error, key = %id, "what is left of a revoked key stays for later");
+                    debug!(%error, key = %id, "deferred the cleanup of a revoked key");
                 }
             }
         });
@@ -279,7 +281,8 @@ impl Service {
         let sealed = version.as_ref().and_then(record);
         let opened = sealed.map(|sealed| {
             let opened = Secret::open(sealed, &self.keys.cluster_keys());
-            let why = "the secret of the keys is sealed with a CLUSTER_KEY that this node does not have";
+            let why = "the master secret of the access keys is encrypted with a CLUSTER_KEY that this node does \
+             not have";
             opened.map(|(secret, _)| secret).ok_or_else(|| ReadError::NotReady(why.to_owned()))
         });
         let secret = opened.transpose()?;
@@ -300,7 +303,9 @@ impl Service {
         }
         self.keys.forget_secret();
         let made = self.cluster_secret().await?;
-        made.ok_or_else(|| WriteError::NotReady("the secret of the keys was not found again".to_owned()))
+        made.ok_or_else(|| {
+            WriteError::NotReady("the master secret of the access keys was not found".to_owned())
+        })
     }
 
     async fn last_used(&self, id: &KeyId) -> Result<Option<UnixMillis>, ReadError> {
@@ -316,11 +321,12 @@ impl Service {
             let written =
                 self.keep(name_of(USED, &id), None, attributes, Precondition::None, Durability::Fast);
             if let Err(error) = written.await {
-                debug!(%error, key = %id, "could not write down that a key was used");
+                debug!(%error, key = %id, "could not record the last use of a key");
             }
         }
         if let Err(error) = self.seal_again().await {
-            warn!(%error, "could not seal the secret of the keys with the first CLUSTER_KEY: keep the others until it is");
+            warn!(%error, "could not re-encrypt the master secret with the first CLUSTER_KEY: keep the other keys \
+             until this succeeds");
         }
     }
 
@@ -345,7 +351,7 @@ impl Service {
         }
         let attributes = to_record(secret.seal(&keys).map_err(WriteError::Store)?)?;
         self.keep(name, None, attributes, Precondition::Head(version.dot), Durability::Quorum).await?;
-        info!("sealed the secret of the keys with the first CLUSTER_KEY");
+        info!("re-encrypted the master secret with the first CLUSTER_KEY");
         Ok(())
     }
 

@@ -30,7 +30,7 @@ const MOST_BYTES: usize = 256 << 10;
 fn name_for(path: &str) -> Result<Name, WriteError> {
     let top = path.split('/').next().unwrap_or_default();
     if top.is_empty() {
-        return Err(WriteError::Denied("all that there is cannot be locked at once".to_owned()));
+        return Err(WriteError::Denied("the root folder cannot be locked".to_owned()));
     }
     Name::system(&format!("locks/{top}")).map_err(|error| WriteError::NoSuchPart(error.to_string()))
 }

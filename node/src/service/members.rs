@@ -75,7 +75,7 @@ impl Service {
     pub async fn answer(&self, question: Question) -> Option<Answer> {
         let done = |done: Option<()>| match done {
             Some(()) => Answer::Accepted,
-            None => refused("this node is stopping"),
+            None => refused("this node is shutting down"),
         };
         match question {
             Question::Health => {
@@ -219,7 +219,7 @@ impl Service {
             let detail = match answer {
                 Some(Answer::Accepted) => None,
                 Some(Answer::Refused(why)) => Some(why),
-                _ => Some("it did not answer: say it again".to_owned()),
+                _ => Some("it did not respond: try again".to_owned()),
             };
             api::Answered { node, accepted: detail.is_none(), detail }
         });

@@ -74,7 +74,7 @@ impl Service {
     /// Holds to what other nodes have set.
     pub(super) async fn tidy_quotas(&self) {
         if let Err(error) = self.follow_quotas().await {
-            debug!(%error, "quotas are followed later");
+            debug!(%error, "deferred the quota refresh");
         }
     }
 
@@ -87,7 +87,7 @@ impl Service {
     /// The same for who waits; what takes longer is gone on with by and by.
     async fn follow_quotas_for_now(&self) {
         if tokio::time::timeout(COUNTED_WITHIN, self.tidy_quotas()).await.is_err() {
-            debug!("what is in a folder with a quota is still being counted");
+            debug!("the usage of a folder with a quota is still being counted");
         }
     }
 

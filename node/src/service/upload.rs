@@ -263,7 +263,7 @@ impl Service {
             // The chunks of a `fast` version are where they belong.
             Rest::Settle => {
                 if let Err(error) = self.catalog.command(Command::Settle { dot }).await {
-                    warn!(version = %dot, %error, "settling a fast version failed; it is tried again");
+                    warn!(version = %dot, %error, "could not publish a fast write; retrying later");
                 }
             }
             Rest::Forget => forget_owed(self, dot).await,
@@ -274,7 +274,7 @@ impl Service {
                 if links.len() > 1
                     && let Err(error) = self.store.note_links(dot, &links).await
                 {
-                    warn!(version = %dot, %error, "could not note a file's direct links");
+                    warn!(version = %dot, %error, "could not record a file's direct links");
                 }
                 Ok(receipt(&version, durability, progress.into_replicas(&acked, wanted)))
             }
@@ -370,6 +370,6 @@ fn close(service: &Service, dot: Dot) -> JoinHandle<()> {
 /// Nothing is owed to a version that will never be.
 async fn forget_owed(service: &Service, dot: Dot) {
     if let Err(error) = service.store.forget_owed(dot).await {
-        warn!(version = %dot, %error, "could not drop what was owed to an upload that failed");
+        warn!(version = %dot, %error, "could not remove the queued copies of a failed upload");
     }
 }

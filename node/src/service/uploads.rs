@@ -133,7 +133,7 @@ impl Uploads for Service {
         let upload = self.begun(id).await?;
         // Whoever completes an upload by this counts on it.
         if self.catalog.command(Command::Sync).await? != Outcome::Synced(Consistency::Majority) {
-            return Err(WriteError::NotReady("too few members answer to know all parts".to_owned()));
+            return Err(WriteError::NotReady("too few members are reachable to list all parts".to_owned()));
         }
         let prefix = id.name().as_str().to_owned();
         let (mut parts, mut after) = (Vec::new(), Some(prefix.clone()));
@@ -265,13 +265,13 @@ impl Service {
         let mut kept = upload.version.content.map(|content| content.attributes).unwrap_or_default();
         let json = serde_json::to_vec(receipt).expect("a receipt is text and numbers");
         if let Err(error) = kept.insert(RECEIPT, json) {
-            debug!(%error, "a completed upload keeps no receipt: its file says of which it is");
+            debug!(%error, "could not save the receipt of a completed upload; the file records its upload id");
         }
         // Where it was forgotten meanwhile it stays so.
         let still = Precondition::Head(upload.version.dot);
         let content_type = upload.description.content_type;
         if let Err(error) = self.keep(id.name(), content_type, kept, still, Durability::Quorum).await {
-            debug!(%error, "a completed upload was not marked: its file says so");
+            debug!(%error, "could not mark an upload as completed; the file records its upload id");
         }
         let (service, id) = (self.clone(), id.clone());
         self.tasks.spawn(async move { service.drop_parts(&id).await });

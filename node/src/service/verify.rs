@@ -111,12 +111,12 @@ impl<'a> Run<'a> {
             if copies.whole {
                 self.total.nodes.push(*node);
             } else {
-                self.silent(*node, "it did not say what it has: its copies do not count").await?;
+                self.silent(*node, "it did not list its chunks: its copies are not counted").await?;
             }
         }
         if self.all {
             for node in away {
-                self.silent(node, "it cannot be reached: its copies do not count").await?;
+                self.silent(node, "it is unreachable: its copies are not counted").await?;
             }
             self.files().await?;
         }

@@ -72,7 +72,7 @@ impl Store {
             all(db, "SELECT id, record FROM peers ORDER BY id", [], |row| {
                 let (peer, record): (String, Vec<u8>) = (row.get(0)?, row.get(1)?);
                 let record = Record::from_bytes(&record);
-                Ok(record.inspect_err(|error| warn!(%peer, %error, "a remembered peer cannot be read")).ok())
+                Ok(record.inspect_err(|error| warn!(%peer, %error, "a saved peer cannot be read")).ok())
             })
         });
         Ok(records.await?.into_iter().flatten().collect())

@@ -16,7 +16,7 @@ pub enum OpenError {
     InUse(PathBuf),
     /// A later version of this software has written it.
     #[error(
-        "the database {path} has schema {found}, and this version knows schemas up to {known}: \
+        "the database {path} has schema {found}, and this version supports schemas up to {known}: \
          start the version that wrote it, or a later one"
     )]
     NewerSchema {
@@ -41,8 +41,8 @@ pub enum OpenError {
     },
     /// Another user can read and change all of it, whatever its mode.
     #[error(
-        "the data directory {path} belongs to another user (uid {owner}): run the node as that user, give the \
-         directory to this one with chown -R, or set another DATA_DIR"
+        "the data directory {path} belongs to another user (uid {owner}): run the node as that user, \
+         change the owner with chown -R, or set another DATA_DIR"
     )]
     OtherUser {
         /// The directory.
@@ -107,7 +107,7 @@ impl DiskError {
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum DatabaseError {
     /// A commit or the catalog's storage failed before: the store takes no more writes until a restart.
-    #[error("the store takes no more writes: {0}")]
+    #[error("the store no longer accepts writes: {0}")]
     Stopped(Arc<str>),
     /// The disk has no room for the database.
     #[error("the disk is too full for the database")]
@@ -168,7 +168,7 @@ pub enum WriteError {
         reserve: u64,
     },
     /// The node would hold more than it offers.
-    #[error("this node holds {held} of the {capacity} bytes that it offers by its CAPACITY")]
+    #[error("this node holds {held} of the {capacity} bytes that its CAPACITY allows")]
     AtCapacity {
         /// Bytes of the chunks that are here, or on their way.
         held: u64,

@@ -134,7 +134,7 @@ impl Store {
         check::afterwards(&store, open);
         if taken.unclean {
             let store = store.clone();
-            let failed = "looking for chunk files without a row failed";
+            let failed = "the search for chunk files without a database row failed";
             in_background("store-strays", failed, move || store.adopt_strays());
         }
         Ok((store, Opened { fresh: taken.fresh, identity, epoch: taken.epoch }))
@@ -151,7 +151,7 @@ fn shut(root: &Path) -> Result<(), OpenError> {
     if found.permissions().mode() & 0o077 != 0
         && let Err(error) = fs::set_permissions(root, fs::Permissions::from_mode(0o700))
     {
-        warn!(path = %root.display(), %error, "other users may read the data directory: give it to this user, mode 0700");
+        warn!(path = %root.display(), %error, "other users can read the data directory: make this user its owner and set mode 0700");
     }
     Ok(())
 }
@@ -213,7 +213,7 @@ fn identity(layout: &Layout, file_system: FileSystem) -> Result<[u8; 32], OpenEr
     let Some(found) = if_there(fs::metadata(&path)).map_err(DiskError::when("read", &path))? else {
         file_system.check(layout)?;
         getrandom::fill(&mut seed).map_err(|error| {
-            DiskError::when("draw randomness for", &path)(io::Error::other(error.to_string()))
+            DiskError::when("generate random bytes for", &path)(io::Error::other(error.to_string()))
         })?;
         let text = format!("{}\n", hex::encode(seed));
         replace_file(&path, 0o600, text.as_bytes()).map_err(DiskError::when("write", &path))?;
@@ -276,7 +276,7 @@ fn take_over(
     }
     let unfinished = finish_deletions(&transaction, layout)?;
     if unfinished > 0 {
-        info!(chunks = unfinished, "deletions that were cut short are finished");
+        info!(chunks = unfinished, "finished interrupted deletions");
     }
     set_meta(&transaction, "node", config.node.as_str())?;
     set_meta(&transaction, "epoch", saturate(epoch))?;
@@ -294,7 +294,7 @@ fn rebuild(layout: &Layout, db: &Connection) -> Result<(), OpenError> {
         Ok(())
     })?;
     if found > 0 {
-        info!(chunks = found, "chunks found on disk are known again");
+        info!(chunks = found, "indexed the chunks found on disk");
     }
     Ok(())
 }
@@ -327,7 +327,7 @@ fn database(layout: &Layout, damage: Option<String>) -> Result<(Connection, Foun
     if damage.is_some() {
         warn!(
             reason = damage,
-            "the database is damaged: a new one is filled from it, from disk and from peers"
+            "the database is damaged: rebuilding it from its readable rows, the disk and peers"
         );
     }
     let mut connection = schema::open_writer(&path)?;
@@ -344,7 +344,7 @@ fn mended(layout: &Layout) -> Option<Connection> {
     if_there(fs::remove_file(layout.suspect())).and_then(|_| sync_folder(&layout.root)).ok()?;
     warn!(
         versions = forgotten,
-        "damaged rows were removed from the database: other members may know these versions"
+        "removed damaged rows from the database: other members may still have these versions"
     );
     Some(connection)
 }

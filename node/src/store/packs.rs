@@ -119,7 +119,7 @@ impl Packs {
         let (pack, path) = (place / PACK, self.layout.pack(place / PACK));
         if tail.open.last().is_none_or(|(open, _)| *open != pack) {
             let Some(file) = create(&self.layout, pack).map_err(DiskError::when("create", &path))? else {
-                warn!("this disk gives no room back within a file: all small chunks are in the database");
+                warn!("this file system cannot punch holes: all small chunks are stored in the database");
                 tail.is_useless = true;
                 return Ok(None);
             };
@@ -178,7 +178,7 @@ impl Packs {
         let mut packs: Vec<i64> = Vec::new();
         for (place, size) in joined(&holes) {
             if let Err(error) = self.punch(place, size) {
-                warn!(%error, "the room of a deleted chunk stays taken until those beside it are deleted too");
+                warn!(%error, "the space of a deleted chunk stays allocated until the rest of its pack is deleted");
             }
             packs.extend([place / PACK, (place + size - 1) / PACK]);
         }
@@ -279,7 +279,7 @@ fn forget_missing(layout: &Layout, db: &Connection) -> Result<(), DatabaseError>
         let gone = "DELETE FROM chunks WHERE packed >= 1099511627776 AND packed >= ?1 AND packed < ?2";
         let chunks = db.prepare_cached(gone)?.execute(missing)?;
         if chunks > 0 {
-            warn!(path = %path.display(), chunks, "a pack lacks chunks: other nodes give them again");
+            warn!(path = %path.display(), chunks, "a pack is missing chunks: refetching them from other nodes");
         }
     }
     Ok(())

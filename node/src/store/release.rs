@@ -142,7 +142,7 @@ impl Store {
         let unlinked = unlinking.await;
         if let Err(error) = unlinked {
             // It stays marked, and is tried again.
-            warn!(chunk = %id, %error, "could not unlink a chunk that is gone");
+            warn!(chunk = %id, %error, "could not unlink a deleted chunk");
             return Ok(());
         }
         self.execute(move |db| Ok(forget_gone(db, &id)?)).await
@@ -234,7 +234,7 @@ fn is_gone(db: &Connection, id: &ChunkId) -> rusqlite::Result<bool> {
 pub(super) fn finish_deletions(db: &Connection, layout: &Layout) -> Result<usize, DatabaseError> {
     let gone = gone(db, None, usize::MAX)?;
     if let Err(error) = unlink_files(layout, &gone) {
-        warn!(%error, "could not unlink chunks that are gone: they are tried again later");
+        warn!(%error, "could not unlink deleted chunks; retrying later");
         return Ok(0);
     }
     for id in &gone {

@@ -53,7 +53,7 @@ pub(super) fn number(layout: &Layout) -> Result<(), DiskError> {
         if_there(fs::rename(with(&aside, suffix), with(&kept, suffix)))
             .map_err(DiskError::when("keep", &aside))?;
     }
-    info!(path = %kept.display(), "the damaged database is kept");
+    info!(path = %kept.display(), "kept the damaged database");
     sync_folder(&layout.root).map_err(DiskError::when("sync", &layout.root))
 }
 
@@ -88,7 +88,7 @@ pub(super) fn take_over(layout: &Layout, into: &mut Transaction<'_>) -> Result<b
     let old = match schema::open_reader(&layout.aside()) {
         Ok(old) => old,
         Err(error) => {
-            info!(%error, "the database that was set aside gives nothing");
+            info!(%error, "nothing could be recovered from the damaged database");
             return Ok(false);
         }
     };
@@ -96,16 +96,16 @@ pub(super) fn take_over(layout: &Layout, into: &mut Transaction<'_>) -> Result<b
     let names = names(&old, &attempt);
     if let Err(error) = &names {
         waits_for_room(error)?;
-        warn!(%error, "all names are asked of the other members");
+        warn!(%error, "fetching all names from the other members");
         attempt.rollback()?;
     }
     attempt.commit()?;
     let chunks = small_chunks(layout, &old, into).or_else(|error| {
         waits_for_room(&error)?;
-        warn!(%error, "it gives no more small chunks");
+        warn!(%error, "no more small chunks can be recovered");
         Ok::<_, DatabaseError>(0)
     })?;
-    info!(names = names.is_ok(), chunks, "what the database that was set aside still gives is taken over");
+    info!(names = names.is_ok(), chunks, "recovered the readable rows of the damaged database");
     Ok(names.is_ok())
 }
 
@@ -116,11 +116,11 @@ fn waits_for_room(error: &DatabaseError) -> Result<(), DatabaseError> {
 
 fn names(old: &Connection, new: &Connection) -> Result<(), DatabaseError> {
     if schema::version(old)? != schema::NEWEST {
-        return Err(damaged("it is of an earlier version"));
+        return Err(damaged("it is from an earlier version"));
     }
     if check::all(old).is_ok() {
         // Whatever it was would be met again.
-        return Err(damaged("what is wrong was not found"));
+        return Err(damaged("the damage could not be located"));
     }
     for table in WHOLE {
         check::table(old, table)?;

@@ -194,7 +194,7 @@ impl Store {
                 u64::from(self.execute_now(move |db| Ok(insert_row(db, &id, size, None, false, &[])?))?);
         }
         if adopted > 0 {
-            info!(chunks = adopted, "chunk files that a crash left without a row have one again");
+            info!(chunks = adopted, "indexed chunk files that a crash left without a database row");
         }
         Ok(())
     }

@@ -77,7 +77,7 @@ impl Writer {
         let (stopped, watched) = watch::channel(None);
         let (room, watched_room) = watch::channel(Room::Enough);
         if !restore_ballast(&parts.layout) {
-            warn!("the disk is full: nothing but deletes is taken until there is room again");
+            warn!("the disk is full: accepting only deletes until space is freed");
             room.send_replace(Room::Low);
         }
         let writer = Self {
@@ -336,7 +336,7 @@ impl Writer {
 
     fn stop(&mut self, cause: &DatabaseError) -> DatabaseError {
         let reason: Arc<str> = cause.to_string().into();
-        error!(error = %reason, "the store takes no more writes");
+        error!(error = %reason, "the store no longer accepts writes");
         if cause.is_damage() {
             // The next start sets the database aside. If even this fails, it is found damaged again.
             let _ = std::fs::write(self.parts.layout.suspect(), reason.as_bytes());

@@ -34,10 +34,10 @@ pub(super) enum StreamError {
     #[error(transparent)]
     Io(#[from] io::Error),
     /// Nothing moved for too long.
-    #[error("nothing came within {0:?}")]
+    #[error("nothing received within {0:?}")]
     TimedOut(Duration),
     /// A length above its bound.
-    #[error("{declared} bytes announced where at most {most} are taken")]
+    #[error("{declared} bytes announced, but the limit is {most}")]
     TooLarge { declared: u64, most: u64 },
     /// Bytes that are no message.
     #[error("not a message of this protocol")]
@@ -324,7 +324,7 @@ impl Reply {
         match self {
             Self::Missing => PeerError::Missing,
             Self::Refused(code) => Refusal::from_code(code).into(),
-            _ => PeerError::Unreachable("it answered out of turn".into()),
+            _ => PeerError::Unreachable("it sent an unexpected response".into()),
         }
     }
 }

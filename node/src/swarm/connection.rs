@@ -364,7 +364,7 @@ fn serve(server: &Arc<Server>, stream: Stream, protocol: Protocol, peer: Peer) {
             Protocol::Ping => calls::serve_ping(stream, server.limits.stall).await,
         };
         if let Err(error) = served {
-            debug!(peer = %peer.node, protocol = protocol.as_ref(), %error, "an exchange broke off");
+            debug!(peer = %peer.node, protocol = protocol.as_ref(), %error, "an exchange was interrupted");
         }
     });
 }

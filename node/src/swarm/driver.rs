@@ -201,7 +201,7 @@ impl Driver {
                     self.swarm.behaviour_mut().members.set_view(&view);
                 }
                 () = self.keys.revoked() => {
-                    info!("a cluster key was revoked: connections are made anew");
+                    info!("a cluster key was revoked: reconnecting to all peers");
                     self.disconnect_all();
                 }
                 // In no order: neither keeps the other waiting.
@@ -279,7 +279,7 @@ impl Driver {
             SwarmEvent::OutgoingConnectionError { peer_id, error, .. } => {
                 let peer = peer_id.map(|p| p.to_string()).unwrap_or_default();
                 let error = format!("{:#}", anyhow::Error::new(error));
-                debug!(peer, error, "a node was not reached");
+                debug!(peer, error, "could not reach a node");
             }
             SwarmEvent::ListenerError { error, .. } => warn!(%error, "accepting a connection failed"),
             SwarmEvent::ListenerClosed { reason: Err(error), .. } => {

@@ -414,7 +414,7 @@ impl Handle {
 
     async fn open(&self, to: NodeId, protocol: Protocol) -> Result<Lane, OpenError> {
         let inner = &self.inner;
-        let gone = || OpenError::Dial("this node is stopping".into());
+        let gone = || OpenError::Dial("this node is shutting down".into());
         if to == inner.node {
             return Err(OpenError::Dial("it is this node itself".into()));
         }

@@ -134,7 +134,7 @@ async fn run(
     };
     // Requests that still wait see their sender dropped, and are repeated on another line.
     if let Err(error) = ended {
-        debug!(%error, "a line to a peer broke");
+        debug!(%error, "a shared stream to a peer failed");
     }
 }
 

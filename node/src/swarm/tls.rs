@@ -41,7 +41,7 @@ const WRITE_BUFFER_BYTES: usize = 64 << 10;
 /// Why a peer was not let in.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TlsError {
-    #[error("shake hands by TLS")]
+    #[error("TLS handshake")]
     Handshake(#[source] io::Error),
     #[error("read the peer's certificate")]
     Certificate(#[from] certificate::ParseError),
@@ -204,7 +204,7 @@ macro_rules! verify_signatures {
             _: &CertificateDer<'_>,
             _: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, rustls::Error> {
-            Err(rustls::Error::General("only TLS 1.3 is spoken".into()))
+            Err(rustls::Error::General("only TLS 1.3 is supported".into()))
         }
 
         fn verify_tls13_signature(

@@ -159,7 +159,7 @@ pub(super) async fn fetch(
         verify.await.map_err(|e| PeerError::Unreachable(format!("verify a chunk: {e}")))?
     };
     verified.map_err(|corrupt| {
-        debug!(error = %corrupt, "a peer sent other bytes than it was asked for");
+        debug!(error = %corrupt, "a peer sent bytes that do not match the requested chunk");
         PeerError::Corrupt
     })
 }

@@ -85,7 +85,9 @@ pub fn check_filter(filter: &str) -> Result<(), String> {
     let says_nothing =
         |word: &&str| !word.is_empty() && !word.contains(['=', '[']) && word.parse::<LevelFilter>().is_err();
     if let Some(word) = filter.split(',').map(str::trim).find(says_nothing) {
-        return Err(format!("{word:?} is no level: use error, warn, info, debug or trace, or MODULE=LEVEL"));
+        return Err(format!(
+            "{word:?} is not a log level: use error, warn, info, debug or trace, or MODULE=LEVEL"
+        ));
     }
     match EnvFilter::builder().parse(filter) {
         Ok(_) if filter.len() <= 1024 => Ok(()),
@@ -132,7 +134,7 @@ fn write(lines: &Receiver<Message>) {
             // Now there is room for this one.
             let left_out = LEFT_OUT.swap(0, Ordering::Relaxed);
             if left_out > 0 {
-                warn!(lines = left_out, "log lines were left out: they were not read fast enough");
+                warn!(lines = left_out, "log lines were dropped: the output was not read fast enough");
             }
             lines.recv()
         });
@@ -155,7 +157,10 @@ mod tests {
         assert!(check_filter(" 0\u{fffc}=").is_err(), "it made the parser panic");
         assert!(check_filter("info,kepler_node=loud").is_err());
         for silent in ["warning", "info,verbose"] {
-            assert!(check_filter(silent).is_err_and(|error| error.contains("is no level")), "{silent}");
+            assert!(
+                check_filter(silent).is_err_and(|error| error.contains("is not a log level")),
+                "{silent}"
+            );
         }
         for level in ["WARN", "off", "trace", "", "warn,kepler_node[span]=info"] {
             assert_eq!(check_filter(level), Ok(()), "{level}");

@@ -60,7 +60,7 @@ pub struct KeyId(Box<str>);
 
 /// A text that is no key's id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not a key: expected 20 capital letters and digits, as GET /v1/keys lists them")]
+#[error("invalid key id: expected 20 capital letters and digits, as GET /v1/keys lists them")]
 pub struct InvalidKeyId;
 
 impl KeyId {
@@ -137,16 +137,16 @@ pub struct Key {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidKey {
     /// It could do nothing.
-    #[error("a key has 1 to {MAX_GRANTS} grants: say what it may read or write")]
+    #[error("a key needs 1 to {MAX_GRANTS} grants: specify what it may read or write")]
     Grants,
     /// Everybody could let others in.
-    #[error("what is public can be read, written or added to: nobody administers it")]
+    #[error("a public key can have read, write or add permission, but not admin")]
     PublicAdmin,
     /// A grant is on what is no name.
-    #[error("a grant is on a file, on a folder, which ends in a slash, or on / for everything: {0} is none")]
+    #[error("{0} is not a valid grant target: use a file, a folder ending in a slash, or / for everything")]
     On(String),
     /// What people call it is too long or has a control character.
-    #[error("the name of a key has at most {MAX_NAME_CHARS} characters, and none that controls")]
+    #[error("a key's name must have at most {MAX_NAME_CHARS} characters and no control characters")]
     Name,
 }
 

@@ -298,10 +298,10 @@ impl Catalog {
     pub fn unfinished(&self, storage: &dyn Storage) -> Result<Option<String>> {
         let writes = self.operations.values().filter(|op| !matches!(op.goal, Goal::Read { .. })).count();
         if writes > 0 {
-            return Ok(Some(format!("{writes} writes are under way")));
+            return Ok(Some(format!("{writes} writes are in progress")));
         }
         let is_private = !storage.unpublished(None, 1)?.is_empty();
-        Ok(is_private.then(|| "a fast write is not with its owners yet".into()))
+        Ok(is_private.then(|| "a fast write has not reached its owners yet".into()))
     }
 
     /// Whether all of `seen` is known to every other member that is here; else what there is to wait for. Of one that is
@@ -315,7 +315,7 @@ impl Catalog {
         let is_other = |(id, _): &(&NodeId, _)| **id != self.config.node && self.is_reachable(id);
         let others: Vec<_> = electorate.members.iter().filter(is_other).collect();
         if others.is_empty() {
-            return Ok(Err("no other member is here".into()));
+            return Ok(Err("no other member is reachable".into()));
         }
         let is_member = electorate.members.contains_key(&self.config.node);
         for (node, database) in others {
@@ -325,7 +325,7 @@ impl Catalog {
                 None => false,
             };
             if !knows_all {
-                return Ok(Err(format!("{node} does not know yet all that this node knows")));
+                return Ok(Err(format!("{node} has not caught up with this node yet")));
             }
         }
         Ok(Ok(()))

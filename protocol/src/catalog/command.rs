@@ -252,13 +252,13 @@ pub enum Refusal {
         needed: usize,
     },
     /// The base of a conditional write is gone.
-    #[error("the file was changed meanwhile")]
+    #[error("the file was changed concurrently")]
     PreconditionFailed {
         /// The head now, if there is one.
         head: Option<Dot>,
     },
     /// Published, but not known to have reached its durability: it may surface.
-    #[error("the write may or may not have been kept: {answered} of the {needed} needed replicas answered")]
+    #[error("the write may or may not have been stored: {answered} of the {needed} needed replicas answered")]
     Unknown {
         /// The version.
         dot: Dot,
@@ -274,7 +274,7 @@ pub enum Refusal {
     #[error("the name has too many concurrent versions: delete or overwrite some first")]
     TooManyConflicts,
     /// There is no such begun write: it was aborted, or this node restarted.
-    #[error("no such write is under way")]
+    #[error("no such write is in progress")]
     NotBegun,
 }
 

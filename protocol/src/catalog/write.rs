@@ -166,7 +166,7 @@ impl Catalog {
             Command::Read { .. } | Command::Sync => false,
         };
         if self.operations.len() >= MAX_OPERATIONS {
-            return Some("too many operations are under way".into());
+            return Some("too many operations are in progress".into());
         }
         if writes && self.closed {
             return Some("it is leaving the cluster".into());

@@ -74,7 +74,7 @@ fn a_whole_cluster_is_ok_and_has_nothing_to_say() {
 fn chunks_that_move_are_told_and_no_fault() {
     let health = health(3, &[], |_, node| (node.moving, node.moving_bytes) = (1, 10));
     assert_eq!(health.status, HealthStatus::Ok);
-    assert_eq!(reasons(&health), "3 chunks (30 bytes) are on the way to new owners");
+    assert_eq!(reasons(&health), "3 chunks (30 bytes) are moving to new owners");
 }
 
 #[test]
@@ -124,10 +124,7 @@ fn a_chunk_without_a_copy_is_worse_than_one_with_one_which_is_worse_than_one_tha
         status(0, 0, 1),
         (HealthStatus::Degraded, "1 chunk is not on every node that should have a copy".into())
     );
-    assert_eq!(
-        status(0, 1, 1),
-        (HealthStatus::AtRisk, "1 chunk has one copy left that can be reached".into())
-    );
+    assert_eq!(status(0, 1, 1), (HealthStatus::AtRisk, "1 chunk has only one reachable copy".into()));
     let (worst, why) = status(2, 1, 3);
     assert_eq!(worst, HealthStatus::Unavailable);
     let order: Vec<&str> = why.lines().map(|line| &line[..10]).collect();
@@ -320,11 +317,11 @@ fn pauses_old_debts_and_the_breaker_degrade() {
     assert_eq!(status(|n| n.breaker = true).0, HealthStatus::Degraded);
     let (fresh, why) = status(|n| (n.queue_depth, n.queue_oldest_secs) = (1, Some(5)));
     assert_eq!(fresh, HealthStatus::Ok);
-    assert!(why.starts_with("3 copies are owed"), "said from the first moment: {why}");
+    assert!(why.starts_with("3 copies are queued"), "said from the first moment: {why}");
     let (status, why) = status(|n| (n.queue_depth, n.queue_oldest_secs) = (1, Some(61)));
     assert_eq!(
         (status, why.as_str()),
-        (HealthStatus::Degraded, "3 copies are owed to nodes that should have them, the oldest for 61 s")
+        (HealthStatus::Degraded, "3 copies are queued for other nodes, the oldest for 61 s")
     );
 }
 

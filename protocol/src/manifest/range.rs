@@ -60,7 +60,7 @@ impl LeafRead {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WalkError {
     /// It does not lie within the file.
-    #[error("bytes {start} to {end} do not lie within a file of {size} bytes")]
+    #[error("bytes {start} to {end} are outside a file of {size} bytes")]
     Range {
         /// First byte.
         start: u64,
@@ -98,10 +98,10 @@ pub enum WalkError {
         actual: u64,
     },
     /// More levels of nodes than any file needs.
-    #[error("manifest node {0} lies deeper than {MAX_DEPTH} levels")]
+    #[error("manifest node {0} is deeper than {MAX_DEPTH} levels")]
     TooDeep(ChunkId),
     /// A chunk that was not asked for.
-    #[error("chunk {0} was not asked for")]
+    #[error("chunk {0} was not requested")]
     Unexpected(ChunkId),
 }
 

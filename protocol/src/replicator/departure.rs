@@ -30,12 +30,12 @@ pub const HEARD_WITHIN: Duration = Duration::from_secs(2);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Stays {
     /// No other member is here that stays: there is nobody to take its chunks.
-    #[error("this node is the only member here that stays: there is nobody to take what it holds")]
+    #[error("this node is the only reachable member that is not leaving: no other node can take its data")]
     Alone,
     /// There would be fewer copies of everything, and nobody said that this is meant.
     #[error(
-        "with this node gone there would be {copies} copies of everything instead of {wanted}: add a node first, or \
-         confirm it with fewer_copies=1 (kepler cluster leave --fewer-copies)"
+        "without this node there would be {copies} copies of everything instead of {wanted}: add a \
+         node first, or confirm with fewer_copies=1 (kepler cluster leave --fewer-copies)"
     )]
     FewerCopies {
         /// Copies that there would be.

@@ -84,16 +84,20 @@ impl Replicator {
             wait("absent members to return before their chunks are copied", Some(at));
         }
         if self.breaker() {
-            wait("members to return: too many are dead to delete anything", None);
+            wait("members to return: deletion is suspended while so many are dead", None);
         }
         if let Some(at) = self.pass.counted.grace_over.filter(|at| *at > now) {
-            wait("the end of the grace of chunks that nothing needs here", Some(at));
+            wait("the grace period of unneeded chunks to end", Some(at));
         }
         if self.rings.died_together() {
-            wait("members that died together to return: repair runs at a tenth of the cap until then", None);
+            wait(
+                "members that died together to return: until then repair runs at a tenth of its bandwidth \
+             limit",
+                None,
+            );
         }
         if self.unreadable.in_doubt() {
-            wait("somebody to look at this node's disk: it fails to give too many chunks", None);
+            wait("an operator to check this node's disk: too many chunks are unreadable", None);
         }
         if self.paused {
             wait("an operator to resume repair", None);

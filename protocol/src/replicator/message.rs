@@ -166,7 +166,7 @@ impl Message for Question {
                     && all.iter().all(valid)
             }
         };
-        if bounded { Ok(self) } else { Err("it asks for too much") }
+        if bounded { Ok(self) } else { Err("the request is too large") }
     }
 }
 
@@ -182,7 +182,7 @@ impl Message for Answer {
             Self::VouchedAll(vouched) => vouched.len() <= MAX_CHUNKS,
             Self::Later | Self::Vouched(_) => true,
         };
-        if bounded { Ok(self) } else { Err("it says too much") }
+        if bounded { Ok(self) } else { Err("the response is too large") }
     }
 }
 

@@ -169,7 +169,7 @@ pub enum Kept {
     #[error("there is a reference that keeps the chunk")]
     Referenced,
     /// The grace is not over.
-    #[error("the grace is not over")]
+    #[error("the grace period is not over")]
     Grace,
     /// This node's catalog cannot be relied on.
     #[error("this node's catalog is not ready")]

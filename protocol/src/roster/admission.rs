@@ -191,7 +191,7 @@ impl Presence {
             }
             (Some(_), None, Reason::Admitted) => Ok(()),
             (Some(entry), Some(bound), Reason::Admitted) if entry == bound => {
-                Err(format!("{node} is bound so already"))
+                Err(format!("{node} is already bound to this database"))
             }
             (Some(entry), Some(bound), Reason::Admitted) => {
                 let quiet = TAKEOVER_QUIET.min(self.forget_after / 4);
@@ -219,7 +219,7 @@ impl Presence {
                 Err(format!("{node} is seen alive"))
             }
             (None, Some(_), Reason::Forgotten) => Ok(()),
-            _ => Err(format!("{node} is no member, or has not said that it left")),
+            _ => Err(format!("{node} is not a member, or has not announced that it left")),
         }
     }
 }

@@ -114,13 +114,13 @@ impl Header {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
     /// Too short, too long, another version, or a header that is none.
-    #[error("no datagram of ours")]
+    #[error("not a KeplerFS datagram")]
     Malformed,
     /// Sealed under a key that is not on the ring.
     #[error("sealed under an unknown key")]
     UnknownKey,
     /// Altered, or sealed by somebody without the key.
-    #[error("does not open")]
+    #[error("failed authentication")]
     Forged,
 }
 

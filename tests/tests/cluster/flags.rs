@@ -33,9 +33,9 @@ fn flags(args: &[&str], found: &mut BTreeSet<String>) -> Result<()> {
         let flag = line.split([' ', ',', '=', '[']).find(|word| word.starts_with("--") && word.len() > 2);
         found.extend(flag.map(str::to_owned));
     }
-    let verbs = help.split("Commands:\n").nth(1).unwrap_or_default();
-    for verb in verbs.lines().take_while(|line| line.starts_with("  ")) {
-        // Verbs stand two blanks in, what they do further.
+    let sections = help.split("ommands:\n").skip(1);
+    for verb in sections.flat_map(|section| section.lines().take_while(|line| line.starts_with("  "))) {
+        // Verbs are indented by two spaces, wrapped descriptions by more.
         let verb = verb.strip_prefix("  ").filter(|rest| !rest.starts_with(' ')).unwrap_or_default();
         let verb = verb.split(' ').next().unwrap_or_default();
         // `kepler node --help` is the node's own.

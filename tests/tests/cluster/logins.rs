@@ -66,9 +66,9 @@ async fn a_key_does_what_it_was_made_for_until_it_is_revoked() -> Result<()> {
     kepler(b, &phone, 1, &["key", "create", "--read", "photos/"])?;
 
     let told = kepler(c, API_TOKEN, 0, &["key", "create", "--admin", "photos/", "--name", "owner"])?;
-    ensure!(told.contains("shown this once") && told.contains("administer photos/"), "{told}");
+    ensure!(told.contains("shown only once") && told.contains("administer photos/"), "{told}");
     let told = kepler(a, API_TOKEN, 0, &["key", "create", "--public", "--read", "www/"])?;
-    ensure!(told.contains("no secret"), "{told}");
+    ensure!(told.contains("without a secret"), "{told}");
     eventually("everybody reads what is public", Duration::from_secs(10), async || {
         user(c, here.path()).exits(0, &["cat", "www/index"]).is_ok()
     })
@@ -111,7 +111,7 @@ async fn a_link_opens_what_was_shared_and_nothing_else() -> Result<()> {
     kepler(node, API_TOKEN, 3, &["share", "nothing"])?;
 
     let told = kepler(node, API_TOKEN, 0, &["share", "--upload", "inbox/"])?;
-    ensure!(told.contains("on this machine alone") && told.contains("add files to inbox/"), "{told}");
+    ensure!(told.contains("only on this machine") && told.contains("add files to inbox/"), "{told}");
     let upload = told.lines().next().and_then(|url| url.split_once('#')).context("an address")?.1;
     let here = tempfile::tempdir()?;
     std::fs::write(here.path().join("f"), "f")?;
@@ -180,7 +180,7 @@ async fn a_login_keeps_address_key_and_authority_of_a_node_that_speaks_https() -
     for (url, advice) in [
         (url.as_str(), "--ca-file"),
         (&node.url(), "https://"),
-        (&url.replace("127.0.0.1", "localhost"), "an address that the certificate names"),
+        (&url.replace("127.0.0.1", "localhost"), "an address that the certificate lists"),
     ] {
         let with = ["--ca-file", "ca.pem", "--token", API_TOKEN, "--url", url, "ls"];
         let args = if advice == "--ca-file" { &with[2..] } else { &with[..] };
@@ -192,7 +192,11 @@ async fn a_login_keeps_address_key_and_authority_of_a_node_that_speaks_https() -
     let kept = here.path().join("config/kepler/login.json");
     ensure!(!kept.exists(), "what no node takes is not kept");
     let out = run(0, &["login", "--ca-file", "ca.pem", &url], &format!("{API_TOKEN}\n"))?;
-    ensure!(text(&out.stdout).contains("as root, who may administer everything"), "{}", text(&out.stdout));
+    ensure!(
+        text(&out.stdout).contains("as root, with permission to administer everything"),
+        "{}",
+        text(&out.stdout)
+    );
     ensure!(std::fs::metadata(&kept)?.permissions().mode() & 0o777 == 0o600);
     std::fs::write(here.path().join("f"), "by https")?;
     run(0, &["put", "f"], "")?;

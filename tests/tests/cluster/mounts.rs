@@ -59,7 +59,7 @@ async fn programs_work_on_a_mount_as_on_a_disk() -> Result<()> {
         symlink("nowhere", path(&format!("many/{number}")))?;
     }
     ensure!(fs::read_dir(path("many"))?.count() == 1_100);
-    ensure!(mount.status()? == "all is in the store\n");
+    ensure!(mount.status()? == "all changes are uploaded\n");
     mount.end()?;
 
     let mount = Mount::new(&cluster.nodes[1].url(), &["--read-only", "--"])?;

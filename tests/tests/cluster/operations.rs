@@ -66,7 +66,7 @@ async fn health_is_one_word_that_verification_confirms() -> Result<()> {
     let out = kepler(&cluster.nodes[0], &["verify", "--all"]).await?;
     let told = stdout(&out);
     ensure!(out.status.code() == Some(1), "{:?} {told}", out.status);
-    ensure!(told.contains(&chunk) && told.contains("node-b") && told.contains("not all is well"), "{told}");
+    ensure!(told.contains(&chunk) && told.contains("node-b") && told.contains("problems found"), "{told}");
     eventually("verification finds nothing wrong", Duration::from_secs(60), async || {
         verify(&cluster.nodes[3]).await.is_ok_and(|(_, total)| total.ok)
     })

@@ -90,7 +90,7 @@ async fn a_synced_folder_comes_back_as_it_was_and_is_sent_once() -> Result<()> {
     ensure!(total(&b, 0, &["kepler:there", "back", "--checksum"])? == (0, 0, 0));
     for get in [&["get", "there/b/link", "fetched"][..], &["cat", "there/b/link"]] {
         let out = b.exits(2, get)?;
-        ensure!(text(&out.stderr).contains("is a link to ../a.txt"), "{}", text(&out.stderr));
+        ensure!(text(&out.stderr).contains("is a symbolic link to ../a.txt"), "{}", text(&out.stderr));
     }
     ensure!(!at("fetched").exists(), "an empty file in place of a link");
 

@@ -301,7 +301,7 @@ impl Store {
                 let arrived = there.filter(|there| is_same(there, &tried));
                 break arrived.ok_or_else(|| anyhow!("nobody knows whether {from} was moved"))?;
             }
-            let here = here.ok_or_else(|| Failure::NotFound(format!("there is no file {from}")))?;
+            let here = here.ok_or_else(|| Failure::NotFound(format!("no such file: {from}")))?;
             // A node may have learnt of one half of an earlier attempt so far.
             let is_ours = |there: &Entry| retry.is_unsure && is_same(there, &here);
             ensure!(replace || there.as_ref().is_none_or(is_ours), Failure::Exists(format!("{to} is there")));
@@ -381,7 +381,7 @@ impl Store {
         };
         match failed {
             Err(error) if retry.is_unsure && status(&error) == Some(404) => {}
-            failed => ensure!(failed? == 0, "not all of {} was moved", request.from),
+            failed => ensure!(failed? == 0, "{} was only partly moved", request.from),
         }
         self.strays.end(&request.from);
         Ok(())

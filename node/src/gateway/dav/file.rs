@@ -161,7 +161,7 @@ impl Writing {
                 match receiver.recv().await {
                     Some(Some(bytes)) => Ok(Some((bytes, receiver))),
                     Some(None) => Ok(None),
-                    None => Err(BodyError::Broken("the client broke off".to_owned())),
+                    None => Err(BodyError::Broken("the client disconnected".to_owned())),
                 }
             });
             let request = WriteRequest {

@@ -44,7 +44,7 @@ pub async fn page(services: &dyn Services, query: ListQuery) -> S3Result<Page> {
             return Ok(page);
         }
         if began.elapsed() > SURE_WITHIN {
-            return Err(s3_error!(ServiceUnavailable, "Too few nodes answer to know what there is."));
+            return Err(s3_error!(ServiceUnavailable, "Too few nodes are reachable to answer reliably."));
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }

@@ -52,7 +52,7 @@ fn unavailable(error: impl std::fmt::Display) -> S3Error {
 
 fn internal(cause: &anyhow::Error) -> S3Error {
     error!(error = format!("{cause:#}"), "a request failed");
-    s3_error!(InternalError, "This node failed to do it; its log says why.")
+    s3_error!(InternalError, "Internal error. See the node's log for the cause.")
 }
 
 fn full(error: impl std::fmt::Display) -> S3Error {
@@ -61,7 +61,7 @@ fn full(error: impl std::fmt::Display) -> S3Error {
 
 pub fn read_error(error: ReadError) -> S3Error {
     match error {
-        ReadError::NotFound(_) => s3_error!(NoSuchKey, "There is no such key."),
+        ReadError::NotFound(_) => s3_error!(NoSuchKey, "The key does not exist."),
         ReadError::NotReady(_)
         | ReadError::NoQuorum { .. }
         | ReadError::ChunkUnavailable(_)
@@ -79,10 +79,10 @@ pub fn write_error(error: WriteError) -> S3Error {
         }
         WriteError::Stalled { .. } => unavailable(error),
         WriteError::PreconditionFailed { .. } => {
-            s3_error!(PreconditionFailed, "The object is not what the request's condition says.")
+            s3_error!(PreconditionFailed, "A precondition of the request failed.")
         }
         WriteError::Denied(why) => S3Error::with_message(S3ErrorCode::AccessDenied, why),
-        WriteError::NotFound(_) | WriteError::Collected(_) => s3_error!(NoSuchKey, "There is no such key."),
+        WriteError::NotFound(_) | WriteError::Collected(_) => s3_error!(NoSuchKey, "The key does not exist."),
         WriteError::NoSuchPart(why) => S3Error::with_message(S3ErrorCode::InvalidArgument, why),
         WriteError::Busy(_)
         | WriteError::Taken(_)

@@ -129,7 +129,7 @@ pub async fn second(asker: &Asker, input: ListObjectsV2Input) -> S3Result<ListOb
     } = input;
     let went_on = continuation_token.as_ref().map(|token| {
         let key = hex::decode(token).ok().and_then(|bytes| String::from_utf8(bytes).ok());
-        key.ok_or_else(|| s3_error!(InvalidArgument, "The continuation token is not one of this store."))
+        key.ok_or_else(|| s3_error!(InvalidArgument, "The continuation token is invalid."))
     });
     let after = went_on.transpose()?.or_else(|| start_after.clone());
     let asked = Asked::new(bucket, prefix, delimiter, after, max_keys, encoding_type.as_ref())?;

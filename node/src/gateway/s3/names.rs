@@ -24,7 +24,7 @@ impl NameValidation for AnyFolder {
 pub fn folder(bucket: &str) -> S3Result<Name> {
     format!("{bucket}/")
         .parse()
-        .map_err(|_| s3_error!(InvalidBucketName, "A bucket is a name without slashes."))
+        .map_err(|_| s3_error!(InvalidBucketName, "A bucket name must not contain slashes."))
 }
 
 /// The name of an object.
@@ -32,9 +32,9 @@ pub fn object(bucket: &str, key: &str) -> S3Result<Name> {
     let invalid = |error: InvalidName| -> S3Error {
         match error {
             InvalidName::TooLong(_) => {
-                s3_error!(KeyTooLongError, "Bucket and key have more than 1,024 bytes together.")
+                s3_error!(KeyTooLongError, "Bucket and key together exceed 1,024 bytes.")
             }
-            _ => s3_error!(InvalidArgument, "This key cannot be a name here: {error}."),
+            _ => s3_error!(InvalidArgument, "The key is not a valid name: {error}."),
         }
     };
     format!("{bucket}/{key}").parse().map_err(invalid)

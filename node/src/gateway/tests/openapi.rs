@@ -41,7 +41,7 @@ async fn the_description_has_every_call_with_the_parameters_that_it_takes() {
             let answer = gateway.send(&asked, "").await;
             if !["/healthz", "/readyz", "/metrics"].contains(&path.as_str()) {
                 let detail = answer.json()["detail"].to_string();
-                assert!(detail.contains(&format!("this call takes {takes}")), "{method} {path}: {detail}");
+                assert!(detail.contains(&format!("this call accepts {takes}")), "{method} {path}: {detail}");
             }
             let (route, _) = Route::of(&real).unwrap();
             methods.entry(route.pattern()).or_default().insert(method);

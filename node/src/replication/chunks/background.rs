@@ -118,7 +118,7 @@ impl Chunks {
         let moved = result.as_ref().ok().map(|each| each.iter().flatten().sum());
         self.count(Direction::Out, Purpose::Background, moved, started);
         let each = result.unwrap_or_else(|error| {
-            debug!(chunks = pack.len(), peer = %to, %error, "chunks were not taken");
+            debug!(chunks = pack.len(), peer = %to, %error, "a peer did not accept chunks");
             vec![None; pack.len()]
         });
         each.into_iter().map(|bytes| bytes.map_or(Sent::Failed, Sent::Stored)).collect()
@@ -160,7 +160,7 @@ impl Chunks {
         match self.push(to, &chunk, &kept.dots, how).await {
             Ok(bytes) => Sent::Stored(bytes),
             Err(error) => {
-                debug!(chunk = %id, peer = %to, %error, "a chunk was not taken");
+                debug!(chunk = %id, peer = %to, %error, "a peer did not accept a chunk");
                 Sent::Failed
             }
         }
@@ -175,9 +175,7 @@ impl Chunks {
             chunk.inspect_err(|error| debug!(chunk = %id, %error, "a lost chunk was not found")).ok()?;
         let bytes = chunk.bytes().len() as u64;
         let stored = self.handles.store.put(chunk, &[]).await;
-        stored
-            .inspect_err(|error| warn!(chunk = %id, %error, "could not store a chunk that was fetched anew"))
-            .ok()?;
+        stored.inspect_err(|error| warn!(chunk = %id, %error, "could not store a refetched chunk")).ok()?;
         Some(bytes)
     }
 

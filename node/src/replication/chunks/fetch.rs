@@ -104,7 +104,7 @@ impl Chunks {
                 Ok(false) => Local::Missing,
                 Ok(true) => Local::Damaged,
                 Err(error) => {
-                    warn!(chunk = %id, %error, "could not look whether a chunk was lost here");
+                    warn!(chunk = %id, %error, "could not check whether a chunk was lost here");
                     Local::Damaged
                 }
             },

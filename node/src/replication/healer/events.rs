@@ -103,25 +103,37 @@ impl Teller {
             let c = &counts;
             for (name, help, counter) in [
                 ("healing_moved_chunks", "Chunks sent by repair and hand-off", &c.moved),
-                ("healing_moved_bytes", "Their bytes on the wire", &c.moved_bytes),
-                ("healing_released_chunks", "Superfluous copies deleted against promises", &c.released),
-                ("healing_collected_chunks", "Chunks deleted that nothing referred to", &c.collected),
+                ("healing_moved_bytes", "Bytes sent by repair and hand-off", &c.moved_bytes),
+                (
+                    "healing_released_chunks",
+                    "Surplus copies deleted after all owners confirmed theirs",
+                    &c.released,
+                ),
+                (
+                    "healing_collected_chunks",
+                    "Unreferenced chunks deleted by garbage collection",
+                    &c.collected,
+                ),
                 ("healing_collected_bytes", "Their bytes", &c.collected_bytes),
-                ("scrub_passes", "Passes of hashing everything again", &c.scrub_passes),
-                ("scrub_bad_chunks", "Rotten chunks that they found", &c.scrub_bad),
+                ("scrub_passes", "Completed scrub passes", &c.scrub_passes),
+                ("scrub_bad_chunks", "Corrupt chunks found by scrubbing", &c.scrub_bad),
             ] {
                 registry.register(name, help, counter.clone());
             }
             for (name, help, gauge) in [
                 ("under_replicated_chunks", "Chunks that an owner lacks", &c.under_replicated),
                 ("single_copy_chunks", "Chunks of which no other owner has a copy", &c.single_copy),
-                ("missing_chunks", "Chunks lost here and not fetched anew yet", &c.missing),
-                ("surplus_chunks", "Copies that belong elsewhere", &c.surplus),
+                ("missing_chunks", "Chunks lost on this node and not yet refetched", &c.missing),
+                ("surplus_chunks", "Copies that belong on other nodes", &c.surplus),
                 ("lacking_bytes", "Bytes of the copies that owners lack", &c.lacking_bytes),
-                ("repair_copies_per_second", "Copies made for them", &c.copies_per_second),
-                ("repair_seconds_left", "Until they are made; -1 where nothing moves", &c.seconds_left),
-                ("comparing", "Whether chunks may be lacking that nobody has counted yet", &c.comparing),
-                ("breaker", "Whether so many members are dead that nothing is deleted", &c.breaker),
+                ("repair_copies_per_second", "Missing copies created", &c.copies_per_second),
+                (
+                    "repair_seconds_left",
+                    "Estimated time until repair is complete; -1 without progress",
+                    &c.seconds_left,
+                ),
+                ("comparing", "Whether the count of missing chunks may be incomplete", &c.comparing),
+                ("breaker", "Whether deletion is suspended because too many members are dead", &c.breaker),
             ] {
                 registry.register(name, help, gauge.clone());
             }
@@ -151,7 +163,7 @@ impl Teller {
                 }
             }
             Event::Repaired { chunks, bytes } => {
-                info!(chunks, bytes, "repair is done");
+                info!(chunks, bytes, "repair is complete");
                 for (node, (chunks, bytes)) in std::mem::take(&mut self.sent) {
                     self.send(api::Event::Repaired { node, chunks, bytes });
                 }
@@ -178,7 +190,7 @@ impl Teller {
                 self.send(api::Event::Leaving { node: self.me, left_chunks: left });
             }
             Event::Drained => {
-                info!("every chunk has its copies elsewhere");
+                info!("all chunks are replicated on other nodes");
                 self.send(api::Event::Leaving { node: self.me, left_chunks: 0 });
             }
         }
@@ -205,7 +217,7 @@ impl Teller {
         if self.released.1 > 0 && self.released.0.elapsed() >= RELEASED_EVERY {
             let chunks = self.released.1;
             self.released = (Instant::now(), 0);
-            info!(chunks, "superfluous copies deleted, all owners having vouched for theirs");
+            info!(chunks, "deleted surplus copies after all owners confirmed theirs");
             self.send(api::Event::Released { chunks });
         }
     }

@@ -30,7 +30,7 @@ impl Healer {
         if !was_leaving {
             if let Err(error) = self.handles.store.set_leaving(true).await {
                 self.departure.cancel();
-                return warn!(%error, "could not note that this node leaves");
+                return warn!(%error, "could not record that this node is leaving");
             }
             self.leaves().await;
         }
@@ -39,17 +39,17 @@ impl Healer {
 
     /// It owns nothing from now on.
     pub(super) async fn leaves(&self) {
-        info!("leaving: this node owns nothing from now on, and hands over what it holds");
+        info!("leaving: handing off all chunks");
         self.set_refusing();
         let _ = self.handles.gossip.leave().await;
     }
 
     /// It leaves no more.
     pub(super) async fn stay(&mut self) {
-        info!("leaving no more: this node owns its share again");
+        info!("leave cancelled: this node owns its share again");
         if let Err(error) = self.handles.store.set_leaving(false).await {
             // It would go on to leave after a restart, and may be told again.
-            warn!(%error, "could not note that this node stays");
+            warn!(%error, "could not record that this node stays");
         }
         self.set_refusing();
         let _ = self.catalog.operate(Operator::Stay).await;
@@ -74,7 +74,7 @@ impl Healer {
             Some(Step::Ask) => self.ask_to_leave(),
             Some(Step::End) => self.end(),
             Some(Step::Stay(stays)) => {
-                warn!(why = %stays, "others were told to leave as well: this node stays");
+                warn!(why = %stays, "other members are leaving too: this node stays");
                 self.stay().await;
                 told = Err(stays);
             }
@@ -109,18 +109,18 @@ impl Healer {
         if self.departure.answered(self.handles.store.now(), may, drained) == Some(Step::End) {
             self.end();
         } else if may {
-            info!("a chunk came that has no copies elsewhere yet");
+            info!("received a chunk that has no copies elsewhere yet");
         }
     }
 
     /// Says that it has left, and ends the process.
     fn end(&self) {
-        info!("left: every chunk has its copies elsewhere");
+        info!("left the cluster: all chunks are replicated on other nodes");
         let (store, left) = (self.handles.store.clone(), self.left.clone());
         let stop = self.handles.tasks.stop().clone();
         self.handles.tasks.spawn(async move {
             while let Err(error) = store.set_leaving(false).await {
-                warn!(%error, "could not note that this node has left");
+                warn!(%error, "could not record that this node has left");
                 // Who is stopped meanwhile leaves at its next start.
                 if stop.run_until_cancelled(tokio::time::sleep(NOTE_AGAIN)).await.is_none() {
                     return;

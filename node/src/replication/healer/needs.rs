@@ -74,14 +74,14 @@ impl<'a> Needs<'a> {
 /// Why nothing can be said of references that were lost.
 #[derive(Debug, thiserror::Error)]
 enum Stopped {
-    #[error("what {name} needs is unknown: {node} cannot be had. If it is lost, delete the file")]
+    #[error("cannot list chunks of {name}: manifest {node} is unavailable. If it is lost, delete the file")]
     Unreadable { name: Name, node: ChunkId },
     #[error(
-        "the chunks found here may be of another cluster, which knows their files: none of them is collected. If there \
-         is none, delete the file `cluster` in the data directory"
+        "garbage collection is disabled: the chunks found here may belong to another cluster. If they \
+         do not, delete the file `cluster` in the data directory"
     )]
     Elsewhere,
-    #[error("which cluster they are of is unknown: {0}")]
+    #[error("cannot determine which cluster the chunks belong to: {0}")]
     Disk(#[from] std::io::Error),
     #[error(transparent)]
     Database(#[from] DatabaseError),
@@ -100,16 +100,14 @@ impl Worker {
             let begun = Instant::now();
             let lost = self.find_lost().await?;
             self.handles.store.note_searched(members).await?;
-            debug!(lost, elapsed_ms = begun.elapsed().as_millis(), "looked for lost chunks in all files");
+            debug!(lost, elapsed_ms = begun.elapsed().as_millis(), "checked all files for lost chunks");
             if lost > 0 {
-                warn!(chunks = lost, "files need these chunks, and no member that answers has them");
+                warn!(chunks = lost, "files need these chunks, and no reachable member has them");
             }
             Ok::<(), ReadError>(())
         };
         let looked = looked.await;
-        looked
-            .inspect_err(|error| warn!(%error, "could not look for lost chunks: this is tried again"))
-            .is_ok()
+        looked.inspect_err(|error| warn!(%error, "could not check for lost chunks; retrying later")).is_ok()
     }
 
     /// How many chunks belong here that nobody has. They are noted as needed, and so fetched for as long as they are.
@@ -152,9 +150,9 @@ impl Worker {
     /// Counts the references of all chunks here that are in doubt. What it does not come to the next pass finds again.
     pub(super) async fn recount(&self) {
         match self.recount_all().await {
-            Ok(true) => info!("the references of all chunks are known again"),
-            Ok(false) => debug!("more references came into doubt while they were counted"),
-            Err(error) => warn!(%error, "references could not be counted: this is tried again"),
+            Ok(true) => info!("chunk references are rebuilt"),
+            Ok(false) => debug!("more references became uncertain during the recount"),
+            Err(error) => warn!(%error, "could not count references; retrying later"),
         }
     }
 

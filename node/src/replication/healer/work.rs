@@ -48,7 +48,7 @@ impl Worker {
             noted.await;
             let page =
                 worker.handles.swarm.throttle().beside_clients(worker.handles.store.holdings(after)).await;
-            Done::Page(or_warn(page.map(Some), "could not read what the disk holds", None))
+            Done::Page(or_warn(page.map(Some), "could not list the local chunks", None))
         });
     }
 
@@ -73,7 +73,7 @@ impl Worker {
                     let looked = worker.handles.store.look(items).await;
                     // Where nothing can be looked up, nothing is said to be here.
                     let nothing = vec![replicator::message::Holds::NotMine; asked];
-                    Done::Looked(or_warn(looked, "could not look chunks up for a peer", nothing))
+                    Done::Looked(or_warn(looked, "could not look up chunks for a peer", nothing))
                 });
             }
             Action::Promise { id, vouches } => self.start(id, async move {
@@ -123,7 +123,7 @@ impl Worker {
                 self.start(id, async move { Done::Searched(worker.search(members).await) })
             }
             Action::SetAside { chunk } => self.spawn(async move {
-                warn!(chunk = %chunk, "the disk fails to give a chunk: it is set aside and fetched anew");
+                warn!(chunk = %chunk, "cannot read a chunk from disk: quarantining and refetching it");
                 worker.set_aside(chunk, Unreadable::SetAside).await;
             }),
             Action::Scrub { id, restart, limit } => {
@@ -162,12 +162,12 @@ impl Worker {
         match self.handles.store.promise(chunk, dots).await {
             Ok(promised) => promised,
             Err(bad @ (ReadError::Corrupt(_) | ReadError::Io { .. })) => {
-                warn!(chunk = %chunk, error = %bad, "a chunk to be vouched for is rotten or cannot be read");
+                warn!(chunk = %chunk, error = %bad, "cannot confirm a chunk to a peer: it is corrupt or unreadable");
                 self.set_aside(chunk, Unreadable::Stays).await;
                 false
             }
             Err(error) => {
-                warn!(chunk = %chunk, %error, "could not vouch for a chunk");
+                warn!(chunk = %chunk, %error, "could not confirm a chunk to a peer");
                 false
             }
         }
@@ -177,17 +177,17 @@ impl Worker {
         match self.handles.store.scrub(restart, limit).await {
             Ok(step) => {
                 for id in &step.bad {
-                    warn!(chunk = %id, "a chunk is rotten or gone: it was set aside");
+                    warn!(chunk = %id, "quarantined a corrupt or missing chunk");
                     self.chunks.note_quarantined(*id);
                 }
                 for id in step.unreadable {
-                    warn!(chunk = %id, "the disk fails to give a chunk");
+                    warn!(chunk = %id, "cannot read a chunk from disk");
                     self.look_again(id);
                 }
                 Scrubbed { checked: step.checked, bad: step.bad, finished: step.finished }
             }
             Err(error) => {
-                warn!(%error, "could not hash chunks again");
+                warn!(%error, "could not scrub chunks");
                 Scrubbed::default()
             }
         }

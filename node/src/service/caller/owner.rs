@@ -21,7 +21,7 @@ impl Keys for Guarded {
     async fn create_key(&self, new: api::NewKey) -> Result<api::CreatedKey, WriteError> {
         self.still().await?;
         if !self.caller.knows_cluster || !self.hands_out(&new.grants) {
-            let why = format!("{} may make keys only for what it may do everything with", self.caller.id);
+            let why = format!("{} may create keys only where it has admin permission", self.caller.id);
             return Err(WriteError::Denied(why));
         }
         self.services.create_key(new).await
@@ -58,7 +58,7 @@ impl Quotas for Guarded {
     async fn set_quota(&self, folder: Name, bytes: Option<u64>) -> Result<(), WriteError> {
         self.still().await?;
         if !self.caller.may_all(Right::Admin, folder.as_str()) {
-            let why = format!("{} may not say how much {folder} holds", self.caller.id);
+            let why = format!("{} may not set the quota of {folder}", self.caller.id);
             return Err(WriteError::Denied(why));
         }
         self.services.set_quota(folder, bytes).await

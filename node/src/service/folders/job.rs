@@ -120,9 +120,9 @@ impl Service {
         match met.into_iter().find(|(other, _)| other.work != job.work) {
             Some((other, _)) => Err(WriteError::Busy(other.work.from().clone())),
             None if synced => Ok(false),
-            None => {
-                Err(WriteError::NotReady("too few members answer to know what else is under way".to_owned()))
-            }
+            None => Err(WriteError::NotReady(
+                "too few members are reachable to check for other folder operations".to_owned(),
+            )),
         }
     }
 
@@ -235,7 +235,7 @@ impl Service {
             let Some(seen) = seen else { continue };
             // Whoever writes its own name down first goes on.
             if self.write_down(&mut job, None, true).await.is_ok() {
-                info!(folder = %job.work.from(), "going on with work on a folder that another node began");
+                info!(folder = %job.work.from(), "resuming a folder operation that another node started");
                 let service = self.clone();
                 self.tasks.spawn(async move { service.run_job(job, seen, Listener(None)).await });
             }

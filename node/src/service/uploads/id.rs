@@ -14,7 +14,7 @@ pub struct UploadId(String);
 
 /// A text that names no upload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not an upload: expected 32 hex digits, as POST /v1/uploads gives them")]
+#[error("invalid upload id: expected the 32 hex digits that POST /v1/uploads returned")]
 pub struct InvalidUploadId;
 
 impl FromStr for UploadId {
@@ -55,7 +55,7 @@ impl UploadId {
 /// The system gives no randomness.
 pub fn draw_id() -> anyhow::Result<String> {
     let mut bytes = [0; 16];
-    getrandom::fill(&mut bytes).map_err(|error| anyhow::anyhow!("draw an id: {error}"))?;
+    getrandom::fill(&mut bytes).map_err(|error| anyhow::anyhow!("generate an id: {error}"))?;
     Ok(format!("{:032x}", u128::from_be_bytes(bytes)))
 }
 

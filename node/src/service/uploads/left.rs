@@ -52,7 +52,7 @@ impl Service {
             });
             let deleted: Vec<_> = stream::iter(deleting).buffer_unordered(DELETED_AT_ONCE).collect().await;
             if let Some(Err(error)) = deleted.into_iter().find(Result::is_err) {
-                warn!(%error, upload = %id, "parts of an upload are left for later");
+                warn!(%error, upload = %id, "deferred the cleanup of an upload's parts");
                 return;
             }
         }
@@ -73,7 +73,7 @@ impl Service {
             if age > KEPT_FOR
                 && let Err(error) = self.delete_now(&id.name()).await
             {
-                warn!(%error, upload = %id, "an old upload is left for later");
+                warn!(%error, upload = %id, "deferred the cleanup of an expired upload");
             }
         }
     }

@@ -20,10 +20,10 @@ const ATTEMPTS: u32 = 3;
 /// What is wrong with a copy, in words.
 pub(super) const fn problem(state: CopyState) -> &'static str {
     match state {
-        CopyState::Intact => "its bytes are what its name says",
-        CopyState::Rotten => "its bytes are not what its name says: it was set aside",
-        CopyState::FileMissing => "its file is gone",
-        CopyState::Unreadable => "the disk does not give it",
+        CopyState::Intact => "its checksum matches",
+        CopyState::Rotten => "checksum mismatch: the copy was quarantined",
+        CopyState::FileMissing => "its file is missing",
+        CopyState::Unreadable => "disk read error",
     }
 }
 

@@ -168,7 +168,7 @@ async fn what_nothing_refers_to_is_collected_after_its_grace_and_nothing_else() 
     end(&store, 3).await;
     assert_eq!(collect(0, CALM).await, (0, 0), "no grace was begun");
     store.note(unreferenced(all.clone())).await.unwrap();
-    assert_eq!(collect(3_600_000, CALM).await, (0, 0), "the grace is not over");
+    assert_eq!(collect(3_600_000, CALM).await, (0, 0), "the grace period is not over");
     assert_eq!(collect(0, Calm { ready: false, ..CALM }).await, (0, 0));
     assert_eq!(collect(0, Calm { breaker: true, ..CALM }).await, (0, 0));
     // A reference that comes again takes the mark away.

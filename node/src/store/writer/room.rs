@@ -38,7 +38,7 @@ impl Writer {
     /// part is written again, as often as it takes. What it has to say does not leave before. Jobs
     /// fail meanwhile; what else comes waits.
     pub(super) fn write_again(&mut self, batch: &mut Batch) -> Result<(), Failure> {
-        error!("the disk is full: nothing but deletes is taken until there is room again");
+        error!("the disk is full: accepting only deletes until space is freed");
         give_up_ballast(&self.parts.layout);
         self.room.send_replace(Room::Low);
         loop {
@@ -85,7 +85,7 @@ impl Writer {
     /// Ends the time of little room once there is enough.
     pub(super) fn look_for_room(&self) {
         if *self.room.borrow() != Room::Enough && restore_ballast(&self.parts.layout) {
-            info!("there is room on the disk again: writes are taken");
+            info!("disk space is available again: accepting writes");
             self.room.send_replace(Room::Enough);
         }
     }

@@ -169,7 +169,7 @@ impl Catalog {
             }
         }
         if encoded_len(&seen) > SEEN_BYTES {
-            return Ok(Response::NotReady("there is too much to tell at once".into()));
+            return Ok(Response::NotReady("the response would exceed the size limit".into()));
         }
         Ok(Response::Synced(Synced { seen, page: self.page(step, Pull { wanted, after: None })? }))
     }

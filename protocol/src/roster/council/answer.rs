@@ -55,7 +55,7 @@ impl Council {
             }
             Question::Learn => Ok(match &self.held {
                 Some(held) if held.phase() > Phase::from_wire(request.number) => learned(held),
-                _ => Answer::later("nothing newer is known here"),
+                _ => Answer::later("this node has no newer roster"),
             }),
             Question::Adopt { decided, floor } => self.answer_adopt(storage, from, decided, floor),
             Question::Prepare { base, ballot, change } => {
@@ -95,7 +95,7 @@ impl Council {
         };
         let constants = held.roster().constants;
         if entry.key != from.key {
-            return Answer::refused("a node joins with its own identity key only");
+            return Answer::refused("a node can join only with its own identity key");
         }
         if ring_version != RING_VERSION {
             return Answer::refused(format!(
@@ -114,7 +114,7 @@ impl Council {
         // What all members understand may have been written already: it must not become less.
         if self.presence.level(&from.node, &from.key).is_some_and(|theirs| theirs < level::CURRENT) {
             return Answer::refused(
-                "its program is older than this member's: it needs the same or a newer one",
+                "its version is older than this member's: upgrade it to the same or a newer version",
             );
         }
         if let Err(why) = self.standing() {
@@ -125,7 +125,7 @@ impl Council {
             return Answer::refused(why);
         }
         self.want(change, Duration::ZERO, JOIN_TRIES);
-        Answer::later("the members are deciding on it")
+        Answer::later("the members are voting on it")
     }
 
     fn answer_adopt(
@@ -138,7 +138,7 @@ impl Council {
         let previous = decided.previous();
         let names = |roster: &Roster| roster.members.get(&from.node).is_some_and(|e| e.key == from.key);
         if !names(&decided.roster) && !names(&previous) {
-            return Ok(Answer::refused("only members pass a roster on"));
+            return Ok(Answer::refused("only members may forward a roster"));
         }
         let number = decided.roster.number;
         let phase = Phase { number, floor: floor.is_some() };
@@ -195,13 +195,13 @@ impl Council {
         ballot: Ballot,
         database: DatabaseId,
     ) -> Option<Answer> {
-        let Some(held) = &self.held else { return Some(Answer::refused("this node is no member")) };
+        let Some(held) = &self.held else { return Some(Answer::refused("this node is not a member")) };
         let entry = held.roster().members.get(&from.node);
         if base != held.number() {
             return Some(Answer::later(format!("this node holds roster {}", held.number())));
         }
         if ballot.node != from.node || entry.is_none_or(|e| e.key != from.key || e.database != database) {
-            return Some(Answer::refused("only members of the roster propose the next"));
+            return Some(Answer::refused("only members of the roster may propose the next one"));
         }
         if !self.may_vote() {
             let why = self.standing().err().unwrap_or_else(|| "the floor is not reached".into());

@@ -99,12 +99,16 @@ impl Council {
             return Err(match &self.refused {
                 Some(why) => format!("not admitted: {why}"),
                 None if self.presence.reachable().next().is_none() => {
-                    "waiting for another node to answer: SEEDS says where its gossip port is (UDP), and CLUSTER_KEY must be that of the cluster".into()
+                    "waiting for another node to answer: check that SEEDS has its gossip port (UDP) \
+                     and that CLUSTER_KEY matches the cluster's"
+                        .into()
                 }
                 None if !self.presence.any_is_ready() => {
-                    "waiting to be admitted, and no other node is ready itself: if that lasts, see docs/OPERATIONS.md, \"A lost or damaged database\"".into()
+                    "waiting to be admitted, but no other node is ready: if this persists, see \
+                     docs/OPERATIONS.md, \"A lost or damaged database\""
+                        .into()
                 }
-                None => "waiting to be admitted by the members that gossip shows".into(),
+                None => "waiting to be admitted by the members found through gossip".into(),
             });
         };
         let (roster, me) = (held.roster(), &self.config.node);
@@ -116,12 +120,14 @@ impl Council {
         if !self.is_bound(roster) {
             return Err(match &self.refused {
                 Some(why) => format!("not admitted: {why}"),
-                None => format!("waiting for roster {} to be followed by one with this node", roster.number),
+                None => format!("waiting for the roster after {} to include this node", roster.number),
             });
         }
         if !self.proof.proved {
             let more = self.proof.outstanding(roster, me);
-            return Err(format!("waiting for {more} more members to say that this database is the latest"));
+            return Err(format!(
+                "waiting for {more} more members to confirm that this database is the latest"
+            ));
         }
         if self.is_silent(held) {
             return Err("a majority of the roster does not answer".into());
@@ -138,7 +144,7 @@ impl Council {
                 roster.number,
                 held.floor.missing().count()
             )),
-            Some(_) => Err(format!("catching up with what roster {} started from", roster.number)),
+            Some(_) => Err(format!("catching up with the writes before roster {}", roster.number)),
         }
     }
 

@@ -204,10 +204,10 @@ impl Council {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OperatorRefused {
     /// There is no such member.
-    #[error("{0} is no member of the roster")]
+    #[error("{0} is not a member of the roster")]
     NotAMember(NodeId),
     /// The member is up, or it is this node.
-    #[error("{0}: only members that are gone can be forgotten")]
+    #[error("{0}: only unreachable members can be forgotten")]
     Alive(String),
     /// This node cannot propose anything.
     #[error("this node is not ready: {0}")]
@@ -265,7 +265,7 @@ impl Council {
         }
         let away: Vec<String> = away.into_iter().map(|(id, _)| id.to_string()).collect();
         Err(format!(
-            "without it those that stay can decide nothing: start {0}, or forget {0}",
+            "without it the remaining members have no majority: start {0}, or forget {0}",
             away.join(", ")
         ))
     }
@@ -311,9 +311,9 @@ impl Council {
     /// The roster of whoever is not among `lost`.
     fn without(&self, lost: &BTreeSet<NodeId>) -> Result<Decided, OperatorRefused> {
         let not_ready = |why: &str| Err(OperatorRefused::NotReady(why.into()));
-        let Some(roster) = self.roster() else { return not_ready("it is no member of any roster") };
+        let Some(roster) = self.roster() else { return not_ready("it is not a member of any roster") };
         if !self.is_bound(roster) {
-            return not_ready("its database is not the one that the roster binds it to");
+            return not_ready("its database is not the one registered in the roster");
         }
         lost.iter().try_for_each(|node| self.check_gone(*node))?;
         let (members, survivors) = (roster.members.len(), roster.members.len() - lost.len());

@@ -111,7 +111,7 @@ async fn a_dead_member_is_forgotten_by_name_and_each_step_of_healing_is_told() -
         .await?;
     }
     // Who finds first that a copy is lacking may send it, and another has none left to send then.
-    for (what, kind) in [("chunks are moved", "moved"), ("repair is done", "repaired")] {
+    for (what, kind) in [("chunks are moved", "moved"), ("repair is complete", "repaired")] {
         eventually(what, Duration::from_secs(30), async || {
             told.iter().any(|one| one.kinds().contains_key(kind))
         })

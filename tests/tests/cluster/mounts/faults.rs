@@ -134,7 +134,7 @@ async fn what_could_not_be_published_is_listed_and_outlives_the_mount() -> Resul
     node.put("small/overtaken", "theirs").await?;
     mount.start(&url, &["small"])?;
     eventually("all is published", WITHIN, async || {
-        mount.status().is_ok_and(|said| said.starts_with("all is"))
+        mount.status().is_ok_and(|said| said.starts_with("all changes"))
     })
     .await?;
     let found = names(node).await?;

@@ -182,7 +182,7 @@ async fn partitions_do_not_come_of_replacing_the_key_of_running_nodes() -> Resul
     cluster.settle().await?;
     let witness = Witness::follow(&cluster).await?;
     let taken_over =
-        |node: &kepler_tests::cluster::Node| node.log().matches("read keys and tokens again").count();
+        |node: &kepler_tests::cluster::Node| node.log().matches("reloaded keys and tokens").count();
     let (mut writes, mut slowest) = (0, Duration::ZERO);
     for (round, keys) in
         [format!("{OLD},{NEW}"), format!("{NEW},{OLD}"), NEW.to_owned()].into_iter().enumerate()
@@ -212,7 +212,7 @@ async fn partitions_do_not_come_of_replacing_the_key_of_running_nodes() -> Resul
     write(&files[0], "not a key")?;
     cluster.nodes[0].signal("HUP")?;
     eventually("the fault is told", Duration::from_secs(10), async || {
-        cluster.nodes[0].log().contains("keys and tokens stay as they are")
+        cluster.nodes[0].log().contains("keeping the current keys and tokens")
     })
     .await?;
     tokio::time::sleep(Duration::from_secs(3)).await;

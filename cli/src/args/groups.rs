@@ -1,0 +1,67 @@
+//! Parses the command line, and lists the commands of `kepler --help` under headings.
+//!
+//! clap has only one heading for subcommands, so the list is rendered into the help template.
+
+use std::ffi::OsString;
+use std::fmt::Write as _;
+
+use clap::{Command, CommandFactory as _, FromArgMatches as _};
+
+use super::Args;
+
+/// Headings and their commands, in the order shown. Any other command is listed under [`OTHER`].
+const GROUPS: [(&str, &[&str]); 5] = [
+    ("Transfer commands", &["put", "get", "cat", "append", "sync", "mount"]),
+    ("File commands", &["ls", "find", "stat", "du", "mkdir", "cp", "mv", "rm", "watch"]),
+    ("Access commands", &["login", "logout", "share", "key", "quota"]),
+    ("Setup commands", &["init", "invite", "join", "node", "dev"]),
+    ("Operator commands", &["health", "doctor", "cluster", "verify", "scrub", "repair", "locate", "events"]),
+];
+const OTHER: &str = "Other commands";
+
+/// Parses the program's arguments.
+///
+/// # Errors
+/// The arguments are invalid, or they ask for help or the version.
+pub fn parse(arguments: Vec<OsString>) -> Result<Args, clap::Error> {
+    let command = Args::command();
+    let template = template(&command);
+    Args::from_arg_matches(&command.help_template(template).try_get_matches_from(arguments)?)
+}
+
+fn template(command: &Command) -> String {
+    let heading = command.get_styles().get_header();
+    let literal = command.get_styles().get_literal();
+    let visible = || command.get_subcommands().filter(|verb| !verb.is_hide_set());
+    let width = visible().map(|verb| verb.get_name().len()).max().unwrap_or(0);
+    let grouped = GROUPS.iter().map(|(title, names)| {
+        (*title, names.iter().filter_map(|name| command.find_subcommand(name)).collect::<Vec<_>>())
+    });
+    let others = visible().filter(|verb| !GROUPS.iter().any(|(_, names)| names.contains(&verb.get_name())));
+
+    let mut text = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
+    for (title, verbs) in grouped.chain([(OTHER, others.collect())]) {
+        let _ = writeln!(text, "\n{heading}{title}:{heading:#}");
+        for verb in verbs {
+            let about = verb.get_about().map(ToString::to_string).unwrap_or_default();
+            let _ = writeln!(text, "  {literal}{:width$}{literal:#}  {about}", verb.get_name());
+        }
+    }
+    text + &format!("\n{heading}Options:{heading:#}\n{{options}}{{after-help}}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn help_lists_every_command_once_under_a_heading() {
+        let help = parse(vec!["kepler".into(), "--help".into()]).expect_err("help").to_string();
+        for verb in Args::command().get_subcommands().filter(|verb| !verb.is_hide_set()) {
+            let line = format!("\n  {} ", verb.get_name());
+            assert_eq!(help.matches(&line).count(), 1, "{line:?} in {help}");
+        }
+        assert!(help.contains("Transfer commands:\n  put "), "{help}");
+        assert!(help.contains("Other commands:\n  completions "), "{help}");
+    }
+}
