@@ -32,7 +32,7 @@ test('a key is shown once, does what it says and nothing else, and is dead once 
 	await dialog.getByLabel('Name').fill('phone');
 	await dialog.getByLabel('In the folder').fill('photos');
 	await dialog.getByLabel('A month').check();
-	await dialog.getByRole('button', { name: 'Make the key' }).click();
+	await dialog.getByRole('button', { name: 'Create key' }).click();
 	await dialog.getByText('Copy it now').waitFor();
 	assert.deepEqual(await violationsInBoth(page), []);
 	const [, token = ''] = /KEPLER_TOKEN=(\S+)/.exec(await dialog.getByText('KEPLER_TOKEN=').textContent()) ?? [];
@@ -83,7 +83,7 @@ test('whoever signs in with a key sees what it opens, and is offered nothing tha
 	await node.fetch(`/v1/keys/${id}`, { method: 'DELETE' });
 	await eventually('another key is asked for', async () => {
 		await page.reload();
-		return page.getByText('has ended or was revoked').waitFor({ timeout: 2_000 }).then(() => true, () => false);
+		return page.getByText('has expired or was revoked').waitFor({ timeout: 2_000 }).then(() => true, () => false);
 	});
 	await close(page);
 });
@@ -107,7 +107,7 @@ test('a folder that one may only add to is there to go into, and to drop files i
 	await row(page, 'notes/').waitFor();
 	await row(page, 'office/').getByRole('link').click();
 	await row(page, 'office/scans/').getByRole('link').click();
-	await page.getByText('You may store files here, and not see them').waitFor();
+	await page.getByText('You can upload files here, but not list them').waitFor();
 	await page.getByTestId('file-input').setInputFiles({ name: 'page.txt', mimeType: 'text/plain', buffer: Buffer.from('page') });
 	await page.getByText('1 file stored').waitFor();
 	const { files } = await node.json('/v1/files?prefix=office/scans/');
@@ -125,10 +125,10 @@ test('whoever manages a folder makes keys for it and sees no others', async () =
 	assert.equal(await dialog.getByLabel('In the folder').inputValue(), 'photos/');
 	await dialog.getByLabel('Name').fill('guest');
 	await dialog.getByLabel('In the folder').fill('backups/');
-	await dialog.getByRole('button', { name: 'Make the key' }).click();
+	await dialog.getByRole('button', { name: 'Create key' }).click();
 	await dialog.getByRole('alert').getByText('may create keys only where').waitFor();
 	await dialog.getByLabel('In the folder').fill('photos/2026');
-	await dialog.getByRole('button', { name: 'Make the key' }).click();
+	await dialog.getByRole('button', { name: 'Create key' }).click();
 	await dialog.getByRole('button', { name: 'Done' }).click();
 	await page.locator('[data-key]').filter({ hasText: 'guest' }).getByText('curator').waitFor();
 	assert.equal(await page.getByText('hidden').count(), 0);

@@ -58,7 +58,7 @@ test('a node that is killed is seen within two seconds of its suspicion, without
 	await seen(page, 'node-c', 'alive');
 	await file.getByText('every owner has every chunk').waitFor({ timeout: 60_000 });
 	assert.equal(await lacking.count(), 0);
-	assert.equal(await file.getByTitle(/^node-c owns it and has it/).count(), 4);
+	assert.equal(await file.getByTitle(/^node-c owns and holds it/).count(), 4);
 	for (const p of [page, file, log]) assert.deepEqual(p.complaints, []);
 });
 

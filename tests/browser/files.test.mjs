@@ -61,7 +61,7 @@ test('a file is renamed, copied, deleted, and comes back', async () => {
 	await row(page, 'verbs/a.bin').waitFor({ state: 'detached' });
 	await act(page, 'verbs/b.bin', 'Copy…');
 	await page.getByLabel('Name, with its folders').fill('verbs/../c');
-	await page.getByText('A name has no').waitFor();
+	await page.getByText('A name must not have').waitFor();
 	await page.getByLabel('Name, with its folders').fill('verbs/c.bin');
 	await page.getByRole('dialog').getByRole('button', { name: 'Copy' }).click();
 	await row(page, 'verbs/c.bin').waitFor();
@@ -90,9 +90,9 @@ test('a file is renamed, copied, deleted, and comes back', async () => {
 	await page.reload();
 	await page.getByRole('button', { name: 'Recently deleted or replaced' }).click();
 	const bin = page.getByRole('dialog');
-	await bin.getByRole('listitem').filter({ hasText: 'verbs/c.bin' }).getByRole('button', { name: 'Bring back' }).click();
+	await bin.getByRole('listitem').filter({ hasText: 'verbs/c.bin' }).getByRole('button', { name: 'Restore' }).click();
 	await page.getByText('there is a new file of that name already').waitFor();
-	await bin.getByRole('listitem').filter({ hasText: 'verbs/b.bin' }).getByRole('button', { name: 'Bring back' }).click();
+	await bin.getByRole('listitem').filter({ hasText: 'verbs/b.bin' }).getByRole('button', { name: 'Restore' }).click();
 	await eventually('it is back', async () => sha(await stored(node, 'verbs/b.bin')) === sha(bytes));
 	assert.equal(String(await stored(node, 'verbs/c.bin')), 'new');
 	await close(page);
@@ -109,11 +109,11 @@ test('bringing back says at once that it works, and when it is done', async () =
 	});
 	await act(page, 'slow/large.bin', 'Delete');
 	await page.getByRole('button', { name: 'Undo' }).click();
-	await page.getByRole('status').getByText('Bringing back large.bin').waitFor({ timeout: 5_000 });
+	await page.getByRole('status').getByText('Restoring large.bin').waitFor({ timeout: 5_000 });
 	assert.deepEqual(await violationsInBoth(page), []);
 	answer();
 	await page.getByText('large.bin is back').waitFor();
-	assert.equal(await page.getByText('Bringing back').count(), 0);
+	assert.equal(await page.getByText('Restoring').count(), 0);
 	await close(page);
 });
 
@@ -129,7 +129,7 @@ test('what was collected does not come back, and says so', async () => {
 	});
 	await act(page, 'collected/a.bin', 'Delete');
 	await page.getByRole('button', { name: 'Undo' }).click();
-	await page.getByText('its chunks have been collected').waitFor();
+	await page.getByText('its chunks were garbage collected').waitFor();
 	await page.getByTestId('empty').waitFor();
 	await close(page);
 });

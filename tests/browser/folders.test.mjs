@@ -22,7 +22,7 @@ test('a folder is made, stays without a file in it, and is not made twice', asyn
 	await make();
 	await row(page, 'made/ü new/').waitFor();
 	await make();
-	await dialog(page).getByText('There is a folder of that name already.').waitFor();
+	await dialog(page).getByText('A folder with this name already exists.').waitFor();
 	assert.deepEqual(await violationsInBoth(page), []);
 	await page.keyboard.press('Escape');
 	await row(page, 'made/ü new/').getByRole('link').click();
@@ -82,7 +82,7 @@ test('nothing is replaced without a question, and what is replaced comes back', 
 	await eventually('it is replaced', async () => String(await stored(node, 'taken/there/a.txt')) === 'comes');
 	await eventually('its old name is gone', async () => (await names('taken/')).join() === 'taken/there/a.txt');
 	await page.getByRole('button', { name: 'Recently deleted or replaced' }).click();
-	await dialog(page).getByRole('button', { name: 'Bring back' }).click();
+	await dialog(page).getByRole('button', { name: 'Restore' }).click();
 	await eventually('what was there is back', async () => String(await stored(node, 'taken/there/a.txt')) === 'was there');
 	await close(page);
 });
@@ -122,8 +122,8 @@ test('folders of many files are deleted with what is picked beside them, and com
 test('a folder is given a limit, shows what is left of it, and says why a file does not fit', async () => {
 	await node.put('limited/a.txt', 'a'.repeat(400_000), 'text/plain');
 	const page = await open(browser, `${node.url}/files/`, { allow: [ALLOW.full] });
-	await act(page, 'limited/', 'Limit its size…');
-	await dialog(page).getByLabel('Files in it may have together').fill('0.5');
+	await act(page, 'limited/', 'Set quota…');
+	await dialog(page).getByLabel('Maximum total size').fill('0.5');
 	await dialog(page).getByLabel('Unit').selectOption('MiB');
 	assert.deepEqual(await violationsInBoth(page), []);
 	await dialog(page).getByRole('button', { name: 'Set the limit' }).click();
@@ -137,9 +137,9 @@ test('a folder is given a limit, shows what is left of it, and says why a file d
 	await page.getByTestId('uploads').getByText('may have 512 KiB together').first().waitFor();
 
 	await page.goto(`${node.url}/files/`);
-	await act(page, 'limited/', 'Limit its size…');
+	await act(page, 'limited/', 'Set quota…');
 	await dialog(page).getByText('They have 391 KiB now.').waitFor();
-	await eventually('the limit is there', async () => (await dialog(page).getByLabel('Files in it may have together').inputValue()) === '0.5');
+	await eventually('the limit is there', async () => (await dialog(page).getByLabel('Maximum total size').inputValue()) === '0.5');
 	await dialog(page).getByRole('button', { name: 'No limit' }).click();
 	await dialog(page).waitFor({ state: 'detached' });
 	assert.deepEqual((await node.json('/v1/quotas')).quotas, []);

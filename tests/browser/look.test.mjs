@@ -20,10 +20,10 @@ const SCREENS = {
 	large: ['/file/backups/2026-03-01.tar.zst', (page) => page.getByTestId('chunk-summary').waitFor()],
 	empty: ['/files/nothing/here', (page) => page.getByTestId('empty').waitFor()],
 	text: ['/file/notes/kepler.md', (page) => page.getByTestId('preview').locator('pre').waitFor()],
-	missing: ['/file/none', (page) => page.getByText('There is no file of this name').waitFor()],
-	node: ['/nodes/node-a', (page) => page.getByRole('heading', { name: 'What it holds' }).waitFor()],
+	missing: ['/file/none', (page) => page.getByText('File not found').waitFor()],
+	node: ['/nodes/node-a', (page) => page.getByRole('heading', { name: 'Storage' }).waitFor()],
 	cluster: ['/cluster', (page) => page.locator('[data-member]').first().waitFor()],
-	other: ['/nodes/node-b', (page) => page.getByRole('heading', { name: 'What it holds' }).waitFor()],
+	other: ['/nodes/node-b', (page) => page.getByRole('heading', { name: 'Storage' }).waitFor()],
 	activity: ['/activity', (page) => page.getByText('Copies queued').waitFor()],
 	access: ['/access', (page) => page.locator('[data-testid=no-keys], [data-key]').first().waitFor()],
 	connect: ['/connect', (page) => page.getByRole('heading', { name: 'curl' }).waitFor()],
@@ -91,7 +91,7 @@ test('dialogs, menus and uploads are accessible in both themes', async () => {
 	await fine('menu');
 	await page.getByRole('menuitem', { name: 'Share…' }).click();
 	await fine('share');
-	await page.getByRole('dialog').getByRole('button', { name: 'Make a link' }).click();
+	await page.getByRole('dialog').getByRole('button', { name: 'Create link' }).click();
 	await page.getByTestId('link').waitFor();
 	await fine('link');
 	await page.keyboard.press('Escape');
@@ -110,7 +110,7 @@ test('dialogs, menus and uploads are accessible in both themes', async () => {
 	await page.getByRole('button', { name: 'Undo' }).waitFor();
 	await fine('toast');
 	await page.getByRole('button', { name: 'Recently deleted or replaced' }).click();
-	await page.getByRole('dialog').getByRole('button', { name: 'Bring back' }).first().waitFor();
+	await page.getByRole('dialog').getByRole('button', { name: 'Restore' }).first().waitFor();
 	await fine('trash');
 	await page.keyboard.press('Escape');
 	await page.getByTestId('file-input').setInputFiles({ name: 'planets.csv', mimeType: 'text/csv', buffer: Buffer.from('x') });

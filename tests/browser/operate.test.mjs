@@ -62,7 +62,7 @@ test('a scrub that is asked for is made on every member', async () => {
 	for (const node of running()) before.set(node.id, (await node.json('/v1/status')).healing.scrub.at ?? null);
 	const page = await open(browser, `${a.url}/settings`);
 	await page.getByRole('button', { name: 'Scrub now' }).click();
-	await page.getByText('Every member re-hashes its disk now').waitFor();
+	await page.getByText('Scrub started on every member').waitFor();
 	await everywhere('every member has scrubbed', ({ id, healing }) => healing.scrub.at && healing.scrub.at !== before.get(id) && healing.scrub.bad === 0);
 	assert.deepEqual(page.complaints, []);
 });
@@ -86,7 +86,7 @@ test('a member that is gone is told of calmly once everything has its copies, an
 	await e.kill();
 	const calm = page.getByTestId('calm');
 	await calm.getByText('Every chunk has its 3 copies again.').waitFor();
-	await calm.getByText(/^node-e has been gone for .*: it is taken off the roster by itself in \d+ min/).waitFor();
+	await calm.getByText(/^node-e has been gone for .*: it will be removed from the roster in \d+ min/).waitFor();
 	assert.deepEqual(await violations(page), []);
 
 	await page.getByRole('link', { name: 'Forget node-e now' }).click();
@@ -111,7 +111,7 @@ test('a member that is alive is not forgotten, and why is said in the dialog', a
 	const [a, b] = cluster.nodes;
 	const page = await open(browser, `${a.url}/nodes/node-b`, { allow: [ALLOW.refused] });
 	const farewell = page.getByTestId('farewell');
-	const link = farewell.getByRole('link', { name: 'Let it leave on its own page' });
+	const link = farewell.getByRole('link', { name: 'Decommission it on its own page' });
 	assert.equal(await link.getAttribute('href'), `${b.url}/nodes/node-b`);
 	assert.equal(await farewell.getByRole('button').count(), 0);
 	// As if this page had not heard yet that it is back.
@@ -148,9 +148,9 @@ test('a node leaves after a question, is seen draining, and the page goes on wit
 	assert.deepEqual(await violations(page), []);
 	await dialog.getByRole('button', { name: 'Leave the cluster', exact: true }).click();
 	for (const p of [page, elsewhere]) await p.locator('h1 [data-status="leaving"]').waitFor();
-	await farewell.getByRole('progressbar', { name: 'Handed over' }).waitFor();
-	await farewell.getByText(/\d+ chunks? of \d+ still to hand over/).waitFor();
-	await elsewhere.getByTestId('farewell').getByText(/still to hand over|Everything is handed over/).waitFor();
+	await farewell.getByRole('progressbar', { name: 'Handed off' }).waitFor();
+	await farewell.getByText(/\d+ chunks? of \d+ left to hand off/).waitFor();
+	await elsewhere.getByTestId('farewell').getByText(/left to hand off|All data is handed off/).waitFor();
 	await d.exited;
 	d.child = null;
 	await elsewhere.getByText(/It has left\.|No member of this name is known/).first().waitFor();

@@ -1,5 +1,5 @@
 /**
- * Takes the pictures of the README: every screen and its main states, light and dark.
+ * Takes screenshots of every screen into target/pictures, light and dark. docs/images holds the README's.
  *
  * node --test tests/browser/pictures.mjs
  */
@@ -13,7 +13,7 @@ import { row } from './lib/files.mjs';
 import { pictures, sky } from './lib/pictures.mjs';
 import { suite } from './lib/suite.mjs';
 
-const folder = new URL('../../docs/images/', import.meta.url).pathname;
+const folder = new URL('../../target/pictures/', import.meta.url).pathname;
 const SCHEMES = ['light', 'dark'];
 const LAPTOP = { width: 1280, height: 800 };
 const PHONE = { viewport: { width: 390, height: 780 }, isMobile: true, hasTouch: true };
@@ -44,9 +44,9 @@ test('pictures of every screen', async () => {
 	const screens = {
 		overview: ['/', (page) => page.getByTestId('health-word').waitFor()],
 		files: ['/files/', (page) => page.locator('[data-row]').first().waitFor()],
-		file: ['/file/photos/2026/transit.png', (page) => page.getByRole('button', { name: 'Bring back' }).first().waitFor()],
+		file: ['/file/photos/2026/transit.png', (page) => page.getByRole('button', { name: 'Restore' }).first().waitFor()],
 		large: ['/file/backups/2026-03-01.tar.zst', (page) => page.getByTestId('chunk-summary').waitFor()],
-		node: ['/nodes/node-a', (page) => page.getByRole('heading', { name: 'What it holds' }).waitFor()],
+		node: ['/nodes/node-a', (page) => page.getByRole('heading', { name: 'Storage' }).waitFor()],
 		activity: ['/activity', (page) => page.getByTestId('log').waitFor()],
 		connect: ['/connect', (page) => page.getByRole('heading', { name: 'curl' }).waitFor()],
 		settings: ['/settings', (page) => page.getByText('Theme').waitFor()]

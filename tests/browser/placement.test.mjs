@@ -22,7 +22,7 @@ test('if a node were down, the map says who would own each chunk instead, as the
 		assert.ok(owned > 0 && chunks.length === 5, 'four leaves and the manifest');
 		await page.getByLabel('If this node were down').selectOption(down);
 		await eventually('each chunk of it has an heir', async () => (await map.getByTitle(`if ${down} were down`).count()) === owned);
-		assert.equal(await map.getByTitle(`${down} is supposed to be down`).count(), owned);
+		assert.equal(await map.getByTitle(`${down} is assumed to be down`).count(), owned);
 		for (const [i, ids] of heirs.entries()) {
 			const row = map.getByRole('row').nth(i + 1);
 			assert.equal(await row.getByText('would own').count(), ids.length, `chunk ${i}`);

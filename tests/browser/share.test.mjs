@@ -24,7 +24,7 @@ async function share(page, name, choose = async () => {}) {
 	await act(page, name, 'Share…');
 	const dialog = page.getByRole('dialog');
 	await choose(dialog);
-	await dialog.getByRole('button', { name: 'Make a link' }).click();
+	await dialog.getByRole('button', { name: 'Create link' }).click();
 	const address = await dialog.getByTestId('link').inputValue();
 	await dialog.getByRole('button', { name: 'Close' }).last().click();
 	return address;
@@ -103,7 +103,7 @@ test('a shared folder is walked through, and what is beside it is not there', as
 	assert.deepEqual(await violationsInBoth(page), []);
 	await page.keyboard.press('ArrowRight');
 	await page.getByRole('heading', { level: 1, name: 'transit.png' }).waitFor();
-	await page.getByRole('link', { name: 'The file before' }).click();
+	await page.getByRole('link', { name: 'Previous file' }).click();
 	await page.getByRole('heading', { level: 1, name: 'eclipse.png' }).waitFor();
 	await page.goBack();
 	await page.goBack();
@@ -116,7 +116,7 @@ test('a shared folder is walked through, and what is beside it is not there', as
 	await row(page, 'photos/cover.png').waitFor();
 	await isDiscreet(page, address);
 	await page.goto(`${address}/../notes/todo.txt`);
-	await page.getByText('This file is not there any more').waitFor();
+	await page.getByText('This file no longer exists').waitFor();
 	await close(page);
 	await close(owner);
 });
@@ -126,7 +126,7 @@ test('friends drop files into a folder that they do not see, small ones and one 
 	await node.fetch('/v1/folders', { method: 'POST', body: JSON.stringify({ name: 'inbox/' }) });
 	await node.put('inbox/hello.txt', 'mine', 'text/plain');
 	await row(owner, 'inbox/').waitFor();
-	const address = await share(owner, 'inbox/', (dialog) => dialog.getByLabel('Only drop new files').check());
+	const address = await share(owner, 'inbox/', (dialog) => dialog.getByLabel('Only upload new files').check());
 	const page = await visit(address);
 	await page.getByRole('heading', { level: 1, name: 'Send files to inbox' }).waitFor();
 	assert.equal(await page.getByText('hello.txt').count(), 0);

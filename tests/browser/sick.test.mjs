@@ -19,7 +19,7 @@ test('what the word for the cluster is, and its reasons, are those of the node, 
 	await page.route('**/v1/health', (route) => route.fulfill({ json: { ...health, ...said } }));
 	await page.goto(`${node.url}/`);
 	const cases = [
-		['ok', 'Healthy', [], 'Everything is where it belongs.'],
+		['ok', 'Healthy', [], 'All data is fully replicated.'],
 		['degraded', 'Degraded', ['3 copies are owed for over a minute'], '3 copies are owed for over a minute'],
 		['at-risk', 'At risk', ['7 chunks have one copy that can be reached', 'node-b is dead'], '7 chunks have one copy that can be reached'],
 		['unavailable', 'Unavailable', ['2 chunks are on nobody who answers'], '2 chunks are on nobody who answers']

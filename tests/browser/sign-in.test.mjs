@@ -77,7 +77,7 @@ test('a wrong token is refused, the right one lets in to everything, and signing
 	const page = await open(browser, `${node.url}/files/`);
 	await page.getByLabel('Token').fill('a-wrong-token-of-some-length');
 	await page.keyboard.press('Enter');
-	await page.getByRole('alert').getByText('does not take this token').waitFor();
+	await page.getByRole('alert').getByText('This token is wrong').waitFor();
 	assert.deepEqual(await violationsInBoth(page), []);
 	await page.getByLabel('Token').fill(TOKEN);
 	await page.keyboard.press('Enter');

@@ -152,7 +152,7 @@ test('a retry does not send again what is there already', async () => {
 	await page.getByTestId('file-input').setInputFiles({ name: 'lost.bin', mimeType: 'application/octet-stream', buffer: bytes });
 	await eventually('it has failed', async () => (await state(page, 'retry/lost.bin')) === 'failed');
 	await item(page, 'retry/lost.bin').getByRole('button', { name: /^Try/ }).click();
-	await item(page, 'retry/lost.bin').getByText(/^Was there already, not sent again, [23] of 3 copies durable$/).waitFor();
+	await item(page, 'retry/lost.bin').getByText(/^Already stored; not uploaded again, [23] of 3 copies durable$/).waitFor();
 	await item(page, 'retry/lost.bin').getByRole('button', { name: 'Receipt' }).waitFor();
 	assert.equal(sent, 1);
 
@@ -205,7 +205,7 @@ test('the dock folds, cancels all, tries again what failed, and closes when all 
 	await dock.getByRole('heading', { name: 'Uploading 4 files' }).waitFor();
 	await eventually('one is on its way', () => held.length > 0);
 	assert.equal(await dock.getByRole('button', { name: 'Close the uploads' }).count(), 0, 'not while files are on their way');
-	await dock.getByRole('button', { name: 'Fold the uploads' }).click();
+	await dock.getByRole('button', { name: 'Collapse the uploads' }).click();
 	assert.equal(await dock.getByRole('listitem').count(), 0);
 	await dock.getByRole('progressbar', { name: 'All uploads' }).waitFor();
 	await dock.getByRole('button', { name: 'Show the uploads' }).click();

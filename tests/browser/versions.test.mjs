@@ -58,7 +58,7 @@ test('an earlier version comes back without a byte sent, and what was current be
 		const { pathname } = new URL(request.url());
 		if (request.method() !== 'GET' || pathname.startsWith('/v1/chunks/')) sent.push(`${request.method()} ${pathname}`);
 	});
-	await of(page, first.version).getByRole('button', { name: 'Bring back' }).click();
+	await of(page, first.version).getByRole('button', { name: 'Restore' }).click();
 	await page.getByText(/^The version of .* is back$/).waitFor();
 	await eventually('what was current is an earlier one', async () => (await of(page, second.version).getAttribute('data-state')) === 'earlier');
 	assert.deepEqual(sent, ['POST /v1/copy']);
@@ -73,7 +73,7 @@ test('an earlier version does not come back over what was written meanwhile', as
 	const first = await node.put('meanwhile/a.txt', 'one', 'text/plain');
 	await node.put('meanwhile/a.txt', 'two', 'text/plain');
 	const page = await open(browser, `${node.url}/file/meanwhile/a.txt`, { allow: [ALLOW.changed] });
-	const back = of(page, first.version).getByRole('button', { name: 'Bring back' });
+	const back = of(page, first.version).getByRole('button', { name: 'Restore' });
 	await back.waitFor();
 	// Written when the page cannot know it yet.
 	await page.route('**/v1/copy', async (route) => {
@@ -81,7 +81,7 @@ test('an earlier version does not come back over what was written meanwhile', as
 		return route.continue();
 	});
 	await back.click();
-	await page.getByText('it was written or deleted since').waitFor();
+	await page.getByText('it was changed or deleted in the meantime').waitFor();
 	assert.equal(String(await stored(node, 'meanwhile/a.txt')), 'three');
 	await close(page);
 });
@@ -91,15 +91,15 @@ test('a file that is deleted says what it was, and comes back from its own page'
 	const { version } = await node.put('gone/a.bin', bytes, 'application/x-gone');
 	await cluster.nodes[1].fetch('/v1/files/gone/a.bin', { method: 'DELETE' });
 	const page = await open(browser, `${node.url}/file/gone/a.bin`);
-	await page.getByText('There is no file of this name').waitFor();
+	await page.getByText('File not found').waitFor();
 	await of(page, version).getByText(/by node-a, deleted/).waitFor();
 	assert.deepEqual(await violationsInBoth(page), []);
-	await of(page, version).getByRole('button', { name: 'Bring back' }).click();
+	await of(page, version).getByRole('button', { name: 'Restore' }).click();
 	await page.getByTestId('chunk-summary').waitFor();
 	assert.equal(sha(await stored(node, 'gone/a.bin')), sha(bytes));
 	// A name that never was has none.
 	await page.goto(`${node.url}/file/never/was`);
-	await page.getByText('There is no file of this name').waitFor();
+	await page.getByText('File not found').waitFor();
 	assert.equal(await versions(page).count(), 0);
 	await close(page);
 });
@@ -135,7 +135,7 @@ test('a version that was replaced from this tab comes back over its successor an
 	await eventually('it is replaced', async () => sha(await stored(node, 'tab/a.bin')) === sha(replaced));
 	const bringBack = async () => {
 		await page.getByRole('button', { name: 'Recently deleted or replaced' }).click();
-		await page.getByRole('dialog').getByRole('button', { name: 'Bring back' }).click();
+		await page.getByRole('dialog').getByRole('button', { name: 'Restore' }).click();
 	};
 	await bringBack();
 	await page.getByText('a.bin is back').waitFor();
@@ -148,7 +148,7 @@ test('a version that was replaced from this tab comes back over its successor an
 	await page.getByRole('button', { name: 'Recently deleted or replaced' }).waitFor();
 	await node.put('tab/a.bin', 'newer');
 	await bringBack();
-	await page.getByText('it was written or deleted since').waitFor();
+	await page.getByText('it was changed or deleted in the meantime').waitFor();
 	assert.equal(String(await stored(node, 'tab/a.bin')), 'newer');
 	await close(page);
 });

@@ -8,7 +8,7 @@
 	<div class="empty">
 		<Icon name="search" size={32} />
 		<h1>{page.status === 404 ? 'There is no such page' : 'Something went wrong'}</h1>
-		<p>{page.status === 404 ? 'Nothing of this address is known here.' : (page.error?.message ?? '')}</p>
+		<p>{page.status === 404 ? 'Check the address.' : (page.error?.message ?? '')}</p>
 		<a class="button" href="/">Overview</a>
 	</div>
 </div>

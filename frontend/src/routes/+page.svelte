@@ -41,7 +41,7 @@
 	const doing = $derived.by(() => {
 		const said: { icon: IconName; text: string }[] = [];
 		const h = live.health;
-		if (h && h.moving > 0) said.push({ icon: 'arrow', text: `${plural(h.moving, 'chunk')} (${bytes(h.moving_bytes, unit)}) on the way to their owners` });
+		if (h && h.moving > 0) said.push({ icon: 'arrow', text: `${plural(h.moving, 'chunk')} (${bytes(h.moving_bytes, unit)}) moving to their owners` });
 		if (h && h.under_replicated > 0) {
 			const speed = h.repair?.copies_per_second ? `: ${count(h.repair.copies_per_second)} copies made a second` : '';
 			const left = h.repair_secs_left ? `, ${duration(h.repair_secs_left)} left` : '';
@@ -54,7 +54,7 @@
 		const scrubs = (h?.nodes ?? []).flatMap((n) => (n.scrub?.running ? [{ node: n.node, progress: n.scrub.progress ?? 0 }] : []));
 		if (scrubs.length) {
 			const mean = scrubs.reduce((sum, s) => sum + s.progress, 0) / scrubs.length;
-			const who = scrubs.length === 1 ? `${scrubs[0]?.node} is re-hashing its disk` : `${count(scrubs.length)} members are re-hashing their disks`;
+			const who = scrubs.length === 1 ? `${scrubs[0]?.node} is scrubbing its disk` : `${count(scrubs.length)} members are scrubbing their disks`;
 			said.push({ icon: 'search', text: `${who}: ${percent(mean)}` });
 		}
 		for (const wait of waits(h)) {
@@ -62,7 +62,7 @@
 			said.push({ icon: 'wait', text: `${who} for ${wait.what}${wait.secs ? ` (${duration(wait.secs)})` : ''}` });
 		}
 		const transfers = live.status?.transfers ?? 0;
-		if (transfers > 0) said.push({ icon: 'arrow', text: `${plural(transfers, 'transfer')} between members under way` });
+		if (transfers > 0) said.push({ icon: 'arrow', text: `${plural(transfers, 'transfer')} between members in progress` });
 		return said.slice(0, 8);
 	});
 </script>
@@ -125,14 +125,14 @@
 
 		<div class="grid two">
 			<section class="card">
-				<header><h2>What it is doing</h2></header>
+				<header><h2>Background work</h2></header>
 				<div class="body">
 					{#if doing.length}
 						<ul class="doing">
 							{#each doing as item (item.text)}<li class="row"><Icon name={item.icon} size={16} /><span>{item.text}</span></li>{/each}
 						</ul>
 					{:else}
-						<p class="row muted"><Icon name="check" size={16} />Nothing in the background: every copy that was asked for is in place.</p>
+						<p class="row muted"><Icon name="check" size={16} />No background work: all replicas are in place.</p>
 					{/if}
 					<div class="chart">
 						<Chart
@@ -167,7 +167,7 @@
 	{:else if live.link === 'lost'}
 		<div class="empty"><Icon name="warn" size={32} /><strong>The node does not answer</strong></div>
 	{:else}
-		<div class="empty"><p>Asking the node…</p></div>
+		<div class="empty"><p>Loading…</p></div>
 	{/if}
 </div>
 

@@ -55,7 +55,7 @@ describe('a whole folder', () => {
 		const fetch = asked();
 		const done = move('a/', 'b/', () => {}).catch((error: unknown) => String(error));
 		await vi.advanceTimersByTimeAsync(60_000);
-		expect(await done).toMatch(/did not say that it was done/);
+		expect(await done).toMatch(/did not confirm completion/);
 		expect(fetch).toHaveBeenCalledTimes(6);
 	});
 

@@ -56,10 +56,10 @@ async function* lines(response: Response): AsyncGenerator<Line> {
 	try {
 		for (;;) {
 			let timer: ReturnType<typeof setTimeout> | undefined;
-			const silence = new Promise<never>((_, reject) => (timer = setTimeout(() => reject(new Unreachable('the node fell silent')), SILENCE_MS)));
+			const silence = new Promise<never>((_, reject) => (timer = setTimeout(() => reject(new Unreachable('the node stopped responding')), SILENCE_MS)));
 			const { done, value } = await Promise.race([reader.read(), silence])
 				.catch((error: unknown) => {
-					throw error instanceof Unreachable ? error : new Unreachable('the answer broke off');
+					throw error instanceof Unreachable ? error : new Unreachable('the response was interrupted');
 				})
 				.finally(() => clearTimeout(timer));
 			if (done) return;
@@ -96,7 +96,7 @@ async function whole(path: string, options: RequestOptions, onProgress: (progres
 		}
 		before += done;
 		if (done > 0) vain = 0;
-		if (vain >= ATTEMPTS) throw new Unreachable(`the node did not say that it was done; it did ${before}`);
+		if (vain >= ATTEMPTS) throw new Unreachable(`the node did not confirm completion; items done: ${before}`);
 		await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
 	}
 }

@@ -123,7 +123,7 @@ export async function json<T>(shape: Shape<T>, path: string, options?: RequestOp
 	try {
 		value = await response.json();
 	} catch {
-		throw new Unreachable('the answer broke off');
+		throw new Unreachable('the response was interrupted');
 	}
 	return shape.check(value, '', false);
 }

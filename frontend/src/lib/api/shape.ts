@@ -7,7 +7,7 @@
 
 export class ShapeError extends Error {
 	constructor(path: string, wanted: string) {
-		super(`the answer is not what was expected: ${path || 'it'} should be ${wanted}`);
+		super(`unexpected response: ${path || 'it'} should be ${wanted}`);
 		this.name = 'ShapeError';
 	}
 }
@@ -69,7 +69,7 @@ export const object = <F extends Fields>(fields: F): Shape<Flat<Built<F>>> => ({
 		const from = value as Record<string, unknown>;
 		if (strict) {
 			for (const key of Object.keys(from)) {
-				if (!(key in fields)) throw new ShapeError(`${path}.${key}`, 'absent: nobody knows it');
+				if (!(key in fields)) throw new ShapeError(`${path}.${key}`, 'absent (unknown field)');
 			}
 		}
 		const built: Record<string, unknown> = {};

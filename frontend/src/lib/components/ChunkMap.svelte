@@ -56,12 +56,12 @@
 		const at = verified.get(chunk.cid)?.get(node) ?? (node === me ? chunk.verified_at : null);
 		const heir = down !== '' && (heirs.get(chunk.cid)?.includes(node) ?? false);
 		if (holds && owns) {
-			const why = `${node} owns it and has it${at ? `; it hashed its copy ${ago(at, now)}` : ''}`;
-			if (down === node) return { tone: 'plain', icon: 'minus', word: 'if down', why: `${node} is supposed to be down` };
+			const why = `${node} owns and holds it${at ? `; last verified ${ago(at, now)}` : ''}`;
+			if (down === node) return { tone: 'plain', icon: 'minus', word: 'if down', why: `${node} is assumed to be down` };
 			return at ? { tone: 'good', icon: 'shield', word: 'verified', why } : { tone: 'good', icon: 'check', word: 'has it', why };
 		}
 		if (heir && !owns) return { tone: 'info', icon: 'arrow', word: 'would own', why: `${node} would own it if ${down} were down` };
-		if (holds) return { tone: 'info', icon: 'copy', word: 'extra', why: `${node} has a copy that belongs elsewhere; it goes once the owners have theirs` };
+		if (holds) return { tone: 'info', icon: 'copy', word: 'extra', why: `${node} has a surplus copy, which is deleted once the owners have theirs` };
 		if (owns) {
 			const state = states.get(node);
 			if (state === 'dead' || state === 'suspect') return { tone: 'bad', icon: 'cross', word: 'away', why: `${node} owns it and is ${state}` };
@@ -73,7 +73,7 @@
 
 <div class="summary" data-testid="chunk-summary">
 	{#if lost > 0}
-		<span class="badge tone-bad"><Icon name="cross" size={14} />{plural(lost, 'chunk')} without any copy that answers</span>
+		<span class="badge tone-bad"><Icon name="cross" size={14} />{plural(lost, 'chunk')} without a reachable copy</span>
 	{:else if lacking > 0}
 		<span class="badge tone-warn"><Icon name="warn" size={14} />{plural(lacking, 'chunk')} short of a copy</span>
 	{:else}

@@ -31,14 +31,14 @@
 
 <Dialog title="Delete {title}?" {onclose}>
 	<p role="status" class="number">
-		{#if below.state === 'failed'}What is in there cannot be read now.
-		{:else if below.state === 'more'}There are more than {count(MOST_LISTED)} files in there.
-		{:else if below.state === 'reading'}Looking what is in there: {plural(total, 'file')} so far…
+		{#if below.state === 'failed'}The contents cannot be listed now.
+		{:else if below.state === 'more'}There are more than {count(MOST_LISTED)} files inside.
+		{:else if below.state === 'reading'}Counting files: {plural(total, 'file')} so far…
 		{:else}{folders.length + files.length === 1 ? 'It holds' : 'There are'} {plural(total, 'file')} with {bytes(size, settings.units)}.{/if}
 	</p>
 	<p class="muted">
-		{#if below.state === 'more' || below.state === 'failed'}They can be deleted all the same, but not brought back from here.
-		{:else}All of them are deleted, and can come back for about an hour.{/if}
+		{#if below.state === 'more' || below.state === 'failed'}You can still delete them, but not restore them from here.
+		{:else}All of them will be deleted. You can restore them for about an hour.{/if}
 	</p>
 	{#snippet actions()}
 		<button class="button" onclick={onclose}>Cancel</button>

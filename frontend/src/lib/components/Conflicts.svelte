@@ -62,7 +62,7 @@
 </script>
 
 <p class="muted">
-	These were written at the same time on parts of the cluster that could not hear each other. Both are kept until somebody decides.
+	These versions were written concurrently. All are kept until you choose one.
 </p>
 {#if error}<p class="notice tone-bad" role="alert"><Icon name="warn" />{error}</p>{/if}
 {#if stat}

@@ -34,12 +34,12 @@
 			case 'done':
 				return `${size}, arrived`;
 			case 'failed':
-				return item.error ?? 'It did not arrive';
+				return item.error ?? 'Upload failed';
 			case 'cancelled':
 				return 'Cancelled';
 			case 'taken':
 			case 'kept':
-				return 'There is a file of that name already';
+				return 'A file with this name already exists';
 			default:
 				return `${size}, waiting`;
 		}

@@ -7,7 +7,7 @@
 </script>
 
 <fieldset>
-	<legend class="label">Ends in</legend>
+	<legend class="label">Expires in</legend>
 	<div class="row">
 		{#each ENDS as [seconds, label] (seconds)}
 			<label><input type="radio" name={id} value={seconds} bind:group={value} /><span>{label}</span></label>

@@ -52,10 +52,10 @@
 		try {
 			const { nodes } = await (what === 'leave' ? api.leave(others.length < wanted) : api.forget(member.id));
 			const refused = nodes.find((n) => !n.accepted);
-			if (refused) throw new Error(refused.detail ?? `${refused.node} did not take it`);
+			if (refused) throw new Error(refused.detail ?? `${refused.node} refused the request`);
 			asked = true;
 			asking = null;
-			toasts.show(what === 'leave' ? `${member.id} is leaving` : `${member.id} is being taken off the roster`, 'good');
+			toasts.show(what === 'leave' ? `${member.id} is leaving` : `${member.id} is being removed from the roster`, 'good');
 			await live.refresh();
 		} catch (e) {
 			error = e instanceof Error ? e.message : String(e);
@@ -69,32 +69,32 @@
 </script>
 
 <section class="card" data-testid="farewell">
-	<header><h2>Letting it go</h2></header>
+	<header><h2>Remove this node</h2></header>
 	<div class="body grid">
 		{#if member.status === 'leaving'}
-			<p>It owns nothing any more and brings what it holds to the others. It serves meanwhile, and stops when it is done.</p>
+			<p>The node is moving its data to other members. It keeps serving, and stops when it is done.</p>
 			{#if left !== null && most > 0}
-				<progress max={most} value={most - left} aria-label="Handed over"></progress>
-				<p class="hint number" role="status">{left === 0 ? 'Everything is handed over.' : `${plural(left, 'chunk')} of ${count(most)} still to hand over`}</p>
+				<progress max={most} value={most - left} aria-label="Handed off"></progress>
+				<p class="hint number" role="status">{left === 0 ? 'All data is handed off.' : `${plural(left, 'chunk')} of ${count(most)} left to hand off`}</p>
 			{/if}
 		{:else if member.status === 'left'}
-			<p class="row"><Icon name="check" size={16} />It has left. Everything it held is with the others.</p>
+			<p class="row"><Icon name="check" size={16} />It has left. Its data is on the other members.</p>
 		{:else if member.status === 'dead' && !votes}
-			<p class="row"><Icon name="check" size={16} />It is off the roster. Should it come back, it joins as a newcomer.</p>
+			<p class="row"><Icon name="check" size={16} />It is off the roster. If it returns, it joins as a new node.</p>
 		{:else if member.status === 'dead'}
 			<p>
 				{gone === null ? 'It has been gone since before this node started.' : `It has been gone for ${duration(gone)}.`}
-				{#if forgotten !== null}{forgotten > 0 ? `By itself it is taken off the roster in ${duration(forgotten)}.` : 'It is due to be taken off the roster by itself.'}{/if}
+				{#if forgotten !== null}{forgotten > 0 ? `It will be removed from the roster automatically in ${duration(forgotten)}.` : 'It is due for automatic removal from the roster.'}{/if}
 				Until then its vote counts as missing.
 			</p>
 			<div><button class="button danger" disabled={asked} onclick={() => (asking = 'forget')}><Icon name="trash" size={16} />{asked ? 'Being forgotten…' : 'Forget it now…'}</button></div>
 		{:else if !mine}
-			<p class="muted">A node leaves when it is asked itself. What is only down for a while needs nothing: its chunks are looked after.</p>
-			<div><a class="button" href="{originOf(member)}/nodes/{encodeURIComponent(member.id)}" rel="noopener" data-sveltekit-reload><Icon name="link" />Let it leave on its own page</a></div>
+			<p class="muted">Decommission a node from its own page. A node that is only down temporarily needs no action.</p>
+			<div><a class="button" href="{originOf(member)}/nodes/{encodeURIComponent(member.id)}" rel="noopener" data-sveltekit-reload><Icon name="link" />Decommission it on its own page</a></div>
 		{:else if others.length === 0}
-			<p class="muted">It is the only member that is here: there is nobody to take over what it holds.</p>
+			<p class="muted">It is the only reachable member, so no other node can take its data.</p>
 		{:else}
-			<p class="muted">Takes this node out of the cluster for good, after it has brought what it holds to the others. To stop it for a while, just stop it.</p>
+			<p class="muted">Moves this node's data to other members and removes it permanently. For a temporary stop, just stop the process.</p>
 			<div><button class="button danger" disabled={asked} onclick={() => (asking = 'leave')}><Icon name="arrow" size={16} />{asked ? 'Leaving…' : 'Leave the cluster…'}</button></div>
 		{/if}
 	</div>
@@ -104,18 +104,18 @@
 	<Dialog title={asking === 'leave' ? `Let ${member.id} leave?` : `Forget ${member.id}?`} onclose={close}>
 		{#if asking === 'leave'}
 			<ul class="what">
-				<li>It owns nothing from now on, and hands {live.status ? `its ${plural(live.status.storage.chunks, 'chunk')} (${bytes(live.status.storage.bytes, settings.units)})` : 'what it holds'} to the {plural(others.length, 'other member')}.</li>
-				<li>Meanwhile it goes on serving. When everything is elsewhere, it stops; this page then goes on with another member.</li>
-				<li>It cannot be called back. Started again with its data after that, it joins as a newcomer.</li>
+				<li>It stops accepting data and moves {live.status ? `its ${plural(live.status.storage.chunks, 'chunk')} (${bytes(live.status.storage.bytes, settings.units)})` : 'its data'} to the {plural(others.length, 'other member')}.</li>
+				<li>It keeps serving until its data has moved, then stops. This page then switches to another member.</li>
+				<li>Once it has left, a restart makes it join as a new node.</li>
 				{#if others.length < wanted}
 					<li class="warn">With the {plural(others.length, 'member')} that {others.length === 1 ? 'stays' : 'stay'} there will be {plural(others.length, 'copy', 'copies')} of everything instead of {wanted}.</li>
 				{/if}
 			</ul>
 		{:else}
 			<ul class="what">
-				<li>The others no longer wait for it: it has no vote, and what was owed to it is owed to nobody.</li>
-				<li>Copies that only it has are lost unless it comes back. Should it, it joins as a newcomer and brings what the others do not know.</li>
-				<li>Nothing on its own disk is touched.</li>
+				<li>It loses its vote, and the other members stop queueing copies for it.</li>
+				<li>Data that only it holds is lost, unless it returns and joins as a new node.</li>
+				<li>Its disk is not changed.</li>
 			</ul>
 		{/if}
 		{#if error}<p class="notice tone-bad" role="alert"><Icon name="warn" />{error}</p>{/if}

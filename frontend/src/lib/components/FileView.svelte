@@ -123,23 +123,23 @@
 				<span class="plain-link"><Copy text={session.publicOrigin + api.filePath(name)} label="Copy the link" shown="Copy link" /></span>
 				{#if session.may('admin', name)}<button class="button" onclick={() => (sharing = true)}><Icon name="share" />Share…</button>{/if}
 				<button class="button primary" onclick={() => void download(name)}><Icon name="download" />Download</button>
-				{#if session.writes}<Menu label="More to do with this file" items={more} small={false} />{/if}
+				{#if session.writes}<Menu label="More actions for this file" items={more} small={false} />{/if}
 			</div>
 		{/if}
 	</header>
 
 	{#if error instanceof ApiError && error.status === 404}
-		<div class="card empty"><Icon name="search" size={32} /><strong>There is no file of this name</strong><p>It may have been deleted or renamed.</p></div>
+		<div class="card empty"><Icon name="search" size={32} /><strong>File not found</strong><p>It may have been deleted or renamed.</p></div>
 		<Versions {name} versions={[]} onchange={() => void load().then(locate)} />
 	{:else if error && !stat}
 		<div class="card empty">
-			<Icon name="warn" size={32} /><strong>This file cannot be looked at now</strong>
+			<Icon name="warn" size={32} /><strong>This file is unavailable</strong>
 			<p>{error instanceof Error ? error.message : String(error)}</p>
 			<button class="button" onclick={() => void load()}>Try again</button>
 		</div>
 	{:else if stat && head}
 		{#if stat.consistency === 'local'}
-			<p class="notice tone-warn"><Icon name="warn" />Too few members answered: this is what this node knows, and may not be the latest.</p>
+			<p class="notice tone-warn"><Icon name="warn" />Too few members answered, so this information may be out of date.</p>
 		{/if}
 		{#if stat.versions.length > 1}
 			<section class="card">
@@ -178,7 +178,7 @@
 
 		{#if live.link !== 'barred'}
 			<section class="card">
-				<header><h2>Where its chunks are</h2></header>
+				<header><h2>Chunk placement</h2></header>
 				<div class="body"><ChunkMap chunks={stat.chunks} leaves={head.chunks} members={live.members} wanted={live.cluster ? copiesWanted(live.cluster) : 1} me={live.me} now={live.now} {located} {down} ondown={(node) => {
 							down = node;
 							void locate();
@@ -186,7 +186,7 @@
 			</section>
 		{/if}
 	{:else}
-		<div class="empty"><p>Asking the members…</p></div>
+		<div class="empty"><p>Loading…</p></div>
 	{/if}
 </div>
 

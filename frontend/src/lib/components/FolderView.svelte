@@ -130,7 +130,7 @@
 		try {
 			await api.folders.make(`${name}/`);
 		} catch (error) {
-			if (error instanceof ApiError && error.status === 412) throw new Error('There is a folder of that name already.', { cause: error });
+			if (error instanceof ApiError && error.status === 412) throw new Error('A folder with this name already exists.', { cause: error });
 			throw error;
 		}
 		making = false;
@@ -159,7 +159,7 @@
 	const folderActions = (at: string): MenuItem[] => [
 		{ label: 'Open', icon: 'folder', href: folderHref(at) },
 		{ label: 'Share…', icon: 'share', may: session.may('admin', at), run: () => (sharing = at) },
-		{ label: 'Limit its size…', icon: 'info', may: session.may('admin', at), run: () => (limiting = at) },
+		{ label: 'Set quota…', icon: 'info', may: session.may('admin', at), run: () => (limiting = at) },
 		{ label: 'Rename…', icon: 'rename', may: session.may('write', at), run: () => (naming = { name: at, how: 'move' }) },
 		{ label: 'Move to…', icon: 'arrow', may: session.may('write', at), run: () => (moving = [at]) },
 		{ label: 'Copy…', icon: 'files', may: session.writes, run: () => (naming = { name: at, how: 'copy' }) },
@@ -213,7 +213,7 @@
 				{#if folder.filter}
 					<strong>No name here contains “{folder.filter}”</strong>
 				{:else}
-					<strong>{!session.may('read', prefix) && session.may('add', prefix) ? 'You may store files here, and not see them' : prefix === '' ? 'No files yet' : 'Nothing in this folder'}</strong>
+					<strong>{!session.may('read', prefix) && session.may('add', prefix) ? 'You can upload files here, but not list them' : prefix === '' ? 'No files yet' : 'Nothing in this folder'}</strong>
 					{#if session.may('add', prefix)}<p>Drop files or whole folders anywhere on this page, or press <kbd>U</kbd>.</p>{/if}
 				{/if}
 			</div>

@@ -29,7 +29,7 @@
 			<span role="columnheader" class="c-may">May</span>
 			<span role="columnheader" class="c-end">Ends</span>
 			<span role="columnheader" class="c-used">Last used</span>
-			<span role="columnheader" class="c-maker">Made by</span>
+			<span role="columnheader" class="c-maker">Created by</span>
 			<span role="columnheader"><span class="hidden">Revoke</span></span>
 		</div>
 	</div>

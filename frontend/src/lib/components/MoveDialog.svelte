@@ -66,7 +66,7 @@
 </script>
 
 <Dialog title="Move {names.length === 1 ? shortName(names[0] ?? '') : plural(names.length, 'entry', 'entries')} to…" {onclose}>
-	<nav aria-label="Folders on the way">
+	<nav aria-label="Parent folders">
 		<ol class="row wrap">
 			<li><button class="link" onclick={() => (at = '')}>Files</button></li>
 			{#each crumbs(at) as crumb (crumb.prefix)}

@@ -20,7 +20,7 @@
 		['write', 'Read and write'],
 		['exchange', 'Read, and add new files'],
 		['drop', 'Only add new files'],
-		['admin', 'Everything, also make keys']
+		['admin', 'Everything, including creating keys']
 	];
 	/** What whoever makes the key may hand out at most, where that is less than all. */
 	const own = session.may('admin', '') ? '' : (session.me?.grants.find(({ right }) => right === 'admin')?.on ?? '');
@@ -70,9 +70,9 @@
 
 <Dialog title={made ? `The key ${name.trim()}` : 'New key'} {onclose}>
 	{#if made}
-		<p class="notice tone-warn"><Icon name="warn" />Copy it now: the secret is shown this once, and nobody can look it up.</p>
+		<p class="notice tone-warn"><Icon name="warn" />Copy it now: the secret is shown only once.</p>
 		{#each keySnippets(location.origin, made.id, made.secret ?? '') as { title, code } (title)}<Secret label={title} text={code} />{/each}
-		<p class="muted">{made.expires ? `It ends on ${dateTime(made.expires)}.` : 'It has no end.'} The id and the secret are also the access key and the secret key of S3 clients.</p>
+		<p class="muted">{made.expires ? `It expires on ${dateTime(made.expires)}.` : 'It does not expire.'} The id and the secret are also the access key and the secret key of S3 clients.</p>
 	{:else}
 		<form id="{id}-form" onsubmit={make} class="grid">
 			<label class="field">
@@ -80,15 +80,15 @@
 				<input data-first class="input" bind:value={name} maxlength="100" required autocomplete="off" placeholder="What it is for: phone, backups…" />
 			</label>
 			<fieldset>
-				<legend class="label">It may</legend>
+				<legend class="label">Permissions</legend>
 				{#each rights as right, at (right)}
 					<div class="right">
-						<select class="select" bind:value={right.choice} aria-label="What it may do">
+						<select class="select" bind:value={right.choice} aria-label="Permission">
 							{#each CHOICES as [value, label] (value)}<option {value}>{label}</option>{/each}
 						</select>
 						<input class="input" bind:value={right.on} list="{id}-folders" aria-label="In the folder" placeholder="in all folders" spellcheck="false" autocomplete="off" />
 						{#if rights.length > 1}
-							<button type="button" class="button bare square" aria-label="Take this out" onclick={() => (rights = rights.toSpliced(at, 1))}><Icon name="cross" size={16} /></button>
+							<button type="button" class="button bare square" aria-label="Remove this permission" onclick={() => (rights = rights.toSpliced(at, 1))}><Icon name="cross" size={16} /></button>
 						{/if}
 					</div>
 				{/each}
@@ -106,7 +106,7 @@
 			<button class="button primary" onclick={onclose}>Done</button>
 		{:else}
 			<button class="button" onclick={onclose}>Cancel</button>
-			<button class="button primary" form="{id}-form" disabled={busy || !!wrong}><Icon name="key" />{busy ? 'Making it…' : 'Make the key'}</button>
+			<button class="button primary" form="{id}-form" disabled={busy || !!wrong}><Icon name="key" />{busy ? 'Creating…' : 'Create key'}</button>
 		{/if}
 	{/snippet}
 </Dialog>

@@ -43,18 +43,18 @@
 	}
 </script>
 
-<Dialog title="How much {shortName(folder)} may hold" {onclose}>
+<Dialog title="Quota of {shortName(folder)}" {onclose}>
 	<form id="{id}-form" onsubmit={submit} class="grid">
 		<div class="row">
 			<label class="field">
-				<span>Files in it may have together</span>
+				<span>Maximum total size</span>
 				<input data-first class="input" type="number" min="0.001" step="any" required bind:value={amount} autocomplete="off" />
 			</label>
 			<select class="select" bind:value={unit} aria-label="Unit">
 				{#each units as { name, bytes } (name)}<option value={bytes}>{name}</option>{/each}
 			</select>
 		</div>
-		<p class="hint">{present ? `They have ${bytes(present.used, settings.units)} now. ` : ''}What would be more is refused before it is sent. What is there already stays.</p>
+		<p class="hint">{present ? `It uses ${bytes(present.used, settings.units)} now. ` : ''}Uploads beyond the quota are refused. Existing files are kept.</p>
 		{#if error}<p class="error" role="alert">{error}</p>{/if}
 	</form>
 	{#snippet actions()}

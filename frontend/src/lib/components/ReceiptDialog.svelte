@@ -25,12 +25,12 @@
 		<dd>{visible(receipt.name)}</dd>
 		<dt>Size</dt>
 		<dd>{bytes(receipt.size, settings.units)} in {plural(receipt.chunks, 'chunk')}</dd>
-		<dt>Asked for</dt>
+		<dt>Requested</dt>
 		<dd>{receipt.durability}</dd>
 		<dt>Held by</dt>
 		<dd>{r.nodes.join(', ')}</dd>
 		{#if r.queued.length}
-			<dt>Still owed</dt>
+			<dt>Queued</dt>
 			<dd>{r.queued.map((q) => `${plural(q.chunks, 'chunk')} to ${q.node}`).join(', ')}</dd>
 		{/if}
 		<dt>CID</dt>

@@ -22,11 +22,11 @@
 		{#each names.slice(0, 8) as name (name)}<li class="break">{visible(name)}</li>{/each}
 		{#if names.length > 8}<li class="muted">and {count(names.length - 8)} more</li>{/if}
 	</ul>
-	{#if folders > 0}<p class="muted">What comes is put beside what is in there. Files of the same name stay where they are.</p>{/if}
-	{#if folders < names.length}<p class="muted">Replacing writes a new version over each file. What it replaces can come back for about an hour.</p>{/if}
+	{#if folders > 0}<p class="muted">The folders are merged. Files whose name already exists in the target are skipped.</p>{/if}
+	{#if folders < names.length}<p class="muted">Replacing writes a new version over each file. You can restore the old version for about an hour.</p>{/if}
 	{#snippet actions()}
 		<button class="button" onclick={onclose}>{keep}</button>
-		<button class="button primary" onclick={onreplace}>{folders === names.length ? 'Put together' : 'Replace'}</button>
+		<button class="button primary" onclick={onreplace}>{folders === names.length ? 'Merge' : 'Replace'}</button>
 	{/snippet}
 </Dialog>
 

@@ -15,9 +15,9 @@
 	const id = $props.id();
 
 	const CHOICES: [Choice, string][] = [
-		['read', 'See what is in it, and download it'],
+		['read', 'View and download'],
 		['exchange', 'Also add new files'],
-		['drop', 'Only drop new files, and see none']
+		['drop', 'Only upload new files']
 	];
 	let choice = $state<Choice>('read');
 	let ends = $state(7 * 86_400);
@@ -51,18 +51,18 @@
 	{#if made}
 		{@const { address, expires } = made}
 		<label class="field">
-			<span>Whoever has this link can open it, without signing in</span>
+			<span>Anyone with this link can open it without signing in</span>
 			<input class="input mono" readonly value={address} onfocus={(e) => e.currentTarget.select()} data-testid="link" />
 		</label>
 		{#if isLoopback(new URL(address).hostname)}
 			<p class="notice tone-warn"><Icon name="warn" />Only this machine reaches {new URL(address).host}: others need an address at which they reach a node.</p>
 		{/if}
-		<p class="muted">{expires ? `It ends on ${dateTime(expires)}.` : 'It has no end.'} You can revoke it at any time under <a href="/access">Access</a>.</p>
+		<p class="muted">{expires ? `It expires on ${dateTime(expires)}.` : 'It does not expire.'} You can revoke it at any time under <a href="/access">Access</a>.</p>
 	{:else}
 		<form id="{id}-form" onsubmit={make} class="grid">
 			{#if isFolder(name)}
 				<fieldset>
-					<legend class="label">Whoever has the link may</legend>
+					<legend class="label">Anyone with the link may</legend>
 					{#each CHOICES as [value, label] (value)}
 						<label class="choice"><input type="radio" name="{id}-may" {value} bind:group={choice} />{label}</label>
 					{/each}
@@ -81,7 +81,7 @@
 			</button>
 		{:else}
 			<button class="button" onclick={onclose}>Cancel</button>
-			<button class="button primary" form="{id}-form" disabled={busy}><Icon name="link" />{busy ? 'Making it…' : 'Make a link'}</button>
+			<button class="button primary" form="{id}-form" disabled={busy}><Icon name="link" />{busy ? 'Creating…' : 'Create link'}</button>
 		{/if}
 	{/snippet}
 </Dialog>

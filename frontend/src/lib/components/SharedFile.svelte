@@ -44,7 +44,7 @@
 		<div class="card empty"><Icon name={kindOf(name, head.contentType) === 'archive' ? 'archive' : 'file'} size={40} /><p>There is no preview for this kind of file.</p></div>
 	{/if}
 {:else if head === null}
-	<div class="card empty"><Icon name="search" size={32} /><strong>This file is not there any more</strong><p>Ask whoever sent you the link.</p></div>
+	<div class="card empty"><Icon name="search" size={32} /><strong>This file no longer exists</strong><p>Ask the person who sent you the link.</p></div>
 {:else if error}
 	<div class="card empty">
 		<Icon name="warn" size={32} /><strong>It cannot be read now</strong>

@@ -33,7 +33,7 @@
 	{/if}
 </header>
 
-<section class="card" aria-label="What is in it">
+<section class="card" aria-label="Contents">
 	{#if folder.rows.length > 0}
 		<VirtualList items={folder.rows} height={56} key={(row) => row.name} role="list" label="Files and folders">
 			{#snippet row(item)}
@@ -63,7 +63,7 @@
 			<button class="button" onclick={() => void folder.load()}>Try again</button>
 		</div>
 	{:else if !folder.loading}
-		<div class="empty"><Icon name="folder" size={34} /><strong>{folder.filter ? `No name here contains “${folder.filter}”` : 'There is nothing in it'}</strong></div>
+		<div class="empty"><Icon name="folder" size={34} /><strong>{folder.filter ? `No name here contains “${folder.filter}”` : 'This folder is empty'}</strong></div>
 	{:else}
 		<div class="empty"><p>Reading…</p></div>
 	{/if}

@@ -16,7 +16,7 @@
 		busy = true;
 		error = null;
 		try {
-			if (!(await session.signIn(token.trim()))) error = 'The node does not take this token: it is wrong, has ended or was revoked.';
+			if (!(await session.signIn(token.trim()))) error = 'This token is wrong, has expired or was revoked.';
 		} catch (e) {
 			error = e instanceof Error ? e.message : String(e);
 		}
@@ -30,9 +30,9 @@
 	<p class="brand"><Logo size={40} /><span>KeplerFS</span></p>
 	<h1>Sign in</h1>
 	{#if ended}
-		<p class="notice tone-warn"><Icon name="warn" />The key that you were signed in with has ended or was revoked.</p>
+		<p class="notice tone-warn"><Icon name="warn" />Your key has expired or was revoked.</p>
 	{/if}
-	<p class="muted">With a key that somebody made for you, its id and its secret with a dot between them, or with the cluster's own <code>API_TOKEN</code>.</p>
+	<p class="muted">Enter an access key as ID.SECRET, or the cluster's <code>API_TOKEN</code>.</p>
 	<label class="field">
 		<span>Token or key</span>
 		<input
@@ -46,11 +46,11 @@
 		/>
 	</label>
 	<p id="sign-in-said" role="alert" class="error">{error ?? ''}</p>
-	<button class="button primary" disabled={busy}><Icon name="key" />{busy ? 'Asking…' : 'Sign in'}</button>
+	<button class="button primary" disabled={busy}><Icon name="key" />{busy ? 'Signing in…' : 'Sign in'}</button>
 	{#if session.me && !session.signedIn}
-		<button type="button" class="button" onclick={() => (session.needed = false)}>Go on without</button>
+		<button type="button" class="button" onclick={() => (session.needed = false)}>Continue without signing in</button>
 	{/if}
-	<p class="hint">It stays in the open tabs of this page and is forgotten when the last one is closed.</p>
+	<p class="hint">You stay signed in until you close the last tab of this page.</p>
 </form>
 
 <style>

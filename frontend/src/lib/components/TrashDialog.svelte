@@ -12,9 +12,9 @@
 </script>
 
 <Dialog title="Recently deleted or replaced" {onclose}>
-	<p class="muted">From this tab. Their chunks stay for about an hour; after that they are gone for good.</p>
+	<p class="muted">Files deleted or replaced in this tab. You can restore them for about an hour.</p>
 	{#if trash.items.length === 0}
-		<p>Nothing any more.</p>
+		<p>Nothing to restore.</p>
 	{:else}
 		<ul>
 			{#each trash.items as item (item.at + item.name)}
@@ -30,7 +30,7 @@
 							busy = item.at;
 							await onrestore(item);
 							busy = null;
-						}}>{busy === item.at ? 'Bringing back…' : 'Bring back'}</button
+						}}>{busy === item.at ? 'Restoring…' : 'Restore'}</button
 					>
 				</li>
 			{/each}

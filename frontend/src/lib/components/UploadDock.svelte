@@ -35,19 +35,19 @@
 			case 'waiting':
 				return `${bytes(item.file.size, settings.units)}, waiting`;
 			case 'checking':
-				return 'Looking what is there already';
+				return 'Checking for an existing file';
 			case 'sending':
 				return `${bytes(item.sent, settings.units)} of ${bytes(item.file.size, settings.units)}, ${rate(item.rate, settings.units)}, ${timeLeft(item.file.size - item.sent, item.rate)}`;
 			case 'finishing':
-				return 'Sent; the nodes are making it durable';
+				return 'Sent; waiting for the replicas';
 			case 'taken':
-				return 'There is a file of that name already';
+				return 'A file with this name already exists';
 			case 'kept':
-				return 'There already, and left as it is';
+				return 'Already exists; left unchanged';
 			case 'done': {
 				const r = item.receipt?.replicas;
 				const copies = r ? `${r.acked} of ${plural(r.wanted, 'copy', 'copies')} durable` : 'stored';
-				return `${item.skipped ? 'Was there already, not sent again' : bytes(item.file.size, settings.units)}, ${copies}`;
+				return `${item.skipped ? 'Already stored; not uploaded again' : bytes(item.file.size, settings.units)}, ${copies}`;
 			}
 			case 'failed':
 				return inUnits(item.error ?? 'Failed', settings.units);
@@ -76,7 +76,7 @@
 			<button
 				class="button bare square small"
 				aria-expanded={!folded}
-				aria-label={folded ? 'Show the uploads' : 'Fold the uploads'}
+				aria-label={folded ? 'Show the uploads' : 'Collapse the uploads'}
 				onclick={() => (folded = !folded)}><Icon name={folded ? 'up' : 'down'} /></button
 			>
 			{#if sums.unfinished === 0}

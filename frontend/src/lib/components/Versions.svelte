@@ -74,7 +74,7 @@
 			toasts.show(`The version of ${dateTime(row.created_at)} is back`, 'good');
 			onchange();
 		} catch (error) {
-			toasts.fail('Bring it back', error);
+			toasts.fail('Restore', error);
 		}
 		busy = null;
 	}
@@ -102,7 +102,7 @@
 							<span class="hint">its chunks are gone</span>
 						{:else}
 							{#if row.state === 'earlier'}
-								<button class="button small" disabled={busy !== null} onclick={() => void back(row)}>{busy === row.version ? 'Bringing back…' : 'Bring back'}</button>
+								<button class="button small" disabled={busy !== null} onclick={() => void back(row)}>{busy === row.version ? 'Restoring…' : 'Restore'}</button>
 							{/if}
 							<button class="button small bare square" aria-label="Preview the version of {dateTime(row.created_at)}" title="Preview" onclick={() => (showing = row)}
 								><Icon name="eye" size={16} /></button
@@ -116,10 +116,10 @@
 			{/each}
 		</ul>
 		<p class="hint note">
-			{#if failed}What was before is not known now: the node did not answer.
+			{#if failed}Earlier versions are unavailable: the node did not answer.
 			{:else if forgotten}This version replaced {plural(forgotten, 'other')} that no member remembers any more.
-			{:else if rows.some((row) => row.state === 'earlier')}Earlier versions can be read and brought back until their chunks are collected, about an hour after they went.
-			{:else}There is no earlier version. One that is replaced or deleted can be brought back for about an hour.{/if}
+			{:else if rows.some((row) => row.state === 'earlier')}Earlier versions can be read and restored for about an hour after they were replaced.
+			{:else}There is no earlier version. A replaced or deleted version can be restored for about an hour.{/if}
 		</p>
 	</section>
 {/if}

@@ -29,9 +29,9 @@ about('what a key may do', () => {
 			'Only drop new files into inbox/',
 			'Read a.txt'
 		]);
-		expect(describe(grant('admin', ''))).toEqual(['Manage everything, also keys']);
+		expect(describe(grant('admin', ''))).toEqual(['Manage everything, including keys']);
 		expect(describe(grant('exchange', ''))).toEqual(['Read all files and add new ones']);
-		expect(describe([on('write', 'a/')])).toEqual(['Write a/, and not read it']);
+		expect(describe([on('write', 'a/')])).toEqual(['Write a/, without reading']);
 	});
 
 	it('has no letters in it that hide others', () => {

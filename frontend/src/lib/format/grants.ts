@@ -32,7 +32,7 @@ export function unlisted(grants: Grant[], prefix: string): string[] {
 /** What may be done with one folder or file, in a few words. */
 function say(on: string, rights: Set<Right>): string {
 	const what = on === '/' ? 'all files' : visible(on);
-	if (rights.has('admin')) return on === '/' ? 'Manage everything, also keys' : `Manage ${what} and keys for it`;
+	if (rights.has('admin')) return on === '/' ? 'Manage everything, including keys' : `Manage ${what} and keys for it`;
 	if (rights.has('read')) {
 		if (rights.has('write')) return `Read and write ${what}`;
 		return rights.has('add') ? `Read ${what} and add new ${on === '/' ? 'ones' : 'files'}` : `Read ${what}`;

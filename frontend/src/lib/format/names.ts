@@ -31,8 +31,8 @@ export function refuse(name: string): string | null {
 	if (/\p{Cc}/u.test(name)) return 'The name has control characters.';
 	if (!name.isWellFormed()) return 'The name is not valid text.';
 	const segments = name.split('/');
-	if (segments.includes('')) return 'A name does not begin or end with a slash, or have two in a row.';
-	if (segments.includes('.') || segments.includes('..')) return 'A name has no “.” or “..” between slashes.';
+	if (segments.includes('')) return 'A name must not begin or end with a slash, or have two in a row.';
+	if (segments.includes('.') || segments.includes('..')) return 'A name must not have “.” or “..” between slashes.';
 	return null;
 }
 

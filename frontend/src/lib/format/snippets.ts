@@ -71,7 +71,7 @@ export function snippets({ origin, members, token }: Facts): Snippet[] {
 		},
 		{
 			title: 'A drive for programs',
-			about: 'On Linux: a folder in which programs work as on a disk. It goes on at another node when this one is down.',
+			about: 'On Linux: a folder in which programs work as on a disk. It switches to another node when this one is down.',
 			code: [
 				`export KEPLER_URL=${origin}`,
 				...(token ? ['export KEPLER_TOKEN=TOKEN'] : []),
@@ -159,7 +159,7 @@ export function snippets({ origin, members, token }: Facts): Snippet[] {
 		},
 		{
 			title: 'Live events',
-			about: 'What happens, as server-sent events.',
+			about: 'Cluster events, as server-sent events.',
 			code: `curl -N${auth} ${origin}/v1/events`
 		}
 	];

@@ -135,11 +135,11 @@ export function describe(event: ClusterEvent, by?: string): Omit<Entry, 'id' | '
 			return {
 				topic: 'membership',
 				tone: 'info',
-				text: `${event.node} is draining: ${plural(event.left_chunks, 'chunk')} left to hand over`,
+				text: `${event.node} is draining: ${plural(event.left_chunks, 'chunk')} left to hand off`,
 				node: event.node
 			};
 		case 'quarantined':
-			return { topic: 'scrub', tone: 'bad', text: `A chunk failed its hash ${here} and was set aside: ${event.cid}` };
+			return { topic: 'scrub', tone: 'bad', text: `A corrupt chunk was quarantined ${here}: ${event.cid}` };
 		case 'scrubbed':
 			return event.bad > 0
 				? {
@@ -164,7 +164,7 @@ export function describe(event: ClusterEvent, by?: string): Omit<Entry, 'id' | '
 			return {
 				topic: 'connection',
 				tone: 'warn',
-				text: `${plural(event.missed, 'event')} came too fast and were left out`
+				text: `${plural(event.missed, 'event')} dropped because they arrived too fast`
 			};
 	}
 }

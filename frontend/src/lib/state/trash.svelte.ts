@@ -45,9 +45,9 @@ export async function bringBack({ name, cid, contentType, attributes }: Omit<Ear
 		if (!(error instanceof ApiError)) throw error;
 		if (error.status === 412) {
 			if (isFolder(name)) return;
-			throw new Error(over ? 'it was written or deleted since' : 'there is a new file of that name already', { cause: error });
+			throw new Error(over ? 'it was changed or deleted in the meantime' : 'there is a new file of that name already', { cause: error });
 		}
-		if (error.status === 404) throw new Collected('its chunks have been collected: it is gone for good', { cause: error });
+		if (error.status === 404) throw new Collected('its chunks were garbage collected, so it cannot be restored', { cause: error });
 		throw error;
 	}
 }

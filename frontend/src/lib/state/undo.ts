@@ -14,7 +14,7 @@ export async function undo(items: Gone[]): Promise<void> {
 	const failed: Failure[] = [];
 	const broken = new Set<Gone>();
 	let done = 0;
-	await toasts.during(`Bringing back ${what}…`, async (tell) => {
+	await toasts.during(`Restoring ${what}…`, async (tell) => {
 		await inTurns(files, async (file) => {
 			try {
 				await bringBack(file, file.item.by);
@@ -23,12 +23,12 @@ export async function undo(items: Gone[]): Promise<void> {
 				if (!trash.lost(error)) broken.add(file.item);
 			}
 			done += 1;
-			if (files.length > 1) tell(`Bringing back ${count(done)} of ${what}…`, done / files.length);
+			if (files.length > 1) tell(`Restoring ${count(done)} of ${what}…`, done / files.length);
 		});
 	});
 	// What could not come back now may later.
 	trash.forget(items.filter((item) => !broken.has(item)));
-	toasts.failAll('Bring back', failed);
+	toasts.failAll('Restore', failed);
 	const back = number - failed.length;
 	if (failed.length < files.length) toasts.show(one || back === 1 ? `${one ?? '1 file'} is back` : `${plural(back, 'file')} are back`, 'good');
 }

@@ -39,13 +39,13 @@ describe('the verdict', () => {
 		const healed = { status: 'degraded' as const, reasons: ['n3 is dead'], nodes, under_replicated: 0, single_copy: 0, missing: 0, moving: 0, moving_bytes: 0, queue_depth: 0 };
 		const now = Date.parse('2026-03-01T12:10:00.000Z');
 		expect(onlyAway(here, healed)).toEqual([gone]);
-		expect(inCalm([gone], here, now)).toEqual(['Every chunk has its 3 copies again.', 'n3 has been gone for 10 min: it is taken off the roster by itself in 50 min.']);
+		expect(inCalm([gone], here, now)).toEqual(['Every chunk has its 3 copies again.', 'n3 has been gone for 10 min: it will be removed from the roster in 50 min.']);
 		for (const not of [{ under_replicated: 1 }, { moving: 1 }, { missing: 1 }, { status: 'at-risk' as const }, { nodes: nodes.map((n) => ({ ...n, answered: n.node === 'n0' })) }]) {
 			expect(onlyAway(here, { ...healed, ...not }), JSON.stringify(not)).toBeNull();
 		}
 		here.roster.members = ['n0', 'n1', 'n3'];
 		expect(inCalm([gone], here, now)[0]).toContain('on each of the 2 members');
-		expect(inCalm([gone], here, now + 3_600_000)[1]).toContain('is being taken off');
+		expect(inCalm([gone], here, now + 3_600_000)[1]).toContain('is being removed');
 		here.roster.members = ['n0', 'n1', 'n2'];
 		expect(onlyAway(here, healed)).toBeNull();
 	});

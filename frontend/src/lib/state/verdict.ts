@@ -15,8 +15,8 @@ export const TITLES: Record<HealthWord, string> = {
 };
 
 export const MEANINGS: Record<HealthWord, string> = {
-	ok: 'Everything is where it belongs.',
-	degraded: 'Something is away or behind. Nothing is lost by one more failure.',
+	ok: 'All data is fully replicated.',
+	degraded: 'A node is down or behind. One more failure loses nothing.',
 	'at-risk': 'One more failure may stop writes or lose data.',
 	unavailable: 'Some data cannot be read, or some names cannot be written now.'
 };
@@ -57,12 +57,12 @@ export function inCalm(away: Member[], cluster: Cluster, now: number): string[] 
 	const first =
 		here >= wanted
 			? `Every chunk has its ${plural(wanted, 'copy', 'copies')} again.`
-			: `Every chunk is on each of the ${plural(here, 'member')} that are here. For ${plural(wanted, 'copy', 'copies')} of it, bring back who is gone or add a node.`;
+			: `Every chunk is on each of the ${plural(here, 'member')} that are up. For ${plural(wanted, 'copy', 'copies')}, restart the missing members or add a node.`;
 	const each = away.map((member) => {
 		if (!member.last_seen) return `${member.id} has been gone since before this node started.`;
 		const gone = Math.max(0, (now - Date.parse(member.last_seen)) / 1000);
 		const left = (roster?.forget_after_secs || Infinity) - gone;
-		const then = !Number.isFinite(left) ? '' : left > 0 ? `: it is taken off the roster by itself in ${duration(left)}` : ': it is being taken off the roster';
+		const then = !Number.isFinite(left) ? '' : left > 0 ? `: it will be removed from the roster in ${duration(left)}` : ': it is being removed from the roster';
 		return `${member.id} has been gone for ${duration(gone)}${then}.`;
 	});
 	return [first, ...each];

@@ -19,7 +19,7 @@
 	let showing = $state.raw<KeyInfo | null>(null);
 	let revoking = $state.raw<KeyInfo | null>(null);
 
-	const KINDS: Record<KeyInfo['kind'], string> = { key: 'key', link: 'link', public: 'grant to everybody' };
+	const KINDS: Record<KeyInfo['kind'], string> = { key: 'key', link: 'link', public: 'public grant' };
 	const called = (key: KeyInfo) => (key.name ? `the ${KINDS[key.kind]} ${key.name}` : `this ${KINDS[key.kind]}`);
 
 	onMount(() => {
@@ -45,7 +45,7 @@
 		<h1>Access</h1>
 		{#if session.managesKeys}<button class="button primary" onclick={() => (making = true)}><Icon name="plus" />New key</button>{/if}
 	</header>
-	<p class="muted intro">Keys let devices and programs in, links let friends in: every file and folder has <strong>Share…</strong> for that. Each may do what it says here and nothing else.</p>
+	<p class="muted intro">Keys give devices and programs access. To create a link, use <strong>Share…</strong> on a file or folder. Each has only the permissions listed here.</p>
 
 	<section class="card">
 		{#if list.items.length > 0}
@@ -69,11 +69,11 @@
 				<button class="button" onclick={() => void list.load()}>Try again</button>
 			</div>
 		{:else if list.loading}
-			<div class="empty"><p>Asking the node…</p></div>
+			<div class="empty"><p>Loading…</p></div>
 		{:else}
 			<div class="empty" data-testid="no-keys">
 				<Icon name="key" size={34} /><strong>No keys and no links yet</strong>
-				<p>Make a key for each device or program: then one of them can be shut out, and the others go on.</p>
+				<p>Create a key for each device or program, so that you can revoke one without affecting the others.</p>
 			</div>
 		{/if}
 	</section>
@@ -106,7 +106,7 @@
 {#if revoking}
 	{@const key = revoking}
 	<Dialog title="Revoke {called(key)}?" onclose={() => (revoking = null)}>
-		<p>Whoever uses it is shut out within about a second. It cannot be called back: a new one has another secret.</p>
+		<p>It stops working within about a second. This cannot be undone.</p>
 		{#snippet actions()}
 			<button class="button" onclick={() => (revoking = null)}>Cancel</button>
 			<button class="button danger" onclick={() => void revoke(key)}><Icon name="trash" />Revoke</button>

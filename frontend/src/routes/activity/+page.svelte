@@ -43,7 +43,7 @@
 <div class="page">
 	<header class="top"><h1>Activity</h1></header>
 	<p class="muted">
-		The last hour, as the members remember it. Throughput is that of {live.me ?? 'this node'}; the rest is of all members.
+		The last hour, as recorded by the members. Throughput is for {live.me ?? 'this node'}; the rest covers all members.
 		{#if activity.silent.length}<span class="break">What {names(activity.silent)} saw is missing: {activity.silent.length === 1 ? 'it does' : 'they do'} not answer.</span>{/if}
 	</p>
 

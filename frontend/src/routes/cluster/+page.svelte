@@ -38,8 +38,8 @@
 					<Ring members={live.members} tokens={live.ring} movements={live.movements} me={live.me} onpick={(id) => void goto(href(id))} />
 					<p class="hint legend">
 						Outer band: each member's share of the keys.
-						{#if live.ring}Inner band: {count(live.ring.tokens.length)} tokens as they lie; point at a member to see its own.{/if}
-						Lines across: chunks on their way, those between other members a few seconds late.
+						{#if live.ring}Inner band: {count(live.ring.tokens.length)} tokens; point at a member to see its own.{/if}
+						Lines: chunks in transit, delayed by a few seconds for other members.
 					</p>
 				</div>
 			</section>
@@ -59,7 +59,7 @@
 							<span role="columnheader">State</span>
 							<span role="columnheader" class="right">Share</span>
 							<span role="columnheader" class="c-disk">Disk</span>
-							<span role="columnheader" class="right c-seen">Heard from</span>
+							<span role="columnheader" class="right c-seen">Last seen</span>
 						</div>
 					</div>
 					<div class="rows" class:long={shown.length > 60}>
@@ -112,7 +112,7 @@
 			</div>
 		</div>
 	{:else}
-		<div class="empty"><p>Asking the node…</p></div>
+		<div class="empty"><p>Loading…</p></div>
 	{/if}
 </div>
 

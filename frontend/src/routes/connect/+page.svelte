@@ -12,7 +12,7 @@
 <div class="page">
 	<header class="top"><h1>Connect</h1></header>
 	<p class="muted intro">
-		Ready to paste. Every node takes every call, so any address of the cluster will do{session.signedIn ? '. Put your token in place of TOKEN' : ''}.
+		Ready to paste. Any node of the cluster accepts these requests{session.signedIn ? '. Put your token in place of TOKEN' : ''}.
 		{#if session.managesKeys}Give each program <a href="/access">a key of its own</a>, which you can revoke.{/if}
 	</p>
 	<div class="list">

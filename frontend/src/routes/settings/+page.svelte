@@ -11,7 +11,7 @@
 	import type { Units } from '$lib/format/format';
 
 	const THEMES: [Theme, string][] = [
-		['system', 'Like the system'],
+		['system', 'System default'],
 		['light', 'Light'],
 		['dark', 'Dark']
 	];
@@ -35,7 +35,7 @@
 		busy = true;
 		try {
 			const answer = await what();
-			if (answer === null) toasts.show('This node does not know the call yet.', 'bad');
+			if (answer === null) toasts.show('This node's version does not support this action.', 'bad');
 			else {
 				const refused = answer.nodes.filter((n) => !n.accepted);
 				if (refused.length) toasts.show(`Not on ${refused.map((n) => n.node).join(', ')}: ${refused[0]?.detail ?? 'no answer'}`, 'bad');
@@ -70,7 +70,7 @@
 				{/each}
 			</fieldset>
 			<fieldset>
-				<legend>Durability of what is written here</legend>
+				<legend>Durability of writes from this browser</legend>
 				{#each DURABILITIES as [value, label, what] (value)}
 					<label class="choice"><input type="radio" name="durability" {value} bind:group={settings.durability} /><span>{label}<span class="muted">: {what}</span></span></label>
 				{/each}
@@ -83,7 +83,7 @@
 			<header><h2>The cluster</h2></header>
 			<div class="body grid">
 				{#if live.cluster && !live.health && cap === null}
-					<p class="notice tone-info"><Icon name="info" />This node does not take these yet: it is of a version before healing.</p>
+					<p class="notice tone-info"><Icon name="info" />This node's version does not support these settings.</p>
 				{/if}
 				<form
 					class="field"
@@ -98,8 +98,8 @@
 						<button class="button" disabled={!valid || busy}>Set on every member</button>
 					</span>
 					<span id="cap-said" class="hint">
-						Repair and rebalancing stay below it; reads and writes of people do not count.
-						{cap === null ? '' : `Now ${rate(cap, 'decimal')}.`} It holds until a node starts again; REBALANCE_BANDWIDTH_MBPS makes it last.
+						Repair and rebalancing stay below it; client requests are not limited.
+						{cap === null ? '' : `Now ${rate(cap, 'decimal')}.`} It lasts until a node restarts; set REBALANCE_BANDWIDTH_MBPS to keep it.
 					</span>
 				</form>
 				<div class="field">
@@ -107,8 +107,8 @@
 					<span class="row wrap">
 						<button class="button" disabled={busy} onclick={() => void tell(() => api.repair('start', { all: true }), 'Repair runs now')}><Icon name="retry" size={16} />Repair now</button>
 						<button class="button" disabled={busy} onclick={() => void tell(() => api.repair('pause', { all: true }), 'Repair is paused')}><Icon name="pause" size={16} />Pause repair</button>
-						<button class="button" disabled={busy} onclick={() => void tell(() => api.repair('resume', { all: true }), 'Repair goes on')}><Icon name="play" size={16} />Resume repair</button>
-						<button class="button" disabled={busy} onclick={() => void tell(() => api.scrub('start'), 'Every member re-hashes its disk now')}><Icon name="shield" size={16} />Scrub now</button>
+						<button class="button" disabled={busy} onclick={() => void tell(() => api.repair('resume', { all: true }), 'Repair resumed')}><Icon name="play" size={16} />Resume repair</button>
+						<button class="button" disabled={busy} onclick={() => void tell(() => api.scrub('start'), 'Scrub started on every member')}><Icon name="shield" size={16} />Scrub now</button>
 					</span>
 				</div>
 			</div>
@@ -117,7 +117,7 @@
 
 	<section class="card">
 		<header>
-			<h2>Who you are</h2>
+			<h2>Account</h2>
 			{#if session.signedIn}<button class="button small" onclick={() => session.signOut()}>Sign out</button>
 			{:else}<button class="button small" onclick={() => (session.needed = true)}>Sign in with a key</button>{/if}
 		</header>

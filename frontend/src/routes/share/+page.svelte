@@ -107,13 +107,13 @@
 		<div class="card empty">
 			<Icon name="link" size={36} />
 			<h1>This link is not complete</h1>
-			<p>Copy all of it, also what follows the # sign.</p>
+			<p>Copy the whole link, including the part after the # sign.</p>
 		</div>
 	{:else if session.needed}
 		<div class="card empty" data-testid="ended">
 			<Icon name="wait" size={36} />
-			<h1>This link has ended</h1>
-			<p>It was made for a while, or whoever sent it has taken it back. Ask them for another one.</p>
+			<h1>This link has expired</h1>
+			<p>It expired or was revoked. Ask the sender for a new one.</p>
 		</div>
 	{:else if session.me}
 		{#if way.length > 0}
@@ -124,8 +124,8 @@
 				</ol>
 				{#if before || after}
 					<span class="row turns">
-						{@render turnTo(before, 'The file before', 'back')}
-						{@render turnTo(after, 'The next file', 'chevron')}
+						{@render turnTo(before, 'Previous file', 'back')}
+						{@render turnTo(after, 'Next file', 'chevron')}
 					</span>
 				{/if}
 			</nav>

@@ -39,7 +39,7 @@
 		<div class="grid two">
 			<div class="grid">
 				<section class="card">
-					<header><h2>Where it is</h2></header>
+					<header><h2>Addresses</h2></header>
 					<dl class="facts body">
 						<dt>HTTP</dt>
 						<dd><code>{member.addr}:{member.http_port}</code></dd>
@@ -51,7 +51,7 @@
 						<dd>{member.zone ?? 'none'}</dd>
 						<dt>Software</dt>
 						<dd>{member.version}</dd>
-						<dt>Heard from</dt>
+						<dt>Last seen</dt>
 						<dd>{mine ? 'this is the node you talk to' : member.last_seen ? `${ago(member.last_seen, live.now)} (${dateTime(member.last_seen)})` : 'never'}</dd>
 						<dt>Incarnation</dt>
 						<dd class="number">{member.incarnation}</dd>
@@ -70,11 +70,11 @@
 					<section class="card">
 						<header><h2>Healing</h2></header>
 						{#if !health.answered}
-							<p class="body muted">It did not answer when its health was asked for.</p>
+							<p class="body muted">It did not answer the health query.</p>
 						{:else}
 							<dl class="facts body">
 								<dt>Under-replicated</dt>
-								<dd>{count(health.under_replicated ?? 0)} chunks <span class="muted">of those it answers for</span></dd>
+								<dd>{count(health.under_replicated ?? 0)} chunks <span class="muted">of those it is responsible for</span></dd>
 								<dt>Single copies</dt>
 								<dd>{count(health.single_copy ?? 0)}</dd>
 								<dt>Missing</dt>
@@ -102,7 +102,7 @@
 			</div>
 			<div class="grid">
 				<section class="card">
-					<header><h2>What it holds</h2></header>
+					<header><h2>Storage</h2></header>
 					<dl class="facts body">
 						<dt>Share of the ring</dt>
 						<dd>{percent(member.share)}</dd>
@@ -117,7 +117,7 @@
 							<dd>{count(status.files)}</dd>
 							<dt>Transfers now</dt>
 							<dd>{status.transfers}</dd>
-							<dt>Owes to others</dt>
+							<dt>Queued for other nodes</dt>
 							<dd>
 								{#if status.queue.depth === 0}nothing{:else}{plural(status.queue.depth, 'copy', 'copies')}, the oldest for {duration(status.queue.oldest_secs ?? 0)}:
 									{status.queue.targets.map((t) => `${t.chunks} to ${t.node}`).join(', ')}{/if}
@@ -128,7 +128,7 @@
 								<dd>{rate(status.bandwidth.used_bytes_per_second, 'decimal')} of at most {rate(status.bandwidth.cap_bytes_per_second, 'decimal')}</dd>
 							{/if}
 						{:else}
-							<dt>Is owed by this node</dt>
+							<dt>Queued for it on this node</dt>
 							<dd>{owedToIt ? plural(owedToIt, 'copy', 'copies') : 'nothing'}</dd>
 						{/if}
 					</dl>
@@ -147,12 +147,12 @@
 			</div>
 		</div>
 		{#if !mine && member.status === 'alive' && !health}
-			<p class="hint">Uptime, queue and disk of a node are told by the node itself: open its own page to see them.</p>
+			<p class="hint">Open the node's own page to see its uptime, queue and disk.</p>
 		{/if}
 	{:else if live.cluster}
 		<div class="card empty"><Icon name="search" size={32} /><strong>No member of this name is known</strong><a class="button" href="/cluster">All members</a></div>
 	{:else}
-		<div class="empty"><p>Asking the node…</p></div>
+		<div class="empty"><p>Loading…</p></div>
 	{/if}
 </div>
 
