@@ -26,6 +26,7 @@ mod interface;
 mod joins;
 mod logins;
 mod logs;
+mod manual;
 mod mirrors;
 mod mounts;
 mod moves;

@@ -1,0 +1,123 @@
+//! Runs the commands of the manual's task pages, and checks its reference pages against the programs.
+
+use std::process::Command;
+
+use anyhow::{Context as _, Result, ensure};
+use kepler_tests::cluster::{Cluster, binary};
+use kepler_tests::programs::{demand, search_path};
+
+use crate::readme::root;
+
+fn page(name: &str) -> Result<String> {
+    std::fs::read_to_string(root().join("docs").join(name)).with_context(|| format!("read {name}"))
+}
+
+/// The `sh` blocks of a page, except those marked as needing something or as tested elsewhere.
+fn runnable_blocks(page: &str) -> Vec<&str> {
+    let parts: Vec<&str> = page.split("```sh\n").collect();
+    let is_marked = |before: &str| {
+        let line = before.trim_end().lines().last().unwrap_or_default();
+        line.starts_with("<!-- needs:") || line.starts_with("<!-- tested by:")
+    };
+    parts
+        .windows(2)
+        .filter(|pair| !is_marked(pair[0]))
+        .filter_map(|pair| pair[1].split("```").next())
+        .collect()
+}
+
+/// Runs the blocks of each page as one script, in an empty folder, against a fresh cluster.
+async fn run_pages(names: &[&str]) -> Result<()> {
+    let cluster = Cluster::start(3).await?;
+    let url = cluster.nodes[0].url();
+    let programs = binary("kepler").parent().context("a folder")?.display().to_string();
+    for name in names {
+        let script = runnable_blocks(&page(name)?).concat().replace("http://127.0.0.1:3001", &url);
+        ensure!(!script.is_empty(), "{name} has no commands to run");
+        let folder = tempfile::tempdir()?;
+        let out = tokio::process::Command::new("bash")
+            .args(["-exc", &script])
+            .current_dir(folder.path())
+            .env_clear()
+            .env("HOME", folder.path())
+            .env("PATH", format!("{programs}:{}", search_path()))
+            .env("KEPLER_URL", &url)
+            .env("AWS_EC2_METADATA_DISABLED", "true")
+            .stdin(std::process::Stdio::null())
+            .output()
+            .await?;
+        let (stdout, stderr) = (String::from_utf8_lossy(&out.stdout), String::from_utf8_lossy(&out.stderr));
+        ensure!(out.status.success(), "{name} ended with {}:\n{stdout}\n{stderr}", out.status);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_commands_for_users_work() -> Result<()> {
+    demand("jq")?;
+    run_pages(&["USAGE.md", "ACCESS.md", "API.md"]).await
+}
+
+#[tokio::test]
+async fn the_commands_for_operators_work() -> Result<()> {
+    run_pages(&["UPGRADING.md", "OPERATIONS.md"]).await
+}
+
+#[tokio::test]
+async fn the_commands_for_s3_work() -> Result<()> {
+    ["aws", "rclone"].into_iter().try_for_each(demand)?;
+    run_pages(&["S3.md"]).await
+}
+
+#[tokio::test]
+async fn the_commands_for_drives_work() -> Result<()> {
+    run_pages(&["DRIVE.md"]).await
+}
+
+fn help(program: &str) -> Result<String> {
+    Ok(String::from_utf8(Command::new(binary(program)).arg("--help").env_clear().output()?.stdout)?)
+}
+
+#[test]
+fn the_cli_page_lists_the_commands_of_the_help() -> Result<()> {
+    let help = help("kepler")?;
+    let mut tables = String::new();
+    for section in help.split("\n\n") {
+        let Some((group, lines)) = section.split_once(" commands:\n") else { continue };
+        tables += &format!("\n| {} | purpose |\n| --- | --- |\n", group.to_lowercase());
+        for (verb, purpose) in lines.lines().filter_map(|line| line.trim().split_once(' ')) {
+            tables += &format!("| `{verb}` | {} |\n", purpose.trim());
+        }
+    }
+    ensure!(tables.contains("| `put` |"), "{help}");
+    let written = page("CLI.md")?;
+    let (before, rest) = written.split_once(" -->\n").context("the start marker")?;
+    let (_, after) = rest.split_once("<!-- end -->").context("the end marker")?;
+    let expected = format!("{before} -->\n{tables}\n<!-- end -->{after}");
+    if std::env::var_os("UPDATE_DOCS").is_some() {
+        return Ok(std::fs::write(root().join("docs/CLI.md"), expected)?);
+    }
+    ensure!(written == expected, "docs/CLI.md is outdated: run UPDATE_DOCS=1 make cluster T=manual");
+    Ok(())
+}
+
+#[test]
+fn the_settings_page_has_every_variable_with_its_default() -> Result<()> {
+    let (help, page) = (help("kepler-node")?, page("SETTINGS.md")?);
+    let options: Vec<&str> = help.split("[env:").skip(1).collect();
+    ensure!(options.len() > 30, "{help}");
+    for option in options {
+        let (variable, rest) = option.split_once(']').context("the end of a variable")?;
+        let name = format!("`{}`", variable.trim());
+        let is_its_row = |row: &&str| row.split(" | ").next().is_some_and(|cell| cell.contains(&name));
+        let row = page.lines().filter(|line| line.starts_with("| `")).find(is_its_row);
+        let row = row.with_context(|| format!("docs/SETTINGS.md has no row for {name}"))?;
+        if let Some((default, _)) =
+            rest.trim_start().strip_prefix("[default:").and_then(|text| text.split_once(']'))
+        {
+            let listed = row.split(" | ").nth(1).unwrap_or_default().trim_matches('`');
+            ensure!(listed == default.trim(), "{name} has the default {default}, not {listed}");
+        }
+    }
+    Ok(())
+}
