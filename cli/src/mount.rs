@@ -138,7 +138,8 @@ async fn open(client: Client, options: &Options) -> Result<Drive> {
     {
         ensure!(
             options.discard || Spool::kept(state)?.is_empty(),
-            "files wait here that belong in /{folder} at {before}: mount that here once more, or add --discard"
+            "this mount point has pending files for /{folder} at {before}: mount that folder here \
+             again, or add --discard"
         );
     }
     make_private(cache)?;

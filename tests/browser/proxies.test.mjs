@@ -77,7 +77,7 @@ for (const program of PROGRAMS) {
 		await row(page, `${program}/second.txt`).waitFor();
 		await page.getByTestId('file-input').setInputFiles({ name: ODD_NAME, mimeType: 'application/octet-stream', buffer: BYTES });
 		await act(page, name, 'Share…');
-		await page.getByRole('button', { name: 'Make a link' }).click();
+		await page.getByRole('button', { name: 'Create link' }).click();
 		const link = await page.getByTestId('link').inputValue();
 		assert.ok(link.startsWith(`${ORIGIN}/share#`), link);
 

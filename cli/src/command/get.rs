@@ -155,7 +155,7 @@ async fn folder(client: &Client, output: &Output, get: &Get) -> Result<()> {
         let planned = file.and_then(|file| {
             // A name has no `.`, `..` or empty segments, so this stays below the root.
             let Some(relative) = file.name.as_str().strip_prefix(&prefix) else {
-                return Err(Failure::Untrusted(format!("it lists {} as in {prefix}", file.name)).into());
+                return Err(Failure::Untrusted(format!("it listed {} under {prefix}", file.name)).into());
             };
             let place = places.place(&file.name, prefix.len());
             if place != relative {

@@ -121,13 +121,13 @@ pub async fn share(client: &Client, output: &Output, share: Share) -> Result<()>
     };
     let public_url = client.json::<Me>("/v1/me").await?.public_url;
     let key = make(client, &new).await?;
-    let secret = key.secret.as_deref().context("the node made a link without a secret")?;
+    let secret = key.secret.as_deref().context("the node returned a link without a secret")?;
     let base = public_url.as_deref().unwrap_or(client.nodes.address());
     let url = format!("{base}/share#{}.{secret}", key.id);
     let (may, id) = (rights(&key.grants), key.id.clone());
     let until = key.expires.map(|end| format!(" until {end}")).unwrap_or_default();
     output.print(&Link { url, key }, |link| link.url.clone())?;
-    output.note(&format!("whoever has this address may {may}{until}; `kepler key revoke {id}` ends that"));
+    output.note(&format!("anyone with this link may {may}{until}; revoke it with `kepler key revoke {id}`"));
     if public_url.is_none() && client.nodes.is_local() {
         output.note(
             "this link works only on this machine: set --url to an address that the recipient can \

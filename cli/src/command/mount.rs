@@ -44,13 +44,18 @@ pub async fn run(client: Client, output: &Output, mount: Mount) -> Result<()> {
     if fs::read_dir(&dir).is_err_and(|error| error.kind() == ErrorKind::NotConnected) {
         unmount(&dir)?;
     }
-    let dir = dir.canonicalize().with_context(|| format!("find {}: `mkdir` makes it", dir.display()))?;
+    let dir =
+        dir.canonicalize().with_context(|| format!("find {}: create it with `mkdir`", dir.display()))?;
     let state = folder_of(&states, &dir);
     if mount.status {
         return status(output, &dir, &state);
     }
-    ensure!(dir.is_dir(), "{} is no folder", dir.display());
-    ensure!(!dir.join(STATUS_NAME).exists(), "{} is mounted already: `umount {0}` ends that", dir.display());
+    ensure!(dir.is_dir(), "{} is not a folder", dir.display());
+    ensure!(
+        !dir.join(STATUS_NAME).exists(),
+        "{} is already mounted: unmount it with `umount {0}`",
+        dir.display()
+    );
     let options = Options {
         top: in_folder(folder.trim_start_matches('/')),
         source: format!("kepler:{folder}"),

@@ -135,7 +135,7 @@ async fn send(trees: &Trees<'_>, sync: &Sync, options: Options, report: &mut Rep
     record(report, changes.buffer_unordered(TRANSFERS)).await?;
     if report.has_changes() && !sync.dry_run {
         // The writes may have resolved conflicts and created others.
-        trees.find_conflicts().await.context("look for conflicts")?;
+        trees.find_conflicts().await.context("check for conflicts")?;
     }
     Ok(())
 }

@@ -202,7 +202,7 @@ impl Drive {
         tokio::time::timeout(SILENCE + transfer, self.store.upload(request, transfer)).await.unwrap_or_else(
             |_| {
                 client.nodes.pass_over(node);
-                Err(client.silent("it did not take what was written").into())
+                Err(client.silent("the store did not accept the write").into())
             },
         )
     }

@@ -208,7 +208,7 @@ impl Drive {
                 self.keep(
                     number,
                     spool,
-                    file.problem.as_deref().unwrap_or("the mount ended before it was sent"),
+                    file.problem.as_deref().unwrap_or("the mount ended before the upload"),
                 );
                 return describe().map(|(file, _)| file);
             }

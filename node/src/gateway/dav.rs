@@ -167,7 +167,7 @@ impl Stream for Pieces {
         let next = Pin::new(self.body.get_mut()).poll_next(context);
         let unavailable = |trouble: &mut Trouble| trouble.get() == Some(StatusCode::SERVICE_UNAVAILABLE);
         if next.is_ready() && self.whole.take_if(unavailable).is_some() {
-            return Poll::Ready(Some(Err(io::Error::other("not all could be read"))));
+            return Poll::Ready(Some(Err(io::Error::other("a WebDAV listing is incomplete"))));
         }
         next
     }

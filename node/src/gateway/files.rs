@@ -259,7 +259,8 @@ pub(super) async fn link(mut call: Call) -> Result<Response, Failure> {
     let name = url::parse(&raw.name)?;
     let version = version_of(raw.version)?;
     let ticket = call.shared.config.access.tickets().issue(wall_clock(), &call.caller.id, &name, version);
-    let ticket = ticket.ok_or_else(|| Failure::internal(anyhow::anyhow!("no randomness for tickets")))?;
+    let ticket =
+        ticket.ok_or_else(|| Failure::internal(anyhow::anyhow!("cannot generate the ticket secret")))?;
     let mut address = format!("{}?{TICKET}={ticket}", url::location(&name));
     if let Some(version) = version {
         address.push_str(&format!("&version={version}"));

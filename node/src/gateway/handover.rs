@@ -30,6 +30,7 @@ pub(super) async fn answer(mut call: Call) -> Result<Response, Failure> {
     let token =
         token.ok_or_else(|| unauthorized("this call needs the header Authorization: Bearer TOKEN"))?;
     let ticket = call.shared.config.access.tickets().seal(wall_clock(), token);
-    let ticket = ticket.ok_or_else(|| Failure::internal(anyhow::anyhow!("no randomness for tickets")))?;
+    let ticket =
+        ticket.ok_or_else(|| Failure::internal(anyhow::anyhow!("cannot generate the ticket secret")))?;
     json(&api::Handover { ticket, expires_in_secs: TICKET_LIFETIME.as_secs() })
 }

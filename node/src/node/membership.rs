@@ -103,7 +103,9 @@ pub(super) async fn events(
             Swim(swim::Event::IdInUse { by }) => {
                 warn!(%by, "NODE_ID is in use by a live node with another identity: choose another, or stop that node");
             }
-            Swim(swim::Event::Refuted { incarnation }) => debug!(incarnation, "others doubted this node"),
+            Swim(swim::Event::Refuted { incarnation }) => {
+                debug!(incarnation, "other members suspected this node")
+            }
             Swim(swim::Event::ForeignCluster { node, cluster, roster, .. }) => {
                 foreign.heard(node, cluster, roster)
             }

@@ -299,7 +299,7 @@ impl Store {
                 && here.as_ref().is_none_or(|here| !is_same(here, &tried))
             {
                 let arrived = there.filter(|there| is_same(there, &tried));
-                break arrived.ok_or_else(|| anyhow!("nobody knows whether {from} was moved"))?;
+                break arrived.ok_or_else(|| anyhow!("it is unknown whether {from} was moved"))?;
             }
             let here = here.ok_or_else(|| Failure::NotFound(format!("no such file: {from}")))?;
             // A node may have learnt of one half of an earlier attempt so far.

@@ -55,7 +55,7 @@
 			<input class="input mono" readonly value={address} onfocus={(e) => e.currentTarget.select()} data-testid="link" />
 		</label>
 		{#if isLoopback(new URL(address).hostname)}
-			<p class="notice tone-warn"><Icon name="warn" />Only this machine reaches {new URL(address).host}: others need an address at which they reach a node.</p>
+			<p class="notice tone-warn"><Icon name="warn" />Only this machine reaches {new URL(address).host}: recipients need an address that they can reach.</p>
 		{/if}
 		<p class="muted">{expires ? `It expires on ${dateTime(expires)}.` : 'It does not expire.'} You can revoke it at any time under <a href="/access">Access</a>.</p>
 	{:else}
