@@ -56,6 +56,7 @@ fn every_flag_of_the_command_line_is_used_by_a_test() -> Result<()> {
         include_str!("mirrors/rsync.rs"),
         include_str!("mounts.rs"),
         include_str!("mounts/faults.rs"),
+        include_str!("mounts/unfinished.rs"),
         include_str!("../../src/mount.rs"),
         include_str!("operations.rs"),
         include_str!("quotas.rs"),

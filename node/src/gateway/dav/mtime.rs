@@ -10,7 +10,6 @@ use kepler_protocol::version::Version;
 use warp::http::HeaderMap;
 use xmltree::{Element, Namespace};
 
-use super::entry::attribute;
 use crate::gateway::error::Failure;
 
 /// The attribute, in the format of RFC 3339.
@@ -34,7 +33,8 @@ const EARLIEST: i64 = -62_167_219_200;
 
 /// When a file was modified: as its writer said, or else when it was written.
 pub(super) fn of(version: &Version) -> Timestamp {
-    let stored = attribute(version, MTIME).and_then(|text| std::str::from_utf8(text).ok()?.parse().ok());
+    let stored = version.content.as_ref().and_then(|content| content.attributes.get(MTIME));
+    let stored = stored.and_then(|text| std::str::from_utf8(text).ok()?.parse().ok());
     stored.unwrap_or_else(|| from_millis(version.created_at))
 }
 

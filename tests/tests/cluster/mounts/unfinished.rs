@@ -45,7 +45,7 @@ async fn a_save_that_fills_the_disk_leaves_the_stored_file_as_it_was() -> Result
         ensure!(node.get("file").await? == old && fs::read(mount.path("file"))? == old, "{save}");
     }
     fs::write(mount.path("file"), "it fits")?;
-    ensure!(node.get("file").await? == "it fits" && mount.status()? == "all is in the store\n");
+    ensure!(node.get("file").await? == "it fits" && mount.status()? == "all changes are uploaded\n");
 
     // A program that ignores errors, and saves by renaming.
     let mut file = File::create_new(mount.path("file.tmp"))?;
@@ -172,7 +172,7 @@ async fn without_a_majority_calls_in_one_folder_fail_together_and_the_status_ans
     while begun.elapsed() < Duration::from_secs(5) {
         // The kernel forgets the name of the status file.
         ensure!(mount.command("mount").args(["-i", "-o", "remount"]).arg(mount.path("")).status()?.success());
-        ensure!(mount.status()? == "all is in the store\n");
+        ensure!(mount.status()? == "all changes are uploaded\n");
     }
     ensure!(calls.iter().all(|call| !call.is_finished()), "the status waited for a call");
     // One after another they would take eight minutes.
@@ -181,5 +181,22 @@ async fn without_a_majority_calls_in_one_folder_fail_together_and_the_status_ans
     println!("8 calls failed within {:.0?}", begun.elapsed());
     cluster.nodes[1].start()?;
     eventually("the mount works again", WITHIN, async || fs::create_dir(mount.path("again")).is_ok()).await?;
+    mount.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn flags_set_the_owner_forbid_execution_and_make_writes_synchronous() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let node = &cluster.nodes[0];
+    let mount = Mount::new(&node.url(), &["--uid", "1234", "--gid", "5678", "--no-exec", "--sync"])?;
+    let mut file = File::create(mount.path("script"))?;
+    file.write_all(b"#!/bin/sh\n")?;
+    ensure!(node.get("script").await? == "#!/bin/sh\n", "the write is stored before the file is closed");
+    drop(file);
+    fs::set_permissions(mount.path("script"), fs::Permissions::from_mode(0o755))?;
+    let metadata = fs::metadata(mount.path("script"))?;
+    ensure!((metadata.uid(), metadata.gid()) == (1234, 5678), "{metadata:?}");
+    let run = std::process::Command::new(mount.path("script")).status();
+    ensure!(run.is_err_and(|error| error.kind() == ErrorKind::PermissionDenied));
     mount.end()
 }
