@@ -405,7 +405,7 @@ impl Client {
 
 /// The failure of a request that changes something and reached the node.
 fn maybe_done(url: String, reason: &str) -> Failure {
-    let reason = format!("{reason}, and what was asked may have been done: look before you repeat it");
+    let reason = format!("{reason}; the request may have taken effect: check before you retry");
     Failure::Unreachable { url, reason, reached: true }
 }
 

@@ -188,7 +188,7 @@ async fn send<R: tokio::io::AsyncRead + Send + 'static>(
         let node = client.nodes.current();
         let sent = tokio::select! {
             sent = async { client.parse::<UploadPart>(client.send(request).await?).await } => sent,
-            () = client.idle_after(node, || sending.stalled(SILENCE)) => Err(client.silent(&format!("it did nothing for {SILENCE:?}")).into()),
+            () = client.idle_after(node, || sending.stalled(SILENCE)) => Err(client.silent(&format!("it made no progress for {SILENCE:?}")).into()),
         };
         let error = match sent {
             Ok(part) => return Ok(part.cid),
