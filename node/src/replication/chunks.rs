@@ -25,6 +25,9 @@ use crate::store;
 use crate::swarm::PeerError;
 use crate::telemetry::{Direction, Purpose};
 
+/// Held while one chunk is being sent to one node.
+type SendLock = tokio::sync::Mutex<()>;
+
 /// A placement is refused when it has made no progress for this long.
 pub const PLACEMENT_DEADLINE: Duration = Duration::from_secs(9);
 
@@ -149,7 +152,7 @@ struct Shared {
     /// Held while a read chooses its replica and queues there, so that concurrent reads see each other.
     choosing: Mutex<()>,
     /// See [`Chunks::sending`].
-    sending: Mutex<BTreeMap<(NodeId, ChunkId), Weak<tokio::sync::Mutex<()>>>>,
+    sending: Mutex<BTreeMap<(NodeId, ChunkId), Weak<SendLock>>>,
     uploads: Budget,
     small_uploads: Budget,
     reading: Budget,

@@ -207,6 +207,10 @@ impl Consistency {
 
 /// The answer to a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "outcomes are not stored; a box would add an allocation to each write"
+)]
 pub enum Outcome {
     /// The write may go on under this dot.
     Begun {

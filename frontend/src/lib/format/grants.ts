@@ -38,7 +38,7 @@ function say(on: string, rights: Set<Right>): string {
 		return rights.has('add') ? `Read ${what} and add new ${on === '/' ? 'ones' : 'files'}` : `Read ${what}`;
 	}
 	if (rights.has('get') && rights.size === 1) return `Read ${what} without listing`;
-	if (rights.has('write')) return `Write ${what}, and not read it`;
+	if (rights.has('write')) return `Write ${what}, without reading`;
 	return on === '/' ? 'Only drop new files, anywhere' : `Only drop new files into ${what}`;
 }
 

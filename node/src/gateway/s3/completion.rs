@@ -126,8 +126,9 @@ impl Completion {
         let written = asker.unchecked().open(name, receipt.version.parse().ok()).await.ok();
         let Some(content) = written.and_then(|file| file.version.content) else { return Ok(sums) };
         let kept = Sums::read(&content).filter(|kept| kept.etag == sums.etag);
-        let kept =
-            kept.ok_or_else(|| s3_error!(InvalidPart, "The upload was completed with other parts."))?;
+        let kept = kept.ok_or_else(|| {
+            s3_error!(InvalidPart, "The upload was already completed with different parts.")
+        })?;
         match (self.chosen.algorithm.and_then(|name| kept.others.get(name)), &self.announced) {
             (Some(sum), Some(announced)) if !is_same_sum(sum, announced) => Err(bad_digest()),
             _ => Ok(kept),
