@@ -61,9 +61,9 @@ enum Scheme {
 fn scheme(headers: &HeaderMap, query: &Query) -> S3Result<Scheme> {
     let in_query = |name| query.get(name).is_some();
     let signed = match (authorization(headers), in_query("X-Amz-Signature"), in_query("Signature")) {
-        (None, false, false) if !in_query("AWSAccessKeyId") => return Ok(Scheme::Unsigned),
+        (None, false, false) => return Ok(Scheme::Unsigned),
         // Version 2 covers every `x-amz-*` header.
-        (None, false, _) => return Ok(Scheme::Version2),
+        (None, false, true) => return Ok(Scheme::Version2),
         (Some(text), false, false) if text.starts_with("AWS ") => {
             return check_date(headers).map(|()| Scheme::Version2);
         }
