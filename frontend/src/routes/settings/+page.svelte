@@ -35,7 +35,7 @@
 		busy = true;
 		try {
 			const answer = await what();
-			if (answer === null) toasts.show('This node's version does not support this action.', 'bad');
+			if (answer === null) toasts.show('This node does not support this action. Upgrade it.', 'bad');
 			else {
 				const refused = answer.nodes.filter((n) => !n.accepted);
 				if (refused.length) toasts.show(`Not on ${refused.map((n) => n.node).join(', ')}: ${refused[0]?.detail ?? 'no answer'}`, 'bad');
