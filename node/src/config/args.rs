@@ -43,7 +43,7 @@ pub struct NodeArgs {
     #[arg(long, env = "CLUSTER_ID", hide_env_values = true)]
     pub cluster_id: Option<String>,
 
-    /// Failure zone; replicas go to different zones where they can.
+    /// Failure zone; replicas are placed in different zones where possible.
     #[arg(long, env = "ZONE", hide_env_values = true)]
     pub zone: Option<String>,
 
@@ -92,7 +92,7 @@ pub struct NetworkArgs {
     #[arg(long, env = "ADVERTISE_ADDR", hide_env_values = true)]
     pub advertise_addr: Option<String>,
 
-    /// URLs at which clients reach the cluster, such as https://files.example.com, comma separated. Requests without
+    /// URLs at which clients reach the cluster, such as `https://files.example.com`, comma separated. Requests without
     /// credentials are accepted for these hosts too, and share links use the first.
     #[arg(long, env = "PUBLIC_URL", hide_env_values = true)]
     pub public_url: Option<String>,

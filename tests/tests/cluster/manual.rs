@@ -104,19 +104,20 @@ fn the_cli_page_lists_the_commands_of_the_help() -> Result<()> {
 #[test]
 fn the_settings_page_has_every_variable_with_its_default() -> Result<()> {
     let (help, page) = (help("kepler-node")?, page("SETTINGS.md")?);
-    let options: Vec<&str> = help.split("[env:").skip(1).collect();
-    ensure!(options.len() > 30, "{help}");
-    for option in options {
-        let (variable, rest) = option.split_once(']').context("the end of a variable")?;
-        let name = format!("`{}`", variable.trim());
+    // Each setting is shown as `--flag <VARIABLE>`, followed by its description.
+    let help = help.split_whitespace().collect::<Vec<_>>().join(" ");
+    let settings: Vec<_> = help.split(" <").filter_map(|setting| setting.split_once('>')).collect();
+    ensure!(settings.len() > 30, "{help}");
+    for (variable, description) in settings {
+        let name = format!("`{variable}`");
         let is_its_row = |row: &&str| row.split(" | ").next().is_some_and(|cell| cell.contains(&name));
         let row = page.lines().filter(|line| line.starts_with("| `")).find(is_its_row);
         let row = row.with_context(|| format!("docs/SETTINGS.md has no row for {name}"))?;
-        if let Some((default, _)) =
-            rest.trim_start().strip_prefix("[default:").and_then(|text| text.split_once(']'))
-        {
-            let listed = row.split(" | ").nth(1).unwrap_or_default().trim_matches('`');
-            ensure!(listed == default.trim(), "{name} has the default {default}, not {listed}");
+        let default =
+            description.split_once("[default: ").and_then(|(_, rest)| rest.split([']', ';']).next());
+        if let Some(default) = default {
+            let listed = row.split(" | ").nth(1).unwrap_or_default().replace('`', "");
+            ensure!(listed == default, "{name} has the default {default}, not {listed}");
         }
     }
     Ok(())
