@@ -90,7 +90,7 @@ test('an upload for all owners fails while one is away, is no success when tried
 	c.start();
 	await cluster.settled();
 	await item.getByRole('button', { name: /^Try/ }).click();
-	await item.getByText('not sent again, 3 of 3 copies durable').waitFor();
+	await item.getByText('not uploaded again, 3 of 3 copies durable').waitFor();
 	assert.deepEqual(sent, ['PUT /v1/files/all/f.bin', 'POST /v1/copy', 'POST /v1/copy']);
 	const [head] = (await a.json('/v1/stat/all/f.bin')).versions;
 	assert.deepEqual([head.size, (await a.json('/v1/stat/all/f.bin')).versions.length], [bytes.length, 1]);

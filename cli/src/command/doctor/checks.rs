@@ -266,7 +266,7 @@ fn health(survey: &Survey) -> Vec<Finding> {
         HealthStatus::AtRisk | HealthStatus::Unavailable => Severity::Problem,
     };
     let problem = survey.health.reasons.first().cloned().unwrap_or_default();
-    vec![finding(severity, &[], problem, "resolve the findings above; `kepler health` lists every reason")]
+    vec![finding(severity, &[], problem, "run `kepler health` for all reasons")]
 }
 
 #[cfg(test)]

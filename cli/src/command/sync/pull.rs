@@ -253,10 +253,13 @@ impl<'a> Pull<'a> {
             return Ok(Some(Change::Written { name: item.name(), size: 0 }));
         }
         if !self.dry_run {
-            let fetched = fetch(self.client, &remote, folder, base, partial_mode(item.mode), &self.bar).await;
+            // Without a stored mode, a private file that is replaced stays private.
+            let replaced = over.filter(|over| matches!(over.kind, Kind::File { .. }));
+            let mode = item.mode.or(replaced.and_then(|replaced| replaced.mode));
+            let fetched = fetch(self.client, &remote, folder, base, partial_mode(mode), &self.bar).await;
             let fetched = fetched.inspect_err(|_| self.broken.borrow_mut().extend([root]))?;
-            let has_mode = restore(&fetched.file, item.mode, item.mtime)?;
-            if let Some(Kind::File { .. }) = over.map(|over| &over.kind)
+            let has_mode = restore(&fetched.file, mode, item.mtime)?;
+            if replaced.is_some()
                 && let Ok(old) = folder.read(base)
             {
                 self.warnings.add_unstored_metadata(&old, &item.name());
