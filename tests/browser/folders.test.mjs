@@ -134,7 +134,7 @@ test('a folder is given a limit, shows what is left of it, and says why a file d
 	await page.getByText('391 KiB of 512 KiB used in limited/').waitFor();
 	assert.deepEqual(await violationsInBoth(page), []);
 	await page.getByTestId('file-input').setInputFiles({ name: 'large.txt', mimeType: 'text/plain', buffer: Buffer.alloc(200_000) });
-	await page.getByTestId('uploads').getByText('may have 512 KiB together').first().waitFor();
+	await page.getByTestId('uploads').getByText('is 512 KiB, of which').first().waitFor();
 
 	await page.goto(`${node.url}/files/`);
 	await act(page, 'limited/', 'Set quota…');

@@ -144,7 +144,7 @@ test('a node leaves after a question, is seen draining, and the page goes on wit
 	const farewell = page.getByTestId('farewell');
 	await farewell.getByRole('button', { name: 'Leave the cluster…' }).click();
 	const dialog = page.getByRole('dialog', { name: 'Let node-d leave?' });
-	await dialog.getByText(/hands its [\d,]+ chunks \(.*\) to the \d other members/).waitFor();
+	await dialog.getByText(/moves its [\d,]+ chunks \(.*\) to the \d other members/).waitFor();
 	assert.deepEqual(await violations(page), []);
 	await dialog.getByRole('button', { name: 'Leave the cluster', exact: true }).click();
 	for (const p of [page, elsewhere]) await p.locator('h1 [data-status="leaving"]').waitFor();

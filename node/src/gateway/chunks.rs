@@ -110,7 +110,7 @@ fn block(
 ) -> Result<Response, Failure> {
     let size = chunk.size;
     // A block has no date of its own; the epoch keeps every date condition true.
-    let verdict = headers::condition(&call.headers, tag, UnixMillis(0), false)?;
+    let verdict = headers::condition(&call.headers, tag, UnixMillis(0), None)?;
     let mut response = Response::default();
     match verdict {
         Verdict::Failed => return Err(Failure::precondition_failed(None)),

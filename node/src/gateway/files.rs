@@ -125,7 +125,8 @@ pub(super) async fn get(call: Call) -> Result<Response, Failure> {
         return Err(Failure::not_found(format!("there is no file {name}")));
     };
     let tag = file.version.dot.to_string();
-    let verdict = headers::condition(&call.headers, &tag, file.version.created_at, file.is_only_version)?;
+    let unchanged_until = file.is_only_version.then(wall_clock);
+    let verdict = headers::condition(&call.headers, &tag, file.version.created_at, unchanged_until)?;
     let size = content.size;
     let part = match verdict {
         Verdict::Failed => return Err(Failure::precondition_failed(Some(&tag))),

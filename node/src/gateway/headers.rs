@@ -146,8 +146,9 @@ pub enum Verdict {
 
 /// Evaluates the conditional headers of a read. `modified` is when the file was written.
 ///
-/// `If-Modified-Since` with a later date gives 304 only if `is_only_version`. Otherwise the date may be that of another
-/// version, written by a node whose clock was ahead or removed from a conflict, and the client would keep it forever.
+/// `If-Modified-Since` with a later date gives 304 only up to `unchanged_until`: the present, for a name that never had another
+/// version. Otherwise the date may be that of another version, written by a node whose clock was ahead or removed from a
+/// conflict, and the client would keep it forever. A date in the future shows a wrong clock and proves nothing.
 ///
 /// # Errors
 /// `bad-parameter` where a list of ETags is malformed. Malformed dates are ignored, as RFC 9110 asks.
@@ -155,7 +156,7 @@ pub fn condition(
     headers: &HeaderMap,
     tag: &str,
     modified: UnixMillis,
-    is_only_version: bool,
+    unchanged_until: Option<UnixMillis>,
 ) -> Result<Verdict, Failure> {
     let seconds = modified.0 / 1000;
     if let Some(tags) = Tags::parse(headers, header::IF_MATCH)? {
@@ -169,9 +170,9 @@ pub fn condition(
         if tags.match_weakly(tag) {
             return Ok(Verdict::NotModified);
         }
-    } else if date(headers, &header::IF_MODIFIED_SINCE)
-        .is_some_and(|since| since == seconds || since > seconds && is_only_version)
-    {
+    } else if date(headers, &header::IF_MODIFIED_SINCE).is_some_and(|since| {
+        since == seconds || unchanged_until.is_some_and(|until| (seconds..=until.0 / 1000).contains(&since))
+    }) {
         return Ok(Verdict::NotModified);
     }
     let range = match headers.get(header::IF_RANGE) {

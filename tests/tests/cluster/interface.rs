@@ -5,9 +5,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
-use anyhow::{Result, ensure};
-use kepler_tests::cluster::{Cluster, Node, binary};
+use anyhow::{Context as _, Result, ensure};
+use kepler_tests::cluster::{Cluster, Node, binary, eventually};
 use serde_json::Value;
 
 type Facts = BTreeSet<String>;
@@ -183,11 +184,16 @@ async fn a_later_date_is_not_modified_only_for_a_file_that_never_had_another_ver
     let node = &cluster.nodes[0];
     for expected in [304, 200] {
         node.put("f", "content").await?;
-        let request = node
-            .client()
-            .get(node.file_url("f"))
-            .header("If-Modified-Since", "Fri, 01 Jan 2100 00:00:00 GMT");
-        let status = request.send().await?.status();
+        let get = || node.client().get(node.file_url("f"));
+        let mut later = None;
+        eventually("the node's date is past the write", Duration::from_secs(30), async || {
+            let Ok(answer) = get().send().await else { return false };
+            later = answer.headers().get("date").cloned();
+            answer.headers().get("last-modified").is_some_and(|modified| Some(modified) != later.as_ref())
+        })
+        .await?;
+        let status =
+            get().header("If-Modified-Since", later.context("a Date header")?).send().await?.status();
         ensure!(status == expected, "{status} instead of {expected}");
     }
     Ok(())

@@ -45,12 +45,18 @@ fn a_date_hides_no_later_write() {
     assert_eq!([at(5_999, 6_000), at(5_000, 6_000), at(5_000, 9_999)], [Some(5); 3]);
     let since = |text: &str| headers(&[(header::IF_MODIFIED_SINCE, text)]);
     let same = since(&http_date(UnixMillis(5_000)));
-    assert_eq!(condition(&same, "a", UnixMillis(5_500), false).unwrap(), Verdict::NotModified);
+    assert_eq!(condition(&same, "a", UnixMillis(5_500), None).unwrap(), Verdict::NotModified);
     // A member whose clock is behind wrote another version.
-    assert_eq!(condition(&same, "b", UnixMillis(4_500), false).unwrap(), Verdict::Serve { range: true });
+    assert_eq!(condition(&same, "b", UnixMillis(4_500), None).unwrap(), Verdict::Serve { range: true });
     // There never was another version.
-    assert_eq!(condition(&same, "b", UnixMillis(4_500), true).unwrap(), Verdict::NotModified);
-    assert_eq!(condition(&same, "b", UnixMillis(6_000), true).unwrap(), Verdict::Serve { range: true });
+    let now = Some(UnixMillis(7_000));
+    assert_eq!(condition(&same, "b", UnixMillis(4_500), now).unwrap(), Verdict::NotModified);
+    assert_eq!(condition(&same, "b", UnixMillis(6_000), now).unwrap(), Verdict::Serve { range: true });
+    // The date is in the future.
+    assert_eq!(
+        condition(&same, "b", UnixMillis(3_000), Some(UnixMillis(4_999))).unwrap(),
+        Verdict::Serve { range: true }
+    );
 }
 
 #[test]
