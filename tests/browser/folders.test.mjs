@@ -138,7 +138,7 @@ test('a folder is given a limit, shows what is left of it, and says why a file d
 
 	await page.goto(`${node.url}/files/`);
 	await act(page, 'limited/', 'Set quota…');
-	await dialog(page).getByText('They have 391 KiB now.').waitFor();
+	await dialog(page).getByText('It uses 391 KiB now.').waitFor();
 	await eventually('the limit is there', async () => (await dialog(page).getByLabel('Maximum total size').inputValue()) === '0.5');
 	await dialog(page).getByRole('button', { name: 'No limit' }).click();
 	await dialog(page).waitFor({ state: 'detached' });
