@@ -13,6 +13,9 @@ use crate::attributes::{Attributes, InvalidAttribute};
 use crate::chunk::ChunkId;
 use crate::version::Content;
 
+/// The most parts of an upload.
+pub const MAX_PARTS: u32 = 10_000;
+
 /// The attribute that holds them.
 pub const ATTRIBUTE: &str = "sums";
 
@@ -117,7 +120,7 @@ impl PartSizes {
             parts = parts.checked_add(count)?;
             runs.push((size, count));
         }
-        (bytes == file_size && (1..=crate::api::MAX_PARTS).contains(&parts)).then_some(Self(runs))
+        (bytes == file_size && (1..=MAX_PARTS).contains(&parts)).then_some(Self(runs))
     }
 }
 

@@ -77,14 +77,13 @@ test('a friend who opens the link of a file sees its name, size and preview, dow
 	await close(owner);
 });
 
-test('the page of a link names no machine, though that of the cluster does', async () => {
+test('no page names a machine, and the page of a link may not look for one', async () => {
 	const policy = async (path) => (await fetch(node.url + path)).headers.get('content-security-policy');
-	const others = cluster.nodes.slice(1).map(({ http }) => `:${http}/`);
-	await eventually('the page of the cluster may look for the other members', async () => {
-		const said = await policy('/access');
-		return others.every((port) => said.includes(port));
-	});
-	for (const path of ['/share', '/share/']) for (const port of others) assert.ok(!(await policy(path)).includes(port), path);
+	for (const path of ['/access', '/share', '/share/']) {
+		const said = await policy(path);
+		assert.equal(said.includes('/healthz'), path === '/access', `${path}: ${said}`);
+		for (const { http } of cluster.nodes) assert.ok(!said.includes(`:${http}/`), `${path}: ${said}`);
+	}
 });
 
 test('a shared folder is walked through, and what is beside it is not there', async () => {

@@ -7,6 +7,7 @@ use super::Durability;
 use crate::attributes::Attributes;
 use crate::chunk::ChunkId;
 use crate::name::Name;
+pub use crate::sums::MAX_PARTS;
 use crate::sums::Sums;
 use crate::time::UnixMillis;
 
@@ -118,9 +119,6 @@ pub struct UploadPart {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub sums: Option<Sums>,
 }
-
-/// The most parts of an upload.
-pub const MAX_PARTS: u32 = 10_000;
 
 /// `GET /v1/uploads`: those that are not complete, the first thousand by id.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

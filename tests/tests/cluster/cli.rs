@@ -96,7 +96,7 @@ async fn folders_pipes_and_single_files_go_in_through_one_node_and_out_through_a
         a.exits(0, &["put", "site/site", name])?;
     }
     let out = b.exits(0, &["get", "-r", "odd", "odd"])?;
-    ensure!(text(&out.stderr).contains("odd/a/below is saved as a (folder)/below"), "{}", text(&out.stderr));
+    ensure!(text(&out.stderr).contains("odd/a/below becomes a (folder)/below"), "{}", text(&out.stderr));
     ensure!(text(&out.stdout).contains("5 files fetched"), "{}", text(&out.stdout));
     let mut fetched = Vec::new();
     for file in std::fs::read_dir(folder.path().join("odd"))? {
