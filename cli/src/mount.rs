@@ -31,6 +31,7 @@ mod retry;
 mod socket;
 mod spool;
 mod state;
+mod status;
 mod store;
 mod tree;
 mod unfinished;
@@ -56,9 +57,10 @@ use self::reader::Reader;
 pub use self::socket::ask as ask_status;
 use self::spool::Spool;
 pub use self::state::{folder_of, make_private};
+pub use self::status::{Status, Waiting};
 use self::store::Store;
 pub use self::tree::STATUS_NAME;
-pub use self::waiting::{Status, Waiting, left_in};
+pub use self::waiting::left_in;
 use crate::client::Client;
 
 /// Between two attempts to publish what could not be published, and two looks for strays.

@@ -14,7 +14,7 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::time::timeout;
 
 use super::drive::Drive;
-use super::waiting::Status;
+use super::status::Status;
 
 /// How long either side waits for the other.
 const PATIENCE: Duration = Duration::from_secs(5);

@@ -10,7 +10,7 @@ use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_enco
 
 use super::spool::Spool;
 use super::state::random_id;
-use super::waiting::Waiting;
+use super::status::Waiting;
 
 /// Within a mount's state folder, where only spools have no extension.
 const FOLDER: &str = "unfinished.d";

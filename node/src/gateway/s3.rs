@@ -34,6 +34,7 @@ mod reading;
 mod seen;
 mod signature;
 mod sums;
+mod tagging;
 mod tags;
 #[cfg(test)]
 mod tests;

@@ -9,7 +9,8 @@ use super::access::Asker;
 use super::acl::{self, Subject};
 use super::conditions::Tags;
 use super::names::{self, owner};
-use super::tags::{self, TagSet};
+use super::tagging;
+use super::tags::TagSet;
 use super::{buckets, completion, cors, listing, multipart, policy, reading, uploads, writing};
 
 /// The region that is reported where one is asked for.
@@ -79,7 +80,7 @@ calls! {
             GetBucketPolicyOutput { policy: Some(policy::get(asker, &input.bucket).await?) }
         };
         get_bucket_tagging(GetBucketTaggingInput) -> GetBucketTaggingOutput:
-            GetBucketTaggingOutput { tag_set: tags::of_bucket(asker, &input.bucket).await? };
+            GetBucketTaggingOutput { tag_set: tagging::of_bucket(asker, &input.bucket).await? };
         get_object_acl(GetObjectAclInput) -> GetObjectAclOutput: {
             let (file, _) = reading::open(asker, &input.bucket, &input.key).await?;
             let grants = acl::grants(asker, Subject::Object(&file.version.name)).await?;
@@ -131,17 +132,17 @@ calls! {
             policy::set(asker, &input.bucket, Vec::new()).await?
         };
         put_bucket_tagging(PutBucketTaggingInput) -> PutBucketTaggingOutput:
-            tags::set_on_bucket(asker, &input.bucket, input.tagging.tag_set).await?;
+            tagging::set_on_bucket(asker, &input.bucket, input.tagging.tag_set).await?;
         delete_bucket_tagging(DeleteBucketTaggingInput) -> DeleteBucketTaggingOutput:
-            tags::set_on_bucket(asker, &input.bucket, Vec::new()).await?;
+            tagging::set_on_bucket(asker, &input.bucket, Vec::new()).await?;
         put_object_acl(PutObjectAclInput) -> PutObjectAclOutput: {
             let (file, _) = reading::open(asker, &input.bucket, &input.key).await?;
             acl::check(asker, Subject::Object(&file.version.name), input.access_control_policy).await?
         };
         put_object_tagging(PutObjectTaggingInput) -> PutObjectTaggingOutput:
-            tags::set_on_object(asker, &input.bucket, &input.key, &TagSet::of_object(input.tagging.tag_set)?).await?;
+            tagging::set_on_object(asker, &input.bucket, &input.key, &TagSet::of_object(input.tagging.tag_set)?).await?;
         delete_object_tagging(DeleteObjectTaggingInput) -> DeleteObjectTaggingOutput:
-            tags::set_on_object(asker, &input.bucket, &input.key, &TagSet::default()).await?;
+            tagging::set_on_object(asker, &input.bucket, &input.key, &TagSet::default()).await?;
         delete_object(DeleteObjectInput) -> DeleteObjectOutput: {
             buckets::demand(asker, &input.bucket).await?;
             writing::delete(asker, &input.bucket, &input.key, Tags::read(&asker.headers, "if-match")).await?

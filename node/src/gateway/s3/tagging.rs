@@ -1,0 +1,57 @@
+//! The operations that read and replace the tags of objects and buckets.
+
+use kepler_protocol::access::Right;
+use kepler_protocol::api::Durability;
+use kepler_protocol::catalog::command::Precondition;
+use s3s::dto::Tag;
+use s3s::{S3Result, s3_error};
+
+use super::access::Asker;
+use super::error::write_error;
+use super::tags::TagSet;
+use super::{buckets, names, reading};
+use crate::service::{Description, Piece, Source, WriteError, WriteRequest};
+
+/// How often tagging is tried while other clients change the object.
+const ATTEMPTS: usize = 5;
+
+/// Replaces the tags of an object, by a new version that refers to the same chunks.
+pub async fn set_on_object(asker: &Asker, bucket: &str, key: &str, tags: &TagSet) -> S3Result<()> {
+    let name = names::object(bucket, key)?;
+    // A key that may only add files would get a copy under another name.
+    if !asker.caller.may(Right::Write, &name) {
+        return Err(s3_error!(AccessDenied, "This key may not write {name}."));
+    }
+    for _ in 0..ATTEMPTS {
+        let (file, content) = reading::open(asker, bucket, key).await?;
+        if TagSet::read(&content.attributes) == *tags {
+            return Ok(());
+        }
+        let mut description =
+            Description { content_type: content.content_type, attributes: content.attributes };
+        tags.write(&mut description.attributes)?;
+        let request = WriteRequest {
+            name: name.clone(),
+            precondition: Precondition::Head(file.version.dot),
+            pieces: vec![Piece::Whole(Source::Version(Box::new(file.version)))],
+            description: Some(description),
+            durability: Durability::Quorum,
+            sums: None,
+        };
+        match asker.services.write(request).await {
+            Err(WriteError::PreconditionFailed { .. }) => {}
+            done => return done.map(drop).map_err(write_error),
+        }
+    }
+    Err(s3_error!(OperationAborted, "The object kept changing while it was being tagged. Try again."))
+}
+
+pub async fn of_bucket(asker: &Asker, bucket: &str) -> S3Result<Vec<Tag>> {
+    let tags = TagSet::read(&buckets::attributes(asker, bucket).await?).into_xml();
+    if tags.is_empty() { Err(s3_error!(NoSuchTagSet, "The bucket has no tags.")) } else { Ok(tags) }
+}
+
+pub async fn set_on_bucket(asker: &Asker, bucket: &str, tags: Vec<Tag>) -> S3Result<()> {
+    let tags = TagSet::of_bucket(tags)?;
+    buckets::change(asker, bucket, |attributes| tags.write(attributes)).await
+}
