@@ -61,11 +61,9 @@ fn options(command: &[&str], facts: &mut Facts) -> Result<()> {
     let variables = help.split("[env:").skip(1).filter_map(|rest| rest.trim_start().split([']', '=']).next());
     facts.extend(variables.map(|variable| format!("variable {} {variable}", command[0])));
     let verbs = help
-        .split("Commands:\n")
-        .nth(1)
-        .unwrap_or_default()
-        .lines()
-        .map_while(|line| line.strip_prefix("  "));
+        .split("ommands:\n")
+        .skip(1)
+        .flat_map(|section| section.lines().map_while(|line| line.strip_prefix("  ")));
     // `kepler node` passes its arguments to kepler-node.
     for verb in
         verbs.filter_map(|line| line.split(' ').next()).filter(|verb| !["", "help", "node"].contains(verb))

@@ -93,7 +93,13 @@ async fn ask(request: RequestBuilder) -> Result<Answer> {
     let problem: Value = serde_json::from_str(&text).unwrap_or_default();
     match (status, problem["type"].as_str()) {
         (StatusCode::SERVICE_UNAVAILABLE, Some("unknown")) => Ok(Answer::Unknown),
-        (StatusCode::NOT_FOUND, Some(_)) => Ok(Answer::NotFound),
+        (StatusCode::NOT_FOUND, Some(_)) => {
+            // A missing chunk is a 404 too; the log tells it from a missing name.
+            if text.contains("chunk") {
+                println!("{text}");
+            }
+            Ok(Answer::NotFound)
+        }
         // Nothing is moved that has conflicts, and nothing written on a full disk.
         (
             StatusCode::SERVICE_UNAVAILABLE | StatusCode::CONFLICT | StatusCode::INSUFFICIENT_STORAGE,
