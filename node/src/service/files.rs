@@ -296,7 +296,16 @@ impl Service {
         let request =
             WriteRequest { name: to, pieces, description: None, precondition, durability, sums: None };
         let written = match (moved, self.requires(level::FOLDERS).await) {
-            (Some(moved), Err(WriteError::MemberTooOld(_))) => self.copy_then_delete(request, moved).await,
+            // A member whose level is unknown, as while it is replaced, counts as too old but is no reason to give up atomicity.
+            (Some(moved), Err(WriteError::MemberTooOld(member)))
+                if self
+                    .chunks
+                    .view()
+                    .member(&member)
+                    .is_some_and(|old| old.metadata.level < level::FOLDERS) =>
+            {
+                self.copy_then_delete(request, moved).await
+            }
             (moved, _) => self.write_cut(request, self.chunk_size, moved).await,
         };
         written.map_err(|error| match error {
@@ -313,11 +322,16 @@ impl Service {
         match self.delete_name(&moved.name, Some(moved.dot), Precondition::None, durability).await {
             Ok(()) | Err(WriteError::NotFound(_)) => Ok(receipt),
             // "No quorum" would tell the client that nothing has changed.
-            Err(WriteError::NoQuorum { answered, needed }) => {
+            // The copy exists, so no error may say that nothing was changed.
+            Err(error) => {
+                let (answered, needed) = match error {
+                    WriteError::NoQuorum { answered, needed }
+                    | WriteError::Unknown { answered, needed, .. } => (answered, needed),
+                    _ => (0, 1),
+                };
                 let version = receipt.version.parse().expect("a receipt names a version");
                 Err(WriteError::Unknown { version, answered, needed })
             }
-            Err(error) => Err(error),
         }
     }
 
