@@ -183,14 +183,14 @@ async fn metadata_and_holes_come_back_and_what_does_not_is_reported() -> Result<
         kepler get -r a got; kepler get a/dir/private single; kepler sync kepler:a synced
         [ "$(stat -c '%a %.10y' got/dir got/dir/private single | xargs)" = '700 2011-01-01 600 2011-01-01 600 2011-01-01' ]
         for copy in got synced; do cmp a/image $copy/image; [ "$(du -k $copy/image | cut -f1)" -lt 1024 ]; done
-        echo edited | kepler put -q - a/dir/private; kepler sync -q kepler:a synced
-        [ "$(stat -c %a synced/dir/private) $(cat synced/dir/private)" = '600 edited' ]
 
         echo today > synced/one; touch -d tomorrow synced/one; kepler sync -q synced kepler:a
         kepler sync a kepler:a --update -q; [ "$(kepler cat a/one)" = today ]
         exits 0 kepler --json sync a kepler:a; said '"warning":"replaced_newer"'
         kepler sync kepler:a synced -u; [ "$(cat synced/one)" = today ]
         exits 0 kepler sync kepler:a synced; said 'replace newer ones: one'
+        echo edited | kepler put -q - a/dir/private; kepler sync -q kepler:a synced
+        [ "$(stat -c %a synced/dir/private) $(cat synced/dir/private)" = '600 edited' ]
 
         mkdir a/$'caf\xe9'; touch a/$'caf\xe9/only' a/$'Icon\r'; mkfifo a/pipe
         exits 0 kepler sync kepler:a a --delete; said 'not deleted'; ls a/$'caf\xe9/only' a/$'Icon\r' a/pipe"#,
