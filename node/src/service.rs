@@ -27,6 +27,7 @@ mod manifests;
 mod members;
 mod operations;
 mod quotas;
+mod records;
 mod requests;
 mod upload;
 mod uploads;
@@ -62,6 +63,7 @@ use self::keys::KnownKeys;
 pub use self::keys::is_same;
 use self::manifests::Manifests;
 use self::members::Heard;
+pub use self::records::Records;
 pub use self::requests::{
     Body, ByteStream, ChosenPart, Description, EventStream, FolderStream, ListQuery, OpenChunk, Piece,
     Source, SumsLater, VerifyStream, WriteRequest,
@@ -353,6 +355,12 @@ impl Service {
             manifests: Arc::default(),
         }
     }
+
+    /// The cluster's typed records.
+    pub fn records(&self) -> Records {
+        Records::new(Arc::new(self.clone()), self.store.clone())
+    }
+
     /// Runs a write to its end, whether or not anybody waits for it.
     async fn to_its_end<T: Send + 'static, E: From<JoinError> + Send + 'static>(
         &self,

@@ -20,6 +20,7 @@
 //! | [`health`] | one word for a cluster, and why |
 //! | [`swim`] | who is alive |
 //! | [`level`] | what each member's program understands |
+//! | [`record`] | typed values that the cluster keeps for itself |
 //! | [`lock`] | who may write what somebody has locked |
 //! | [`relocation`] | a file gets another name: when the old one ends |
 //! | [`hint`] | where an owed copy goes when owners change |
@@ -57,6 +58,7 @@ pub mod planted;
 pub mod quorum;
 pub mod quota;
 pub mod recent;
+pub mod record;
 #[doc(hidden)]
 pub mod recorded;
 pub mod relocation;
