@@ -3,11 +3,11 @@
 //! A KeplerFS mount below the folder is never entered: copying the store into itself does not end, and deleting "local"
 //! files there deletes them from the store. Other file systems are entered unless `--one-file-system` is given.
 
-use std::ffi::OsString;
 use std::fmt;
-use std::os::unix::ffi::OsStringExt as _;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+
+use crate::platform::files;
+use crate::platform::mounts::{Mount, read_mounts};
 
 /// Why a folder is not entered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,20 +40,11 @@ pub struct Boundary {
     seen: Vec<u64>,
 }
 
-/// A KeplerFS mount.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Mount {
-    device: u64,
-    point: PathBuf,
-    /// The folder of the store that is mounted.
-    folder: PathBuf,
-}
-
 impl Boundary {
     /// The boundary of the tree at `root`. The root itself may be on a KeplerFS mount, since the user named it.
     pub fn new(root: &Path, one_file_system: bool) -> Self {
         let root = root.canonicalize().unwrap_or_else(|_| root.to_owned());
-        let device = root.metadata().ok().map(|found| found.dev());
+        let device = root.metadata().ok().map(|found| files::device(&found));
         Self { root, device, one_file_system, mounts: read_mounts(), seen: Vec::new() }
     }
 
@@ -64,7 +55,7 @@ impl Boundary {
         if path != self.root && self.mounts.iter().any(|mount| mount.point == path) {
             return Some(Stop::KeplerMount);
         }
-        let device = path.metadata().ok()?.dev();
+        let device = files::device(&path.metadata().ok()?);
         if Some(device) == self.device {
             return None;
         }
@@ -86,53 +77,9 @@ impl Boundary {
     }
 }
 
-fn read_mounts() -> Vec<Mount> {
-    let table = std::fs::read("/proc/self/mountinfo").unwrap_or_default();
-    table.split(|byte| *byte == b'\n').filter_map(parse_mount).collect()
-}
-
-/// Parses a line of `mountinfo` (see proc(5)) if it describes a KeplerFS mount.
-fn parse_mount(line: &[u8]) -> Option<Mount> {
-    let fields: Vec<&[u8]> = line.split(|byte| *byte == b' ').collect();
-    let [_, _, device, root, point, rest @ ..] = fields.as_slice() else { return None };
-    let [_, kind, source, ..] = &rest[rest.iter().position(|field| *field == b"-")?..] else { return None };
-    // Mounted by root, the type is plain `fuse`. An sshfs mount of a host called kepler has a subtype of its own.
-    let folder = source.strip_prefix(b"kepler:").filter(|_| matches!(*kind, b"fuse" | b"fuse.kepler"))?;
-    let (major, minor) = std::str::from_utf8(device).ok()?.split_once(':')?;
-    let relative = |field: &[u8]| unescape(&field[field.iter().take_while(|byte| **byte == b'/').count()..]);
-    Some(Mount {
-        device: rustix::fs::makedev(major.parse().ok()?, minor.parse().ok()?),
-        point: unescape(point),
-        folder: relative(folder).join(relative(root)),
-    })
-}
-
-/// Decodes the `\040` escapes of `mountinfo`.
-fn unescape(field: &[u8]) -> PathBuf {
-    let mut parts = field.split(|byte| *byte == b'\\');
-    let mut path = parts.next().unwrap_or_default().to_vec();
-    for (octal, rest) in parts.filter_map(|part| part.split_at_checked(3)) {
-        path.extend(u8::from_str_radix(&String::from_utf8_lossy(octal), 8));
-        path.extend(rest);
-    }
-    OsString::from_vec(path).into()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn kepler_mounts_are_found_in_the_mount_table() {
-        let line =
-            br"61 25 0:52 /sub /home/a/my\040files rw shared:1 - fuse.kepler kepler:/photos rw,user_id=0";
-        let device = rustix::fs::makedev(0, 52);
-        let expected = Mount { device, point: "/home/a/my files".into(), folder: "photos/sub".into() };
-        assert_eq!(parse_mount(line), Some(expected));
-        for other in ["", "1 2 8:1 / / rw - ext4 /dev/sda1 rw", "1 2 0:9 / /n rw - fuse.sshfs kepler:/a rw"] {
-            assert_eq!(parse_mount(other.as_bytes()), None, "{other}");
-        }
-    }
 
     #[test]
     fn other_file_systems_are_entered_unless_that_is_forbidden() {

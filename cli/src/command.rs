@@ -13,6 +13,7 @@ mod health;
 mod keys;
 mod locate;
 mod login;
+#[cfg(feature = "mount")]
 mod mount;
 mod names;
 mod operate;
@@ -71,7 +72,10 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
             du::run(&client, output, prefix.as_deref().unwrap_or_default(), depth).await
         }
         Command::Find(find) => find::run(&client, output, find).await,
+        #[cfg(feature = "mount")]
         Command::Mount(mount) => mount::run(client, output, mount).await,
+        #[cfg(not(feature = "mount"))]
+        Command::Mount(_) => anyhow::bail!("this kepler was built without the feature `mount`"),
         Command::Watch { folder } => watch::run(client, output, &folder.unwrap_or_default()).await,
         Command::Sync(sync) => sync::run(&client, output, sync).await,
         Command::Rm { names, recursive, version, dry_run: true, .. } => {

@@ -24,9 +24,9 @@ use unicode_normalization::UnicodeNormalization as _;
 use self::sparse::Sparse;
 use crate::client::Client;
 use crate::exit::Failure;
-use crate::folder::Folder;
 use crate::item::Time;
 use crate::output::size;
+use crate::platform::folder::Folder;
 
 /// Chunks on their way at the same time.
 const IN_FLIGHT: usize = 4;

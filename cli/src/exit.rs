@@ -15,17 +15,17 @@ pub enum Failure {
     /// The node could not be asked.
     #[error("no response from {url}: {reason}; check that the node is running, or set --url or KEPLER_URL")]
     Unreachable {
-        /// Who was asked.
+        /// The node's address.
         url: String,
         /// What happened.
         reason: String,
         /// Whether a node may have got the request, and done it.
         reached: bool,
     },
-    /// By https the node did not prove who it is; nothing was asked of it.
+    /// The node's certificate is not trusted, so no request was sent.
     #[error("{url} cannot be trusted: {reason}; {advice}")]
     Insecure {
-        /// Who was asked.
+        /// The node's address.
         url: String,
         /// What is wrong.
         reason: String,
@@ -41,16 +41,16 @@ pub enum Failure {
     /// The arguments make no sense together.
     #[error("{0}")]
     Usage(String),
-    /// The node answered, and there is nothing of the kind.
+    /// The name does not exist.
     #[error("{0}")]
     NotFound(String),
-    /// What was to be written is there, and was to stay.
+    /// The target exists and must not be replaced.
     #[error("{0}")]
     Exists(String),
     /// The node served bytes that are not what their CID says.
     #[error("invalid response from the node: {0}; try another node with --url")]
     Untrusted(String),
-    /// What was asked has been told, and it is not good news: this is only the exit code.
+    /// The command has printed a negative result, and only this exit code remains.
     #[error("exit code {0}")]
     Told(u8),
 }
@@ -79,25 +79,55 @@ impl Failure {
     }
 }
 
-/// 0 done, 1 failed, 2 usage, 3 not found, 4 precondition failed, 5 unavailable.
-pub fn code(error: &anyhow::Error) -> u8 {
-    match error.downcast_ref::<Failure>() {
-        Some(Failure::Problem(problem)) => match problem.status {
-            404 => 3,
-            412 => 4,
-            503 => 5,
-            _ => 1,
-        },
-        Some(Failure::NotFound(_)) => 3,
-        Some(Failure::Unreachable { .. } | Failure::Partial) => 5,
-        Some(Failure::Usage(_)) => 2,
-        Some(Failure::Exists(_)) => 4,
-        Some(Failure::Told(code)) => *code,
-        Some(Failure::Insecure { .. } | Failure::Untrusted(_)) | None => 1,
+/// The kinds of failure that commands handle, and that scripts can tell apart by the exit code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// The arguments are wrong.
+    Usage,
+    /// The name or key does not exist.
+    NotFound,
+    /// The name is not in the state that the write required.
+    PreconditionFailed,
+    /// Too few nodes answer; a retry may succeed.
+    Unavailable,
+    /// Anything else.
+    Other,
+}
+
+impl Cause {
+    /// Classifies an error, whatever context was added to it.
+    pub fn of(error: &anyhow::Error) -> Self {
+        match error.downcast_ref::<Failure>() {
+            Some(Failure::Problem(problem)) => match problem.status {
+                404 => Self::NotFound,
+                412 => Self::PreconditionFailed,
+                503 => Self::Unavailable,
+                _ => Self::Other,
+            },
+            Some(Failure::NotFound(_)) => Self::NotFound,
+            Some(Failure::Unreachable { .. } | Failure::Partial) => Self::Unavailable,
+            Some(Failure::Usage(_)) => Self::Usage,
+            Some(Failure::Exists(_)) => Self::PreconditionFailed,
+            Some(Failure::Told(_) | Failure::Insecure { .. } | Failure::Untrusted(_)) | None => Self::Other,
+        }
     }
 }
 
-/// Whether whoever read our output had enough, as `head` has: no failure of ours.
+/// The exit code for an error.
+pub fn code(error: &anyhow::Error) -> u8 {
+    if let Some(Failure::Told(code)) = error.downcast_ref() {
+        return *code;
+    }
+    match Cause::of(error) {
+        Cause::Other => 1,
+        Cause::Usage => 2,
+        Cause::NotFound => 3,
+        Cause::PreconditionFailed => 4,
+        Cause::Unavailable => 5,
+    }
+}
+
+/// Whether the reader closed standard output, as `head` does. That is not a failure.
 pub fn reader_left(error: &anyhow::Error) -> bool {
     error
         .chain()
@@ -105,7 +135,7 @@ pub fn reader_left(error: &anyhow::Error) -> bool {
         .any(|cause| cause.kind() == io::ErrorKind::BrokenPipe)
 }
 
-/// Whether all there is to say has been said.
+/// Whether the command has already printed its result.
 pub fn is_told(error: &anyhow::Error) -> bool {
     matches!(error.downcast_ref(), Some(Failure::Told(_)))
 }

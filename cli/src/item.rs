@@ -3,7 +3,6 @@
 mod time;
 
 use std::fs::Metadata;
-use std::os::unix::fs::PermissionsExt as _;
 use std::time::SystemTime;
 
 use anyhow::{Context as _, Result};
@@ -13,6 +12,7 @@ use kepler_protocol::chunk::ChunkId;
 
 pub use self::time::Time;
 use crate::boundary::Stop;
+use crate::platform::files;
 
 /// Something in the tree. Items come in the byte order of their paths.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,7 +64,7 @@ impl Item {
             None if found.is_file() => Kind::File { size: found.len(), cid: None },
             None => Kind::Special,
         };
-        let mode = (!found.is_symlink()).then(|| found.permissions().mode() & 0o777);
+        let mode = (!found.is_symlink()).then(|| files::mode(found) & 0o777);
         Self { path, kind, mtime: Some(Time::of(found)), mode, version: None }
     }
 

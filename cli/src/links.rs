@@ -1,17 +1,18 @@
 //! Symbolic links on the way to a file that is to be written.
 //!
-//! In a folder that others write to, such as `/tmp`, anybody can plant a link where this program is going to write. Its
-//! user's own links are followed, and those of the system; those of others are refused, and so are their pipes. Whoever may rename a folder on
-//! the way can still lead anywhere: that is not looked for.
+//! In a folder that others write to, such as `/tmp`, anybody can plant a link where this program is going to write. Links
+//! of this user and of root are followed; other users' links and pipes are refused. A user who may rename a folder on the path
+//! can still redirect the write, and that is not detected.
 
 use std::ffi::OsString;
 use std::fs;
-use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
 
-/// So many links are followed, as by the system.
+use crate::platform::files;
+
+/// The most links that are followed, as in Linux.
 const MAX_LINKS: usize = 40;
 
 /// Makes a folder and those above it that are missing.
@@ -26,19 +27,17 @@ pub fn make_folder(path: &Path) -> Result<()> {
 /// Refuses a path that leads through a link of another user, or to their pipe.
 ///
 /// # Errors
-/// Says which, or that the links go in a circle.
+/// Names the link or pipe, or reports a loop of links.
 pub fn refuse_foreign(path: &Path) -> Result<()> {
-    let me = rustix::process::geteuid().as_raw();
     let mut left = parts(path);
     let (mut at, mut followed) = (PathBuf::new(), 0);
     while let Some(part) = left.pop() {
         at.push(part);
-        // Where nothing is, nothing leads astray.
         let Ok(found) = fs::symlink_metadata(&at) else { continue };
-        if found.is_file() || found.is_dir() || found.file_type().is_char_device() {
+        if found.is_file() || found.is_dir() || files::is_character_device(&found) {
             continue;
         }
-        if ![me, 0].contains(&found.uid()) {
+        if files::is_foreign(&found) {
             bail!("{} is a link or pipe owned by another user: remove it, or write elsewhere", at.display());
         }
         if !found.is_symlink() {
@@ -55,7 +54,7 @@ pub fn refuse_foreign(path: &Path) -> Result<()> {
     Ok(())
 }
 
-/// What a path is made of, the first part last. `..` stays: after a link it leads elsewhere than the text says.
+/// The components of a path, in reverse. `..` is kept, because after a link it means the parent of the target.
 fn parts(path: &Path) -> Vec<OsString> {
     path.components().rev().map(Component::as_os_str).map(ToOwned::to_owned).collect()
 }

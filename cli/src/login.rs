@@ -2,9 +2,8 @@
 //!
 //! Invariant: a key that is kept goes to no address but those that it is kept with.
 
-use std::fs::{DirBuilder, File};
+use std::fs::File;
 use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
@@ -13,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::address;
 use crate::exit::Failure;
+use crate::platform::files;
 
 /// Whom to ask where nothing is said: a node on this machine.
 const DEFAULT_URL: &str = "http://127.0.0.1:3000";
@@ -114,11 +114,10 @@ impl Login {
     pub fn save(&self, path: &Path) -> Result<()> {
         let write = || {
             if let Some(folder) = path.parent() {
-                DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+                files::create_private_folder(folder)?;
             }
             let partial = path.with_extension(format!("{}.tmp", std::process::id()));
-            let mut file =
-                File::options().write(true).create(true).truncate(true).mode(0o600).open(&partial)?;
+            let mut file = files::create_private(&partial)?;
             file.write_all(&serde_json::to_vec(self)?)?;
             file.sync_all()?;
             std::fs::rename(&partial, path)

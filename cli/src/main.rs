@@ -13,18 +13,20 @@
 //! | [`boundary`] | the mount points at which recursive commands stop |
 //! | [`restore`] | modes and times of fetched files |
 //! | [`warnings`] | conflicts, and metadata that was not copied |
-//! | [`folder`] | local folders that are held open while files are written into them |
+//! | [`platform`] | every call that is specific to Unix |
 //! | [`given`] | names as people type them |
 //! | [`exclude`] | what a sync leaves alone |
 //! | [`glob`] | patterns for names |
 //! | [`item`] | files, links and folders, here and in the store |
 //! | [`login`] | which cluster is asked, and what lets us in |
 //! | [`links`] | links that others planted where a file is to be written |
-//! | [`mount`] | a folder of the store as one of this machine |
+//! | `mount` | the FUSE file system, behind the feature `mount` |
 //! | [`places`] | where names of the store go on a disk |
 //! | [`report`] | what is said of many files |
 //! | [`output`] | tables, JSON, progress bars |
 //! | [`exit`] | what went wrong, as an exit code |
+
+#![cfg_attr(not(feature = "mount"), expect(dead_code, reason = "some requests are made only by the mount"))]
 
 mod address;
 mod args;
@@ -36,15 +38,16 @@ mod confirm;
 mod download;
 mod exclude;
 mod exit;
-mod folder;
 mod given;
 mod glob;
 mod item;
 mod links;
 mod login;
+#[cfg(feature = "mount")]
 mod mount;
 mod output;
 mod places;
+mod platform;
 mod report;
 mod restore;
 mod upload;

@@ -1,12 +1,12 @@
 //! Gives a fetched file or folder the mode and modification time that were stored with it.
 
-use std::fs::{File, Permissions};
-use std::io::{self, ErrorKind};
-use std::os::unix::fs::PermissionsExt as _;
+use std::fs::{File, Metadata};
+use std::io::ErrorKind;
 
 use anyhow::{Context as _, Result};
 
 use crate::item::Time;
+use crate::platform::files;
 
 /// The mode of a file while it is fetched: open to no more users than it will be with `mode`.
 pub fn partial_mode(mode: Option<u32>) -> u32 {
@@ -21,13 +21,13 @@ pub fn partial_mode(mode: Option<u32>) -> u32 {
 pub fn restore(file: &File, mode: Option<u32>, mtime: Option<Time>) -> Result<bool> {
     let found = file.metadata()?;
     if let Some(mtime) = mtime.filter(|mtime| !mtime.is_same(Time::of(&found))) {
-        rustix::fs::futimens(file, &mtime.to_set()).map_err(io::Error::from).context("set its time")?;
+        file.set_modified(mtime.into()).context("set its time")?;
     }
     // A mode without special bits leaves them alone, such as an inherited setgid bit.
-    let is_set = |found: Permissions, mode| found.mode() & 0o777 == mode || found.mode() & 0o7777 == mode;
-    let Some(mode) = mode.filter(|mode| !is_set(found.permissions(), *mode)) else { return Ok(true) };
-    match file.set_permissions(Permissions::from_mode(mode)) {
-        Ok(()) => Ok(is_set(file.metadata()?.permissions(), mode)),
+    let is_set = |found: &Metadata, mode| files::mode(found) & 0o777 == mode || files::mode(found) == mode;
+    let Some(mode) = mode.filter(|mode| !is_set(&found, *mode)) else { return Ok(true) };
+    match files::set_mode(file, mode) {
+        Ok(()) => Ok(is_set(&file.metadata()?, mode)),
         Err(error) if matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::Unsupported) => {
             Ok(false)
         }

@@ -36,7 +36,7 @@ use self::snapshot::{Changed, Snapshot};
 use crate::bandwidth::Limiter;
 use crate::client::{Client, SILENCE};
 use crate::download::{is_same, look_up};
-use crate::exit::{self, Failure};
+use crate::exit::{Cause, Failure};
 
 /// What is stored, and how.
 #[derive(Clone)]
@@ -240,7 +240,7 @@ pub fn content_type(name: &Name) -> Option<String> {
 /// What is at the name of an upload, compared with what was to be there.
 async fn look(client: &Client, upload: &Upload, source: &Source) -> Result<Option<Found>> {
     let remote = match look_up(client, &upload.name, None).await {
-        Err(error) if exit::code(&error) == 3 => return Ok(None),
+        Err(error) if Cause::of(&error) == Cause::NotFound => return Ok(None),
         remote => remote?,
     };
     let same = match source {

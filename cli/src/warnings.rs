@@ -5,13 +5,13 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::os::unix::fs::MetadataExt as _;
 
 use anyhow::Result;
 use serde::Serialize;
 use serde_json::json;
 
 use crate::output::Output;
+use crate::platform::files;
 
 /// The most names of one kind that are kept for `--json`.
 const KEPT: usize = 1000;
@@ -58,10 +58,10 @@ impl Warnings {
 
     /// Records what `file` has that the store does not keep.
     pub fn add_unstored_metadata(&self, file: &File, name: &str) {
-        if file.metadata().is_ok_and(|found| found.is_file() && found.nlink() > 1) {
+        if file.metadata().is_ok_and(|found| found.is_file() && files::has_other_links(&found)) {
             self.add(Warning::HardLink, name);
         }
-        if has_extended_attributes(file) {
+        if files::has_extended_attributes(file) {
             self.add(Warning::ExtendedAttributes, name);
         }
     }
@@ -111,17 +111,6 @@ fn describe(warning: Warning, names: &Names) -> String {
         Warning::HardLink => format!("warning: hard links become separate files: {list}"),
         Warning::ExtendedAttributes => format!("warning: extended attributes and ACLs are not kept: {list}"),
         Warning::ModeNotSet => format!("warning: the disk did not accept the permissions of: {list}"),
-    }
-}
-
-/// SELinux labels do not count: every file has one, and the target's policy assigns its own.
-fn has_extended_attributes(file: &File) -> bool {
-    let mut list = [0_u8; 256];
-    match rustix::fs::flistxattr(file, &mut list[..]) {
-        Ok(length) => {
-            list[..length].split(|byte| *byte == 0).any(|key| !matches!(key, b"" | b"security.selinux"))
-        }
-        Err(error) => error == rustix::io::Errno::RANGE,
     }
 }
 

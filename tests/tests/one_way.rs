@@ -196,6 +196,20 @@ fn the_node_is_built_in_layers() {
 }
 
 #[test]
+fn the_command_line_calls_unix_only_in_its_platform_module_and_the_mount() {
+    let mut callers = modules("cli");
+    callers.retain(|_, text| {
+        ["::unix", "os::fd", "rustix::", "libc::", "fuser::"].iter().any(|api| text.contains(api))
+    });
+    let mut callers: Vec<String> = callers.keys().map(|module| module.join("::")).collect();
+    assert!(callers.contains(&"platform::files".to_owned()), "the sources were not read: {callers:?}");
+    callers.retain(|module| {
+        !["platform", "mount", "command::mount"].iter().any(|home| module.starts_with(home))
+    });
+    assert_eq!(callers, [""; 0]);
+}
+
+#[test]
 fn a_circle_is_found_whatever_the_imports_look_like() {
     let text = |text: &str| strip(text);
     let module = |path: &str| path.split("::").map(str::to_owned).collect::<Module>();

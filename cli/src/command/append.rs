@@ -8,7 +8,7 @@ use super::target::is_folder;
 use crate::args::Append;
 use crate::client::Client;
 use crate::download::look_up;
-use crate::exit::{self, Failure};
+use crate::exit::{Cause, Failure};
 use crate::given::parse;
 use crate::output::Output;
 use crate::upload::{Condition, Source, Upload, store_stable};
@@ -39,7 +39,7 @@ pub async fn run(client: &Client, output: &Output, append: Append) -> Result<()>
     let (mut attempt, mut unlucky) = (1, 0);
     let receipt = loop {
         let there = match look_up(client, &upload.name, None).await {
-            Err(error) if exit::code(&error) == 3 => None,
+            Err(error) if Cause::of(&error) == Cause::NotFound => None,
             there => there?.version,
         };
         if upload.name.is_folder() || (there.is_none() && is_folder(client, &upload.name).await?) {
@@ -53,7 +53,9 @@ pub async fn run(client: &Client, output: &Output, append: Append) -> Result<()>
         let stored = store_stable(client, &upload, |_| Ok(Attributes::default()), &bar).await;
         bar.finish_and_clear();
         match stored {
-            Err(error) if exit::code(&error) == 4 && attempt < attempts => attempt += 1,
+            Err(error) if Cause::of(&error) == Cause::PreconditionFailed && attempt < attempts => {
+                attempt += 1
+            }
             Err(error) if is_undone(&error) && attempts > 1 && unlucky < UNLUCKY => unlucky += 1,
             stored => break stored?,
         }

@@ -5,16 +5,13 @@
 
 use std::io::Write as _;
 use std::net::{TcpListener, UdpSocket};
-use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 use kepler_protocol::api::{Cluster, Status};
-use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
-use tokio::signal::unix;
 
 use crate::args::Dev;
 use crate::client::Client;
@@ -22,6 +19,7 @@ use crate::exit::Failure;
 use crate::links::{make_folder, refuse_foreign};
 use crate::login::Login;
 use crate::output::Output;
+use crate::platform::process::{self, Interrupts};
 
 /// How long a cluster on one machine may take to start, and to stop.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -42,7 +40,7 @@ fn node_program() -> PathBuf {
 /// When there is no such program.
 pub fn node(flags: &[String]) -> Result<()> {
     let program = node_program();
-    let error = Command::new(&program).args(flags).exec();
+    let error = process::replace_with(Command::new(&program).args(flags));
     Err(error).with_context(|| format!("run {}: build it with `make build`", program.display()))
 }
 
@@ -54,29 +52,6 @@ struct Running {
     again: String,
     child: Child,
     ended: bool,
-}
-
-/// Every way in which a person or a service manager asks us to stop.
-struct Interrupts([unix::Signal; 3]);
-
-impl Interrupts {
-    fn new() -> Result<Self> {
-        let on = |kind| unix::signal(kind).context("install signal handlers");
-        Ok(Self([
-            on(unix::SignalKind::interrupt())?,
-            on(unix::SignalKind::terminate())?,
-            on(unix::SignalKind::hangup())?,
-        ]))
-    }
-
-    async fn next(&mut self) {
-        let [interrupt, terminate, hangup] = &mut self.0;
-        tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-            _ = hangup.recv() => {}
-        }
-    }
 }
 
 /// Runs a cluster until it is interrupted.
@@ -93,7 +68,7 @@ pub async fn run(output: &Output, options: Dev) -> Result<()> {
         return Err(Failure::Usage(message).into());
     }
     for index in 0..options.nodes {
-        // Else whoever has the port might be taken for the node that could not get it.
+        // Otherwise another program on the port could be mistaken for the node.
         let http = options.http_port + index;
         let free = |port| TcpListener::bind(("127.0.0.1", port)).is_ok();
         let udp = |port| UdpSocket::bind(("127.0.0.1", port)).is_ok();
@@ -109,7 +84,7 @@ pub async fn run(output: &Output, options: Dev) -> Result<()> {
             );
         }
     }
-    let mut interrupts = Interrupts::new()?;
+    let mut interrupts = Interrupts::catch().context("install signal handlers")?;
     let mut nodes = Vec::new();
     let result = run_until_interrupted(output, &options, &mut nodes, &mut interrupts).await;
     output.note("stopping the nodes");
@@ -225,15 +200,15 @@ fn start(options: &Dev, index: u16) -> Result<Running> {
     }
     let mut again: String = variables.iter().map(|(key, value)| format!("{key}={value} ")).collect();
     again.push_str(&program.display().to_string());
-    let child = Command::new(&program)
+    let mut command = Command::new(&program);
+    command
         .env_remove("SEEDS")
         .envs(variables)
         .stdin(Stdio::null())
         .stdout(to_log.try_clone()?)
-        .stderr(to_log)
-        // A group of its own: Ctrl-C reaches this program alone, which then stops the nodes in order.
-        .process_group(0)
-        .spawn()
+        .stderr(to_log);
+    // Ctrl-C reaches only this program, which then stops the nodes in order.
+    let child = process::spawn_in_own_group(&mut command)
         .with_context(|| format!("run {}: build it with `make build`", program.display()))?;
     Ok(Running { id, url: format!("http://127.0.0.1:{http}"), log, again, child, ended: false })
 }
@@ -291,10 +266,7 @@ fn tail(log: &Path) -> String {
 /// SIGTERM to all, and -9 to those that take too long, or when we are interrupted once more.
 async fn stop(output: &Output, nodes: &mut [Running], interrupts: &mut Interrupts) {
     for node in nodes.iter().filter(|node| !node.ended) {
-        if let Some(pid) = i32::try_from(node.child.id()).ok().and_then(Pid::from_raw) {
-            // It may have ended already.
-            let _ = kill_process(pid, Signal::TERM);
-        }
+        process::terminate(&node.child);
     }
     let all_ended = async {
         while nodes.iter_mut().any(|node| matches!(node.child.try_wait(), Ok(None))) {

@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::quota;
 use crate::client::{Client, read_json};
-use crate::exit::{self, Failure};
+use crate::exit::{Cause, Failure};
 use crate::given::as_folder;
 use crate::output::{Output, count};
 use crate::upload::Condition;
@@ -32,7 +32,7 @@ pub async fn make(
         let folder = NewFolder { name: as_folder(given)?, attributes: Attributes::default() };
         let post = client.request(Method::POST, "/v1/folders").json(&folder);
         match client.send(Condition::Absent.put_on(post)).await {
-            Err(error) if exit::code(&error) == 4 => {
+            Err(error) if Cause::of(&error) == Cause::PreconditionFailed => {
                 if !parents {
                     return Err(Failure::Exists(format!("folder {} already exists", folder.name)).into());
                 }

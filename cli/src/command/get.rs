@@ -5,7 +5,6 @@ mod target;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 
@@ -26,12 +25,13 @@ use crate::client::Client;
 use crate::confirm::Confirm;
 use crate::download::{Remote, copy_verified, fetch, look_up, sweep};
 use crate::exit::Failure;
-use crate::folder::{Folder, NameTaken};
 use crate::given::{in_folder, no_such, parse};
 use crate::item::Item;
 use crate::links::{make_folder, refuse_foreign};
 use crate::output::{Output, size};
 use crate::places::Places;
+use crate::platform::files;
+use crate::platform::folder::{Folder, NameTaken};
 use crate::report::{Report, ends_all};
 use crate::restore::{partial_mode, restore};
 use crate::warnings::{Warning, Warnings};
@@ -295,7 +295,7 @@ impl Fetcher<'_> {
             target.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let folder = Folder::open(parent).with_context(|| format!("open {}", parent.display()))?;
         // Without a stored mode, a private file that is replaced stays private.
-        let mode = remote.mode.or(old.as_ref().map(|old| old.mode() & 0o777));
+        let mode = remote.mode.or(old.as_ref().map(|old| files::mode(old) & 0o777));
         let fetched = fetch(client, remote, &folder, base, partial_mode(mode), bar).await?;
         if !restore(&fetched.file, mode, remote.mtime)? {
             warnings.add(Warning::ModeNotSet, &what);

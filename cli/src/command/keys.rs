@@ -14,7 +14,7 @@ use super::cluster::word;
 use super::folders;
 use crate::args::{Create, Share};
 use crate::client::Client;
-use crate::exit::{self, Failure};
+use crate::exit::{Cause, Failure};
 use crate::given::{as_folder, no_such, parse};
 use crate::output::{Output, table};
 
@@ -142,7 +142,7 @@ async fn find(client: &Client, given: &str) -> Result<String> {
     if !given.ends_with('/') {
         let name = parse(given)?;
         match client.send(client.request(Method::HEAD, &Client::file_path(&name))).await {
-            Err(error) if exit::code(&error) == 3 => {}
+            Err(error) if Cause::of(&error) == Cause::NotFound => {}
             answer => return answer.map(|_| name.to_string()),
         }
     }

@@ -5,7 +5,6 @@ use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
 use anyhow::{Context as _, Result};
 use kepler_protocol::api::Me;
 use kepler_protocol::typed;
-use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use serde_json::json;
 
 use super::keys::spoken;
@@ -13,11 +12,12 @@ use crate::address;
 use crate::client::Client;
 use crate::login::{self, Given, Login};
 use crate::output::{Output, visible};
+use crate::platform::terminal::without_echo;
 
 /// The longest key that is read, in bytes.
 const MAX_KEY: u64 = 4096;
 
-/// Keeps addresses and key for all that comes, once a node has taken them.
+/// Saves the addresses and the key for later commands, once a node has accepted them.
 pub async fn login(output: &Output, address: Option<String>, given: Given) -> Result<()> {
     let path = login::path()?;
     let elsewhere = given.url.clone();
@@ -49,7 +49,7 @@ pub async fn login(output: &Output, address: Option<String>, given: Given) -> Re
     Ok(())
 }
 
-/// Forgets them.
+/// Removes the saved login.
 pub fn logout(output: &Output) -> Result<()> {
     let path = login::path()?;
     let was_there = match std::fs::remove_file(&path) {
@@ -77,12 +77,7 @@ fn ask(url: &str) -> io::Result<String> {
         return Ok(typed::file_entries(&typed::decode(&bytes)).join(","));
     }
     write!(io::stderr(), "key for {} (ID.SECRET, or the API token): ", visible(url))?;
-    let shown = tcgetattr(&stdin)?;
-    let mut hidden = shown.clone();
-    hidden.local_modes.remove(LocalModes::ECHO);
-    tcsetattr(&stdin, OptionalActions::Now, &hidden)?;
-    let read = stdin.lock().take(MAX_KEY).read_line(&mut line);
-    tcsetattr(&stdin, OptionalActions::Now, &shown)?;
+    let read = without_echo(|| stdin.lock().take(MAX_KEY).read_line(&mut line));
     writeln!(io::stderr())?;
     read.map(|_| line)
 }

@@ -18,7 +18,7 @@ use crate::boundary::Boundary;
 use crate::client::Client;
 use crate::confirm::{Confirm, Policy, require_yes};
 use crate::download::look_up;
-use crate::exit::{self, Failure};
+use crate::exit::{Cause, Failure};
 use crate::given::parse;
 use crate::output::{Output, count, list, size};
 use crate::report::{LINES, Report, ends_all};
@@ -74,7 +74,9 @@ pub async fn run(client: &Client, output: &Output, mut put: Put) -> Result<()> {
             Ok(Some(receipt)) => report.done(receipt.size, &receipt, describe)?,
             Ok(None) => report.left(),
             // So it was asked for.
-            Err(error) if put.replace.no_clobber && exit::code(&error) == 4 => report.left(),
+            Err(error) if put.replace.no_clobber && Cause::of(&error) == Cause::PreconditionFailed => {
+                report.left()
+            }
             Err(error) if ends_all(&error) => return Err(report.stop(error)),
             Err(error) => report.failed(&error),
         }
@@ -142,7 +144,7 @@ async fn store_or_leave(
             }
         }
         match store(&upload).await {
-            Err(error) if exit::code(&error) == 4 => ask = true,
+            Err(error) if Cause::of(&error) == Cause::PreconditionFailed => ask = true,
             stored => return stored.map(Some),
         }
     }
@@ -156,7 +158,7 @@ pub async fn condition(
     bar: &ProgressBar,
 ) -> Result<Option<Condition>> {
     let there = match look_up(client, name, None).await {
-        Err(error) if exit::code(&error) == 3 => return Ok(Some(Condition::Absent)),
+        Err(error) if Cause::of(&error) == Cause::NotFound => return Ok(Some(Condition::Absent)),
         there => there?,
     };
     let version = there.version.context("the node returned no version")?;

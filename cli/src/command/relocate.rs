@@ -18,7 +18,7 @@ use super::target::{explain_folder, is_folder, last_segment};
 use crate::args::{Copy, Replace};
 use crate::client::Client;
 use crate::confirm::{Confirm, Policy};
-use crate::exit::{self, Failure};
+use crate::exit::{Cause, Failure};
 use crate::given::{as_folder, in_folder, no_such, parse};
 use crate::output::Output;
 use crate::upload::Condition;
@@ -88,7 +88,9 @@ pub async fn rename(client: &Client, output: &Output, copy: Copy) -> Result<()> 
     };
     match file(client, output, "/v1/move", &request, copy.replace).await {
         // No file: perhaps a folder.
-        Err(error) if exit::code(&error) == 3 && is_there(client, &as_folder(&copy.from)?).await? => {
+        Err(error)
+            if Cause::of(&error) == Cause::NotFound && is_there(client, &as_folder(&copy.from)?).await? =>
+        {
             folder(client, output, &copy, false).await
         }
         moved => moved,
@@ -127,7 +129,7 @@ async fn file(
     let response = loop {
         let post = client.request(Method::POST, path).json(request);
         match client.send(condition_of_to.put_on(post)).await {
-            Err(error) if exit::code(&error) == 4 && policy == Policy::Ask => {
+            Err(error) if Cause::of(&error) == Cause::PreconditionFailed && policy == Policy::Ask => {
                 match condition(client, &confirm, &request.to, &ProgressBar::hidden()).await? {
                     Some(next) => condition_of_to = next,
                     None => return Ok(()),
@@ -181,7 +183,7 @@ async fn replace_files(client: &Client, copy: &Copy, from: &Name, to: &Name, cop
         };
         match client.send(client.request(Method::POST, path).json(&request)).await {
             // Somebody deleted it meanwhile.
-            Err(error) if exit::code(&error) == 3 => Ok(0),
+            Err(error) if Cause::of(&error) == Cause::NotFound => Ok(0),
             sent => sent.map(|_| 1).with_context(|| format!("replace {}", request.to)),
         }
     };

@@ -30,10 +30,10 @@ use crate::boundary::Boundary;
 use crate::client::Client;
 use crate::exclude::Filter;
 use crate::exit::Failure;
-use crate::folder::Folder;
 use crate::given::{in_folder, no_such};
 use crate::links::make_folder;
 use crate::output::{Output, size};
+use crate::platform::folder::Folder;
 use crate::report::{Report, ends_all};
 use crate::warnings::Warnings;
 

@@ -6,7 +6,7 @@ use reqwest::Method;
 
 use super::folders::is_there;
 use crate::client::Client;
-use crate::exit::{self, Failure};
+use crate::exit::{Cause, Failure};
 use crate::given::as_folder;
 
 /// Whether `name` is a folder and not also a file. A key that may not list the folder is told that it is none.
@@ -21,7 +21,7 @@ pub async fn is_folder(client: &Client, name: &Name) -> Result<bool> {
         _ => return Ok(false),
     }
     match client.send(client.request(Method::HEAD, &Client::file_path(name))).await {
-        Err(error) if exit::code(&error) == 3 => Ok(true),
+        Err(error) if Cause::of(&error) == Cause::NotFound => Ok(true),
         file => file.map(|_| false),
     }
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::events::{follow, text};
 use crate::client::Client;
-use crate::exit;
+use crate::exit::Cause;
 use crate::given::in_folder;
 use crate::output::Output;
 
@@ -43,7 +43,9 @@ pub async fn run(client: Client, output: &Output, folder: &str) -> Result<()> {
             watching()
         };
         match follow(&client, begun, each).await {
-            Err(error) if has_begun && exit::code(&error) == 5 => tokio::time::sleep(PAUSE).await,
+            Err(error) if has_begun && Cause::of(&error) == Cause::Unavailable => {
+                tokio::time::sleep(PAUSE).await
+            }
             ended => return ended,
         }
     }

@@ -2,7 +2,8 @@
 
 use std::fs::File;
 use std::io::{self, Write};
-use std::os::unix::fs::FileExt as _;
+
+use crate::platform::files;
 
 /// The block size of common file systems, in bytes.
 const BLOCK: usize = 4096;
@@ -31,7 +32,7 @@ impl Write for Sparse<'_> {
         let alike = rest.chunks(BLOCK).take_while(|block| is_hole(block) == hole);
         let length = first.len() + alike.map(<[u8]>::len).sum::<usize>();
         if !hole {
-            self.file.write_all_at(&bytes[..length], self.position)?;
+            files::write_at(self.file, &bytes[..length], self.position)?;
         }
         self.position += length as u64;
         Ok(length)

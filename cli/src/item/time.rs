@@ -2,12 +2,10 @@
 
 use std::fmt;
 use std::fs::Metadata;
-use std::os::unix::fs::MetadataExt as _;
 use std::time::{Duration, SystemTime};
 
 use jiff::SignedDuration;
 use kepler_protocol::time::{format_rfc3339, parse_rfc3339};
-use rustix::fs::{Timespec, Timestamps, UTIME_OMIT};
 
 /// The seconds in which the year 0 begins and the year 9999 ends: the formats of dates have four digits.
 const SECONDS: std::ops::RangeInclusive<i64> = -62_167_219_200..=253_402_300_799;
@@ -22,13 +20,12 @@ pub struct Time {
 }
 
 impl Time {
-    /// When a file, link or folder was changed. One outside the years that there are dates for is moved to their end.
+    /// The modification time of a file, link or folder.
     pub fn of(found: &Metadata) -> Self {
-        let seconds = found.mtime().clamp(*SECONDS.start(), *SECONDS.end());
-        Self { seconds, nanos: u32::try_from(found.mtime_nsec()).unwrap_or(0) }
+        Self::nearest(found.modified().unwrap_or(SystemTime::UNIX_EPOCH))
     }
 
-    /// The same of any time.
+    /// The given time, clamped to the years 0 to 9999.
     pub fn nearest(time: SystemTime) -> Self {
         let first = Self { seconds: *SECONDS.start(), nanos: 0 };
         let since = time.duration_since(first.into()).unwrap_or_default();
@@ -46,14 +43,6 @@ impl Time {
     /// Whether both are the same, as far as both sides can say: some disks keep whole seconds only.
     pub const fn is_same(self, other: Self) -> bool {
         self.seconds == other.seconds && (self.nanos == other.nanos || self.nanos == 0 || other.nanos == 0)
-    }
-
-    /// As a disk takes it; the time of the last access stays.
-    pub fn to_set(self) -> Timestamps {
-        Timestamps {
-            last_access: Timespec { tv_sec: 0, tv_nsec: UTIME_OMIT },
-            last_modification: Timespec { tv_sec: self.seconds, tv_nsec: self.nanos.into() },
-        }
     }
 }
 

@@ -3,11 +3,12 @@
 use std::fs::{File, Metadata};
 use std::hash::BuildHasher as _;
 use std::io::{self, Read as _};
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use tokio::task::spawn_blocking;
+
+use crate::platform::files;
 
 /// For this many seconds after a change, a file can change again without getting a new timestamp: within one clock tick,
 /// by a long `write` that is still running, or through mapped pages, which Linux leaves dirty for up to 35 s.
@@ -61,11 +62,7 @@ impl Snapshot {
     /// # Errors
     /// [`Changed`], or the file is gone.
     pub fn check_metadata(&self) -> io::Result<()> {
-        // Programs can reset the modification time, but not the change time.
-        let state = |of: &Metadata| {
-            (of.dev(), of.ino(), of.len(), of.mtime(), of.mtime_nsec(), of.ctime(), of.ctime_nsec())
-        };
-        unchanged(state(&self.path.metadata()?) == state(&self.metadata))
+        unchanged(files::revision(&self.path.metadata()?) == files::revision(&self.metadata))
     }
 
     /// Checks that the file is unchanged. Call it after the last byte is read and before the upload can complete.
@@ -89,7 +86,7 @@ fn unchanged(is_same: bool) -> io::Result<()> {
 
 fn is_recent(metadata: &Metadata) -> bool {
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
-    now.saturating_sub(metadata.ctime().try_into().unwrap_or(0)) <= RECENT_SECS
+    now.saturating_sub(files::changed_at(metadata)) <= RECENT_SECS
 }
 
 /// A fast, non-cryptographic hash of the first `length` bytes.

@@ -12,9 +12,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 
 use crate::boundary::{Boundary, Stop};
-use crate::folder::{Folder, NameTaken};
 use crate::item::Time;
 use crate::links::make_folder;
+use crate::platform::folder::{Folder, NameTaken};
 use crate::restore::restore;
 use crate::warnings::{Warning, Warnings};
 

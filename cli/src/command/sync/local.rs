@@ -1,8 +1,6 @@
 //! The local tree, in the byte order of its paths, as the store lists names.
 
-use std::ffi::OsStr;
 use std::fs;
-use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::{Path, PathBuf};
 
 use tokio::sync::mpsc::{Receiver, Sender, channel};
@@ -11,6 +9,7 @@ use crate::boundary::Boundary;
 use crate::download::is_partial;
 use crate::exclude::Filter;
 use crate::item::{Item, Kind, Skipped};
+use crate::platform::files;
 
 /// How many items the walk may be ahead of the comparison.
 const AHEAD: usize = 1024;
@@ -53,7 +52,7 @@ impl Walk {
         };
         for name in names {
             let is_folder = name.ends_with(b"/");
-            let own = OsStr::from_bytes(name.strip_suffix(b"/").unwrap_or(&name));
+            let own = files::name(name.strip_suffix(b"/").unwrap_or(&name));
             if !is_folder && is_partial(own) {
                 continue;
             }
@@ -65,7 +64,7 @@ impl Walk {
             let place = folder.join(own);
             let item = fs::symlink_metadata(&place).and_then(|found| {
                 let target = if found.is_symlink() { Some(fs::read_link(&place)?) } else { None };
-                let target = target.map(|target| target.into_os_string().into_vec());
+                let target = target.map(|target| target.into_os_string().into_encoded_bytes());
                 Ok(Item::local(path.clone(), &found, target))
             });
             match item {
@@ -88,7 +87,7 @@ impl Walk {
         if self.filter.excludes(path) {
             return Some(Skipped::Excluded);
         }
-        self.boundary.stop_at(Path::new(OsStr::from_bytes(path.strip_suffix(b"/")?))).map(Skipped::Mount)
+        self.boundary.stop_at(Path::new(files::name(path.strip_suffix(b"/")?))).map(Skipped::Mount)
     }
 
     fn unreadable(&self, path: Vec<u8>, why: &dyn std::fmt::Display) -> Result<(), Gone> {
@@ -111,7 +110,7 @@ fn names(folder: &Path) -> std::io::Result<Vec<Vec<u8>>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
-        let mut name = entry.file_name().into_vec();
+        let mut name = entry.file_name().into_encoded_bytes();
         if entry.file_type()?.is_dir() {
             name.push(b'/');
         }

@@ -7,7 +7,6 @@
 use std::cell::Cell;
 use std::fs;
 use std::io::{self, ErrorKind, Write as _};
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
@@ -104,8 +103,10 @@ impl<'a> Pairing<'a> {
     /// The file that lists the clusters of this pair of folders, one per line.
     fn record(&self) -> Option<PathBuf> {
         let local = self.local.canonicalize().ok()?;
-        let key =
-            ChunkId::of(Codec::Raw, &[local.as_os_str().as_bytes(), b"\0", self.prefix.as_bytes()].concat());
+        let key = ChunkId::of(
+            Codec::Raw,
+            &[local.as_os_str().as_encoded_bytes(), b"\0", self.prefix.as_bytes()].concat(),
+        );
         Some(user_folder("XDG_STATE_HOME", ".local/state").ok()?.join("sync").join(key.to_string()))
     }
 }

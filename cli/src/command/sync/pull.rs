@@ -11,7 +11,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::ErrorKind;
-use std::os::unix::ffi::OsStrExt as _;
 use std::rc::Rc;
 
 use anyhow::{Context as _, Result};
@@ -22,8 +21,9 @@ use super::Change;
 use super::merge::{Action, Reason};
 use crate::client::Client;
 use crate::download::{Remote, fetch, is_partial, is_same, sweep};
-use crate::folder::{Folder, NameTaken};
 use crate::item::{Item, Kind};
+use crate::platform::files;
+use crate::platform::folder::{Folder, NameTaken};
 use crate::restore::{partial_mode, restore};
 use crate::warnings::{Warning, Warnings};
 
@@ -100,7 +100,7 @@ impl<'a> Pull<'a> {
         };
         match action {
             Action::Write { item, .. }
-                if item.kind != Kind::Folder && is_partial(OsStr::from_bytes(split(item).1)) =>
+                if item.kind != Kind::Folder && is_partial(files::name(split(item).1)) =>
             {
                 left_out(item, Reason::Partial)
             }
@@ -138,7 +138,7 @@ impl<'a> Pull<'a> {
         let created = match &item.kind {
             Kind::File { .. } => return Ok(Begun::File(folder)),
             _ if is_there => Ok(()),
-            Kind::Link(target) => folder.link(OsStr::from_bytes(target), base, over.is_some()),
+            Kind::Link(target) => folder.link(files::name(target), base, over.is_some()),
             _ => folder.make(base),
         };
         match created {
@@ -150,7 +150,7 @@ impl<'a> Pull<'a> {
         if item.kind == Kind::Folder {
             self.folders.borrow_mut().push(item.clone());
         } else if let Some(mtime) = item.mtime {
-            folder.set_time_of_link(base, &mtime.to_set())?;
+            folder.set_time_of_link(base, mtime.into())?;
         }
         Ok(Begun::Over(change))
     }
@@ -192,10 +192,10 @@ impl<'a> Pull<'a> {
             let (last, folder) = open.last().context("the target itself stays open")?;
             let Some(length) = parent[last.len()..].iter().position(|byte| *byte == b'/') else {
                 let base = if base.is_empty() { b"." } else { base };
-                return Ok((folder.clone(), OsStr::from_bytes(base)));
+                return Ok((folder.clone(), files::name(base)));
             };
             let end = last.len() + length;
-            let next = folder.enter(OsStr::from_bytes(&parent[last.len()..end]))?;
+            let next = folder.enter(files::name(&parent[last.len()..end]))?;
             open.push((parent[..=end].to_vec(), Rc::new(next)));
         }
     }
@@ -242,7 +242,7 @@ impl<'a> Pull<'a> {
         let path = std::str::from_utf8(&item.path).ok();
         let name = path.and_then(|path| format!("{}{path}", self.prefix).parse().ok());
         let remote = Remote { name, ..Remote::listed(root, size) };
-        let base = OsStr::from_bytes(split(item).1);
+        let base = files::name(split(item).1);
         if !differs && is_same(self.client, &remote, size, folder.read(base)?).await? {
             if over.is_some_and(|over| item.is_dressed_as(over)) {
                 return Ok(None);

@@ -1,8 +1,5 @@
 //! From a disk to the store.
 
-use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
@@ -15,8 +12,9 @@ use super::Change;
 use super::merge::Action;
 use crate::client::Client;
 use crate::download::{Remote, is_same};
-use crate::exit;
+use crate::exit::Cause;
 use crate::item::{Item, Kind};
+use crate::platform::files;
 use crate::upload::{Condition, Source, Upload, content_type, store_stable};
 use crate::warnings::{Warning, Warnings};
 
@@ -48,7 +46,7 @@ impl Push<'_> {
     }
 
     fn place(&self, item: &Item) -> PathBuf {
-        self.root.join(OsStr::from_bytes(&item.path))
+        self.root.join(files::name(&item.path))
     }
 
     fn name(&self, item: &Item) -> Result<Name> {
@@ -131,7 +129,7 @@ impl Push<'_> {
             let request = self.client.request(Method::DELETE, &Client::file_path(&name));
             let request = request.query(&[("durability", self.durability)]);
             match self.client.send(Condition::Is(version.clone()).put_on(request)).await {
-                Err(error) if exit::code(&error) == 3 => return Ok(None),
+                Err(error) if Cause::of(&error) == Cause::NotFound => return Ok(None),
                 sent => sent.with_context(|| format!("delete {name}"))?,
             };
         }
@@ -140,8 +138,5 @@ impl Push<'_> {
 }
 
 fn open(place: &Path) -> Result<std::fs::File> {
-    // Without blocking, in case a pipe has taken the file's place.
-    let mut options = std::fs::File::options();
-    options.read(true).custom_flags(rustix::fs::OFlags::NONBLOCK.bits().cast_signed());
-    options.open(place).with_context(|| format!("open {}", place.display()))
+    files::open_without_blocking(place).with_context(|| format!("open {}", place.display()))
 }

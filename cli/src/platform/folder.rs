@@ -1,7 +1,7 @@
 //! A local folder that is held open.
 //!
-//! What is done by one names only what lies directly in it, and follows no link: whoever moves folders or plants links on
-//! the way meanwhile leads nothing elsewhere.
+//! Its operations name only its direct entries and follow no links, so moving a folder or planting a link on the path cannot
+//! redirect them.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
@@ -10,8 +10,9 @@ use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
+use std::time::SystemTime;
 
-use rustix::fs::{AtFlags, CWD, Dir, Mode, OFlags, RenameFlags, Timestamps};
+use rustix::fs::{AtFlags, CWD, Dir, Mode, OFlags, RenameFlags, Timespec, Timestamps, UTIME_OMIT};
 
 /// A name exists on the disk although its folder did not list it.
 #[derive(Debug, thiserror::Error)]
@@ -42,7 +43,7 @@ impl Folder {
         Ok(Self(rustix::fs::openat(&self.0, name, flags, Mode::empty())?))
     }
 
-    /// What is in it, in no order, with `.` and `..`.
+    /// Its entries, unordered, with `.` and `..`.
     ///
     /// # Errors
     /// It may not be read.
@@ -59,11 +60,11 @@ impl Folder {
         Ok(rustix::fs::mkdirat(&self.0, name, Mode::from_raw_mode(0o777))?)
     }
 
-    /// Lets its owner write into the folder, and says which mode it had, if that was not so. Nothing changes where that is not
-    /// up to this user: whoever writes then hears of it.
+    /// Makes the folder writable for its owner, and returns the previous mode if it changed. If this user may not change it,
+    /// the following write reports the error.
     ///
     /// # Errors
-    /// Whatever the disk says.
+    /// The file system reports an error.
     pub fn unlock(&self) -> io::Result<Option<u32>> {
         let mode = rustix::fs::fstat(&self.0)?.st_mode & 0o7777;
         let is_locked = mode & 0o300 != 0o300;
@@ -83,12 +84,20 @@ impl Folder {
         }
     }
 
-    /// Sets the times of a symbolic link, not of what it points at.
+    /// Sets the modification time of a symbolic link, not of what it points at.
     ///
     /// # Errors
     /// It is not there, or the disk keeps none.
-    pub fn set_time_of_link(&self, name: &OsStr, times: &Timestamps) -> io::Result<()> {
-        Ok(rustix::fs::utimensat(&self.0, name, times, AtFlags::SYMLINK_NOFOLLOW)?)
+    pub fn set_time_of_link(&self, name: &OsStr, modified: SystemTime) -> io::Result<()> {
+        let last_modification = match modified.duration_since(SystemTime::UNIX_EPOCH) {
+            Ok(after) => Timespec::try_from(after),
+            Err(before) => Timespec::try_from(before.duration()).map(|before| -before),
+        };
+        let times = Timestamps {
+            last_access: Timespec { tv_sec: 0, tv_nsec: UTIME_OMIT },
+            last_modification: last_modification.map_err(io::Error::other)?,
+        };
+        Ok(rustix::fs::utimensat(&self.0, name, &times, AtFlags::SYMLINK_NOFOLLOW)?)
     }
 
     /// Opens a file for reading.
@@ -155,10 +164,10 @@ impl Folder {
         Ok(rustix::fs::unlinkat(&self.0, name, AtFlags::REMOVEDIR)?)
     }
 
-    /// Has everything that was written to its disk kept there.
+    /// Syncs the whole file system that holds the folder.
     ///
     /// # Errors
-    /// Whatever the disk says.
+    /// The file system reports an error.
     pub fn sync_disk(&self) -> io::Result<()> {
         Ok(rustix::fs::syncfs(&self.0)?)
     }

@@ -1,0 +1,102 @@
+//! File names as bytes, modes, owners and other metadata.
+
+use std::ffi::OsStr;
+use std::fs::{DirBuilder, File, Metadata, Permissions};
+use std::io;
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::{
+    DirBuilderExt as _, FileExt as _, FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _,
+    PermissionsExt as _,
+};
+use std::path::Path;
+
+/// The local file name with these bytes.
+pub fn name(bytes: &[u8]) -> &OsStr {
+    OsStr::from_bytes(bytes)
+}
+
+/// The permission bits, with setuid, setgid and sticky.
+pub fn mode(found: &Metadata) -> u32 {
+    found.mode() & 0o7777
+}
+
+/// Sets the permission bits.
+///
+/// # Errors
+/// The file system refuses them.
+pub fn set_mode(file: &File, mode: u32) -> io::Result<()> {
+    file.set_permissions(Permissions::from_mode(mode))
+}
+
+/// Identifies the file system that holds the file.
+pub fn device(found: &Metadata) -> u64 {
+    found.dev()
+}
+
+/// Whether the file has more than one hard link.
+pub fn has_other_links(found: &Metadata) -> bool {
+    found.nlink() > 1
+}
+
+/// Whether the owner is neither this user nor root.
+pub fn is_foreign(found: &Metadata) -> bool {
+    ![rustix::process::geteuid().as_raw(), 0].contains(&found.uid())
+}
+
+/// Whether it is a character device, such as a terminal or `/dev/null`.
+pub fn is_character_device(found: &Metadata) -> bool {
+    found.file_type().is_char_device()
+}
+
+/// A value that differs after any change to the file. Programs can reset the modification time, but not the change time.
+pub fn revision(of: &Metadata) -> impl PartialEq + use<> {
+    (of.dev(), of.ino(), of.len(), of.mtime(), of.mtime_nsec(), of.ctime(), of.ctime_nsec())
+}
+
+/// When the content or the metadata last changed, in seconds since 1970.
+pub fn changed_at(found: &Metadata) -> u64 {
+    found.ctime().try_into().unwrap_or(0)
+}
+
+/// SELinux labels do not count: every file has one, and the target's policy assigns its own.
+pub fn has_extended_attributes(file: &File) -> bool {
+    let mut list = [0_u8; 256];
+    match rustix::fs::flistxattr(file, &mut list[..]) {
+        Ok(length) => {
+            list[..length].split(|byte| *byte == 0).any(|key| !matches!(key, b"" | b"security.selinux"))
+        }
+        Err(error) => error == rustix::io::Errno::RANGE,
+    }
+}
+
+/// Opens a file for reading without waiting, even if a pipe has taken its place.
+///
+/// # Errors
+/// As [`File::open`].
+pub fn open_without_blocking(path: &Path) -> io::Result<File> {
+    File::options().read(true).custom_flags(rustix::fs::OFlags::NONBLOCK.bits().cast_signed()).open(path)
+}
+
+/// Writes at `position` and leaves the file's offset alone.
+///
+/// # Errors
+/// The write fails.
+pub fn write_at(file: &File, bytes: &[u8], position: u64) -> io::Result<()> {
+    file.write_all_at(bytes, position)
+}
+
+/// Creates a folder, and its missing parents, that only this user can enter.
+///
+/// # Errors
+/// As [`std::fs::create_dir_all`].
+pub fn create_private_folder(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(path)
+}
+
+/// Like [`File::create`], but only this user can read a new file.
+///
+/// # Errors
+/// As [`File::create`].
+pub fn create_private(path: &Path) -> io::Result<File> {
+    File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
+}
