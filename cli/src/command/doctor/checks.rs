@@ -60,7 +60,7 @@ pub fn run(survey: &Survey) -> Vec<Check> {
         ("certificates", certificates(survey)),
         ("tokens", tokens(survey)),
         ("versions", versions(survey)),
-        ("zones", reported(survey, HostFindingKind::SharedMachine, Severity::Warning)),
+        ("zones", zones(survey)),
         ("health", health(survey)),
     ];
     let check = |(name, findings): (_, Vec<Finding>)| {
@@ -119,44 +119,68 @@ fn ports(survey: &Survey) -> Vec<Finding> {
 }
 
 fn peers(survey: &Survey) -> Vec<Finding> {
-    let mut findings = Vec::new();
+    let (mut findings, mut tcp, mut udp) = (Vec::new(), Vec::new(), Vec::new());
     for Member { info, answer, .. } in &survey.members {
-        let (id, addr) = (info.id, &info.addr);
+        let id = info.id;
         if matches!(answer, Answer::None(_)) && !running(survey).any(|member| member.info.id == id) {
             let fix = format!(
                 "start it (`systemctl start kepler-node`; `journalctl -u kepler-node` shows why it stopped); if it is running, \
-                 open UDP {} and TCP {} on {addr}",
-                info.gossip_port, info.transfer_port
+                 open UDP {} and TCP {} on {}",
+                info.gossip_port, info.transfer_port, info.addr
             );
             findings.push(finding(Severity::Problem, &[id], format!("{id} does not answer"), fix));
             continue;
         }
-        let no_tcp =
-            |report: &Report| report.health.nodes.iter().any(|node| node.node == id && !node.answered);
-        let no_udp = |report: &Report| {
-            report
-                .cluster
+        for (from, Report { health, cluster, .. }) in reports(survey) {
+            if health.nodes.iter().any(|node| node.node == id && !node.answered) {
+                tcp.push((from, id));
+            }
+            if cluster
                 .members
                 .iter()
                 .any(|seen| seen.id == id && matches!(seen.status, Status::Suspect | Status::Dead))
-        };
-        let members_with = |fails: &dyn Fn(&Report) -> bool| -> Vec<NodeId> {
-            reports(survey).filter(|(_, report)| fails(report)).map(|(from, _)| from).collect()
-        };
-        for (protocol, port, cut_off) in [
-            ("TCP", info.transfer_port, members_with(&no_tcp)),
-            ("UDP", info.gossip_port, members_with(&no_udp)),
-        ] {
+            {
+                udp.push((from, id));
+            }
+        }
+    }
+    for Member { info, .. } in &survey.members {
+        for (protocol, port, failures) in [("TCP", info.transfer_port, &tcp), ("UDP", info.gossip_port, &udp)]
+        {
+            let cut_off = witnesses(failures, info.id);
             if !cut_off.is_empty() {
-                let problem = format!("{} cannot reach {id} by {protocol}", list(&cut_off));
+                let problem = format!("{} cannot reach {} by {protocol}", list(&cut_off), info.id);
                 let fix = format!(
-                    "open {protocol} {port} on {addr} to all members, and check that they share one CLUSTER_KEY"
+                    "open {protocol} {port} on {} to all members, and check that they share one CLUSTER_KEY",
+                    info.addr
                 );
-                findings.push(finding(Severity::Problem, &[id], problem, fix));
+                findings.push(finding(Severity::Problem, &[info.id], problem, fix));
             }
         }
     }
     findings
+}
+
+/// The members whose failure to reach `id` points at `id`. `failures` are pairs of a member and one that it cannot reach.
+///
+/// A member behind a blocked port reaches nobody either, so its word does not count against a member that is easier to reach.
+fn witnesses(failures: &[(NodeId, NodeId)], id: NodeId) -> Vec<NodeId> {
+    let against =
+        |target: NodeId| failures.iter().filter(move |(_, to)| *to == target).map(|(from, _)| *from);
+    against(id).filter(|from| against(*from).count() <= against(id).count()).collect()
+}
+
+/// A note for each member whose release does not report `what`.
+fn unreported<'a>(survey: &'a Survey, what: &'a str) -> impl Iterator<Item = Finding> + 'a {
+    let old = survey.health.nodes.iter().filter(|node| node.answered && node.host.is_none());
+    old.map(move |node| {
+        finding(
+            Severity::Note,
+            &[node.node],
+            format!("{} is too old to report its {what}", node.node),
+            "upgrade it",
+        )
+    })
 }
 
 fn clocks(survey: &Survey) -> Vec<Finding> {
@@ -174,6 +198,7 @@ fn clocks(survey: &Survey) -> Vec<Finding> {
             "run `timedatectl set-ntp true` wherever the time is wrong",
         ));
     }
+    findings.extend(unreported(survey, "clock"));
     findings
 }
 
@@ -182,12 +207,7 @@ fn file_systems(survey: &Survey) -> Vec<Finding> {
         let problem = format!("the data directory of {id} is on {}", host.file_system);
         Some(finding(Severity::Warning, &[id], problem, host.file_system_warning.as_ref()?))
     });
-    let unreported =
-        survey.health.nodes.iter().filter(|node| node.answered && node.host.is_none()).map(|node| {
-            let problem = format!("{} is too old to report its clock, file system and limits", node.node);
-            finding(Severity::Note, &[node.node], problem, "upgrade it")
-        });
-    unsupported.chain(unreported).collect()
+    unsupported.chain(unreported(survey, "file system")).collect()
 }
 
 fn limits(survey: &Survey) -> Vec<Finding> {
@@ -197,6 +217,7 @@ fn limits(survey: &Survey) -> Vec<Finding> {
         let fix = format!("raise the hard limit to at least {MIN_OPEN_FILES}: LimitNOFILE= in its unit, or `docker run --ulimit nofile=`");
         finding(Severity::Warning, &[id], problem, fix)
     })
+    .chain(unreported(survey, "limits"))
     .collect()
 }
 
@@ -259,6 +280,12 @@ fn versions(survey: &Survey) -> Vec<Finding> {
     vec![finding(Severity::Warning, &versions.into_values().flatten().collect::<Vec<_>>(), problem, fix)]
 }
 
+fn zones(survey: &Survey) -> Vec<Finding> {
+    let mut findings = reported(survey, HostFindingKind::SharedMachine, Severity::Warning);
+    findings.extend(unreported(survey, "machine"));
+    findings
+}
+
 fn health(survey: &Survey) -> Vec<Finding> {
     let severity = match survey.health.status {
         HealthStatus::Ok => return Vec::new(),
@@ -303,6 +330,29 @@ mod tests {
         assert_eq!(failed(|host, _| host.clock.0 += DAY_MS), [("clocks", Severity::Warning)]);
         let warned = failed(|host, _| host.file_system_warning = Some("move it".to_owned()));
         assert_eq!(warned, [("file-system", Severity::Warning)]);
+    }
+
+    #[test]
+    fn a_check_that_an_old_member_cannot_answer_is_not_ok() {
+        let nodes = vec![NodeHealth { host: None, ..NodeHealth::idle("node-a".parse().expect("an id")) }];
+        let health = Health { nodes, ..Health::default() };
+        let checks =
+            run(&Survey { now: UnixMillis(NOW), health, members: Vec::new(), certificates: Vec::new() });
+        let noted: Vec<_> =
+            checks.iter().filter(|check| check.status == Severity::Note).map(|check| check.name).collect();
+        assert_eq!(noted, ["clocks", "file-system", "limits", "zones"]);
+    }
+
+    #[test]
+    fn a_blocked_port_is_blamed_on_its_own_member() {
+        let [a, b, c] = ["a", "b", "c"].map(|id| id.parse::<NodeId>().expect("an id"));
+        let blamed = |failures: &[_]| [a, b, c].map(|id| witnesses(failures, id));
+        assert_eq!(blamed(&[(a, c), (b, c), (c, a), (c, b)]), [vec![], vec![], vec![a, b]]);
+        assert_eq!(
+            blamed(&[(a, b), (b, a)]),
+            [vec![b], vec![a], vec![]],
+            "either end of one link may be at fault"
+        );
     }
 
     #[test]
