@@ -5,6 +5,7 @@
 
 mod asked;
 mod conditions;
+mod digests;
 mod entry;
 mod file;
 mod filesystem;
@@ -73,10 +74,9 @@ pub async fn respond(asked: super::Asked, mut head: Parts, body: Incoming) -> Re
             Ok(length) => body.announced = body.announced.or(length),
             Err(status) => return warp::reply::with_status("", status).into_response(),
         }
-        return match mtime::of_upload(&head.headers) {
-            Ok(mtime) => answer(services, &caller, head, body.into_body(slot), mtime).await,
-            Err(failure) => failure.into_response(),
-        };
+        return store(services, &caller, head, body.into_body(slot))
+            .await
+            .unwrap_or_else(Failure::into_response);
     }
     match body.collect(xml_body::MAX_BYTES).await.and_then(|xml| xml_body::prepare(&head, xml)) {
         Ok((xml, mtime)) => {
@@ -85,6 +85,19 @@ pub async fn respond(asked: super::Asked, mut head: Parts, body: Incoming) -> Re
         }
         Err(failure) => failure.into_response(),
     }
+}
+
+/// Answers a `PUT` or `PATCH`.
+async fn store(
+    services: Arc<dyn Services>,
+    caller: &Caller,
+    head: Parts,
+    body: Body,
+) -> Result<Response, Failure> {
+    let mtime = mtime::of_upload(&head.headers)?;
+    let (body, verdict) = digests::verify(&head.headers, body)?;
+    let response = answer(services, caller, head, body, mtime).await;
+    verdict.failure().map_or(Ok(response), Err)
 }
 
 /// Hands a request to the library. `mtime` is the modification time that it sets.

@@ -102,6 +102,34 @@ async fn windows_finds_webdav_at_the_root_without_a_password() {
 }
 
 #[tokio::test]
+async fn an_upload_is_stored_only_if_it_matches_its_checksum() {
+    let gateway = Gateway::start(Config::default()).await;
+    for checksum in [
+        "Content-MD5: Iq9kXRhZy1ym2gxITx836g==",
+        "OC-Checksum: ADLER32:0288014b SHA1:c2a6b03f190dfb2b4aa91f8af8d477a9bc3401dc",
+        "OC-Checksum: md5:22af645d1859cb5ca6da0c484f1f37ea",
+        "OC-Checksum: SHA256:11507a0e2f5e69d5dfa40a62a1bd7b6ee57e6bcd85c67c9b8431b36fff21c437",
+    ] {
+        gateway.put("/dav/a", "old").await;
+        for damaged in ["now", ""] {
+            let refused = ask(&gateway, "PUT /dav/a", &[checksum], damaged).await;
+            assert!(
+                refused.status == 400 && text(&refused).contains("does not match"),
+                "{checksum}: {refused:?}"
+            );
+            assert_eq!(text(&gateway.get("/dav/a").await), "old", "{checksum}");
+        }
+        assert_eq!(ask(&gateway, "PUT /dav/a", &[checksum], "new").await.status, 204, "{checksum}");
+        assert_eq!(text(&gateway.get("/dav/a").await), "new", "{checksum}");
+    }
+    for unusable in ["Content-MD5: AAAA", "OC-Checksum: ADLER32:0288014b", "OC-Checksum: SHA1:xyz"] {
+        let refused = ask(&gateway, "PUT /dav/b", &[unusable], "new").await;
+        assert!(refused.status == 400 && text(&refused).contains("must be"), "{unusable}: {refused:?}");
+        assert_eq!(gateway.get("/dav/b").await.status, 404);
+    }
+}
+
+#[tokio::test]
 async fn a_file_that_is_replaced_by_an_older_one_counts_as_modified() {
     let gateway = Gateway::start(Config::default()).await;
     ask(&gateway, "PUT /dav/a", &["X-OC-Mtime: 631152000"], "restored").await;
