@@ -243,8 +243,20 @@ fn encode(event: &Event) -> Bytes {
     format!("event: {name}\ndata: {data}\n\n").into()
 }
 
+/// Sent in place of the events that a client read too slowly to get.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[serde(tag = "type")]
+pub(super) enum Lagged {
+    #[serde(rename = "lagged")]
+    By {
+        /// How many events were dropped.
+        missed: u64,
+    },
+}
+
 fn lagged(missed: u64) -> Bytes {
-    format!("event: lagged\ndata: {{\"type\":\"lagged\",\"missed\":{missed}}}\n\n").into()
+    let data = serde_json::to_string(&Lagged::By { missed }).expect("a number can be serialized");
+    format!("event: lagged\ndata: {data}\n\n").into()
 }
 
 #[cfg(test)]

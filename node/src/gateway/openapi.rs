@@ -7,6 +7,7 @@ use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 use warp::reply::Response;
 
+use super::cluster::Lagged;
 use super::error::{Failure, PROBLEM_JSON};
 use super::files::RawLink;
 use super::multipart::Uploaded;
@@ -123,6 +124,11 @@ fn lines<T: JsonSchema>(schemas: &mut SchemaGenerator) -> Content {
     typed::<T>(schemas, "application/jsonl")
 }
 
+fn events(schemas: &mut SchemaGenerator) -> Content {
+    let kinds = [schemas.subschema_for::<api::Event>(), schemas.subschema_for::<Lagged>()];
+    Content::Typed("text/event-stream", json!({ "oneOf": kinds }))
+}
+
 fn bytes() -> Content {
     Content::Typed("application/octet-stream", json!({}))
 }
@@ -228,7 +234,7 @@ fn operations(s: &mut SchemaGenerator) -> Vec<Operation> {
         Operation(Route::Ring, "get", "", &[], Nothing, of::<api::RingDump>(s)),
         Operation(Route::Status, "get", "", &[], Nothing, of::<api::NodeStatus>(s)),
         Operation(Route::Recent, "get", "", &["all", "secs"], Nothing, of::<api::Recent>(s)),
-        Operation(Route::Events, "get", "", &[], Nothing, typed::<api::Event>(s, "text/event-stream")),
+        Operation(Route::Events, "get", "", &[], Nothing, events(s)),
         Operation(Route::Health, "get", "", &[], Nothing, of::<api::Health>(s)),
         Operation(Route::Locate, "get", "", &["if_down"], Nothing, of::<api::Located>(s)),
         Operation(Route::Verify, "get", "", &["all"], Nothing, lines::<api::VerifyLine>(s)),

@@ -5,6 +5,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 use kepler_tests::cluster::{Cluster, binary};
 use kepler_tests::programs::{demand, search_path};
+use serde_json::{Value, json};
 
 use crate::readme::root;
 
@@ -120,5 +121,25 @@ fn the_settings_page_has_every_variable_with_its_default() -> Result<()> {
             ensure!(listed == default, "{name} has the default {default}, not {listed}");
         }
     }
+    Ok(())
+}
+
+/// JSON with a line for each member of the objects down to `depth`, so that a change to the API makes a small diff.
+fn json_lines(value: &Value, depth: usize) -> String {
+    let Some(members) = value.as_object().filter(|_| depth > 0) else { return value.to_string() };
+    let line =
+        |(key, member): (&String, &Value)| format!("{}: {}", json!(key), json_lines(member, depth - 1));
+    format!("{{\n{}\n}}", members.iter().map(line).collect::<Vec<_>>().join(",\n"))
+}
+
+#[tokio::test]
+async fn the_openapi_document_is_the_one_that_a_node_serves() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let expected = json_lines(&cluster.nodes[0].json("/v1/openapi.json").await?, 3) + "\n";
+    if std::env::var_os("UPDATE_DOCS").is_some() {
+        return Ok(std::fs::write(root().join("docs/openapi.json"), expected)?);
+    }
+    let is_current = page("openapi.json")? == expected;
+    ensure!(is_current, "docs/openapi.json is outdated: run UPDATE_DOCS=1 make cluster T=manual");
     Ok(())
 }

@@ -1,25 +1,16 @@
-/** Keys and links: who is let in, and what they may do. */
+/** Keys and links, and the rights that they give. */
 import { post, query } from './client';
 import { json, request } from './http';
-import { CreatedKey, Keys, Me, type Grant, type KeyKind } from './shapes';
+import type { CreatedKey, Keys, Me, NewKey } from './types';
 
-export interface NewKey {
-	/** What people call it. */
-	name: string;
-	kind: KeyKind;
-	grants: Grant[];
-	/** Without it the key has no end. */
-	expires_in_secs?: number;
-}
-
-/** Who this browser is to the node. @throws {ApiError} of status 401 where the node lets nobody in who shows no more than that. */
-export const me = (): Promise<Me> => json(Me, '/v1/me');
+/** The caller's identity and rights. @throws {ApiError} with status 401 if the node needs a key, or another one. */
+export const me = (): Promise<Me> => json('/v1/me');
 
 /** A page of the keys that may be managed, by id. */
-export const keys = (after: string | null, signal?: AbortSignal): Promise<Keys> => json(Keys, `/v1/keys${query({ after })}`, { signal });
+export const keys = (after: string | null, signal?: AbortSignal): Promise<Keys> => json(`/v1/keys${query({ after })}`, { signal });
 
 /** Makes a key. Its secret is in the answer and is told nobody again. */
-export const create = (key: NewKey): Promise<CreatedKey> => post(CreatedKey, '/v1/keys', key);
+export const create = (key: NewKey): Promise<CreatedKey> => post('/v1/keys', key);
 
 export async function revoke(id: string): Promise<void> {
 	await request(`/v1/keys/${encodeURIComponent(id)}`, { method: 'DELETE' });

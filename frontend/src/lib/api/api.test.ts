@@ -1,68 +1,58 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { encodeName, filePath, readAttributes, readCounters } from './client';
-import { EventParser, readEvent } from './events';
-import { object, text, number, maybe, list, type Shape } from './shape';
-import * as shapes from './shapes';
+import { EVENT_KINDS, EventParser, readEvent } from './events';
+import { mismatches } from './schemas';
+import type { Health } from './types';
 
 const description = readFileSync(new URL('../../../../docs/API.md', import.meta.url), 'utf8');
 
 /** The first block of JSON under each heading of the description. */
-function example(heading: string): unknown {
+function jsonUnder(heading: string): string {
 	const section = description.split(/^## /m).find((part) => part.startsWith(heading));
 	const block = section?.match(/```json\n([\s\S]*?)```/)?.[1];
 	if (!block) throw new Error(`docs/API.md has no JSON under "${heading}"`);
-	// "…" stands for fields that are described elsewhere.
-	return JSON.parse(block, (key, value: unknown) => (key === '…' ? undefined : value));
+	return block;
 }
 
-describe('the shapes are those of docs/API.md', () => {
-	const cases: [string, Shape<unknown>][] = [
-		['Errors', shapes.Problem],
-		['PUT /v1/files/{name}', shapes.Receipt],
-		['GET /v1/files\n', shapes.Listing],
-		['GET /v1/stat/{name}', shapes.Stat],
-		['GET /v1/earlier/{name}', shapes.Earlier],
-		['GET /v1/recent', shapes.Recent],
-		['POST /v1/links', shapes.Link],
-		['GET /v1/cluster', shapes.Cluster],
-		['GET /v1/ring', shapes.Ring],
-		['GET /v1/status', shapes.NodeStatus],
-		['GET /v1/health', shapes.Health]
+function example(heading: string): unknown {
+	// "…" stands for the other fields of a node's health.
+	return JSON.parse(jsonUnder(heading), (_, value: unknown) => {
+		if (typeof value !== 'object' || value === null || !('…' in value)) return value;
+		const [whole] = (JSON.parse(jsonUnder('GET /v1/health')) as Health).nodes;
+		return { ...whole, ...Object.fromEntries(Object.entries(value).filter(([key]) => key !== '…')) };
+	});
+}
+
+describe('docs/API.md agrees with docs/openapi.json', () => {
+	const cases: [string, string][] = [
+		['Errors', 'Problem'],
+		['PUT /v1/files/{name}', 'Receipt'],
+		['GET /v1/files\n', 'Listing'],
+		['GET /v1/stat/{name}', 'Stat'],
+		['GET /v1/earlier/{name}', 'Earlier'],
+		['GET /v1/recent', 'Recent'],
+		['POST /v1/links', 'Link'],
+		['GET /v1/cluster', 'Cluster'],
+		['GET /v1/ring', 'RingDump'],
+		['GET /v1/status', 'NodeStatus'],
+		['GET /v1/health', 'Health']
 	];
-	for (const [heading, shape] of cases) {
+	for (const [heading, schema] of cases) {
 		it(heading.trim(), () => {
-			expect(() => shape.check(example(heading), '', true)).not.toThrow();
+			expect(mismatches(schema, example(heading))).toEqual([]);
 		});
 	}
 
-	it('every event that it lists is known, with its fields', () => {
+	it('every kind of event is listed', () => {
 		const section = description.split('## GET /v1/events')[1]?.split(/^## /m)[0] ?? '';
-		const rows = [...section.matchAll(/^\| `(\w+)` \| ([^|]*)\|/gm)].filter((row) => row[1] !== 'type');
-		expect(rows.length).toBeGreaterThan(5);
-		for (const [, kind, fields] of rows) {
-			const shape = shapes.EVENTS[kind as keyof typeof shapes.EVENTS];
-			expect(shape, `event ${kind}`).toBeDefined();
-			for (const [, field] of (fields ?? '').split(':')[0]?.matchAll(/`(\w+)`/g) ?? []) {
-				// A field that the shape has is missed where it is absent.
-				expect(() => shape.check({ type: kind }, '', false), `${kind}.${field}`).toThrow();
-			}
-		}
-	});
-});
-
-describe('shapes', () => {
-	const Shape = object({ a: text, b: maybe(number), c: list(text) });
-
-	it('ignore what they do not know, unless they are strict', () => {
-		expect(Shape.check({ a: 'x', c: [], d: 1 }, '', false)).toEqual({ a: 'x', c: [] });
-		expect(() => Shape.check({ a: 'x', c: [], d: 1 }, '', true)).toThrow(/d/);
+		const kinds = [...section.matchAll(/^\| (`[^|]*)\|/gm)].flatMap((row) => row[1]?.match(/\w+/g) ?? []).filter((kind) => kind !== 'type');
+		expect(kinds.sort()).toEqual(Object.keys(EVENT_KINDS).sort());
 	});
 
-	it('say where the fault is', () => {
-		expect(() => Shape.check({ a: 'x', c: ['y', 2] }, '', false)).toThrow(/c\[1\]/);
-		expect(() => Shape.check({ c: [] }, '', false)).toThrow(/a should be text/);
-		expect(() => Shape.check(null, '', false)).toThrow(/an object/);
+	it('a missing field and an unknown one are noticed', () => {
+		expect(mismatches('Link', { url: '/a' }).join()).toContain('expires_in_secs');
+		expect(mismatches('Link', { url: '/a', expires_in_secs: 1, other: 1 }).join()).toContain('other');
 	});
 });
 
@@ -95,7 +85,7 @@ describe('events', () => {
 
 	it('of unknown kinds and broken ones are nothing', () => {
 		expect(readEvent('{"type":"ready","ready":true}')).toEqual({ type: 'ready', ready: true });
-		for (const bad of ['', '{', 'null', '[]', '{"type":"constructor"}', '{"type":"new"}', '{"type":"ready"}']) {
+		for (const bad of ['', '{', 'null', '[]', '{"type":"constructor"}', '{"type":"new"}']) {
 			expect(readEvent(bad), bad).toBeNull();
 		}
 	});

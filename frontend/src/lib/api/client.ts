@@ -1,21 +1,7 @@
 /** Every call of the HTTP API that this app makes, by name. */
 import { encodeName } from '$lib/format/names';
 import { ApiError, currentToken, json, request } from './http';
-import {
-	Accepted,
-	Cluster,
-	Earlier,
-	Health,
-	Link,
-	Listing,
-	Located,
-	NodeStatus,
-	Receipt,
-	Recent,
-	Ring,
-	Stat,
-	type Durability
-} from './shapes';
+import type { Accepted, Cluster, Earlier, Health, Link, Listing, Located, NodeStatus, Receipt, Recent, Ring, Stat, Durability } from './types';
 
 export { encodeName };
 
@@ -30,9 +16,9 @@ export function filePath(name: string, options: { version?: string; download?: b
 	return `/v1/files/${encodeName(name)}${query(options)}`;
 }
 
-export const cluster = (signal?: AbortSignal): Promise<Cluster> => json(Cluster, '/v1/cluster', { signal });
-export const ring = (signal?: AbortSignal): Promise<Ring> => json(Ring, '/v1/ring', { signal });
-export const status = (signal?: AbortSignal): Promise<NodeStatus> => json(NodeStatus, '/v1/status', { signal });
+export const cluster = (signal?: AbortSignal): Promise<Cluster> => json('/v1/cluster', { signal });
+export const ring = (signal?: AbortSignal): Promise<Ring> => json('/v1/ring', { signal });
+export const status = (signal?: AbortSignal): Promise<NodeStatus> => json('/v1/status', { signal });
 
 /** Null where the node is of a version that does not know the call. */
 async function ifKnown<T>(answer: Promise<T>): Promise<T | null> {
@@ -44,26 +30,25 @@ async function ifKnown<T>(answer: Promise<T>): Promise<T | null> {
 	}
 }
 
-export const health = (signal?: AbortSignal): Promise<Health> => json(Health, '/v1/health', { signal });
+export const health = (signal?: AbortSignal): Promise<Health> => json('/v1/health', { signal });
 
 export const list = (
 	parameters: { prefix?: string; delimiter?: string; after?: string | null; limit?: number },
 	signal?: AbortSignal
-): Promise<Listing> => json(Listing, `/v1/files${query(parameters)}`, { signal });
+): Promise<Listing> => json(`/v1/files${query(parameters)}`, { signal });
 
 export const stat = (name: string, signal?: AbortSignal): Promise<Stat> =>
-	json(Stat, `/v1/stat/${encodeName(name)}`, { signal });
+	json(`/v1/stat/${encodeName(name)}`, { signal });
 
 /** Versions that were replaced or deleted, as far as members remember them. */
 export const earlier = (name: string, signal?: AbortSignal): Promise<Earlier> =>
-	json(Earlier, `/v1/earlier/${encodeName(name)}`, { signal });
+	json(`/v1/earlier/${encodeName(name)}`, { signal });
 
 /** What all members measured and saw happen in the last `secs` seconds. */
-export const recent = (secs: number, signal?: AbortSignal): Promise<Recent> =>
-	json(Recent, `/v1/recent${query({ all: true, secs })}`, { signal });
+export const recent = (secs: number, signal?: AbortSignal): Promise<Recent> => json(`/v1/recent${query({ all: true, secs })}`, { signal });
 
 export const locate = (name: string, ifDown?: string, signal?: AbortSignal): Promise<Located | null> =>
-	ifKnown(json(Located, `/v1/locate/${encodeName(name)}${query({ if_down: ifDown })}`, { signal }));
+	ifKnown(json<Located>(`/v1/locate/${encodeName(name)}${query({ if_down: ifDown })}`, { signal }));
 
 export interface Head {
 	size: number;
@@ -144,12 +129,11 @@ export async function readAll(name: string, version?: string, signal?: AbortSign
 }
 
 export const post = <T>(
-	shape: Parameters<typeof json<T>>[0],
 	path: string,
 	body: unknown,
 	options: { headers?: Record<string, string>; signal?: AbortSignal | undefined; deadlineMs?: number } = {}
 ): Promise<T> =>
-	json(shape, path, {
+	json(path, {
 		method: 'POST',
 		body: JSON.stringify(body),
 		headers: { 'Content-Type': 'application/json', ...options.headers },
@@ -171,7 +155,7 @@ export async function address(
 ): Promise<string> {
 	const { version, download } = options;
 	if (isOpen()) return filePath(name, { ...(version ? { version } : {}), ...(download ? { download } : {}) });
-	return (await post(Link, '/v1/links', { name, version, download }, { signal })).url;
+	return (await post<Link>('/v1/links', { name, version, download }, { signal })).url;
 }
 
 /** A node looks at every chunk of what it copies or moves: a large file takes minutes. */
@@ -186,14 +170,13 @@ const only = (over: string | null | undefined): Record<string, string> => (over 
 /** Writes `to` from chunks that are there; no byte comes here. */
 export const copy = (source: CopySource, to: string, durability: Durability, over?: string, signal?: AbortSignal): Promise<Receipt> =>
 	post(
-		Receipt,
 		'/v1/copy',
 		{ ...source, to, durability },
 		{ headers: only(over), signal, deadlineMs: COPY_DEADLINE_MS }
 	);
 
 export const move = (from: string, to: string, durability: Durability, over?: string | null): Promise<Receipt> =>
-	post(Receipt, '/v1/move', { from, to, durability }, { headers: only(over), deadlineMs: COPY_DEADLINE_MS });
+	post('/v1/move', { from, to, durability }, { headers: only(over), deadlineMs: COPY_DEADLINE_MS });
 
 /** Deletes a file, or one version of it. With `etag` only if that is still its head. */
 export async function remove(name: string, options: { version?: string; etag?: string } = {}): Promise<void> {
@@ -206,16 +189,16 @@ export async function remove(name: string, options: { version?: string; etag?: s
 export const repair = (
 	action: 'start' | 'pause' | 'resume',
 	options: { bandwidth_mbps?: number; all?: boolean } = {}
-): Promise<Accepted | null> => ifKnown(post(Accepted, '/v1/repair', { action, ...options }));
+): Promise<Accepted | null> => ifKnown(post<Accepted>('/v1/repair', { action, ...options }));
 
 export const scrub = (action: 'start' | 'pause' | 'resume', all = true): Promise<Accepted | null> =>
-	ifKnown(post(Accepted, '/v1/scrub', { action, all }));
+	ifKnown(post<Accepted>('/v1/scrub', { action, all }));
 
 /** Lets the node that is asked leave; `fewer`: also where there are fewer copies of everything then. */
-export const leave = (fewer: boolean): Promise<Accepted> => post(Accepted, `/v1/cluster/leave${fewer ? '?fewer_copies=1' : ''}`, {});
+export const leave = (fewer: boolean): Promise<Accepted> => post(`/v1/cluster/leave${fewer ? '?fewer_copies=1' : ''}`, {});
 
 /** Takes a dead member from the roster now. */
-export const forget = (node: string): Promise<Accepted> => post(Accepted, `/v1/cluster/forget/${encodeURIComponent(node)}`, {});
+export const forget = (node: string): Promise<Accepted> => post(`/v1/cluster/forget/${encodeURIComponent(node)}`, {});
 
 /** Counters of the node, summed over their labels, and what its clock says. */
 export async function counters(

@@ -2,7 +2,7 @@
  * `GET /v1/events` by streaming fetch: unlike EventSource it can carry the token, and says why it failed.
  */
 import { request, Unreachable } from './http';
-import { EVENTS, type ClusterEvent, type EventKind } from './shapes';
+import type { ClusterEvent, EventKind } from './types';
 
 /** No byte for this long, heartbeats included, and the connection is taken for lost. */
 const SILENCE_MS = 40_000;
@@ -29,13 +29,19 @@ export class EventParser {
 	}
 }
 
-/** An event, or null where it is of a kind that this app does not know. */
+/** The kinds of event that this version knows. A node of a later version may send others. */
+export const EVENT_KINDS: Record<EventKind, true> = {
+	member: true, written: true, delivered: true, quarantined: true, roster: true, ready: true, repair_started: true, repaired: true,
+	moved: true, released: true, collected: true, scrubbed: true, conflict: true, leaving: true, health: true, lagged: true
+};
+
+export const isKnown = (event: ClusterEvent): boolean => Object.hasOwn(EVENT_KINDS, event.type);
+
+/** An event, or null if it is malformed or of an unknown kind. */
 export function readEvent(data: string): ClusterEvent | null {
 	try {
-		const value: unknown = JSON.parse(data);
-		const kind = (value as { type?: unknown }).type;
-		if (typeof kind !== 'string' || !Object.hasOwn(EVENTS, kind)) return null;
-		return EVENTS[kind as EventKind].check(value, '', false) as ClusterEvent;
+		const event: ClusterEvent = JSON.parse(data);
+		return isKnown(event) ? event : null;
 	} catch {
 		return null;
 	}

@@ -60,6 +60,6 @@ describe('a whole folder', () => {
 	});
 
 	it('has lines of its own kinds alone', () => {
-		for (const bad of ['', '{', '{"type":"progress"}', '{"type":"constructor"}']) expect(readLine(bad), bad).toBeNull();
+		for (const bad of ['', '{', '{"type":"constructor"}']) expect(readLine(bad), bad).toBeNull();
 	});
 });

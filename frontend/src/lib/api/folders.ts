@@ -5,7 +5,7 @@
  */
 import { encodeName } from '$lib/format/names';
 import { request, Unreachable, type RequestOptions } from './http';
-import { number, object, oneOf, text } from './shape';
+import type { FolderLine } from './types';
 
 export interface Progress {
 	done: number;
@@ -20,15 +20,6 @@ export interface Outcome {
 	failed: number;
 }
 
-type Line = { type: 'progress'; done: number; total: number } | { type: 'failed'; name: string; problem: string } | { type: 'total'; done: number; failed: number };
-
-const Kind = object({ type: oneOf('progress', 'failed', 'total') });
-const LINES = {
-	progress: object({ type: text, done: number, total: number }),
-	failed: object({ type: text, name: text, problem: text }),
-	total: object({ type: text, done: number, failed: number })
-};
-
 /** No line for this long, and the answer is taken for broken off: one large file is as long as that without any. */
 const SILENCE_MS = 600_000;
 const MAX_LINE = 1 << 16;
@@ -38,18 +29,17 @@ const ATTEMPTS = 5;
 const PAUSE_MS = 1_000;
 
 /** A line, or null where it is of a kind that this app does not know. */
-export function readLine(line: string): Line | null {
+export function readLine(line: string): FolderLine | null {
 	try {
-		const value: unknown = JSON.parse(line);
-		const { type } = Kind.check(value, '', false);
-		return LINES[type].check(value, '', false) as Line;
+		const read: FolderLine = JSON.parse(line);
+		return ['progress', 'failed', 'total'].includes(read.type) ? read : null;
 	} catch {
 		return null;
 	}
 }
 
 /** Cuts an answer into its lines. @throws {Unreachable} where it breaks off or falls silent. */
-async function* lines(response: Response): AsyncGenerator<Line> {
+async function* lines(response: Response): AsyncGenerator<FolderLine> {
 	const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
 	if (!reader) return;
 	let rest = '';

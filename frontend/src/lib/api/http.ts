@@ -3,8 +3,7 @@
  *
  * The rest of `lib/api` goes through here; nothing else in the app fetches.
  */
-import { Problem } from './shapes';
-import type { Shape } from './shape';
+import type { Problem } from './types';
 
 /** The node answered that it did not work, and why. */
 export class ApiError extends Error {
@@ -109,21 +108,20 @@ export function problem(status: number, body: string, retryAfter: string | null)
 	const seconds = retryAfter === null ? null : Number(retryAfter);
 	const after = seconds !== null && Number.isFinite(seconds) ? seconds : null;
 	try {
-		const parsed = Problem.check(JSON.parse(body), '', false);
-		return new ApiError(parsed.type, status, parsed.detail, parsed.title, after);
+		const { type, detail, title }: Partial<Problem> = JSON.parse(body);
+		if (typeof type === 'string' && typeof detail === 'string') return new ApiError(type, status, detail, title, after);
 	} catch {
-		return new ApiError('unknown-problem', status, `the node answered with status ${status}`, '', after);
+		// A proxy's error page is not JSON.
 	}
+	return new ApiError('unknown-problem', status, `the node answered with status ${status}`, '', after);
 }
 
 /** Sends a request and reads its JSON. */
-export async function json<T>(shape: Shape<T>, path: string, options?: RequestOptions): Promise<T> {
+export async function json<T>(path: string, options?: RequestOptions): Promise<T> {
 	const response = await request(path, options);
-	let value: unknown;
 	try {
-		value = await response.json();
+		return await response.json();
 	} catch {
 		throw new Unreachable('the response was interrupted');
 	}
-	return shape.check(value, '', false);
 }

@@ -8,4 +8,4 @@ export const api = { ...client, access, folders, handover, quotas };
 export { ApiError, Unreachable } from './http';
 export type { Head } from './client';
 export type { Outcome, Progress } from './folders';
-export type * from './shapes';
+export type * from './types';

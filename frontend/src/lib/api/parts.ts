@@ -6,8 +6,7 @@
  */
 import { cidOf } from '$lib/content/cid';
 import { authHeaders, ApiError, json, Unreachable } from './http';
-import { flag, list, maybe, map, number, object, text, type Infer } from './shape';
-import { Receipt } from './shapes';
+import type { Receipt, StagedUpload, StagedUploads, UploadPart } from './types';
 import { put, type UploadOptions } from './upload';
 
 /** Files from this size on are sent in parts. */
@@ -19,20 +18,6 @@ const AT_ONCE = 2;
 /** For so long a part is offered again before it is given up. */
 const GIVE_UP_MS = 600_000;
 const PAUSE_MS = 1_000;
-
-const Part = object({ number, size: number, cid: text });
-const Staged = object({
-	id: text,
-	name: text,
-	content_type: maybe(text),
-	attributes: maybe(map(text)),
-	created_at: text,
-	part_bytes: number,
-	parts: list(Part),
-	complete: flag
-});
-type Staged = Infer<typeof Staged>;
-const AllStaged = object({ uploads: list(Staged) });
 
 /** Bytes of a part: whole chunks, so that the file's CID is that of one put, and so many that the parts suffice. */
 export function partBytes(size: number, unit: number): number {
@@ -54,12 +39,12 @@ async function persist<T>(signal: AbortSignal, attempt: () => Promise<T>): Promi
 }
 
 /** An upload of this file that broke off, or a new one. */
-async function begin({ name, contentType, signal }: UploadOptions): Promise<Staged> {
-	const { uploads } = await json(AllStaged, '/v1/uploads', { signal });
+async function begin({ name, contentType, signal }: UploadOptions): Promise<StagedUpload> {
+	const { uploads } = await json<StagedUploads>('/v1/uploads', { signal });
 	const known = uploads.find((one) => one.name === name && one.content_type === contentType && !one.attributes);
-	if (known) return json(Staged, `/v1/uploads/${known.id}`, { signal });
+	if (known) return json<StagedUpload>(`/v1/uploads/${known.id}`, { signal });
 	const body = JSON.stringify({ name, content_type: contentType });
-	return json(Staged, '/v1/uploads', { method: 'POST', body, signal });
+	return json<StagedUpload>('/v1/uploads', { method: 'POST', body, signal });
 }
 
 /** Stores a file as `upload` does. */
@@ -68,7 +53,7 @@ export async function uploadInParts(options: UploadOptions): Promise<Receipt> {
 	const staged = await persist(signal, () => begin(options));
 	const length = partBytes(body.size, staged.part_bytes);
 	const count = Math.ceil(body.size / length);
-	const there = new Map(staged.parts.map((part) => [part.number, part]));
+	const there = new Map(staged.parts?.map((part) => [part.number, part]));
 	const sent = new Array<number>(count).fill(0);
 	const progress = (index: number, bytes: number) => {
 		sent[index] = bytes;
@@ -84,7 +69,7 @@ export async function uploadInParts(options: UploadOptions): Promise<Receipt> {
 			const isThere = known?.size === part.size && known.cid === (await cidOf(part, staged.part_bytes, { signal }));
 			if (!isThere) {
 				const path = `/v1/uploads/${staged.id}/${index + 1}`;
-				await persist(signal, () => put(Part, path, {}, part, (bytes) => progress(index, bytes), signal));
+				await persist(signal, () => put<UploadPart>(path, {}, part, (bytes) => progress(index, bytes), signal));
 			}
 			progress(index, part.size);
 		}
@@ -94,7 +79,7 @@ export async function uploadInParts(options: UploadOptions): Promise<Receipt> {
 	const condition: Record<string, string> = over ? { 'If-Match': `"${over}"` } : over === null ? { 'If-None-Match': '*' } : {};
 	onProgress(body.size);
 	return persist(signal, () =>
-		json(Receipt, `/v1/uploads/${staged.id}/complete?durability=${durability}`, {
+		json<Receipt>(`/v1/uploads/${staged.id}/complete?durability=${durability}`, {
 			method: 'POST',
 			headers: { ...authHeaders(), ...condition },
 			body: JSON.stringify({ parts: count }),

@@ -1,12 +1,12 @@
 /** How many bytes folders may hold. */
 import { encodeName } from '$lib/format/names';
 import { json, request } from './http';
-import { Quotas, type Quota } from './shapes';
+import type { Quotas, Quota } from './types';
 
 const path = (folder: string): string => `/v1/quotas/${encodeName(folder)}`;
 
 /** Those of folders that may be read, and what is used of them. */
-export const list = async (signal?: AbortSignal): Promise<Quota[]> => (await json(Quotas, '/v1/quotas', { signal })).quotas;
+export const list = async (signal?: AbortSignal): Promise<Quota[]> => (await json<Quotas>('/v1/quotas', { signal })).quotas;
 
 export async function set(folder: string, bytes: number): Promise<void> {
 	await request(path(folder), { method: 'PUT', body: JSON.stringify({ bytes }), headers: { 'Content-Type': 'application/json' } });

@@ -1,8 +1,7 @@
 /** One upload with progress, which `fetch` cannot tell. */
 import { authHeaders, problem, Unreachable } from './http';
 import { filePath } from './client';
-import type { Shape } from './shape';
-import { Receipt, type Durability } from './shapes';
+import type { Receipt, Durability } from './types';
 
 export interface UploadOptions {
 	name: string;
@@ -25,12 +24,11 @@ export function upload(options: UploadOptions): Promise<Receipt> {
 	const condition: Record<string, string> = over ? { 'If-Match': `"${over}"` } : over === null ? { 'If-None-Match': '*' } : {};
 	const headers = { 'Content-Type': options.contentType, ...condition };
 	const path = `${filePath(options.name)}?durability=${options.durability}`;
-	return put(Receipt, path, headers, options.body, options.onProgress, options.signal);
+	return put<Receipt>(path, headers, options.body, options.onProgress, options.signal);
 }
 
 /** Sends a body and reads the answer. @throws as {@link upload}. */
 export function put<T>(
-	shape: Shape<T>,
 	path: string,
 	headers: Record<string, string>,
 	body: Blob,
@@ -56,7 +54,7 @@ export function put<T>(
 					return;
 				}
 				try {
-					resolve(shape.check(JSON.parse(xhr.responseText), '', false));
+					resolve(JSON.parse(xhr.responseText));
 				} catch (error) {
 					reject(error instanceof Error ? error : new Error(String(error)));
 				}

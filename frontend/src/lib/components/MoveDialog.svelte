@@ -37,7 +37,7 @@
 			let after: string | null = null;
 			for (let page = 0; page < MOST_PAGES; page += 1) {
 				const found: Awaited<ReturnType<typeof api.list>> = await api.list({ prefix, delimiter: '/', after, limit: 1000 }, signal);
-				folders = [...folders, ...found.prefixes.filter((name) => !names.includes(name))];
+				folders = [...folders, ...(found.prefixes ?? []).filter((name) => !names.includes(name))];
 				after = found.next ?? null;
 				if (after === null) break;
 			}

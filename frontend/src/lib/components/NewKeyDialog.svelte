@@ -42,7 +42,7 @@
 
 	onMount(() => {
 		api.list({ delimiter: '/', limit: 1000 }).then(
-			(page) => (folders = page.prefixes),
+			(page) => (folders = page.prefixes ?? []),
 			// They are only proposed.
 			() => {}
 		);

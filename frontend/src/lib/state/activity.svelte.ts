@@ -5,6 +5,7 @@
  * of its own node as they happen, those of the others when it asks again. What it alone knows is the connection.
  */
 import type { ClusterEvent, Recent } from '$lib/api';
+import { isKnown } from '$lib/api/events';
 import { bytes, plural } from '$lib/format/format';
 import { nodeOf } from '$lib/format/names';
 import type { Sample } from '$lib/ring/chart';
@@ -219,13 +220,13 @@ export class Activity {
 	 * `ahead`: milliseconds by which the node's clock is before this one's.
 	 */
 	remember(past: Recent, ahead = 0): Recent['events'] {
-		this.silent = past.silent;
+		this.silent = past.silent ?? [];
 		this.#measured(past, ahead);
 		const found: Entry[] = [];
 		const others: Recent['events'] = [];
 		for (const { node, at: told, number, event } of past.events) {
 			const key = `${node}/${told}/${number}`;
-			if (event === null || this.#known.has(key)) continue;
+			if (!isKnown(event) || this.#known.has(key)) continue;
 			this.#known.add(key);
 			const at = whenOf(event, Date.parse(told) - ahead, ahead);
 			if (Date.now() - at > KEEP_MS) continue;

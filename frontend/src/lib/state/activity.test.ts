@@ -1,14 +1,16 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest';
-import type { ClusterEvent, Recent } from '$lib/api';
+import type { Recent } from '$lib/api';
 import { Activity } from './activity.svelte';
 
 const NOW = Date.parse('2026-03-01T12:00:00.000Z');
 const at = (secondsAgo: number) => new Date(NOW - secondsAgo * 1000).toISOString();
 const sample = (secondsAgo: number, queue: number) => ({ at: at(secondsAgo), received: 5, sent: 6, queue, under_replicated: 0, moving: 0 });
+type PastEvent = Recent['events'][number]['event'];
+
 const past = (parts: Partial<Recent>): Recent => ({ node: 'a', interval_secs: 10, samples: [], cluster: [], events: [], silent: [], ...parts });
-const event = (node: string, secondsAgo: number, number: number, what: ClusterEvent) => ({ node, at: at(secondsAgo), number, event: what });
-const dead: ClusterEvent = { type: 'member', node: 'c', status: 'dead' };
-const stored = (version = 'b.00.1'): ClusterEvent => ({ type: 'written', name: 'x', version, deleted: false });
+const event = (node: string, secondsAgo: number, number: number, what: PastEvent) => ({ node, at: at(secondsAgo), number, event: what });
+const dead: PastEvent = { type: 'member', node: 'c', status: 'dead' };
+const stored = (version = 'b.00.1'): PastEvent => ({ type: 'written', name: 'x', version, deleted: false });
 
 describe('the past that the members tell', () => {
 	let activity: Activity;
@@ -46,14 +48,14 @@ describe('the past that the members tell', () => {
 	});
 
 	it('says what others tell for the first time, so that it can be shown as it happens', () => {
-		const moved: ClusterEvent = { type: 'moved', cid: 'c', from: 'b', to: 'a', bytes: 1 };
+		const moved: PastEvent = { type: 'moved', cid: 'c', from: 'b', to: 'a', bytes: 1 };
 		const told = past({ events: [event('b', 2, 1, moved), event('a', 1, 1, moved)] });
 		expect(activity.remember(told).map((e) => e.node)).toEqual(['b']);
 		expect(activity.remember(told)).toEqual([]);
 	});
 
 	it('dates a file by when it was stored, not by when a member that joined learnt of it', () => {
-		const old = (version: string, minutesAgo: number): ClusterEvent => ({ ...stored(version), created_at: at(minutesAgo * 60) }) as ClusterEvent;
+		const old = (version: string, minutesAgo: number): PastEvent => ({ ...stored(version), created_at: at(minutesAgo * 60) }) as PastEvent;
 		activity.remember(past({ events: [event('c', 240, 1, old('b.00.1', 20)), event('a', 1200, 1, old('b.00.1', 20)), event('c', 240, 2, old('b.00.2', 90))] }));
 		activity.record(old('b.00.3', 10));
 		activity.record(old('b.00.4', 90));
@@ -70,7 +72,7 @@ describe('the past that the members tell', () => {
 	});
 
 	it('leaves out kinds that it does not know', () => {
-		activity.remember(past({ events: [{ ...event('a', 1, 1, dead), event: null }] }));
+		activity.remember(past({ events: [{ ...event('a', 1, 1, dead), event: { type: 'new' } as never }] }));
 		expect(texts()).toEqual([]);
 	});
 

@@ -99,7 +99,7 @@ export class Folder {
 				);
 				// Markers of folders are no files: a folder is listed as such.
 				for (const file of page.files) if (!isFolder(file.name)) files.push(file);
-				for (const prefix of page.prefixes) prefixes.push(prefix);
+				for (const prefix of page.prefixes ?? []) prefixes.push(prefix);
 				after = page.next ?? null;
 				if (first && after !== null && Date.now() - shown > SHOW_MS) {
 					shown = Date.now();

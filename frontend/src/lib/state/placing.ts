@@ -62,7 +62,7 @@ export async function place(how: How, steps: Step[], changed: () => Promise<void
 }
 
 const isThere = async (prefix: string): Promise<boolean> => {
-	const { files, prefixes } = await api.list({ prefix, limit: 1 });
+	const { files, prefixes = [] } = await api.list({ prefix, limit: 1 });
 	return files.length + prefixes.length > 0;
 };
 

@@ -7,7 +7,7 @@ const member = (id: string, addr: string, capacity: number, used: number): Membe
 });
 const status = (free: number, reserve = 0): NodeStatus => ({
 	id: 'a', version: '', uptime_secs: 1, ready: true, storage: { chunks: 0, bytes: 0, free, reserve },
-	queue: { depth: 0, targets: [] }, files: 0, transfers: 0
+	queue: { depth: 0, targets: [] }, files: 0, transfers: 0, bandwidth: { cap_bytes_per_second: 0, used_bytes_per_second: 0 }
 });
 
 describe('the room of the members', () => {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { FileEntry } from '$lib/api';
-import { EVENTS } from '$lib/api/shapes';
+import { EVENT_KINDS } from '$lib/api/events';
 import { describe as words, type Entry } from './activity.svelte';
 import { Folder } from './folder.svelte';
 import { Upload } from './uploads.svelte';
@@ -72,7 +72,7 @@ describe('every event', () => {
 			node: 'n', status: 'dead', name: 'f', version: 'v', deleted: false, chunks: 2, bytes: 3, cid: 'c', number: 1, members: ['n'],
 			ready: true, from: 'a', to: 'b', checked: 4, bad: 1, left_chunks: 1, missed: 2
 		};
-		for (const type of Object.keys(EVENTS)) {
+		for (const type of Object.keys(EVENT_KINDS)) {
 			const said = words({ ...event, ...(type === 'health' ? { status: 'ok' } : {}), type } as never) as Entry;
 			expect(said.text.length, type).toBeGreaterThan(5);
 			expect(said.text, type).not.toContain('undefined');

@@ -1,6 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import type { Cluster, MemberStatus, NodeStatus } from '$lib/api';
+import type { Cluster, MemberStatus, NodeHealth, NodeStatus } from '$lib/api';
 import { copiesWanted, inCalm, onlyAway, verdict, writeMajority } from './verdict';
+
+const ROSTER = { number: 1, replication_factor: 3, forget_after_secs: 3600, level: 3 };
+const SOUND = {
+	about: [], under_replicated: 0, single_copy: 0, missing: 0, surplus: 0, moving: 0, moving_bytes: 0, queue_depth: 0,
+	repair: { lacking_bytes: 0, copies_per_second: 0, bytes_per_second: 0 }
+};
 
 const cluster = (...states: MemberStatus[]): Cluster => ({
 	members: states.map((status, i) => ({
@@ -8,16 +14,16 @@ const cluster = (...states: MemberStatus[]): Cluster => ({
 		capacity: 1, used: 0, version: '', share: 0
 	})),
 	ring: { version: '', digest: '' },
-	roster: { number: 1, members: states.map((_, i) => `n${i}`) }
+	roster: { ...ROSTER, members: states.map((_, i) => `n${i}`) }
 });
 const status = (depth: number): NodeStatus => ({
 	id: 'n0', version: '', uptime_secs: 1, ready: true, storage: { chunks: 0, bytes: 0, free: 0, reserve: 0 },
-	queue: { depth, targets: [] }, files: 0, transfers: 0
+	queue: { depth, targets: [] }, files: 0, transfers: 0, bandwidth: { cap_bytes_per_second: 0, used_bytes_per_second: 0 }
 });
 
 describe('the verdict', () => {
 	it('is what the node says, where it says something', () => {
-		const health = { status: 'at-risk' as const, reasons: ['because'], nodes: [], under_replicated: 0, single_copy: 0, missing: 0, moving: 0, moving_bytes: 0, queue_depth: 0 };
+		const health = { status: 'at-risk' as const, reasons: ['because'], nodes: [], ...SOUND };
 		expect(verdict(cluster('alive'), null, health)).toEqual({ word: 'at-risk', reasons: ['because'] });
 	});
 
@@ -32,11 +38,11 @@ describe('the verdict', () => {
 
 	it('is calm about a member that is gone once everything has its copies without it', () => {
 		const here = cluster('alive', 'alive', 'alive', 'dead');
-		here.roster = { number: 1, members: ['n0', 'n1', 'n2', 'n3'], replication_factor: 3, forget_after_secs: 3600 };
+		here.roster = { ...ROSTER, members: ['n0', 'n1', 'n2', 'n3'] };
 		const gone = here.members[3]!;
 		gone.last_seen = '2026-03-01T12:00:00.000Z';
-		const nodes = [0, 1, 2, 3].map((i) => ({ node: `n${i}`, answered: i < 3 }));
-		const healed = { status: 'degraded' as const, reasons: ['n3 is dead'], nodes, under_replicated: 0, single_copy: 0, missing: 0, moving: 0, moving_bytes: 0, queue_depth: 0 };
+		const nodes = [0, 1, 2, 3].map((i) => ({ node: `n${i}`, answered: i < 3 }) as NodeHealth);
+		const healed = { status: 'degraded' as const, reasons: ['n3 is dead'], nodes, ...SOUND };
 		const now = Date.parse('2026-03-01T12:10:00.000Z');
 		expect(onlyAway(here, healed)).toEqual([gone]);
 		expect(inCalm([gone], here, now)).toEqual(['Every chunk has its 3 copies again.', 'n3 has been gone for 10 min: it will be removed from the roster in 50 min.']);
@@ -67,7 +73,7 @@ describe('the copies that there are to be', () => {
 describe('the votes that a write needs', () => {
 	it('are a majority of the copies of a name, not of all members', () => {
 		const needed = (members: number, replication_factor: number) =>
-			writeMajority({ number: 1, members: Array.from({ length: members }, (_, i) => `n${i}`), replication_factor });
+			writeMajority({ ...ROSTER, members: Array.from({ length: members }, (_, i) => `n${i}`), replication_factor });
 		expect([1, 2, 3, 5, 9].map((members) => needed(members, 3))).toEqual([1, 2, 2, 2, 2]);
 		expect([3, 5, 9].map((members) => needed(members, 5))).toEqual([2, 3, 3]);
 	});
