@@ -102,6 +102,7 @@ fn config(name: &str) -> Config {
         node: name.parse().unwrap(),
         identity: [name.as_bytes()[0]; 32],
         cluster_keys: vec![[1; 32]],
+        use_relay: Default::default(),
         listen: SocketAddr::from(([127, 0, 0, 1], 0)),
         limits: Limits { connections_per_peer: connections, ..Limits::default() },
     }
@@ -120,6 +121,8 @@ fn member(name: &str, port: u16) -> Member {
         capacity: 1,
         version: "0".into(),
         level: kepler_protocol::level::CURRENT,
+        host: None,
+        relays: Vec::new(),
     };
     Member { id: name.parse().unwrap(), state: State::Alive, incarnation: 0, metadata }
 }

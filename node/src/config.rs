@@ -93,6 +93,20 @@ pub struct NetworkConfig {
     pub public_urls: Vec<PublicUrl>,
     /// `TRUSTED_PROXIES`.
     pub trusted_proxies: TrustedProxies,
+    /// `USE_RELAY`.
+    pub use_relay: UseRelay,
+}
+
+/// When a node asks other members to relay connections to it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum UseRelay {
+    /// Once it has found that it is behind a NAT.
+    #[default]
+    Auto,
+    /// Always: for a firewall that translates no addresses.
+    Always,
+    /// Never.
+    Never,
 }
 
 /// How files are cut and kept.

@@ -11,7 +11,7 @@ mod socket;
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -137,6 +137,21 @@ impl Handle {
     /// What every datagram tells from now on. Wakes nobody: the next datagram takes it along.
     pub fn set_announcement(&self, announcement: Announcement) {
         *self.announcement.lock() = Some(announcement);
+    }
+
+    /// Announces another address.
+    pub async fn set_addr(&self, addr: IpAddr) -> Result<(), Stopped> {
+        self.tell(move |driver| driver.swim.set_addr(addr)).await
+    }
+
+    /// Announces the members that relay for this node.
+    pub async fn set_relays(&self, relays: Vec<u64>) -> Result<(), Stopped> {
+        self.tell(|driver| driver.swim.set_relays(relays)).await
+    }
+
+    /// Replaces what the host names of unreachable members resolve to.
+    pub async fn set_resolved(&self, resolved: BTreeMap<NodeId, IpAddr>) -> Result<(), Stopped> {
+        self.tell(|driver| driver.swim.set_resolved(resolved)).await
     }
 
     /// Seconds from a probe to its answer, for metrics.

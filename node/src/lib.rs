@@ -26,6 +26,7 @@ mod clock;
 pub mod config;
 pub mod gateway;
 pub mod gossip;
+mod interfaces;
 mod listen;
 mod machine;
 pub mod node;

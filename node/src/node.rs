@@ -4,6 +4,7 @@
 //! store, swarm, gossip, replica, services, gateway. Stop: gateway, goodbye over gossip, tasks,
 //! swarm, store; each with a deadline.
 
+mod addresses;
 mod connect;
 mod founding;
 mod inbound;
@@ -140,6 +141,7 @@ impl Node {
         tasks.spawn_vital("tidy", service.clone().tidy());
         tasks.spawn_vital("health", service.clone().watch_health());
         tasks.spawn_vital("loads", measure::loads(handles.clone(), service.clone()));
+        tasks.spawn_vital("addresses", addresses::follow(handles.clone(), config.network.clone()));
         tasks.spawn_vital("measure", measure::gauges(handles.clone(), catalog.clone()));
 
         let sender = Sender::new(&handles, chunks.clone(), catalog.clone(), queue_grew);

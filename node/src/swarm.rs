@@ -10,7 +10,8 @@
 //! | `limits` | every bound and deadline, the slots that keep them, and what is counted |
 //! | `links`, `backlog` | the measured link to each peer; short queues below Yamux |
 //! | `transport`, `tls`, `proof` | from a TCP socket to streams of a proved peer |
-//! | `connection` | who may connect, where members are, opening and serving streams |
+//! | `connection`, `link`, `addresses` | which peers may connect, where members are, opening and serving streams |
+//! | `relays`, `paths` | reaching members behind NATs, and reporting how each member is reached |
 //! | `codec`, `transfer`, `calls`, `line` | what is said on a stream, both sides |
 //! | `driver`, `handle` | the task that polls libp2p, and the way into it |
 //!
@@ -23,6 +24,7 @@
 //! libp2p's own request-response behaviour is deliberately absent: it cannot refuse a chunk before its
 //! bytes were sent, drops what exceeds its stream limit, and answers codec errors by closing.
 
+mod addresses;
 mod backlog;
 mod calls;
 mod codec;
@@ -31,8 +33,11 @@ mod driver;
 mod handle;
 mod limits;
 mod line;
+mod link;
 mod links;
+mod paths;
 mod proof;
+mod relays;
 mod tls;
 mod transfer;
 mod transport;
@@ -56,6 +61,7 @@ pub use handle::Handle;
 pub use kepler_protocol::roster::council::Peer;
 pub use limits::{Limits, Stats};
 pub use links::{Link, Links, Ticket};
+pub use paths::Paths;
 pub use transfer::{MAX_DOTS, MAX_IDS, MAX_PACK_BYTES, MAX_PACKED};
 
 /// The largest body of a call and of its answer, in bytes.

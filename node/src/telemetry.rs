@@ -215,6 +215,15 @@ pub struct TransferMetrics {
     pub seconds: Histogram,
     /// 1 for what the last connection negotiated.
     pub cipher: Family<CipherLabels, Gauge>,
+    /// For each connected member: 1 if the connection is relayed, 0 if it is direct.
+    pub relayed: Family<PathLabels, Gauge>,
+}
+
+/// The member at the other end of a connection.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct PathLabels {
+    /// Its node id.
+    pub peer: String,
 }
 
 /// What encrypts the connections between members.
@@ -228,6 +237,11 @@ impl TransferMetrics {
     fn new(registry: &mut Registry) -> Self {
         Self {
             cipher: zero(registry, "transfer_cipher", "Cipher suite of the latest connection"),
+            relayed: zero(
+                registry,
+                "link_relayed",
+                "1 if the connection to a member is relayed, 0 if direct",
+            ),
             chunks: zero(registry, "transfer_chunks", "Chunks moved between members"),
             bytes: zero(registry, "transfer_bytes", "Chunk bytes moved between members"),
             failed: zero(registry, "transfer_failures", "Transfers between members that failed"),

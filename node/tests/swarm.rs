@@ -145,6 +145,7 @@ fn config(name: &str) -> Config {
         cluster_keys: vec![[1; 32]],
         listen: SocketAddr::from(([127, 0, 0, 1], 0)),
         limits: Limits { slot_wait: SOON, ..Limits::default() },
+        use_relay: Default::default(),
     }
 }
 
@@ -172,6 +173,8 @@ impl Node {
             capacity: 1,
             version: "0".into(),
             level: kepler_protocol::level::CURRENT,
+            host: None,
+            relays: Vec::new(),
         };
         Member { id: self.id, state, incarnation: 0, metadata }
     }

@@ -14,6 +14,7 @@
 //! client's request would meet.
 
 mod hosts;
+mod network;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -98,6 +99,7 @@ pub fn judge(facts: Facts<'_>, nodes: Vec<NodeHealth>) -> Health {
         voting(&facts, &nodes, &mut findings);
         presence(&facts, &nodes, &mut findings);
         work(&nodes, &health, &mut findings);
+        network::report(&facts, &nodes, &mut findings);
     }
     findings.conclude(Health { nodes, host_findings, ..health })
 }

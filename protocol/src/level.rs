@@ -6,7 +6,7 @@
 //! - towards one member, once that member announces the level;
 //! - where all read it (versions of names, rosters), once [`Roster::level`](crate::roster::Roster::level) has reached it.
 //!
-//! The second must not fall again, or a member would meet what it refuses. So nobody joins with an older program than that of
+//! The second must not fall again, or a member would meet what it refuses. So no node joins below the [`REQUIRED`] level of
 //! the member that admits it ([`Council`](crate::roster::council::Council)), and what is new in the catalog comes with a
 //! migration of the database, which an older program refuses to open.
 
@@ -14,7 +14,10 @@
 pub type Level = u16;
 
 /// What this program understands.
-pub const CURRENT: Level = FOLDERS;
+pub const CURRENT: Level = RELAYS;
+
+/// What a newcomer must understand: the latest level that changed something all members read.
+pub const REQUIRED: Level = FOLDERS;
 
 /// Small chunks go many at a time.
 pub const PACKS: Level = 1;
@@ -24,3 +27,6 @@ pub const PROMISES: Level = 2;
 
 /// Versions have attributes, names may end in a slash, and the store has names of its own.
 pub const FOLDERS: Level = 3;
+
+/// Members forward gossip and relay connections for members behind NATs.
+pub const RELAYS: Level = 4;

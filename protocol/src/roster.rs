@@ -21,6 +21,9 @@ use crate::view::View;
 /// The most members a roster may have.
 pub const MAX_MEMBERS: usize = 4096;
 
+/// The size at which automatic removal stops, with a replication factor of at least this.
+const KEPT_MEMBERS: usize = 3;
+
 /// The longest name of a failure zone, in bytes.
 pub const MAX_ZONE_BYTES: usize = 63;
 
@@ -100,6 +103,14 @@ impl Roster {
     /// N: the replication factor, or the number of members where that is less.
     pub fn replicas(&self) -> usize {
         usize::from(self.constants.replication_factor).min(self.members.len())
+    }
+
+    /// Whether silent members stay on the roster however long they are away.
+    ///
+    /// Any two of three members are a majority. After removing one, the other two would both be needed for every
+    /// write, and the returning member could not stand in for either.
+    pub fn keeps_silent_members(&self) -> bool {
+        usize::from(self.constants.replication_factor) >= KEPT_MEMBERS && self.members.len() <= KEPT_MEMBERS
     }
 
     /// Whether a member is bound to this database.

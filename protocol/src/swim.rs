@@ -28,12 +28,13 @@ mod member;
 mod outbound;
 mod own;
 mod probe;
+mod route;
 mod session;
 mod suspicion;
 mod update;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -140,6 +141,8 @@ pub struct Swim {
     announcement: Option<Announcement>,
     round_trips: Vec<Duration>,
     members: Members,
+    /// What the host names of unreachable members resolve to now.
+    resolved: BTreeMap<NodeId, IpAddr>,
     suspicions: Suspicions,
     broadcasts: Broadcasts,
     probes: Probes,
@@ -168,13 +171,16 @@ impl Swim {
     /// simulation: nonces and the salt of its datagrams come from it.
     pub fn new(now: Instant, mut config: Config, mut rng: fastrand::Rng) -> Self {
         config.metadata.key = config.identity.verifying_key().to_bytes();
-        let statement = Statement {
+        let mut statement = Statement {
             id: config.id,
             // A process starts above whatever its predecessor refuted.
             incarnation: config.epoch.saturating_mul(1 << 16).min(MAX_INCARNATION >> 1),
             state: State::Joining,
             metadata: config.metadata.clone(),
         };
+        if !statement.has_room_to_grow() {
+            statement.metadata.host = None;
+        }
         let salt = rng.u64(..).to_be_bytes();
         let period = config.period;
         let mut phase = |most: Duration| now + most.mul_f64(rng.f64());
@@ -187,6 +193,7 @@ impl Swim {
             announcement: None,
             round_trips: Vec::new(),
             members: Members::default(),
+            resolved: BTreeMap::new(),
             suspicions: Suspicions::default(),
             broadcasts: Broadcasts::default(),
             probes: Probes::default(),

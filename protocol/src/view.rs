@@ -9,6 +9,7 @@ use std::net::IpAddr;
 
 use minicbor::{Decode, Encode};
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
 use crate::level::Level;
 use crate::node_id::NodeId;
@@ -105,6 +106,21 @@ pub struct Metadata {
     #[n(8)]
     #[cbor(default)]
     pub level: Level,
+    /// The host name that `addr` was resolved from. Other members resolve it again when they lose contact.
+    #[n(30)]
+    pub host: Option<String>,
+    /// For a member behind a NAT: the members that relay for it, each by the [`key_tag`] of its key.
+    #[n(31)]
+    #[cbor(default, skip_if = "Vec::is_empty")]
+    pub relays: Vec<u64>,
+}
+
+/// The most relays that a member announces.
+pub const MAX_RELAYS: usize = 3;
+
+/// A short name for an identity key. Unlike a node id, it does not pass to a node that takes the id over.
+pub fn key_tag(key: &[u8; 32]) -> u64 {
+    u64::from_be_bytes(*Sha256::digest(key).first_chunk().expect("a digest has 32 bytes"))
 }
 
 /// A member as this node sees it.
@@ -167,6 +183,13 @@ impl View {
         self.members.get(id)
     }
 
+    /// The live members that relay for `member`, in its order of preference.
+    pub fn relays_of<'a>(&'a self, member: &'a Member) -> impl Iterator<Item = &'a Member> {
+        let by_tag =
+            |tag: &u64| self.members().find(|m| m.state.is_reachable() && key_tag(&m.metadata.key) == *tag);
+        member.metadata.relays.iter().take(MAX_RELAYS).filter_map(by_tag)
+    }
+
     /// Where chunks belong.
     pub const fn ring(&self) -> &Ring {
         &self.ring
@@ -210,6 +233,8 @@ impl Member {
             capacity: 1 << 30,
             version: String::new(),
             level: crate::level::CURRENT,
+            host: None,
+            relays: Vec::new(),
         };
         Self { id: id.parse().unwrap(), state, incarnation: 1, metadata }
     }

@@ -141,6 +141,23 @@ impl Network {
         format!("{}-{host}", self.tag)
     }
 
+    /// Lets a host accept from other hosts only replies to what it sent, as behind a home router.
+    pub fn firewall(&self, host: usize) -> Result<()> {
+        let rules = format!(
+            "table ip firewall {{\nchain incoming {{\ntype filter hook input priority 0\n\
+             iifname eth0 ip saddr != {} ct state new drop\n}}\n}}\n",
+            self.outside()
+        );
+        run("ip", &["netns", "exec", &self.namespace(host), "nft", "-f", "-"], &rules).map(drop)
+    }
+
+    /// Replaces the address of one of the first 50 hosts, once, and returns the new one.
+    pub fn renumber(&self, host: usize) -> Result<Ipv4Addr> {
+        let (old, new) = (self.address(host), self.address(host + 200));
+        let lines = format!("addr del {old}/24 dev eth0\naddr add {new}/24 dev eth0\n");
+        run("ip", &["-n", &self.namespace(host), "-batch", "-"], &lines).map(|_| new)
+    }
+
     /// `to` no longer hears `from`.
     pub fn cut(&self, from: usize, to: usize, what: Traffic) -> Result<()> {
         self.change(|faults| {

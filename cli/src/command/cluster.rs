@@ -1,7 +1,7 @@
 //! `kepler cluster` for looking, and `version`.
 
 use anyhow::Result;
-use kepler_protocol::api::{Cluster, NodeStatus};
+use kepler_protocol::api::{Cluster, LinkPath, MemberInfo, NodeStatus};
 use serde_json::json;
 
 use crate::client::Client;
@@ -33,14 +33,28 @@ pub async fn status(client: &Client, output: &Output) -> Result<()> {
                 share,
                 size(m.used),
                 m.version.clone(),
+                path(m),
                 round_trip,
                 send,
                 receive,
             ]
         });
-        text.push_str(&table(["NODE", "STATE", "SHARE", "USED", "VERSION", "RTT", "SEND", "RECEIVE"], rows));
+        text.push_str(&table(
+            ["NODE", "STATE", "SHARE", "USED", "VERSION", "PATH", "RTT", "SEND", "RECEIVE"],
+            rows,
+        ));
         text
     })
+}
+
+/// How the node that was asked is connected to a member.
+fn path(member: &MemberInfo) -> String {
+    match member.path {
+        Some(LinkPath::Direct) => "direct",
+        Some(LinkPath::Relayed) => "relayed",
+        None => "-",
+    }
+    .to_owned()
 }
 
 /// How a state is written.

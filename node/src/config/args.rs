@@ -101,6 +101,10 @@ pub struct NetworkArgs {
     /// separated.
     #[arg(long, env = "TRUSTED_PROXIES", hide_env_values = true)]
     pub trusted_proxies: Option<String>,
+
+    /// When other members relay connections to this node: auto (behind a NAT), always (also behind a firewall) or never.
+    #[arg(long, env = "USE_RELAY", hide_env_values = true, default_value = "auto")]
+    pub use_relay: String,
 }
 
 #[derive(Args, Clone, Debug)]

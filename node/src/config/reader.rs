@@ -18,7 +18,7 @@ use super::args::{Arguments, LogArgs, NetworkArgs, NodeArgs, SecurityArgs, Stora
 use super::{
     Anonymous, ApiTokens, Authority, Certificate, ClusterKey, Config, Fault, Faults, Host, LogConfig,
     NetworkConfig, NodeConfig, PublicUrl, SecurityConfig, Seed, Setting, Source, StorageConfig, TimingConfig,
-    TrustedProxies, parse,
+    TrustedProxies, UseRelay, parse,
 };
 use crate::telemetry::LogFormat;
 
@@ -197,6 +197,13 @@ impl Reader {
             });
         let advertise = advertise.or_else(|| (!bind.is_unspecified()).then(|| bind.into()));
         let seeds = seeds.unwrap_or_default();
+        let use_relay = self.read("USE_RELAY", Some(&args.use_relay), |text| match text {
+            "auto" => Ok(UseRelay::Auto),
+            "always" => Ok(UseRelay::Always),
+            "never" => Ok(UseRelay::Never),
+            other => Err(format!("{} is not auto, always or never", parse::quoted(other))),
+        });
+        let use_relay = use_relay.unwrap_or_default();
         let public_urls =
             self.read("PUBLIC_URL", args.public_url.as_deref(), PublicUrl::parse_list).unwrap_or_default();
         let trusted_proxies = self
@@ -213,6 +220,7 @@ impl Reader {
             seeds,
             public_urls,
             trusted_proxies,
+            use_relay,
         }
     }
 

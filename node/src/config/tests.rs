@@ -135,6 +135,7 @@ fn each_variable_refuses_what_it_cannot_be() {
         ("HANDOFF_GRACE_SECS", &["-1"]),
         ("GC_GRACE_SECS", &["1 moon", "1.5s", "11y"]),
         ("FORGET_AFTER_SECS", &["0"]),
+        ("USE_RELAY", &["sometimes"]),
         ("SCRUB_INTERVAL_SECS", &["0"]),
         ("INVENTORY_INTERVAL_SECS", &["0"]),
         ("LOG_FORMAT", &["xml"]),

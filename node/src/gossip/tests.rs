@@ -25,6 +25,8 @@ fn config(name: &str, key: u8, seeds: Vec<SocketAddr>) -> Config {
                 capacity: 1 << 30,
                 version: "test".into(),
                 level: kepler_protocol::level::CURRENT,
+                host: None,
+                relays: Vec::new(),
             },
             keys: KeyRing::open_to_all(),
             epoch: 1,

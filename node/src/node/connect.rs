@@ -1,6 +1,6 @@
 //! The ways of a node to the others: where it looks for them, where they reach it, and swarm and gossip on their ports.
 
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
@@ -11,20 +11,17 @@ use tracing::info;
 
 use super::inbound::PeerStore;
 use super::{Disk, random_u64, secrets};
-use crate::config::{Config, NetworkConfig};
-use crate::gossip;
+use crate::config::{Config, Host, NetworkConfig};
 use crate::replication::healer;
 use crate::replication::{Handles, RosterStatus};
 use crate::swarm::{self, Inbound};
 use crate::tasks::Tasks;
 use crate::telemetry::Metrics;
 use crate::throttle::Throttle;
+use crate::{gossip, interfaces};
 
 /// Events kept for a follower that is slow.
 const EVENTS: usize = 1024;
-
-/// Addresses that no machine has (RFC 5737, RFC 3849): the way to them is the way to anywhere.
-const ANYWHERE: [&str; 2] = ["192.0.2.1:9", "[2001:db8::1]:9"];
 
 /// A node that others can reach, and what they have to say.
 pub(super) struct Connected {
@@ -69,6 +66,7 @@ pub(super) fn connect(
         cluster_keys,
         listen: SocketAddr::new(network.bind, network.transfer_port),
         limits: swarm::Limits { throttle, ..swarm::Limits::default() },
+        use_relay: network.use_relay,
     };
     let peer_store = PeerStore { store: store.clone(), metrics: metrics.clone(), healer };
     let (swarm, inbound, transfer_addr) = swarm::start(swarm_config, view.clone(), Arc::new(peer_store))
@@ -86,6 +84,11 @@ pub(super) fn connect(
         capacity,
         version: kepler_version::VERSION.to_owned(),
         level: kepler_protocol::level::CURRENT,
+        host: match &network.advertise {
+            Some(Host::Name(name)) => Some(name.clone()),
+            _ => None,
+        },
+        relays: Vec::new(),
     };
     let swim = swim::Config {
         id,
@@ -130,10 +133,7 @@ pub(super) async fn advertised(network: &NetworkConfig, seeds: &[SocketAddr]) ->
     if let Some(host) = &network.advertise {
         return host.resolve().await.context("ADVERTISE_ADDR: resolve the name");
     }
-    let anywhere = ANYWHERE.iter().filter_map(|address| address.parse().ok());
-    let mut ways = seeds.iter().copied().chain(anywhere).filter_map(|to| source(network.bind, to));
-    // Nodes of other machines join as well: loopback is of no use to them.
-    let found = ways.find(|ip| !ip.is_loopback()).with_context(|| {
+    let found = interfaces::outgoing(network.bind, seeds.iter().copied()).with_context(|| {
         format!(
             "ADVERTISE_ADDR: is required with BIND_ADDR={}: this machine has no route from which to \
          derive its address",
@@ -142,16 +142,4 @@ pub(super) async fn advertised(network: &NetworkConfig, seeds: &[SocketAddr]) ->
     })?;
     info!(address = %found, "advertising this address; set ADVERTISE_ADDR to change it");
     Ok(found)
-}
-
-/// The address from which packets to `to` leave, if there is a way and `bind` listens there. Sends none.
-fn source(bind: IpAddr, to: SocketAddr) -> Option<IpAddr> {
-    let any = match to.ip().to_canonical() {
-        IpAddr::V4(_) => IpAddr::from([0; 4]),
-        IpAddr::V6(_) if bind.is_ipv4() => return None,
-        IpAddr::V6(_) => IpAddr::from([0; 16]),
-    };
-    let socket = UdpSocket::bind((any, 0)).ok()?;
-    socket.connect((to.ip().to_canonical(), to.port())).ok()?;
-    socket.local_addr().ok().map(|local| local.ip())
 }

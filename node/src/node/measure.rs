@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use kepler_protocol::api::LinkPath;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::swim;
 use kepler_protocol::wire::Load;
@@ -12,7 +13,7 @@ use crate::replication::Handles;
 use crate::replication::catalog::CatalogHandle;
 use crate::service::Service;
 use crate::swarm;
-use crate::telemetry::CipherLabels;
+use crate::telemetry::{CipherLabels, PathLabels};
 
 /// How long a member has to say what it stores.
 const LOAD_WITHIN: Duration = Duration::from_secs(2);
@@ -90,6 +91,11 @@ pub(super) async fn gauges(handles: Handles, catalog: CatalogHandle) {
             dropped = total;
         }
         links.set(swarm.links());
+        metrics.transfers.relayed.clear();
+        for (peer, path) in swarm.paths().links() {
+            let labels = PathLabels { peer: peer.to_string() };
+            metrics.transfers.relayed.get_or_create(&labels).set(i64::from(path == LinkPath::Relayed));
+        }
         let stats = swarm.stats();
         metrics.transfers.in_flight.set(i64::try_from(stats.in_flight).unwrap_or(i64::MAX));
         if let Some(suite) = stats.cipher_suite {

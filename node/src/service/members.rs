@@ -68,6 +68,9 @@ impl Service {
         health.host = Some(self.own_host());
         health.slow_commit_ms =
             self.store.meters().commit_times.lock().slow().map(|took| took.as_millis() as u64);
+        let view = self.chunks.view();
+        health.relays =
+            view.member(&self.me).into_iter().flat_map(|me| view.relays_of(me)).map(|m| m.id).collect();
         Some(health)
     }
 
@@ -249,6 +252,7 @@ impl Service {
         let view = self.chunks.view();
         let links = self.swarm.links().all();
         let heard = self.heard.lock();
+        let paths = self.swarm.paths().links();
         let now = wall_clock();
         let members = view.members().map(|member| {
             let heard = heard.get(&member.id).copied().unwrap_or_default();
@@ -270,6 +274,9 @@ impl Service {
                 share: view.ring().share(&member.id),
                 last_seen,
                 link: links.get(&member.id).filter(|_| member.state.is_reachable()).map(api::LinkInfo::from),
+                host: member.metadata.host.clone(),
+                path: paths.get(&member.id).copied(),
+                relays: view.relays_of(member).map(|relay| relay.id).collect(),
             }
         });
         let roster = roster_status.roster().map(|roster| api::RosterInfo {

@@ -411,6 +411,8 @@ async fn peers_are_remembered() {
             capacity: 1 << 30,
             version: String::new(),
             level: kepler_protocol::level::CURRENT,
+            host: None,
+            relays: Vec::new(),
         };
         let statement = Statement { id: id.parse().unwrap(), incarnation: 1, state: State::Alive, metadata };
         Record::sign(&key, statement)

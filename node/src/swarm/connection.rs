@@ -1,25 +1,24 @@
 //! Connections as libp2p sees them: who may have one, where members are, and the streams on them.
 //!
-//! Streams are opened on request, on the connection that has the fewest. Those that a peer opens are served in tasks of
-//! their own, so that nothing a request does holds the connection up.
+//! Streams are opened on request. Those that a peer opens are served in tasks of their own, so that nothing a request does
+//! holds the connection up. A member is dialled at its own address and through its relays at the same time.
 //!
-//! Invariants: a connection exists only to a member of the current view that is neither dead nor left,
-//! under the identity key that the view binds to it. Addresses come from the view alone.
+//! Invariant: a connection exists only to a member of the current view that is neither dead nor left,
+//! under the identity key that the view binds to it.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::convert::Infallible;
 use std::future::{Ready, ready};
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use kepler_protocol::api::LinkPath;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::view::View;
 use libp2p::core::transport::PortUse;
 use libp2p::core::upgrade::{InboundUpgrade, ReadyUpgrade, UpgradeInfo};
 use libp2p::core::{Endpoint, Multiaddr};
 use libp2p::identity::PeerId;
-use libp2p::multiaddr::Protocol as Part;
 use libp2p::swarm::behaviour::{ConnectionClosed, ConnectionEstablished, DialFailure};
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::swarm::handler::{
@@ -29,106 +28,101 @@ use libp2p::swarm::{
     CloseConnection, ConnectionDenied, ConnectionHandler, ConnectionHandlerEvent, ConnectionId, FromSwarm,
     NetworkBehaviour, NotifyHandler, Stream, StreamUpgradeError, SubstreamProtocol, ToSwarm,
 };
+use tokio::time::Instant;
 use tracing::debug;
 
+use super::addresses::{circuit, multiaddr, peer_id, transfer_addr};
 use super::limits::{CONNECT, Server};
+use super::link::Link;
 use super::{Lane, Open, OpenError, OpenHere, Peer, Protocol, Service, calls, line, transfer};
 
 /// A connection with fewer streams than this is not worth a second one beside it.
 const BUSY_STREAMS: usize = 2;
 
-/// The libp2p peer id of an Ed25519 key: an identity multihash of its protobuf form.
-fn peer_id(key: &[u8; 32]) -> PeerId {
-    let mut bytes = vec![0x00, 0x24, 0x08, 0x01, 0x12, 0x20];
-    bytes.extend_from_slice(key);
-    PeerId::from_bytes(&bytes).expect("36 bytes behind an identity header are a peer id")
-}
-
-/// `/ip4/…/tcp/…` of a socket address.
-pub(super) fn multiaddr(addr: SocketAddr) -> Multiaddr {
-    Multiaddr::from(addr.ip()).with(Part::Tcp(addr.port()))
-}
-
-struct Connected {
-    id: ConnectionId,
-    /// Cloned into each stream: the number of clones is the number of streams.
-    load: Arc<()>,
-}
-
-impl Connected {
-    fn streams(&self) -> usize {
-        Arc::strong_count(&self.load) - 1
-    }
-}
-
-#[derive(Default)]
-struct Link {
-    connections: Vec<Connected>,
-    dialing: Option<ConnectionId>,
-    waiting: VecDeque<Open>,
+/// Where a member is dialled.
+#[derive(Clone, PartialEq, Eq)]
+struct Target {
+    peer: Peer,
+    direct: Multiaddr,
+    circuits: Vec<Multiaddr>,
 }
 
 /// The behaviour.
 pub(super) struct Members {
     node: NodeId,
     server: Arc<Server>,
-    /// As whom, and where, a member is reached.
-    by_node: BTreeMap<NodeId, (PeerId, SocketAddr)>,
-    by_peer: HashMap<PeerId, Peer>,
+    by_node: BTreeMap<NodeId, PeerId>,
+    by_peer: HashMap<PeerId, Target>,
     links: HashMap<PeerId, Link>,
     events: VecDeque<ToSwarm<Infallible, OpenHere>>,
 }
 
 impl Members {
-    pub(super) fn new(node: NodeId, server: Arc<Server>, view: &View) -> Self {
-        let mut members = Self {
+    pub(super) fn new(node: NodeId, server: Arc<Server>) -> Self {
+        Self {
             node,
             server,
             by_node: BTreeMap::new(),
             by_peer: HashMap::new(),
             links: HashMap::new(),
             events: VecDeque::new(),
-        };
-        members.set_view(view);
-        members
+        }
     }
 
-    /// Follows a new view: connections to whoever is no longer reachable in it are closed.
+    /// Follows a new view: connections are closed to members that are gone or have moved.
     pub(super) fn set_view(&mut self, view: &View) {
+        let before = std::mem::take(&mut self.by_peer);
         self.by_node.clear();
-        self.by_peer.clear();
         for member in view.members().filter(|m| m.state.is_reachable() && m.id != self.node) {
-            let metadata = &member.metadata;
-            let id = peer_id(&metadata.key);
-            let peer = Peer { node: member.id, key: metadata.key };
-            let addr = SocketAddr::new(metadata.addr, metadata.transfer_port);
-            self.by_node.insert(member.id, (id, addr));
-            self.by_peer.insert(id, peer);
+            let (id, key) = (peer_id(&member.metadata.key), member.metadata.key);
+            let relays = view.relays_of(member).filter(|relay| relay.id != self.node);
+            let target = Target {
+                peer: Peer { node: member.id, key },
+                direct: multiaddr(transfer_addr(&member.metadata)),
+                circuits: relays
+                    .map(|r| circuit(peer_id(&r.metadata.key), transfer_addr(&r.metadata)))
+                    .collect(),
+            };
+            self.by_node.insert(member.id, id);
+            self.by_peer.insert(id, target);
         }
-        let gone: Vec<PeerId> =
-            self.links.keys().filter(|id| !self.by_peer.contains_key(id)).copied().collect();
-        for peer_id in gone {
-            self.fail_waiting(&peer_id, &OpenError::NotAMember);
-            debug!(peer = %peer_id, "closing connections: no longer a member");
-            self.events.push_back(ToSwarm::CloseConnection { peer_id, connection: CloseConnection::All });
+        for (peer_id, old) in before {
+            let new = self.by_peer.get(&peer_id);
+            let Some(link) = self.links.get_mut(&peer_id).filter(|_| new != Some(&old)) else { continue };
+            if new.is_none_or(|new| new.direct != old.direct) {
+                debug!(peer = %old.peer.node, "closing connections: the member is gone or has moved");
+                let stale = link.connections.drain(..).map(|connection| connection.id);
+                self.events.extend(closing(peer_id, stale));
+                self.server.counters.paths.set_link(old.peer.node, None);
+            }
+            // A dial to the old addresses is no longer waited for.
+            link.dialing = None;
+            if new.is_none() {
+                self.fail_waiting(&peer_id, &OpenError::NotAMember);
+            } else if !link.waiting.is_empty() {
+                self.dial(peer_id);
+            }
+            self.link_changed(&peer_id);
         }
     }
 
     /// Opens a stream to a member, connecting first if need be. The caller bounds how many wait.
     pub(super) fn open(&mut self, open: Open) {
-        let Some((peer_id, _)) = self.by_node.get(&open.to).copied() else {
+        let Some(peer_id) = self.by_node.get(&open.to).copied() else {
             let _ = open.reply.send(Err(OpenError::NotAMember));
             return;
         };
         let most = self.server.limits.connections_per_peer;
+        // A second dial to a member behind a NAT would only yield another relayed connection.
+        let is_dialable = self.by_peer.get(&peer_id).is_some_and(|target| target.circuits.is_empty());
         let link = self.links.entry(peer_id).or_default();
-        let busy = match link.connections.iter().min_by_key(|c| c.streams()) {
+        let needs_connection = match link.best() {
             Some(connection) => {
                 let here = OpenHere { open, load: connection.load.clone() };
                 let handler = NotifyHandler::One(connection.id);
                 let busy = connection.streams() > BUSY_STREAMS;
                 self.events.push_back(ToSwarm::NotifyHandler { peer_id, handler, event: here });
-                busy && link.connections.len() < most
+                busy && is_dialable && link.connections.len() < most && link.path() == Some(LinkPath::Direct)
             }
             None => {
                 link.waiting.retain(|waiting| !waiting.reply.is_closed());
@@ -136,13 +130,31 @@ impl Members {
                 true
             }
         };
-        if busy && link.dialing.is_none() {
-            // A port of its own: a second connection from the listening port would be the same one.
-            let opts = DialOpts::peer_id(peer_id).condition(PeerCondition::Always);
-            let opts = opts.allocate_new_port().build();
-            link.dialing = Some(opts.connection_id());
-            self.events.push_back(ToSwarm::Dial { opts });
+        if needs_connection {
+            self.dial(peer_id);
         }
+    }
+
+    /// Closes relayed connections that are no longer needed, and tries again for direct ones.
+    pub(super) fn maintain(&mut self, now: Instant) {
+        let mut again = Vec::new();
+        for (peer_id, link) in &mut self.links {
+            self.events.extend(closing(*peer_id, link.expire(now)));
+            again.extend(link.retries_direct(now).then_some(*peer_id));
+        }
+        again.into_iter().for_each(|peer_id| self.dial(peer_id));
+    }
+
+    /// Dials a member, unless that is under way.
+    fn dial(&mut self, peer_id: PeerId) {
+        let link = self.links.get_mut(&peer_id).filter(|link| link.dialing.is_none());
+        let Some((link, target)) = link.zip(self.by_peer.get(&peer_id)) else { return };
+        let addresses = [&target.direct].into_iter().chain(&target.circuits).cloned().collect();
+        // A port of its own: a second connection from the listening port would be the same one.
+        let opts = DialOpts::peer_id(peer_id).condition(PeerCondition::Always);
+        let opts = opts.addresses(addresses).allocate_new_port().build();
+        link.dialing = Some(opts.connection_id());
+        self.events.push_back(ToSwarm::Dial { opts });
     }
 
     fn fail_waiting(&mut self, peer_id: &PeerId, error: &OpenError) {
@@ -155,19 +167,31 @@ impl Members {
 
     fn admit(&self, id: PeerId) -> Result<Handler, ConnectionDenied> {
         match self.by_peer.get(&id) {
-            Some(peer) => Ok(Handler { peer: *peer, server: self.server.clone(), opening: VecDeque::new() }),
+            Some(Target { peer, .. }) => {
+                Ok(Handler { peer: *peer, server: self.server.clone(), opening: VecDeque::new() })
+            }
             None => Err(ConnectionDenied::new(format!("{id} is not a member"))),
         }
     }
 
-    fn forget_if_idle(&mut self, peer_id: &PeerId) {
-        let idle = self.links.get(peer_id).is_some_and(|link| {
-            link.connections.is_empty() && link.dialing.is_none() && link.waiting.is_empty()
-        });
-        if idle {
+    /// Publishes how a member is reached now, and forgets its link if nothing is left of it.
+    fn link_changed(&mut self, peer_id: &PeerId) {
+        let link = self.links.get(peer_id);
+        if let Some(target) = self.by_peer.get(peer_id) {
+            self.server.counters.paths.set_link(target.peer.node, link.and_then(Link::path));
+        }
+        if link.is_some_and(Link::is_idle) {
             self.links.remove(peer_id);
         }
     }
+}
+
+/// Tells the swarm to close these connections.
+fn closing(
+    peer_id: PeerId,
+    ids: impl IntoIterator<Item = ConnectionId>,
+) -> impl Iterator<Item = ToSwarm<Infallible, OpenHere>> {
+    ids.into_iter().map(move |id| ToSwarm::CloseConnection { peer_id, connection: CloseConnection::One(id) })
 }
 
 impl NetworkBehaviour for Members {
@@ -184,19 +208,6 @@ impl NetworkBehaviour for Members {
         self.admit(peer)
     }
 
-    fn handle_pending_outbound_connection(
-        &mut self,
-        _: ConnectionId,
-        peer: Option<PeerId>,
-        _: &[Multiaddr],
-        _: Endpoint,
-    ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
-        // Where it lives by now, and not when the stream was asked for.
-        let known =
-            peer.and_then(|peer| self.by_peer.get(&peer)).and_then(|peer| self.by_node.get(&peer.node));
-        Ok(known.map(|(_, addr)| multiaddr(*addr)).into_iter().collect())
-    }
-
     fn handle_established_outbound_connection(
         &mut self,
         _: ConnectionId,
@@ -210,22 +221,23 @@ impl NetworkBehaviour for Members {
 
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
         match event {
-            FromSwarm::ConnectionEstablished(ConnectionEstablished { peer_id, connection_id, .. }) => {
+            FromSwarm::ConnectionEstablished(ConnectionEstablished {
+                peer_id,
+                connection_id,
+                endpoint,
+                ..
+            }) => {
                 let link = self.links.entry(peer_id).or_default();
                 link.dialing.take_if(|dialing| *dialing == connection_id);
-                let load = Arc::new(());
-                for open in link.waiting.drain(..) {
-                    let event = OpenHere { open, load: load.clone() };
-                    let handler = NotifyHandler::One(connection_id);
-                    self.events.push_back(ToSwarm::NotifyHandler { peer_id, handler, event });
-                }
-                link.connections.push(Connected { id: connection_id, load });
+                self.events.extend(closing(peer_id, link.add(Instant::now(), connection_id, endpoint)));
+                std::mem::take(&mut link.waiting).into_iter().for_each(|open| self.open(open));
+                self.link_changed(&peer_id);
             }
             FromSwarm::ConnectionClosed(ConnectionClosed { peer_id, connection_id, .. }) => {
                 if let Some(link) = self.links.get_mut(&peer_id) {
                     link.connections.retain(|connection| connection.id != connection_id);
                 }
-                self.forget_if_idle(&peer_id);
+                self.link_changed(&peer_id);
             }
             FromSwarm::DialFailure(DialFailure { peer_id: Some(peer_id), connection_id, error }) => {
                 let Some(link) = self.links.get_mut(&peer_id) else { return };
@@ -233,7 +245,7 @@ impl NetworkBehaviour for Members {
                 if was_dialing && link.connections.is_empty() {
                     self.fail_waiting(&peer_id, &OpenError::Dial(error.to_string()));
                 }
-                self.forget_if_idle(&peer_id);
+                self.link_changed(&peer_id);
             }
             _ => {}
         }
@@ -367,27 +379,4 @@ fn serve(server: &Arc<Server>, stream: Stream, protocol: Protocol, peer: Peer) {
             debug!(peer = %peer.node, protocol = protocol.as_ref(), %error, "an exchange was interrupted");
         }
     });
-}
-
-#[cfg(test)]
-mod tests {
-    use libp2p::identity::Keypair;
-
-    use super::*;
-
-    #[test]
-    fn peer_ids_are_those_that_libp2p_derives() {
-        for seed in 0..20u8 {
-            let pair = Keypair::ed25519_from_bytes([seed; 32]).expect("any 32 bytes are a secret key");
-            let key = pair.public().try_into_ed25519().expect("it is an Ed25519 key").to_bytes();
-            assert_eq!(peer_id(&key), pair.public().to_peer_id(), "seed {seed}");
-        }
-    }
-
-    #[test]
-    fn addresses_of_both_families_are_written_as_libp2p_writes_them() {
-        let of = |text: &str| multiaddr(text.parse().expect("an address")).to_string();
-        assert_eq!(of("127.0.0.1:80"), "/ip4/127.0.0.1/tcp/80");
-        assert_eq!(of("[::1]:80"), "/ip6/::1/tcp/80");
-    }
 }

@@ -16,20 +16,24 @@ use libp2p::connection_limits::{self, ConnectionLimits};
 use libp2p::core::transport::ListenerId;
 use libp2p::core::upgrade::Version;
 use libp2p::identity::Keypair;
-use libp2p::swarm::{ConnectionId, NetworkBehaviour, SwarmEvent};
-use libp2p::{Swarm, TransportError, memory_connection_limits, ping};
+use libp2p::swarm::{ConnectionId, FromSwarm, NetworkBehaviour, NewExternalAddrCandidate, SwarmEvent};
+use libp2p::{Swarm, TransportError, dcutr, identify, memory_connection_limits, ping, relay};
 use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
-use super::connection::{Members, multiaddr};
+use super::addresses::{multiaddr, transfer_addr};
+use super::connection::Members;
 use super::handle::Handle;
 use super::limits::{
     CONNECTIONS, Counters, IDLE, INBOUND_QUEUE, Limits, MEMORY_BYTES, PENDING_DIALS, PENDING_INCOMING, Server,
 };
 use super::proof::ClusterKeys;
+use super::relays::{self, Relays};
 use super::tls::Tls;
 use super::{ChunkStore, Inbound, Open, transport};
+use crate::config::UseRelay;
 
 /// Requests for streams that the driver has not taken yet.
 const OPEN_QUEUE: usize = 256;
@@ -39,6 +43,12 @@ const PORT_ATTEMPTS: usize = 16;
 
 /// Pings in a row that must fail before a connection is given up.
 const LOST_PINGS: u32 = 2;
+
+/// How often reservations and relayed links are looked after.
+const MAINTAIN_EVERY: Duration = Duration::from_secs(1);
+
+/// Connections to one peer beyond those for load: relayed ones, punched ones, and one for a reservation.
+const NAT_CONNECTIONS: u32 = 4;
 
 /// How long a stopping swarm lets exchanges under way finish.
 const DRAIN: Duration = Duration::from_secs(5);
@@ -63,6 +73,8 @@ pub struct Config {
     pub listen: SocketAddr,
     /// Bounds and deadlines.
     pub limits: Limits,
+    /// When to ask other members to relay for this node.
+    pub use_relay: UseRelay,
 }
 
 /// Why a swarm did not start.
@@ -81,12 +93,17 @@ pub enum StartError {
     Tls(String),
 }
 
+/// The order matters: a connection that one behaviour denies is not shown to those after it.
 #[derive(NetworkBehaviour)]
 struct Behaviour {
     connections: connection_limits::Behaviour,
     memory: memory_connection_limits::Behaviour,
     members: Members,
     ping: ping::Behaviour,
+    identify: identify::Behaviour,
+    relay: relay::Behaviour,
+    circuits: relay::client::Behaviour,
+    hole_punching: dcutr::Behaviour,
 }
 
 /// Starts a swarm on the current tokio runtime.
@@ -104,13 +121,15 @@ pub fn start(
     mut view: watch::Receiver<Arc<View>>,
     chunks: Arc<dyn ChunkStore>,
 ) -> Result<(Handle, mpsc::Receiver<Inbound>, SocketAddr), StartError> {
-    let Config { node, identity, cluster_keys, listen, limits } = config;
+    let Config { node, identity, cluster_keys, listen, limits, use_relay } = config;
     let tls_error = |e: &dyn std::error::Error| StartError::Tls(e.to_string());
     let identity = Keypair::ed25519_from_bytes(identity).map_err(|e| tls_error(&e))?;
     let keys = ClusterKeys::new(cluster_keys);
     let counters = Arc::new(Counters::default());
     let tls = Tls::new(&identity, keys.clone(), counters.clone()).map_err(|e| tls_error(&*e))?;
-    let transport = transport::build(tls, counters.clone());
+    let me = identity.public().to_peer_id();
+    let (circuit_transport, circuits) = relay::client::new(me);
+    let transport = transport::build(tls, circuit_transport, counters.clone());
 
     let (inbound_sender, inbound) = mpsc::channel(INBOUND_QUEUE);
     let stop = CancellationToken::new();
@@ -122,24 +141,35 @@ pub fn start(
         .with_max_pending_incoming(Some(PENDING_INCOMING))
         .with_max_pending_outgoing(Some(PENDING_DIALS))
         .with_max_established(Some(CONNECTIONS))
-        .with_max_established_per_peer(Some(per_peer.max(2)));
+        .with_max_established_per_peer(Some(per_peer.saturating_add(NAT_CONNECTIONS)));
     let behaviour = Behaviour {
         connections: connection_limits::Behaviour::new(connection_limits),
         memory: memory_connection_limits::Behaviour::with_max_bytes(MEMORY_BYTES),
-        members: Members::new(node, server.clone(), &view.borrow_and_update()),
+        members: Members::new(node, server.clone()),
         ping: ping::Behaviour::new(
             ping::Config::new().with_interval(limits.stall / 2).with_timeout(limits.stall),
         ),
+        // Only to learn this node's public address: members' addresses come from the view.
+        identify: identify::Behaviour::new(
+            identify::Config::new("/kepler/1".into(), identity.public())
+                .with_cache_size(0)
+                .with_hide_listen_addrs(true),
+        ),
+        relay: relay::Behaviour::new(me, relays::server_config()),
+        circuits,
+        hole_punching: dcutr::Behaviour::new(me),
     };
     let swarm_config = libp2p::swarm::Config::with_tokio_executor()
         .with_idle_connection_timeout(IDLE)
         .with_substream_upgrade_protocol_override(Version::V1Lazy);
-    let mut swarm = Swarm::new(transport, behaviour, identity.public().to_peer_id(), swarm_config);
+    let mut swarm = Swarm::new(transport, behaviour, me, swarm_config);
     let (listeners, addr) =
         listen_on(&mut swarm, listen).map_err(|source| StartError::Listen { addr: listen, source })?;
 
     let (commands, command_receiver) = mpsc::channel(OPEN_QUEUE);
+    view.mark_changed();
     let driver = Driver {
+        node,
         swarm,
         listeners,
         server,
@@ -147,10 +177,12 @@ pub fn start(
         view,
         keys: keys.clone(),
         lost_pings: HashMap::new(),
+        relays: Relays::new(use_relay),
+        announced: None,
     };
     let driver = tokio::spawn(driver.run());
     let handle = Handle::new(node, commands, limits, counters, keys, stop, driver);
-    info!(%node, %addr, peer = %identity.public().to_peer_id(), "listening for other nodes");
+    info!(%node, %addr, peer = %me, "listening for other nodes");
     Ok((handle, inbound, addr))
 }
 
@@ -179,6 +211,7 @@ fn listen_on(swarm: &mut Swarm<Behaviour>, wanted: SocketAddr) -> io::Result<(Ve
 }
 
 struct Driver {
+    node: NodeId,
     swarm: Swarm<Behaviour>,
     listeners: Vec<ListenerId>,
     server: Arc<Server>,
@@ -186,11 +219,16 @@ struct Driver {
     view: watch::Receiver<Arc<View>>,
     keys: ClusterKeys,
     lost_pings: HashMap<ConnectionId, u32>,
+    relays: Relays,
+    /// The transfer address that this node announces.
+    announced: Option<SocketAddr>,
 }
 
 impl Driver {
     async fn run(mut self) {
         let stop = self.server.stop.clone();
+        let mut maintenance = tokio::time::interval(MAINTAIN_EVERY);
+        maintenance.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             // A view that was published before a request or a connection came is applied before it.
             tokio::select! {
@@ -198,8 +236,9 @@ impl Driver {
                 () = stop.cancelled() => break,
                 Ok(()) = self.view.changed() => {
                     let view = self.view.borrow_and_update().clone();
-                    self.swarm.behaviour_mut().members.set_view(&view);
+                    self.set_view(&view);
                 }
+                _ = maintenance.tick() => self.maintain(),
                 () = self.keys.revoked() => {
                     info!("a cluster key was revoked: reconnecting to all peers");
                     self.disconnect_all();
@@ -219,6 +258,34 @@ impl Driver {
             }
         }
         self.wind_down().await;
+    }
+
+    fn set_view(&mut self, view: &View) {
+        self.swarm.behaviour_mut().members.set_view(view);
+        self.relays.set_view(self.node, view);
+        let own = view.member(&self.node).map(|me| transfer_addr(&me.metadata));
+        let Some(addr) = own.filter(|addr| self.announced != Some(*addr)) else { return };
+        if let Some(old) = self.announced.replace(addr) {
+            // Connections from the old address would hang until they time out.
+            self.swarm.remove_external_address(&multiaddr(old));
+            self.relays.reset();
+            self.disconnect_all();
+        }
+        // The relay serves once it has an address to give to its clients.
+        self.swarm.add_external_address(multiaddr(addr));
+        // The swarm does not pass an external address on as a candidate, but behind a firewall it is the one to punch.
+        let candidate = NewExternalAddrCandidate { addr: &multiaddr(addr) };
+        self.swarm
+            .behaviour_mut()
+            .hole_punching
+            .on_swarm_event(FromSwarm::NewExternalAddrCandidate(candidate));
+    }
+
+    fn maintain(&mut self) {
+        let now = Instant::now();
+        self.swarm.behaviour_mut().members.maintain(now);
+        self.relays.maintain(now, &mut self.swarm);
+        self.server.counters.paths.set_relays(self.relays.reserved());
     }
 
     /// Takes nothing new, lets what runs finish, and closes connections, each for a bounded time.
@@ -264,8 +331,9 @@ impl Driver {
 
     fn on_event(&mut self, event: SwarmEvent<BehaviourEvent>) {
         match event {
-            SwarmEvent::ConnectionEstablished { peer_id, endpoint, .. } => {
+            SwarmEvent::ConnectionEstablished { peer_id, connection_id, endpoint, .. } => {
                 debug!(peer = %peer_id, addr = %endpoint.get_remote_address(), "connected");
+                self.relays.connected(Instant::now(), connection_id, &mut self.swarm);
             }
             SwarmEvent::ConnectionClosed { peer_id, connection_id, cause, .. } => {
                 self.lost_pings.remove(&connection_id);
@@ -276,18 +344,32 @@ impl Driver {
                 let error = format!("{:#}", anyhow::Error::new(error));
                 debug!(addr = %send_back_addr, error, "an incoming connection was refused");
             }
-            SwarmEvent::OutgoingConnectionError { peer_id, error, .. } => {
+            SwarmEvent::OutgoingConnectionError { peer_id, connection_id, error } => {
+                self.relays.dial_failed(Instant::now(), connection_id);
                 let peer = peer_id.map(|p| p.to_string()).unwrap_or_default();
                 let error = format!("{:#}", anyhow::Error::new(error));
                 debug!(peer, error, "could not reach a node");
             }
             SwarmEvent::ListenerError { error, .. } => warn!(%error, "accepting a connection failed"),
+            SwarmEvent::NewListenAddr { listener_id, .. } => {
+                self.relays.listening(listener_id);
+                self.server.counters.paths.set_relays(self.relays.reserved());
+            }
+            SwarmEvent::ListenerClosed { listener_id, .. } if !self.listeners.contains(&listener_id) => {
+                self.relays.listener_closed(Instant::now(), listener_id);
+            }
             SwarmEvent::ListenerClosed { reason: Err(error), .. } => {
                 warn!(%error, "no longer listening for other nodes");
                 // Nobody could reach this node any more: it ends as a whole.
                 self.server.stop.cancel();
             }
             SwarmEvent::Behaviour(BehaviourEvent::Ping(event)) => self.on_ping(&event),
+            SwarmEvent::Behaviour(BehaviourEvent::Identify(identify::Event::Received { info, .. })) => {
+                self.relays.observed(&info.observed_addr);
+            }
+            SwarmEvent::Behaviour(BehaviourEvent::HolePunching(dcutr::Event { remote_peer_id, result })) => {
+                debug!(peer = %remote_peer_id, ?result, "hole punching ended");
+            }
             _ => {}
         }
         let connections = self.swarm.network_info().connection_counters().num_established();

@@ -292,6 +292,11 @@ impl Handle {
         self.inner.commands.closed().await;
     }
 
+    /// Which members are reached through relays, and which relay for this node.
+    pub fn paths(&self) -> &super::paths::Paths {
+        &self.inner.counters.paths
+    }
+
     /// What the swarm has done and does.
     pub fn stats(&self) -> Stats {
         self.inner.counters.read()

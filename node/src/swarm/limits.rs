@@ -329,6 +329,7 @@ pub(super) struct Counters {
     pub chunk_bytes_out: AtomicU64,
     pub cipher_suite: AtomicU16,
     pub connections: AtomicU32,
+    pub paths: super::paths::Paths,
     /// Cloned for each request of this node while it is under way: the clones are counted.
     pub in_flight: Arc<()>,
     /// The same for requests of peers.

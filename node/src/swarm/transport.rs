@@ -19,7 +19,7 @@ use libp2p::core::muxing::{StreamMuxer, StreamMuxerBox, StreamMuxerEvent};
 use libp2p::core::transport::Boxed;
 use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo, Version};
 use libp2p::identity::PeerId;
-use libp2p::{Transport, tcp};
+use libp2p::{Transport, relay, tcp};
 use yamux::{Connection, ConnectionError, Mode};
 
 use super::backlog::{self, Gate};
@@ -32,13 +32,18 @@ const READ_BUFFER_BYTES: usize = 256 << 10;
 /// Streams that wait for the swarm to take them. Yamux peers stop at 256 unacknowledged ones.
 const MAX_WAITING: usize = 256;
 
-/// TCP, counted, buffered, encrypted, multiplexed; all within [`HANDSHAKE`].
-pub(super) fn build(tls: Tls, counters: Arc<Counters>) -> Boxed<(PeerId, StreamMuxerBox)> {
+/// TCP (counted and buffered) or a relay circuit; then encrypted and multiplexed, all within [`HANDSHAKE`].
+pub(super) fn build(
+    tls: Tls,
+    circuits: relay::client::Transport,
+    counters: Arc<Counters>,
+) -> Boxed<(PeerId, StreamMuxerBox)> {
     tcp::tokio::Transport::new(tcp::Config::default().nodelay(true))
         .map(move |socket, _| {
             backlog::limit(&socket.0);
             BufReader::with_capacity(READ_BUFFER_BYTES, Counted { socket, counters: counters.clone() })
         })
+        .or_transport(circuits)
         .upgrade(Version::V1)
         .authenticate(tls)
         .multiplex(Yamux)

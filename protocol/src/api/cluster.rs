@@ -58,6 +58,25 @@ pub struct MemberInfo {
     /// The link from the answering node to it; absent for that node itself and for members that are gone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub link: Option<super::LinkInfo>,
+    /// The host name that it announces, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
+    /// How the answering node is connected to it; absent without a connection.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub path: Option<LinkPath>,
+    /// The members that relay for it; absent unless it is behind a NAT.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub relays: Vec<NodeId>,
+}
+
+/// How two members are connected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum LinkPath {
+    /// By a TCP connection between the two.
+    Direct,
+    /// Through a third member.
+    Relayed,
 }
 
 /// Which ring the answering node sees.
@@ -325,6 +344,11 @@ pub struct NodeHealth {
     #[n(30)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slow_commit_ms: Option<u64>,
+    /// The members that relay for it. Sent between nodes only.
+    #[n(40)]
+    #[cbor(default, skip_if = "Vec::is_empty")]
+    #[serde(skip)]
+    pub relays: Vec<NodeId>,
 }
 
 impl NodeHealth {
@@ -359,6 +383,7 @@ impl NodeHealth {
             comparing_secs: None,
             room_left: None,
             slow_commit_ms: None,
+            relays: Vec::new(),
         }
     }
 }

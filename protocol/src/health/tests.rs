@@ -103,10 +103,25 @@ fn a_slow_disk_is_named() {
 }
 
 #[test]
+fn a_relay_that_the_majority_depends_on_is_named() {
+    let behind_nat = |members, from: usize, relays: &'static [&str]| {
+        health(members, &[], move |n, node| {
+            node.relays = relays.iter().filter(|_| n >= from).map(|relay| id(relay)).collect();
+        })
+    };
+    let warned = behind_nat(3, 1, &["n0"]);
+    assert_eq!(warned.status, HealthStatus::Ok);
+    assert!(reasons(&warned).starts_with("n0 is the only relay for n1, n2:"), "{warned:?}");
+    assert_eq!(reasons(&behind_nat(3, 2, &["n0", "n1"])), "", "two relays");
+    assert_eq!(reasons(&behind_nat(5, 4, &["n0"])), "", "three of five do without it");
+}
+
+#[test]
 fn one_dead_of_three_degrades_and_is_named() {
     let health = health(3, &[1], |_, _| ());
-    assert_eq!((health.status, reasons(&health).as_str()), (HealthStatus::Degraded, "n1 is dead"));
-    assert_eq!(health.about, [Some(id("n1"))]);
+    assert_eq!((health.status, health.reasons[0].as_str()), (HealthStatus::Degraded, "n1 is dead"));
+    assert!(health.reasons[1].ends_with("kepler cluster forget n1"), "{health:?}");
+    assert_eq!(health.about, [Some(id("n1")); 2]);
 }
 
 #[test]

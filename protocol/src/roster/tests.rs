@@ -1,6 +1,7 @@
 //! Councils from one to seven, in a small world of their own.
 #![allow(clippy::unwrap_used)]
 
+mod away;
 mod duel;
 mod lost;
 mod model;
@@ -367,12 +368,12 @@ fn a_node_with_another_replication_factor_is_told_why_it_is_not_admitted() {
 #[test]
 fn a_node_with_an_older_program_is_told_so_and_admitted_once_it_has_a_newer_one() {
     let mut world = World::of(8, 2);
-    world.nodes[1].level = level::CURRENT - 1;
+    world.nodes[1].level = level::REQUIRED - 1;
     world.start_all();
     world.run(Duration::from_secs(5));
     assert_eq!(world.council(0).roster().unwrap().members.len(), 1);
     assert!(world.refusals.iter().any(|(i, why)| *i == 1 && why.contains("older")));
-    world.nodes[1].level = level::CURRENT;
+    world.nodes[1].level = level::REQUIRED;
     world.run_until("it is admitted", MINUTE, |w| w.settled(&all(2)));
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::health::MAX_HEALTH;
 use super::member::{Session, Slot};
 use super::outbound::Extras;
+use super::route::Route;
 use super::session::{CHALLENGE_LIFE, Purpose, Received};
 use super::{Event, Swim};
 use crate::node_id::NodeId;
@@ -30,6 +31,8 @@ const REFUSAL_REST: Duration = Duration::from_secs(10);
 pub struct Counters {
     /// Accepted.
     pub accepted: u64,
+    /// Passed on to another member.
+    pub forwarded: u64,
     /// Did not open.
     pub unopened: u64,
     /// For somebody else, or our own come back.
@@ -64,7 +67,7 @@ impl Swim {
             return;
         };
         let me = self.config.id;
-        if header.sender == me || header.receiver.is_some_and(|r| r != me) {
+        if header.sender == me {
             self.counters.misaddressed += 1;
             return;
         }
@@ -72,7 +75,11 @@ impl Swim {
             self.counters.malformed += 1;
             return;
         };
-        if header.receiver.is_none() && !matches!(packet.message, Message::Ping { .. }) {
+        let addressed = match header.receiver {
+            Some(receiver) => receiver == me || packet.via == Some(me),
+            None => matches!(packet.message, Message::Ping { .. }),
+        };
+        if !addressed {
             self.counters.misaddressed += 1;
             return;
         }
@@ -81,11 +88,13 @@ impl Swim {
             let roster = packet.announcement.map_or(0, |said| Phase::from_wire(said.roster).number);
             return self.push_event(Event::ForeignCluster { node: header.sender, from, cluster, roster });
         }
-        let received = Received { from, header, packet, updates };
-        match self.standing(now, &header) {
-            Standing::Member(slot) => self.handle_packet(now, slot, received),
-            Standing::Replayed => self.counters.replayed += 1,
-            Standing::Stranger => self.handle_stranger(now, received),
+        let received = Received { from: Route { addr: from, via: packet.via }, header, packet, updates };
+        match (self.standing(now, &header), header.receiver.filter(|receiver| *receiver != me)) {
+            (Standing::Replayed, _) => self.counters.replayed += 1,
+            (Standing::Member(slot), None) => self.handle_packet(now, slot, received),
+            (Standing::Stranger, None) => self.handle_stranger(now, received),
+            (Standing::Member(_), Some(receiver)) => self.forward(&receiver, datagram),
+            (Standing::Stranger, Some(_)) => self.counters.misaddressed += 1,
         }
     }
 
@@ -149,6 +158,8 @@ impl Swim {
             announced: 0,
             announcement: None,
             missed: false,
+            source: None,
+            direct: false,
         };
         self.transition(slot, |m| {
             // An announcement of an earlier process is no news of this one.
@@ -161,7 +172,7 @@ impl Swim {
         }
         self.counters.accepted += 1;
         self.note_packet(slot, &header, &packet);
-        self.note_latest(slot, &header, &packet);
+        self.note_latest(slot, from, &header, &packet);
         self.handle_answer(now, nonce, purpose, slot);
         self.answer_challenge(from, sender, packet.challenge, packet.unknown);
         if was_dead || !self.synced {
@@ -206,13 +217,14 @@ impl Swim {
         }
     }
 
-    /// Notes whether the sender of a packet has said something that did not come here.
-    fn note_latest(&mut self, slot: Slot, header: &Header, packet: &Packet) {
+    /// Notes where a member's latest packet came from, and whether this node has missed a statement of that member.
+    fn note_latest(&mut self, slot: Slot, from: Route, header: &Header, packet: &Packet) {
         let Some(member) = self.members.session_mut(slot) else { return };
         let known = member.statement().incarnation as u16;
         // An older packet that came late says nothing.
         if let Some(session) = member.session.as_mut().filter(|s| s.announced == header.counter) {
             session.missed = known != packet.latest;
+            self.note_source(slot, from);
         }
     }
 
@@ -240,7 +252,7 @@ impl Swim {
             }
             return;
         }
-        self.note_latest(slot, &header, &packet);
+        self.note_latest(slot, from, &header, &packet);
         match packet.message {
             Message::Ping { nonce } => {
                 let news = Extras { help: packet.newcomer, ..Extras::NEWS };
@@ -257,9 +269,9 @@ impl Swim {
                 }
             }
             Message::PingReq { nonce, target } => {
-                if let Some(addr) = self.members.find(&target).map(|(_, m)| m.addr()) {
+                if let Some((target, _)) = self.members.find(&target) {
                     let purpose = Purpose::Relay { origin: sender, nonce };
-                    self.ping(now, addr, Some(target), purpose, now + self.config.period * 8);
+                    self.ping_member(now, target, purpose, now + self.config.period * 8);
                 }
                 // At once: it says that the helper is there.
                 self.send_to_member(slot, Message::Nack { nonce });
@@ -277,7 +289,7 @@ impl Swim {
     }
 
     /// Proves that this node is there now, if it was asked to.
-    fn answer_challenge(&mut self, from: SocketAddr, sender: NodeId, nonce: Option<u64>, introduce: bool) {
+    fn answer_challenge(&mut self, from: Route, sender: NodeId, nonce: Option<u64>, introduce: bool) {
         if let Some(nonce) = nonce {
             let extras = Extras { introduce, ..Extras::default() };
             self.send(from, Some(sender), Message::Ack { nonce }, extras);
@@ -313,11 +325,11 @@ impl Swim {
     }
 
     /// A member that we asked says that this node's id belongs to somebody else.
-    fn handle_refusal(&mut self, now: Instant, from: SocketAddr, sender: NodeId, nonce: u64) {
+    fn handle_refusal(&mut self, now: Instant, from: Route, sender: NodeId, nonce: u64) {
         let asked = self.nonces.answer(now, nonce, &sender).is_some();
         if asked && self.refused_at.is_none_or(|at| now.since(at) >= REFUSAL_REST) {
             self.refused_at = Some(now);
-            self.push_event(Event::IdInUse { by: from });
+            self.push_event(Event::IdInUse { by: from.addr });
         }
     }
 }

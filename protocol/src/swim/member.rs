@@ -38,6 +38,10 @@ pub(super) struct Session {
     pub announcement: Option<Announcement>,
     /// It has said something of itself since that did not come here.
     pub missed: bool,
+    /// The source address of its latest datagram that was not forwarded.
+    pub source: Option<SocketAddr>,
+    /// No probe has timed out since that datagram.
+    pub direct: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -70,7 +74,27 @@ impl Member {
         self.record.key_tag()
     }
 
+    /// Where its datagrams come from, or else where it says it is.
     pub fn addr(&self) -> SocketAddr {
+        self.session.as_ref().and_then(|session| session.source).unwrap_or_else(|| self.announced_addr())
+    }
+
+    /// Whether [`Member::addr`] is known to work.
+    pub fn is_direct(&self) -> bool {
+        self.session.as_ref().is_some_and(|session| session.direct)
+    }
+
+    /// Takes a newer statement under the same key. If the member has moved, its last source address is void.
+    pub fn update(&mut self, record: Arc<Record>) {
+        let before = self.announced_addr();
+        self.record = record;
+        let now = self.announced_addr();
+        if let Some(session) = self.session.as_mut().filter(|s| now != before && s.source != Some(now)) {
+            (session.source, session.direct) = (None, false);
+        }
+    }
+
+    pub fn announced_addr(&self) -> SocketAddr {
         let metadata = &self.statement().metadata;
         SocketAddr::new(metadata.addr, metadata.gossip_port)
     }

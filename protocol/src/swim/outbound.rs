@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use super::broadcast::Subject;
 use super::config::FANOUT;
 use super::member::{Member, Slot};
+use super::route::Route;
 use super::session::Purpose;
 use super::{Event, Swim, Transmit};
 use crate::node_id::NodeId;
@@ -36,35 +37,46 @@ impl Extras {
 }
 
 impl Swim {
-    /// Sends to a member at its own address.
+    /// Sends to a member by its best route.
     pub(super) fn send_to_member(&mut self, slot: Slot, message: Message) {
         let Some(member) = self.members.get(slot) else { return };
-        let (addr, id) = (member.addr(), member.id());
-        self.send(addr, Some(id), message, Extras::NEWS);
+        self.send(self.route(member), Some(member.id()), message, Extras::NEWS);
     }
 
-    /// Asks who is at `addr` whether it is there; returns the nonce that its answer will bring.
-    pub(super) fn ping(
+    /// Pings a member on each of its routes; returns the nonce that its answer will bring.
+    pub(super) fn ping_member(
         &mut self,
         now: Instant,
-        addr: SocketAddr,
-        receiver: Option<NodeId>,
+        slot: Slot,
         purpose: Purpose,
         until: Instant,
-    ) -> u64 {
-        let nonce = self.nonces.ask(&mut self.rng, now, receiver, purpose, until);
-        self.send(addr, receiver, Message::Ping { nonce }, Extras::NEWS);
-        nonce
+    ) -> Option<u64> {
+        let member = self.members.get(slot)?;
+        let (id, routes) = (member.id(), self.routes(member));
+        let nonce = self.nonces.ask(&mut self.rng, now, Some(id), purpose, until);
+        // Broadcasts are sent a bounded number of times, so routes that probably lead nowhere get none.
+        let best = self.route(member);
+        for route in routes {
+            let extras = if route == best { Extras::NEWS } else { Extras::default() };
+            self.send(route, Some(id), Message::Ping { nonce }, extras);
+        }
+        Some(nonce)
     }
 
-    /// Refuses an id that is taken. Whoever asked for it is told nothing else.
-    pub(super) fn send_refusal(&mut self, addr: SocketAddr, id: NodeId, nonce: u64) {
-        let packet = self.packet(Message::Refused { nonce });
+    /// Pings a seed, whose node id is not known.
+    fn ping_seed(&mut self, now: Instant, addr: SocketAddr, until: Instant) {
+        let nonce = self.nonces.ask(&mut self.rng, now, None, Purpose::Contact, until);
+        self.send(Route::direct(addr), None, Message::Ping { nonce }, Extras::NEWS);
+    }
+
+    /// Refuses an id that is taken. The node that asked for it is told nothing else.
+    pub(super) fn send_refusal(&mut self, route: Route, id: NodeId, nonce: u64) {
+        let packet = self.packet(route, Message::Refused { nonce });
         let datagram = self.sealer.seal(Some(&id), &packet.to_bytes());
-        self.enqueue(true, Transmit { to: addr, datagram });
+        self.enqueue(true, Transmit { to: route.addr, datagram });
     }
 
-    fn packet(&self, message: Message) -> Packet {
+    fn packet(&self, route: Route, message: Message) -> Packet {
         Packet {
             message,
             cluster: self.constants.map(|c| c.cluster),
@@ -75,13 +87,14 @@ impl Swim {
             unknown: false,
             // Its lowest bits.
             latest: self.me.statement().incarnation as u16,
+            via: route.via,
         }
     }
 
     /// Sends a message, what its receiver has to know, and what else fits.
     pub(super) fn send(
         &mut self,
-        addr: SocketAddr,
+        route: Route,
         receiver: Option<NodeId>,
         message: Message,
         Extras { news, introduce, help, challenge }: Extras,
@@ -93,7 +106,7 @@ impl Swim {
         let gone = member.filter(|(_, m)| !m.state().is_reachable());
         let unknown = member.is_none() || gone.is_some();
         let missed = member.and_then(|(_, m)| m.session.as_ref()).is_some_and(|session| session.missed);
-        let packet = Packet { challenge, unknown: unknown || missed, ..self.packet(message) };
+        let packet = Packet { challenge, unknown: unknown || missed, ..self.packet(route, message) };
         let mut out = packet.to_bytes();
         // What the receiver is accused of comes first: nobody else can answer it.
         if let Some(accusation) = member.and_then(|(slot, m)| self.accusation(slot, m)) {
@@ -101,7 +114,7 @@ impl Swim {
         }
         let mut except = member.map(|(slot, _)| Subject::Member(slot));
         if unknown || introduce {
-            Update::of(&self.me).encode_to(&mut out);
+            append_if_it_fits(&mut out, room, &self.me);
             except = Some(Subject::Me);
         }
         // Such a node needs a greater incarnation than the one before it, so it is sent what that one said last.
@@ -121,10 +134,10 @@ impl Swim {
         }
         let datagram = self.sealer.seal(receiver.as_ref(), &out);
         let urgent = !(news && matches!(message, Message::Gossip));
-        self.enqueue(urgent, Transmit { to: addr, datagram });
+        self.enqueue(urgent, Transmit { to: route.addr, datagram });
     }
 
-    fn enqueue(&mut self, urgent: bool, transmit: Transmit) {
+    pub(super) fn enqueue(&mut self, urgent: bool, transmit: Transmit) {
         let queue = if urgent { &mut self.urgent } else { &mut self.relaxed };
         if queue.len() >= MAX_QUEUE {
             queue.pop_front();
@@ -180,7 +193,9 @@ impl Swim {
     pub(super) fn contact_absent(&mut self, now: Instant) {
         let alone = self.members.reachable() == 0;
         let is_here = |seed: &SocketAddr| {
-            self.members.iter().any(|(_, m)| m.state().is_reachable() && m.addr() == *seed)
+            self.members
+                .iter()
+                .any(|(_, m)| m.state().is_reachable() && [m.addr(), m.announced_addr()].contains(seed))
         };
         let seeds: Vec<SocketAddr> =
             self.config.seeds.iter().filter(|seed| !is_here(seed)).copied().collect();
@@ -197,14 +212,12 @@ impl Swim {
             .collect();
         let until = now + self.config.period * 8;
         for slot in chosen {
-            if let Some((addr, id)) = self.members.get(slot).map(|m| (m.addr(), m.id())) {
-                self.ping(now, addr, Some(id), Purpose::Contact, until);
-            }
+            self.ping_member(now, slot, Purpose::Contact, until);
         }
         if !seeds.is_empty() {
             let first = self.rng.usize(..seeds.len());
             for seed in seeds.iter().cycle().skip(first).take(most_seeds.min(seeds.len())) {
-                self.ping(now, *seed, None, Purpose::Contact, until);
+                self.ping_seed(now, *seed, until);
             }
         }
         if !alone && !self.synced {

@@ -1,10 +1,12 @@
 //! What this node says of itself, and what it answers to those who say otherwise.
 
+use std::net::IpAddr;
+
 use super::broadcast::Subject;
 use super::config::MAX_JUMP;
 use super::outbound::Extras;
 use super::{Event, Swim};
-use crate::view::{Metadata, State};
+use crate::view::{MAX_RELAYS, Metadata, State};
 use crate::wire::gossip::{Claim, MAX_INCARNATION, Message, Record, Statement, Update};
 
 /// Members that hear of a refutation at once.
@@ -26,6 +28,17 @@ impl Swim {
     pub fn set_metadata(&mut self, metadata: Metadata) {
         let key = self.me.statement().metadata.key;
         self.speak(|own| own.metadata = Metadata { key, ..metadata });
+    }
+
+    /// Announces another address.
+    pub fn set_addr(&mut self, addr: IpAddr) {
+        self.speak(|own| own.metadata.addr = addr);
+    }
+
+    /// Announces the members that relay for this node, by the tags of their keys.
+    pub fn set_relays(&mut self, mut relays: Vec<u64>) {
+        relays.truncate(MAX_RELAYS);
+        self.speak(|own| own.metadata.relays = relays);
     }
 
     /// Begins to leave: this node owns nothing from now on and drains what it has.
@@ -60,8 +73,8 @@ impl Swim {
         let chosen = self.choose(FAREWELLS);
         // Twice, as a datagram may be lost.
         for slot in chosen.iter().chain(&chosen) {
-            if let Some((addr, id)) = self.members.get(*slot).map(|m| (m.addr(), m.id())) {
-                self.send(addr, Some(id), Message::Gossip, Extras::INTRODUCTION);
+            if let Some((route, id)) = self.members.get(*slot).map(|m| (self.route(m), m.id())) {
+                self.send(route, Some(id), Message::Gossip, Extras::INTRODUCTION);
             }
         }
         self.stopped = true;

@@ -110,7 +110,7 @@ impl Swim {
     pub(super) fn start_probe(&mut self, now: Instant, slot: Slot) {
         let busy = self.probes.open.len() >= MAX_PROBES || self.probes.open.values().any(|p| p.slot == slot);
         let Some(member) = self.members.get(slot).filter(|_| !busy) else { return };
-        let (addr, id, peer) = (member.addr(), member.id(), member.health);
+        let peer = member.health;
         let stretch = |duration: Duration| self.health.stretch(duration, peer);
         let probe = Probe {
             slot,
@@ -123,8 +123,9 @@ impl Swim {
             extended: false,
         };
         let until = probe.verdict + self.config.period * 4;
-        let nonce = self.ping(now, addr, Some(id), Purpose::Probe, until);
-        self.probes.open.insert(nonce, probe);
+        if let Some(nonce) = self.ping_member(now, slot, Purpose::Probe, until) {
+            self.probes.open.insert(nonce, probe);
+        }
     }
 
     /// Steps every probe whose time has come.
@@ -133,6 +134,7 @@ impl Swim {
             let Some(probe) = self.probes.open.get_mut(&nonce) else { return };
             let slot = probe.slot;
             if probe.direct.take().is_some() {
+                self.doubt_route(slot);
                 self.ask_helpers(nonce, slot);
             } else if !probe.refused && !probe.extended {
                 // The stream has not said anything yet: it gets one period more.

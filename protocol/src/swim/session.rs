@@ -6,9 +6,9 @@
 //! process. So neither a restart of ours nor one of theirs makes old datagrams new again.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 use std::time::Duration;
 
+use super::route::Route;
 use crate::node_id::NodeId;
 use crate::time::Instant;
 use crate::wire::gossip::{Packet, Update};
@@ -93,7 +93,8 @@ impl Nonces {
 /// A datagram that was opened and parsed.
 #[derive(Debug)]
 pub(super) struct Received {
-    pub from: SocketAddr,
+    /// The way it came, which is the way to answer.
+    pub from: Route,
     pub header: Header,
     pub packet: Packet,
     pub updates: Vec<Update>,

@@ -49,6 +49,8 @@ fn config(name: &str, port: u16) -> Config {
             capacity: 1 << 30,
             version: "1".into(),
             level: crate::level::CURRENT,
+            host: None,
+            relays: Vec::new(),
         },
         keys: KeyRing::open_to_all(),
         epoch: 1,
@@ -409,7 +411,7 @@ proptest! {
         let mut sealer = Sealer::new(b.id(), KeyRing::open_to_all(), 1, [5; 8]);
         let plain = crate::wire::gossip::Packet {
             message: crate::wire::gossip::Message::Gossip, cluster: None, announcement: None,
-            health: 255, challenge: Some(1), newcomer: true, unknown: true, latest: 9,
+            health: 255, challenge: Some(1), newcomer: true, unknown: true, latest: 9, via: None,
         };
         for body in bodies {
             let datagram = sealer.seal(Some(&a.id()), &body);

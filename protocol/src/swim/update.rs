@@ -87,7 +87,7 @@ impl Swim {
         let news = Update::of(&record).to_bytes();
         self.transition(slot, |m| {
             if same_key {
-                m.record = record;
+                m.update(record);
                 m.unheard = false;
                 m.accused = m.accused.filter(|a| a.incarnation >= incarnation);
             } else {

@@ -8,7 +8,8 @@ use minicbor::{Decode, Decoder, Encode};
 use crate::identity::{ClusterId, DatabaseId};
 use crate::node_id::NodeId;
 use crate::view::State;
-pub use crate::wire::statement::{Claim, InvalidMessage, MAX_INCARNATION, Record, Statement, key_tag};
+pub use crate::view::key_tag;
+pub use crate::wire::statement::{Claim, InvalidMessage, MAX_INCARNATION, Record, Statement};
 
 /// Updates in one datagram at most.
 pub const MAX_UPDATES: usize = 64;
@@ -218,6 +219,9 @@ pub struct Packet {
     /// has missed a rumour, notices.
     #[cbor(n(7), default)]
     pub latest: u16,
+    /// The member that forwards this datagram to its receiver; since [`RELAYS`](crate::level::RELAYS).
+    #[n(8)]
+    pub via: Option<NodeId>,
 }
 
 impl Packet {

@@ -7,10 +7,9 @@ use std::sync::Arc;
 
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 use minicbor::{Decode, Encode};
-use sha2::{Digest, Sha256};
 
 use crate::node_id::NodeId;
-use crate::view::{Metadata, State};
+use crate::view::{Metadata, State, key_tag};
 
 /// No incarnation is greater: what is left above keeps sums from overflowing.
 pub const MAX_INCARNATION: u64 = 1 << 62;
@@ -34,6 +33,15 @@ pub struct Statement {
     /// Where and what it is.
     #[n(3)]
     pub metadata: Metadata,
+}
+
+impl Statement {
+    /// Whether members will still accept this statement once it has grown by everything that changes while a node
+    /// runs: the incarnation, an IPv6 address, relays.
+    pub(crate) fn has_room_to_grow(&self) -> bool {
+        const GROWTH: usize = 64;
+        minicbor::to_vec(self).is_ok_and(|body| body.len() + GROWTH <= MAX_STATEMENT)
+    }
 }
 
 /// Why a statement or a packet is none.
@@ -67,12 +75,13 @@ impl Claim {
             return Err(InvalidMessage::Malformed);
         }
         let statement: Statement = minicbor::decode(&self.body).map_err(|_| InvalidMessage::Malformed)?;
-        let Metadata { zone, version, .. } = &statement.metadata;
+        let Metadata { zone, version, host, .. } = &statement.metadata;
         // They are shown to people, on terminals too.
         let label = |text: &str, most| text.len() <= most && text.bytes().all(|b| b.is_ascii_graphic());
         let bounded = statement.state != State::Suspect
             && statement.incarnation <= MAX_INCARNATION
             && label(version, 31)
+            && host.as_ref().is_none_or(|host| label(host, 253))
             && zone.as_ref().is_none_or(|zone| label(zone, 63));
         if bounded { Ok(statement) } else { Err(InvalidMessage::Malformed) }
     }
@@ -143,9 +152,4 @@ impl Record {
         let statement = claim.statement()?;
         claim.verify(statement)
     }
-}
-
-/// Names a key in an accusation, so that it does not hit who takes over the id later.
-pub fn key_tag(key: &[u8; 32]) -> u64 {
-    u64::from_be_bytes(*Sha256::digest(key).first_chunk().expect("a digest has 32 bytes"))
 }

@@ -144,6 +144,8 @@ impl World {
                 capacity: 1 << 30,
                 version: String::new(),
                 level: kepler_protocol::level::CURRENT,
+                host: None,
+                relays: Vec::new(),
             };
             Member { id: *id, state: State::Alive, incarnation: 1, metadata }
         };

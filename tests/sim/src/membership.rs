@@ -1,12 +1,12 @@
 //! A small discrete-event network of real [`Swim`] machines: loss, delay, duplication, one-way cuts,
-//! starvation, pauses, kills and restarts, from one seed.
+//! NATs, address changes, starvation, pauses, kills and restarts, from one seed.
 //!
 //! Invariants: everything that happens follows from the seed and the calls of the test; a node handles all that waits
 //! in its inbox before its timers, as the product's driver does; a starved node may handle only so many
 //! datagrams, stream events and timers a second.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -128,6 +128,13 @@ pub struct Net {
     pub cuts: BTreeSet<(usize, usize)>,
     /// UDP is blocked, streams pass.
     pub udp_blocked: BTreeSet<usize>,
+    /// Hosts behind a NAT: they receive datagrams only from hosts that they have sent to, and accept no streams.
+    pub behind_nat: BTreeSet<usize>,
+    /// (inside, outside): the mappings of those NATs.
+    mappings: BTreeSet<(usize, usize)>,
+    /// Hosts whose datagrams come from another address than their first one, and which are reached only there.
+    moved: BTreeMap<usize, SocketAddr>,
+    moves: u8,
     /// What nodes saw.
     pub seen: Vec<Observed>,
     /// Whether `seen` is kept.
@@ -198,6 +205,10 @@ impl Net {
             side: Vec::new(),
             cuts: BTreeSet::new(),
             udp_blocked: BTreeSet::new(),
+            behind_nat: BTreeSet::new(),
+            mappings: BTreeSet::new(),
+            moved: BTreeMap::new(),
+            moves: 0,
             seen: Vec::new(),
             keep_seen: true,
             captured: None,
@@ -277,6 +288,8 @@ impl Net {
                 capacity: 1 << 30,
                 version: "0.1.0".into(),
                 level: kepler_protocol::level::CURRENT,
+                host: None,
+                relays: Vec::new(),
             },
             keys: self.keys.clone(),
             epoch: entry.process,
@@ -327,6 +340,39 @@ impl Net {
         self.hosts[thief].process = 0;
         self.boot(thief, None);
         thief
+    }
+
+    /// Gives a host, or its NAT, a new address. Its machine is not told.
+    pub fn move_host(&mut self, host: usize) -> SocketAddr {
+        let [_, _, c, d] = (host as u32).to_be_bytes();
+        self.moves += 1;
+        let addr = SocketAddr::new(Ipv4Addr::new(11, self.moves, c, d).into(), 4000);
+        self.moved.insert(host, addr);
+        self.mappings.retain(|(inside, outside)| *inside != host && *outside != host);
+        addr
+    }
+
+    fn address_of(&self, host: usize) -> SocketAddr {
+        self.moved.get(&host).copied().unwrap_or_else(|| address(host))
+    }
+
+    /// The host that has this address now; `usize::MAX` if none has.
+    fn owner_of(&self, addr: SocketAddr) -> usize {
+        let moved = self.moved.iter().find(|(_, at)| **at == addr).map(|(host, _)| *host);
+        let host = moved.unwrap_or_else(|| host_at(addr));
+        if self.address_of(host) == addr { host } else { usize::MAX }
+    }
+
+    /// Whether a stream can be opened: not into a NAT, and not to an address that the host has left.
+    fn connects(&self, from: usize, to: usize) -> bool {
+        let announces_its_address = || {
+            let own = self.hosts[to].swim.as_ref().map(|swim| swim.own_record().statement().metadata.addr);
+            own == Some(self.address_of(to).ip())
+        };
+        !self.behind_nat.contains(&to)
+            && (!self.moved.contains_key(&to) || announces_its_address())
+            && self.passes(from, to)
+            && self.passes(to, from)
     }
 
     /// SIGSTOP for a while.
@@ -499,8 +545,9 @@ impl Net {
     fn flush(&mut self, node: usize) {
         let Some(mut swim) = self.hosts[node].swim.take() else { return };
         while let Some(transmit) = swim.poll_transmit() {
-            self.note(node, host_at(transmit.to), transmit.datagram.len());
-            self.transmit(node, host_at(transmit.to), transmit.datagram);
+            let to = self.owner_of(transmit.to);
+            self.note(node, to, transmit.datagram.len());
+            self.transmit(node, to, transmit.datagram);
         }
         while let Some(event) = swim.poll_event() {
             match event {
@@ -512,7 +559,7 @@ impl Net {
                     let key = swim.member(&target).map(|(_, s)| s.metadata.key);
                     self.stream_probe(node, host_of(&target), token, key);
                 }
-                Event::PushPull { to } if self.streams => {
+                Event::PushPull { to } if self.streams && self.connects(node, host_of(&to)) => {
                     let payload = swim.exchange_payload();
                     self.stream(node, host_of(&to), Item::ExchangeRequest { from: node, payload });
                 }
@@ -547,16 +594,20 @@ impl Net {
         if let Some(captured) = &mut self.captured {
             captured.push((from, to, bytes.clone()));
         }
-        let blocked = self.udp_blocked.contains(&from) || self.udp_blocked.contains(&to);
+        if self.behind_nat.contains(&from) {
+            self.mappings.insert((from, to));
+        }
+        let unmapped = self.behind_nat.contains(&to) && !self.mappings.contains(&(to, from));
+        let blocked = unmapped || self.udp_blocked.contains(&from) || self.udp_blocked.contains(&to);
         if blocked || !self.passes(from, to) || self.rng.f64() < self.link.loss {
             return;
         }
         if self.rng.f64() < self.link.duplication {
             let again = self.delay() * 3;
-            self.arrive(to, again, Item::Datagram { from: address(from), bytes: bytes.clone() });
+            self.arrive(to, again, Item::Datagram { from: self.address_of(from), bytes: bytes.clone() });
         }
         let delay = self.delay();
-        self.arrive(to, delay, Item::Datagram { from: address(from), bytes });
+        self.arrive(to, delay, Item::Datagram { from: self.address_of(from), bytes });
     }
 
     /// Hands bytes to a host as if they came from `from`.
@@ -582,7 +633,7 @@ impl Net {
     }
 
     fn stream_probe(&mut self, from: usize, to: usize, token: u64, key: Option<[u8; 32]>) {
-        if !self.passes(from, to) || !self.passes(to, from) {
+        if !self.connects(from, to) {
             return;
         }
         let there = self.hosts[to].swim.as_ref().map(|s| s.own_record().statement().metadata.key);

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test ends where it fails")]
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kepler_protocol::view::State;
@@ -539,4 +540,73 @@ fn the_same_seed_gives_the_same_trace_and_another_seed_another() {
     };
     assert_eq!(run(5), run(5));
     assert_ne!(run(5).0, run(6).0);
+}
+
+/// Host 0 is reachable and relays for hosts 1 and 2, which are behind separate NATs.
+fn three_homes(seed: u64) -> Net {
+    let mut net = Net::new(seed);
+    net.set_seeds(&[0]);
+    net.add(Some(constants()));
+    let relay = net.with(0, |swim, _| swim.own_record().key_tag());
+    for _ in 0..2 {
+        let host = net.add(Some(constants()));
+        net.behind_nat.insert(host);
+        net.move_host(host);
+        net.with(host, |swim, _| swim.set_relays(vec![relay]));
+    }
+    assert!(net.run_until(secs(30), |net| net.all_see(State::Alive)).is_some(), "seed {seed}");
+    net
+}
+
+#[test]
+fn members_behind_separate_nats_hear_each_other_through_a_relay() {
+    for seed in 0..5 {
+        let mut net = three_homes(seed);
+        net.run(secs(10));
+        net.seen.clear();
+        net.run(secs(60));
+        assert!(net.seen.iter().all(|seen| seen.state == State::Alive), "seed {seed}: {:?}", net.seen);
+        let heard =
+            net.with(1, |swim, now| swim.heard().any(|(id, at)| id == node_id(2) && now - at < secs(5)));
+        assert!(heard, "seed {seed}");
+        assert!(net.with(0, |swim, _| swim.counters().forwarded) > 0, "seed {seed}");
+
+        net.kill(0);
+        net.run(secs(120));
+        net.restart(0);
+        assert!(net.run_until(secs(30), |net| net.all_see(State::Alive)).is_some(), "seed {seed}");
+        net.move_host(1);
+        net.run(secs(30));
+        assert!(net.all_see(State::Alive), "seed {seed}: after a NAT changed its address");
+        net.kill(2);
+        assert!(net.run_until(secs(30), |net| net.everybody_sees(2, State::Dead)).is_some(), "seed {seed}");
+    }
+}
+
+#[test]
+fn members_that_move_one_after_another_stay_alive() {
+    for seed in 0..5 {
+        let mut net = Net::formed(seed, 3);
+        for host in 0..3 {
+            net.run(secs(10));
+            net.move_host(host);
+        }
+        net.run(secs(30));
+        assert!(net.all_see(State::Alive) && false_deaths(&net) == (0, 0), "seed {seed}");
+    }
+}
+
+#[test]
+fn members_that_all_move_at_once_find_each_other_by_their_host_names() {
+    for seed in 0..5 {
+        let mut net = Net::formed(seed, 3);
+        net.run(secs(10));
+        let names: BTreeMap<_, _> = (0..3).map(|host| (node_id(host), net.move_host(host).ip())).collect();
+        net.run(secs(120));
+        assert_eq!(net.state(0, 1), Some(State::Dead), "seed {seed}");
+        for host in 0..3 {
+            net.with(host, |swim, _| swim.set_resolved(names.clone()));
+        }
+        assert!(net.run_until(secs(30), |net| net.all_see(State::Alive)).is_some(), "seed {seed}");
+    }
 }

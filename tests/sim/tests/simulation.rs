@@ -115,15 +115,28 @@ fn every_promise_holds_where_writers_race() {
 /// all they had.
 #[test]
 fn every_promise_holds_where_members_are_removed_and_return() {
-    let setup = Setup { forget_after: Duration::from_secs(6), zones: 2, ..Setup::default() };
+    let setup = Setup { forget_after: Duration::from_secs(3), zones: 2, ..Setup::default() };
     let sum = sweep_with("changing members", seeds(60), setup, |seed| {
         let mut options = Options::new(seed);
         // Who is given up counts as lost: nobody else may lose anything meanwhile.
         (options.budget.losses, options.budget.operators) = (0, true);
-        options.nodes = [3, 4, 5][(seed % 3) as usize];
+        // Three members lose one only by an operator's command, so most seeds have more.
+        options.nodes = [4, 5, 3, 4, 6][(seed % 5) as usize];
         options
     });
     assert!(sum.rosters > 10 * seeds(60), "hardly any roster was decided: {sum}");
+}
+
+/// With two copies, automatic removal goes on below three members.
+#[test]
+fn every_promise_holds_where_three_members_shrink_to_two() {
+    let setup = Setup { replication_factor: 2, forget_after: Duration::from_secs(3), ..Setup::default() };
+    let sum = sweep_with("three members with two copies", seeds(20), setup, |seed| {
+        let mut options = Options { nodes: 3, ..Options::new(seed) };
+        options.budget.losses = 0;
+        options
+    });
+    assert!(sum.gone[2] > seeds(20) / 3, "hardly any member was removed: {sum}");
 }
 
 #[test]

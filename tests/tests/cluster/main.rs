@@ -34,6 +34,7 @@ mod operations;
 mod partitions;
 mod pieces;
 mod quotas;
+mod reachability;
 mod readme;
 mod slow_links;
 mod strangers;

@@ -99,6 +99,7 @@ impl Stranger {
             node: id,
             identity: identity.to_bytes(),
             cluster_keys: vec![key],
+            use_relay: Default::default(),
             listen: bind,
             limits: Limits::default(),
         };
@@ -114,6 +115,8 @@ impl Stranger {
             capacity: CAPACITY,
             version: "0.1.0".into(),
             level,
+            host: None,
+            relays: Vec::new(),
         };
         let swim = swim::Config {
             id,

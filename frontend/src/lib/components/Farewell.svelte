@@ -7,6 +7,7 @@
 	import { live } from '$lib/state/live.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
+	import { removedAfterSecs } from '$lib/state/verdict';
 	import Dialog from './Dialog.svelte';
 	import Icon from './Icon.svelte';
 
@@ -23,7 +24,8 @@
 	/** Who is here when it is gone. */
 	const others = $derived(live.alive.filter((m) => m.id !== member.id));
 	const gone = $derived(member.last_seen ? (live.now - Date.parse(member.last_seen)) / 1000 : null);
-	const forgotten = $derived(gone === null || !roster?.forget_after_secs ? null : roster.forget_after_secs - gone);
+	const removedAfter = $derived(removedAfterSecs(roster));
+	const forgotten = $derived(gone === null || removedAfter === null ? null : removedAfter - gone);
 
 	let asking = $state<'leave' | 'forget' | null>(null);
 	let busy = $state(false);

@@ -61,11 +61,17 @@ export function inCalm(away: Member[], cluster: Cluster, now: number): string[] 
 	const each = away.map((member) => {
 		if (!member.last_seen) return `${member.id} has been gone since before this node started.`;
 		const gone = Math.max(0, (now - Date.parse(member.last_seen)) / 1000);
-		const left = (roster?.forget_after_secs || Infinity) - gone;
+		const left = (removedAfterSecs(roster) ?? Infinity) - gone;
 		const then = !Number.isFinite(left) ? '' : left > 0 ? `: it will be removed from the roster in ${duration(left)}` : ': it is being removed from the roster';
 		return `${member.id} has been gone for ${duration(gone)}${then}.`;
 	});
 	return [first, ...each];
+}
+
+/** Seconds of silence after which a member is removed automatically; `null` if never. With three or more copies, removal stops at three members. */
+export function removedAfterSecs(roster: Cluster['roster'] | undefined): number | null {
+	if (!roster?.forget_after_secs) return null;
+	return (roster.replication_factor || 3) >= 3 && roster.members.length <= 3 ? null : roster.forget_after_secs;
 }
 
 export function verdict(cluster: Cluster | null, status: NodeStatus | null, health: Health | null): Verdict | null {

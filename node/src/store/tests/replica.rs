@@ -121,6 +121,8 @@ fn a_second_node() -> Input {
         capacity: 1 << 30,
         version: String::new(),
         level: kepler_protocol::level::CURRENT,
+        host: None,
+        relays: Vec::new(),
     };
     let member = Member { id: "node-b".parse().unwrap(), state: State::Alive, incarnation: 1, metadata };
     Input::View(Arc::new(View::new(1 << 30, [member])))

@@ -112,7 +112,7 @@ impl Council {
             return learned(held);
         }
         // What all members understand may have been written already: it must not become less.
-        if self.presence.level(&from.node, &from.key).is_some_and(|theirs| theirs < level::CURRENT) {
+        if self.presence.level(&from.node, &from.key).is_some_and(|theirs| theirs < level::REQUIRED) {
             return Answer::refused(
                 "its version is older than this member's: upgrade it to the same or a newer version",
             );

@@ -19,7 +19,7 @@ use crate::catalog::storage::{Result, Storage};
 use crate::node_id::NodeId;
 use crate::roster::message::{Answer, Question};
 use crate::roster::paxos::{Ballot, Progress, Proposer};
-use crate::roster::{Change, Decided, Reason};
+use crate::roster::{Change, Decided, Reason, Roster};
 use crate::time::Instant;
 
 /// The most changes waiting to be proposed.
@@ -61,9 +61,32 @@ impl Proposing {
         Self { wanted: BTreeMap::new(), attempt: None, highest: 0, lost: 0, rests_until: now }
     }
 
+    /// Whether a node id that `roster` does not have is waiting to be admitted.
+    fn has_newcomer(&self, roster: &Roster) -> bool {
+        self.wanted.values().any(|want| is_newcomer(roster, &want.change))
+    }
+
+    /// Whether silent members are to be removed now. A roster that keeps them gives them up only to make room for a
+    /// newcomer: with four members of which one is long gone, the next outage would cost the majority.
+    fn removes_silent(&self, roster: &Roster) -> bool {
+        !roster.keeps_silent_members() || self.has_newcomer(roster)
+    }
+
+    /// The change to propose now, if any is due.
+    fn next(&self, roster: &Roster, now: Instant) -> Option<&Want> {
+        let makes_room = roster.keeps_silent_members()
+            && self.wanted.values().any(|want| want.change.reason == Reason::Dead);
+        let mut due = self.wanted.values().filter(|want| want.after <= now);
+        due.find(|want| !(makes_room && is_newcomer(roster, &want.change)))
+    }
+
     pub(super) fn is_idle(&self) -> bool {
         self.attempt.is_none() && self.wanted.is_empty()
     }
+}
+
+fn is_newcomer(roster: &Roster, change: &Change) -> bool {
+    change.entry.is_some() && !roster.members.contains_key(&change.node)
 }
 
 impl Council {
@@ -101,11 +124,12 @@ impl Council {
     fn look_around(&mut self) {
         let Some(held) = &self.held else { return };
         let me = self.config.node;
+        let removes_silent = self.proposing.removes_silent(held.roster());
         let mut changes = Vec::new();
         for (id, entry) in &held.roster().members {
             let reason = if self.presence.has_left(id, entry) {
                 Reason::Left
-            } else if self.presence.is_silent(self.now, id, entry) {
+            } else if removes_silent && self.presence.is_silent(self.now, id, entry) {
                 Reason::Dead
             } else {
                 continue;
@@ -131,9 +155,12 @@ impl Council {
         self.look_around();
         let Some(held) = &self.held else { return Ok(()) };
         let (roster, presence) = (held.roster(), &self.presence);
-        let wanted = &mut self.proposing.wanted;
-        wanted.retain(|_, w| presence.judge(self.now, roster, &w.change).is_ok());
-        let Some(want) = wanted.values().find(|w| w.after <= self.now) else { return Ok(()) };
+        let removes_silent = self.proposing.removes_silent(roster);
+        self.proposing.wanted.retain(|_, Want { change, .. }| {
+            (removes_silent || change.reason != Reason::Dead)
+                && presence.judge(self.now, roster, change).is_ok()
+        });
+        let Some(want) = self.proposing.next(roster, self.now) else { return Ok(()) };
         let (base, change) = (roster.number, want.change.clone());
         let members = roster.members.keys().copied().collect();
         self.begin_base(base);

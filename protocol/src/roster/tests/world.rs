@@ -42,6 +42,8 @@ pub fn metadata(key: [u8; 32], level: Level) -> Metadata {
         capacity: 1,
         version: String::new(),
         level,
+        host: None,
+        relays: Vec::new(),
     }
 }
 

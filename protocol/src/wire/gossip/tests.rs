@@ -25,6 +25,8 @@ fn statement(name: &str, key: &SigningKey) -> Statement {
             capacity: u64::MAX,
             version: "v".repeat(31),
             level: crate::level::CURRENT,
+            host: None,
+            relays: Vec::new(),
         },
     }
 }
@@ -44,6 +46,7 @@ fn packet() -> Packet {
         newcomer: true,
         unknown: true,
         latest: 7,
+        via: None,
     }
 }
 
@@ -59,7 +62,8 @@ fn gossip_is_written_and_read_as_recorded() {
         Message::Gossip,
         Message::Refused { nonce },
     ];
-    let packets = messages.map(|message| Packet { message, ..packet() });
+    let mut packets = messages.map(|message| Packet { message, ..packet() }).to_vec();
+    packets.push(Packet { message: Message::Gossip, via: Some(id("a")), ..packet() });
     let head = |bytes: &[u8]| Some(Packet::decode(bytes).ok()?.0);
     recorded::hold(
         MESSAGES,

@@ -93,6 +93,8 @@ impl Node {
                 capacity: 1 << 30,
                 version: String::new(),
                 level: kepler_protocol::level::CURRENT,
+                host: None,
+                relays: Vec::new(),
             },
             keys: KeyRing::open_to_all(),
             epoch: room.epoch,

@@ -1,0 +1,128 @@
+//! Keeps addresses current while the node runs: its own, its relays, and those of members that have moved.
+//!
+//! A member that moves and can still reach the others tells them itself. Host names are for when it cannot, because they
+//! have moved too.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use kepler_protocol::node_id::NodeId;
+use kepler_protocol::view::{Member, Metadata, State, View};
+use tracing::{debug, info, warn};
+
+use crate::config::{Host, NetworkConfig};
+use crate::gossip::Stopped;
+use crate::interfaces;
+use crate::replication::Handles;
+
+/// How often addresses are checked.
+const CHECK_EVERY: Duration = Duration::from_secs(5);
+
+/// The most host names of members that are resolved in one round.
+const NAMES_AT_ONCE: usize = 16;
+
+/// Runs until the node stops.
+pub(super) async fn follow(handles: Handles, network: NetworkConfig) {
+    let following = async {
+        tokio::select! {
+            _ = own_address(&handles, &network) => {}
+            _ = members_addresses(&handles) => {}
+            _ = relays(&handles) => {}
+        }
+    };
+    handles.tasks.stop().run_until_cancelled(following).await;
+}
+
+/// Announces this node's address again whenever it has changed.
+async fn own_address(handles: &Handles, network: &NetworkConfig) -> Result<(), Stopped> {
+    let views = handles.gossip.view();
+    let announces_name = views.borrow().member(&handles.me).is_some_and(|me| me.metadata.host.is_some());
+    if matches!(network.advertise, Some(Host::Name(_))) && !announces_name {
+        warn!(
+            "ADVERTISE_ADDR is too long to be gossiped: other members learn only the address that it resolves to"
+        );
+    }
+    loop {
+        tokio::time::sleep(CHECK_EVERY).await;
+        let view = views.borrow().clone();
+        let Some(current) = view.member(&handles.me).map(|me| me.metadata.addr) else { continue };
+        let found = match &network.advertise {
+            Some(Host::Name(name)) => resolve(name, current).await,
+            None if !interfaces::is_local(current) => {
+                let peers = view.members().filter(|m| m.id != handles.me && m.state != State::Left);
+                interfaces::outgoing(network.bind, peers.map(|m| gossip_addr(&m.metadata)))
+            }
+            Some(Host::Ip(_)) | None => None,
+        };
+        if let Some(addr) = found.filter(|addr| *addr != current) {
+            info!(old = %current, new = %addr, "the address of this node has changed");
+            handles.gossip.set_addr(addr).await?;
+        }
+    }
+}
+
+/// Resolves the host names of members that do not answer.
+async fn members_addresses(handles: &Handles) -> Result<(), Stopped> {
+    let views = handles.gossip.view();
+    loop {
+        let view = views.borrow().clone();
+        handles.gossip.set_resolved(resolve_silent(&view).await).await?;
+        tokio::time::sleep(CHECK_EVERY).await;
+    }
+}
+
+async fn resolve_silent(view: &View) -> BTreeMap<NodeId, IpAddr> {
+    let silent = view.members().filter(|m| matches!(m.state, State::Suspect | State::Dead));
+    let named = silent.filter_map(|m| Some((m, m.metadata.host.as_deref()?)));
+    let mut named: Vec<(&Member, &str)> = named.collect();
+    fastrand::shuffle(&mut named);
+    named.truncate(NAMES_AT_ONCE);
+    let mut lookups = Vec::new();
+    for (member, name) in named {
+        lookups.push(async move { Some((member.id, resolve(name, member.metadata.addr).await?)) });
+    }
+    futures::future::join_all(lookups).await.into_iter().flatten().collect()
+}
+
+/// Announces the relays that the swarm has reservations with.
+async fn relays(handles: &Handles) -> Result<(), Stopped> {
+    let mut reserved = handles.swarm.paths().relays();
+    loop {
+        let relays = reserved.borrow_and_update().clone();
+        handles.gossip.set_relays(relays).await?;
+        reserved.changed().await.map_err(|_| Stopped)?;
+    }
+}
+
+async fn resolve(name: &str, known: IpAddr) -> Option<IpAddr> {
+    let found = tokio::net::lookup_host((name, 0)).await;
+    let found = found.inspect_err(|error| debug!(name, %error, "cannot resolve a host name")).ok()?;
+    choose(found.map(|addr| addr.ip().to_canonical()), known)
+}
+
+/// Picks one of a name's addresses: the `known` one while it is among them, so that round-robin DNS changes nothing, or
+/// else one of the same family.
+fn choose(found: impl Iterator<Item = IpAddr>, known: IpAddr) -> Option<IpAddr> {
+    let usable = found.filter(|ip| !ip.is_unspecified() && (known.is_loopback() || !ip.is_loopback()));
+    usable.min_by_key(|ip| (*ip != known, ip.is_ipv4() != known.is_ipv4()))
+}
+
+const fn gossip_addr(member: &Metadata) -> SocketAddr {
+    SocketAddr::new(member.addr, member.gossip_port)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_is_kept_while_its_name_still_has_it() {
+        let ip = |text: &str| text.parse::<IpAddr>().unwrap();
+        let chosen = |found: &[&str]| choose(found.iter().map(|text| ip(text)), ip("192.0.2.1"));
+        assert_eq!(chosen(&["192.0.2.2", "192.0.2.1"]), Some(ip("192.0.2.1")));
+        assert_eq!(chosen(&["2001:db8::1", "192.0.2.2"]), Some(ip("192.0.2.2")));
+        assert_eq!(chosen(&["2001:db8::1"]), Some(ip("2001:db8::1")));
+        assert_eq!(chosen(&["127.0.1.1", "0.0.0.0"]), None, "what hosts files and DNS filters answer");
+    }
+}
