@@ -1,6 +1,6 @@
 //! HTTP: the API of docs/API.md on a listener of its own.
 //!
-//! It talks to [`Services`] and to nothing below them, turns requests into validated types and outcomes
+//! It calls the services through [`Guarded`] and nothing below them, turns requests into validated types and outcomes
 //! into answers, and decides nothing else.
 //!
 //! | module | owns |
@@ -78,7 +78,7 @@ use self::requests::{Connection, Measured};
 use self::routes::Route;
 pub use self::settings::{Config, Limits};
 pub use self::tls::Tls;
-use crate::service::{Credentials, Guarded, Services};
+use crate::service::{Guarded, Services};
 use crate::telemetry::Metrics;
 
 /// Serves `services` on `listener` until `stop`, then finishes what runs, within [`Limits::drain`].
@@ -88,8 +88,7 @@ use crate::telemetry::Metrics;
 pub async fn serve(
     listener: TcpListener,
     config: Config,
-    services: Arc<dyn Services>,
-    credentials: Arc<dyn Credentials>,
+    services: Arc<Services>,
     metrics: Arc<Metrics>,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
@@ -97,14 +96,13 @@ pub async fn serve(
     tracing::info!(%addr, "serving HTTP");
     let hosts = s3::Hosts::new(&config.s3_domains, &config.public_urls, &config.hosts);
     let shared = Arc::new(Shared {
-        s3: s3::Door::new(Arc::clone(&services), Arc::clone(&credentials), config.access.clone(), hosts),
+        s3: s3::Door::new(Arc::clone(&services), config.access.clone(), hosts),
         uploads: Arc::new(Semaphore::new(config.limits.max_uploads)),
         followers: Arc::new(Semaphore::new(config.limits.max_followers)),
         anonymous_followers: Arc::new(Semaphore::new(config.limits.max_followers.div_ceil(2))),
         config,
         calls: calls(),
         services,
-        credentials,
         metrics,
         stop,
     });
@@ -121,8 +119,7 @@ struct Shared {
     config: Config,
     calls: Calls,
     s3: s3::Door,
-    services: Arc<dyn Services>,
-    credentials: Arc<dyn Credentials>,
+    services: Arc<Services>,
     metrics: Arc<Metrics>,
     stop: CancellationToken,
     uploads: Arc<Semaphore>,
@@ -248,7 +245,7 @@ async fn answer_s3(shared: &Arc<Shared>, head: Parts, body: Incoming) -> Respons
 struct Asked {
     shared: Arc<Shared>,
     caller: Caller,
-    services: Arc<dyn Services>,
+    services: Arc<Guarded>,
     route: Option<Route>,
     /// What follows the route's prefix, raw.
     rest: String,
@@ -281,7 +278,7 @@ struct Call {
     shared: Arc<Shared>,
     caller: Caller,
     /// As whoever asks may use them.
-    services: Arc<dyn Services>,
+    services: Arc<Guarded>,
     method: Method,
     /// What follows the route's prefix, raw.
     rest: String,

@@ -43,7 +43,7 @@ use crate::replication::catalog::Driver;
 use crate::replication::chunks::Chunks;
 use crate::replication::healer::{self, Healer};
 use crate::replication::sender::Sender;
-use crate::service::Service;
+use crate::service::{self, Services};
 use crate::store::{self, Opened, Store, replace_file};
 
 /// The file that says which ports are in use: there from the first start on.
@@ -58,7 +58,7 @@ pub struct Node {
     /// The port that is for S3 alone, where there is one.
     s3_listener: Option<TcpListener>,
     gateway: gateway::Config,
-    service: Service,
+    services: Arc<Services>,
     handles: Handles,
     /// Cancelled once this node has left the cluster.
     left: CancellationToken,
@@ -115,32 +115,37 @@ impl Node {
 
         let chunks = Chunks::new(&handles, config.timing.ack_grace, config.storage.chunk_size);
         let queue_grew = Arc::new(Notify::new());
-        let service = Service::new(
+        let settings = service::Config {
+            forget_after: config.timing.forget_after,
+            chunk_size: config.storage.chunk_size,
+        };
+        let services = Services::new(
+            settings,
             &handles,
             catalog.clone(),
             chunks.clone(),
             healer.clone(),
-            config.timing.forget_after,
-            config.storage.chunk_size,
             queue_grew.clone(),
         );
-        service.set_cluster_keys(config.security.cluster_keys.clone());
-        service.set_api_tokens(&config.security.api_tokens);
-        tasks.spawn_awaited("clock", service.clone().await_clock());
+        let services = Arc::new(services);
+        let Services { keys, cluster, responder, recorder, .. } = &*services;
+        keys.set_cluster_keys(config.security.cluster_keys.clone());
+        responder.set_api_tokens(&config.security.api_tokens);
+        tasks.spawn_awaited("clock", cluster.clone().await_clock());
         let latest = Arc::new(membership::Latest::default());
         let foreign = ForeignClusters::new(&config, handles.roster_status.clone(), catalog.clone());
         let events =
-            membership::events(gossip_events, handles.clone(), service.clone(), latest.clone(), foreign);
+            membership::events(gossip_events, handles.clone(), cluster.clone(), latest.clone(), foreign);
         tasks.spawn_vital("gossip", events);
         tasks.spawn_vital("seeds", seeds.follow(handles.clone()));
         tasks.spawn_vital("news", latest.run(catalog.clone(), handles.store.clone(), tasks.stop().clone()));
         let answering =
-            inbound::answer(inbound, handles.clone(), catalog.clone(), healer.clone(), service.clone());
+            inbound::answer(inbound, handles.clone(), catalog.clone(), healer.clone(), responder.clone());
         tasks.spawn_vital("inbound", answering);
-        tasks.spawn_vital("recorder", service.remember(handles.metrics.clone()));
-        tasks.spawn_vital("tidy", service.clone().tidy());
-        tasks.spawn_vital("health", service.clone().watch_health());
-        tasks.spawn_vital("loads", measure::loads(handles.clone(), service.clone()));
+        tasks.spawn_vital("recorder", recorder.clone().run());
+        tasks.spawn_vital("tidy", services.clone().tidy(tasks.stop().clone()));
+        tasks.spawn_vital("health", cluster.clone().watch_health());
+        tasks.spawn_vital("loads", measure::loads(handles.clone(), cluster.clone()));
         tasks.spawn_vital("addresses", addresses::follow(handles.clone(), config.network.clone()));
         tasks.spawn_vital("measure", measure::gauges(handles.clone(), catalog.clone()));
 
@@ -161,13 +166,13 @@ impl Node {
             );
         }
         let gateway = gateway::Config::new(&config.network, &config.security);
-        Ok(Self { listener, s3_listener, gateway, service, handles, left, stop })
+        Ok(Self { listener, s3_listener, gateway, services, handles, left, stop })
     }
 
     /// Gives the running node other keys, tokens and another certificate on each `hangup` and whenever one of `files` has changed.
     pub fn follow_secrets(&self, files: Vec<PathBuf>, hangup: Signal) {
         let gateway = self.gateway.clone();
-        let following = secrets::follow(self.handles.clone(), self.service.clone(), gateway, files, hangup);
+        let following = secrets::follow(self.handles.clone(), self.services.clone(), gateway, files, hangup);
         self.handles.tasks.spawn_vital("secrets", following);
     }
 
@@ -176,7 +181,7 @@ impl Node {
     /// # Errors
     /// A part failed: a node that limps is worse than one that is gone.
     pub async fn run(self) -> Result<()> {
-        let Self { listener, s3_listener, gateway, service, handles, left, stop } = self;
+        let Self { listener, s3_listener, gateway, services, handles, left, stop } = self;
         let Handles { gossip, swarm, store, metrics, tasks, .. } = handles;
         // Whatever the node cannot do without ends its service, and is its error in the end.
         let watching = tokio::spawn({
@@ -196,12 +201,10 @@ impl Node {
                 reason
             }
         });
-        tasks.spawn(systemd::report(service.clone(), stop.clone()));
-        let service = Arc::new(service);
+        tasks.spawn(systemd::report(services.cluster.clone(), stop.clone()));
         let for_s3 = gateway::Config { only_s3: true, ..gateway.clone() };
         let serve = async |listener, config| {
-            gateway::serve(listener, config, service.clone(), service.clone(), metrics.clone(), stop.clone())
-                .await
+            gateway::serve(listener, config, services.clone(), metrics.clone(), stop.clone()).await
         };
         let serve_s3 = async {
             match s3_listener {
@@ -228,6 +231,14 @@ impl Node {
         }
         info!("stopped");
         Ok(())
+    }
+}
+
+#[cfg(test)]
+impl Node {
+    /// The parts that tests put a gateway of their own on.
+    pub(crate) fn into_parts(self) -> (Arc<Services>, Handles) {
+        (self.services, self.handles)
     }
 }
 

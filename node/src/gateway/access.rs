@@ -23,7 +23,7 @@ use super::ticket::Tickets;
 use super::url::{self, Query};
 use crate::clock::wall_clock;
 use crate::config::{Anonymous, ApiTokens, ClusterKey};
-use crate::service::{Credentials, is_same};
+use crate::service::{Keys, is_same};
 
 /// The parameter that carries a ticket.
 pub const TICKET: &str = "ticket";
@@ -146,19 +146,19 @@ pub async fn identify(
     if route.is_some_and(Route::is_public) {
         return Ok(nobody());
     }
-    let credentials = &*shared.credentials;
+    let keys = &*shared.services.keys;
     let presented = classify(head, arrival, &shared.config.access.0.read())?;
     let proved = matches!(presented, Presented::Token | Presented::Key(..));
     let caller = match presented {
         Presented::Token => Caller::root(),
         Presented::Open(caller) => caller,
-        Presented::Key(id, secret) => by_key(credentials, &id, &secret).await?,
+        Presented::Key(id, secret) => by_key(keys, &id, &secret).await?,
         Presented::Ticket(id, name) => {
-            let holder = credentials.caller(&id).await?.filter(|holder| holder.may(Right::Read, &name));
+            let holder = keys.caller(&id).await?.filter(|holder| holder.may(Right::Read, &name));
             holder.map(|holder| only(&holder, &name)).ok_or_else(expired)?
         }
         Presented::Nothing => {
-            let grants = credentials.public().await?;
+            let grants = keys.public().await?;
             if grants.is_empty() {
                 return Err(unauthorized("this call needs the header Authorization: Bearer TOKEN"));
             }
@@ -188,10 +188,10 @@ pub fn admit_s3(head: &Parts, arrival: Arrival, control: &AccessControl) -> Resu
 ///
 /// # Errors
 /// 401 if not, or if it was revoked or has ended.
-async fn by_key(credentials: &dyn Credentials, id: &KeyId, secret: &str) -> Result<Caller, Failure> {
+async fn by_key(keys: &Keys, id: &KeyId, secret: &str) -> Result<Caller, Failure> {
     // Who knows no secret has nothing looked up: a majority may have to be asked for that.
-    let proved = credentials.secret(id).await?.is_some_and(|known| is_same(&known, secret));
-    let caller = if proved { credentials.caller(id).await? } else { None };
+    let proved = keys.secret(id).await?.is_some_and(|known| is_same(&known, secret));
+    let caller = if proved { keys.caller(id).await? } else { None };
     caller.ok_or_else(|| invalid("the key is wrong, was revoked or has expired"))
 }
 

@@ -107,7 +107,7 @@ pub(super) async fn locate(call: Call) -> Result<Response, Failure> {
 /// `GET /v1/verify`: JSON, a line each.
 pub(super) async fn verify(call: Call) -> Result<Response, Failure> {
     let query = call.query(&["all"])?;
-    let lines = call.services.verify(query.flag("all")?)?;
+    let lines = call.services.verify(query.flag("all")?).await?;
     let lines = lines.map(|line| {
         let mut text = serde_json::to_string(&line).expect("a line is text and numbers");
         text.push('\n');
@@ -217,7 +217,7 @@ async fn relay(
             // Who follows by a key does so until it is revoked, or ends.
             _ = looked.tick(), if key.is_some() => {
                 match &key {
-                    Some(key) if matches!(shared.credentials.caller(key).await, Ok(None)) => return,
+                    Some(key) if matches!(shared.services.keys.caller(key).await, Ok(None)) => return,
                     _ => continue,
                 }
             }

@@ -40,7 +40,7 @@ use super::body::{PIECE, Upload};
 use super::error::Failure;
 use super::files::upload_slot;
 use super::routes::DRIVE;
-use crate::service::{Body, ReadError, Services, WriteError};
+use crate::service::{Body, Guarded, ReadError, WriteError};
 
 /// Bytes of a listing that are produced before its status is sent, so that a failure among them is a plain 503.
 const HELD_BACK: usize = 1 << 20;
@@ -89,7 +89,7 @@ pub async fn respond(asked: super::Asked, mut head: Parts, body: Incoming) -> Re
 
 /// Answers a `PUT` or `PATCH`.
 async fn store(
-    services: Arc<dyn Services>,
+    services: Arc<Guarded>,
     caller: &Caller,
     head: Parts,
     body: Body,
@@ -102,7 +102,7 @@ async fn store(
 
 /// Hands a request to the library. `mtime` is the modification time that it sets.
 async fn answer(
-    services: Arc<dyn Services>,
+    services: Arc<Guarded>,
     caller: &Caller,
     head: Parts,
     body: Body,
@@ -211,9 +211,15 @@ impl Trouble {
     fn unwritten(&self, error: WriteError) -> FsError {
         match error {
             WriteError::NotFound(_) => FsError::NotFound,
-            WriteError::Denied(_) | WriteError::NoSuchPart(_) | WriteError::Conflicted(_) => {
-                FsError::Forbidden
-            }
+            WriteError::Denied(_)
+            | WriteError::InvalidName(_)
+            | WriteError::InvalidAttribute(_)
+            | WriteError::InvalidKey(_)
+            | WriteError::RecordTooLarge(_)
+            | WriteError::InvalidRange(_)
+            | WriteError::IntoItself { .. }
+            | WriteError::NoSuchPart(_)
+            | WriteError::Conflicted(_) => FsError::Forbidden,
             WriteError::PreconditionFailed { .. } | WriteError::Taken(_) => {
                 self.note(StatusCode::PRECONDITION_FAILED);
                 FsError::Exists
@@ -221,6 +227,7 @@ impl Trouble {
             WriteError::DiskFull { .. }
             | WriteError::AtCapacity { .. }
             | WriteError::NoRoom
+            | WriteError::TooManyLocks
             | WriteError::OverQuota(_) => FsError::InsufficientStorage,
             WriteError::Read(error) => self.unread(error),
             error => {

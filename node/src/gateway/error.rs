@@ -235,12 +235,29 @@ impl From<WriteError> for Failure {
                     .counts(answered, needed)
                     .with_header(KEPLER_VERSION, &version.to_string())
             }
+            WriteError::HalfMoved { version, .. } => {
+                warn!(%version, %error, "a move left the file under both names");
+                let detail = format!("{error}; check with stat before you retry");
+                Self::unavailable("unknown", detail, RETRY_LATER)
+                    .with_header(KEPLER_VERSION, &version.to_string())
+            }
+            WriteError::TimedOut(_) => Self::unavailable(
+                "unknown",
+                format!("{error}; check with stat before you retry"),
+                RETRY_LATER,
+            ),
             WriteError::PreconditionFailed { head } => {
                 Self::precondition_failed(head.map(|dot| dot.to_string()).as_deref())
             }
             WriteError::NotFound(_) | WriteError::Collected(_) => Self::not_found(error.to_string()),
             WriteError::Denied(why) => Self::forbidden(why),
-            WriteError::NoSuchPart(_) => Self::bad_parameter(error.to_string()),
+            WriteError::InvalidName(_)
+            | WriteError::InvalidAttribute(_)
+            | WriteError::InvalidKey(_)
+            | WriteError::RecordTooLarge(_)
+            | WriteError::InvalidRange(_)
+            | WriteError::IntoItself { .. }
+            | WriteError::NoSuchPart(_) => Self::bad_parameter(error.to_string()),
             WriteError::Conflicted(_)
             | WriteError::Busy(_)
             | WriteError::Taken(_)
@@ -260,7 +277,9 @@ impl From<WriteError> for Failure {
                 };
                 Self::disk_full(&why)
             }
-            WriteError::AtCapacity { .. } | WriteError::NoRoom => Self::disk_full(&error.to_string()),
+            WriteError::AtCapacity { .. } | WriteError::NoRoom | WriteError::TooManyLocks => {
+                Self::disk_full(&error.to_string())
+            }
             WriteError::OverQuota(quota) => Self::over_quota(quota),
             WriteError::Body(error) => error.into(),
             WriteError::Read(error) => error.into(),

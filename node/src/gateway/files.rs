@@ -22,7 +22,8 @@ use super::url::{self, VERSION, version_of};
 use super::{Call, Shared, json, set, slot};
 use crate::clock::wall_clock;
 use crate::service::{
-    Body, BodyError, Description, Files, ListQuery, Listed, OpenFile, Piece, ReadError, Source, WriteRequest,
+    Body, BodyError, Description, Guarded, ListQuery, Listed, OpenFile, Piece, ReadError, Receipt, Source,
+    WriteRequest,
 };
 
 const KEPLER_CID: HeaderName = HeaderName::from_static("kepler-cid");
@@ -64,7 +65,7 @@ pub(super) async fn patch(call: Call) -> Result<Response, Failure> {
     let content_type = headers::content_type(&call.headers)?.or_else(|| kept.content_type.clone());
     let description = Some(Description { content_type, attributes });
     // Whoever changes part of a file replaces what was read of it, and nothing newer.
-    let precondition = match precondition(&*call.services, &call.headers, &name).await? {
+    let precondition = match precondition(&call.services, &call.headers, &name).await? {
         Precondition::None => Precondition::Head(head.dot),
         Precondition::Head(dot) if dot != head.dot => {
             return Err(Failure::precondition_failed(Some(&head.dot.to_string())));
@@ -83,7 +84,7 @@ pub(super) async fn patch(call: Call) -> Result<Response, Failure> {
         ],
     };
     let request = WriteRequest { name, pieces, description, precondition, durability, sums: None };
-    receipt_response(&call.services.write(request).await?)
+    receipt_response(call.services.write(request).await?)
 }
 
 /// A body that is not announced to be too large, with a slot of its own.
@@ -104,14 +105,14 @@ async fn write(
 ) -> Result<Response, Failure> {
     let announced = call.body.announced;
     let body = body_of(&call.shared, call.body)?;
-    let precondition = precondition(&*call.services, &call.headers, &name).await?;
+    let precondition = precondition(&call.services, &call.headers, &name).await?;
     let bytes = match announced {
         Some(length) => Piece::Announced(length, body),
         None => Piece::Bytes(body),
     };
     let pieces = vec![bytes];
     let request = WriteRequest { name, pieces, description, precondition, durability, sums: None };
-    receipt_response(&call.services.write(request).await?)
+    receipt_response(call.services.write(request).await?)
 }
 
 /// `GET` and `HEAD /v1/files/{name}`
@@ -188,7 +189,7 @@ pub(super) async fn delete(call: Call) -> Result<Response, Failure> {
     let query = call.query(&["version", "durability"])?;
     let version = query.parsed::<Dot>("version", VERSION)?;
     let durability = durability(query.get("durability"))?;
-    let precondition = precondition(&*call.services, &call.headers, &name).await?;
+    let precondition = precondition(&call.services, &call.headers, &name).await?;
     call.services.delete(&name, version, precondition, durability).await?;
     let mut response = Response::default();
     *response.status_mut() = StatusCode::NO_CONTENT;
@@ -273,8 +274,9 @@ pub(super) async fn link(mut call: Call) -> Result<Response, Failure> {
 }
 
 /// 200 with a receipt.
-pub(super) fn receipt_response(receipt: &api::Receipt) -> Result<Response, Failure> {
-    let mut response = json(receipt)?;
+pub(super) fn receipt_response(receipt: Receipt) -> Result<Response, Failure> {
+    let receipt = api::Receipt::from(receipt);
+    let mut response = json(&receipt)?;
     set(&mut response, header::ETAG, &format!("\"{}\"", receipt.version));
     set(&mut response, KEPLER_CID, &receipt.cid.to_string());
     set(&mut response, header::LOCATION, &url::location(&receipt.name));
@@ -321,7 +323,7 @@ fn refuse_partial(headers: &HeaderMap) -> Result<(), Failure> {
 /// The services fence a write against one version, or against any. Where the header leaves a choice
 /// (`If-Match: *`, a list or a date) the choice is made here from the head, and fenced by the services.
 pub(super) async fn precondition(
-    files: &dyn Files,
+    files: &Guarded,
     headers: &HeaderMap,
     name: &Name,
 ) -> Result<Precondition, Failure> {

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 
 use futures::StreamExt as _;
-use kepler_protocol::api::{CompleteRequest, FolderRequest, NewFolder, NewUpload};
+use kepler_protocol::api::{self, CompleteRequest, FolderRequest, NewFolder, NewUpload};
 use kepler_protocol::name::Name;
 use warp::http::{Method, StatusCode};
 use warp::reply::{Reply, Response};
@@ -12,7 +12,7 @@ use super::error::Failure;
 use super::files::{durability, precondition, receipt_response, upload_slot};
 use super::headers::is_media_type;
 use super::{Call, fresh, json, url};
-use crate::service::{FolderWork, Piece, UploadId, is_part};
+use crate::service::{FolderWork, Piece, Upload, UploadId, UploadPart, is_part};
 
 /// The most bytes of a call's JSON: two names, or one and its attributes.
 const MAX_JSON: usize = 64 << 10;
@@ -22,8 +22,8 @@ pub(super) async fn make(mut call: Call) -> Result<Response, Failure> {
     call.query(&[])?;
     let NewFolder { name, attributes } = call.json(MAX_JSON, r#"{"name": "photos/"}"#).await?;
     let name = folder(name)?;
-    let precondition = precondition(&*call.services, &call.headers, &name).await?;
-    receipt_response(&call.services.make_folder(name, attributes, precondition).await?)
+    let precondition = precondition(&call.services, &call.headers, &name).await?;
+    receipt_response(call.services.make_folder(name, attributes, precondition).await?)
 }
 
 /// `POST /v1/folders/move` and `POST /v1/folders/copy`
@@ -68,13 +68,14 @@ async fn change(call: Call, work: FolderWork) -> Result<Response, Failure> {
 pub(super) async fn uploads(mut call: Call) -> Result<Response, Failure> {
     call.query(&[])?;
     if call.method != Method::POST {
-        return json(&call.services.uploads().await?);
+        let uploads = call.services.uploads().await?.into_iter().map(upload_json).collect();
+        return json(&api::Uploads { uploads });
     }
     let new: NewUpload = call.json(MAX_JSON, r#"{"name": "a", "content_type": "text/plain"}"#).await?;
     if new.content_type.as_deref().is_some_and(|text| !is_media_type(text)) {
         return Err(Failure::bad_parameter("content_type is not a valid media type"));
     }
-    json(&call.services.begin_upload(new).await?)
+    json(&upload_json(call.services.begin_upload(new).await?))
 }
 
 /// `/v1/uploads/{id}`, `/v1/uploads/{id}/{part}` and `/v1/uploads/{id}/complete`
@@ -85,7 +86,7 @@ pub(super) async fn upload(mut call: Call) -> Result<Response, Failure> {
     match (call.method.clone(), rest) {
         (Method::GET | Method::HEAD, None) => {
             call.query(&[])?;
-            json(&services.parts(&id).await?)
+            json(&upload_json(services.parts(&id).await?))
         }
         (Method::DELETE, None) => {
             call.query(&[])?;
@@ -102,9 +103,9 @@ pub(super) async fn upload(mut call: Call) -> Result<Response, Failure> {
                 return Err(Failure::bad_parameter("an upload must have 1 to 10000 parts"));
             }
             let name = services.parts(&id).await?.name;
-            let precondition = precondition(&*call.services, &call.headers, &name).await?;
+            let precondition = precondition(&call.services, &call.headers, &name).await?;
             receipt_response(
-                &services
+                services
                     .complete_upload(
                         &id,
                         (1..=parts).map(|number| (number, None)).collect(),
@@ -124,8 +125,27 @@ pub(super) async fn upload(mut call: Call) -> Result<Response, Failure> {
             call.query(&[])?;
             let slot = upload_slot(&call.shared)?;
             let piece = Piece::Bytes(call.body.into_body(Some(slot)));
-            json(&services.put_part(&id, number, piece, None).await?)
+            json(&part_json(services.put_part(&id, number, piece, None).await?))
         }
         _ => Err(Failure::method_not_allowed("GET, HEAD, PUT, POST, DELETE")),
     }
+}
+
+fn upload_json(upload: Upload) -> api::Upload {
+    let Upload { id, name, content_type, attributes, created_at, part_bytes, parts, complete } = upload;
+    let parts = parts.into_iter().map(part_json).collect();
+    api::Upload {
+        id: id.to_string(),
+        name,
+        content_type,
+        attributes,
+        created_at,
+        part_bytes,
+        parts,
+        complete,
+    }
+}
+
+fn part_json(UploadPart { number, size, cid, version, created_at, sums }: UploadPart) -> api::UploadPart {
+    api::UploadPart { number, size, cid, version: version.to_string(), created_at, sums }
 }

@@ -21,7 +21,7 @@ use warp::reply::Response;
 use super::body::{PIECE, in_pieces};
 use super::error::Failure;
 use super::{Call, files, headers, json, url};
-use crate::service::{Body, BodyError, Description, Piece, Services, WriteRequest};
+use crate::service::{Body, BodyError, Description, Guarded, Piece, WriteRequest};
 
 /// The most parts of one form.
 const MAX_PARTS: usize = 1000;
@@ -62,7 +62,7 @@ pub(super) async fn post(call: Call) -> Result<Response, Failure> {
             )));
         }
         let number = stored.len() + 1;
-        let receipt = store(&*call.services, part, &prefix, durability, &unparsed)
+        let receipt = store(&call.services, part, &prefix, durability, &unparsed)
             .await
             .map_err(|f| f.explain(&format!("part {number} (the {} before it are stored)", number - 1)))?;
         stored.push(receipt);
@@ -74,7 +74,7 @@ pub(super) async fn post(call: Call) -> Result<Response, Failure> {
 }
 
 async fn store(
-    services: &dyn Services,
+    services: &Guarded,
     part: Field<'static>,
     prefix: &str,
     durability: Durability,
@@ -93,7 +93,7 @@ async fn store(
         precondition: Precondition::None,
         durability,
     };
-    Ok(services.write(request).await?)
+    Ok(services.write(request).await?.into())
 }
 
 /// What a form that cannot be read to its end is answered.

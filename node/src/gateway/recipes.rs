@@ -24,10 +24,10 @@ pub(super) async fn copy(mut call: Call) -> Result<Response, Failure> {
     if matches!(&from, Source::Name(name, None) if *name == to) {
         return Err(same_name());
     }
-    let precondition = precondition(&*call.services, &call.headers, &to).await?;
+    let precondition = precondition(&call.services, &call.headers, &to).await?;
     let pieces = vec![Piece::Whole(from)];
     let copy = WriteRequest { name: to, pieces, description, precondition, durability, sums: None };
-    receipt_response(&call.services.write(copy).await?)
+    receipt_response(call.services.write(copy).await?)
 }
 
 /// `POST /v1/compose`
@@ -54,9 +54,9 @@ pub(super) async fn compose(mut call: Call) -> Result<Response, Failure> {
         }
     });
     let pieces = pieces.collect::<Result<_, Failure>>()?;
-    let precondition = precondition(&*call.services, &call.headers, &to).await?;
+    let precondition = precondition(&call.services, &call.headers, &to).await?;
     let compose = WriteRequest { name: to, pieces, description, precondition, durability, sums: None };
-    receipt_response(&call.services.write(compose).await?)
+    receipt_response(call.services.write(compose).await?)
 }
 
 /// `POST /v1/move`
@@ -68,8 +68,8 @@ pub(super) async fn rename(mut call: Call) -> Result<Response, Failure> {
     if from == to {
         return Err(same_name());
     }
-    let precondition = precondition(&*call.services, &call.headers, &to).await?;
-    receipt_response(&call.services.rename(from, version, to, precondition, durability).await?)
+    let precondition = precondition(&call.services, &call.headers, &to).await?;
+    receipt_response(call.services.rename(from, version, to, precondition, durability).await?)
 }
 
 fn same_name() -> Failure {

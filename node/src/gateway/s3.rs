@@ -64,7 +64,7 @@ use self::signature::Verifier;
 use self::signature::is_signed;
 use super::access::AccessControl;
 use super::body::Upload;
-use crate::service::{Credentials, Services};
+use crate::service::{Guarded, Services};
 
 /// The answer when every upload slot is taken. Clients retry it.
 pub async fn busy() -> Response {
@@ -87,13 +87,9 @@ pub struct Door {
 }
 
 impl Door {
-    pub fn new(
-        services: Arc<dyn Services>,
-        credentials: Arc<dyn Credentials>,
-        control: AccessControl,
-        hosts: Hosts,
-    ) -> Self {
-        let doorkeeper = Arc::new(Doorkeeper { control, credentials, services, seen: Default::default() });
+    pub fn new(services: Arc<Services>, control: AccessControl, hosts: Hosts) -> Self {
+        let unchecked = Guarded::unrestricted(Arc::clone(&services));
+        let doorkeeper = Arc::new(Doorkeeper { control, services, unchecked, seen: Default::default() });
         let mut translator = S3ServiceBuilder::new(Translator);
         translator.set_validation(AnyFolder);
         Self { verifier: Verifier::new(&doorkeeper), doorkeeper, translator: translator.build(), hosts }
@@ -127,7 +123,7 @@ impl Door {
         body: Upload,
         slot: Option<OwnedSemaphorePermit>,
     ) -> Response {
-        let allowed = cors::allowed(&*self.doorkeeper.services, &self.hosts, &head).await;
+        let allowed = cors::allowed(&self.doorkeeper.unchecked, &self.hosts, &head).await;
         if head.method == Method::OPTIONS {
             return cors::answer_preflight(allowed);
         }

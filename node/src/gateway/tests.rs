@@ -1,4 +1,4 @@
-//! The gateway over real sockets, on files in memory.
+//! The gateway over real sockets, on a one-node cluster in the same process.
 
 mod bodies;
 mod callers;
@@ -6,7 +6,7 @@ mod calls;
 mod client;
 mod connections;
 mod dav;
-mod fake;
+mod node;
 mod openapi;
 mod operations;
 mod problems;

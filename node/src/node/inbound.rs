@@ -11,7 +11,7 @@ use tracing::{debug, warn};
 
 use crate::replication::catalog::CatalogHandle;
 use crate::replication::{Handles, healer};
-use crate::service::Service;
+use crate::service::Responder;
 use crate::store::{self, Store, Unreadable};
 use crate::swarm::{self, Inbound, Refusal};
 use crate::telemetry::Metrics;
@@ -22,7 +22,7 @@ pub(super) async fn answer(
     handles: Handles,
     catalog: CatalogHandle,
     healer: healer::Handle,
-    service: Service,
+    responder: Arc<Responder>,
 ) {
     let Handles { gossip, store, tasks, .. } = handles;
     let stop = tasks.stop().clone();
@@ -39,13 +39,13 @@ pub(super) async fn answer(
             swarm::Service::Catalog => catalog.inbound(call),
             swarm::Service::Replicator => healer.inbound(call),
             swarm::Service::Operations => {
-                let service = service.clone();
+                let responder = responder.clone();
                 tasks.spawn(async move {
                     let Ok(question) = minicbor::decode::<Question>(&call.body) else {
                         debug!(peer = %call.from.node, "unknown peer request");
                         return;
                     };
-                    if let Some(answer) = service.answer(question).await {
+                    if let Some(answer) = responder.answer(question).await {
                         let answer = minicbor::to_vec(&answer).expect("an answer of ours encodes");
                         call.reply.send(answer.into());
                     }

@@ -1,5 +1,6 @@
 //! What is measured now and then: gauges, and how much the members store.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,7 +12,7 @@ use kepler_protocol::wire::Load;
 use super::link_metrics::LinkMetrics;
 use crate::replication::Handles;
 use crate::replication::catalog::CatalogHandle;
-use crate::service::Service;
+use crate::service::Cluster;
 use crate::swarm;
 use crate::telemetry::{CipherLabels, PathLabels};
 
@@ -26,15 +27,15 @@ const MEASURE_EVERY: Duration = Duration::from_secs(5);
 
 /// Keeps what people are told of the members current: asks a few at a time, so that the cost does not
 /// grow with the cluster, only the age of what is shown.
-pub(super) async fn loads(handles: Handles, service: Service) {
+pub(super) async fn loads(handles: Handles, cluster: Arc<Cluster>) {
     let Handles { me, store, swarm, view, tasks, .. } = handles;
     let mut last = me;
     loop {
         if let Ok(load) = store.load().await {
-            service.heard_from(me, Some(load));
+            cluster.heard_from(me, Some(load));
         }
         let now = view.borrow().clone();
-        service.forget_strangers(&now);
+        cluster.forget_strangers(&now);
         swarm.links().retain(|node| now.member(node).is_some());
         let reachable = now.members().filter(|m| m.state.is_reachable() && m.id != me).map(|m| m.id);
         let asked = following(reachable.collect(), last, LOADS_AT_ONCE);
@@ -43,7 +44,7 @@ pub(super) async fn loads(handles: Handles, service: Service) {
             let answer = swarm.call(node, swarm::Service::Load, Bytes::new(), LOAD_WITHIN).await;
             let load = answer.ok().and_then(|body| minicbor::decode::<Load>(&body).ok());
             if load.is_some() {
-                service.heard_from(node, load);
+                cluster.heard_from(node, load);
                 // Measures the round trip.
                 swarm.ping(node, LOAD_WITHIN).await;
             }

@@ -18,7 +18,7 @@ use super::founding::ForeignClusters;
 use crate::gossip::{self, Event::Peers, Event::Swim};
 use crate::replication::Handles;
 use crate::replication::catalog::CatalogHandle;
-use crate::service::Service;
+use crate::service::Cluster;
 use crate::store::Store;
 use crate::swarm;
 
@@ -58,7 +58,7 @@ pub(super) async fn views(handles: Handles, to: watch::Sender<Arc<View>>, catalo
 pub(super) async fn events(
     mut inbox: gossip::Inbox,
     handles: Handles,
-    service: Service,
+    cluster: Arc<Cluster>,
     latest: Arc<Latest>,
     mut foreign: ForeignClusters,
 ) {
@@ -89,14 +89,14 @@ pub(super) async fn events(
                 });
             }
             Swim(swim::Event::Announced { node, announcement }) => {
-                service.heard_from(node, None);
+                cluster.heard_from(node, None);
                 latest.announced.lock().insert(node, announcement);
                 latest.come.notify_one();
             }
             Swim(swim::Event::MemberChanged { node, previous, state }) => {
                 info!(peer = %node, ?previous, ?state, "member changed");
                 if state == State::Alive {
-                    service.heard_from(node, None);
+                    cluster.heard_from(node, None);
                 }
                 let _ = events.send(api::Event::Member { node, status: state });
             }

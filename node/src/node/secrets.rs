@@ -5,6 +5,7 @@
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
@@ -15,7 +16,7 @@ use tracing::{info, warn};
 use crate::config::{Config, SecurityConfig};
 use crate::gateway::{self, Access};
 use crate::replication::Handles;
-use crate::service::Service;
+use crate::service::Services;
 
 /// How often the files are looked at. One that changed is read once it has rested for as long.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -34,7 +35,7 @@ type Stamp = Option<(i64, i64, u64, u64)>;
 /// Reads the settings again on each `hangup` and whenever one of `files` has changed, until the node stops.
 pub(super) async fn follow(
     handles: Handles,
-    service: Service,
+    services: Arc<Services>,
     gateway: gateway::Config,
     files: Vec<PathBuf>,
     mut hangup: Signal,
@@ -52,19 +53,19 @@ pub(super) async fn follow(
         seen.clone_from(&now);
         if told || (rested && now != used) {
             used = now;
-            reread(&handles, &service, &gateway).await;
+            reread(&handles, &services, &gateway).await;
         }
     }
 }
 
-async fn reread(handles: &Handles, service: &Service, gateway: &gateway::Config) {
+async fn reread(handles: &Handles, services: &Services, gateway: &gateway::Config) {
     let read = tokio::task::spawn_blocking(Config::parse).await;
     let config = match read {
         Ok(Ok(config)) => config,
         Ok(Err(faults)) => return warn!(%faults, "keeping the current keys and tokens"),
         Err(error) => return warn!(%error, "keeping the current keys and tokens"),
     };
-    match replace(handles, service, gateway, &config.security).await {
+    match replace(handles, services, gateway, &config.security).await {
         Ok(()) => {
             let (keys, tokens) = (config.security.cluster_keys.len(), config.security.api_tokens.len());
             info!(keys, tokens, "reloaded keys and tokens");
@@ -79,7 +80,7 @@ async fn reread(handles: &Handles, service: &Service, gateway: &gateway::Config)
 /// The keys cannot be used, or the node is stopping; nothing or not all was changed then.
 async fn replace(
     handles: &Handles,
-    service: &Service,
+    services: &Services,
     gateway: &gateway::Config,
     security: &SecurityConfig,
 ) -> Result<()> {
@@ -89,8 +90,8 @@ async fn replace(
     // what it sends only if they were given the key before.
     handles.swarm.set_cluster_keys(keys);
     handles.gossip.set_keys(ring).await?;
-    service.set_cluster_keys(security.cluster_keys.clone());
-    service.set_api_tokens(&security.api_tokens);
+    services.keys.set_cluster_keys(security.cluster_keys.clone());
+    services.responder.set_api_tokens(&security.api_tokens);
     gateway.access.set_cluster_keys(security.cluster_keys.clone());
     gateway.access.set(Access { tokens: security.api_tokens.clone(), anonymous: security.anonymous });
     if let (Some(tls), Some(certificate)) = (&gateway.tls, &security.certificate) {

@@ -4,23 +4,24 @@
 //! members, and systemd would otherwise kill the first node to boot after a power cut for starting too
 //! slowly. What the node is waiting for appears in `systemctl status` instead.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use sd_notify::NotifyState;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use crate::service::{Cluster as _, Service};
+use crate::service::Cluster;
 
 /// How often the status line is brought up to date.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
 
 /// Reports the start, each change of readiness, and `stop`. Sends nothing without `NOTIFY_SOCKET`.
-pub(super) async fn report(service: Service, stop: CancellationToken) {
+pub(super) async fn report(cluster: Arc<Cluster>, stop: CancellationToken) {
     notify(&[NotifyState::Ready]);
     let mut reported = String::new();
     while !stop.is_cancelled() {
-        let status = service.readiness().map_or_else(|why| format!("not ready: {why}"), |()| "ready".into());
+        let status = cluster.readiness().map_or_else(|why| format!("not ready: {why}"), |()| "ready".into());
         if status != reported {
             notify(&[NotifyState::Status(&status)]);
             reported = status;

@@ -2,14 +2,16 @@
 
 use std::time::Duration;
 
+use kepler_protocol::access::InvalidKey;
+use kepler_protocol::attributes::InvalidAttribute;
 use kepler_protocol::catalog::command::{Outcome, Refusal};
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::manifest::WalkError;
-use kepler_protocol::name::Name;
+use kepler_protocol::name::{InvalidName, Name};
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::quota::Quota;
+use kepler_protocol::record;
 use kepler_protocol::version::Dot;
-
 use tokio::task::JoinError;
 
 use crate::replication::catalog::CommandError;
@@ -78,6 +80,19 @@ pub enum WriteError {
         /// How many were needed.
         needed: usize,
     },
+    /// A move in two steps wrote the new name, and then failed to delete the old one.
+    #[error("the file was copied, but {from} may not have been deleted: {cause}")]
+    HalfMoved {
+        /// The version under the new name.
+        version: Dot,
+        /// The old name.
+        from: Name,
+        /// Why deleting it failed.
+        cause: Box<WriteError>,
+    },
+    /// A write was abandoned after this time; it may still be published.
+    #[error("the write did not finish within {0:?}")]
+    TimedOut(Duration),
     /// The precondition does not hold.
     #[error("the file does not match the request's precondition")]
     PreconditionFailed {
@@ -90,9 +105,32 @@ pub enum WriteError {
     /// Nothing to delete, copy or move.
     #[error("there is no file {0}")]
     NotFound(String),
-    /// What is asked for cannot be: why.
-    #[error("{0}")]
-    NoSuchPart(String),
+    /// A name that the write would create is not valid; usually it is too long.
+    #[error(transparent)]
+    InvalidName(#[from] InvalidName),
+    /// The attributes are not valid, or too large.
+    #[error(transparent)]
+    InvalidAttribute(#[from] InvalidAttribute),
+    /// The description of a new access key is not valid.
+    #[error(transparent)]
+    InvalidKey(#[from] InvalidKey),
+    /// A record is too large to be stored.
+    #[error(transparent)]
+    RecordTooLarge(#[from] record::TooLarge),
+    /// A range to copy lies outside its file.
+    #[error(transparent)]
+    InvalidRange(WalkError),
+    /// A folder cannot be moved or copied into itself.
+    #[error("{to} is inside {from}")]
+    IntoItself {
+        /// The folder.
+        from: Name,
+        /// The destination.
+        to: Name,
+    },
+    /// A multipart upload was completed with a part that is missing or has been replaced.
+    #[error("part {0} was not uploaded")]
+    NoSuchPart(u32),
     /// Something else is done with a folder.
     #[error("another operation on folder {0} is in progress: retry when it has finished")]
     Busy(Name),
@@ -133,6 +171,9 @@ pub enum WriteError {
     /// The members that should store it are full.
     #[error("the nodes that should store it have no free space")]
     NoRoom,
+    /// The locks in one top-level folder have reached their size limit.
+    #[error("there are too many locks in this top-level folder")]
+    TooManyLocks,
     /// A folder would have more than its quota; none where whoever asks may not know what is in it.
     #[error("{}", .0.as_ref().map_or_else(|| "a parent folder has reached its quota".to_owned(), Quota::to_string))]
     OverQuota(Option<Quota>),
@@ -230,17 +271,17 @@ pub enum OperatorError {
 /// Whoever asks may not any more: their key was revoked, or the token replaced.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("the key was revoked or replaced during the operation; nothing was changed")]
-pub(super) struct Ended;
+pub(super) struct Revoked;
 
-impl From<Ended> for WriteError {
-    fn from(ended: Ended) -> Self {
-        Self::Denied(ended.to_string())
+impl From<Revoked> for WriteError {
+    fn from(revoked: Revoked) -> Self {
+        Self::Denied(revoked.to_string())
     }
 }
 
-impl From<Ended> for OperatorError {
-    fn from(ended: Ended) -> Self {
-        Self::Denied(ended.to_string())
+impl From<Revoked> for OperatorError {
+    fn from(revoked: Revoked) -> Self {
+        Self::Denied(revoked.to_string())
     }
 }
 

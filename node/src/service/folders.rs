@@ -1,4 +1,4 @@
-//! Folders: made, moved, copied and deleted, name by name.
+//! Folders: moved, copied and deleted, name by name.
 //!
 //! Each name is moved in one step, as `POST /v1/move` does it. Only what was there when the work began is touched, and nothing
 //! that is at the new place is replaced.
@@ -9,27 +9,37 @@
 mod job;
 mod work;
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::{self, FuturesUnordered};
-use kepler_protocol::api::{self, Durability, FolderLine};
-use kepler_protocol::attributes::Attributes;
+use kepler_protocol::access::CallerId;
+use kepler_protocol::api::{Durability, FolderLine};
 use kepler_protocol::catalog::command::{Command, Consistency, Outcome, Precondition};
 use kepler_protocol::catalog::seen::Seen;
-use kepler_protocol::name::{InvalidName, Name};
+use kepler_protocol::name::Name;
+use kepler_protocol::node_id::NodeId;
 use kepler_protocol::relocation::is_to_copy;
 use kepler_protocol::version::{Dot, Version, head};
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tracing::warn;
 
 use self::job::Job;
 pub use self::work::FolderWork;
+use super::admission::Admission;
 use super::error::refused;
-use super::{
-    Description, Files, FolderStream, Folders, Piece, ReadError, Service, Source, WriteError, WriteRequest,
-};
+use super::names::Names;
+use super::reader::Reader;
+use super::writer::{Options, Writer};
+use super::{FolderStream, Piece, ReadError, Source, WriteError, WriteRequest};
+use crate::replication::Handles;
+use crate::replication::catalog::CatalogHandle;
+use crate::store::Store;
+use crate::tasks::Tasks;
 
 /// Names after which it is written down how far the work is.
 const PAGE: usize = 250;
@@ -72,40 +82,59 @@ impl Listener {
     }
 }
 
-#[async_trait::async_trait]
-impl Folders for Service {
-    async fn make_folder(
-        &self,
-        name: Name,
-        attributes: Attributes,
-        precondition: Precondition,
-    ) -> Result<api::Receipt, WriteError> {
-        let description = Some(Description { content_type: None, attributes });
-        let durability = Durability::Quorum;
-        self.write(WriteRequest { name, pieces: vec![], description, precondition, durability, sums: None })
-            .await
+/// Operations on whole folders.
+pub struct Folders {
+    me: NodeId,
+    store: Store,
+    tasks: Tasks,
+    catalog: CatalogHandle,
+    names: Arc<Names>,
+    reader: Arc<Reader>,
+    writer: Arc<Writer>,
+    admission: Arc<Admission>,
+    /// The jobs that this node is running, by the names of their records.
+    running: Mutex<BTreeSet<Name>>,
+}
+
+impl Folders {
+    pub fn new(
+        handles: &Handles,
+        catalog: CatalogHandle,
+        names: Arc<Names>,
+        reader: Arc<Reader>,
+        writer: Arc<Writer>,
+        admission: Arc<Admission>,
+    ) -> Self {
+        let Handles { me, store, tasks, .. } = handles.clone();
+        Self { me, store, tasks, catalog, names, reader, writer, admission, running: Mutex::default() }
     }
 
-    async fn change_folder(&self, work: FolderWork) -> Result<FolderStream, WriteError> {
+    pub async fn change_folder(
+        self: &Arc<Self>,
+        work: FolderWork,
+        by: Option<CallerId>,
+    ) -> Result<FolderStream, WriteError> {
         if let Some(to) = work.to()
             && to.as_str().starts_with(work.from().as_str())
         {
-            return Err(WriteError::NoSuchPart(format!("{to} is inside {}", work.from())));
+            return Err(WriteError::IntoItself { from: work.from().clone(), to: to.clone() });
         }
-        self.catalog.command(Command::Sync).await?;
-        self.admit_folder(&work).await?;
-        let mut job = Job::new(work)?;
+        self.names.sync().await?;
+        if let Some(to) = work.to() {
+            self.admission.admit_folder(work.from(), to, matches!(work, FolderWork::Move { .. })).await?;
+        }
+        let mut job = Job::new(work, by)?;
         let seen = self.store.seen().await?;
         let mut begun = self.begin_job(&mut job, &seen).await?;
         let (sender, mut receiver) = mpsc::channel(WAITING);
-        let (service, mut listener) = (self.clone(), Listener(Some(sender)));
+        let (this, mut listener) = (self.clone(), Listener(Some(sender)));
         self.tasks.spawn(async move {
             // Somebody else does just this: what is left then is little.
             while !begun && listener.0.is_some() {
-                let total = service.store.count(job.work.from().as_str()).await.unwrap_or_default();
+                let total = this.store.count(job.work.from().as_str()).await.unwrap_or_default();
                 listener.tell(FolderLine::Progress { done: 0, total }).await;
                 tokio::time::sleep(WAIT + Duration::from_millis(fastrand::u64(..256))).await;
-                begun = match service.begin_job(&mut job, &seen).await {
+                begun = match this.begin_job(&mut job, &seen).await {
                     Ok(begun) => begun,
                     Err(error) => {
                         return warn!(%error, folder = %job.work.from(), "a folder operation did not start");
@@ -113,14 +142,12 @@ impl Folders for Service {
                 };
             }
             if begun {
-                service.run_job(job, seen, listener).await;
+                this.run_job(job, seen, listener).await;
             }
         });
         Ok(Box::pin(stream::poll_fn(move |cx| receiver.poll_recv(cx))))
     }
-}
 
-impl Service {
     async fn do_job(&self, mut job: Job, seen: Seen, mut listener: Listener) {
         let from = job.work.from().clone();
         let done = match self.change_names(&mut job, &seen, &mut listener).await {
@@ -190,7 +217,13 @@ impl Service {
         let mut result = self.change(job, seen, &name).await;
         for _ in 1..TRIES {
             // Whether it was done after all shows when it is looked at again.
-            if !matches!(result, Err(WriteError::NoQuorum { .. } | WriteError::Unknown { .. })) {
+            if !matches!(
+                result,
+                Err(WriteError::NoQuorum { .. }
+                    | WriteError::Unknown { .. }
+                    | WriteError::HalfMoved { .. }
+                    | WriteError::TimedOut(_))
+            ) {
                 break;
             }
             result = self.change(job, seen, &name).await;
@@ -200,13 +233,13 @@ impl Service {
 
     async fn change(&self, job: &Job, seen: &Seen, name: &Name) -> Result<(), WriteError> {
         // What the name holds now: since it was listed it may have been deleted, or written anew.
-        let mut survivors = match self.find(name, Consistency::Majority).await {
+        let mut survivors = match self.names.find(name, Consistency::Majority).await {
             Err(ReadError::NotFound(_)) => return Ok(()),
             found => found?.survivors,
         };
         let Some(to) = job.work.to() else {
             for version in survivors.iter().filter(|version| seen.contains(&version.dot)) {
-                self.end_version(name, version.dot).await?;
+                self.end_version(name, version.dot, job.by.clone()).await?;
             }
             return Ok(());
         };
@@ -214,22 +247,25 @@ impl Service {
             return Ok(());
         }
         let to = format!("{to}{}", &name.as_str()[job.work.from().as_str().len()..]);
-        let to: Name = to.parse().map_err(|error: InvalidName| WriteError::NoSuchPart(error.to_string()))?;
+        let to: Name = to.parse()?;
         if let FolderWork::Copy { .. } = job.work {
             let version = survivors.pop().filter(|_| survivors.is_empty());
             let version = version.ok_or_else(|| WriteError::Conflicted(name.to_string()))?;
-            return self.copy_version(version, to, seen).await;
+            return self.copy_version(version, to, seen, job.by.clone()).await;
         }
         let durability = Durability::Quorum;
         let mut precondition = Precondition::Absent;
         loop {
-            let done = self.relocate_found(&survivors, name, to.clone(), precondition, durability).await;
+            let done = self
+                .writer
+                .relocate(&survivors, name, to.clone(), precondition, durability, job.by.clone())
+                .await;
             return match done {
                 // Somebody deleted it, or moved it, since it was read.
                 Ok(_) | Err(WriteError::NotFound(_)) => Ok(()),
                 Err(WriteError::PreconditionFailed { .. }) if precondition == Precondition::Absent => {
                     // Nothing is lost where the same is there already.
-                    let there = self.head(&to).await?;
+                    let there = self.names.head(&to).await?;
                     if !to.is_folder() && survivors.iter().any(|version| version.content != there.content) {
                         return Err(WriteError::Taken(to));
                     }
@@ -244,7 +280,13 @@ impl Service {
 
     /// Writes what a version has under a name at which nothing is, nor was deleted since `seen`: a node that died may have come so
     /// far, and somebody else deleted what it wrote.
-    async fn copy_version(&self, version: Version, to: Name, seen: &Seen) -> Result<(), WriteError> {
+    async fn copy_version(
+        &self,
+        version: Version,
+        to: Name,
+        seen: &Seen,
+        by: Option<CallerId>,
+    ) -> Result<(), WriteError> {
         let read = Command::Read { name: to.clone(), least: Consistency::Majority };
         let there = match self.catalog.command(read).await? {
             Outcome::Read { survivors, .. } => survivors,
@@ -266,10 +308,11 @@ impl Service {
         };
         // Who stood still looks again before it writes.
         let within = COPIED_WITHIN + Duration::from_millis(chunks.saturating_mul(5));
-        let copying = tokio::time::timeout(within, self.write_cut(copy, self.chunk_size, None));
-        match copying.await.unwrap_or(Err(WriteError::NoQuorum { answered: 0, needed: 1 })) {
+        let copying =
+            tokio::time::timeout(within, self.writer.write(copy, Options { by, ..Options::default() }));
+        match copying.await.unwrap_or(Err(WriteError::TimedOut(within))) {
             Err(WriteError::PreconditionFailed { .. }) => {
-                let is_there = to.is_folder() || self.head(&to).await?.content == content;
+                let is_there = to.is_folder() || self.names.head(&to).await?.content == content;
                 if is_there { Ok(()) } else { Err(WriteError::Taken(to)) }
             }
             done => done.map(drop),
@@ -277,8 +320,8 @@ impl Service {
     }
 
     /// Deletes a version and nothing newer, if it is there.
-    async fn end_version(&self, name: &Name, dot: Dot) -> Result<(), WriteError> {
-        match self.delete_name(name, Some(dot), Precondition::None, Durability::Quorum).await {
+    async fn end_version(&self, name: &Name, dot: Dot, by: Option<CallerId>) -> Result<(), WriteError> {
+        match self.writer.delete(name, Some(dot), Precondition::None, Durability::Quorum, by).await {
             Err(WriteError::NotFound(_)) => Ok(()),
             done => done,
         }

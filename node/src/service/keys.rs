@@ -13,6 +13,7 @@
 mod known;
 mod secret;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_protocol::access::{Caller, CallerId, Grant, Key, KeyId, KeyKind, RANDOM};
@@ -21,15 +22,20 @@ use kepler_protocol::attributes::Attributes;
 use kepler_protocol::catalog::command::{Consistency, Precondition};
 use kepler_protocol::name::Name;
 use kepler_protocol::time::UnixMillis;
-use kepler_protocol::version::{self, Version};
+use kepler_protocol::version::Version;
 use tracing::{debug, info, warn};
 
-pub(super) use self::known::KnownKeys;
+use self::known::KnownKeys;
 use self::secret::Secret;
 pub use self::secret::is_same;
-use super::{Credentials, Keys, ReadError, Service, WriteError};
+use super::names::Names;
+use super::writer::Writer;
+use super::{ReadError, WriteError};
 use crate::clock::wall_clock;
 use crate::config::ClusterKey;
+use crate::replication::Handles;
+use crate::store::Store;
+use crate::tasks::Tasks;
 
 /// How long what was read of a key is relied on.
 const FRESH: Duration = Duration::from_secs(1);
@@ -68,29 +74,45 @@ fn record(version: &Version) -> Option<&[u8]> {
 
 fn to_record(bytes: Vec<u8>) -> Result<Attributes, WriteError> {
     let mut attributes = Attributes::default();
-    attributes.insert(RECORD, bytes).map_err(|error| WriteError::NoSuchPart(error.to_string()))?;
+    attributes.insert(RECORD, bytes)?;
     Ok(attributes)
 }
 
-#[async_trait::async_trait]
-impl Credentials for Service {
-    async fn secret(&self, id: &KeyId) -> Result<Option<String>, ReadError> {
+/// Access keys. Gateways authenticate callers with the public methods.
+pub struct Keys {
+    store: Store,
+    tasks: Tasks,
+    names: Arc<Names>,
+    writer: Arc<Writer>,
+    known: KnownKeys,
+}
+
+impl Keys {
+    pub(super) fn new(handles: &Handles, names: Arc<Names>, writer: Arc<Writer>) -> Self {
+        let Handles { store, tasks, .. } = handles.clone();
+        Self { store, tasks, names, writer, known: KnownKeys::default() }
+    }
+
+    /// The secret that proves the key `id`, whether or not that key exists; `None` before the first key is created.
+    pub async fn secret(&self, id: &KeyId) -> Result<Option<String>, ReadError> {
         Ok(self.cluster_secret().await?.map(|secret| secret.of(id)))
     }
 
-    async fn caller(&self, id: &KeyId) -> Result<Option<Caller>, ReadError> {
+    /// The permissions of a key; `None` if it is unknown, revoked or expired.
+    pub async fn caller(&self, id: &KeyId) -> Result<Option<Caller>, ReadError> {
         let now = self.store.now();
-        if let Some(known) = self.keys.caller(id, now) {
+        if let Some(known) = self.known.caller(id, now) {
             return Ok(known);
         }
         let caller = self.read_key(id).await?.map(|key| key.caller());
-        self.keys.learn(id, caller.clone(), now);
+        self.known.learn(id, caller.clone(), now);
         Ok(caller)
     }
 
-    async fn public(&self) -> Result<Vec<Grant>, ReadError> {
+    /// The permissions that everybody has.
+    pub async fn public(&self) -> Result<Vec<Grant>, ReadError> {
         let now = self.store.now();
-        if let Some(known) = self.keys.public(now) {
+        if let Some(known) = self.known.public(now) {
             return Ok(known);
         }
         let mut grants = Vec::new();
@@ -98,14 +120,15 @@ impl Credentials for Service {
             // It may have ended, or its maker.
             grants.extend(self.read_key(&key.id).await?.into_iter().flat_map(|key| key.grants));
         }
-        self.keys.learn_public(grants.clone(), now);
+        self.known.learn_public(grants.clone(), now);
         Ok(grants)
     }
-}
 
-#[async_trait::async_trait]
-impl Keys for Service {
-    async fn create_key(&self, new: api::NewKey) -> Result<api::CreatedKey, WriteError> {
+    pub(super) async fn create_key(
+        &self,
+        new: api::NewKey,
+        by: Option<CallerId>,
+    ) -> Result<api::CreatedKey, WriteError> {
         let api::NewKey { name, kind, grants, expires_in_secs } = new;
         let mut random = [0; RANDOM];
         getrandom::fill(&mut random)
@@ -113,21 +136,30 @@ impl Keys for Service {
         let created_at = wall_clock();
         let end = |secs: u64| UnixMillis(created_at.0.saturating_add(secs.saturating_mul(1000)));
         let (id, expires, made_by) =
-            (KeyId::new(kind, random), expires_in_secs.map(end), self.by.clone().unwrap_or(CallerId::Root));
+            (KeyId::new(kind, random), expires_in_secs.map(end), by.clone().unwrap_or(CallerId::Root));
         let key = Key { id, name, grants, created_at, expires, made_by };
-        key.check().map_err(|error| WriteError::NoSuchPart(error.to_string()))?;
+        key.check()?;
         let secret = match kind {
             KeyKind::Public => None,
             KeyKind::Key | KeyKind::Link => Some(self.make_cluster_secret().await?.of(&key.id)),
         };
         let attributes = to_record(minicbor::to_vec(&key).expect("writing to memory cannot fail"))?;
-        self.keep(name_of(KEYS, &key.id), None, attributes, Precondition::None, Durability::Quorum).await?;
-        self.keys.forget(&key.id);
+        self.writer
+            .write_attributes(
+                name_of(KEYS, &key.id),
+                None,
+                attributes,
+                Precondition::None,
+                Durability::Quorum,
+                by,
+            )
+            .await?;
+        self.known.forget(&key.id);
         info!(key = %key.id, by = %key.made_by, "made a key");
         Ok(api::CreatedKey { id: key.id, secret, grants: key.grants, expires: key.expires })
     }
 
-    async fn keys(&self, after: Option<KeyId>) -> Result<api::Keys, ReadError> {
+    pub(super) async fn keys(&self, after: Option<KeyId>) -> Result<api::Keys, ReadError> {
         let (keys, next) = self.keys_after("", after).await?;
         let mut listed = Vec::with_capacity(keys.len());
         for key in keys {
@@ -136,17 +168,17 @@ impl Keys for Service {
             if !lives && !key.has_ended(wall_clock()) {
                 continue;
             }
-            let used = self.last_used(&key.id).await?.max(self.keys.last_used(&key.id));
+            let used = self.last_used(&key.id).await?.max(self.known.last_used(&key.id));
             listed.push(api::KeyInfo::new(key, used));
         }
         Ok(api::Keys { keys: listed, next })
     }
 
-    async fn key(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
+    pub(super) async fn key(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
         self.read_key(id).await
     }
 
-    async fn revoke_key(&self, id: &KeyId) -> Result<(), WriteError> {
+    pub(super) async fn revoke_key(&self, id: &KeyId, by: Option<CallerId>) -> Result<(), WriteError> {
         let revoked = name_of(REVOKED, id);
         // A key is known to a majority, or there never was one.
         if let Ok(None) = self.here_or_there(&name_of(KEYS, id)).await
@@ -155,7 +187,14 @@ impl Keys for Service {
             return Err(WriteError::NotFound(format!("key {id}")));
         }
         let write = |durability| {
-            self.keep(revoked.clone(), None, Attributes::default(), Precondition::None, durability)
+            self.writer.write_attributes(
+                revoked.clone(),
+                None,
+                Attributes::default(),
+                Precondition::None,
+                durability,
+                by.clone(),
+            )
         };
         match write(Durability::Quorum).await {
             // On the smaller side of a split it holds where it is heard, and everywhere afterwards.
@@ -165,41 +204,31 @@ impl Keys for Service {
             }
             done => drop(done?),
         }
-        self.keys.forget(id);
+        self.known.forget(id);
         info!(key = %id, "revoked a key");
         // What is left of it is only listed, and that less and less.
-        let (service, id) = (self.clone(), id.clone());
+        let (writer, id) = (self.writer.clone(), id.clone());
         self.tasks.spawn(async move {
             for name in [name_of(KEYS, &id), name_of(USED, &id)] {
-                if let Err(error) = service.delete_now(&name).await {
+                if let Err(error) = writer.delete_if_present(&name, None).await {
                     debug!(%error, key = %id, "deferred the cleanup of a revoked key");
                 }
             }
         });
         Ok(())
     }
-}
 
-impl Service {
     /// Keys of the cluster from now on: the first seals.
     pub fn set_cluster_keys(&self, keys: Vec<ClusterKey>) {
-        self.keys.set_cluster_keys(keys);
+        self.known.set_cluster_keys(keys);
     }
 
-    /// The head of a name of the store's own as this node knows it.
-    async fn here(&self, name: &Name) -> Result<Option<Version>, ReadError> {
-        let survivors = self.store.survivors(name).await?;
-        let files =
-            survivors.iter().map(|survivor| &survivor.version).filter(|version| !version.is_tombstone());
-        Ok(version::head(files).cloned())
-    }
-
-    /// The same; where this node knows of none, a majority is asked.
+    /// The head of a name in this node's catalog; if there is none, a majority is asked.
     async fn here_or_there(&self, name: &Name) -> Result<Option<Version>, ReadError> {
-        if let Some(version) = self.here(name).await? {
+        if let Some(version) = self.names.local_head(name).await? {
             return Ok(Some(version));
         }
-        match self.survivor(name, None, Consistency::Majority).await {
+        match self.names.survivor(name, None, Consistency::Majority).await {
             Ok((version, _)) => Ok(Some(version)),
             Err(ReadError::NotFound(_)) => Ok(None),
             Err(error) => Err(error),
@@ -221,10 +250,10 @@ impl Service {
 
     async fn read_one(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
         let revoked = name_of(REVOKED, id);
-        if self.here(&revoked).await?.is_some() {
+        if self.names.local_head(&revoked).await?.is_some() {
             return Ok(None);
         }
-        let known = self.here(&name_of(KEYS, id)).await?;
+        let known = self.names.local_head(&name_of(KEYS, id)).await?;
         let version = match known {
             Some(version) => Some(version),
             // Who has not heard of the key may not have heard of its end either.
@@ -248,7 +277,7 @@ impl Service {
         for listed in page.files {
             let key = record(&listed.head).and_then(|bytes| minicbor::decode::<Key>(bytes).ok());
             if let Some(key) = key
-                && self.here(&name_of(REVOKED, &key.id)).await?.is_none()
+                && self.names.local_head(&name_of(REVOKED, &key.id)).await?.is_none()
             {
                 keys.push(key);
             }
@@ -274,19 +303,19 @@ impl Service {
     /// Among others: it is sealed with a key that this node was not given.
     async fn cluster_secret(&self) -> Result<Option<Secret>, ReadError> {
         let now = self.store.now();
-        if let Some(known) = self.keys.secret(now) {
+        if let Some(known) = self.known.secret(now) {
             return Ok(known);
         }
         let version = self.here_or_there(&secret_name()).await?;
         let sealed = version.as_ref().and_then(record);
         let opened = sealed.map(|sealed| {
-            let opened = Secret::open(sealed, &self.keys.cluster_keys());
+            let opened = Secret::open(sealed, &self.known.cluster_keys());
             let why = "the master secret of the access keys is encrypted with a CLUSTER_KEY that this node does \
              not have";
             opened.map(|(secret, _)| secret).ok_or_else(|| ReadError::NotReady(why.to_owned()))
         });
         let secret = opened.transpose()?;
-        self.keys.learn_secret(secret.clone(), now);
+        self.known.learn_secret(secret.clone(), now);
         Ok(secret)
     }
 
@@ -295,13 +324,17 @@ impl Service {
         if let Some(secret) = self.cluster_secret().await? {
             return Ok(secret);
         }
-        let sealed = Secret::draw().and_then(|secret| secret.seal(&self.keys.cluster_keys()));
+        let sealed = Secret::draw().and_then(|secret| secret.seal(&self.known.cluster_keys()));
         let attributes = to_record(sealed.map_err(WriteError::Store)?)?;
-        match self.keep(secret_name(), None, attributes, Precondition::Absent, Durability::Quorum).await {
+        match self
+            .writer
+            .write_attributes(secret_name(), None, attributes, Precondition::Absent, Durability::Quorum, None)
+            .await
+        {
             Ok(_) | Err(WriteError::PreconditionFailed { .. }) => {}
             Err(error) => return Err(error),
         }
-        self.keys.forget_secret();
+        self.known.forget_secret();
         let made = self.cluster_secret().await?;
         made.ok_or_else(|| {
             WriteError::NotReady("the master secret of the access keys was not found".to_owned())
@@ -309,17 +342,23 @@ impl Service {
     }
 
     async fn last_used(&self, id: &KeyId) -> Result<Option<UnixMillis>, ReadError> {
-        let version = self.here(&name_of(USED, id)).await?;
+        let version = self.names.local_head(&name_of(USED, id)).await?;
         Ok(version.map(|version| version.created_at))
     }
 
     /// Writes down which keys were used, seals the secret anew where the first cluster key is another, and forgets keys that
     /// ended long ago.
-    pub(super) async fn tidy_keys(&self) {
-        for id in self.keys.unwritten(self.store.now()) {
+    pub(super) async fn tidy(&self) {
+        for id in self.known.unwritten(self.store.now()) {
             let attributes = Attributes::default();
-            let written =
-                self.keep(name_of(USED, &id), None, attributes, Precondition::None, Durability::Fast);
+            let written = self.writer.write_attributes(
+                name_of(USED, &id),
+                None,
+                attributes,
+                Precondition::None,
+                Durability::Fast,
+                None,
+            );
             if let Err(error) = written.await {
                 debug!(%error, key = %id, "could not record the last use of a key");
             }
@@ -331,9 +370,9 @@ impl Service {
     }
 
     /// What threatens all keys, for people.
-    pub(super) async fn keys_at_risk(&self) -> Option<&'static str> {
-        let version = self.here(&secret_name()).await.ok()??;
-        match Secret::open(record(&version)?, &self.keys.cluster_keys()) {
+    pub(super) async fn at_risk(&self) -> Option<&'static str> {
+        let version = self.names.local_head(&secret_name()).await.ok()??;
+        match Secret::open(record(&version)?, &self.known.cluster_keys()) {
             Some((_, true)) => None,
             Some((_, false)) => Some(SEALED_BEFORE),
             None => Some(SEALED_BY_OTHERS),
@@ -342,26 +381,38 @@ impl Service {
 
     async fn seal_again(&self) -> Result<(), WriteError> {
         let name = secret_name();
-        let Some(version) = self.here(&name).await? else { return Ok(()) };
-        let keys = self.keys.cluster_keys();
+        let Some(version) = self.names.local_head(&name).await? else { return Ok(()) };
+        let keys = self.known.cluster_keys();
         let opened = record(&version).and_then(|sealed| Secret::open(sealed, &keys));
         let Some((secret, false)) = opened else { return Ok(()) };
-        if !self.looks_after(&name) {
+        if !self.names.looks_after(&name) {
             return Ok(());
         }
         let attributes = to_record(secret.seal(&keys).map_err(WriteError::Store)?)?;
-        self.keep(name, None, attributes, Precondition::Head(version.dot), Durability::Quorum).await?;
+        self.writer
+            .write_attributes(
+                name,
+                None,
+                attributes,
+                Precondition::Head(version.dot),
+                Durability::Quorum,
+                None,
+            )
+            .await?;
         info!("re-encrypted the master secret with the first CLUSTER_KEY");
         Ok(())
     }
 
     /// Forgets keys that ended long ago.
-    pub(super) async fn sweep_keys(&self) {
+    pub(super) async fn sweep(&self) {
         let long_ago = UnixMillis(wall_clock().0.saturating_sub(LISTED_FOR.as_millis() as u64));
         for key in self.all_keys("").await.unwrap_or_default().iter().filter(|key| key.has_ended(long_ago)) {
             let name = name_of(KEYS, &key.id);
-            if self.looks_after(&name) {
-                let _ = (self.delete_now(&name).await, self.delete_now(&name_of(USED, &key.id)).await);
+            if self.names.looks_after(&name) {
+                let _ = (
+                    self.writer.delete_if_present(&name, None).await,
+                    self.writer.delete_if_present(&name_of(USED, &key.id), None).await,
+                );
             }
         }
     }

@@ -2,6 +2,8 @@
 //! own that is changed by conditional writes. A lock ends at its time, or with the key that set it.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{TryStreamExt as _, stream};
@@ -14,10 +16,11 @@ use kepler_protocol::name::Name;
 use kepler_protocol::time::UnixMillis;
 use tokio::time::Instant;
 
-use super::uploads::TRIED_FOR;
-use super::{
-    Credentials as _, Description, Keys as _, Locks, Piece, ReadError, Service, WriteError, WriteRequest,
-};
+use super::keys::Keys;
+use super::names::Names;
+use super::reader::Reader;
+use super::writer::{Options, Writer};
+use super::{Description, Piece, ReadError, WriteError, WriteRequest};
 use crate::clock::wall_clock;
 
 /// The attribute that has them while they fit; more are the bytes under that name.
@@ -26,30 +29,44 @@ const LOCKS: &str = "locks";
 /// The most bytes of the locks in one folder at the top: about 1,500 as file managers set them.
 const MOST_BYTES: usize = 256 << 10;
 
+/// How long a change is retried while other nodes change the same locks.
+const TRIED_FOR: Duration = Duration::from_secs(5);
+
 /// Where the locks for a path are kept.
 fn name_for(path: &str) -> Result<Name, WriteError> {
     let top = path.split('/').next().unwrap_or_default();
     if top.is_empty() {
         return Err(WriteError::Denied("the root folder cannot be locked".to_owned()));
     }
-    Name::system(&format!("locks/{top}")).map_err(|error| WriteError::NoSuchPart(error.to_string()))
+    Ok(Name::system(&format!("locks/{top}"))?)
 }
 
-#[async_trait::async_trait]
-impl Locks for Service {
-    async fn locks(&self, path: &str) -> Result<Vec<Lock>, ReadError> {
+/// WebDAV locks.
+pub struct Locks {
+    names: Arc<Names>,
+    reader: Arc<Reader>,
+    writer: Arc<Writer>,
+    keys: Arc<Keys>,
+}
+
+impl Locks {
+    pub const fn new(names: Arc<Names>, reader: Arc<Reader>, writer: Arc<Writer>, keys: Arc<Keys>) -> Self {
+        Self { names, reader, writer, keys }
+    }
+
+    pub async fn locks(&self, path: &str) -> Result<Vec<Lock>, ReadError> {
         let Ok(name) = name_for(path) else { return Ok(Vec::new()) };
         let (mut locks, _) = self.standing(&name).await?;
         locks.retain(|lock| is_within(&lock.path, path) || is_within(path, &lock.path));
         Ok(locks)
     }
 
-    async fn lock(&self, lock: Lock) -> Result<Result<(), Lock>, WriteError> {
+    pub async fn lock(&self, lock: Lock) -> Result<Result<(), Lock>, WriteError> {
         let name = name_for(&lock.path)?;
         self.change_locks(&name, |locks| lock::set(locks, lock.clone())).await
     }
 
-    async fn end_lock(
+    pub async fn end_lock(
         &self,
         path: &str,
         token: &str,
@@ -58,23 +75,24 @@ impl Locks for Service {
         self.change_locks(&name_for(path)?, |locks| lock::end(locks, path, token, ends)).await
     }
 
-    async fn drop_locks(&self, path: &str) -> Result<(), WriteError> {
+    pub async fn drop_locks(&self, path: &str) -> Result<(), WriteError> {
         let Ok(name) = name_for(path) else { return Ok(()) };
         self.change_locks(&name, |locks| locks.retain(|lock| !is_within(&lock.path, path))).await
     }
-}
 
-impl Service {
     /// The locks under a name that have not ended, and the precondition for changing them.
     async fn standing(&self, name: &Name) -> Result<(Vec<Lock>, Precondition), ReadError> {
-        let version = match self.survivor(name, None, Consistency::Majority).await {
+        let version = match self.names.survivor(name, None, Consistency::Majority).await {
             Err(ReadError::NotFound(_)) => return Ok((Vec::new(), Precondition::Absent)),
             found => found?.0,
         };
         let kept = match &version.content {
-            Some(content) if content.size > 0 => {
-                self.read_range(content, version.dot, 0..content.size).try_collect::<Vec<_>>().await?.concat()
-            }
+            Some(content) if content.size > 0 => self
+                .reader
+                .read_range(content, version.dot, 0..content.size)
+                .try_collect::<Vec<_>>()
+                .await?
+                .concat(),
             content => content
                 .iter()
                 .filter_map(|content| content.attributes.get(LOCKS))
@@ -94,11 +112,11 @@ impl Service {
         let holders: BTreeSet<String> = locks.iter().map(|lock| lock.holder.clone()).collect();
         for holder in holders {
             match holder.parse() {
-                Ok(CallerId::Key(id)) if self.key(&id).await?.is_none() => {
+                Ok(CallerId::Key(id)) if self.keys.key(&id).await?.is_none() => {
                     locks.retain(|lock| lock.holder != holder)
                 }
                 Ok(id @ CallerId::Anyone) => {
-                    let anyone = Caller { id, grants: self.public().await?, knows_cluster: false };
+                    let anyone = Caller { id, grants: self.keys.public().await?, knows_cluster: false };
                     let may_write = |path: &str| {
                         anyone.may_all(Right::Write, &format!("{path}/"))
                             || path.parse().is_ok_and(|name| anyone.may(Right::Write, &name))
@@ -119,7 +137,7 @@ impl Service {
     ) -> Result<(), WriteError> {
         let bytes = minicbor::to_vec(locks).expect("writing to memory cannot fail");
         if bytes.len() > MOST_BYTES {
-            return Err(WriteError::NoRoom);
+            return Err(WriteError::TooManyLocks);
         }
         let mut attributes = Attributes::default();
         let pieces = match attributes.insert(LOCKS, bytes.clone()) {
@@ -129,7 +147,7 @@ impl Service {
         let (description, durability) =
             (Some(Description { content_type: None, attributes }), Durability::Quorum);
         let request = WriteRequest { name, pieces, description, precondition, durability, sums: None };
-        self.write_cut(request, self.chunk_size, None).await.map(drop)
+        self.writer.write(request, Options::default()).await.map(drop)
     }
 
     async fn change_locks<T>(
@@ -146,7 +164,7 @@ impl Service {
                 return Ok(changed);
             }
             let written = if locks.is_empty() {
-                self.delete_name(name, None, precondition, Durability::Quorum).await
+                self.writer.delete(name, None, precondition, Durability::Quorum, None).await
             } else {
                 self.keep_locks(name.clone(), &locks, precondition).await
             };

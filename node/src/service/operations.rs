@@ -1,6 +1,7 @@
-//! Where chunks are and whether they are intact, and healing hurried or paused.
-//!
-//! Nothing here is needed for healing to happen: it only tells how far it is, and hurries or pauses what happens anyway.
+//! Locates and verifies chunks, and controls scrub and repair. Healing does not depend on any of it.
+
+mod copies;
+mod verify;
 
 use std::sync::Arc;
 
@@ -11,15 +12,43 @@ use kepler_protocol::explain::{Explainer, Step};
 use kepler_protocol::name::Name;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::wire::operations::{MAX_CHUNKS, Question};
+use tokio::sync::Semaphore;
 
-use super::{Operations, OperatorError, ReadError, Service, VerifyStream, verify};
+use self::verify::Verifier;
+use super::members::Members;
+use super::names::Names;
+use super::reader::Reader;
+use super::{OperatorError, ReadError, VerifyStream};
+use crate::replication::Handles;
+use crate::replication::chunks::Chunks;
 
 /// The most leaves of a file whose chunks are located: the answer is built in memory.
 const MAX_LOCATED: u64 = 16_384;
 
-#[async_trait::async_trait]
-impl Operations for Service {
-    async fn locate(&self, name: &Name, if_down: Option<NodeId>) -> Result<api::Located, ReadError> {
+/// The operator's tools for chunks.
+pub struct Operations {
+    handles: Handles,
+    chunks: Chunks,
+    names: Arc<Names>,
+    reader: Arc<Reader>,
+    members: Arc<Members>,
+    /// A node runs one verification at a time.
+    verifying: Arc<Semaphore>,
+}
+
+impl Operations {
+    pub fn new(
+        handles: &Handles,
+        chunks: Chunks,
+        names: Arc<Names>,
+        reader: Arc<Reader>,
+        members: Arc<Members>,
+    ) -> Self {
+        let verifying = Arc::new(Semaphore::new(1));
+        Self { handles: handles.clone(), chunks, names, reader, members, verifying }
+    }
+
+    pub async fn locate(&self, name: &Name, if_down: Option<NodeId>) -> Result<api::Located, ReadError> {
         let view = self.chunks.view();
         if let Some(node) = if_down
             && view.member(&node).is_none()
@@ -27,18 +56,18 @@ impl Operations for Service {
             return Err(ReadError::NotAMember(node));
         }
         let (reference_capacity, wanted) = {
-            let roster_status = self.roster_status.borrow();
+            let roster_status = self.handles.roster_status.borrow();
             let roster = roster_status.roster().ok_or_else(|| ReadError::NotReady(roster_status.reason()))?;
             (roster.constants.reference_capacity, roster.replicas())
         };
-        let (head, _) = self.survivor(name, None, Consistency::Local).await?;
-        let list = self.chunks_of(&head, MAX_LOCATED).await?;
+        let (head, _) = self.names.survivor(name, None, Consistency::Local).await?;
+        let list = self.reader.chunks_of(&head, MAX_LOCATED).await?;
         let now = Explainer::new(&view, reference_capacity, None);
         let down = if_down.map(|node| Explainer::new(&view, reference_capacity, Some(node)));
         let mut chunks = Vec::with_capacity(list.len());
         for batch in list.chunks(MAX_CHUNKS) {
             let ids: Vec<ChunkId> = batch.iter().map(|(id, _)| *id).collect();
-            let copies = self.verified(&ids).await;
+            let copies = self.members.copies(&ids).await;
             for (at, (id, size)) in batch.iter().enumerate() {
                 let explained = now.explain(id.key(), wanted);
                 let holders = copies
@@ -66,22 +95,29 @@ impl Operations for Service {
         })
     }
 
-    async fn scrub(&self, request: api::ScrubRequest) -> Result<api::Accepted, OperatorError> {
-        Ok(self.tell(request.all, &Question::Scrub(request.action)).await)
+    pub async fn scrub(&self, request: api::ScrubRequest) -> api::Accepted {
+        self.members.command(request.all, &Question::Scrub(request.action)).await
     }
 
-    async fn repair(&self, request: api::RepairRequest) -> Result<api::Accepted, OperatorError> {
-        // In range by the gateway's check; saturating where it is not.
+    pub async fn repair(&self, request: api::RepairRequest) -> api::Accepted {
+        // The gateway has checked the range; the cast saturates.
         let cap = request.bandwidth_mbps.map(|mbps| (mbps * 1e6) as u64);
-        Ok(self.tell(request.all, &Question::Repair(request.action, cap)).await)
+        self.members.command(request.all, &Question::Repair(request.action, cap)).await
     }
 
-    fn verify(&self, all: bool) -> Result<VerifyStream, OperatorError> {
+    pub fn verify(&self, all: bool) -> Result<VerifyStream, OperatorError> {
         let turn = Arc::clone(&self.verifying).try_acquire_owned().map_err(|_| OperatorError::Busy)?;
-        if all && self.roster_status.borrow().roster().is_none() {
-            return Err(OperatorError::NotReady(self.roster_status.borrow().reason()));
+        if all && self.handles.roster_status.borrow().roster().is_none() {
+            return Err(OperatorError::NotReady(self.handles.roster_status.borrow().reason()));
         }
-        Ok(verify::run(self.clone(), all, turn))
+        let verifier = Verifier {
+            handles: self.handles.clone(),
+            chunks: self.chunks.clone(),
+            names: self.names.clone(),
+            reader: self.reader.clone(),
+            members: self.members.clone(),
+        };
+        Ok(verifier.start(all, turn))
     }
 }
 

@@ -8,9 +8,12 @@ use kepler_protocol::api::Durability;
 use kepler_protocol::catalog::command::Precondition;
 use kepler_protocol::name::Name;
 use kepler_protocol::record::{self, Encoded, MAX_BODY_BYTES, Record, Scan, Stored, Undecodable};
-use kepler_protocol::version::{self, Dot, Version};
+use kepler_protocol::version::{Dot, Version};
 
-use super::{Description, Files, Piece, ReadError, WriteError, WriteRequest};
+use super::names::Names;
+use super::reader::Reader;
+use super::writer::{Options, Writer};
+use super::{Description, Piece, ReadError, WriteError, WriteRequest};
 use crate::store::Store;
 
 /// Names read from the database at a time.
@@ -19,14 +22,20 @@ const PAGE: usize = 1_000;
 /// The cluster's records; cheap to clone.
 #[derive(Clone)]
 pub struct Records {
-    files: Arc<dyn Files>,
     store: Store,
+    names: Arc<Names>,
+    reader: Arc<Reader>,
+    writer: Arc<Writer>,
 }
 
 impl Records {
-    /// Keeps records as system names of `files`, and lists them from `store`.
-    pub fn new(files: Arc<dyn Files>, store: Store) -> Self {
-        Self { files, store }
+    pub(super) const fn new(
+        store: Store,
+        names: Arc<Names>,
+        reader: Arc<Reader>,
+        writer: Arc<Writer>,
+    ) -> Self {
+        Self { store, names, reader, writer }
     }
 
     /// Reads a record from a majority.
@@ -35,7 +44,7 @@ impl Records {
     /// Too few replicas answer, or the record cannot be decoded.
     pub async fn get<R: Record>(&self, key: &R::Key) -> Result<Option<Stored<R>>, ReadError> {
         let Ok(name) = record::name_of::<R>(key) else { return Ok(None) };
-        match self.files.head(&name).await {
+        match self.names.head(&name).await {
             Ok(head) => Ok(Some(self.decode(&head).await?)),
             Err(ReadError::NotFound(_)) => Ok(None),
             Err(error) => Err(error),
@@ -48,7 +57,7 @@ impl Records {
     /// The database failed, or the record cannot be decoded.
     pub async fn get_local<R: Record>(&self, key: &R::Key) -> Result<Option<Stored<R>>, ReadError> {
         let Ok(name) = record::name_of::<R>(key) else { return Ok(None) };
-        let Some(head) = self.local_head(&name).await? else { return Ok(None) };
+        let Some(head) = self.names.local_head(&name).await? else { return Ok(None) };
         Ok(Some(self.decode(&head).await?))
     }
 
@@ -93,7 +102,7 @@ impl Records {
     /// As [`Records::compare_and_swap`].
     pub async fn compare_and_delete<R: Record>(&self, key: &R::Key, expected: Dot) -> Result<(), WriteError> {
         let name = writable_name::<R>(key)?;
-        match self.files.delete(&name, None, Precondition::Head(expected), Durability::Quorum).await {
+        match self.writer.delete(&name, None, Precondition::Head(expected), Durability::Quorum, None).await {
             Err(WriteError::NotFound(_)) => Err(WriteError::PreconditionFailed { head: None }),
             result => result,
         }
@@ -104,11 +113,7 @@ impl Records {
     /// # Errors
     /// As any write.
     pub async fn delete<R: Record>(&self, key: &R::Key) -> Result<(), WriteError> {
-        let name = writable_name::<R>(key)?;
-        match self.files.delete(&name, None, Precondition::None, Durability::Quorum).await {
-            Err(WriteError::NotFound(_)) => Ok(()),
-            result => result,
-        }
+        self.writer.delete_if_present(&writable_name::<R>(key)?, None).await
     }
 
     /// All records of a type in this node's catalog. An undecodable record is reported and does not end the scan.
@@ -143,7 +148,7 @@ impl Records {
         let mut heads: Vec<Version> = page.files.into_iter().map(|listed| listed.head).collect();
         for folder in page.prefixes {
             if let Ok(name) = Name::stored(&(folder + in_folder.unwrap_or_default())) {
-                heads.extend(self.local_head(&name).await?);
+                heads.extend(self.names.local_head(&name).await?);
             }
         }
         for head in heads {
@@ -155,22 +160,16 @@ impl Records {
         Ok(page.next)
     }
 
-    async fn local_head(&self, name: &Name) -> Result<Option<Version>, ReadError> {
-        let survivors = self.store.survivors(name).await?;
-        Ok(version::head(survivors.iter().map(|survivor| &survivor.version)).cloned())
-    }
-
     async fn decode<R: Record>(&self, head: &Version) -> Result<Stored<R>, ReadError> {
         Stored::decode(head, self.body(head).await?).map_err(|error| ReadError::Store(error.into()))
     }
 
     async fn body(&self, version: &Version) -> Result<Vec<u8>, ReadError> {
-        let size = version.content.as_ref().map_or(0, |content| content.size).min(MAX_BODY_BYTES as u64);
-        if size == 0 {
+        let Some(content) = version.content.as_ref().filter(|content| content.size > 0) else {
             return Ok(Vec::new());
-        }
-        let file = self.files.open(&version.name, Some(version.dot)).await?;
-        Ok((file.reader)(0..size).try_collect::<Vec<Bytes>>().await?.concat())
+        };
+        let bytes = self.reader.read_range(content, version.dot, 0..content.size.min(MAX_BODY_BYTES as u64));
+        Ok(bytes.try_collect::<Vec<Bytes>>().await?.concat())
     }
 
     async fn write(
@@ -185,14 +184,16 @@ impl Records {
         let (pieces, description) =
             (body.into_iter().collect(), Some(Description { content_type, attributes }));
         let request = WriteRequest { name, pieces, description, precondition, durability, sums: None };
-        Ok(self.files.write(request).await?.version.parse().expect("a receipt names a version"))
+        let writer = self.writer.clone();
+        let write = async move { writer.write(request, Options::default()).await };
+        Ok(self.writer.detached(write).await?.version)
     }
 }
 
 fn writable_name<R: Record>(key: &R::Key) -> Result<Name, WriteError> {
-    record::name_of::<R>(key).map_err(|error| WriteError::NoSuchPart(error.to_string()))
+    Ok(record::name_of::<R>(key)?)
 }
 
 fn encode<R: Record>(value: &R) -> Result<Encoded, WriteError> {
-    value.encode().map_err(|error| WriteError::NoSuchPart(error.to_string()))
+    Ok(value.encode()?)
 }

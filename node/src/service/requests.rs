@@ -11,7 +11,8 @@ use kepler_protocol::catalog::command::Precondition;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::name::Name;
 use kepler_protocol::sums::Sums;
-use kepler_protocol::version::{Dot, Version};
+use kepler_protocol::time::UnixMillis;
+use kepler_protocol::version::{Dot, InvalidDot, Version};
 
 use super::{BodyError, ReadError};
 
@@ -44,6 +45,52 @@ pub struct WriteRequest {
     pub durability: api::Durability,
     /// What clients check its bytes by, where that is wanted.
     pub sums: Option<SumsLater>,
+}
+
+/// The result of a successful write.
+#[derive(Clone, Debug)]
+pub struct Receipt {
+    /// The name that was written.
+    pub name: Name,
+    /// The file's root CID.
+    pub cid: ChunkId,
+    /// Bytes.
+    pub size: u64,
+    /// Leaves.
+    pub chunks: u64,
+    /// The new version.
+    pub version: Dot,
+    /// When it was published.
+    pub created_at: UnixMillis,
+    /// The durability that was reached.
+    pub durability: api::Durability,
+    /// The nodes that hold it, and the copies that are still queued.
+    pub replicas: api::Replicas,
+}
+
+impl Receipt {
+    pub(super) fn new(version: &Version, durability: api::Durability, replicas: api::Replicas) -> Self {
+        let content = version.content.as_ref().expect("a write publishes a file");
+        let (name, created_at) = (version.name.clone(), version.created_at);
+        let (cid, size, chunks) = (content.root, content.size, content.chunks);
+        Self { name, cid, size, chunks, version: version.dot, created_at, durability, replicas }
+    }
+}
+
+impl From<Receipt> for api::Receipt {
+    fn from(Receipt { name, cid, size, chunks, version, created_at, durability, replicas }: Receipt) -> Self {
+        Self { name, cid, size, chunks, version: version.to_string(), created_at, durability, replicas }
+    }
+}
+
+/// A completed multipart upload stores its receipt as JSON.
+impl TryFrom<api::Receipt> for Receipt {
+    type Error = InvalidDot;
+
+    fn try_from(stored: api::Receipt) -> Result<Self, InvalidDot> {
+        let api::Receipt { name, cid, size, chunks, version, created_at, durability, replicas } = stored;
+        Ok(Self { name, cid, size, chunks, version: version.parse()?, created_at, durability, replicas })
+    }
 }
 
 /// Sums that are there once all bytes were read.

@@ -6,7 +6,7 @@ use std::io::SeekFrom;
 use bytes::{Buf, Bytes};
 use dav_server::fs::{DavFile, DavMetaData, FsError, FsFuture, FsResult, OpenOptions};
 use futures::{FutureExt as _, StreamExt as _, stream};
-use kepler_protocol::api::{Durability, Receipt};
+use kepler_protocol::api::Durability;
 use kepler_protocol::catalog::command::Precondition;
 use kepler_protocol::name::Name;
 use kepler_protocol::version::Version;
@@ -17,7 +17,9 @@ use super::entry::{ETAG, Metadata, kept_on_save, set};
 use super::mtime::{self, MTIME};
 use super::tree::Tree;
 use crate::gateway::places::{Place, pieces};
-use crate::service::{Body, BodyError, ByteStream, Description, OpenFile, Piece, WriteError, WriteRequest};
+use crate::service::{
+    Body, BodyError, ByteStream, Description, OpenFile, Piece, Receipt, WriteError, WriteRequest,
+};
 
 /// Bytes that are asked for at once: a client may want no more than a few.
 const WINDOW: u64 = 8 << 20;
@@ -193,7 +195,7 @@ impl Writing {
         self.done = Some(Metadata {
             size: receipt.size,
             modified: Some(self.tree.mtime.unwrap_or_else(|| mtime::from_millis(receipt.created_at))),
-            etag: Some(receipt.version),
+            etag: Some(receipt.version.to_string()),
             is_folder: false,
         });
         Ok(())

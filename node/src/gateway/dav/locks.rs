@@ -18,7 +18,7 @@ use super::Trouble;
 use super::tree::text;
 use crate::clock::wall_clock;
 use crate::gateway::routes::DRIVE;
-use crate::service::{Services, WriteError};
+use crate::service::{Guarded, WriteError};
 
 /// The longest that a lock stands before it is asked for again.
 const LONGEST: Duration = Duration::from_secs(3600);
@@ -32,7 +32,7 @@ type Below = (String, Vec<Lock>);
 /// The locks as one caller may use them.
 #[derive(Clone)]
 pub(super) struct LockedPaths {
-    services: Arc<dyn Services>,
+    services: Arc<Guarded>,
     trouble: Trouble,
     /// What is replaced without being deleted first: it stays locked as it was.
     replaced: Option<String>,
@@ -86,7 +86,7 @@ fn url(path: &str) -> String {
 }
 
 impl LockedPaths {
-    pub fn new(services: Arc<dyn Services>, trouble: Trouble, replaced: Option<String>) -> Self {
+    pub fn new(services: Arc<Guarded>, trouble: Trouble, replaced: Option<String>) -> Self {
         Self { services, trouble, replaced, seen: Arc::default() }
     }
 

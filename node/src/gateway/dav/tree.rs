@@ -21,7 +21,7 @@ use super::Trouble;
 use super::entry::{Entry, MODE, Metadata, PROPERTIES, Property, attribute, properties, set, unchanged};
 use super::mtime::MTIME;
 use crate::service::{
-    Description, FolderWork, ListQuery, Listed, Page, Piece, ReadError, Services, Source, WriteRequest,
+    Description, FolderWork, Guarded, ListQuery, Listed, Page, Piece, ReadError, Source, WriteRequest,
 };
 
 /// Names of a page of a listing.
@@ -64,7 +64,7 @@ impl Found {
 /// The files as one caller may use them, for one request.
 #[derive(Clone)]
 pub(super) struct Tree {
-    pub services: Arc<dyn Services>,
+    pub services: Arc<Guarded>,
     pub caller: Caller,
     pub trouble: Trouble,
     /// What the request is about.
@@ -100,7 +100,7 @@ pub(super) fn folder(text: &str) -> FsResult<Name> {
 }
 
 impl Tree {
-    pub fn new(services: Arc<dyn Services>, caller: Caller, trouble: Trouble) -> Self {
+    pub fn new(services: Arc<Guarded>, caller: Caller, trouble: Trouble) -> Self {
         let (first, replaced, noted) = (Arc::default(), None, Arc::default());
         Self {
             services,

@@ -16,7 +16,7 @@ use super::error::read_error;
 use super::hosts::Target;
 use super::query::Query;
 use super::seen::Seen;
-use crate::service::{Body, Credentials, Guarded, ListQuery, Services};
+use crate::service::{Body, Guarded, ListQuery, Services};
 
 /// The secrets of `root` on a cluster without a token. The MinIO client needs at least eight characters.
 pub const OPEN_SECRETS: [&str; 2] = ["kepler", "keplerfs"];
@@ -24,9 +24,9 @@ pub const OPEN_SECRETS: [&str; 2] = ["kepler", "keplerfs"];
 /// What all requests share.
 pub struct Doorkeeper {
     pub control: AccessControl,
-    pub credentials: Arc<dyn Credentials>,
+    pub services: Arc<Services>,
     /// The services without permission checks.
-    pub services: Arc<dyn Services>,
+    pub unchecked: Guarded,
     pub seen: Seen,
 }
 
@@ -43,7 +43,7 @@ pub struct Payload {
 pub struct Asker {
     pub caller: Caller,
     /// The services as the caller may use them.
-    pub services: Arc<dyn Services>,
+    pub services: Arc<Guarded>,
     pub shared: Arc<Doorkeeper>,
     /// The request's headers, with those that a presigned URL carries in its query.
     pub headers: HeaderMap,
@@ -55,8 +55,8 @@ pub struct Asker {
 
 impl Asker {
     /// The services without permission checks.
-    pub fn unchecked(&self) -> &dyn Services {
-        &*self.shared.services
+    pub fn unchecked(&self) -> &Guarded {
+        &self.shared.unchecked
     }
 
     /// The value of a header, unless it is missing or empty.
@@ -90,7 +90,7 @@ impl Doorkeeper {
             return self.control.root_secret(open).ok_or_else(unknown_key);
         }
         let id: KeyId = access_key.parse().map_err(|_| unknown_key())?;
-        self.credentials.secret(&id).await.map_err(read_error)?.ok_or_else(unknown_key)
+        self.services.keys.secret(&id).await.map_err(read_error)?.ok_or_else(unknown_key)
     }
 
     /// The permissions of a request without a signature.
@@ -98,7 +98,7 @@ impl Doorkeeper {
         if let Some(caller) = self.control.anyone() {
             return Ok(caller);
         }
-        let grants = self.credentials.public().await.map_err(read_error)?;
+        let grants = self.services.keys.public().await.map_err(read_error)?;
         Ok(Caller { id: CallerId::Anyone, grants, knows_cluster: false })
     }
 
@@ -115,7 +115,7 @@ impl Doorkeeper {
             Some(ROOT) => Caller::root(),
             Some(id) => {
                 let id = id.parse().map_err(|_| unknown_key())?;
-                self.credentials.caller(&id).await.map_err(read_error)?.ok_or_else(unknown_key)?
+                self.services.keys.caller(&id).await.map_err(read_error)?.ok_or_else(unknown_key)?
             }
             None if is_known_host => self.anyone().await?,
             None => {
@@ -148,7 +148,7 @@ impl Doorkeeper {
             None => {
                 let prefix = host.split('.').next().unwrap_or_default().to_owned();
                 let query = ListQuery { prefix, delimiter: Some("/".to_owned()), after: None, limit: 1000 };
-                let (page, _) = self.services.list(query).await.map_err(read_error)?;
+                let (page, _) = self.unchecked.list(query).await.map_err(read_error)?;
                 let mut buckets = page.prefixes;
                 buckets.retain(|folder| host.starts_with(&folder.replace('/', ".")));
                 self.seen.set_buckets_in_host(host, buckets.clone());

@@ -14,7 +14,7 @@ use s3s::{S3Error, S3Result, s3_error};
 use super::access::Asker;
 use super::error::{read_error, write_error};
 use super::names::{self, date, owner};
-use crate::service::{ListQuery, Listed, Page, ReadError, Services, WriteError};
+use crate::service::{Guarded, ListQuery, Listed, Page, ReadError, WriteError};
 
 /// Buckets whose creation dates are looked up concurrently.
 const AT_ONCE: usize = 64;
@@ -26,7 +26,7 @@ const ATTEMPTS: usize = 5;
 const MOST: usize = 1000;
 
 /// The first names in a folder. Its marker, if it has one, comes first.
-async fn begin(services: &dyn Services, folder: &Name, limit: usize) -> S3Result<Vec<Listed>> {
+async fn begin(services: &Guarded, folder: &Name, limit: usize) -> S3Result<Vec<Listed>> {
     let query = ListQuery { prefix: folder.to_string(), delimiter: None, after: None, limit };
     Ok(page(services, query).await?.files)
 }
@@ -36,7 +36,7 @@ const SURE_WITHIN: Duration = Duration::from_secs(2);
 
 /// A page with everything that any node has acknowledged. S3 cannot mark a listing as incomplete, and clients delete what
 /// seems to be gone, so a page that may lack something is refused.
-pub async fn page(services: &dyn Services, query: ListQuery) -> S3Result<Page> {
+pub async fn page(services: &Guarded, query: ListQuery) -> S3Result<Page> {
     let began = Instant::now();
     loop {
         let (page, consistency) = services.list(query.clone()).await.map_err(read_error)?;
@@ -95,7 +95,7 @@ pub async fn demand_synced(asker: &Asker, bucket: &str) -> S3Result<()> {
 }
 
 /// The attributes of a bucket's marker, and the precondition for replacing them.
-async fn marker(services: &dyn Services, folder: &Name) -> S3Result<(Attributes, Precondition)> {
+async fn marker(services: &Guarded, folder: &Name) -> S3Result<(Attributes, Precondition)> {
     match services.head(folder).await {
         Ok(head) => Ok((
             head.content.map(|content| content.attributes).unwrap_or_default(),
@@ -140,10 +140,10 @@ pub async fn list(asker: &Asker, input: ListBucketsInput) -> S3Result<ListBucket
         after: continuation_token.map(|token| format!("{token}/")),
         limit,
     };
-    let page = page(&*asker.services, query).await?;
+    let page = page(&asker.services, query).await?;
     let looking = page.prefixes.into_iter().map(async |folder| {
         let name: Name = folder.parse().map_err(|_| s3_error!(InternalError))?;
-        let first = begin(&*asker.services, &name, 1).await?;
+        let first = begin(&asker.services, &name, 1).await?;
         Ok::<_, S3Error>(Bucket {
             name: Some(folder.trim_end_matches('/').to_owned()),
             // The AWS CLI fails without one.

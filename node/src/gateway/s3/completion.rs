@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use kepler_protocol::api::{self, Durability, UploadPart};
+use kepler_protocol::api::Durability;
 use kepler_protocol::catalog::command::Precondition;
 use kepler_protocol::sums::{PartSizes, Sums};
 use md5::{Digest as _, Md5};
@@ -20,7 +20,7 @@ use super::conditions;
 use super::multipart::{Chosen, find, no_upload, number, tag};
 use super::names::{self, etag};
 use super::sums::{self, ALGORITHMS, base64, checksum_type, with_sums};
-use crate::service::{ChosenPart, UploadId, WriteError};
+use crate::service::{ChosenPart, Upload, UploadId, UploadPart, WriteError};
 
 /// The least bytes of every part but the last.
 const MIN_PART: u64 = 5 << 20;
@@ -83,7 +83,7 @@ pub async fn complete(
 struct Completion {
     asker: Arc<Asker>,
     id: UploadId,
-    upload: api::Upload,
+    upload: Upload,
     listed: Vec<(u32, CompletedPart)>,
     chosen: Chosen,
     /// The client's checksum of the object, by the chosen algorithm.
@@ -107,7 +107,7 @@ impl Completion {
                 let mut found = self.find_parts(stored.parts).await?;
                 sums.others = self.checksum(&mut found).await?.into_iter().collect();
                 sums.parts = Some(PartSizes::new(&found.iter().map(|part| part.size).collect::<Vec<_>>()));
-                parts = found.iter().map(|part| (part.number, part.version.parse().ok())).collect();
+                parts = found.iter().map(|part| (part.number, Some(part.version))).collect();
             }
         }
         let done = asker.services.complete_upload(
@@ -119,11 +119,11 @@ impl Completion {
         );
         let receipt = done.await.map_err(|error| match error {
             // The part was replaced meanwhile.
-            WriteError::NoSuchPart(why) => s3_error!(InvalidPart, "{why}"),
+            WriteError::NoSuchPart(_) => s3_error!(InvalidPart, "{error}"),
             error => no_upload(error),
         })?;
         // Another request may have completed the upload first.
-        let written = asker.unchecked().open(name, receipt.version.parse().ok()).await.ok();
+        let written = asker.unchecked().open(name, Some(receipt.version)).await.ok();
         let Some(content) = written.and_then(|file| file.version.content) else { return Ok(sums) };
         let kept = Sums::read(&content).filter(|kept| kept.etag == sums.etag);
         let kept = kept.ok_or_else(|| {
@@ -178,7 +178,7 @@ impl Completion {
         if let Some(sum) = sums.others.get(algorithm).filter(|sum| !sums::is_composite(sum)) {
             return Ok(sum.clone());
         }
-        let file = self.asker.unchecked().open(&self.id.part(part.number), part.version.parse().ok()).await;
+        let file = self.asker.unchecked().open(&self.id.part(part.number), Some(part.version)).await;
         let file = file
             .map_err(|error| s3_error!(ServiceUnavailable, "Part {} cannot be read: {error}", part.number))?;
         let sum = sums::of_stored(&file, part.size, algorithm).await?;

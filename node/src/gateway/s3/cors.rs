@@ -13,7 +13,7 @@ use super::access::Asker;
 use super::buckets;
 use super::hosts::Hosts;
 use super::names;
-use crate::service::Services;
+use crate::service::Guarded;
 
 /// The attribute that holds the rules, as JSON.
 const RULES: &str = "cors";
@@ -27,7 +27,7 @@ fn read(attributes: &Attributes) -> Option<Vec<CORSRule>> {
 }
 
 /// The rules of a bucket.
-async fn rules(services: &dyn Services, bucket: &str) -> Option<Vec<CORSRule>> {
+async fn rules(services: &Guarded, bucket: &str) -> Option<Vec<CORSRule>> {
     let version = services.head(&names::folder(bucket).ok()?).await.ok()?;
     read(&version.content?.attributes)
 }
@@ -100,7 +100,7 @@ fn told(rules: &[CORSRule], origin: &str, method: &str, headers: &str) -> Option
 }
 
 /// The CORS headers for a request, if its bucket allows it.
-pub async fn allowed(services: &dyn Services, hosts: &Hosts, head: &Parts) -> Option<HeaderMap> {
+pub async fn allowed(services: &Guarded, hosts: &Hosts, head: &Parts) -> Option<HeaderMap> {
     let text = |name: HeaderName| head.headers.get(name).and_then(|value| value.to_str().ok());
     let origin = text(header::ORIGIN)?;
     let method = text(header::ACCESS_CONTROL_REQUEST_METHOD).unwrap_or(head.method.as_str());

@@ -77,13 +77,21 @@ pub fn write_error(error: WriteError) -> S3Error {
         WriteError::NotReady(_) | WriteError::NoQuorum { .. } | WriteError::Unknown { .. } => {
             unavailable(error)
         }
-        WriteError::Stalled { .. } => unavailable(error),
+        WriteError::Stalled { .. } | WriteError::HalfMoved { .. } | WriteError::TimedOut(_) => {
+            unavailable(error)
+        }
         WriteError::PreconditionFailed { .. } => {
             s3_error!(PreconditionFailed, "A precondition of the request failed.")
         }
         WriteError::Denied(why) => S3Error::with_message(S3ErrorCode::AccessDenied, why),
         WriteError::NotFound(_) | WriteError::Collected(_) => s3_error!(NoSuchKey, "The key does not exist."),
-        WriteError::NoSuchPart(why) => S3Error::with_message(S3ErrorCode::InvalidArgument, why),
+        WriteError::InvalidName(_)
+        | WriteError::InvalidAttribute(_)
+        | WriteError::InvalidKey(_)
+        | WriteError::RecordTooLarge(_)
+        | WriteError::InvalidRange(_)
+        | WriteError::IntoItself { .. }
+        | WriteError::NoSuchPart(_) => s3_error!(InvalidArgument, "{error}"),
         WriteError::Busy(_)
         | WriteError::Taken(_)
         | WriteError::MemberTooOld(_)
@@ -92,6 +100,7 @@ pub fn write_error(error: WriteError) -> S3Error {
         WriteError::DiskFull { .. }
         | WriteError::AtCapacity { .. }
         | WriteError::NoRoom
+        | WriteError::TooManyLocks
         | WriteError::OverQuota(_) => full(error),
         WriteError::Body(BodyError::Mismatch(_)) => s3_error!(BadDigest, "{error}"),
         WriteError::Body(BodyError::TooLarge(_)) => s3_error!(EntityTooLarge, "{error}"),

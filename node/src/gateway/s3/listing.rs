@@ -75,7 +75,7 @@ impl Asked {
                 after: Some(format!("{folder}{}", self.after.as_deref().unwrap_or_default())),
                 limit: self.most as usize,
             };
-            let found = buckets::page(&*asker.services, query).await?;
+            let found = buckets::page(&asker.services, query).await?;
             let key = |name: &str| name[folder.len()..].to_owned();
             page.objects =
                 found.files.into_iter().map(|listed| (key(listed.head.name.as_str()), listed)).collect();

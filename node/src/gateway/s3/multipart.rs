@@ -1,7 +1,7 @@
 //! Multipart uploads up to their completion. Any node takes any part.
 
 use kepler_protocol::access::Right;
-use kepler_protocol::api::{self, NewUpload, UploadPart};
+use kepler_protocol::api::NewUpload;
 use kepler_protocol::sums::{Sums, UPLOAD_CHECKSUM};
 use s3s::dto::{
     AbortMultipartUploadInput, ChecksumAlgorithm, ChecksumType, CopyPartResult, CreateMultipartUploadInput,
@@ -16,7 +16,7 @@ use super::names::{self, date, etag};
 use super::sums::{self, later, with_sums};
 use super::tags::TagSet;
 use super::{metadata, writing};
-use crate::service::{Piece, Source, UploadId, WriteError, is_part};
+use crate::service::{Piece, Source, Upload, UploadId, UploadPart, WriteError, is_part};
 
 fn unknown_upload() -> S3Error {
     s3_error!(
@@ -33,7 +33,7 @@ pub fn no_upload(error: WriteError) -> S3Error {
 }
 
 /// Finds an upload, which must be for this object.
-pub async fn find(asker: &Asker, id: &str, bucket: &str, key: &str) -> S3Result<(UploadId, api::Upload)> {
+pub async fn find(asker: &Asker, id: &str, bucket: &str, key: &str) -> S3Result<(UploadId, Upload)> {
     let name = names::object(bucket, key)?;
     let id: UploadId = id.parse().map_err(|_| unknown_upload())?;
     let upload = asker.services.upload(&id).await.map_err(no_upload)?;
@@ -69,7 +69,7 @@ impl Chosen {
     }
 
     /// What was chosen when an upload began.
-    pub fn of(upload: &api::Upload) -> Self {
+    pub fn of(upload: &Upload) -> Self {
         let text = String::from_utf8_lossy(upload.attributes.get(UPLOAD_CHECKSUM).unwrap_or_default());
         let mut words = text.split_whitespace();
         Self::parse(words.next(), words.next()).unwrap_or_default()
@@ -106,7 +106,7 @@ pub async fn create(
     Ok(CreateMultipartUploadOutput {
         bucket: Some(input.bucket),
         key: Some(input.key),
-        upload_id: Some(upload.id),
+        upload_id: Some(upload.id.to_string()),
         checksum_algorithm: algorithm.map(|name| ChecksumAlgorithm::from(name.to_ascii_uppercase())),
         checksum_type: kind.map(|kind| ChecksumType::from(kind.to_owned())),
         ..CreateMultipartUploadOutput::default()

@@ -1,6 +1,5 @@
 //! ListParts and ListMultipartUploads.
 
-use kepler_protocol::api;
 use s3s::S3Result;
 use s3s::dto::{
     CommonPrefix, ListMultipartUploadsInput, ListMultipartUploadsOutput, ListPartsInput, ListPartsOutput,
@@ -13,6 +12,7 @@ use super::error::read_error;
 use super::multipart::{find, no_upload, tag};
 use super::names::{self, Encoding, date, etag, owner};
 use super::sums::with_sums;
+use crate::service::Upload;
 
 pub async fn parts(asker: &Asker, input: ListPartsInput) -> S3Result<ListPartsOutput> {
     let (id, _) = find(asker, &input.upload_id, &input.bucket, &input.key).await?;
@@ -56,8 +56,7 @@ pub async fn list(asker: &Asker, input: ListMultipartUploadsInput) -> S3Result<L
     let delimiter = delimiter.filter(|delimiter| !delimiter.is_empty());
     let known = asker.services.uploads().await.map_err(read_error)?;
     let wanted = prefix.clone().unwrap_or_default();
-    let mut found: Vec<(String, api::Upload)> = known
-        .uploads
+    let mut found: Vec<(String, Upload)> = known
         .into_iter()
         .filter_map(|upload| Some((upload.name.as_str().strip_prefix(&folder)?.to_owned(), upload)))
         .filter(|(key, _)| key.starts_with(&wanted))
@@ -71,7 +70,7 @@ pub async fn list(asker: &Asker, input: ListMultipartUploadsInput) -> S3Result<L
         None => after.0.is_empty() || key > after.0.as_str(),
     };
     let mut is_truncated = false;
-    for (key, upload) in found.into_iter().filter(|(key, upload)| is_after(key, &upload.id)) {
+    for (key, upload) in found.into_iter().filter(|(key, upload)| is_after(key, upload.id.as_str())) {
         let folded = delimiter.as_ref().and_then(|delimiter| {
             let at = key[wanted.len()..].find(delimiter.as_str())?;
             Some(key[..wanted.len() + at + delimiter.len()].to_owned())
@@ -83,12 +82,12 @@ pub async fn list(asker: &Asker, input: ListMultipartUploadsInput) -> S3Result<L
             is_truncated = true;
             break;
         }
-        last = Some((key.clone(), upload.id.clone()));
+        last = Some((key.clone(), upload.id.to_string()));
         match folded {
             Some(folded) => prefixes.push(folded),
             None => uploads.push(MultipartUpload {
                 key: Some(encoding.write(&key)),
-                upload_id: Some(upload.id),
+                upload_id: Some(upload.id.to_string()),
                 initiated: Some(date(upload.created_at)),
                 owner: Some(owner()),
                 ..MultipartUpload::default()

@@ -1,20 +1,18 @@
 //! What each caller may do, whichever gateway they come through.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::stream;
+use futures::{StreamExt as _, stream};
 use kepler_protocol::access::{Caller, CallerId, Grant, Right};
 use kepler_protocol::api::{Durability, NewUpload};
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::catalog::command::Precondition;
 use kepler_protocol::chunk::{ChunkId, Codec};
 use kepler_protocol::name::Name;
-use kepler_protocol::quota::Quota;
 use tokio_util::sync::CancellationToken;
 
-use super::fake::Fake;
+use super::node::TestNode;
 use crate::service::*;
 
 const QUORUM: Durability = Durability::Quorum;
@@ -39,20 +37,31 @@ fn bytes() -> Piece {
     Piece::Bytes(Box::pin(stream::iter([Ok(Bytes::from_static(b"x"))])))
 }
 
+async fn node_with(files: &[&str]) -> TestNode {
+    let node = TestNode::ready().await;
+    for file in files {
+        node.root.write(request(file, bytes())).await.unwrap();
+    }
+    node
+}
+
 /// What goes through, of one call each, in the order of [`CALLS`].
 async fn allowed(caller: Caller, granted: CancellationToken) -> String {
-    let fake = Arc::new(Fake::new());
-    for file in ["photos/a", "inbox/a", "b"] {
-        fake.write(request(file, bytes())).await.unwrap();
-    }
-    let services = Guarded::new(fake, caller, granted);
+    let node = node_with(&["photos/a", "inbox/a", "b"]).await;
+    let services = Guarded::new(node.services.clone(), caller, granted);
     let stored = |from: &str| Piece::Whole(Source::Name(name(from), None));
     let listed = |prefix: &str| ListQuery { prefix: prefix.into(), delimiter: None, after: None, limit: 10 };
     let (photo, letter, other) = (name("photos/a"), name("inbox/a"), name("b"));
     let nowhere = ChunkId::of(Codec::Raw, b"x");
     let (content_type, attributes) = (None, Attributes::default());
     let new = NewUpload { name: name("inbox/u"), content_type, attributes, size: None };
-    let work = |from: &str, to: &str| FolderWork::Copy { from: name(from), to: name(to) };
+    let copies = async |from: &str, to: &str| match services
+        .change_folder(FolderWork::Copy { from: name(from), to: name(to) })
+        .await
+    {
+        Ok(lines) => lines.count().await > 0,
+        Err(_) => false,
+    };
     let none = Precondition::None;
     let done = [
         services.open(&photo, None).await.is_ok(),
@@ -65,15 +74,9 @@ async fn allowed(caller: Caller, granted: CancellationToken) -> String {
         services.write(request("c", bytes())).await.is_ok(),
         services.write(request("inbox/c", stored("photos/a"))).await.is_ok(),
         services.write(request("inbox/d", stored("b"))).await.is_ok(),
-        !matches!(
-            services.change_folder(work("photos/", "inbox/p/")).await,
-            Err(WriteError::Denied(_) | WriteError::Read(_))
-        ),
-        !matches!(
-            services.change_folder(work("inbox/", "photos/")).await,
-            Err(WriteError::Denied(_) | WriteError::Read(_))
-        ),
-        !matches!(services.begin_upload(new).await, Err(WriteError::Denied(_))),
+        copies("photos/", "inbox/p/").await,
+        copies("inbox/", "photos/").await,
+        services.begin_upload(new).await.is_ok(),
         services.rename(photo.clone(), None, name("inbox/e"), none, QUORUM).await.is_ok(),
         services.delete(&letter, None, none, QUORUM).await.is_ok(),
         services.delete(&photo, None, none, QUORUM).await.is_ok(),
@@ -111,21 +114,17 @@ async fn what_began_with_a_token_that_was_replaced_meanwhile_changes_nothing() {
     assert_eq!(allowed(Caller::root(), replaced).await, "xxxxxx...........");
 }
 
-/// What a caller is shown of `files`, a page of `limit` after another.
+/// What a caller is shown, a page of `limit` after another.
 async fn listed(
-    files: &[&str],
+    node: &TestNode,
     grants: &[&str],
     prefix: &str,
     delimiter: Option<&str>,
     limit: usize,
 ) -> Vec<String> {
-    let fake = Arc::new(Fake::new());
-    for file in files {
-        fake.write(request(file, bytes())).await.unwrap();
-    }
     let mut caller = Caller::new(CallerId::Anyone, Right::Write, "");
     caller.grants.extend(grants.iter().map(|on| Grant { right: Right::Read, on: (*on).to_owned() }));
-    let services = Guarded::new(fake, caller, CancellationToken::new());
+    let services = Guarded::new(node.services.clone(), caller, CancellationToken::new());
     let (mut seen, mut after) = (Vec::new(), None);
     loop {
         let delimiter = delimiter.map(str::to_owned);
@@ -146,10 +145,10 @@ async fn listed(
 
 #[tokio::test]
 async fn a_listing_tells_of_nothing_that_its_reader_may_not_see() {
-    let files = ["a/1", "a/2", "a/x/1", "a/x/2", "b", "c/1", "c/2", "d/e/f", "d/g", "z"];
+    let node = node_with(&["a/1", "a/2", "a/x/1", "a/x/2", "b", "c/1", "c/2", "d/e/f", "d/g", "z"]).await;
     let grants = ["a/x/", "b", "c/", "d/e/", "nothing/", "missing"];
     for limit in [1, 2, 3, 100] {
-        let list = async |prefix, delimiter| listed(&files, &grants, prefix, delimiter, limit).await;
+        let list = async |prefix, delimiter| listed(&node, &grants, prefix, delimiter, limit).await;
         assert_eq!(list("", None).await, ["a/x/1", "a/x/2", "b", "c/1", "c/2", "d/e/f"], "{limit}");
         assert_eq!(list("", Some("/")).await, ["a/", "b", "c/", "d/"], "{limit}");
         assert_eq!(list("a/", Some("/")).await, ["a/x/"], "{limit}");
@@ -161,9 +160,13 @@ async fn a_listing_tells_of_nothing_that_its_reader_may_not_see() {
 
 #[tokio::test]
 async fn a_quota_is_set_by_who_may_do_everything_with_a_folder_and_seen_by_who_reads_it() {
-    let fake = Arc::new(Fake::new());
+    let node = node_with(&["photos/a"]).await;
     let as_caller = |right, on: &str| {
-        Guarded::new(fake.clone(), Caller::new(CallerId::Anyone, right, on), CancellationToken::new())
+        Guarded::new(
+            node.services.clone(),
+            Caller::new(CallerId::Anyone, right, on),
+            CancellationToken::new(),
+        )
     };
     for (right, on, may) in [
         (Right::Admin, "photos/", true),
@@ -172,10 +175,9 @@ async fn a_quota_is_set_by_who_may_do_everything_with_a_folder_and_seen_by_who_r
         (Right::Write, "", false),
         (Right::Read, "", false),
     ] {
-        let set = as_caller(right, on).set_quota(name("photos/"), Some(9)).await;
+        let set = as_caller(right, on).set_quota(name("photos/"), Some(1)).await;
         assert_eq!(set.is_ok(), may, "{right:?} {on}");
     }
-    let quota = Quota { folder: name("photos/"), bytes: 9, used: 7 };
     for (right, on, sees) in [
         (Right::Read, "photos/", true),
         (Right::Write, "photos/", false),
@@ -183,9 +185,8 @@ async fn a_quota_is_set_by_who_may_do_everything_with_a_folder_and_seen_by_who_r
     ] {
         let caller = as_caller(right, on);
         assert_eq!(caller.quotas().await.unwrap().len(), usize::from(sees), "{right:?} {on}");
-        *fake.fail_write.lock().unwrap() = Some(WriteError::OverQuota(Some(quota.clone())));
         if right == Right::Write {
-            let refused = caller.write(request("photos/a", bytes())).await;
+            let refused = caller.write(request("photos/b", bytes())).await;
             assert!(matches!(refused, Err(WriteError::OverQuota(None))), "{refused:?}");
         }
     }

@@ -1,13 +1,23 @@
 //! What each call does when all is well.
 
-use kepler_protocol::api;
-use kepler_protocol::catalog::command::Consistency;
+use std::time::Duration;
 
-use super::client::{Gateway, p};
+use kepler_protocol::api;
+use kepler_protocol::time::UnixMillis;
+
+use super::client::{Answer, Gateway, p};
+use super::node::{TestNode, eventually};
+use crate::clock::wall_clock;
 use crate::gateway::{Config, Limits};
 
 async fn gateway() -> Gateway {
     Gateway::start(Config::default()).await
+}
+
+/// The time of a write as an HTTP date, moved by `secs`.
+fn date_of(written: &Answer, secs: i64) -> String {
+    let receipt: api::Receipt = serde_json::from_value(written.json()).unwrap();
+    httpdate::fmt_http_date(UnixMillis(receipt.created_at.0.saturating_add_signed(secs * 1000)).into())
 }
 
 #[tokio::test]
@@ -24,6 +34,9 @@ async fn a_file_goes_in_and_comes_out_with_everything_known_of_it() {
     assert_eq!(put.header("kepler-cid"), Some(receipt.cid.to_string().as_str()));
     let etag = format!("\"{}\"", receipt.version);
     assert_eq!(put.header("etag"), Some(etag.as_str()));
+    let written = date_of(&put, 0);
+    // A second is named in `Last-Modified` only once it is over.
+    eventually("the second is over", || wall_clock().0 / 1000 > receipt.created_at.0 / 1000).await;
 
     for method in ["GET", "HEAD"] {
         let got = gateway.send(&format!("{method} /v1/files/a%20b/%C3%A9%2B.txt HTTP/1.1"), "").await;
@@ -33,7 +46,7 @@ async fn a_file_goes_in_and_comes_out_with_everything_known_of_it() {
             ("content-length", "5"),
             ("content-type", "text/plain"),
             ("etag", &etag),
-            ("last-modified", "Tue, 29 Feb 2000 12:34:56 GMT"),
+            ("last-modified", &written),
             ("accept-ranges", "bytes"),
             ("kepler-cid", &receipt.cid.to_string()),
             ("kepler-consistency", "majority"),
@@ -51,10 +64,8 @@ async fn a_file_goes_in_and_comes_out_with_everything_known_of_it() {
     let saved = gateway.get("/v1/files/a%20b/%C3%A9+.txt?download=1").await;
     assert!(saved.header("content-disposition").unwrap().starts_with("attachment;"));
 
-    *gateway.files.marks.lock().unwrap() = (2, Consistency::Local);
     let got = gateway.get(&format!("/v1/files/a%20b/%C3%A9+.txt?version={}", receipt.version)).await;
-    assert_eq!(got.header("kepler-conflicts"), Some("2"));
-    assert_eq!(got.header("kepler-consistency"), Some("local"));
+    assert_eq!(got.body, b"hello");
 
     let delete = "DELETE /v1/files/a%20b/%C3%A9+.txt HTTP/1.1";
     assert_eq!(gateway.send(delete, "").await.status, 204);
@@ -80,15 +91,15 @@ async fn empty_and_large_files_survive_both_framings() {
         chunked.extend_from_slice(b"0\r\n\r\n");
         let head = format!("PUT /v1/files/{name}-chunked HTTP/1.1\r\nTransfer-Encoding: chunked");
         assert_eq!(gateway.send(&head, &chunked).await.status, 200);
-        assert!(gateway.files.bytes(&format!("{name}-chunked")).unwrap() == bytes);
+        assert!(gateway.node.bytes(&format!("{name}-chunked")).await == bytes);
     }
 }
 
 #[tokio::test]
 async fn ranges_are_single_or_whole() {
     let gateway = gateway().await;
-    gateway.put("/v1/files/f", "0123456789").await;
-    let etag = gateway.get("/v1/files/f").await.header("etag").unwrap().to_owned();
+    let put = gateway.put("/v1/files/f", "0123456789").await;
+    let etag = put.header("etag").unwrap().to_owned();
     let cases = [
         ("bytes=0-3", 206, "0123", Some("bytes 0-3/10")),
         ("bytes=4-", 206, "456789", Some("bytes 4-9/10")),
@@ -110,9 +121,7 @@ async fn ranges_are_single_or_whole() {
     }
     let head = gateway.send("HEAD /v1/files/f HTTP/1.1\r\nRange: bytes=0-1", "").await;
     assert_eq!((head.status, head.header("content-length")), (200, Some("10")));
-    for (if_range, status) in
-        [(etag.as_str(), 206), ("\"other\"", 200), ("Tue, 29 Feb 2000 12:34:56 GMT", 200)]
-    {
+    for (if_range, status) in [(etag.as_str(), 206), ("\"other\"", 200), (&date_of(&put, 0), 200)] {
         let head = format!("GET /v1/files/f HTTP/1.1\r\nRange: bytes=0-1\r\nIf-Range: {if_range}");
         assert_eq!(gateway.send(&head, "").await.status, status, "{if_range}");
     }
@@ -127,22 +136,28 @@ async fn conditional_requests_are_answered_by_version() {
         async move { gateway.send(&head, "x").await }
     };
     assert_eq!(put("\r\nIf-Match: *").await.problem(), p(412, "precondition-failed"));
-    assert_eq!(put("\r\nIf-None-Match: *").await.status, 200);
+    let created = put("\r\nIf-None-Match: *").await;
+    let first = created.header("etag").unwrap();
     let refused = put("\r\nIf-None-Match: *").await;
     assert_eq!(refused.problem(), p(412, "precondition-failed"));
-    let first = "\"node-a.00000000000000ab.1\"";
     assert_eq!(refused.header("etag"), Some(first));
-    assert_eq!(put("\r\nIf-Match: \"node-a.00000000000000ab.1\"").await.status, 200);
-    assert_eq!(put("\r\nIf-Match: \"node-a.00000000000000ab.1\"").await.status, 412);
+    let replaced = put(&format!("\r\nIf-Match: {first}")).await;
+    assert_eq!((created.status, replaced.status), (200, 200));
+    let second = replaced.header("etag").unwrap();
+    assert_eq!(put(&format!("\r\nIf-Match: {first}")).await.status, 412);
     assert_eq!(put("\r\nIf-Match: \"x\"").await.status, 412);
-    assert_eq!(put("\r\nIf-Match: W/\"node-a.00000000000000ab.2\"").await.status, 412);
-    assert_eq!(put("\r\nIf-Match: \"x\", \"node-a.00000000000000ab.2\"").await.status, 200);
+    assert_eq!(put(&format!("\r\nIf-Match: W/{second}")).await.status, 412);
+    assert_eq!(put(&format!("\r\nIf-Match: \"x\", {second}")).await.status, 200);
     assert_eq!(put("\r\nIf-Match: *").await.status, 200);
-    let since = "\r\nIf-Unmodified-Since: Tue, 29 Feb 2000 12:34:";
-    for (headers, status) in
-        [("55 GMT", 412), ("56 GMT", 200), ("99 GMT", 200), ("55 GMT\r\nIf-Match: *", 200)]
+    for (secs, more, status) in
+        [(-1, "", 412), (0, "", 200), (-1, " no date", 200), (-1, "\r\nIf-Match: *", 200)]
     {
-        assert_eq!(put(&format!("{since}{headers}")).await.status, status, "{headers}");
+        let since = date_of(&put("").await, secs);
+        assert_eq!(
+            put(&format!("\r\nIf-Unmodified-Since: {since}{more}")).await.status,
+            status,
+            "{secs} {more}"
+        );
     }
     for bad in [
         "\r\nIf-Match: x",
@@ -153,7 +168,8 @@ async fn conditional_requests_are_answered_by_version() {
         assert_eq!(put(bad).await.problem(), p(400, "bad-parameter"), "{bad}");
     }
 
-    let etag = gateway.get("/v1/files/f").await.header("etag").unwrap().to_owned();
+    let now = put("").await;
+    let etag = now.header("etag").unwrap().to_owned();
     let get = |headers: String| {
         let head = format!("GET /v1/files/f HTTP/1.1\r\n{headers}");
         let gateway = &gateway;
@@ -166,12 +182,12 @@ async fn conditional_requests_are_answered_by_version() {
         ("If-None-Match: *".to_owned(), 304),
         (format!("If-Match: {etag}"), 200),
         (format!("If-Match: {first}"), 412),
-        ("If-Modified-Since: Tue, 29 Feb 2000 12:34:56 GMT".to_owned(), 304),
-        ("If-Modified-Since: Tue, 29 Feb 2000 12:34:55 GMT".to_owned(), 200),
-        ("If-Modified-Since: Tue, 29 Feb 2000 12:34:57 GMT".to_owned(), 200),
+        (format!("If-Modified-Since: {}", date_of(&now, 0)), 304),
+        (format!("If-Modified-Since: {}", date_of(&now, -1)), 200),
+        (format!("If-Modified-Since: {}", date_of(&now, 1)), 200),
         ("If-Modified-Since: yesterday".to_owned(), 200),
-        ("If-Unmodified-Since: Tue, 29 Feb 2000 12:34:55 GMT".to_owned(), 412),
-        (format!("If-None-Match: {first}\r\nIf-Modified-Since: Tue, 29 Feb 2000 12:34:56 GMT"), 200),
+        (format!("If-Unmodified-Since: {}", date_of(&now, -1)), 412),
+        (format!("If-None-Match: {first}\r\nIf-Modified-Since: {}", date_of(&now, 0)), 200),
     ] {
         assert_eq!(get(headers.clone()).await.status, status, "{headers}");
     }
@@ -207,7 +223,7 @@ async fn listing_copying_moving_and_stat_speak_json() {
     assert_eq!((copied.status, copied.header("location")), (200, Some("/v1/files/c%20d")), "{copied:?}");
     assert_eq!(copied.json()["durability"], "fast");
     assert_eq!(gateway.post("/v1/move?durability=all", r#"{"from":"b","to":"e"}"#).await.status, 200);
-    assert_eq!(gateway.files.names(), ["a/1", "a/2", "a/3", "c d", "e"]);
+    assert_eq!(gateway.node.names().await, ["a/1", "a/2", "a/3", "c d", "e"]);
     for (body, problem) in [
         (r#"{"from":"b","to":"f"}"#, p(404, "not-found")),
         (r#"{"from":"/","to":"f"}"#, p(400, "bad-name")),
@@ -275,7 +291,7 @@ async fn a_copy_reads_a_version_or_a_cid_and_is_conditional() {
     ] {
         assert_eq!(copy("", body.clone()).await.problem(), p(400, "bad-parameter"), "{body}");
     }
-    assert_eq!(gateway.files.names(), ["a", "b"]);
+    assert_eq!(gateway.node.names().await, ["a", "b"]);
 }
 
 #[tokio::test]
@@ -309,12 +325,12 @@ async fn part_of_a_file_is_written_and_more_is_appended() {
         gateway.send(&format!("PATCH /v1/files/a{query} HTTP/1.1{headers}"), body).await
     };
     assert_eq!(patch("", "", "ab").await.status, 200);
-    assert_eq!(gateway.files.bytes("a").unwrap(), "0123456789ab");
+    assert_eq!(gateway.node.text("a").await, "0123456789ab");
     assert_eq!(patch("?at=3", "", "XYZ").await.status, 200);
-    assert_eq!(gateway.files.bytes("a").unwrap(), "012XYZ6789ab");
+    assert_eq!(gateway.node.text("a").await, "012XYZ6789ab");
     assert_eq!(gateway.get("/v1/files/a").await.header("content-type"), Some("text/plain"));
     assert_eq!(patch("?at=11", "", "more").await.status, 200);
-    assert_eq!(gateway.files.bytes("a").unwrap(), "012XYZ6789amore");
+    assert_eq!(gateway.node.text("a").await, "012XYZ6789amore");
     assert_eq!(patch("?at=16", "", "X").await.problem(), p(400, "bad-parameter"));
     assert_eq!(patch("", "\r\nIf-Match: \"node-a.00000000000000ab.1\"", "X").await.status, 412);
     assert_eq!(gateway.send("PATCH /v1/files/none HTTP/1.1", "x").await.problem(), p(404, "not-found"));
@@ -337,7 +353,7 @@ async fn several_places_of_a_file_are_written_at_once_and_it_gets_its_end() {
         ("?size=0", "", ""),
     ] {
         assert_eq!(patch(query, "", body).await.status, 200, "{query}");
-        assert_eq!(gateway.files.bytes("a").unwrap(), whole, "{query}");
+        assert_eq!(gateway.node.text("a").await, whole, "{query}");
     }
     assert_eq!(gateway.get("/v1/files/a").await.header("kepler-attributes"), Some("k=1"));
     assert_eq!(patch("", "\r\nKepler-Attributes: k=2", "").await.status, 200);
@@ -368,7 +384,7 @@ async fn a_recipe_takes_from_others_and_adds() {
     gateway.put("/v1/files/a", "0123456789").await;
     let recipe = r#"{"to":"b","pieces":[{"from":"a","offset":7},{"text":"é"},{"from":"a","length":2}],"attributes":{"k":"v"}}"#;
     assert_eq!(gateway.post("/v1/compose", recipe).await.status, 200);
-    assert_eq!(gateway.files.bytes("b").unwrap(), "789é01");
+    assert_eq!(gateway.node.text("b").await, "789é01");
     assert_eq!(gateway.get("/v1/files/b").await.header("kepler-attributes"), Some("k=v"));
     for bad in [
         r#"{"to":"b","pieces":[{"from":"a","text":"x"}]}"#,
@@ -384,17 +400,23 @@ async fn a_recipe_takes_from_others_and_adds() {
 async fn folders_are_made_moved_copied_and_deleted() {
     let gateway = gateway().await;
     assert_eq!(gateway.post("/v1/folders", r#"{"name":"a/b/"}"#).await.status, 200);
-    assert_eq!(gateway.files.names(), ["a/b/"]);
+    assert_eq!(gateway.node.names().await, ["a/b/"]);
     assert_eq!(gateway.post("/v1/folders", r#"{"name":"a"}"#).await.problem(), p(400, "bad-name"));
-    for (path, verb) in [("move", "Move"), ("copy", "Copy")] {
-        let done = gateway.post(&format!("/v1/folders/{path}"), r#"{"from":"a/","to":"c d/"}"#).await;
+    gateway.put("/v1/files/a/f", "x").await;
+    for (verb, request, names) in [
+        ("move", r#"{"from":"a/","to":"c d/"}"#, &["c d/b/", "c d/f"][..]),
+        ("copy", r#"{"from":"c d/","to":"e/"}"#, &["c d/b/", "c d/f", "e/b/", "e/f"]),
+    ] {
+        let done = gateway.post(&format!("/v1/folders/{verb}"), request).await;
         assert_eq!(done.header("content-type"), Some("application/jsonl"));
         let lines = String::from_utf8(done.body).unwrap();
         assert_eq!(lines.lines().last(), Some(r#"{"type":"total","done":2,"failed":0}"#));
-        let verbs = gateway.files.verbs.lock().unwrap().clone();
-        assert_eq!(verbs.last().unwrap(), &format!("{verb} {{ from: \"a/\", to: \"c d/\" }}"));
+        assert_eq!(gateway.node.names().await, names);
     }
-    assert_eq!(gateway.send("DELETE /v1/folders/a/b/ HTTP/1.1", "").await.status, 200);
+    let into_itself = gateway.post("/v1/folders/move", r#"{"from":"e/","to":"e/b/"}"#).await;
+    assert_eq!(into_itself.problem(), p(400, "bad-parameter"));
+    assert_eq!(gateway.send("DELETE /v1/folders/c%20d/ HTTP/1.1", "").await.status, 200);
+    assert_eq!(gateway.node.names().await, ["e/b/", "e/f"]);
     assert_eq!(gateway.send("DELETE /v1/folders/a HTTP/1.1", "").await.problem(), p(400, "bad-name"));
 }
 
@@ -405,7 +427,7 @@ async fn an_upload_comes_in_parts() {
     let path = format!("/v1/uploads/{}", begun["id"].as_str().unwrap());
     let part = gateway.put(&format!("{path}/10000"), "1234").await.json();
     assert_eq!((&part["number"], &part["size"]), (&10_000.into(), &4.into()));
-    assert_eq!(gateway.get(&path).await.json()["part_bytes"], 4);
+    assert_eq!(gateway.get(&path).await.json()["part_bytes"], 4 << 20);
     assert_eq!(gateway.get("/v1/uploads").await.json()["uploads"][0]["name"], "a");
     for bad in ["0", "10001", "x", "1/2"] {
         assert_eq!(
@@ -415,9 +437,18 @@ async fn an_upload_comes_in_parts() {
         );
     }
     assert_eq!(gateway.post(&format!("{path}/complete"), r#"{"parts":0}"#).await.status, 400);
-    assert_eq!(gateway.post(&format!("{path}/complete?durability=all"), r#"{"parts":3}"#).await.status, 200);
-    assert_eq!(gateway.files.bytes("a").unwrap(), "3");
-    assert_eq!(gateway.send(&format!("DELETE {path} HTTP/1.1"), "").await.status, 204);
+    let complete = format!("{path}/complete?durability=all");
+    gateway.put(&format!("{path}/1"), "one").await;
+    let early = gateway.post(&complete, r#"{"parts":2}"#).await;
+    assert_eq!((early.status, early.json()["detail"].as_str()), (400, Some("part 2 was not uploaded")));
+    gateway.put(&format!("{path}/2"), "two").await;
+    let done = gateway.post(&complete, r#"{"parts":2}"#).await;
+    assert_eq!(gateway.node.text("a").await, "onetwo");
+    assert_eq!(gateway.post(&complete, r#"{"parts":2}"#).await.json(), done.json(), "the same receipt again");
+    let other = gateway.post("/v1/uploads", r#"{"name":"b"}"#).await.json();
+    let other = format!("/v1/uploads/{}", other["id"].as_str().unwrap());
+    assert_eq!(gateway.send(&format!("DELETE {other} HTTP/1.1"), "").await.status, 204);
+    assert_eq!(gateway.get(&other).await.problem(), p(404, "not-found"));
     assert_eq!(gateway.get("/v1/uploads/1234").await.problem(), p(404, "not-found"));
 }
 
@@ -430,24 +461,19 @@ async fn a_move_replaces_only_what_it_was_told_to() {
     let head = "POST /v1/move HTTP/1.1\r\nKepler-Client: x\r\nIf-None-Match: *";
     let refused = gateway.send(head, r#"{"from":"a","to":"b"}"#).await;
     assert_eq!(refused.problem(), p(412, "precondition-failed"));
-    assert_eq!(gateway.files.names(), ["a", "b"]);
+    assert_eq!(gateway.node.names().await, ["a", "b"]);
     assert_eq!(gateway.send(head, r#"{"from":"a","to":"c"}"#).await.status, 200);
-    assert_eq!(gateway.files.names(), ["b", "c"]);
+    assert_eq!(gateway.node.names().await, ["b", "c"]);
 }
 
 #[tokio::test]
 async fn the_node_tells_of_itself() {
     let gateway = gateway().await;
     assert!(gateway.get("/v1/cluster").await.json()["members"].is_array());
-    assert_eq!(gateway.get("/v1/ring").await.json()["replication_factor"], 3);
+    assert_eq!(gateway.get("/v1/ring").await.json()["tokens"][0]["node"], "node-a");
     assert_eq!(gateway.get("/v1/status").await.json()["id"], "node-a");
     assert_eq!(gateway.get("/healthz").await.status, 200);
     assert_eq!(gateway.get("/readyz").await.status, 200);
-    *gateway.files.waiting_for.lock().unwrap() = Some("the roster".to_owned());
-    let waiting = gateway.get("/readyz").await;
-    assert_eq!(waiting.problem(), p(503, "not-ready"));
-    assert!(waiting.json()["detail"].as_str().unwrap().contains("the roster"));
-    assert_eq!(gateway.get("/healthz").await.status, 200);
 
     let page = gateway.get("/").await;
     assert_eq!(page.header("content-type"), Some("text/html; charset=utf-8"));
@@ -465,11 +491,21 @@ async fn the_node_tells_of_itself() {
     let metrics = String::from_utf8(gateway.get("/metrics").await.body).unwrap();
     for line in [
         "kepler_http_requests_total{method=\"GET\",route=\"/v1/ring\",status=\"2xx\"} 1",
-        "kepler_http_requests_total{method=\"GET\",route=\"/readyz\",status=\"5xx\"} 1",
+        "kepler_http_requests_total{method=\"GET\",route=\"/_app/{path}\",status=\"4xx\"} 1",
         "kepler_http_requests_in_flight 1",
     ] {
         assert!(metrics.lines().any(|l| l == line), "{line} is missing in:\n{metrics}");
     }
+}
+
+#[tokio::test]
+async fn a_node_without_a_cluster_is_alive_and_not_ready() {
+    let gateway = Gateway::on(TestNode::not_ready().await, Config::default()).await;
+    let waiting = gateway.get("/readyz").await;
+    assert_eq!(waiting.problem(), p(503, "not-ready"));
+    let why = gateway.node.root.readiness().unwrap_err();
+    assert!(waiting.json()["detail"].as_str().unwrap().contains(&why), "{why}");
+    assert_eq!(gateway.get("/healthz").await.status, 200);
 }
 
 #[tokio::test]
@@ -480,7 +516,7 @@ async fn bytes_in_and_out_are_counted_until_the_last() {
     gateway.get("/v1/files/f").await;
     assert_eq!(gateway.metrics.http.bytes_in.get(), 10);
     assert_eq!(gateway.metrics.http.bytes_out.get() - before, 10);
-    super::fake::eventually("nothing in flight", || gateway.metrics.http.in_flight.get() == 0).await;
+    eventually("nothing in flight", || gateway.metrics.http.in_flight.get() == 0).await;
 }
 
 #[tokio::test]
@@ -540,11 +576,10 @@ async fn a_form_stores_each_of_its_parts() {
         receipts.iter().map(|r| r.name.as_str()).collect::<Vec<_>>(),
         ["up/a.txt", "up/dir/ü.bin", "up/bare"]
     );
-    assert!(gateway.files.bytes("up/dir/ü.bin").unwrap() == large.as_bytes());
-    assert_eq!(gateway.files.bytes("up/bare").unwrap().len(), 0);
-    let puts = gateway.files.puts.lock().unwrap().clone();
-    assert_eq!(puts[0].content_type.as_deref(), Some("text/plain"));
-    assert_eq!(puts[0].durability, api::Durability::Fast);
+    assert!(gateway.node.text("up/dir/ü.bin").await == large);
+    assert_eq!(gateway.node.text("up/bare").await.len(), 0);
+    assert_eq!(gateway.get("/v1/files/up/a.txt").await.header("content-type"), Some("text/plain"));
+    assert_eq!(receipts[0].durability, api::Durability::Fast);
 }
 
 #[tokio::test]
@@ -564,13 +599,12 @@ async fn a_bad_form_says_which_part_is_wrong() {
     assert_eq!(gateway.send(head, endless).await.problem(), p(400, "broken-upload"));
     let plain = "POST /v1/files HTTP/1.1\r\nKepler-Client: form\r\nContent-Type: text/plain";
     assert_eq!(gateway.send(plain, "x").await.problem(), p(415, "unsupported-media-type"));
-    assert_eq!(gateway.files.names(), ["a"]);
+    assert_eq!(gateway.node.names().await, ["a"]);
 }
 
 #[tokio::test]
 async fn events_are_followed_live_with_heartbeats_and_told_of_loss() {
-    let limits =
-        Limits { heartbeat: std::time::Duration::from_millis(30), max_followers: 1, ..Limits::default() };
+    let limits = Limits { heartbeat: Duration::from_millis(30), max_followers: 1, ..Limits::default() };
     let gateway = Gateway::start(Config { limits, ..Config::default() }).await;
     let mut follower = gateway.connect().await;
     follower.request("GET /v1/events HTTP/1.1", "").await;
@@ -578,11 +612,11 @@ async fn events_are_followed_live_with_heartbeats_and_told_of_loss() {
     assert!(head.contains("content-type: text/event-stream"), "{head}");
     let refused = gateway.get("/v1/events").await;
     assert_eq!((refused.status, refused.json()["type"].as_str()), (429, Some("too-many-requests")));
-    gateway.files.events.send(api::Event::Ready { ready: true }).unwrap();
+    gateway.node.handles.events.send(api::Event::Ready { ready: true }).unwrap();
     follower.until("event: ready\ndata: {\"type\":\"ready\",\"ready\":true}\n\n").await;
-    // More than the channel of the fake holds, before the follower's task runs again.
-    for number in 0..20 {
-        drop(gateway.files.events.send(api::Event::Roster { number, members: vec![] }));
+    // More than the channel holds, before the follower's task runs again.
+    for number in 0..1100 {
+        drop(gateway.node.handles.events.send(api::Event::Roster { number, members: vec![] }));
     }
     follower.until("event: lagged\ndata: {\"type\":\"lagged\",\"missed\":").await;
     gateway.stop.cancel();

@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -10,16 +9,14 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::fake::Fake;
+use super::node::{PATIENCE, TestNode};
+use crate::gateway::error::Failure;
 use crate::gateway::{Config, serve};
 use crate::telemetry::Metrics;
 
-/// No test waits longer for anything.
-pub const PATIENCE: Duration = Duration::from_secs(10);
-
 pub struct Gateway {
     pub addr: SocketAddr,
-    pub files: Arc<Fake>,
+    pub node: TestNode,
     pub metrics: Arc<Metrics>,
     pub stop: CancellationToken,
     pub task: JoinHandle<anyhow::Result<()>>,
@@ -27,13 +24,16 @@ pub struct Gateway {
 
 impl Gateway {
     pub async fn start(config: Config) -> Self {
+        Self::on(TestNode::ready().await, config).await
+    }
+
+    pub async fn on(node: TestNode, config: Config) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
-        let files = Arc::new(Fake::new());
         let metrics = Arc::new(Metrics::new());
         let stop = CancellationToken::new();
-        let serving = serve(listener, config, files.clone(), files.clone(), metrics.clone(), stop.clone());
-        Self { addr, files, metrics, stop, task: tokio::spawn(serving) }
+        let serving = serve(listener, config, node.services.clone(), metrics.clone(), stop.clone());
+        Self { addr, node, metrics, stop, task: tokio::spawn(serving) }
     }
 
     pub async fn connect(&self) -> Client {
@@ -179,6 +179,15 @@ pub struct Answer {
 }
 
 impl Answer {
+    /// What a client gets for an error of the services.
+    pub fn of(error: impl Into<Failure>) -> Self {
+        let failure = error.into();
+        let body = failure.to_json().into_bytes();
+        let response = failure.into_response();
+        let headers = response.headers().iter().map(|(k, v)| (k.to_string(), v.to_str().unwrap().to_owned()));
+        Self { status: response.status().as_u16(), headers: headers.collect(), body }
+    }
+
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(k, _)| k == name).map(|(_, v)| v.as_str())
     }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt as _};
 
 use super::client::{Gateway, p};
-use super::fake::eventually;
+use super::node::eventually;
 use crate::gateway::{Config, Limits};
 
 const SHORT: Duration = Duration::from_millis(150);
@@ -89,7 +89,7 @@ async fn a_stalled_upload_ends_and_stores_nothing() {
     client.request("PUT /v1/files/f HTTP/1.1\r\nContent-Length: 100", "half").await;
     assert_eq!(client.answer(false).await.unwrap().problem(), p(408, "timeout"));
     client.rest().await.unwrap();
-    assert!(gateway.files.names().is_empty());
+    assert!(gateway.node.names().await.is_empty());
 }
 
 #[tokio::test]
@@ -105,7 +105,7 @@ async fn an_endlessly_slow_upload_ends_although_it_is_never_silent() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     assert_eq!(client.answer(false).await.unwrap().problem(), p(408, "timeout"));
-    assert!(gateway.files.names().is_empty());
+    assert!(gateway.node.names().await.is_empty());
 }
 
 #[tokio::test]
@@ -128,7 +128,7 @@ async fn an_upload_that_breaks_off_stores_nothing() {
     client.request("PUT /v1/files/f HTTP/1.1\r\nContent-Length: 100", "half").await;
     tokio::io::AsyncWriteExt::shutdown(&mut client.stream).await.unwrap();
     drop(client.rest().await);
-    assert!(gateway.files.names().is_empty(), "{:?}", gateway.files.names());
+    assert!(gateway.node.names().await.is_empty(), "{:?}", gateway.node.names().await);
 }
 
 #[tokio::test]
@@ -156,9 +156,9 @@ async fn an_answer_to_an_upload_reaches_a_client_that_is_still_sending() {
 #[tokio::test]
 async fn a_download_that_fails_midway_aborts_the_connection() {
     let gateway = usual().await;
-    gateway.put("/v1/files/f", vec![7; 1 << 20]).await;
-    *gateway.files.break_after.lock().unwrap() = Some(300 << 10);
-    for range in ["", "\r\nRange: bytes=1-1000000"] {
+    gateway.put("/v1/files/f", [vec![7; 4 << 20], vec![8; 4 << 20]].concat()).await;
+    gateway.node.lose_chunk("f", 1).await;
+    for range in ["", "\r\nRange: bytes=1-8000000"] {
         let mut client = gateway.connect().await;
         client.request(&format!("GET /v1/files/f HTTP/1.1{range}"), "").await;
         let error = client.answer(false).await.unwrap_err();
@@ -243,7 +243,7 @@ async fn a_stopping_gateway_finishes_what_runs_and_takes_nothing_new() {
     upload.raw("-last").await;
     assert_eq!(upload.answer(false).await.unwrap().status, 200);
     gateway.task.await.unwrap().unwrap();
-    assert_eq!(gateway.files.bytes("f").unwrap(), "first-last");
+    assert_eq!(gateway.node.text("f").await, "first-last");
 }
 
 #[tokio::test]
@@ -255,5 +255,5 @@ async fn a_stopping_gateway_waits_no_longer_than_its_deadline() {
     gateway.stop.cancel();
     tokio::time::timeout(Duration::from_secs(5), gateway.task).await.unwrap().unwrap().unwrap();
     assert!(upload.answer(false).await.is_err());
-    assert!(gateway.files.names().is_empty());
+    assert!(gateway.node.names().await.is_empty());
 }

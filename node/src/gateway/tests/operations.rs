@@ -2,7 +2,7 @@
 
 use kepler_protocol::api;
 
-use super::client::{Gateway, p};
+use super::client::{Answer, Gateway, p};
 use crate::gateway::Config;
 use crate::service::OperatorError;
 
@@ -16,7 +16,7 @@ async fn health_is_one_word_and_why() {
     let health = gateway.get("/v1/health").await;
     assert_eq!((health.status, health.header("cache-control")), (200, Some("no-store")));
     let json = health.json();
-    assert_eq!((json["status"].as_str(), json["reasons"][0].as_str()), (Some("at-risk"), Some("so")));
+    assert!(json["status"].is_string() && json["nodes"][0]["answered"] == true, "{json}");
     assert_eq!(gateway.get("/v1/health?deep=1").await.problem(), p(400, "bad-parameter"));
 }
 
@@ -37,36 +37,41 @@ async fn a_file_is_located_also_for_the_case_that_a_node_were_down() {
     }
 }
 
+/// This node's status.
+async fn status(gateway: &Gateway) -> api::NodeStatus {
+    serde_json::from_value(gateway.get("/v1/status").await.json()).unwrap()
+}
+
 #[tokio::test]
-async fn verbs_are_accepted_with_who_takes_them_and_say_what_they_do() {
+async fn commands_are_accepted_by_name_and_take_effect() {
     let gateway = gateway().await;
     for (path, body) in [
         ("/v1/scrub", r#"{"action": "start"}"#),
-        ("/v1/repair", r#"{"action": "resume", "bandwidth_mbps": 2.5, "all": true}"#),
-        ("/v1/cluster/leave", ""),
-        ("/v1/cluster/leave?fewer_copies=1", ""),
-        ("/v1/cluster/forget/node-b", ""),
-        ("/v1/cluster/forget/node-b?lost=0", ""),
-        ("/v1/cluster/forget/node-b,node-c?lost=1", ""),
+        ("/v1/repair", r#"{"action": "pause", "bandwidth_mbps": 2.5, "all": true}"#),
     ] {
         let answer = gateway.post(path, body).await;
         assert_eq!(answer.status, 202, "{path}: {answer:?}");
         let accepted: api::Accepted = serde_json::from_value(answer.json()).unwrap();
         assert_eq!((accepted.nodes.len(), accepted.nodes[0].accepted), (1, true), "{path}");
     }
-    let verbs = gateway.files.verbs.lock().unwrap().clone();
-    assert_eq!(
-        verbs,
-        [
-            "ScrubRequest { action: Start, all: false }",
-            "RepairRequest { action: Resume, bandwidth_mbps: Some(2.5), all: true }",
-            "leave false",
-            "leave true",
-            "forget {node-b} false",
-            "forget {node-b} false",
-            "forget {node-b, node-c} true",
-        ]
-    );
+    let status = status(&gateway).await;
+    assert_eq!((status.bandwidth.cap_bytes_per_second, status.healing.unwrap().paused), (2_500_000, true));
+}
+
+#[tokio::test]
+async fn the_only_member_neither_leaves_nor_forgets_anybody() {
+    let gateway = gateway().await;
+    for (path, problem) in [
+        ("leave", p(409, "conflict")),
+        ("leave?fewer_copies=1", p(409, "conflict")),
+        ("leave?cancel=1", p(409, "conflict")),
+        ("forget/node-a", p(409, "conflict")),
+        ("forget/node-b,node-a?lost=1", p(409, "conflict")),
+        ("forget/node-b", p(404, "not-found")),
+        ("forget/node-b?lost=0", p(404, "not-found")),
+    ] {
+        assert_eq!(gateway.post(&format!("/v1/cluster/{path}"), "").await.problem(), problem, "{path}");
+    }
 }
 
 #[tokio::test]
@@ -91,12 +96,11 @@ async fn malformed_verbs_are_refused_and_change_nothing() {
         assert_eq!(gateway.post(path, body).await.problem(), p(400, "bad-parameter"), "{path} {body}");
     }
     assert_eq!(gateway.get("/v1/scrub").await.problem(), p(405, "method-not-allowed"));
-    assert_eq!(gateway.files.verbs.lock().unwrap().len(), 0);
+    assert_eq!(status(&gateway).await.bandwidth.cap_bytes_per_second, 50_000_000);
 }
 
-#[tokio::test]
-async fn why_a_verb_is_not_followed_has_a_status_of_its_own() {
-    let gateway = gateway().await;
+#[test]
+fn each_refused_command_has_its_status_and_type() {
     let node = "node-b".parse().unwrap();
     for (error, expected) in [
         (OperatorError::NotAMember(node), p(404, "not-found")),
@@ -105,8 +109,7 @@ async fn why_a_verb_is_not_followed_has_a_status_of_its_own() {
         (OperatorError::Stopping, p(503, "stopping")),
         (OperatorError::Busy, p(429, "too-many-requests")),
     ] {
-        *gateway.files.fail_verb.lock().unwrap() = Some(error);
-        assert_eq!(gateway.post("/v1/cluster/forget/node-b", "").await.problem(), expected);
+        assert_eq!(Answer::of(error).problem(), expected);
     }
 }
 
@@ -115,24 +118,24 @@ async fn a_verification_is_lines_of_json_and_no_foreign_page_can_start_one() {
     let gateway = gateway().await;
     let plain = gateway.get("/v1/verify?all=1").await;
     assert_eq!(plain.problem(), p(403, "client-header-missing"));
-    assert_eq!(gateway.files.verbs.lock().unwrap().len(), 0);
+    gateway.put("/v1/files/f", "x").await;
     let answer = gateway.send("GET /v1/verify?all=1 HTTP/1.1\r\nKepler-Client: test", "").await;
     assert_eq!((answer.status, answer.header("content-type")), (200, Some("application/jsonl")));
     let text = String::from_utf8(answer.body.clone()).unwrap();
     let lines: Vec<api::VerifyLine> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    assert_eq!(lines[0], api::VerifyLine::Progress { chunks: 1, copies: 1, bytes: 2 });
-    assert!(matches!(&lines[1], api::VerifyLine::Total(total) if total.ok), "{text}");
-    assert_eq!(*gateway.files.verbs.lock().unwrap(), ["verify true"]);
+    assert!(
+        matches!(lines.last(), Some(api::VerifyLine::Total(total)) if total.ok && total.files == 1),
+        "{text}"
+    );
 }
 
 #[tokio::test]
 async fn the_past_is_told_of_this_node_or_of_all_and_of_an_hour_at_most() {
     let gateway = gateway().await;
     let here = gateway.get("/v1/recent").await.json();
-    assert_eq!((&here["node"], &here["interval_secs"]), (&"node-a".into(), &3600.into()));
+    assert_eq!(here["node"], "node-a");
     assert!(here.get("cluster").is_none());
     let everywhere = gateway.get("/v1/recent?all=1&secs=30").await.json();
-    assert_eq!(everywhere["interval_secs"], 30);
     assert!(everywhere["cluster"].is_array());
     for bad in ["secs=0", "secs=3601", "secs=x", "all=2", "since=1"] {
         let path = format!("/v1/recent?{bad}");

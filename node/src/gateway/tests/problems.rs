@@ -2,23 +2,23 @@
 
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use kepler_protocol::chunk::{ChunkId, Codec};
 
-use super::client::{Gateway, p};
-use super::fake::Fake;
+use super::client::{Answer, Gateway, p};
 use crate::gateway::Config;
-use crate::service::{BodyError, Files as _, ReadError, WriteError};
+use crate::service::{BodyError, ReadError, WriteError};
 
-#[tokio::test]
-async fn each_failed_write_has_its_status_and_type() {
-    let gateway = Gateway::start(Config::default()).await;
+#[test]
+fn each_failed_write_has_its_status_and_type() {
+    let version = "node-a.00000000000000ab.7".parse().unwrap();
     let secret = || anyhow::anyhow!("/var/secret/path").context("open database");
     let cases = [
         (WriteError::NotReady("waiting".into()), p(503, "not-ready")),
         (WriteError::NoQuorum { answered: 1, needed: 2 }, p(503, "no-quorum")),
-        (WriteError::Unknown { version: Fake::dot(7), answered: 1, needed: 2 }, p(503, "unknown")),
+        (WriteError::Unknown { version, answered: 1, needed: 2 }, p(503, "unknown")),
         (WriteError::PreconditionFailed { head: None }, p(412, "precondition-failed")),
+        (WriteError::NoSuchPart(2), p(400, "bad-parameter")),
+        (WriteError::TooManyLocks, p(507, "disk-full")),
         (WriteError::NotFound("f".into()), p(404, "not-found")),
         (WriteError::TooManyConflicts("f".parse().unwrap()), p(409, "too-many-conflicts")),
         (WriteError::DiskFull { free: 1, reserve: 2 }, p(507, "disk-full")),
@@ -37,8 +37,7 @@ async fn each_failed_write_has_its_status_and_type() {
     ];
     for (error, problem) in cases {
         let shown = format!("{error:?}");
-        *gateway.files.fail_write.lock().unwrap() = Some(error);
-        let answer = gateway.put("/v1/files/f", "x").await;
+        let answer = Answer::of(error);
         assert_eq!(answer.problem(), problem, "{shown}");
         let json = answer.json();
         assert!(!json["detail"].as_str().unwrap().contains("secret"), "{json}");
@@ -50,12 +49,20 @@ async fn each_failed_write_has_its_status_and_type() {
             assert_eq!(answer.header("kepler-version"), Some("node-a.00000000000000ab.7"));
         }
     }
-    assert!(gateway.files.names().is_empty());
 }
 
-#[tokio::test]
-async fn each_failed_read_has_its_status_and_type() {
-    let gateway = Gateway::start(Config::default()).await;
+#[test]
+fn a_write_that_may_have_happened_reports_no_counts_that_nobody_took() {
+    let (version, from) = ("node-a.00000000000000ab.7".parse().unwrap(), "a".parse().unwrap());
+    let half_moved = WriteError::HalfMoved { version, from, cause: Box::new(WriteError::NoRoom) };
+    for error in [half_moved, WriteError::TimedOut(Duration::from_secs(4))] {
+        let answer = Answer::of(error);
+        assert_eq!((answer.problem(), answer.json().get("needed")), (p(503, "unknown"), None));
+    }
+}
+
+#[test]
+fn each_failed_read_has_its_status_and_type() {
     let cases = [
         (ReadError::NotReady("waiting".into()), p(503, "not-ready")),
         (ReadError::NotFound("f".into()), p(404, "not-found")),
@@ -70,21 +77,18 @@ async fn each_failed_read_has_its_status_and_type() {
     ];
     for (error, problem) in cases {
         let shown = format!("{error:?}");
-        *gateway.files.fail_read.lock().unwrap() = Some(error);
-        assert_eq!(gateway.get("/v1/files/f").await.problem(), problem, "{shown}");
+        assert_eq!(Answer::of(error).problem(), problem, "{shown}");
     }
 }
 
 #[tokio::test]
 async fn a_chunk_that_nobody_has_is_told_with_the_name_of_the_file() {
     let gateway = Gateway::start(Config::default()).await;
-    gateway.put("/v1/files/a/doomed", "x").await;
-    *gateway.files.break_after.lock().unwrap() = Some(0);
-    // The first piece is an empty one.
-    let answer = gateway.files.open(&"a/doomed".parse().unwrap(), None).await.unwrap();
-    let pieces: Vec<_> = answer.read(0..1).collect().await;
-    let error = pieces.last().unwrap().as_ref().unwrap_err().to_string();
-    assert!(error.starts_with("a/doomed cannot be read"), "{error}");
+    gateway.put("/v1/files/a/doomed", vec![7; 4 << 20]).await;
+    gateway.node.lose_chunk("a/doomed", 0).await;
+    let answer = gateway.get("/v1/files/a/doomed").await;
+    assert_eq!(answer.problem(), p(503, "chunk-unavailable"));
+    assert!(answer.json()["detail"].as_str().unwrap().starts_with("a/doomed cannot be read"), "{answer:?}");
 }
 
 #[tokio::test]
@@ -100,7 +104,7 @@ async fn a_name_has_one_spelling_on_the_wire() {
     assert_eq!(gateway.put(&format!("/v1/files/{long}"), "").await.problem(), p(400, "bad-name"));
     let longest = "%78".repeat(1024);
     assert_eq!(gateway.put(&format!("/v1/files/{longest}"), "").await.status, 200);
-    assert_eq!(gateway.files.names(), ["x".repeat(1024)]);
+    assert_eq!(gateway.node.names().await, ["x".repeat(1024)]);
 }
 
 #[tokio::test]
@@ -121,7 +125,7 @@ async fn what_cannot_be_stored_as_sent_is_refused() {
     }
     assert_eq!(gateway.get("/v1/files/f?version=1").await.problem(), p(400, "bad-parameter"));
     assert_eq!(gateway.get("/v1/files/f?download=yes").await.problem(), p(400, "bad-parameter"));
-    assert!(gateway.files.names().is_empty());
+    assert!(gateway.node.names().await.is_empty());
 }
 
 #[tokio::test]

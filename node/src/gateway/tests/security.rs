@@ -75,7 +75,7 @@ async fn a_page_of_a_foreign_origin_is_turned_away() {
     let default_port =
         "PUT /v1/files/g HTTP/1.1\r\nHost: kepler.example\r\nOrigin: https://kepler.example:443";
     assert_eq!(gateway.send(default_port, "").await.status, 200);
-    assert_eq!(gateway.files.names(), ["f", "g"]);
+    assert_eq!(gateway.node.names().await, ["f", "g"]);
 }
 
 #[tokio::test]
@@ -121,7 +121,7 @@ async fn with_tokens_every_call_but_the_public_ones_needs_one() {
     assert_eq!(gateway.send(&twice, "").await.status, 401);
     let put = gateway.put("/v1/files/f", vec![0; 1 << 20]).await;
     assert_eq!(put.problem(), p(401, "unauthorized"));
-    assert!(gateway.files.names().is_empty());
+    assert!(gateway.node.names().await.is_empty());
 }
 
 #[tokio::test]
@@ -412,7 +412,7 @@ async fn what_a_key_still_sends_when_it_is_revoked_is_not_stored() {
     assert_eq!(gateway.send(&revoke, "").await.status, 204);
     client.raw("cd").await;
     assert_eq!(client.answer(false).await.unwrap().problem(), p(403, "forbidden"));
-    assert_eq!(gateway.files.names(), [""; 0]);
+    assert_eq!(gateway.node.names().await, [""; 0]);
 }
 
 /// Browsers send a name and a password along by themselves once they know them.

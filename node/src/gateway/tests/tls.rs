@@ -12,7 +12,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::client::{Gateway, p};
-use super::fake::eventually;
+use super::node::eventually;
 use crate::config::Certificate;
 use crate::gateway::{Config, Limits, Tls};
 

@@ -1,12 +1,14 @@
 //! Work on a folder as it is written down, so that one node at a time does it, and another goes on where that one dies.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{TryStreamExt as _, stream};
+use kepler_protocol::access::CallerId;
 use kepler_protocol::api::Durability;
 use kepler_protocol::attributes::Attributes;
-use kepler_protocol::catalog::command::{Command, Consistency, Outcome, Precondition};
+use kepler_protocol::catalog::command::{Consistency, Precondition};
 use kepler_protocol::catalog::seen::Seen;
 use kepler_protocol::name::Name;
 use kepler_protocol::node_id::NodeId;
@@ -14,10 +16,11 @@ use kepler_protocol::version::{Content, Dot, Version};
 use tokio::time::Instant;
 use tracing::info;
 
-use super::super::uploads::draw_id;
-use super::super::{Description, Piece, ReadError, Service, Source, WriteError, WriteRequest};
-use super::{FolderWork, Listener};
+use super::{FolderWork, Folders, Listener};
 use crate::clock::wall_clock;
+use crate::service::random::draw_id;
+use crate::service::writer::Options;
+use crate::service::{Description, Piece, ReadError, Source, WriteError, WriteRequest};
 
 /// Where work on folders is written down.
 const JOBS: &str = "folders/";
@@ -49,6 +52,8 @@ pub struct Job {
     name: Name,
     /// What is done.
     pub work: FolderWork,
+    /// The caller that started it; unknown after a takeover.
+    pub by: Option<CallerId>,
     /// Names up to this one are done.
     pub after: Option<String>,
     /// What was written down last: while it is there, the work is this node's.
@@ -62,10 +67,10 @@ impl Job {
     ///
     /// # Errors
     /// The system gives no randomness.
-    pub fn new(work: FolderWork) -> Result<Self, WriteError> {
+    pub fn new(work: FolderWork, by: Option<CallerId>) -> Result<Self, WriteError> {
         let id = draw_id().map_err(WriteError::Store)?;
         let name = Name::system(&format!("{JOBS}{id}")).expect("digits make a name");
-        Ok(Self { name, work, after: None, record: None, seen: None })
+        Ok(Self { name, work, by, after: None, record: None, seen: None })
     }
 
     fn read(version: &Version) -> Option<Self> {
@@ -73,7 +78,7 @@ impl Job {
         let after = attributes.get(AFTER).and_then(|after| String::from_utf8(after.to_vec()).ok());
         let (work, name) = (FolderWork::read(attributes)?, version.name.clone());
         let seen = attributes.get(SEEN).map(<[u8]>::to_vec);
-        Some(Self { name, work, after, record: Some(version.dot), seen })
+        Some(Self { name, work, by: None, after, record: Some(version.dot), seen })
     }
 
     fn attributes(&self, node: NodeId, has_begun: bool) -> Attributes {
@@ -94,7 +99,7 @@ fn has_begun(content: &Content) -> bool {
     content.attributes.get(BEGUN) != Some(b"0")
 }
 
-impl Service {
+impl Folders {
     /// Writes a job down with what it may touch, unless somebody does the same just now.
     pub(super) async fn begin_job(&self, job: &mut Job, seen: &Seen) -> Result<bool, WriteError> {
         job.record = None;
@@ -102,7 +107,7 @@ impl Service {
         let began = Instant::now();
         let (met, synced) = loop {
             // Whoever wrote down another one before sees this one, or is seen here.
-            let synced = self.catalog.command(Command::Sync).await? == Outcome::Synced(Consistency::Majority);
+            let synced = self.names.sync().await? == Consistency::Majority;
             let mut met = self.jobs().await?;
             met.retain(|(other, _)| other.name != job.name && other.work.meets(&job.work));
             if met.is_empty() && synced {
@@ -157,14 +162,14 @@ impl Service {
             durability: Durability::Quorum,
             sums: None,
         };
-        let receipt = self.write_cut(request, self.chunk_size, None).await?;
-        job.record = receipt.version.parse().ok();
+        let receipt = self.writer.write(request, Options::default()).await?;
+        job.record = Some(receipt.version);
         Ok(())
     }
 
     /// Whether nobody else has taken a job over, or ended it.
     pub(super) async fn is_ours(&self, job: &Job) -> Result<bool, ReadError> {
-        match self.survivor(&job.name, None, Consistency::Majority).await {
+        match self.names.survivor(&job.name, None, Consistency::Majority).await {
             Err(ReadError::NotFound(_)) => Ok(false),
             found => found.map(|(version, _)| Some(version.dot) == job.record),
         }
@@ -172,10 +177,7 @@ impl Service {
 
     /// Forgets a job.
     pub(super) async fn end_job(&self, job: &Job) -> Result<(), WriteError> {
-        match self.delete_name(&job.name, None, Precondition::None, Durability::Quorum).await {
-            Err(WriteError::NotFound(_)) => Ok(()),
-            done => done,
-        }
+        self.writer.delete_if_present(&job.name, None).await
     }
 
     /// The jobs that are written down, as this node knows them.
@@ -194,15 +196,15 @@ impl Service {
     }
 
     /// Does a job that was begun.
-    pub(super) async fn run_job(self, job: Job, seen: Seen, listener: Listener) {
+    pub(super) async fn run_job(&self, job: Job, seen: Seen, listener: Listener) {
         let name = job.name.clone();
-        self.jobs.lock().insert(name.clone());
+        self.running.lock().insert(name.clone());
         self.do_job(job, seen, listener).await;
-        self.jobs.lock().remove(&name);
+        self.running.lock().remove(&name);
     }
 
     /// Goes on with work on folders whose node is gone, or has restarted.
-    pub(in super::super) async fn resume_jobs(&self) {
+    pub async fn resume_jobs(self: &Arc<Self>) {
         for (mut job, content) in self.jobs().await.unwrap_or_default() {
             let node = content.attributes.get(NODE).and_then(|node| std::str::from_utf8(node).ok());
             let (Some(node), Some(record)) = (node.and_then(|node| node.parse().ok()), job.record) else {
@@ -212,14 +214,14 @@ impl Service {
                 let written = self.store.survivors(&job.name).await.unwrap_or_default();
                 let written = written.iter().map(|s| s.version.created_at.0).max().unwrap_or_default();
                 let age = Duration::from_millis(wall_clock().0.saturating_sub(written));
-                if age > BEGINS_WITHIN && self.looks_after(&job.name) {
+                if age > BEGINS_WITHIN && self.names.looks_after(&job.name) {
                     let _ = self.end_job(&job).await;
                 }
                 continue;
             }
             let is_left = match node == self.me {
-                true => !self.jobs.lock().contains(&job.name),
-                false => !self.is_here(&node) && self.looks_after(&job.name),
+                true => !self.running.lock().contains(&job.name),
+                false => !self.names.is_reachable(&node) && self.names.looks_after(&job.name),
             };
             if !is_left {
                 continue;
@@ -227,7 +229,7 @@ impl Service {
             let bytes = match job.seen.clone() {
                 Some(seen) => Ok(seen),
                 None => {
-                    let bytes = self.read_range(&content, record, 0..content.size);
+                    let bytes = self.reader.read_range(&content, record, 0..content.size);
                     bytes.try_collect::<Vec<Bytes>>().await.map(|bytes| bytes.concat())
                 }
             };
@@ -236,8 +238,8 @@ impl Service {
             // Whoever writes its own name down first goes on.
             if self.write_down(&mut job, None, true).await.is_ok() {
                 info!(folder = %job.work.from(), "resuming a folder operation that another node started");
-                let service = self.clone();
-                self.tasks.spawn(async move { service.run_job(job, seen, Listener(None)).await });
+                let this = self.clone();
+                self.tasks.spawn(async move { this.run_job(job, seen, Listener(None)).await });
             }
         }
     }

@@ -1,14 +1,16 @@
-//! A listing for who may see a part: it is put together from what each grant lets them see, so that neither an entry nor
-//! where a page ends tells of anything else.
+//! Listings for a caller that may read only some names.
+//!
+//! A page is assembled from one listing per grant, so that neither its entries nor its end reveal any other name.
 
 use kepler_protocol::access::Caller;
 use kepler_protocol::catalog::command::Consistency;
 
-use super::super::{Files, ListQuery, Page, ReadError};
+use crate::service::names::Names;
+use crate::service::{ListQuery, Page, ReadError};
 
 /// A page of what `caller` may read.
 pub async fn list(
-    files: &dyn Files,
+    names: &Names,
     caller: &Caller,
     query: ListQuery,
 ) -> Result<(Page, Consistency), ReadError> {
@@ -32,7 +34,7 @@ pub async fn list(
             after: query.after.clone().filter(|after| one && after.as_str() >= on),
             limit: if one { room } else { 1 },
         };
-        let (mut found, heard) = files.list(part).await?;
+        let (mut found, heard) = names.list(part).await?;
         if heard == Consistency::Local {
             consistency = Consistency::Local;
         }
@@ -61,7 +63,7 @@ pub async fn list(
     Ok((page, consistency))
 }
 
-/// What names that begin with `on` are folded into, if all are into one.
+/// The common prefix that all names beginning with `on` fold into, if there is one.
 fn fold<'a>(on: &'a str, prefix: &str, delimiter: &str) -> Option<&'a str> {
     let at = on.strip_prefix(prefix)?.find(delimiter)?;
     Some(&on[..prefix.len() + at + delimiter.len()])

@@ -1,7 +1,9 @@
-//! GET: the manifest of a file, its chunks in order, read ahead of the client and given in pieces.
+//! Streams the verified bytes of files and chunks, with read-ahead.
 //!
-//! A client that does not take what it asked for must not keep a chunk in memory that another waits for:
-//! each piece that it is given has memory of its own, and it lets go of the chunk while it waits. It is read again when the client goes on.
+//! A stalled client must not hold a chunk in memory while another reader waits for room. So each piece that a client gets
+//! has memory of its own, and the chunk is released during the stall and read again when the client resumes.
+
+mod manifests;
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -18,9 +20,13 @@ use sync_wrapper::SyncStream;
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{ByteStream, ReadError, Service};
-use crate::replication::chunks::Unavailable;
-use crate::replication::{Budget, Share};
+use self::manifests::Manifests;
+use super::{ByteStream, OpenChunk, ReadError};
+use crate::replication::chunks::{Chunks, Unavailable};
+use crate::replication::{Budget, Handles, Share};
+use crate::store::Store;
+use crate::swarm;
+use crate::tasks::Tasks;
 
 /// Chunks of one reader fetched at once: the one it waits for, and others ahead of it as far as the
 /// bytes fetched ahead of all readers allow. Long, fast links get more.
@@ -42,22 +48,47 @@ const WAITING: usize = 2;
 /// A client that takes nothing for so long lets go of its chunk if another waits for one.
 const PATIENCE: Duration = Duration::from_millis(100);
 
-impl Service {
+/// The size that is reserved for a chunk before it is fetched, if this node's chunks are not larger.
+const UNKNOWN_BYTES: usize = 4 << 20;
+
+/// Reads files and chunks from whichever nodes have them.
+pub struct Reader {
+    store: Store,
+    swarm: swarm::Handle,
+    tasks: Tasks,
+    chunks: Chunks,
+    chunk_size: usize,
+    manifests: Manifests,
+}
+
+impl Reader {
+    pub fn new(handles: &Handles, chunks: Chunks, chunk_size: usize) -> Self {
+        let Handles { store, swarm, tasks, .. } = handles.clone();
+        Self { store, swarm, tasks, chunks, chunk_size, manifests: Manifests::default() }
+    }
+
+    /// Fetches a chunk by its id.
+    pub async fn open_chunk(self: &Arc<Self>, id: ChunkId) -> Result<OpenChunk, ReadError> {
+        let (chunk, share) = self.hold_chunk(id, self.chunk_size.max(UNKNOWN_BYTES) as u64).await?;
+        let (reader, size) = (self.clone(), chunk.bytes().len() as u64);
+        Ok(OpenChunk { size, reader: Box::new(move |range| reader.read_chunk(chunk, share, range)) })
+    }
+
     /// The verified bytes of `range` of a file.
-    pub(super) fn read_range(&self, content: &Content, dot: Dot, mut range: Range<u64>) -> ByteStream {
-        let (service, content) = (self.clone(), content.clone());
+    pub fn read_range(self: &Arc<Self>, content: &Content, dot: Dot, mut range: Range<u64>) -> ByteStream {
+        let (reader, content) = (self.clone(), content.clone());
         if content.root.codec() == Codec::Raw && content.size <= SMALL_BYTES as u64 && !range.is_empty() {
             // One piece, with nothing to read ahead: tasks and a channel would cost more than its bytes.
             return Box::pin(SyncStream::new(futures::stream::once(async move {
                 let leaf = Walk::new(content.root, content.size, range)?.poll_leaf();
                 let Some(leaf) = leaf else { return Ok(Bytes::new()) };
-                Ok(leaf.slice(&service.chunks.fetch_sized(leaf.id, Some(leaf.size), Some(dot)).await?)?)
+                Ok(leaf.slice(&reader.chunks.fetch_sized(leaf.id, Some(leaf.size), Some(dot)).await?)?)
             })));
         }
         self.stream(|client| async move {
             let mut reads_ahead = true;
             while let Some(next) =
-                service.send_range(&content, dot, range.clone(), reads_ahead, &client).await?
+                reader.send_range(&content, dot, range.clone(), reads_ahead, &client).await?
             {
                 if !client.goes_on().await {
                     break;
@@ -94,7 +125,7 @@ impl Service {
     /// Gives the client the bytes of `range`, or those before the offset that is returned: then it takes no
     /// more for now, and nothing is held for it.
     async fn send_range(
-        &self,
+        self: &Arc<Self>,
         content: &Content,
         dot: Dot,
         range: Range<u64>,
@@ -124,13 +155,13 @@ impl Service {
                     }
                 };
                 self.swarm.throttle().serves_client();
-                let service = self.clone();
+                let reader = self.clone();
                 ahead.push_back(AbortOnDropHandle::new(self.tasks.spawn(async move {
                     let part = leaf.skip..leaf.skip + leaf.take;
-                    if let Some(pieces) = service.store.read_part(leaf.id, leaf.size, part).await {
+                    if let Some(pieces) = reader.store.read_part(leaf.id, leaf.size, part).await {
                         return Ok((Fetched::Pieces(pieces), leaf.take, share));
                     }
-                    let chunk = service.chunks.fetch_sized(leaf.id, Some(leaf.size), Some(dot)).await?;
+                    let chunk = reader.chunks.fetch_sized(leaf.id, Some(leaf.size), Some(dot)).await?;
                     Ok::<_, ReadError>((Fetched::InChunk(leaf.slice(&chunk)?), leaf.take, share))
                 })));
             }
@@ -155,6 +186,16 @@ impl Service {
         }
     }
 
+    /// A node of the manifest of a file, whose version is `dot`.
+    async fn manifest_node(&self, id: ChunkId, dot: Dot) -> Result<Chunk, ReadError> {
+        if let Some(node) = self.manifests.find(id) {
+            return Ok(node);
+        }
+        let node = self.chunks.fetch(id, Some(dot)).await?;
+        self.manifests.keep(node.clone());
+        Ok(node)
+    }
+
     /// Room for a chunk that is held for a reader, once it is its turn.
     async fn turn(&self, bytes: u64) -> Result<Share, ReadError> {
         let mut turn = std::pin::pin!(self.chunks.reading().take(bytes_of(bytes)));
@@ -171,7 +212,7 @@ impl Service {
     }
 
     /// A chunk, and the room for it: both are held until it is sent or its client is too slow for another that waits.
-    pub(super) async fn hold_chunk(&self, id: ChunkId, size: u64) -> Result<(Chunk, Share), ReadError> {
+    async fn hold_chunk(&self, id: ChunkId, size: u64) -> Result<(Chunk, Share), ReadError> {
         let share = self.turn(size).await?;
         let chunk = self.chunks.fetch(id, None).await.map_err(|unavailable| match unavailable {
             // Only where everybody who could have it has said that he has not.
@@ -182,8 +223,8 @@ impl Service {
     }
 
     /// The bytes of `range` of a chunk.
-    pub(super) fn read_chunk(&self, chunk: Chunk, share: Share, mut range: Range<u64>) -> ByteStream {
-        let service = self.clone();
+    fn read_chunk(self: &Arc<Self>, chunk: Chunk, share: Share, mut range: Range<u64>) -> ByteStream {
+        let reader = self.clone();
         self.stream(|client| async move {
             let id = chunk.id();
             let mut held = (chunk, share);
@@ -197,18 +238,14 @@ impl Service {
                 if !client.goes_on().await {
                     break;
                 }
-                held = service.hold_chunk(id, size).await?;
+                held = reader.hold_chunk(id, size).await?;
             }
             Ok(())
         })
     }
 
     /// The chunks of a version: leaves in file order, then manifest nodes, with their sizes.
-    pub(super) async fn chunks_of(
-        &self,
-        version: &Version,
-        most: u64,
-    ) -> Result<Vec<(ChunkId, u64)>, ReadError> {
+    pub async fn chunks_of(&self, version: &Version, most: u64) -> Result<Vec<(ChunkId, u64)>, ReadError> {
         let content =
             version.content.as_ref().ok_or_else(|| ReadError::NotFound(version.name.to_string()))?;
         if content.chunks > most {
@@ -227,7 +264,7 @@ impl Service {
     }
 
     /// The next chunk of a file: leaves in file order, manifest nodes as they are come upon.
-    pub(super) async fn next_of(&self, dag: &mut Dag) -> Result<Option<(ChunkId, u64)>, ReadError> {
+    pub async fn next_of(&self, dag: &mut Dag) -> Result<Option<(ChunkId, u64)>, ReadError> {
         if let Some(only) = dag.only.take() {
             return Ok(Some(only));
         }
@@ -247,19 +284,19 @@ impl Service {
 }
 
 /// Every chunk of a file, one after another; memory does not grow with the file.
-pub(super) struct Dag {
+pub struct Dag {
     root: ChunkId,
     dot: Option<Dot>,
     walk: Walk,
     /// The one chunk of a file that has no manifest.
     only: Option<(ChunkId, u64)>,
     /// The root's direct links, once the root has come by.
-    pub(super) root_links: Vec<ChunkId>,
+    pub root_links: Vec<ChunkId>,
 }
 
 impl Dag {
     /// The chunks of `content`, which `dot` refers to, if a version does.
-    pub(super) fn new(content: &Content, dot: Option<Dot>) -> Result<Self, ReadError> {
+    pub fn new(content: &Content, dot: Option<Dot>) -> Result<Self, ReadError> {
         let root = content.root;
         let only = (root.codec() == Codec::Raw).then_some((root, content.size));
         let end = if only.is_some() { 0 } else { content.size };

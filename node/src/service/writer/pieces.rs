@@ -1,7 +1,7 @@
-//! What a file is made of: bytes that a client sends, and parts of what is stored already.
+//! Cuts a file into leaves. Its pieces are bytes from a client and ranges of stored files.
 //!
-//! A file is cut where one put of the same bytes would cut it, so that it has the same CID. A stored leaf that lies there
-//! is referred to; only the rest is read, and cut anew.
+//! A file is cut where a single PUT of the same bytes would cut it, so that it gets the same CID. A stored leaf that already
+//! has those boundaries is reused; only the rest is read and cut again.
 
 use std::collections::VecDeque;
 
@@ -13,8 +13,8 @@ use kepler_protocol::manifest::{LeafRead, Walk};
 use kepler_protocol::name::Name;
 use kepler_protocol::version::{Content, Dot};
 
-use super::originals::{Original, StoredLeaf};
-use crate::service::{Body, Description, Piece, ReadError, Service, WriteError};
+use super::originals::{Original, Originals, StoredLeaf};
+use crate::service::{Body, Description, Piece, ReadError, WriteError};
 
 /// Originals that are looked up at a time.
 const LOOKED_UP_AT_ONCE: usize = 64;
@@ -23,12 +23,12 @@ const LOOKED_UP_AT_ONCE: usize = 64;
 pub(super) enum Next {
     /// A leaf that has to be stored.
     New(Leaf),
-    /// One that is.
+    /// A leaf that is already stored.
     Stored(StoredLeaf),
 }
 
 enum Found {
-    /// So many bytes at least.
+    /// A client's body of at least this many bytes.
     Bytes(u64, Body),
     Part(Box<Part>),
 }
@@ -42,33 +42,33 @@ struct Part {
     size: u64,
 }
 
-/// The pieces of a file, once what is stored of them was found.
-pub(in crate::service) struct Pieces {
-    service: Service,
-    /// Until the file has ended.
+/// The pieces of a file, with their stored sources looked up.
+pub(super) struct Pieces {
+    originals: Originals,
+    /// `None` once the file has ended.
     chunker: Option<Chunker>,
     rest: VecDeque<Found>,
     /// What was read and is not cut yet.
     bytes: Bytes,
 }
 
-impl Service {
-    /// Finds what is stored of a file's pieces. `chunk_size` is for a file of which nothing is cut yet.
-    pub(in crate::service) async fn find_pieces(
-        &self,
+impl Pieces {
+    /// Looks the stored pieces up. An edited file keeps its chunk size; any other gets `chunk_size`.
+    pub async fn find(
+        originals: &Originals,
         pieces: Vec<Piece>,
         chunk_size: usize,
-    ) -> Result<Pieces, WriteError> {
+    ) -> Result<Self, WriteError> {
         let finding = pieces.into_iter().map(async |piece| {
             let (from, offset, length) = match piece {
                 Piece::Bytes(body) => return Ok::<_, WriteError>(Found::Bytes(0, body)),
                 Piece::Announced(bytes, body) => return Ok(Found::Bytes(bytes, body)),
                 Piece::Whole(from) => {
-                    return Ok(Found::Part(Box::new(Part::new(self.original(from).await?, 0, None)?)));
+                    return Ok(Found::Part(Box::new(Part::new(originals.find(from).await?, 0, None)?)));
                 }
                 Piece::Part { from, offset, length } => (from, offset, length),
             };
-            let original = self.original(from).await?;
+            let original = originals.find(from).await?;
             let size = original.content.size;
             let (offset, end) = match length {
                 Some(length) => (offset, offset.saturating_add(length)),
@@ -77,7 +77,7 @@ impl Service {
             Ok(Found::Part(Box::new(Part::new(original, offset, Some(end))?)))
         });
         let rest: Vec<Found> = stream::iter(finding).buffered(LOOKED_UP_AT_ONCE).try_collect().await?;
-        // Of a file in several chunks the first has the size of all but the last.
+        // All leaves of a file but the last have the size of the first.
         let cut = rest.iter().find_map(|found| match found {
             Found::Part(part) if part.end.is_some() => {
                 (part.original.content.root.codec() == Codec::DagPb).then_some(&part.original)
@@ -85,44 +85,19 @@ impl Service {
             _ => None,
         });
         let first = match cut {
-            Some(original) => Part::new(original.clone(), 0, Some(1))?.next(self).await?,
+            Some(original) => Part::new(original.clone(), 0, Some(1))?.next(originals).await?,
             None => None,
         };
         let chunk_size = first.map_or(chunk_size, |leaf| leaf.size as usize);
-        Ok(Pieces {
-            service: self.clone(),
+        Ok(Self {
+            originals: originals.clone(),
             chunker: Some(Chunker::new(chunk_size)),
             rest: rest.into(),
             bytes: Bytes::new(),
         })
     }
-}
 
-impl Part {
-    fn new(original: Original, offset: u64, end: Option<u64>) -> Result<Self, WriteError> {
-        let Content { root, size, .. } = original.content;
-        let range = offset..end.unwrap_or(size);
-        let size = range.end.saturating_sub(range.start);
-        let walk = Walk::new(root, original.content.size, range);
-        let walk = walk.map_err(|error| WriteError::NoSuchPart(error.to_string()))?;
-        Ok(Self { original, walk, end, size })
-    }
-
-    /// The next leaf.
-    async fn next(&mut self, service: &Service) -> Result<Option<LeafRead>, WriteError> {
-        loop {
-            if let Some(leaf) = self.walk.poll_leaf() {
-                return Ok(Some(leaf));
-            }
-            let Some(id) = self.walk.poll_wanted() else { return Ok(None) };
-            let node = self.original.fetch(id, service).await?;
-            self.walk.handle_node(&node).map_err(ReadError::from)?;
-        }
-    }
-}
-
-impl Pieces {
-    fn originals(&self) -> impl Iterator<Item = &Original> {
+    fn sources(&self) -> impl Iterator<Item = &Original> {
         self.rest.iter().filter_map(|found| match found {
             Found::Part(part) => Some(&part.original),
             Found::Bytes(..) => None,
@@ -130,12 +105,12 @@ impl Pieces {
     }
 
     /// Whether no client has to send anything.
-    pub(in crate::service) fn are_stored(&self) -> bool {
-        self.originals().count() == self.rest.len()
+    pub fn are_stored(&self) -> bool {
+        self.sources().count() == self.rest.len()
     }
 
-    /// Bytes that the file will have at least, as far as that is known before any has come.
-    pub(in crate::service) fn size(&self) -> u64 {
+    /// A lower bound on the file's size, known before any byte has arrived.
+    pub fn size(&self) -> u64 {
         let sizes = self.rest.iter().map(|found| match found {
             Found::Bytes(announced, _) => *announced,
             Found::Part(part) => part.size,
@@ -143,21 +118,21 @@ impl Pieces {
         sizes.fold(0, u64::saturating_add)
     }
 
-    /// What the first stored file says of itself.
-    pub(in crate::service) fn description(&self) -> Description {
-        self.originals().next().map_or_else(Description::default, |Original { content, .. }| Description {
+    /// The content type and attributes of the first stored source.
+    pub fn description(&self) -> Description {
+        self.sources().next().map_or_else(Description::default, |Original { content, .. }| Description {
             content_type: content.content_type.clone(),
             attributes: content.attributes.clone(),
         })
     }
 
-    /// Which version of a name is among the stored files.
-    pub(in crate::service) fn version_read(&self, name: &Name) -> Option<Dot> {
-        let mut versions = self.originals().filter_map(|original| original.version.as_ref());
+    /// The version of `name` that is among the sources, if any.
+    pub fn version_read(&self, name: &Name) -> Option<Dot> {
+        let mut versions = self.sources().filter_map(|original| original.version.as_ref());
         versions.find(|(from, _)| from == name).map(|(_, dot)| *dot)
     }
 
-    /// The file, leaf by leaf. Whoever stops waiting for the next misses none.
+    /// The file, leaf by leaf. Waiting for the next leaf is cancel safe.
     pub(super) fn leaves(self) -> impl Stream<Item = Result<Next, WriteError>> + Send {
         stream::try_unfold(
             self,
@@ -178,7 +153,7 @@ impl Pieces {
                     Some(piece) => self.bytes = piece?,
                     None => drop(self.rest.pop_front()),
                 },
-                Some(Found::Part(part)) => match part.next(&self.service).await? {
+                Some(Found::Part(part)) => match part.next(&self.originals).await? {
                     Some(leaf) => {
                         let fits = part.end.is_none_or(|end| {
                             let is_last = is_last && leaf.offset + leaf.size == end;
@@ -189,12 +164,35 @@ impl Pieces {
                             let leaf = StoredLeaf { id: leaf.id, size: leaf.size as usize, of };
                             return Ok(Some(Next::Stored(leaf)));
                         }
-                        let chunk = part.original.fetch(leaf.id, &self.service).await?;
+                        let chunk = self.originals.fetch(&part.original, leaf.id).await?;
                         self.bytes = leaf.slice(&chunk).map_err(ReadError::from)?;
                     }
                     None => drop(self.rest.pop_front()),
                 },
             }
+        }
+    }
+}
+
+impl Part {
+    fn new(original: Original, offset: u64, end: Option<u64>) -> Result<Self, WriteError> {
+        let Content { root, size, .. } = original.content;
+        let range = offset..end.unwrap_or(size);
+        let size = range.end.saturating_sub(range.start);
+        let walk = Walk::new(root, original.content.size, range);
+        let walk = walk.map_err(WriteError::InvalidRange)?;
+        Ok(Self { original, walk, end, size })
+    }
+
+    /// The next leaf.
+    async fn next(&mut self, originals: &Originals) -> Result<Option<LeafRead>, WriteError> {
+        loop {
+            if let Some(leaf) = self.walk.poll_leaf() {
+                return Ok(Some(leaf));
+            }
+            let Some(id) = self.walk.poll_wanted() else { return Ok(None) };
+            let node = originals.fetch(&self.original, id).await?;
+            self.walk.handle_node(&node).map_err(ReadError::from)?;
         }
     }
 }

@@ -1,6 +1,7 @@
 //! One node's copies, hashed by itself and read page by page.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_protocol::chunk::ChunkId;
@@ -9,7 +10,8 @@ use kepler_protocol::wire::operations::{Answer, Checked, CopyState, MAX_CHUNKS, 
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::service::Service;
+use crate::service::members::Members;
+use crate::tasks::Tasks;
 
 /// How long a page may take, waiting for a turn included.
 const PAGE_WITHIN: Duration = Duration::from_secs(25);
@@ -41,10 +43,9 @@ pub(super) struct Copies {
 
 impl Copies {
     /// Begins to read them.
-    pub fn of(node: NodeId, service: Service) -> Self {
+    pub fn of(node: NodeId, members: Arc<Members>, tasks: &Tasks) -> Self {
         let (sender, pages) = mpsc::channel(1);
-        let tasks = service.tasks.clone();
-        let _reader = AbortOnDropHandle::new(tasks.spawn(read(service, node, sender)));
+        let _reader = AbortOnDropHandle::new(tasks.spawn(read(members, node, sender)));
         Self { pages, arrived: VecDeque::new(), ended: false, whole: false, _reader }
     }
 
@@ -63,11 +64,11 @@ impl Copies {
 }
 
 /// Reads one node's pages until the last one, or until it fails too often.
-async fn read(service: Service, node: NodeId, pages: mpsc::Sender<Page>) {
+async fn read(members: Arc<Members>, node: NodeId, pages: mpsc::Sender<Page>) {
     let mut after = None;
     let mut failed = 0;
     while failed < ATTEMPTS {
-        let answer = service.ask_one(node, &Question::Verify(after), PAGE_WITHIN).await;
+        let answer = members.ask_one(node, &Question::Verify(after), PAGE_WITHIN).await;
         let Some(Answer::Page(page)) = answer.filter(|answer| is_in_order(answer, after)) else {
             failed += 1;
             continue;

@@ -1,12 +1,9 @@
-//! Manifest nodes that were read last: whoever plays a film or works on a database asks for many parts of one file.
+//! A cache of recently read manifest nodes. Video players and databases request many ranges of one file.
 
 use std::collections::VecDeque;
 
 use kepler_protocol::chunk::{Chunk, ChunkId};
-use kepler_protocol::version::Dot;
 use parking_lot::Mutex;
-
-use super::{ReadError, Service};
 
 /// Bytes that are kept, over all files.
 const KEPT_BYTES: usize = 4 << 20;
@@ -14,12 +11,12 @@ const KEPT_BYTES: usize = 4 << 20;
 /// The most nodes that are kept.
 const KEPT: usize = 256;
 
-/// Verified nodes, the one used last first.
+/// Verified nodes, most recently used first.
 #[derive(Default)]
 pub(super) struct Manifests(Mutex<VecDeque<Chunk>>);
 
 impl Manifests {
-    fn find(&self, id: ChunkId) -> Option<Chunk> {
+    pub fn find(&self, id: ChunkId) -> Option<Chunk> {
         let mut kept = self.0.lock();
         let place = kept.iter().position(|node| node.id() == id)?;
         let node = kept.remove(place)?;
@@ -27,9 +24,9 @@ impl Manifests {
         Some(node)
     }
 
-    fn keep(&self, node: Chunk) {
+    pub fn keep(&self, node: Chunk) {
         let mut kept = self.0.lock();
-        // Somebody else may have fetched it at the same time.
+        // Another reader may have fetched it at the same time.
         kept.retain(|other| other.id() != node.id());
         kept.push_front(node);
         kept.truncate(KEPT);
@@ -40,18 +37,6 @@ impl Manifests {
         });
         let fits = fits.count();
         kept.truncate(fits);
-    }
-}
-
-impl Service {
-    /// A node of the manifest of a file, whose version is `dot`.
-    pub(super) async fn manifest_node(&self, id: ChunkId, dot: Dot) -> Result<Chunk, ReadError> {
-        if let Some(node) = self.manifests.find(id) {
-            return Ok(node);
-        }
-        let node = self.chunks.fetch(id, Some(dot)).await?;
-        self.manifests.keep(node.clone());
-        Ok(node)
     }
 }
 

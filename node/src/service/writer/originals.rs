@@ -1,7 +1,8 @@
-//! What is stored already and written again under another dot: found, read where it must be, and referred to.
+//! Stored files that a write copies from: finds them, and adds the new version's references to their chunks.
 //!
-//! What is read here is written: only what a majority says counts, never what this node remembers.
+//! What is read here is written again, so names are read from a majority.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -12,17 +13,19 @@ use kepler_protocol::manifest::Node;
 use kepler_protocol::name::Name;
 use kepler_protocol::version::{Content, Dot, Version};
 
-use super::CHUNKS_IN_FLIGHT;
-use crate::replication::chunks::{PlaceError, Placed, Source as ChunkSource, Unavailable};
-use crate::service::{ReadError, Service, Source, WriteError};
+use crate::replication::chunks::{Chunks, PlaceError, Placed, Source as ChunkSource, Unavailable};
+use crate::service::names::Names;
+use crate::service::{ReadError, Source, WriteError};
 
-/// How long everybody has to say that a chunk is gone, once it could not be copied.
+/// Chunks that are copied at the same time to owners that lack them.
+const COPIED_AT_ONCE: usize = 6;
+
+/// How long members have to confirm that a chunk is gone, after copying it has failed.
 const LOOK_WITHIN: Duration = Duration::from_millis(500);
 
-/// A stored file that is written again, or part of it.
+/// A stored file that a write copies from.
 #[derive(Clone, Debug)]
-pub(in crate::service) struct Original {
-    /// What it has.
+pub(super) struct Original {
     pub content: Content,
     /// Which version it is, unless it was named by its root.
     pub version: Option<(Name, Dot)>,
@@ -36,23 +39,34 @@ pub(super) struct StoredLeaf {
     pub of: Option<Name>,
 }
 
-impl Original {
-    /// One of its chunks.
-    pub(super) async fn fetch(&self, id: ChunkId, service: &Service) -> Result<Chunk, WriteError> {
-        let dot = self.version.as_ref().map(|(_, dot)| *dot);
-        service.chunks.fetch(id, dot).await.map_err(|unavailable| match (&self.version, unavailable) {
+/// Access to stored files; cheap to clone.
+#[derive(Clone)]
+pub(super) struct Originals {
+    names: Arc<Names>,
+    chunks: Chunks,
+}
+
+impl Originals {
+    pub const fn new(names: Arc<Names>, chunks: Chunks) -> Self {
+        Self { names, chunks }
+    }
+
+    /// Fetches a chunk of `original`.
+    pub async fn fetch(&self, original: &Original, id: ChunkId) -> Result<Chunk, WriteError> {
+        let dot = original.version.as_ref().map(|(_, dot)| *dot);
+        self.chunks.fetch(id, dot).await.map_err(|unavailable| match (&original.version, unavailable) {
             (_, Unavailable { id, nowhere: true }) => WriteError::Collected(id),
             (Some((name, _)), unavailable) => ReadError::from(unavailable).of_file(name).into(),
             (None, unavailable) => WriteError::Read(unavailable.into()),
         })
     }
-}
 
-impl Service {
-    /// Finds what is to be written again.
-    pub(super) async fn original(&self, source: Source) -> Result<Original, WriteError> {
+    /// Looks a source up.
+    pub async fn find(&self, source: Source) -> Result<Original, WriteError> {
         let Version { name, dot, content, .. } = match source {
-            Source::Name(name, version) => self.survivor(&name, version, Consistency::Majority).await?.0,
+            Source::Name(name, version) => {
+                self.names.survivor(&name, version, Consistency::Majority).await?.0
+            }
             Source::Version(version) => *version,
             Source::Root(root) => {
                 return Ok(Original { content: self.content_of(root).await?, version: None });
@@ -62,10 +76,10 @@ impl Service {
         Ok(Original { content, version: Some((name, dot)) })
     }
 
-    /// What a root names. Nobody counted its leaves.
+    /// The content under a root CID. Its leaves are not counted.
     async fn content_of(&self, root: ChunkId) -> Result<Content, WriteError> {
         let mut content = Content::new(root, 0, 0);
-        let chunk = Original { content: content.clone(), version: None }.fetch(root, self).await?;
+        let chunk = self.fetch(&Original { content: content.clone(), version: None }, root).await?;
         content.size = match root.codec() {
             Codec::Raw => chunk.bytes().len() as u64,
             Codec::DagPb => {
@@ -75,8 +89,8 @@ impl Service {
         Ok(content)
     }
 
-    /// Adds references to chunks that are stored; where one is lacking it is brought there.
-    pub(super) async fn refer(
+    /// Adds references to stored chunks, and copies a chunk to each owner that lacks it.
+    pub async fn refer(
         &self,
         leaves: Vec<StoredLeaf>,
         dot: Dot,
@@ -101,10 +115,10 @@ impl Service {
                     (placed, _) => Ok((placed?, size)),
                 }
             });
-        stream::iter(placing).buffered(CHUNKS_IN_FLIGHT).try_collect().await
+        stream::iter(placing).buffered(COPIED_AT_ONCE).try_collect().await
     }
 
-    /// What made a copy of a chunk fail, or, where no member that answers at once has one, that.
+    /// [`WriteError::Collected`] if no member has the chunk, or else the `error` that copying it failed with.
     async fn or_collected(&self, id: ChunkId, error: WriteError) -> WriteError {
         let looked = tokio::time::timeout(LOOK_WITHIN, self.chunks.fetch(id, None)).await;
         match looked {

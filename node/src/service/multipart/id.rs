@@ -5,11 +5,13 @@ use std::str::FromStr;
 
 use kepler_protocol::name::Name;
 
+use crate::service::random::draw_id;
+
 /// Where uploads are.
 pub const FOLDER: &str = "uploads/";
 
 /// Names an upload: 32 hex digits.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct UploadId(String);
 
 /// A text that names no upload.
@@ -33,6 +35,11 @@ impl UploadId {
         draw_id().map(Self)
     }
 
+    /// Its hex digits.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
     /// The name under which it is kept.
     pub fn name(&self) -> Name {
         Name::system(&format!("{FOLDER}{}/", self.0)).expect("an id makes a name")
@@ -47,16 +54,6 @@ impl UploadId {
     pub fn part(&self, number: u32) -> Name {
         Name::system(&format!("{FOLDER}{}/{number:05}", self.0)).expect("an id makes a name")
     }
-}
-
-/// 32 random hex digits: nobody draws the same ones.
-///
-/// # Errors
-/// The system gives no randomness.
-pub fn draw_id() -> anyhow::Result<String> {
-    let mut bytes = [0; 16];
-    getrandom::fill(&mut bytes).map_err(|error| anyhow::anyhow!("generate an id: {error}"))?;
-    Ok(format!("{:032x}", u128::from_be_bytes(bytes)))
 }
 
 impl fmt::Display for UploadId {

@@ -6,8 +6,6 @@
 //! too whether what looked wrong is a fault, for a holder cannot: it may take a chunk for needed by a write that was given
 //! up, or by a file whose end it has yet to hear of. What a file needs is asked about once more, as chunks move meanwhile.
 
-mod copies;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -22,10 +20,13 @@ use kepler_protocol::wire::operations::{CopyState, MAX_CHUNKS};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio_util::task::AbortOnDropHandle;
 
-use self::copies::{Copies, problem};
-use super::download::Dag;
-use super::{ReadError, Service, VerifyStream};
-use crate::replication::chunks::HOLDERS_WITHIN;
+use super::copies::{Copies, problem};
+use crate::replication::Handles;
+use crate::replication::chunks::{Chunks, HOLDERS_WITHIN};
+use crate::service::members::Members;
+use crate::service::names::Names;
+use crate::service::reader::{Dag, Reader};
+use crate::service::{ReadError, VerifyStream};
 
 /// How often progress is told.
 const PROGRESS_EVERY: Duration = Duration::from_secs(1);
@@ -40,20 +41,31 @@ const NAMES: usize = 256;
 /// what is beyond counts as needed.
 const MOST_REMEMBERED: usize = 100_000;
 
-/// Hashes everything on this node or, with `all`, on every member. Ends when the stream is dropped, and gives back its turn.
-pub(super) fn run(service: Service, all: bool, turn: OwnedSemaphorePermit) -> VerifyStream {
-    let (lines, mut receiver) = mpsc::channel(64);
-    let tasks = service.tasks.clone();
-    let run = AbortOnDropHandle::new(tasks.spawn(async move {
-        let _turn = turn;
-        let mut run = Run::new(&service, all, lines);
-        // Whoever left needs no reason; who was cut off sees that the total is missing.
-        let _ = service.tasks.stop().run_until_cancelled(run.run()).await;
-    }));
-    Box::pin(futures::stream::poll_fn(move |cx| {
-        let _until_dropped = &run;
-        receiver.poll_recv(cx)
-    }))
+/// The parts that a verification uses.
+pub(super) struct Verifier {
+    pub handles: Handles,
+    pub chunks: Chunks,
+    pub names: Arc<Names>,
+    pub reader: Arc<Reader>,
+    pub members: Arc<Members>,
+}
+
+impl Verifier {
+    /// Verifies this node or `all` members. Dropping the stream ends the run and releases `turn`.
+    pub fn start(self, all: bool, turn: OwnedSemaphorePermit) -> VerifyStream {
+        let (lines, mut receiver) = mpsc::channel(64);
+        let tasks = self.handles.tasks.clone();
+        let run = AbortOnDropHandle::new(tasks.spawn(async move {
+            let _turn = turn;
+            let mut run = Run::new(&self, all, lines);
+            // A client that is cut off sees that the total is missing.
+            let _ = self.handles.tasks.stop().run_until_cancelled(run.run()).await;
+        }));
+        Box::pin(futures::stream::poll_fn(move |cx| {
+            let _until_dropped = &run;
+            receiver.poll_recv(cx)
+        }))
+    }
 }
 
 /// Nobody listens any more.
@@ -67,7 +79,7 @@ struct Suspect {
 }
 
 struct Run<'a> {
-    service: &'a Service,
+    parts: &'a Verifier,
     all: bool,
     lines: mpsc::Sender<VerifyLine>,
     ring: Ring,
@@ -83,13 +95,13 @@ struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    fn new(service: &'a Service, all: bool, lines: mpsc::Sender<VerifyLine>) -> Self {
+    fn new(parts: &'a Verifier, all: bool, lines: mpsc::Sender<VerifyLine>) -> Self {
         Self {
-            service,
+            parts,
             all,
             lines,
-            ring: service.chunks.view().ring().clone(),
-            wanted: service.roster_status.borrow().replicas().map_or(1, |(wanted, _)| wanted),
+            ring: parts.chunks.view().ring().clone(),
+            wanted: parts.handles.roster_status.borrow().replicas().map_or(1, |(wanted, _)| wanted),
             total: VerifyTotal::default(),
             suspects: Vec::new(),
             missing: BTreeSet::new(),
@@ -100,10 +112,10 @@ impl<'a> Run<'a> {
     }
 
     async fn run(&mut self) -> Result<(), Gone> {
-        let service = self.service;
-        let asked = if self.all { service.reachable() } else { [service.me].into() };
+        let Verifier { handles, members, .. } = self.parts;
+        let asked = if self.all { members.reachable() } else { [handles.me].into() };
         let mut nodes: BTreeMap<NodeId, Copies> =
-            asked.into_iter().map(|node| (node, Copies::of(node, service.clone()))).collect();
+            asked.into_iter().map(|node| (node, Copies::of(node, members.clone(), &handles.tasks))).collect();
         let away = self.away(&nodes);
         self.merge(&mut nodes).await?;
         self.settle().await?;
@@ -147,7 +159,7 @@ impl<'a> Run<'a> {
 
     /// The members that were not asked.
     fn away(&self, asked: &BTreeMap<NodeId, Copies>) -> Vec<NodeId> {
-        let roster_status = self.service.roster_status.borrow();
+        let roster_status = self.parts.handles.roster_status.borrow();
         let members = roster_status.roster().into_iter().flat_map(|roster| roster.members.keys());
         members.filter(|node| !asked.contains_key(node)).copied().collect()
     }
@@ -249,8 +261,8 @@ impl<'a> Run<'a> {
         }
         let ids: Vec<ChunkId> = suspects.iter().map(|suspect| suspect.id).collect();
         // Whoever cannot be asked about what looks wrong can say nothing of the whole either.
-        let holders = self.service.chunks.holders(&ids, HOLDERS_WITHIN).await.map_err(|_| Gone)?;
-        self.ring = self.service.chunks.view().ring().clone();
+        let holders = self.parts.chunks.holders(&ids, HOLDERS_WITHIN).await.map_err(|_| Gone)?;
+        self.ring = self.parts.chunks.view().ring().clone();
         for (suspect, mut holders) in suspects.into_iter().zip(holders) {
             // Whoever else holds it now either had it intact, or has stored it since and hashed it then.
             holders.retain(|node| !suspect.bad.contains(node));
@@ -289,14 +301,14 @@ impl<'a> Run<'a> {
         let mut batch: Vec<(Arc<Version>, ChunkId)> = Vec::new();
         let mut after = None;
         loop {
-            let page = self.service.store.list(String::new(), None, after, NAMES).await;
+            let page = self.parts.handles.store.list(String::new(), None, after, NAMES).await;
             // Without a listing nothing can be said of the files; the total then never comes.
             let page = page.map_err(|_| Gone)?;
             for listed in page.files {
                 let versions = match listed.conflicts {
                     0 => vec![listed.head],
                     _ => {
-                        let found = self.service.find(&listed.head.name, Consistency::Local).await;
+                        let found = self.parts.names.find(&listed.head.name, Consistency::Local).await;
                         found.map_or(vec![listed.head], |found| found.survivors)
                     }
                 };
@@ -324,7 +336,7 @@ impl<'a> Run<'a> {
             return self.damaged(&version, content.root).await;
         };
         loop {
-            match self.service.next_of(&mut walk).await {
+            match self.parts.reader.next_of(&mut walk).await {
                 Ok(Some((id, _))) => batch.push((version.clone(), id)),
                 Ok(None) => return Ok(()),
                 // A manifest node that cannot be had: what it lists cannot be had either.
@@ -347,7 +359,7 @@ impl<'a> Run<'a> {
     async fn look(&mut self, batch: &mut Vec<(Arc<Version>, ChunkId)>) -> Result<(), Gone> {
         let batch = std::mem::take(batch);
         let ids: Vec<ChunkId> = batch.iter().map(|(_, id)| *id).collect();
-        let holders = self.service.chunks.holders(&ids, HOLDERS_WITHIN).await.map_err(|_| Gone)?;
+        let holders = self.parts.chunks.holders(&ids, HOLDERS_WITHIN).await.map_err(|_| Gone)?;
         let mut damaged: Option<Dot> = None;
         let mut looked_up: Option<(Dot, bool)> = None;
         for ((version, id), mut holders) in batch.into_iter().zip(holders) {
@@ -379,7 +391,7 @@ impl<'a> Run<'a> {
     }
 
     async fn is_live(&self, version: &Version) -> bool {
-        let found = self.service.find(&version.name, Consistency::Local).await;
+        let found = self.parts.names.find(&version.name, Consistency::Local).await;
         found.map_or_else(
             |error| !matches!(error, ReadError::NotFound(_)),
             |found| found.survivors.iter().any(|survivor| survivor.dot == version.dot),

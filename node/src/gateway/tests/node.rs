@@ -1,0 +1,97 @@
+//! A one-node cluster in the test's process, for gateways to run on.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::TryStreamExt as _;
+use kepler_protocol::chunk::ChunkId;
+use tempfile::TempDir;
+use tokio_util::sync::CancellationToken;
+
+use crate::config::Config;
+use crate::node::Node;
+use crate::replication::Handles;
+use crate::service::{Guarded, ListQuery, Services};
+
+/// No test waits longer for anything.
+pub const PATIENCE: Duration = Duration::from_secs(30);
+
+pub struct TestNode {
+    pub services: Arc<Services>,
+    /// The services with every permission.
+    pub root: Guarded,
+    pub handles: Handles,
+    data: TempDir,
+}
+
+impl TestNode {
+    /// A node that has founded its cluster and is ready.
+    pub async fn ready() -> Self {
+        let node = Self::start(&[]).await;
+        eventually("the node is ready", || node.root.readiness().is_ok()).await;
+        node
+    }
+
+    /// A node that waits to be contacted by a cluster that does not exist.
+    pub async fn not_ready() -> Self {
+        Self::start(&[("CLUSTER_ID", &"ab".repeat(16))]).await
+    }
+
+    async fn start(settings: &[(&str, &str)]) -> Self {
+        let data = tempfile::tempdir().unwrap();
+        let usual = [
+            ("NODE_ID", "node-a"),
+            ("DATA_DIR", data.path().to_str().unwrap()),
+            ("HTTP_PORT", "0"),
+            ("GOSSIP_PORT", "0"),
+            ("TRANSFER_PORT", "0"),
+            ("MIN_FREE_MB", "1"),
+        ];
+        let config = Config::parse_from(["kepler-node"], usual.iter().chain(settings).copied()).unwrap();
+        let node = Box::pin(Node::start(config, CancellationToken::new())).await.unwrap();
+        let (services, handles) = node.into_parts();
+        Self { root: Guarded::unrestricted(services.clone()), services, handles, data }
+    }
+
+    /// The names of all files and folder markers.
+    pub async fn names(&self) -> Vec<String> {
+        let all = ListQuery { prefix: String::new(), delimiter: None, after: None, limit: 1000 };
+        let (page, _) = self.root.list(all).await.unwrap();
+        page.files.iter().map(|file| file.head.name.to_string()).collect()
+    }
+
+    /// The content of a file.
+    pub async fn text(&self, name: &str) -> String {
+        String::from_utf8(self.bytes(name).await).unwrap()
+    }
+
+    /// The content of a file.
+    pub async fn bytes(&self, name: &str) -> Vec<u8> {
+        let file = self.root.open(&name.parse().unwrap(), None).await.unwrap();
+        let whole = 0..file.version.content.as_ref().unwrap().size;
+        file.read(whole).try_collect::<Vec<_>>().await.unwrap().concat()
+    }
+
+    /// Removes the file of the chunk at `index` of a large file from the disk.
+    pub async fn lose_chunk(&self, name: &str, index: usize) {
+        let stat = self.root.stat(&name.parse().unwrap()).await.unwrap();
+        assert!(remove_chunk_file(self.data.path(), stat.chunks[index].cid), "the chunk has no file");
+    }
+}
+
+fn remove_chunk_file(folder: &Path, id: ChunkId) -> bool {
+    std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).any(|path| match path.is_dir() {
+        true => remove_chunk_file(&path, id),
+        false => path.to_string_lossy().contains(&id.to_string()) && std::fs::remove_file(path).is_ok(),
+    })
+}
+
+/// Waits until `holds`.
+pub async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
+    let deadline = Instant::now() + PATIENCE;
+    while !holds() {
+        assert!(Instant::now() < deadline, "never happened: {what}");
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}

@@ -1,0 +1,154 @@
+//! Reads the versions of names, from a majority or from this node's catalog.
+
+use std::sync::Arc;
+
+use kepler_protocol::catalog::command::{Command, Consistency, Outcome, Refusal};
+use kepler_protocol::level::Level;
+use kepler_protocol::name::{self, Name};
+use kepler_protocol::node_id::NodeId;
+use kepler_protocol::version::{Dot, Version, head};
+use kepler_protocol::view::View;
+use tokio::sync::watch;
+
+use super::{ListQuery, Page, ReadError, WriteError};
+use crate::replication::catalog::{CatalogHandle, CommandError};
+use crate::replication::{Handles, RosterStatus};
+use crate::store::Store;
+
+/// The catalog's read side.
+pub struct Names {
+    me: NodeId,
+    store: Store,
+    catalog: CatalogHandle,
+    view: watch::Receiver<Arc<View>>,
+    roster_status: watch::Receiver<RosterStatus>,
+}
+
+/// What a read of a name found.
+pub struct Found {
+    /// The surviving versions that are not tombstones; at least one.
+    pub survivors: Vec<Version>,
+    /// Whether a majority answered.
+    pub consistency: Consistency,
+    /// Whether a tombstone survives beside them.
+    pub has_tombstone: bool,
+}
+
+impl Names {
+    pub fn new(handles: &Handles, catalog: CatalogHandle) -> Self {
+        let Handles { me, store, view, roster_status, .. } = handles.clone();
+        Self { me, store, catalog, view, roster_status }
+    }
+
+    /// The surviving versions of a name. A read that a write builds on needs [`Consistency::Majority`].
+    pub async fn find(&self, name: &Name, least: Consistency) -> Result<Found, ReadError> {
+        match self.catalog.command(Command::Read { name: name.clone(), least }).await? {
+            Outcome::Read { mut survivors, consistency } => {
+                let has_tombstone = survivors.iter().any(Version::is_tombstone);
+                survivors.retain(|v| !v.is_tombstone());
+                if survivors.is_empty() {
+                    return Err(ReadError::NotFound(name.to_string()));
+                }
+                Ok(Found { survivors, consistency, has_tombstone })
+            }
+            Outcome::Refused(Refusal::NotReady(reason)) => Err(ReadError::NotReady(reason)),
+            Outcome::Refused(Refusal::NoQuorum { answered, needed }) => {
+                Err(ReadError::NoQuorum { answered, needed })
+            }
+            other => Err(ReadError::Store(anyhow::anyhow!("the catalog answered a read with {other:?}"))),
+        }
+    }
+
+    /// The surviving version `version` of a name, or its head.
+    pub async fn survivor(
+        &self,
+        name: &Name,
+        version: Option<Dot>,
+        least: Consistency,
+    ) -> Result<(Version, Found), ReadError> {
+        let found = self.find(name, least).await?;
+        let wanted = match version {
+            None => head(&found.survivors),
+            Some(dot) => found.survivors.iter().find(|v| v.dot == dot),
+        };
+        match wanted {
+            Some(version) => Ok((version.clone(), found)),
+            None => Err(ReadError::NotFound(match version {
+                None => name.to_string(),
+                Some(dot) => format!("{name} in version {dot}, which is neither current nor retained"),
+            })),
+        }
+    }
+
+    /// The head of a name, read from a majority.
+    pub async fn head(&self, name: &Name) -> Result<Version, ReadError> {
+        Ok(self.survivor(name, None, Consistency::Majority).await?.0)
+    }
+
+    /// The head of a name in this node's catalog, without asking other members.
+    pub async fn local_head(&self, name: &Name) -> Result<Option<Version>, ReadError> {
+        let survivors = self.store.survivors(name).await?;
+        let versions = survivors.iter().map(|survivor| &survivor.version);
+        Ok(head(versions.filter(|version| !version.is_tombstone())).cloned())
+    }
+
+    /// Catches up with the other members. After [`Consistency::Majority`] this node has every acknowledged write.
+    pub async fn sync(&self) -> Result<Consistency, CommandError> {
+        Ok(match self.catalog.command(Command::Sync).await? {
+            Outcome::Synced(consistency) => consistency,
+            _ => Consistency::Local,
+        })
+    }
+
+    /// A page of users' names, after a [`Names::sync`].
+    pub async fn list(&self, query: ListQuery) -> Result<(Page, Consistency), ReadError> {
+        if query.prefix.starts_with(char::is_control) {
+            return Ok((Page::default(), Consistency::Majority));
+        }
+        {
+            // A new member would list too few files. A member that has caught up once lists what it knows.
+            let roster_status = self.roster_status.borrow();
+            if !roster_status.was_caught_up() {
+                return Err(ReadError::NotReady(roster_status.reason()));
+            }
+        }
+        let consistency = self.sync().await?;
+        let ListQuery { prefix, delimiter, after, limit } = query;
+        Ok((self.store.list(prefix, delimiter, after, limit).await?, consistency))
+    }
+
+    /// Fails unless every member supports the format level `needed`.
+    ///
+    /// The level of a member that lost its disk is unknown until it is admitted again. If system names exist, the cluster
+    /// has already reached the level that introduced them, and a level never falls.
+    pub async fn requires(&self, needed: Level) -> Result<(), WriteError> {
+        let oldest = {
+            let roster_status = self.roster_status.borrow();
+            let roster =
+                roster_status.roster().ok_or_else(|| WriteError::NotReady(roster_status.reason()))?;
+            roster.oldest(&self.view.borrow())
+        };
+        match oldest {
+            Some((level, member)) if level < needed && !self.has_system_names().await => {
+                Err(WriteError::MemberTooOld(member))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn has_system_names(&self) -> bool {
+        let first = self.store.list(name::OWN.to_owned(), None, None, 1).await;
+        first.is_ok_and(|page| !page.files.is_empty())
+    }
+
+    /// Whether gossip considers a member reachable.
+    pub fn is_reachable(&self, node: &NodeId) -> bool {
+        self.view.borrow().member(node).is_some_and(|member| member.state.is_reachable())
+    }
+
+    /// Whether this node is the first reachable home replica of a name, which does the name's background work.
+    pub fn looks_after(&self, name: &Name) -> bool {
+        let homes = self.roster_status.borrow().owners(name.key());
+        homes.iter().find(|node| self.is_reachable(node)) == Some(&self.me)
+    }
+}
