@@ -6,6 +6,7 @@ mod files;
 mod groups;
 mod mount;
 mod prefix;
+mod setup;
 mod sync;
 mod transfer;
 
@@ -22,6 +23,7 @@ pub use self::files::{Append, Copy, Durability, Find, Get, Most, Put, Replace};
 pub use self::groups::parse;
 pub use self::mount::{Mount, from_fstab};
 pub use self::prefix::in_store;
+pub use self::setup::{Invite, Join, Scope, Setup};
 pub use self::sync::{RuleArg, Sync};
 
 /// The command line client of KeplerFS, a leaderless file store for a few unreliable machines.
@@ -51,8 +53,8 @@ pub struct Args {
 }
 
 const EXAMPLES: &str = "Examples:
-  kepler dev --nodes 3                     start a cluster on this machine
-  export KEPLER_URL=http://127.0.0.1:3001,http://127.0.0.1:3002
+  kepler init                              found a cluster on this machine
+  kepler invite                            invite another machine, for `kepler join`
   kepler put photo.jpg photos/photo.jpg    upload a file
   kepler get photos/photo.jpg              download and verify it
   tar c . | kepler put - backup.tar        upload from a pipe
@@ -377,6 +379,42 @@ In /etc/fstab:
         #[arg(long, value_name = "WHAT")]
         about: Vec<String>,
     },
+    /// Found a cluster on this machine and start its first node.
+    ///
+    /// Generates the secrets, writes them and the settings to kepler.env, starts the node and logs you in. With
+    /// the package, run it as root; systemd then keeps the node running. Use a machine that all others can
+    /// reach. On a machine that is already set up, it only applies the flags and restarts the node if needed.
+    #[command(after_help = "Examples:
+  sudo kepler init
+  sudo kepler init --address home.example.org     the router forwards TCP 5000 and UDP 4000
+  kepler init --data-dir /mnt/disk/kepler --set CAPACITY=500GB")]
+    Init(Setup),
+    /// Print an invitation that lets one machine join.
+    ///
+    /// Needs admin permission, and works through any member. The machine that uses the invitation receives the
+    /// cluster key and the API token, so send it privately.
+    #[command(after_help = "Examples:
+  kepler invite
+  kepler invite --for 1h | ssh root@attic kepler join
+  kepler invite --revoke")]
+    Invite(Invite),
+    /// Make this machine a member, with an invitation.
+    ///
+    /// Fetches the cluster's secrets, writes kepler.env, starts the node and logs you in. With the package, run
+    /// it as root. This machine may be behind a NAT. If the command is interrupted, repeat it with the same
+    /// invitation.
+    #[command(after_help = "Examples:
+  sudo kepler join kepler1qrib...
+  sudo kepler join --name attic       asks for the invitation")]
+    Join(Join),
+    /// Start this machine's node.
+    #[command(after_help = "Example:
+  kepler start")]
+    Start(Scope),
+    /// Stop this machine's node; it stays a member.
+    #[command(after_help = "Example:
+  kepler stop")]
+    Stop(Scope),
     /// Run kepler-node, found beside this program or on PATH.
     #[command(
         disable_help_flag = true,

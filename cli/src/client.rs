@@ -153,7 +153,12 @@ impl Client {
             false => format!("http://{}:{}", member.addr, member.http_port),
         };
         let own = self.nodes.address().to_owned();
-        let others = members.iter().filter(|member| member.http_port != 0).map(url).filter(|url| *url != own);
+        // The address of a member behind a NAT may be another machine's in this network, which must not get the token.
+        let others = members
+            .iter()
+            .filter(|member| member.http_port != 0 && member.relays.is_empty())
+            .map(url)
+            .filter(|url| *url != own);
         let urls: Vec<String> = std::iter::once(own.clone()).chain(others).collect();
         Self::new(&Login { url: urls.join(","), ..self.login.clone() }).unwrap_or(self)
     }

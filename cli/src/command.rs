@@ -10,6 +10,7 @@ mod find;
 mod folders;
 mod get;
 mod health;
+mod invite;
 mod keys;
 mod locate;
 mod login;
@@ -21,6 +22,7 @@ mod put;
 mod quota;
 mod relocate;
 mod remove;
+mod setup;
 mod sync;
 mod target;
 mod verify;
@@ -51,6 +53,10 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
     let client = connect(given.clone());
     match args.command {
         Command::Node { flags } => return dev::node(&flags),
+        Command::Init(flags) => return setup::init(output, flags, given).await,
+        Command::Join(flags) => return setup::join(output, flags, given).await,
+        Command::Start(scope) => return setup::start(output, scope),
+        Command::Stop(scope) => return setup::stop(output, scope),
         Command::Dev(options) => return dev::run(output, options).await,
         Command::Key(args::Key::Generate) => return key(output),
         Command::Completions { shell } => return completions(shell),
@@ -119,8 +125,13 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Key(args::Key::Create(create)) => keys::create(&client, output, create).await,
         Command::Key(args::Key::List) => keys::list(&client, output).await,
         Command::Key(args::Key::Revoke { ids }) => keys::revoke(&client, output, &ids).await,
+        Command::Invite(flags) => invite::run(&client, output, flags).await,
         Command::Share(share) => keys::share(&client, output, share).await,
         Command::Node { .. }
+        | Command::Init(_)
+        | Command::Join(_)
+        | Command::Start(_)
+        | Command::Stop(_)
         | Command::Dev(_)
         | Command::Key(args::Key::Generate)
         | Command::Login { .. }

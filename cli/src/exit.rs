@@ -38,6 +38,9 @@ pub enum Failure {
          when more are up"
     )]
     Partial,
+    /// The cluster cannot do it now; the text says what to check.
+    #[error("{0}")]
+    Unavailable(String),
     /// The arguments make no sense together.
     #[error("{0}")]
     Usage(String),
@@ -105,7 +108,9 @@ impl Cause {
                 _ => Self::Other,
             },
             Some(Failure::NotFound(_)) => Self::NotFound,
-            Some(Failure::Unreachable { .. } | Failure::Partial) => Self::Unavailable,
+            Some(Failure::Unreachable { .. } | Failure::Partial | Failure::Unavailable(_)) => {
+                Self::Unavailable
+            }
             Some(Failure::Usage(_)) => Self::Usage,
             Some(Failure::Exists(_)) => Self::PreconditionFailed,
             Some(Failure::Told(_) | Failure::Insecure { .. } | Failure::Untrusted(_)) | None => Self::Other,
@@ -151,6 +156,7 @@ pub fn to_json(error: &anyhow::Error) -> Value {
         Some(Failure::NotFound(_)) => "not-found",
         Some(Failure::Unreachable { .. }) => "unreachable",
         Some(Failure::Partial) => "no-quorum",
+        Some(Failure::Unavailable(_)) => "unavailable",
         Some(Failure::Usage(_)) => "usage",
         Some(Failure::Exists(_)) => "precondition-failed",
         Some(Failure::Insecure { .. } | Failure::Untrusted(_)) => "untrusted",

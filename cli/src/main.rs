@@ -1,4 +1,4 @@
-//! `kepler`: the command line of KeplerFS. It talks to a node over HTTP and to nothing else.
+//! `kepler`: the command line of KeplerFS. It talks to a node over HTTP, except to set one up.
 //!
 //! | module | owns |
 //! | --- | --- |
@@ -22,6 +22,7 @@
 //! | [`links`] | links that others planted where a file is to be written |
 //! | `mount` | the FUSE file system, behind the feature `mount` |
 //! | [`places`] | where names of the store go on a disk |
+//! | [`setup`] | this machine's own node: its settings, its process, and joining a cluster |
 //! | [`report`] | what is said of many files |
 //! | [`output`] | tables, JSON, progress bars |
 //! | [`exit`] | what went wrong, as an exit code |
@@ -50,6 +51,7 @@ mod places;
 mod platform;
 mod report;
 mod restore;
+mod setup;
 mod upload;
 mod warnings;
 

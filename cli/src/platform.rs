@@ -7,3 +7,4 @@ pub mod folder;
 pub mod mounts;
 pub mod process;
 pub mod terminal;
+pub mod users;

@@ -48,6 +48,11 @@ fn every_verb_has_help_and_the_main_help_names_the_exit_codes() {
         "events",
         "share",
         "login",
+        "init",
+        "invite",
+        "join",
+        "start",
+        "stop",
         "dev",
         "completions",
     ] {

@@ -102,6 +102,7 @@ fn config(name: &str) -> Config {
         node: name.parse().unwrap(),
         identity: [name.as_bytes()[0]; 32],
         cluster_keys: vec![[1; 32]],
+        joins: None,
         use_relay: Default::default(),
         listen: SocketAddr::from(([127, 0, 0, 1], 0)),
         limits: Limits { connections_per_peer: connections, ..Limits::default() },

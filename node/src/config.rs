@@ -74,6 +74,8 @@ pub struct NodeConfig {
 pub struct NetworkConfig {
     /// `BIND_ADDR`.
     pub bind: IpAddr,
+    /// `HTTP_BIND_ADDR`, or else `BIND_ADDR`.
+    pub http_bind: IpAddr,
     /// `ADVERTISE_ADDR`, or the bound address where that is one address. `None` when bound to all
     /// addresses without saying which: then it is the one that packets to the seeds leave from.
     pub advertise: Option<Host>,

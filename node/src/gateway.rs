@@ -10,7 +10,7 @@
 //! | [`s3`], [`dav`] | the same services for clients of S3, and as a drive for file managers |
 //! | [`access`], [`ticket`], [`handover`] | authentication: tokens, keys and tickets |
 //! | [`routes`], [`url`] | which path is what; names and parameters |
-//! | [`files`], [`recipes`], [`folders`], [`multipart`], [`chunks`], [`cluster`], [`keys`], [`quotas`] | the calls |
+//! | [`files`], [`recipes`], [`folders`], [`multipart`], [`chunks`], [`cluster`], [`keys`], [`invitations`], [`quotas`] | the calls |
 //! | [`openapi`] | the calls, described for machines |
 //! | [`assets`] | the browser UI, or a plain page where it was not built |
 //! | [`body`], [`json_body`], [`headers`] | what else requests are made of |
@@ -30,6 +30,7 @@ mod forwarded;
 mod guard;
 mod handover;
 mod headers;
+mod invitations;
 mod json_body;
 mod keys;
 mod multipart;
@@ -340,6 +341,7 @@ async fn handle(route: Option<Route>, call: Call) -> Result<Response, Failure> {
         Route::Repair => cluster::repair(call).boxed(),
         Route::Leave => cluster::leave(call).boxed(),
         Route::Forget => cluster::forget(call).boxed(),
+        Route::Invitations => invitations::answer(call).boxed(),
         Route::Me => keys::me(call).boxed(),
         Route::Keys => keys::keys(call).boxed(),
         Route::Key => keys::revoke(call).boxed(),

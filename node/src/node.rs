@@ -88,8 +88,8 @@ impl Node {
         let advertised = connect::advertised(&config.network, &seeds.addresses()).await?;
         let listen = |what: &str, port: u16| {
             let bound =
-                crate::listen::tcp((config.network.bind, port).into()).and_then(TcpListener::from_std);
-            bound.with_context(|| format!("{what}: listen on {}:{port}", config.network.bind))
+                crate::listen::tcp((config.network.http_bind, port).into()).and_then(TcpListener::from_std);
+            bound.with_context(|| format!("{what}: listen on {}:{port}", config.network.http_bind))
         };
         let listener = listen("HTTP_PORT", config.network.http_port)?;
         let http_port = listener.local_addr()?.port();
@@ -142,6 +142,8 @@ impl Node {
         let answering =
             inbound::answer(inbound, handles.clone(), catalog.clone(), healer.clone(), responder.clone());
         tasks.spawn_vital("inbound", answering);
+        services.invitations.set_secrets(&config.security);
+        tasks.spawn_vital("joins", services.invitations.clone().serve(connected.joins, tasks.stop().clone()));
         tasks.spawn_vital("recorder", recorder.clone().run());
         tasks.spawn_vital("tidy", services.clone().tidy(tasks.stop().clone()));
         tasks.spawn_vital("health", cluster.clone().watch_health());
@@ -159,7 +161,7 @@ impl Node {
         let gossip_port = handles.gossip.local_addr().port();
         write_addresses(&config, Ports { http_port, s3_port, gossip_port, transfer_port }).await?;
         info!(node = %id, founds, http_port, gossip_port, transfer_port, "started");
-        if !config.network.bind.is_loopback() && config.security.certificate.is_none() {
+        if !config.network.http_bind.is_loopback() && config.security.certificate.is_none() {
             warn!(
                 "keys, tokens and files are sent unencrypted over HTTP: set TLS_CERT_FILE and \
                  TLS_KEY_FILE, or put an https proxy in front of this node"

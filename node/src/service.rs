@@ -13,6 +13,7 @@
 //! | `members`, `responder`, `recorder` | ask members about themselves; answer such questions; keep the last hour |
 //! | `files`, `folders`, `multipart` | files, operations on whole folders, multipart uploads |
 //! | `keys`, `quotas`, `locks` | access keys, quota settings, WebDAV locks |
+//! | `invitations` | makes invitations, and redeems them for new machines |
 //! | `cluster`, `operations` | status, health and membership; locate, scrub, repair and verify |
 
 mod admission;
@@ -21,6 +22,7 @@ mod error;
 mod files;
 mod folders;
 mod guarded;
+mod invitations;
 mod keys;
 mod locks;
 mod members;
@@ -51,6 +53,7 @@ pub use self::files::OpenFile;
 pub use self::folders::FolderWork;
 use self::folders::Folders;
 pub use self::guarded::Guarded;
+pub use self::invitations::{Invitations, InviteError};
 pub use self::keys::{Keys, is_same};
 use self::locks::Locks;
 use self::members::Members;
@@ -92,6 +95,8 @@ pub struct Config {
 pub struct Services {
     /// Access keys.
     pub keys: Arc<Keys>,
+    /// Invitations for new machines.
+    pub invitations: Arc<Invitations>,
     /// Status, health and membership.
     pub cluster: Arc<Cluster>,
     /// Answers other members' questions about this node.
@@ -138,6 +143,8 @@ impl Services {
         let responder = Arc::new(Responder::new(handles, healer.clone(), recorder.clone()));
         let members = Arc::new(Members::new(handles, responder.clone()));
         let keys = Arc::new(Keys::new(handles, names.clone(), writer.clone()));
+        let invitations =
+            Invitations::new(handles, names.clone(), records.clone(), keys.clone(), config.chunk_size);
         let cluster = Cluster::new(
             handles,
             catalog.clone(),
@@ -170,6 +177,7 @@ impl Services {
             quotas: Quotas::new(handles.store.clone(), names.clone(), writer.clone()),
             locks: Locks::new(names.clone(), reader.clone(), writer.clone(), keys.clone()),
             operations: Operations::new(handles, chunks, names.clone(), reader.clone(), members),
+            invitations: Arc::new(invitations),
             cluster: Arc::new(cluster),
             keys,
             responder,
@@ -195,6 +203,7 @@ impl Services {
                 sweep_at = Instant::now() + SWEEP_EVERY;
                 self.multipart.sweep().await;
                 self.keys.sweep().await;
+                self.invitations.sweep().await;
             }
         }
     }

@@ -10,6 +10,7 @@
 //! | `limits` | every bound and deadline, the slots that keep them, and what is counted |
 //! | `links`, `backlog` | the measured link to each peer; short queues below Yamux |
 //! | `transport`, `tls`, `proof` | from a TCP socket to streams of a proved peer |
+//! | `join` | what a new machine presents instead of that proof: its invitation |
 //! | `connection`, `link`, `addresses` | which peers may connect, where members are, opening and serving streams |
 //! | `relays`, `paths` | reaching members behind NATs, and reporting how each member is reached |
 //! | `codec`, `transfer`, `calls`, `line` | what is said on a stream, both sides |
@@ -31,6 +32,7 @@ mod codec;
 mod connection;
 mod driver;
 mod handle;
+mod join;
 mod limits;
 mod line;
 mod link;
@@ -58,6 +60,7 @@ use crate::store::Entry;
 pub use codec::How;
 pub use driver::{Config, StartError, start};
 pub use handle::Handle;
+pub use join::JoinCall;
 pub use kepler_protocol::roster::council::Peer;
 pub use limits::{Limits, Stats};
 pub use links::{Link, Links, Ticket};

@@ -145,6 +145,7 @@ fn config(name: &str) -> Config {
         cluster_keys: vec![[1; 32]],
         listen: SocketAddr::from(([127, 0, 0, 1], 0)),
         limits: Limits { slot_wait: SOON, ..Limits::default() },
+        joins: None,
         use_relay: Default::default(),
     }
 }

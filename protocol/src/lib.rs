@@ -21,6 +21,7 @@
 //! | [`swim`] | who is alive |
 //! | [`level`] | what each member's program understands |
 //! | [`record`] | typed values that the cluster keeps for itself |
+//! | [`invitation`] | the string that lets a machine join, and the rules for spending it |
 //! | [`lock`] | who may write what somebody has locked |
 //! | [`relocation`] | a file gets another name: when the old one ends |
 //! | [`hint`] | where an owed copy goes when owners change |
@@ -48,6 +49,7 @@ pub mod fuzz;
 pub mod health;
 pub mod hint;
 pub mod identity;
+pub mod invitation;
 pub mod level;
 pub mod link;
 pub mod lock;

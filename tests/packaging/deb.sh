@@ -16,7 +16,7 @@ on() {
     env -i -C "$work/$1/home" HOME="$work/$1/home" PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "${@:2}"
 }
 
-# follow HOST HEADING [NUMBER]: runs a shell block of that section of the page.
+# follow HOST HEADING [NUMBER [VARIABLE=VALUE...]]: runs a shell block of that section of the page.
 follow() {
   local block
   block=$(awk -v heading="## $2" -v wanted="${3:-1}" '
@@ -25,7 +25,7 @@ follow() {
     inside { print }
     here && /^```sh$/ { inside = ++seen == wanted }' "$root/docs/INSTALL.md")
   [ -n "$block" ] || fail "docs/INSTALL.md has no commands under '$2'"
-  on "$1" sh -ec "$block"
+  on "$1" "${@:4}" sh -ec "$block"
 }
 
 boot() {
@@ -72,12 +72,27 @@ for place in nas:/usr pi:/usr/local; do
 done
 ok "the package and the tarball install a unit that passes systemd-analyze verify, manual pages and completions"
 
+on attic useradd --create-home --home-dir /var/visitor visitor
+as_visitor() { on attic setpriv --reuid visitor --regid visitor --clear-groups env -C / HOME=/var/visitor "$@"; }
+follow nas "Set up the cluster" 1 >/dev/null
+invitation=$(follow nas "Set up the cluster" 2 2>/dev/null)
+[[ $(as_visitor kepler join "$invitation" 2>&1) == *"with sudo"* ]] || fail "a join without root was not refused"
+[[ $(on attic kepler join "$invitation" --data-dir /home/data 2>&1) == *"may not write below /home"* ]] || fail "the unit cannot use /home"
+on attic env SUDO_USER=visitor kepler join "$invitation" --data-dir /var/disk/kepler >/dev/null
+[ "$(on attic stat -c '%U %a' /etc/kepler/kepler.env /var/disk/kepler | xargs)" = "root 600 kepler 700" ] || fail "wrong owners or modes"
+on attic grep -q 'RequiresMountsFor="/var/disk/kepler"' /etc/systemd/system/kepler-node.service.d/data-dir.conf
+as_visitor kepler put -q /etc/hosts first/hosts
+follow attic "Set up the cluster" 3 <<<"$invitation" >/dev/null
+secret() { on nas sed -n "s/^$1=//p" /etc/kepler/kepler.env; }
+follow pi "Set up by hand" 1 "cluster_key=$(secret CLUSTER_KEY)" "api_token=$(secret API_TOKEN)"
+eventually alive 3 on nas kepler
+ok "init, invite and join set up the package's nodes, and a node that is set up by hand joins them"
+
 follow nas "Make certificates" 2>"$work/openssl.log" || fail "$(cat "$work/openssl.log")"
-follow nas "Set up the cluster" 1
-for host in attic pi; do cp -p "$work"/nas/home/{kepler.env,ca.pem,"$host".*} "$work/$host/home/"; done
-for host in "${hosts[@]}"; do follow "$host" "Set up the cluster" 2; done
+for host in attic pi; do cp -p "$work"/nas/home/{ca.pem,"$host".*} "$work/$host/home/"; done
+for host in "${hosts[@]}"; do follow "$host" "Make certificates" 2 >/dev/null; done
 for host in "${hosts[@]}"; do eventually on "$host" grep -qx STATUS=ready /run/kepler-node/notified; done
-for host in nas pi; do follow $host "Connect a client" >/dev/null; done
+for host in nas pi; do follow $host "Make certificates" 3 >/dev/null; done
 eventually alive 3 on nas kepler
 version=$(on nas kepler --version)
 [ "$(on nas kepler cluster status | grep -cF "${version#kepler }")" -ge 3 ] || fail "the status does not show each member's version"
@@ -106,7 +121,7 @@ on attic sh -c 'dpkg --install keplerfs_*.deb && systemctl start kepler-node' >/
 eventually on attic grep -qx STATUS=ready /run/kepler-node/notified
 # With this node down, a majority needs the one that was purged.
 on nas systemctl stop kepler-node
-on attic test -n "$(on attic find /var/lib/kepler/chunks -type f -not -newer /run/kepler-node/pid -print -quit)" || fail "the purge deleted data"
+on attic test -n "$(on attic find /var/disk/kepler/chunks -type f -not -newer /run/kepler-node/pid -print -quit)" || fail "the purge deleted data"
 eventually on pi kepler --url https://attic:3000 put -q --force ca.pem after/ca.pem
 on pi kepler --url https://attic:3000 cat "tree/large one" | cmp - "$tree/large one"
 ok "an upgrade restarts the node; a purge stops it and keeps its data and settings"

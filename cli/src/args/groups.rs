@@ -14,7 +14,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
     ("Transfer commands", &["put", "get", "cat", "append", "sync", "mount"]),
     ("File commands", &["ls", "find", "stat", "du", "mkdir", "cp", "mv", "rm", "watch"]),
     ("Access commands", &["login", "logout", "share", "key", "quota"]),
-    ("Setup commands", &["node", "dev"]),
+    ("Setup commands", &["init", "invite", "join", "start", "stop", "node", "dev"]),
     ("Operator commands", &["health", "doctor", "cluster", "verify", "scrub", "repair", "locate", "events"]),
 ];
 const OTHER: &str = "Other commands";

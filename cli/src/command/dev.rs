@@ -5,7 +5,7 @@
 
 use std::io::Write as _;
 use std::net::{TcpListener, UdpSocket};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -20,6 +20,7 @@ use crate::links::{make_folder, refuse_foreign};
 use crate::login::Login;
 use crate::output::Output;
 use crate::platform::process::{self, Interrupts};
+use crate::setup::service::{log_tail, node_program};
 
 /// How long a cluster on one machine may take to start, and to stop.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -27,12 +28,6 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// How far the gossip and transfer ports lie above the HTTP port.
 const GOSSIP: u16 = 1_000;
 const TRANSFER: u16 = 2_000;
-
-/// The `kepler-node` beside this program, else whichever is on `PATH`.
-fn node_program() -> PathBuf {
-    let beside = std::env::current_exe().ok().map(|path| path.with_file_name("kepler-node"));
-    beside.filter(|path| path.exists()).unwrap_or_else(|| PathBuf::from("kepler-node"))
-}
 
 /// Becomes a node.
 ///
@@ -226,7 +221,7 @@ async fn wait_until_ready(nodes: &mut [Running]) -> Result<()> {
             // First the process, then the port: another program may answer on a port that was taken.
             if let Some(status) = node.child.try_wait()? {
                 node.ended = true;
-                bail!("{} did not start ({status}); its log ends with\n{}", node.id, tail(&node.log));
+                bail!("{} did not start ({status}); {}", node.id, log_tail(&node.log));
             }
             if !sees_alive(client, count).await {
                 waiting = Some((node.id.clone(), node.log.clone()));
@@ -235,7 +230,7 @@ async fn wait_until_ready(nodes: &mut [Running]) -> Result<()> {
         }
         let Some((id, log)) = waiting else { return Ok(()) };
         if Instant::now() > deadline {
-            bail!("{id} is not ready after {PATIENCE:?}; its log ends with\n{}", tail(&log));
+            bail!("{id} is not ready after {PATIENCE:?}; {}", log_tail(&log));
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
@@ -253,14 +248,6 @@ async fn sees_alive(client: &Client, count: usize) -> bool {
                 matches!(error.downcast_ref(), Some(Failure::Problem(problem)) if problem.status == 401)
             }
         }
-}
-
-/// The last lines of a log, and where the rest is.
-fn tail(log: &Path) -> String {
-    let text = std::fs::read_to_string(log).unwrap_or_default();
-    let lines: Vec<&str> = text.lines().collect();
-    let last = &lines[lines.len().saturating_sub(5)..];
-    format!("{}\nthe rest is in {}", last.join("\n"), log.display())
 }
 
 /// SIGTERM to all, and -9 to those that take too long, or when we are interrupted once more.

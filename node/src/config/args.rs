@@ -88,6 +88,11 @@ pub struct NetworkArgs {
     #[arg(long, env = "BIND_ADDR", hide_env_values = true, default_value = "127.0.0.1")]
     pub bind_addr: String,
 
+    /// IP address that HTTP_PORT and S3_PORT listen on instead, such as 127.0.0.1 to keep them off a public network
+    /// [default: BIND_ADDR].
+    #[arg(long, env = "HTTP_BIND_ADDR", hide_env_values = true)]
+    pub http_bind_addr: Option<String>,
+
     /// IP address or host name at which other nodes reach this one [default: derived from BIND_ADDR].
     #[arg(long, env = "ADVERTISE_ADDR", hide_env_values = true)]
     pub advertise_addr: Option<String>,

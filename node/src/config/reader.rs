@@ -84,7 +84,7 @@ impl Reader {
         let network = self.network(&args.network);
         let storage = self.storage(&args.storage);
         let security = self.security(&args.security, network.bind);
-        self.require_token_for_public_urls(&network, &security);
+        self.require_token_for_clients(&network, &security);
         let timing = self.timing(&args.timing);
         let logs = self.logs(&args.logs);
         let settings = std::mem::take(&mut self.settings);
@@ -182,11 +182,14 @@ impl Reader {
                 Ok(seeds)
             }
         });
-        let bind = self.read("BIND_ADDR", Some(&args.bind_addr), |text| match text.parse::<Host>() {
+        let listening = |text: &str| match text.parse::<Host>() {
             Ok(Host::Ip(ip)) if !ip.is_multicast() => Ok(ip),
             _ => Err(format!("{} is not an IP address to listen on, such as 0.0.0.0", parse::quoted(text))),
-        });
-        let bind = bind.unwrap_or(IpAddr::from([127, 0, 0, 1]));
+        };
+        let bind =
+            self.read("BIND_ADDR", Some(&args.bind_addr), listening).unwrap_or(IpAddr::from([127, 0, 0, 1]));
+        let http_bind =
+            self.read("HTTP_BIND_ADDR", args.http_bind_addr.as_deref(), listening).unwrap_or(bind);
         let advertise =
             self.read("ADVERTISE_ADDR", args.advertise_addr.as_deref(), |text| match text.parse::<Host>() {
                 Ok(Host::Ip(ip)) if ip.is_unspecified() || ip.is_multicast() => {
@@ -211,6 +214,7 @@ impl Reader {
             .unwrap_or_default();
         NetworkConfig {
             bind,
+            http_bind,
             advertise,
             http_port,
             s3_port,
@@ -224,15 +228,18 @@ impl Reader {
         }
     }
 
-    /// A proxy makes a node on loopback as reachable as any other, so it needs a token too.
-    fn require_token_for_public_urls(&mut self, network: &NetworkConfig, security: &SecurityConfig) {
+    /// A proxy or `HTTP_BIND_ADDR` makes a node on loopback as reachable as any other, so it needs a token too.
+    fn require_token_for_clients(&mut self, network: &NetworkConfig, security: &SecurityConfig) {
         let is_open = security.api_tokens.is_empty() && security.anonymous != Anonymous::Read;
         let is_reported = self.faults.iter().any(|fault| fault.variable.starts_with("API_TOKEN"));
         let public = network.public_urls.iter().find(|url| !url.host.is_loopback());
-        if let Some(url) = public.filter(|_| is_open && !is_reported) {
+        let bound = Some(network.http_bind).filter(|ip| !ip.is_loopback());
+        let cause =
+            public.map(|url| format!("PUBLIC_URL={url}")).or(bound.map(|ip| format!("HTTP_BIND_ADDR={ip}")));
+        if let Some(cause) = cause.filter(|_| is_open && !is_reported) {
             self.fault(
                 "API_TOKEN",
-                format!("is required with PUBLIC_URL={url}, or every visitor could change and delete all files; set ANONYMOUS=read instead for a read-only node"),
+                format!("is required with {cause}, or every visitor could change and delete all files; set ANONYMOUS=read instead for a read-only node"),
             );
         }
     }

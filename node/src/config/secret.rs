@@ -1,7 +1,6 @@
 //! Secrets: values that cannot be printed, logged or compared in variable time.
 //!
-//! API tokens are kept as their SHA-256 but for the first, with which requests are signed; cluster keys are kept because they
-//! seal and open.
+//! API tokens are compared by their SHA-256. Their text is kept too, to check signatures and to give to invited machines.
 
 use std::fmt;
 
@@ -51,7 +50,7 @@ impl fmt::Debug for ClusterKey {
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct ApiTokens {
     digests: Vec<[u8; 32]>,
-    first: Option<String>,
+    texts: Vec<String>,
 }
 
 impl ApiTokens {
@@ -60,23 +59,28 @@ impl ApiTokens {
     /// # Errors
     /// Says what is wrong without repeating a token.
     pub fn parse<'a>(tokens: impl IntoIterator<Item = &'a str>) -> Result<Self, String> {
-        let (mut digests, mut first) = (Vec::new(), None);
+        let (mut digests, mut texts) = (Vec::new(), Vec::new());
         for token in tokens {
             if !(16..=256).contains(&token.len()) || !token.bytes().all(|b| b.is_ascii_graphic()) {
                 return Err("a token must be 16 to 256 visible ASCII characters".to_owned());
             }
             digests.push(sha256(token.as_bytes()));
-            first.get_or_insert_with(|| token.to_owned());
+            texts.push(token.to_owned());
         }
         if digests.len() > MAX_SECRETS {
             return Err(format!("there are more than {MAX_SECRETS} tokens"));
         }
-        Ok(Self { digests, first })
+        Ok(Self { digests, texts })
     }
 
     /// The first one, for clients that sign and do not send it.
     pub fn first(&self) -> Option<&str> {
-        self.first.as_deref()
+        self.texts.first().map(String::as_str)
+    }
+
+    /// All of them, for an invited machine.
+    pub fn expose(&self) -> &[String] {
+        &self.texts
     }
 
     /// The SHA-256 of each token, in order, to derive keys from.

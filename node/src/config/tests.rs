@@ -110,6 +110,7 @@ fn each_variable_refuses_what_it_cannot_be() {
         ("TRANSFER_PORT", &["x", "65536", "3000"]),
         ("SEEDS", &["a", "a:0", "a:x", "10.0.0.1", ":1", "::1:4000", &many_seeds]),
         ("BIND_ADDR", &["localhost", "1.2.3", "x", "224.0.0.1"]),
+        ("HTTP_BIND_ADDR", &["localhost"]),
         ("ADVERTISE_ADDR", &["0.0.0.0", "::", "a b", "256.1.1.1", "a:1"]),
         ("REPLICATION_FACTOR", &["0", "33", "x"]),
         ("CHUNK_SIZE_MB", &["0", "65", "4MiB"]),
@@ -195,6 +196,7 @@ fn off_loopback_a_key_is_required_and_a_token_unless_reads_are_open() {
     for bind in ["127.0.0.1", "127.0.0.9", "::1"] {
         assert!(parse(&[], &[node, ("BIND_ADDR", bind)]).is_ok());
     }
+    assert_eq!(faults(&[], &[node, ("HTTP_BIND_ADDR", "0.0.0.0")]), ["API_TOKEN"]);
     let open = parse(&[], &[node, ("BIND_ADDR", "0.0.0.0"), ("CLUSTER_KEY", KEY), ("ANONYMOUS", "read")]);
     assert_eq!(open.unwrap().network.advertise, None, "all addresses are no address to advertise");
 }

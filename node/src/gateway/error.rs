@@ -9,7 +9,7 @@ use warp::http::header::{self, HeaderName, HeaderValue};
 use warp::http::{HeaderMap, StatusCode};
 use warp::reply::Response;
 
-use crate::service::{BodyError, OperatorError, ReadError, WriteError};
+use crate::service::{BodyError, InviteError, OperatorError, ReadError, WriteError};
 
 /// The media type of a problem.
 pub const PROBLEM_JSON: &str = "application/problem+json";
@@ -323,6 +323,18 @@ impl From<OperatorError> for Failure {
             OperatorError::Denied(_) => Self::forbidden(error.to_string()),
             OperatorError::Busy => Self::too_many(format!("{error}: wait for it, or use another node")),
             OperatorError::Stopping => Self::stopping(),
+        }
+    }
+}
+
+/// Inviting a machine.
+impl From<InviteError> for Failure {
+    fn from(error: InviteError) -> Self {
+        match error {
+            InviteError::NoSecrets | InviteError::TooMany => {
+                Self::new(StatusCode::CONFLICT, "conflict", error.to_string())
+            }
+            InviteError::Write(error) => error.into(),
         }
     }
 }

@@ -31,7 +31,7 @@ pub struct Config {
 impl Config {
     /// What the node's settings say, with the usual limits.
     pub fn new(network: &crate::config::NetworkConfig, security: &crate::config::SecurityConfig) -> Self {
-        let bound = (!network.bind.is_unspecified()).then(|| network.bind.into());
+        let bound = (!network.http_bind.is_unspecified()).then(|| network.http_bind.into());
         let access = AccessControl::from(Access {
             tokens: security.api_tokens.clone(),
             anonymous: security.anonymous,

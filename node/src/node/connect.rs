@@ -23,11 +23,15 @@ use crate::{gossip, interfaces};
 /// Events kept for a follower that is slow.
 const EVENTS: usize = 1024;
 
+/// Requests to join that wait for their turn; more are told to try again.
+const WAITING_JOINS: usize = 16;
+
 /// A node that others can reach, and what they have to say.
 pub(super) struct Connected {
     pub(super) handles: Handles,
     pub(super) gossip_events: gossip::Inbox,
     pub(super) inbound: mpsc::Receiver<Inbound>,
+    pub(super) joins: mpsc::Receiver<swarm::JoinCall>,
     pub(super) transfer_port: u16,
     /// Sources of what [`Handles`] follows.
     pub(super) view: watch::Sender<Arc<View>>,
@@ -59,6 +63,7 @@ pub(super) fn connect(
     });
 
     let throttle = Throttle::new(config.storage.background_bytes_per_second);
+    let (join_calls, joins) = mpsc::channel(WAITING_JOINS);
     // The transfer port is bound before gossip tells others of it.
     let swarm_config = swarm::Config {
         node: id,
@@ -66,6 +71,7 @@ pub(super) fn connect(
         cluster_keys,
         listen: SocketAddr::new(network.bind, network.transfer_port),
         limits: swarm::Limits { throttle, ..swarm::Limits::default() },
+        joins: Some(join_calls),
         use_relay: network.use_relay,
     };
     let peer_store = PeerStore { store: store.clone(), metrics: metrics.clone(), healer };
@@ -78,7 +84,8 @@ pub(super) fn connect(
         addr: advertised,
         gossip_port: network.gossip_port,
         transfer_port: transfer_addr.port(),
-        http_port,
+        // Clients must not look for a gateway at an address where it does not listen.
+        http_port: if network.http_bind.is_loopback() && !network.bind.is_loopback() { 0 } else { http_port },
         zone: config.node.zone.clone(),
         clock_unset: crate::clock::wall_clock().is_unset().then_some(true),
         capacity,
@@ -118,6 +125,7 @@ pub(super) fn connect(
         handles,
         gossip_events,
         inbound,
+        joins,
         transfer_port: transfer_addr.port(),
         view: view_source,
         roster_status: roster_source,

@@ -92,6 +92,7 @@ async fn replace(
     handles.gossip.set_keys(ring).await?;
     services.keys.set_cluster_keys(security.cluster_keys.clone());
     services.responder.set_api_tokens(&security.api_tokens);
+    services.invitations.set_secrets(security);
     gateway.access.set_cluster_keys(security.cluster_keys.clone());
     gateway.access.set(Access { tokens: security.api_tokens.clone(), anonymous: security.anonymous });
     if let (Some(tls), Some(certificate)) = (&gateway.tls, &security.certificate) {

@@ -27,9 +27,9 @@ use tokio_util::sync::CancellationToken;
 use super::error::Revoked;
 use super::random::draw_id;
 use super::{
-    Body, BodyError, ChosenPart, Description, EventStream, FolderStream, FolderWork, ListQuery, OpenChunk,
-    OpenFile, OperatorError, Page, Piece, ReadError, Receipt, Services, Source, SumsLater, Upload, UploadId,
-    UploadPart, VerifyStream, WriteError, WriteRequest,
+    Body, BodyError, ChosenPart, Description, EventStream, FolderStream, FolderWork, InviteError, ListQuery,
+    OpenChunk, OpenFile, OperatorError, Page, Piece, ReadError, Receipt, Services, Source, SumsLater, Upload,
+    UploadId, UploadPart, VerifyStream, WriteError, WriteRequest,
 };
 
 /// [`Services`] behind one caller's permissions.
@@ -124,6 +124,18 @@ impl Guarded {
             return Ok(());
         }
         Err(OperatorError::Denied(format!("{} may not operate this cluster", self.caller.id)))
+    }
+
+    /// An invitation yields the cluster key, so it takes the permission to do everything.
+    async fn check_invite(&self) -> Result<(), WriteError> {
+        self.check_not_revoked().await?;
+        if self.caller.may_all(Right::Admin, "") {
+            return Ok(());
+        }
+        Err(WriteError::Denied(format!(
+            "{} may not manage invitations: that needs admin permission on /",
+            self.caller.id
+        )))
     }
 
     fn may_grant(&self, grants: &[Grant]) -> bool {
@@ -589,5 +601,20 @@ impl Guarded {
     pub async fn verify(&self, all: bool) -> Result<VerifyStream, OperatorError> {
         self.check_operator().await?;
         self.services.operations.verify(all)
+    }
+}
+
+/// Invitations.
+impl Guarded {
+    /// Makes an invitation for one new machine.
+    pub async fn invite(&self, lifetime: Duration) -> Result<api::CreatedInvitation, InviteError> {
+        self.check_invite().await?;
+        self.services.invitations.create(self.caller.id.clone(), lifetime).await
+    }
+
+    /// Ends all open invitations.
+    pub async fn revoke_invitations(&self) -> Result<api::RevokedInvitations, WriteError> {
+        self.check_invite().await?;
+        self.services.invitations.revoke_all().await
     }
 }

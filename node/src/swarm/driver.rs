@@ -26,6 +26,7 @@ use tracing::{debug, info, warn};
 use super::addresses::{multiaddr, transfer_addr};
 use super::connection::Members;
 use super::handle::Handle;
+use super::join::{JoinCall, JoinListener};
 use super::limits::{
     CONNECTIONS, Counters, IDLE, INBOUND_QUEUE, Limits, MEMORY_BYTES, PENDING_DIALS, PENDING_INCOMING, Server,
 };
@@ -73,6 +74,8 @@ pub struct Config {
     pub listen: SocketAddr,
     /// Bounds and deadlines.
     pub limits: Limits,
+    /// Where new machines' requests to join go; without it none is accepted.
+    pub joins: Option<mpsc::Sender<JoinCall>>,
     /// When to ask other members to relay for this node.
     pub use_relay: UseRelay,
 }
@@ -121,12 +124,15 @@ pub fn start(
     mut view: watch::Receiver<Arc<View>>,
     chunks: Arc<dyn ChunkStore>,
 ) -> Result<(Handle, mpsc::Receiver<Inbound>, SocketAddr), StartError> {
-    let Config { node, identity, cluster_keys, listen, limits, use_relay } = config;
+    let Config { node, identity, cluster_keys, listen, limits, joins, use_relay } = config;
     let tls_error = |e: &dyn std::error::Error| StartError::Tls(e.to_string());
+    let join =
+        joins.map(|calls| JoinListener::new(&identity, calls)).transpose().map_err(|e| tls_error(&e))?;
     let identity = Keypair::ed25519_from_bytes(identity).map_err(|e| tls_error(&e))?;
     let keys = ClusterKeys::new(cluster_keys);
     let counters = Arc::new(Counters::default());
-    let tls = Tls::new(&identity, keys.clone(), counters.clone()).map_err(|e| tls_error(&*e))?;
+    let tls =
+        Tls::new(&identity, keys.clone(), counters.clone()).map_err(|e| tls_error(&*e))?.with_join(join);
     let me = identity.public().to_peer_id();
     let (circuit_transport, circuits) = relay::client::new(me);
     let transport = transport::build(tls, circuit_transport, counters.clone());

@@ -6,7 +6,6 @@
 //! Sessions are never resumed, and keys are never logged.
 
 use std::io;
-use std::iter;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -26,10 +25,12 @@ use futures_rustls::rustls::{
     self, ClientConfig, DigitallySignedStruct, DistinguishedName, ServerConfig, SignatureScheme,
 };
 use futures_rustls::{TlsAcceptor, TlsConnector, TlsStream};
+use kepler_protocol::invitation::message::PROTOCOL as JOIN;
 use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo};
 use libp2p::identity::{Keypair, PeerId};
 use libp2p::tls::certificate;
 
+use super::join::JoinListener;
 use super::limits::Counters;
 use super::proof::{self, ClusterKeys, DIALER, LISTENER, ProofError};
 
@@ -49,6 +50,10 @@ pub(super) enum TlsError {
     NoCertificate,
     #[error(transparent)]
     Proof(#[from] ProofError),
+    #[error("serve a request to join")]
+    Join(#[source] io::Error),
+    #[error("the peer only came to redeem an invitation")]
+    Visitor,
 }
 
 /// The upgrade from a socket to an encrypted stream of a peer that has the cluster key.
@@ -58,6 +63,7 @@ pub(super) struct Tls {
     client: Arc<ClientConfig>,
     keys: ClusterKeys,
     counters: Arc<Counters>,
+    join: Option<JoinListener>,
 }
 
 impl Tls {
@@ -97,7 +103,12 @@ impl Tls {
         client.enable_sni = false;
         client.resumption = Resumption::disabled();
 
-        Ok(Self { server: Arc::new(server), client: Arc::new(client), keys, counters })
+        Ok(Self { server: Arc::new(server), client: Arc::new(client), keys, counters, join: None })
+    }
+
+    /// Also offers new machines to redeem an invitation.
+    pub(super) fn with_join(self, join: Option<JoinListener>) -> Self {
+        Self { join, ..self }
     }
 
     /// Has both ends of a new session prove the cluster key, and says who the other one is.
@@ -129,10 +140,10 @@ impl Tls {
 
 impl UpgradeInfo for Tls {
     type Info = &'static str;
-    type InfoIter = iter::Once<&'static str>;
+    type InfoIter = Vec<&'static str>;
 
     fn protocol_info(&self) -> Self::InfoIter {
-        iter::once("/tls/1.0.0")
+        [Some("/tls/1.0.0"), self.join.as_ref().map(|_| JOIN)].into_iter().flatten().collect()
     }
 }
 
@@ -144,8 +155,11 @@ impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrad
     type Error = TlsError;
     type Future = BoxFuture<'static, Result<Self::Output, TlsError>>;
 
-    fn upgrade_inbound(self, socket: C, _: &'static str) -> Self::Future {
+    fn upgrade_inbound(self, socket: C, protocol: &'static str) -> Self::Future {
         Box::pin(async move {
+            if let Some(join) = self.join.as_ref().filter(|_| protocol == JOIN) {
+                return Err(join.serve(socket).await.map_or_else(TlsError::Join, |()| TlsError::Visitor));
+            }
             let accepted = TlsAcceptor::from(self.server.clone()).accept(socket).await;
             self.prove(accepted.map_err(TlsError::Handshake)?.into()).await
         })

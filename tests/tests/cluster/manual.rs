@@ -7,24 +7,10 @@ use kepler_tests::cluster::{Cluster, binary};
 use kepler_tests::programs::{demand, search_path};
 use serde_json::{Value, json};
 
-use crate::readme::root;
+use crate::readme::{root, runnable_blocks};
 
 fn page(name: &str) -> Result<String> {
     std::fs::read_to_string(root().join("docs").join(name)).with_context(|| format!("read {name}"))
-}
-
-/// The `sh` blocks of a page, except those marked as needing something or as tested elsewhere.
-fn runnable_blocks(page: &str) -> Vec<&str> {
-    let parts: Vec<&str> = page.split("```sh\n").collect();
-    let is_marked = |before: &str| {
-        let line = before.trim_end().lines().last().unwrap_or_default();
-        line.starts_with("<!-- needs:") || line.starts_with("<!-- tested by:")
-    };
-    parts
-        .windows(2)
-        .filter(|pair| !is_marked(pair[0]))
-        .filter_map(|pair| pair[1].split("```").next())
-        .collect()
 }
 
 /// Runs the blocks of each page as one script, in an empty folder, against a fresh cluster.

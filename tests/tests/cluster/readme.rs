@@ -40,11 +40,24 @@ fn as_built() -> Result<TempDir> {
     Ok(folder)
 }
 
+/// The `sh` blocks of a page, except those marked as needing something or as tested elsewhere.
+pub fn runnable_blocks(page: &str) -> Vec<&str> {
+    let parts: Vec<&str> = page.split("```sh\n").collect();
+    let is_marked = |before: &str| {
+        let line = before.trim_end().lines().last().unwrap_or_default();
+        line.starts_with("<!-- needs:") || line.starts_with("<!-- tested by:")
+    };
+    parts
+        .windows(2)
+        .filter(|pair| !is_marked(pair[0]))
+        .filter_map(|pair| pair[1].split("```").next())
+        .collect()
+}
+
 /// The shell blocks of the README, in order.
 fn blocks() -> Result<Vec<String>> {
     let readme = std::fs::read_to_string(root().join("README.md"))?;
-    let blocks = readme.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
-    Ok(blocks.map(str::to_owned).collect())
+    Ok(runnable_blocks(&readme).into_iter().map(str::to_owned).collect())
 }
 
 /// Processes that are stopped by SIGTERM when the test ends, and waited for.

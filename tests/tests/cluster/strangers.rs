@@ -99,6 +99,7 @@ impl Stranger {
             node: id,
             identity: identity.to_bytes(),
             cluster_keys: vec![key],
+            joins: None,
             use_relay: Default::default(),
             listen: bind,
             limits: Limits::default(),

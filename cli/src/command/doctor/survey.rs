@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::Result;
 use futures::StreamExt as _;
 use kepler_protocol::api::{Cluster, Health, MemberInfo, NodeStatus, Status};
+use kepler_protocol::node_id::NodeId;
 use kepler_protocol::time::UnixMillis;
 use reqwest::tls::TlsInfo;
 use tokio::net::TcpStream;
@@ -62,18 +63,19 @@ pub struct Report {
 /// # Errors
 /// As [`Client::send`], for the node that is asked first.
 pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
-    let Report { cluster, health, .. } = report(client).await?;
+    let Report { cluster, health, status } = report(client).await?;
     let now = SystemTime::now().into();
     let infos: Vec<_> = cluster.members.into_iter().filter(|member| member.status != Status::Left).collect();
     let bar = output.counter("members");
     bar.set_length(infos.len() as u64);
-    let probes = futures::stream::iter(infos).map(|info| probe(client, info)).buffered(CONCURRENCY);
+    let probes =
+        futures::stream::iter(infos).map(|info| probe(client, status.id, info)).buffered(CONCURRENCY);
     let members: Vec<Member> = probes.inspect(|_| bar.inc(1)).collect().await;
     bar.finish_and_clear();
 
     let given = (0..client.nodes.count()).map(|node| client.nodes.address_of(node).to_owned());
     let mut urls: Vec<String> = given.filter(|url| url.starts_with("https:")).collect();
-    let probed = members.iter().filter(|member| is_probed(client, &member.info));
+    let probed = members.iter().filter(|member| obstacle(client, &member.info).is_none());
     urls.extend(probed.map(|member| https_url(&member.info)));
     urls.sort();
     urls.dedup();
@@ -89,14 +91,26 @@ async fn report(client: &Client) -> Result<Report> {
     Ok(Report { status, cluster, health })
 }
 
-/// A remote cluster's loopback address would lead to this machine instead.
-fn is_probed(client: &Client, member: &MemberInfo) -> bool {
-    client.nodes.is_local() || !member.addr.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
+/// Why a member's address would not lead to its gateway, but nowhere or to another machine.
+fn obstacle(client: &Client, member: &MemberInfo) -> Option<&'static str> {
+    if member.http_port == 0 {
+        Some("its HTTP port serves only its own machine")
+    } else if !member.relays.is_empty() {
+        Some("it is behind a NAT")
+    } else if !client.nodes.is_local()
+        && member.addr.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
+    {
+        Some("it listens on the loopback address of another machine")
+    } else {
+        None
+    }
 }
 
-async fn probe(client: &Client, info: MemberInfo) -> Member {
-    if !is_probed(client, &info) {
-        let answer = Answer::None("it listens on the loopback address of another machine".to_owned());
+/// `asked` is the member that `client` talks to.
+async fn probe(client: &Client, asked: NodeId, info: MemberInfo) -> Member {
+    if let Some(why) = obstacle(client, &info) {
+        let own = if info.id == asked { report(client).await.ok() } else { None };
+        let answer = own.map_or_else(|| Answer::None(why.to_owned()), |own| Answer::Report(Box::new(own)));
         return Member { info, closed_ports: Vec::new(), answer };
     }
     let mut closed_ports = Vec::new();

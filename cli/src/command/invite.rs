@@ -1,0 +1,42 @@
+//! `kepler invite`.
+
+use anyhow::Result;
+use kepler_protocol::api::{CreatedInvitation, NewInvitation, RevokedInvitations};
+use reqwest::Method;
+
+use crate::args::Invite;
+use crate::client::Client;
+use crate::output::{Output, complain, visible};
+
+const PATH: &str = "/v1/invitations";
+
+/// Prints a new invitation, alone on standard output so that it can be piped; or revokes the open ones.
+pub async fn run(client: &Client, output: &Output, flags: Invite) -> Result<()> {
+    if flags.revoke {
+        let done: RevokedInvitations =
+            client.parse(client.send(client.request(Method::DELETE, PATH)).await?).await?;
+        return output.print(&done, |done| format!("open invitations revoked: {}", done.revoked));
+    }
+    let new = NewInvitation { expires_in_secs: flags.lifetime.map(|time| time.as_secs()) };
+    let made: CreatedInvitation =
+        client.parse(client.send(client.request(Method::POST, PATH).json(&new)).await?).await?;
+    output.print(&made, |made| made.invitation.clone())?;
+    if !output.is_json() {
+        complain(&visible(&instructions(&made)));
+    }
+    Ok(())
+}
+
+fn instructions(made: &CreatedInvitation) -> String {
+    let (until, addresses) = (made.expires.to_seconds_string(), made.addresses.join(" or "));
+    let mut text = format!(
+        "\nOn the new machine, run `kepler join` with this string. It works once, until {until}.\n\
+         Send it privately: the machine that uses it gets full access to the cluster.\n\
+         The new machine must be able to reach {addresses}."
+    );
+    if made.local_only {
+        text += "\nThat works only inside this network. For a machine elsewhere, forward one member's TCP and UDP ports on\n\
+                 the router, run `kepler init --address PUBLIC_NAME` on that member, and invite again.";
+    }
+    text
+}

@@ -1,0 +1,242 @@
+//! What `init` and `join` have in common: start the node, wait until it is ready, log in, and say what there is now.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use kepler_protocol::api::{Cluster, MemberInfo, NodeStatus, Status};
+use kepler_protocol::identity::ClusterId;
+use kepler_protocol::invitation::{host_and_port, is_private};
+use kepler_protocol::typed;
+use serde::Serialize;
+
+use crate::client::Client;
+use crate::exit::{Cause, Failure};
+use crate::login::{self, Given, Login};
+use crate::output::Output;
+use crate::platform::users::{self, User};
+use crate::setup::draft::{Draft, own_address};
+use crate::setup::service::gateway;
+use crate::setup::settings::Settings;
+
+/// How long the node may go without progress towards being ready.
+const STALL: Duration = Duration::from_secs(60);
+
+const POLL_EVERY: Duration = Duration::from_millis(200);
+
+/// What the command did.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Outcome {
+    Founded,
+    Joined,
+    /// The machine was in this cluster before.
+    Unchanged,
+}
+
+/// The result, as `--json` prints it.
+#[derive(Serialize)]
+struct Report {
+    membership: Outcome,
+    cluster_id: ClusterId,
+    node: String,
+    members: usize,
+    url: String,
+    settings: String,
+    data_dir: String,
+    log: String,
+    starts_at_boot: bool,
+}
+
+/// Saves the draft and brings its node into service.
+pub async fn finish(output: &Output, mut draft: Draft, outcome: Outcome, given: Given) -> Result<()> {
+    let login = local_login(&draft.settings, given)?;
+    draft.apply()?;
+    // The settings have the secrets now. A claim that stays behind is harmless.
+    let _ = std::fs::remove_file(draft.service.claim_file());
+    // Before the wait, so that `kepler health` works if the node does not become ready.
+    save_login(output, &login)?;
+    let (cluster, me) = wait_until_ready(output, &Client::new(&login)?, &draft).await?;
+    let roster = cluster.roster.context("the node reports no roster")?;
+    let cluster_id = roster.cluster_id.context("the running node is an older version: restart it")?;
+    if draft.settings.get("CLUSTER_ID").is_none() {
+        // Only now that the data directory holds the cluster: a node with this setting never founds one.
+        draft.settings.set("CLUSTER_ID", &cluster_id.to_string())?;
+        draft.settings.save(&draft.service.settings_file())?;
+    }
+    let report = Report {
+        membership: outcome,
+        cluster_id,
+        node: me.id.to_string(),
+        members: roster.members.len(),
+        url: login.url,
+        settings: draft.service.settings_file().display().to_string(),
+        data_dir: draft.data_dir().display().to_string(),
+        log: draft.service.log(),
+        starts_at_boot: draft.service.starts_at_boot(),
+    };
+    output.print(&report, |report| describe(report, &draft.settings, &me))
+}
+
+/// How `kepler` on this machine reaches the node.
+fn local_login(settings: &Settings, given: Given) -> Result<Login> {
+    let in_file = |path| {
+        std::fs::read(&path).map(|bytes| typed::decode(&bytes)).with_context(|| format!("read {path}"))
+    };
+    let tokens = settings.get("API_TOKEN").or(settings.get("API_TOKEN_FILE").map(in_file).transpose()?);
+    let (token, gateway) = (tokens.as_deref().and_then(login::clean_token), gateway(settings)?);
+    if settings.get("TLS_CERT_FILE").is_none() {
+        return Ok(Login { url: format!("http://{gateway}"), token, ca_file: None });
+    }
+    // A certificate is for a name, not for the loopback address.
+    let saved = login::path().and_then(|path| Login::load(&path)).ok().flatten();
+    let saved = saved.filter(|saved| saved.token == token && saved.url.starts_with("https:"));
+    let host = settings.get("ADVERTISE_ADDR").unwrap_or_else(users::host_name);
+    let default =
+        Login { url: format!("https://{}", host_and_port(&host, gateway.port())), ..Login::default() };
+    let base = saved.unwrap_or(default);
+    let ca_file = given.ca_file.map(std::path::absolute).transpose()?.or(base.ca_file);
+    Ok(Login { url: given.url.unwrap_or(base.url), token, ca_file })
+}
+
+/// Logs this user in. A saved login with another key is set aside, because it may hold the only copy of that key.
+fn save_login(output: &Output, login: &Login) -> Result<()> {
+    let path = login::path()?;
+    let is_other = |saved: Login| saved.token.is_some() && saved.token != login.token;
+    if Login::load(&path).map_or(true, |saved| saved.is_some_and(is_other)) {
+        let aside =
+            (1..).map(|number| path.with_extension(format!("json.{number}"))).find(|path| !path.exists());
+        let aside = aside.context("no free name for the previous login")?;
+        std::fs::rename(&path, &aside).with_context(|| format!("rename {}", path.display()))?;
+        output.note(&format!("the previous login is now in {}", aside.display()));
+    }
+    login.save(&path)
+}
+
+/// Also logs in the user who typed `sudo`. That runs under their id, so root writes nothing into their home.
+fn log_in_behind_sudo(output: &Output, login: &Login) {
+    let Some(user) = User::behind_sudo() else { return };
+    let saved = Login::load(&user.home.join(".config/kepler/login.json"));
+    let is_free = saved.is_ok_and(|saved| saved.is_none_or(|saved| saved.token == login.token));
+    let log_in = |program: &Path| {
+        let mut command = user.command(program);
+        command.args(["login", &login.url]).env("KEPLER_TOKEN", login.token.as_deref().unwrap_or_default());
+        command.envs(login.ca_file.iter().map(|path| ("KEPLER_CA_FILE", path)));
+        command.output().is_ok_and(|output| output.status.success())
+    };
+    if !(is_free && std::env::current_exe().is_ok_and(|program| log_in(&program))) {
+        output.note(&format!(
+            "root is logged in, but the login of {} was not changed: as that user, run `kepler login {}` and enter API_TOKEN",
+            user.name, login.url
+        ));
+    }
+}
+
+/// Waits until the node is a full member; returns the cluster and the node's own entry.
+async fn wait_until_ready(output: &Output, client: &Client, draft: &Draft) -> Result<(Cluster, MemberInfo)> {
+    let (mut last, mut since) = (None, Instant::now());
+    let mut is_announced = false;
+    loop {
+        let asked = futures::try_join!(
+            client.json::<NodeStatus>("/v1/status"),
+            client.json::<Cluster>("/v1/cluster")
+        );
+        let (waiting_for, names) = match asked {
+            Ok((status, cluster)) => {
+                let me = cluster
+                    .members
+                    .iter()
+                    .find(|member| member.id == status.id && member.status != Status::Joining);
+                if let Some(me) = me.filter(|_| status.ready).cloned() {
+                    log_in_behind_sudo(output, client.login());
+                    return Ok((cluster, me));
+                }
+                (status.waiting_for.unwrap_or_else(|| "it is still joining".to_owned()), status.files)
+            }
+            Err(error) if Cause::of(&error) == Cause::Unavailable => {
+                ensure!(draft.service.is_running(), draft.service.failure());
+                (format!("{error:#}"), 0)
+            }
+            Err(error) => return Err(error.context("the node is running, but kepler cannot use it")),
+        };
+        if last.replace(names).is_some_and(|before| before != names) {
+            since = Instant::now();
+        }
+        if since.elapsed() > STALL {
+            bail!(Failure::Unavailable(format!(
+                "the node is running but not ready: {waiting_for}\nIt keeps trying in the background. Check that this machine can \
+                 reach the UDP port of {}, and that most members are up.\nThe log is {}",
+                draft.settings.get("SEEDS").unwrap_or_else(|| "the other members".to_owned()),
+                draft.service.log()
+            )));
+        }
+        if !is_announced && since.elapsed() > STALL / 12 {
+            is_announced = true;
+            output.note(&format!("the node has started and is not ready yet: {waiting_for}"));
+        }
+        tokio::time::sleep(POLL_EVERY).await;
+    }
+}
+
+fn describe(report: &Report, settings: &Settings, me: &MemberInfo) -> String {
+    let Report { cluster_id, node, members, settings: file, data_dir, log, .. } = report;
+    let headline = match report.membership {
+        Outcome::Founded => format!("Founded cluster {cluster_id}. Its first node, {node}, is running."),
+        Outcome::Joined => format!("Joined cluster {cluster_id} as {node}. The node is running."),
+        Outcome::Unchanged => format!("This machine is {node} in cluster {cluster_id}. The node is running."),
+    };
+    let (url, exposure) = exposure(report, settings);
+    let mut lines = vec![
+        format!("{headline}\n"),
+        format!("  settings  {file}"),
+        format!("  data      {data_dir}"),
+        format!("  log       {log}"),
+        format!("  web UI    {url} (sign in with API_TOKEN from the settings)\n"),
+    ];
+    lines.extend(exposure);
+    if settings.get("SEEDS").is_none() || settings.get("ADVERTISE_ADDR").is_some() {
+        let (host, tcp, udp) = (me.host.as_ref().unwrap_or(&me.addr), me.transfer_port, me.gossip_port);
+        lines.push(format!(
+            "Other machines must reach this one at {host}, on TCP port {tcp} and UDP port {udp}."
+        ));
+    }
+    if !report.starts_at_boot {
+        lines.push("The node does not start by itself after a reboot: run `kepler start` then.".to_owned());
+    }
+    lines.push(match members {
+        1 => "You are logged in. Try `kepler put FILE`, and add machines with `kepler invite`.".to_owned(),
+        2 => "You are logged in. With two members, writes need both: add a third with `kepler invite`."
+            .to_owned(),
+        _ => format!("You are logged in. `kepler cluster status` shows the {members} members."),
+    });
+    lines.join("\n")
+}
+
+/// The address of the web UI, and what a person must know about who can reach it.
+fn exposure(report: &Report, settings: &Settings) -> (String, Option<String>) {
+    let bound = settings.gateway_address();
+    let port = gateway(settings).map(|address| address.port()).unwrap_or_default();
+    if settings.get("TLS_CERT_FILE").is_some() {
+        return (report.url.clone(), None);
+    }
+    if bound.is_loopback() {
+        let text = format!(
+            "The web UI and API are not encrypted, so they listen on this machine only. From another computer, use\n\
+             `ssh -L {port}:127.0.0.1:{port}`; to open them to a network that you trust, run `kepler init --set HTTP_BIND_ADDR=0.0.0.0`."
+        );
+        return (report.url.clone(), Some(text));
+    }
+    let address = if bound.is_unspecified() { own_address() } else { Some(bound) };
+    let url = address
+        .map_or_else(|| report.url.clone(), |ip| format!("http://{}", host_and_port(&ip.to_string(), port)));
+    let text = if address.is_none_or(is_private) {
+        format!(
+            "The web UI and API are open to your local network. They need a token but are not encrypted: do not forward port {port}."
+        )
+    } else {
+        format!(
+            "Warning: port {port} is open to the internet, and tokens and files cross it unencrypted. Set TLS_CERT_FILE and TLS_KEY_FILE."
+        )
+    };
+    (url, Some(text))
+}
