@@ -342,6 +342,12 @@ impl Store {
         *self.inner.room.borrow()
     }
 
+    /// Why the disk is too slow for writes at the moment, if it is.
+    pub fn stall(&self) -> Option<String> {
+        let took = self.meters().commit_times.lock().stalled(self.now())?;
+        Some(format!("its disk is too slow for writes: a commit takes {} s or more", took.as_secs()))
+    }
+
     /// Returns once the disk has no room for what the replica writes, at once if that is so already.
     pub async fn stuck(&self) {
         let mut room = self.inner.room.clone();

@@ -320,6 +320,14 @@ fn work(nodes: &[NodeHealth], health: &Health, findings: &mut Findings) {
         );
         findings.0.push((HealthStatus::Degraded, reason, Some(id)));
     }
+    for late in nodes.iter().flat_map(|n| &n.lagging).collect::<BTreeSet<_>>() {
+        let waiting = nodes.iter().filter(|n| n.lagging.contains(late));
+        let writers = listed(&waiting.map(|n| n.node).collect());
+        let reason = format!(
+            "{late} is slow to store its copies, so quorum writes through {writers} do not wait for it. Check its link and disk"
+        );
+        findings.note_about(*late, reason);
+    }
     if health.moving > 0 {
         let (chunks, bytes) = (count(health.moving, "chunk"), health.moving_bytes);
         let are = verb(health.moving, "is", "are");

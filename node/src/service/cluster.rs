@@ -213,6 +213,9 @@ impl Cluster {
         if self.catalog.is_stuck() {
             return Err("its disk is full".into());
         }
+        if let Some(why) = self.handles.store.stall() {
+            return Err(why);
+        }
         let standing = self.handles.roster_status.borrow().standing().clone();
         standing.map_err(|why| if wall_clock().is_unset() { CLOCK_UNSET.to_owned() } else { why })
     }

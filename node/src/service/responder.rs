@@ -102,6 +102,7 @@ impl Responder {
         let view = self.view.borrow().clone();
         health.relays =
             view.member(&self.me).into_iter().flat_map(|me| view.relays_of(me)).map(|m| m.id).collect();
+        health.lagging = Vec::from_iter(self.swarm.links().lagging());
         Some(health)
     }
 

@@ -197,17 +197,20 @@ impl Writer {
         }
         self.tick(self.connection.total_changes() != changes).map_err(|error| self.judge(error, batch))?;
         let busy = self.connection.total_changes() != changes;
-        let begun = self.clock.running();
-        match self.commit() {
+        let times = self.parts.meters.commit_times.clone();
+        if busy {
+            times.lock().begin(self.clock.now());
+        }
+        let committed = self.commit();
+        let took = busy.then(|| times.lock().end(self.clock.now()));
+        match committed {
             Ok(()) => {}
             Err(DatabaseError::Full) if batch.stepped => return self.write_again(batch),
             Err(error) => return Err(self.judge(error, batch)),
         }
-        if busy {
+        if let Some(took) = took {
             self.parts.meters.commits.inc();
-            let took = self.clock.running().saturating_sub(begun);
             self.parts.meters.sync_seconds.observe(took.as_secs_f64());
-            self.parts.meters.commit_times.lock().record(took);
         }
         Ok(())
     }

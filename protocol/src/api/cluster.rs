@@ -349,6 +349,11 @@ pub struct NodeHealth {
     #[cbor(default, skip_if = "Vec::is_empty")]
     #[serde(skip)]
     pub relays: Vec<NodeId>,
+    /// The members that writes through it do not wait for. Sent between nodes only.
+    #[n(31)]
+    #[cbor(default, skip_if = "Vec::is_empty")]
+    #[serde(skip)]
+    pub lagging: Vec<NodeId>,
 }
 
 impl NodeHealth {
@@ -384,6 +389,7 @@ impl NodeHealth {
             room_left: None,
             slow_commit_ms: None,
             relays: Vec::new(),
+            lagging: Vec::new(),
         }
     }
 }

@@ -92,6 +92,13 @@ fn a_full_disk_is_named() {
 }
 
 #[test]
+fn a_member_that_writes_do_not_wait_for_is_named_once() {
+    let health = health(3, &[], |n, node| node.lagging.extend((n != 2).then(|| id("n2"))));
+    assert_eq!((health.status, &health.about[..]), (HealthStatus::Ok, &[Some(id("n2"))][..]));
+    assert!(reasons(&health).starts_with("n2 is slow to store its copies"), "{}", reasons(&health));
+}
+
+#[test]
 fn a_slow_disk_is_named() {
     let health = health(3, &[], |n, node| node.slow_commit_ms = (n == 2).then_some(300));
     assert_eq!((health.status, &health.about[..]), (HealthStatus::Degraded, &[Some(id("n2"))][..]));

@@ -3,6 +3,7 @@
 //! A version is published only after every chunk and manifest node has its acknowledgements, so a reader never sees a file
 //! whose chunks are missing. Memory is bounded by the chunks in flight.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -38,6 +39,9 @@ const ANSWER_WITHIN: Duration = Duration::from_millis(9_500);
 
 /// How long the answer to a failed write waits for its dot to be closed.
 const CLOSED_WITHIN: Duration = Duration::from_secs(1);
+
+/// How often a young write checks whether this node's disk has stalled.
+const STALL_CHECK: Duration = Duration::from_millis(250);
 
 /// Chunks of one upload that are hashed, written and sent at the same time, within the budget of all uploads. Slow links
 /// get fewer, links with high latency more.
@@ -79,6 +83,25 @@ impl Backend {
         self.handles.roster_status.borrow().replicas().unwrap_or((1, 1))
     }
 
+    /// Waits for a step of the write that `began` then, but refuses the write if the disk stalls within [`ANSWER_WITHIN`] of
+    /// that. The client can then try another node at little cost; an older upload has more to lose, and waits for the disk.
+    async fn unless_stalled<T, E: Into<WriteError>>(
+        &self,
+        began: Instant,
+        mut step: impl Future<Output = Result<T, E>> + Unpin,
+    ) -> Result<T, WriteError> {
+        let store = &self.handles.store;
+        while store.now().since(began) < ANSWER_WITHIN {
+            if let Ok(done) = tokio::time::timeout(STALL_CHECK, &mut step).await {
+                return done.map_err(Into::into);
+            }
+            if let Some(why) = store.stall() {
+                return Err(WriteError::NotReady(why));
+            }
+        }
+        step.await.map_err(Into::into)
+    }
+
     /// Removes the queued copies of a version that will never be published.
     async fn forget_owed(&self, dot: Dot) {
         if let Err(error) = self.handles.store.forget_owed(dot).await {
@@ -93,6 +116,7 @@ pub(super) struct OpenWrite {
     dot: OpenDot,
     durability: Durability,
     progress: Progress,
+    began: Instant,
     /// The deadline; `None` while the client is still sending.
     due: Option<Instant>,
 }
@@ -108,12 +132,17 @@ impl OpenWrite {
         moved: Option<Moved>,
     ) -> Result<Self, WriteError> {
         let begin = Command::Begin { name: name.clone(), precondition, durability, moved };
-        match backend.catalog.command(begin).await? {
+        if let Some(why) = backend.handles.store.stall() {
+            return Err(WriteError::NotReady(why));
+        }
+        let began = backend.handles.store.now();
+        match backend.unless_stalled(began, pin!(backend.catalog.command(begin))).await? {
             Outcome::Begun { dot } => Ok(Self {
                 backend: backend.clone(),
                 dot: OpenDot { backend: backend.clone(), dot, is_open: true },
                 durability,
                 progress: Progress::new(dot),
+                began,
                 due,
             }),
             other => Err(refused(other, name)),
@@ -127,7 +156,17 @@ impl OpenWrite {
         description: Description,
         admitted: &mut Admitted,
     ) -> Result<Stored, WriteError> {
-        let mut leaves = std::pin::pin!(pieces.leaves());
+        let backend = self.backend.clone();
+        backend.unless_stalled(self.began, pin!(self.store_pieces(pieces, description, admitted))).await
+    }
+
+    async fn store_pieces(
+        &mut self,
+        pieces: Pieces,
+        description: Description,
+        admitted: &mut Admitted,
+    ) -> Result<Stored, WriteError> {
+        let mut leaves = pin!(pieces.leaves());
         let (mut kept, mut ended) = (Vec::new(), false);
         let mut builder = Builder::default();
         let (mut in_flight, mut depth) = (FuturesOrdered::new(), CHUNKS_IN_FLIGHT);
@@ -250,7 +289,10 @@ impl OpenWrite {
         by: Option<CallerId>,
     ) -> Result<Receipt, WriteError> {
         let queued = match stored {
-            Ok(stored) => self.queue_owed().await.map(|()| stored),
+            Ok(stored) => {
+                let backend = self.backend.clone();
+                backend.unless_stalled(self.began, pin!(self.queue_owed())).await.map(|()| stored)
+            }
             failed => failed,
         };
         let Stored { content, links } = match queued {
