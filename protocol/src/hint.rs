@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use crate::node_id::NodeId;
 use crate::ring::Ring;
 use crate::roster::Roster;
+use crate::version::Dot;
 use crate::view::View;
 
 /// What becomes of a hint.
@@ -68,6 +69,17 @@ impl Aims {
     pub fn most_owed(&self) -> Option<usize> {
         self.by.as_ref().map(|_| self.wanted.saturating_sub(self.majority))
     }
+
+    /// An owner is full and has refused a chunk. `waiting` are the unpublished versions that need the chunk, each with the
+    /// number of its copies that are still owed. Returns those for which other nodes must stand in.
+    ///
+    /// A `fast` version is published once a majority of the owners has its chunks, which a full owner may prevent for ever.
+    /// Its chunk is then placed as a `quorum` write would place it, and is no longer owed to the full owner under that
+    /// version. Repair moves the copy when the owner has room again.
+    pub fn need_substitute(&self, waiting: impl IntoIterator<Item = (Dot, usize)>) -> Vec<Dot> {
+        let is_held_up = |(_, owed): &(Dot, usize)| self.most_owed().is_some_and(|most| *owed > most);
+        waiting.into_iter().filter(is_held_up).map(|(dot, _)| dot).collect()
+    }
 }
 
 #[cfg(test)]
@@ -75,6 +87,7 @@ mod tests {
     use super::*;
     use crate::identity::{ClusterId, DatabaseId};
     use crate::roster::{Constants, Entry};
+    use crate::version::Origin;
     use crate::view::{Member, State};
 
     const CAPACITY: u64 = 1 << 30;
@@ -130,6 +143,15 @@ mod tests {
     fn where_all_leave_they_owe_each_other_as_before() {
         let aims = aims(&[State::Leaving; 3]);
         assert_eq!((aims.owners(7).len(), aims.most_owed()), (3, Some(1)));
+    }
+
+    #[test]
+    fn a_full_owner_gets_a_substitute_only_for_versions_that_lack_their_majority() {
+        let dot = |sequence| Dot { origin: Origin { node: id(0), generation: 1 }, sequence };
+        let waiting = [(dot(1), 1), (dot(2), 2)];
+        assert_eq!(aims(&[State::Alive; 3]).need_substitute(waiting), [dot(2)]);
+        assert_eq!(aims(&[State::Alive; 2]).need_substitute(waiting), [dot(1), dot(2)]);
+        assert_eq!(Aims::default().need_substitute(waiting), []);
     }
 
     #[test]

@@ -124,6 +124,7 @@ impl Replica {
                 self.catalog.handle_reachable(step, here)?;
             }
             Input::Lagging(members) => self.catalog.handle_lagging(members),
+            Input::RoundTrip(longest) => self.catalog.handle_round_trip(longest),
             Input::Announced { from, announcement } => {
                 let Announcement { seen_digest, database, mark, roster } = announcement;
                 self.council.handle_announcement(storage, now, from, roster, database, mark)?;

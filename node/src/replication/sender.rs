@@ -1,8 +1,8 @@
 //! Delivers the rows of the replication queue.
 //!
 //! A row is deleted only after its target has acknowledged the chunk durably, or is full and has a substitute
-//! ([`substitute`]). Each target has its
-//! own lane, so that a dead one holds up nobody else; when it turns alive its rows are due at once.
+//! ([`Aims::need_substitute`]). Each target has its own lane, so that a dead one holds up no other;
+//! when it turns alive its rows are due at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -66,7 +66,7 @@ impl Sender {
         let mut lanes: BTreeMap<NodeId, tokio::task::JoinHandle<()>> = BTreeMap::new();
         let mut aims = Aims::default();
         let mut re_aimed: Option<Instant> = None;
-        let mut lagging = BTreeSet::new();
+        let (mut lagging, mut round_trip) = (BTreeSet::new(), Duration::ZERO);
         while !stop.is_cancelled() {
             let view = self.handles.view.borrow_and_update().clone();
             let now_alive: BTreeSet<NodeId> =
@@ -95,7 +95,7 @@ impl Sender {
                     Ok(rows) => {
                         lanes.insert(
                             *target,
-                            self.handles.tasks.spawn(self.lane(*target, rows, aims.most_owed())),
+                            self.handles.tasks.spawn(self.lane(*target, rows, aims.clone())),
                         );
                     }
                     Err(error) => warn!(peer = %target, %error, "could not read the replication queue"),
@@ -103,6 +103,7 @@ impl Sender {
             }
             self.settle(&aims).await;
             self.report_lagging(&mut lagging).await;
+            self.report_round_trip(&alive, &mut round_trip).await;
             tokio::select! {
                 () = self.grew.notified() => {}
                 _ = self.handles.view.changed() => {}
@@ -171,10 +172,11 @@ impl Sender {
         &self,
         target: NodeId,
         rows: Vec<DueRow>,
-        most_owed: Option<usize>,
+        aims: Aims,
     ) -> impl Future<Output = ()> + Send + 'static {
         let (chunks, grew) = (self.chunks.clone(), self.grew.clone());
         let Handles { store, events, metrics, tasks, .. } = self.handles.clone();
+        let aims = Arc::new(aims);
         let running = async move {
             let (taken, rows) = chunks.deliver_small(target, rows).await;
             let mut delivered = taken.len() as u64;
@@ -185,13 +187,12 @@ impl Sender {
                 warn!(peer = %target, %error, "could not record deliveries");
             }
             let attempts = futures::stream::iter(rows).map(|row| {
-                let (chunks, store) = (chunks.clone(), store.clone());
+                let (chunks, store, aims) = (chunks.clone(), store.clone(), aims.clone());
                 async move {
                     let result = chunks.deliver(target, row.chunk, &row.dots).await;
                     let refusal = result.as_ref().err().and_then(|error| error.downcast_ref::<PeerError>());
-                    if let (Some(PeerError::Refused(Refusal::DiskFull)), Some(most_owed)) =
-                        (refusal, most_owed)
-                        && let Err(error) = substitute(&chunks, &store, &row, most_owed).await
+                    if refusal == Some(&PeerError::Refused(Refusal::DiskFull))
+                        && let Err(error) = substitute(&chunks, &store, &row, &aims).await
                     {
                         debug!(peer = %target, chunk = %row.chunk, %error, "no substitute for a full node");
                     }
@@ -235,6 +236,16 @@ impl Sender {
         }
     }
 
+    /// Tells the catalog the longest round trip to a distant member among `alive`, if that differs from what it was `told`.
+    async fn report_round_trip(&self, alive: &BTreeSet<NodeId>, told: &mut Duration) {
+        let links = self.handles.swarm.links().all();
+        let distant = links.iter().filter(|(peer, link)| alive.contains(peer) && link.is_distant());
+        let longest = distant.filter_map(|(_, link)| link.round_trip()).max().unwrap_or_default();
+        if longest != *told && self.catalog.tell(Input::RoundTrip(longest)).await.is_ok() {
+            *told = longest;
+        }
+    }
+
     /// Publishes `fast` versions whose every chunk has a majority of its owners.
     async fn settle(&self, aims: &Aims) {
         let Some(most_owed) = aims.most_owed() else { return };
@@ -252,11 +263,9 @@ impl Sender {
     }
 }
 
-/// A `fast` version is published once a majority of the owners has its chunks, which a full owner may prevent for ever. Where it
-/// does, the chunk is placed as a `quorum` write would place it, with the next nodes clockwise standing in, and is no longer
-/// owed under that version. Repair moves it to the owner when that has room again.
-async fn substitute(chunks: &Chunks, store: &Store, row: &DueRow, most_owed: usize) -> anyhow::Result<()> {
-    for dot in store.held_up_by(row.chunk, most_owed).await? {
+/// Places the chunk that a full owner has refused on the next nodes clockwise, for the versions that need that.
+async fn substitute(chunks: &Chunks, store: &Store, row: &DueRow, aims: &Aims) -> anyhow::Result<()> {
+    for dot in aims.need_substitute(store.waiting_for(row.chunk).await?) {
         chunks.place(Source::Id(row.chunk), dot, Durability::Quorum, PLACEMENT_DEADLINE).await?;
         store.delivered(vec![DueRow { dots: vec![dot], ..row.clone() }]).await?;
     }

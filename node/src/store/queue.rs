@@ -224,16 +224,18 @@ impl Store {
         .await
     }
 
-    /// The unpublished versions that wait for this chunk, because it is owed to more than `owed` nodes under their dots.
+    /// The unpublished versions that wait for this chunk, each with the number of nodes that it is owed to.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn held_up_by(&self, chunk: ChunkId, owed: usize) -> Result<Vec<Dot>, DatabaseError> {
+    pub async fn waiting_for(&self, chunk: ChunkId) -> Result<Vec<(Dot, usize)>, DatabaseError> {
         self.query(move |db| {
-            let sql = "SELECT dot FROM replication_queue_dots WHERE chunk_id = ?1 \
+            let sql = "SELECT dot, count(*) FROM replication_queue_dots WHERE chunk_id = ?1 \
                      AND EXISTS (SELECT 1 FROM files WHERE id = dot AND published = 0) \
-                 GROUP BY dot HAVING count(*) > ?2";
-            all(db, sql, params![chunk.to_string(), saturate(owed)], |row| parse(row, 0, "a dot"))
+                 GROUP BY dot";
+            all(db, sql, [chunk.to_string()], |row| {
+                Ok((parse(row, 0, "a dot")?, unsigned_at(row, 1)? as usize))
+            })
         })
         .await
     }

@@ -74,6 +74,8 @@ pub enum Input {
     View(Arc<View>),
     /// These members are regularly late: a write that has its majority does not wait for them.
     Lagging(BTreeSet<NodeId>),
+    /// The longest round trip to a distant member has changed: listings wait that much longer for answers.
+    RoundTrip(Duration),
     /// A member's datagram said what it has.
     Announced {
         /// The member.

@@ -20,11 +20,14 @@ use crate::planted::Bug;
 use crate::time::Instant;
 use crate::version::Origin;
 
-/// A member that takes longer is taken for silent, and the others are asked about its writes.
+/// A member that takes longer than this and four round trips is taken for silent, and the others are asked about its writes.
 const PATIENCE: Duration = Duration::from_millis(300);
 
-/// After this a listing does without whoever is still silent, and says so.
-const WITHIN: Duration = Duration::from_millis(900);
+/// The longest round trip that is allowed for, which keeps a listing under 7 s.
+const LONGEST_ROUND_TRIP: Duration = Duration::from_millis(500);
+
+/// After so many times its patience a listing does without the members that are still silent, and says so.
+const TRIES: u32 = 3;
 
 /// Between the beginnings of two rounds, for each member: so many questions a second at most, however many listings.
 const BETWEEN: Duration = Duration::from_micros(100);
@@ -38,6 +41,7 @@ pub(in super::super) struct Rounds {
     waiting: Vec<CommandId>,
     round: Option<Round>,
     next: Instant,
+    round_trip: Duration,
 }
 
 #[derive(Debug)]
@@ -56,6 +60,10 @@ struct Round {
 }
 
 impl Rounds {
+    fn patience(&self) -> Duration {
+        PATIENCE + self.round_trip * 4
+    }
+
     pub fn poll_timeout(&self) -> Option<Instant> {
         match &self.round {
             Some(round) => Some(round.patience.min(round.end)),
@@ -65,6 +73,11 @@ impl Rounds {
 }
 
 impl Catalog {
+    /// The longest round trip to a distant member, including time in queues, has changed.
+    pub fn handle_round_trip(&mut self, longest: Duration) {
+        self.rounds.round_trip = longest.min(LONGEST_ROUND_TRIP);
+    }
+
     /// A listing waits until this node is up to date.
     pub(in super::super) fn sync(&mut self, step: &mut Step<'_>, id: CommandId) -> Result<()> {
         self.rounds.waiting.push(id);
@@ -94,7 +107,7 @@ impl Catalog {
             silent: away,
             heard: here,
             patience: step.now,
-            end: step.now + WITHIN,
+            end: step.now + self.rounds.patience() * TRIES,
         };
         if step.electorate.may_vote() && !Bug::ListsWhatIsHere.is_planted() {
             self.ask_all(step, &mut round);
@@ -104,7 +117,7 @@ impl Catalog {
 
     /// Asks those who were heard about their own writes and those of the silent.
     fn ask_all(&mut self, step: &Step<'_>, round: &mut Round) {
-        round.patience = step.now + PATIENCE;
+        round.patience = step.now + self.rounds.patience();
         for member in std::mem::take(&mut round.heard) {
             let is_meant = |origin: &Origin| origin.node == member || round.silent.contains(&origin.node);
             let origins = self.knowledge.seen().iter().map(|(origin, _)| *origin).filter(is_meant).collect();

@@ -558,3 +558,22 @@ fn a_listing_is_not_sure_of_members_that_are_not_ready() {
     net.set_standing(2, Err("catching up"));
     assert_eq!(net.ask(1, Command::Sync), Outcome::Synced(Consistency::Local));
 }
+
+#[test]
+fn a_listing_waits_longer_for_members_on_long_links_but_not_without_limit() {
+    let waited = |round_trip_ms| {
+        let mut net = Net::new(5, 3, 3);
+        net.run_for(Duration::from_secs(1));
+        net.step(0, |catalog, _| {
+            catalog.handle_round_trip(Duration::from_millis(round_trip_ms));
+            Ok(())
+        });
+        net.cut.extend([(1, 0), (2, 0)]);
+        let asked = net.now;
+        assert_eq!(net.ask(0, Command::Sync), Outcome::Synced(Consistency::Local));
+        net.now.since(asked)
+    };
+    let [near, far, absurd] = [0, 200, 60_000].map(waited);
+    assert!(near < Duration::from_secs(1) && far > Duration::from_secs(1), "{near:?}, {far:?}");
+    assert!(absurd < Duration::from_secs(7), "{absurd:?}");
+}
