@@ -44,6 +44,7 @@ mod tls;
 mod transfer;
 mod transport;
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -57,7 +58,7 @@ use tokio::sync::oneshot;
 use self::codec::StreamError;
 use crate::store::Entry;
 
-pub use codec::How;
+pub use codec::{How, Part};
 pub use driver::{Config, StartError, start};
 pub use handle::Handle;
 pub use join::JoinCall;
@@ -184,6 +185,11 @@ pub trait ChunkStore: Send + Sync + 'static {
     /// # Errors
     /// It cannot be read, or is corrupt.
     async fn read(&self, id: ChunkId) -> Result<Option<Chunk>, Refusal>;
+
+    /// Reads a part of a chunk of `size` bytes, checked by the sums of its blocks. `None` says nothing of the chunk: read it whole.
+    async fn read_part(&self, _id: ChunkId, _size: u64, _part: Range<u64>) -> Option<Bytes> {
+        None
+    }
 
     /// Takes a small chunk that came whole; makes it and its references durable.
     ///

@@ -30,3 +30,6 @@ pub const FOLDERS: Level = 3;
 
 /// Members forward gossip and relay connections for members behind NATs.
 pub const RELAYS: Level = 4;
+
+/// An owner fetches a new chunk from another owner when the writer asks it to.
+pub const FORWARDING: Level = 4;

@@ -28,6 +28,7 @@
 //! | [`replicator`] | what to send, fetch, vouch for, delete and re-hash, so that copies are where they belong |
 //! | [`recent`] | what a node remembers of the last hour, for people |
 //! | [`link`] | what is measured of the link to a peer: windows, frame sizes, hedged reads, lagging peers |
+//! | [`forwarding`] | when owners fetch a new chunk from each other, to spare the writer's uplink |
 //! | [`throttle`] | when how many bytes of background traffic may pass |
 //! | [`quorum`] | when enough replicas have acknowledged, and whom to try instead |
 //! | [`upload`] | what a write has left to do, from its first chunk to its end |
@@ -44,6 +45,7 @@ pub mod catalog;
 pub mod chunk;
 pub mod chunker;
 pub mod explain;
+pub mod forwarding;
 #[doc(hidden)]
 pub mod fuzz;
 pub mod health;

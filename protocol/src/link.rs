@@ -198,7 +198,8 @@ impl Link {
         self.shortest[0] = Some(self.shortest[0].map_or(took, |shortest| shortest.min(took)));
     }
 
-    fn shortest_round_trip(&self) -> Duration {
+    /// The round trip without time in queues; zero until it is measured.
+    pub fn shortest_round_trip(&self) -> Duration {
         self.shortest.into_iter().flatten().min().unwrap_or_default()
     }
 
@@ -225,6 +226,11 @@ impl Link {
             half.admitted += bytes;
         }
         fits
+    }
+
+    /// How long so many bytes take to send, once the rate is measured.
+    pub fn send_time(&self, bytes: u64) -> Option<Duration> {
+        self.rate(Direction::Send).map(|rate| Duration::from_secs_f64(bytes as f64 / rate as f64))
     }
 
     /// Bytes of a chunk to send in one frame.

@@ -1,5 +1,6 @@
 //! What other nodes ask this one: to store and give chunks, and calls.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -171,6 +172,10 @@ impl swarm::ChunkStore for PeerStore {
                 Err(Refusal::Failed)
             }
         }
+    }
+
+    async fn read_part(&self, id: ChunkId, size: u64, part: Range<u64>) -> Option<Bytes> {
+        Some(self.store.read_part(id, size, part).await?.concat().into())
     }
 
     async fn store(&self, id: ChunkId, bytes: Bytes, dots: Vec<Dot>) -> Result<(), Refusal> {

@@ -1,9 +1,11 @@
 //! Chunks by name: placing them on their owners and fetching them from wherever they are.
 //!
-//! This file holds what the parts share: `place` writes, `fetch` reads, `background` repairs. Every byte that leaves here is verified against its id.
+//! This file holds what the parts share: `place` and `forward` write, `fetch` reads, `background` repairs. Every chunk that
+//! leaves here is verified against its id; a part of a remote chunk is checked by its holder.
 
 mod background;
 mod fetch;
+mod forward;
 mod place;
 mod refer;
 

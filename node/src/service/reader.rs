@@ -161,6 +161,9 @@ impl Reader {
                     if let Some(pieces) = reader.store.read_part(leaf.id, leaf.size, part).await {
                         return Ok((Fetched::Pieces(pieces), leaf.take, share));
                     }
+                    if let Some(bytes) = reader.chunks.fetch_part(&leaf, dot).await? {
+                        return Ok((Fetched::InChunk(bytes), leaf.take, share));
+                    }
                     let chunk = reader.chunks.fetch_sized(leaf.id, Some(leaf.size), Some(dot)).await?;
                     Ok::<_, ReadError>((Fetched::InChunk(leaf.slice(&chunk)?), leaf.take, share))
                 })));

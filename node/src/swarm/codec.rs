@@ -5,13 +5,15 @@
 //! what arrives, never with what was declared. Nothing here panics on any input.
 
 use std::io;
+use std::ops::Range;
 use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::{Either, select};
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use kepler_protocol::chunk::{Chunk, ChunkId};
+use kepler_protocol::chunk::{Chunk, ChunkId, MAX_CHUNK_BYTES};
+use kepler_protocol::node_id::NodeId;
 use kepler_protocol::throttle::Pace;
 use kepler_protocol::version::Dot;
 use minicbor::{Decode, Encode};
@@ -194,6 +196,23 @@ pub(super) enum Request {
     /// Since [`FOLDERS`](kepler_protocol::level::FOLDERS).
     #[n(5)]
     Refer(#[n(0)] Refer),
+    /// Since [`FORWARDING`](kepler_protocol::level::FORWARDING).
+    #[n(6)]
+    Pull(#[n(0)] Pull),
+}
+
+/// A chunk that the other side is to fetch from a third member and store.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub(super) struct Pull {
+    #[n(0)]
+    pub id: ChunkId,
+    #[n(1)]
+    pub size: u64,
+    #[n(2)]
+    pub dots: Vec<Dot>,
+    #[n(3)]
+    pub source: NodeId,
 }
 
 /// A reference to many chunks that the other side may have.
@@ -264,6 +283,37 @@ pub(super) struct Fetch {
     #[n(1)]
     #[cbor(default)]
     pub background: bool,
+    /// Only these bytes are wanted. Earlier releases ignore this and send the whole chunk.
+    #[n(2)]
+    pub part: Option<Part>,
+}
+
+/// Some bytes of a chunk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Part {
+    /// Bytes of the whole chunk.
+    #[n(0)]
+    pub size: u64,
+    /// Bytes before the part.
+    #[n(1)]
+    pub skip: u64,
+    /// Bytes of the part.
+    #[n(2)]
+    pub take: u64,
+}
+
+impl Part {
+    /// Its place in the chunk, if it lies within one.
+    pub(super) fn range(&self) -> Option<Range<u64>> {
+        let end = self.skip.checked_add(self.take)?;
+        (end <= self.size && self.size <= MAX_CHUNK_BYTES as u64).then_some(self.skip..end)
+    }
+
+    /// Its bytes, if the chunk has the expected size.
+    pub(super) fn of(&self, chunk: &Chunk) -> Option<Bytes> {
+        let range = self.range().filter(|_| chunk.bytes().len() as u64 == self.size)?;
+        Some(chunk.bytes().slice(range.start as usize..range.end as usize))
+    }
 }
 
 /// Chunks that the opener asks after.
@@ -301,6 +351,9 @@ pub(super) enum Reply {
     /// Bytes keep arriving; the answer follows. Sent only to a peer that asked for it in its [`Offer`].
     #[n(7)]
     Receiving,
+    /// The bytes of the [`Part`] that was asked for follow.
+    #[n(8)]
+    Part,
 }
 
 /// How a chunk is pushed: by default for a client.
@@ -399,7 +452,9 @@ mod tests {
         let requests = [
             Request::Push(offer.clone()),
             Request::Push(Offer { progress: Some(true), ..offer.clone() }),
-            Request::Fetch(Fetch { id, background: false }),
+            Request::Fetch(Fetch { id, background: false, part: None }),
+            Request::Fetch(Fetch { id, background: false, part: Some(Part { size: 6, skip: 1, take: 2 }) }),
+            Request::Pull(Pull { id, size: 6, dots: dots.clone(), source: "b".parse().expect("a node id") }),
             Request::Held(Held { ids: vec![id] }),
             Request::Adopt(Adopt { id, dots }),
             Request::Pack(vec![offer]),
@@ -416,6 +471,7 @@ mod tests {
             Reply::Present(vec![true, false]),
             Reply::Refused(1),
             Reply::Receiving,
+            Reply::Part,
         ];
         let kind = |reply: &Reply| format!("{reply:?}");
         recorded::hold(recorded, "transfer.reply", &replies, kind, encode, |bytes| decode(bytes).ok());

@@ -174,6 +174,7 @@ pub fn start(
 
     let (commands, command_receiver) = mpsc::channel(OPEN_QUEUE);
     view.mark_changed();
+    server.opener.get_or_init(|| commands.downgrade());
     let driver = Driver {
         node,
         swarm,

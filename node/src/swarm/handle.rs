@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
 use kepler_protocol::chunk::{Chunk, ChunkId};
+use kepler_protocol::forwarding;
 use kepler_protocol::link::Direction;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::throttle::Pace;
@@ -26,8 +27,8 @@ use super::links::{Link, Links};
 use super::proof::ClusterKeys;
 use super::transfer::Hop;
 use super::{
-    How, Lane, MAX_BODY_BYTES, MAX_DOTS, MAX_IDS, Open, OpenError, PeerError, Protocol, Refusal, Service,
-    calls, transfer,
+    How, Lane, MAX_BODY_BYTES, MAX_DOTS, MAX_IDS, Open, OpenError, Part, PeerError, Protocol, Refusal,
+    Service, calls, transfer,
 };
 use crate::store::Entry;
 use crate::throttle::Throttle;
@@ -238,6 +239,31 @@ impl Handle {
     pub async fn fetch(&self, from: NodeId, id: ChunkId, pace: Option<Pace>) -> Result<Chunk, PeerError> {
         let hop = &self.hop(from);
         self.transfer(from, pace.is_some(), |stream| transfer::fetch(stream, id, pace, hop)).await
+    }
+
+    /// Gets a part of a chunk from a member, which checks it by the sums of its blocks.
+    ///
+    /// # Errors
+    /// See [`PeerError`].
+    pub async fn fetch_part(&self, from: NodeId, id: ChunkId, part: Part) -> Result<Bytes, PeerError> {
+        let hop = &self.hop(from);
+        self.transfer(from, false, |stream| transfer::fetch_part(stream, id, part, hop)).await
+    }
+
+    /// Has a member fetch a chunk from `source` and put it on its disk, with at most [`MAX_DOTS`] references.
+    ///
+    /// # Errors
+    /// As [`Handle::push`]; [`PeerError::Missing`] if the member could not fetch it over a direct connection.
+    pub async fn pull(
+        &self,
+        to: NodeId,
+        chunk: &Chunk,
+        dots: &[Dot],
+        source: NodeId,
+    ) -> Result<(), PeerError> {
+        let hop = &self.hop(to);
+        let silence = forwarding::silence(&hop.link.measured());
+        self.transfer(to, false, |stream| transfer::pull(stream, chunk, dots, source, silence, hop)).await
     }
 
     /// Asks a member which of these chunks it has; the answers are in the order asked.

@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU16, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::links::Links;
-use super::{ChunkStore, Inbound, Refusal};
+use super::{ChunkStore, Inbound, Open, Refusal};
 use crate::store::ALIGNMENT;
 use crate::throttle::Throttle;
 
@@ -141,6 +141,8 @@ pub(super) struct Server {
     pub limits: Limits,
     pub chunks: Arc<dyn ChunkStore>,
     pub inbound: mpsc::Sender<Inbound>,
+    /// Opens streams to other members, once the swarm runs. Weak, because the swarm ends with its last handle.
+    pub opener: OnceLock<mpsc::WeakSender<Open>>,
     pub receive_slots: Slots,
     pub serve_slots: Slots,
     pub background_receive_slots: Slots,
@@ -164,6 +166,7 @@ impl Server {
         Self {
             chunks,
             inbound,
+            opener: OnceLock::new(),
             receive_slots: Slots::new(limits.receive_slots),
             serve_slots: Slots::new(SERVE_SLOTS),
             background_receive_slots: Slots::new(BACKGROUND_RECEIVE_SLOTS),

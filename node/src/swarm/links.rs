@@ -8,11 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_protocol::chunk::SMALL_BYTES;
+use kepler_protocol::forwarding::Forwarding;
 use kepler_protocol::link::{self, Direction, MIN_WINDOW, Uplink};
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::throttle::Pace;
 use kepler_protocol::time::Instant;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use crate::throttle::Throttle;
@@ -32,6 +33,7 @@ const MAX_DEPTH: u64 = 12;
 /// The links of a node.
 pub struct Links {
     peers: Mutex<BTreeMap<NodeId, Link>>,
+    forwarding: Mutex<Forwarding>,
     shared: Arc<Shared>,
 }
 
@@ -51,7 +53,11 @@ impl Shared {
 impl Default for Links {
     fn default() -> Self {
         let (origin, pacer) = (tokio::time::Instant::now(), Throttle::new(0));
-        Self { peers: Mutex::default(), shared: Arc::new(Shared { origin, uplink: Mutex::default(), pacer }) }
+        Self {
+            peers: Mutex::default(),
+            forwarding: Mutex::default(),
+            shared: Arc::new(Shared { origin, uplink: Mutex::default(), pacer }),
+        }
     }
 }
 
@@ -73,6 +79,11 @@ impl Links {
     /// What is known of each link now.
     pub fn all(&self) -> BTreeMap<NodeId, link::Link> {
         self.peers.lock().iter().map(|(peer, link)| (*peer, link.measured())).collect()
+    }
+
+    /// Between which peers chunks are forwarded.
+    pub fn forwarding(&self) -> MutexGuard<'_, Forwarding> {
+        self.forwarding.lock()
     }
 
     /// The peers that are regularly late with their copies.
@@ -99,12 +110,14 @@ impl Links {
     }
 
     /// The same for an upload, but fewer than `usual` on slow links: what the node has taken and not yet placed is time that
-    /// the client waits for its answer.
+    /// the client waits for its answer. A chunk that is forwarded stays in flight for two hops.
     pub fn upload_depth(&self, chunk_bytes: u64, usual: usize) -> usize {
         let (links, chunk_bytes) = (self.in_use(Direction::Send), chunk_bytes.clamp(1, MIN_WINDOW));
+        let may_forward = links.iter().filter(|link| link.is_distant()).count() > 1;
+        let hops = if may_forward && self.forwarding().is_working(self.now()) { 2 } else { 1 };
         let depth = |link: &link::Link| {
             let filling = usual as u64 + link.bandwidth_delay(Direction::Send) / chunk_bytes;
-            filling.min(link.window(Direction::Send) / chunk_bytes + 1).min(MAX_DEPTH) as usize
+            filling.min((link.window(Direction::Send) / chunk_bytes + 1) * hops).min(MAX_DEPTH) as usize
         };
         links.iter().map(depth).max().unwrap_or(usual)
     }

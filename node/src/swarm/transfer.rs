@@ -5,6 +5,8 @@
 //! adopt  id, dots ─►                 ◄─ have | missing | refused
 //! refer  ids, dot ─►                 ◄─ present | refused
 //! fetch  id ─►                       ◄─ found (size) bytes | missing | refused
+//! fetch  id, part ─►                 ◄─ part, bytes | as above
+//! pull   id, size, dots, source ─►   ◄─ have | stored | missing | refused
 //! held   ids ─►                      ◄─ present | refused
 //! pack   offers ─►                   ◄─ present | refused         bytes of the others ─►   ◄─ present | refused
 //! ```
@@ -17,6 +19,7 @@
 //! to the [`ChunkStore`](super::ChunkStore) in pieces; no large chunk that is pushed is ever whole in the receiver's memory.
 
 mod pack;
+mod pull;
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -32,7 +35,7 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use super::codec::{
-    Adopt, Fetch, Held, How, Offer, Refer, Reply, Request, StreamError, converse, read_message,
+    Adopt, Fetch, Held, How, Offer, Part, Refer, Reply, Request, StreamError, converse, read_message,
     unless_stalled, within, write_message,
 };
 use super::limits::{Counters, Limits, PIECE_BYTES, Server};
@@ -41,6 +44,7 @@ use super::{Incoming, PeerError, Refusal};
 
 pub(super) use pack::push_pack;
 pub use pack::{MAX_PACK_BYTES, MAX_PACKED};
+pub(super) use pull::pull;
 
 /// The most references that one push carries; more go in further offers.
 pub const MAX_DOTS: usize = 4096;
@@ -142,11 +146,40 @@ pub(super) async fn fetch(
     pace: Option<Pace>,
     hop: &Hop<'_>,
 ) -> Result<Chunk, PeerError> {
-    let size =
-        match ask(&mut io, Request::Fetch(Fetch { id, background: pace.is_some() }), hop.limits).await? {
-            Reply::Found(size) => size,
-            other => return Err(other.into_error()),
-        };
+    match ask(&mut io, Request::Fetch(Fetch { id, background: pace.is_some(), part: None }), hop.limits)
+        .await?
+    {
+        Reply::Found(size) => read_verified(io, id, size, pace, hop).await,
+        other => Err(other.into_error()),
+    }
+}
+
+/// Gets a part of a chunk, which the peer has checked. If the peer sends the whole chunk instead, that is verified here.
+pub(super) async fn fetch_part(
+    mut io: impl AsyncRead + AsyncWrite + Unpin,
+    id: ChunkId,
+    part: Part,
+    hop: &Hop<'_>,
+) -> Result<Bytes, PeerError> {
+    match ask(&mut io, Request::Fetch(Fetch { id, background: false, part: Some(part) }), hop.limits).await? {
+        Reply::Part if part.range().is_some() => {
+            Ok(read_chunk(&mut io, part.take as usize, None, hop).await?)
+        }
+        Reply::Found(size) => {
+            part.of(&read_verified(io, id, size, None, hop).await?).ok_or(PeerError::Corrupt)
+        }
+        other => Err(other.into_error()),
+    }
+}
+
+/// Reads the chunk whose size the peer has announced, and verifies it.
+async fn read_verified(
+    mut io: impl AsyncRead + AsyncWrite + Unpin,
+    id: ChunkId,
+    size: u64,
+    pace: Option<Pace>,
+    hop: &Hop<'_>,
+) -> Result<Chunk, PeerError> {
     let size = usize::try_from(size).ok().filter(|size| *size <= MAX_CHUNK_BYTES);
     let size = size.ok_or(PeerError::Corrupt)?;
     let bytes = read_chunk(&mut io, size, pace, hop).await?;
@@ -323,6 +356,7 @@ async fn answer(
         Request::Refer(Refer { ids, dot }) => {
             Reply::Present(server.ask(server.chunks.refer_known(ids, dot)).await?)
         }
+        Request::Pull(request) => pull::answer_pull(io, request, from, server).await?,
         Request::Pack(offers) => pack::receive_pack(io, offers, from, server).await?,
     };
     Ok(Some(reply))
@@ -391,10 +425,10 @@ async fn take(
     Ok(())
 }
 
-/// Sends a chunk that a peer asked for, or says why not.
+/// Sends a chunk or a part of it that a peer asked for, or says why not.
 async fn give(
     io: &mut (impl AsyncRead + AsyncWrite + Unpin),
-    Fetch { id, background }: Fetch,
+    Fetch { id, background, part }: Fetch,
     from: NodeId,
     server: &Server,
 ) -> Result<Option<Reply>, StreamError> {
@@ -404,18 +438,39 @@ async fn give(
     }
     let slots = if background { &server.background_serve_slots } else { &server.serve_slots };
     let slot = server.slot(slots, from).await?;
-    let Some(chunk) = server.ask(server.chunks.read(id)).await? else { return Ok(Some(Reply::Missing)) };
-    let (hop, size) = (Hop::of(from, server), chunk.bytes().len());
-    within(limits.stall, write_message(io, &Reply::Found(size as u64))).await?;
+    let Some((reply, bytes)) = server.ask(look_up(id, part, server)).await? else {
+        return Ok(Some(Reply::Missing));
+    };
+    let (hop, size) = (Hop::of(from, server), bytes.len());
+    within(limits.stall, write_message(io, &reply)).await?;
     let flow = hop.link.flow(Direction::Send, size as u64);
     // Progress shows here only as window updates, which are far apart on a slow link. The reader sees a stall sooner.
-    write_chunk(io, chunk.bytes(), background.then_some(Pace::Full), &hop, &flow, limits.answer).await?;
-    drop((chunk, slot));
+    write_chunk(io, &bytes, background.then_some(Pace::Full), &hop, &flow, limits.answer).await?;
+    drop((bytes, slot));
     // The reader ends the stream when it has everything, which completes the measurement.
     if size > SMALL_BYTES && tokio::time::timeout(limits.stall, io.read(&mut [0])).await.is_ok() {
         flow.complete();
     }
     Ok(None)
+}
+
+/// The answer to a fetch and the bytes that follow it; `None` if the chunk is not here.
+async fn look_up(
+    id: ChunkId,
+    part: Option<Part>,
+    server: &Server,
+) -> Result<Option<(Reply, Bytes)>, Refusal> {
+    if let Some(part) = part {
+        let range = part.range().ok_or(Refusal::Malformed)?;
+        if let Some(bytes) = server.chunks.read_part(id, part.size, range).await {
+            return Ok(Some((Reply::Part, bytes)));
+        }
+    }
+    let Some(chunk) = server.chunks.read(id).await? else { return Ok(None) };
+    Ok(Some(match part.and_then(|part| part.of(&chunk)) {
+        Some(bytes) => (Reply::Part, bytes),
+        None => (Reply::Found(chunk.bytes().len() as u64), chunk.into_bytes()),
+    }))
 }
 
 async fn answer_held(ids: Vec<ChunkId>, server: &Server) -> Result<Reply, Refusal> {

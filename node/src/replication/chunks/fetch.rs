@@ -5,10 +5,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use kepler_protocol::chunk::{Chunk, ChunkId, Codec, SMALL_BYTES};
 use kepler_protocol::link::{self, Direction::Receive};
+use kepler_protocol::manifest::LeafRead;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::roster::Roster;
 use kepler_protocol::upload::Owed;
@@ -18,7 +20,7 @@ use tracing::{debug, warn};
 use super::{Chunks, Unavailable};
 use crate::replication::Handles;
 use crate::store::{self, Unreadable};
-use crate::swarm::{Link, PeerError, Ticket};
+use crate::swarm::{Link, Part, PeerError};
 use crate::telemetry::{Direction, Purpose};
 
 /// How often a read in progress is checked for whether to hedge it or give it up.
@@ -59,7 +61,9 @@ impl Chunks {
             Local::Missing => lacking.missing.push(self.handles.me),
             Local::Damaged | Local::Quarantined => lacking.damaged.push(self.handles.me),
         }
-        let found = self.fetch_remote(id, size, &mut lacking).await;
+        let fetch =
+            |peer| self.counted(self.handles.swarm.fetch(peer, id, None), |chunk| chunk.bytes().len());
+        let found = self.fetch_remote(id, size, &mut lacking, fetch).await;
         if let Ok(chunk) = &found {
             if matches!(local, Local::Quarantined) {
                 lacking.damaged.clear();
@@ -73,6 +77,27 @@ impl Chunks {
             }
         }
         found
+    }
+
+    /// The wanted bytes of a leaf from another member, which reads and checks only the blocks that they touch. `None` where
+    /// the whole chunk is the better choice: it is here, small, or wanted whole.
+    ///
+    /// # Errors
+    /// As [`Chunks::fetch`].
+    pub async fn fetch_part(&self, leaf: &LeafRead, reader: Dot) -> Result<Option<Bytes>, Unavailable> {
+        let Handles { me, store, swarm, .. } = &self.handles;
+        let LeafRead { id, size, skip, take, .. } = *leaf;
+        if take == size
+            || size <= SMALL_BYTES as u64
+            || !matches!(store.held(vec![id]).await.as_deref(), Ok([None]))
+        {
+            return Ok(None);
+        }
+        let mut lacking = Lacking { missing: vec![*me], damaged: Vec::new() };
+        let fetch = |peer| self.counted(swarm.fetch_part(peer, id, Part { size, skip, take }), Bytes::len);
+        let bytes = self.fetch_remote(id, Some(take), &mut lacking, fetch).await?;
+        self.owe(id, reader, &lacking);
+        Ok(Some(bytes))
     }
 
     /// Queues a chunk for the owners among `lacking`. Nobody waits for it, and where much is being
@@ -125,13 +150,14 @@ impl Chunks {
         }
     }
 
-    /// Adds to `lacking` the members that answered that they have no intact copy.
-    async fn fetch_remote(
+    /// Asks the members by `fetch`, which moves `size` bytes. Adds to `lacking` those that answered that they have no intact copy.
+    async fn fetch_remote<T, F: Future<Output = Result<T, PeerError>>>(
         &self,
         id: ChunkId,
         size: Option<u64>,
         lacking: &mut Lacking,
-    ) -> Result<Chunk, Unavailable> {
+        fetch: impl Fn(NodeId) -> F,
+    ) -> Result<T, Unavailable> {
         let links = self.handles.swarm.links();
         let bytes = size.unwrap_or(match id.codec() {
             Codec::Raw => self.shared.unknown_bytes as u64,
@@ -140,7 +166,14 @@ impl Chunks {
         let ask = |peer: NodeId| {
             let link = links.to(peer);
             let read = link::Read { asked: links.now(), bytes, ahead: link.measured().half(Receive).queued };
-            let fetching = self.fetch_from(peer, id, link.enqueue(Receive, bytes), size.is_some());
+            let (mut ticket, fetched) = (link.enqueue(Receive, bytes), fetch(peer));
+            let fetching = async move {
+                // A chunk of unknown size may be small, so it does not wait for the window.
+                if size.is_some() {
+                    ticket.admit().await;
+                }
+                (peer, fetched.await)
+            };
             (Asked { peer, link, read }, fetching)
         };
         let (mut candidates, mut next) = {
@@ -199,22 +232,21 @@ impl Chunks {
         }
     }
 
-    /// A chunk of unknown size may be small, so it does not wait for the window.
-    async fn fetch_from(
+    /// Waits for a client's read from a peer, and counts it.
+    async fn counted<T>(
         &self,
-        peer: NodeId,
-        id: ChunkId,
-        mut ticket: Ticket,
-        is_sized: bool,
-    ) -> (NodeId, Result<Chunk, PeerError>) {
-        if is_sized {
-            ticket.admit().await;
-        }
+        fetching: impl Future<Output = Result<T, PeerError>>,
+        bytes: fn(&T) -> usize,
+    ) -> Result<T, PeerError> {
         let started = self.handles.store.now();
-        let result = self.handles.swarm.fetch(peer, id, None).await;
-        let moved = result.as_ref().ok().map(|chunk| chunk.bytes().len() as u64);
-        self.count(Direction::In, Purpose::Client, moved, started);
-        (peer, result)
+        let result = fetching.await;
+        self.count(
+            Direction::In,
+            Purpose::Client,
+            result.as_ref().ok().map(|got| bytes(got) as u64),
+            started,
+        );
+        result
     }
 
     /// The members to ask for a chunk of so many bytes, best first, without this node.

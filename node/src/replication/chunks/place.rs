@@ -9,7 +9,7 @@ use futures::future::{Either, join_all};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use kepler_protocol::api::{Durability, LinkInfo};
-use kepler_protocol::chunk::SMALL_BYTES;
+use kepler_protocol::chunk::{Chunk, SMALL_BYTES};
 use kepler_protocol::link;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::quorum::{self, Placement};
@@ -20,9 +20,10 @@ use tokio::task::JoinError;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::debug;
 
+use super::forward::Role;
 use super::{Chunks, PLACEMENT_DEADLINE, PlaceError, Placed, Source};
 use crate::replication::Handles;
-use crate::swarm::{Link, PeerError, Refusal};
+use crate::swarm::{Link, PeerError, Refusal, Ticket};
 use crate::telemetry::{Direction, Purpose};
 
 /// A copy to a straggler is left to the queue when its link has moved nothing for this long.
@@ -36,6 +37,9 @@ enum Phase {
     Waiting,
     /// Its bytes are fetched from another node first.
     Fetching,
+    /// It waits until this node has the chunk, to be fetched from there.
+    Following(NodeId),
+    /// Its bytes move, from here or from the source of its chain.
     Sending,
 }
 
@@ -74,8 +78,10 @@ impl Chunks {
         let (mut pending, mut copies) = (BTreeMap::new(), FuturesUnordered::new());
         let (mut local_failure, mut full, mut progressed) = (None, BTreeSet::new(), None);
         loop {
-            while let Some(target) = machine.poll_transmit() {
-                let (copy, task) = self.start_copy(target, source.clone(), dot);
+            let targets: Vec<NodeId> = std::iter::from_fn(|| machine.poll_transmit()).collect();
+            let mut roles = self.chain(&source, &targets);
+            for target in targets {
+                let (copy, task) = self.start_copy(target, source.clone(), dot, roles.remove(&target));
                 if copy.link.as_ref().is_some_and(|link| link.measured().is_lagging(started)) {
                     machine.handle_lagging(target);
                 }
@@ -107,6 +113,7 @@ impl Chunks {
             for (target, copy) in &pending {
                 let moved = match *copy.phase.lock() {
                     Phase::Fetching => links.last_received(),
+                    Phase::Following(source) => links.to(source).moved(link::Direction::Send),
                     Phase::Waiting | Phase::Sending => {
                         copy.link.as_ref().and_then(|link| link.moved(link::Direction::Send))
                     }
@@ -170,12 +177,13 @@ impl Chunks {
         target: NodeId,
         source: Source,
         dot: Dot,
+        role: Option<Role>,
     ) -> (Pending, impl Future<Output = Ended> + use<>) {
         let Handles { me, swarm, tasks, .. } = &self.handles;
         let link = (target != *me).then(|| swarm.links().to(target));
         let (chunks, phase) = (self.clone(), Arc::<Mutex<Phase>>::default());
         let pending = Pending { link, phase: phase.clone() };
-        let task = tasks.spawn(async move { chunks.copy_to(target, source, dot, &phase).await });
+        let task = tasks.spawn(async move { chunks.copy_to(target, source, dot, role, &phase).await });
         let task =
             if target == *me { Either::Left(task) } else { Either::Right(AbortOnDropHandle::new(task)) };
         (pending, task.map(move |result| (target, result)))
@@ -186,6 +194,7 @@ impl Chunks {
         target: NodeId,
         source: Source,
         dot: Dot,
+        role: Option<Role>,
         phase: &Mutex<Phase>,
     ) -> Result<(), PlaceError> {
         let Handles { me, store, swarm, .. } = &self.handles;
@@ -209,8 +218,39 @@ impl Chunks {
         if is_here {
             return Ok(store.put(chunk, dots).await?);
         }
+        match role {
+            Some(Role::Source(ticket, stored)) => {
+                stored.send_replace(self.send_copy(target, chunk, dots, ticket, phase).await?);
+                return Ok(());
+            }
+            Some(Role::Follower(mut upstream)) => {
+                *phase.lock() = Phase::Following(upstream.node);
+                if let Some(first_hop) = self.await_source(target, &mut upstream).await {
+                    *phase.lock() = Phase::Sending;
+                    if self.forward(upstream.node, target, &chunk, dots, first_hop).await {
+                        return Ok(());
+                    }
+                }
+                *phase.lock() = Phase::Waiting;
+            }
+            None => {}
+        }
+        let ticket = swarm.links().to(target).enqueue(link::Direction::Send, chunk.bytes().len() as u64);
+        self.send_copy(target, chunk, dots, ticket, phase).await?;
+        Ok(())
+    }
+
+    /// Sends a chunk to a peer once the link's window has room. Returns how long it took from then.
+    async fn send_copy(
+        &self,
+        target: NodeId,
+        chunk: Chunk,
+        dots: &[Dot],
+        mut ticket: Ticket,
+        phase: &Mutex<Phase>,
+    ) -> Result<Duration, PeerError> {
+        let Handles { store, swarm, .. } = &self.handles;
         let bytes = chunk.bytes().len();
-        let mut ticket = swarm.links().to(target).enqueue(link::Direction::Send, bytes as u64);
         ticket.admit().await;
         *phase.lock() = Phase::Sending;
         // A client never waits for the lock: its holder may be throttled.
@@ -218,7 +258,7 @@ impl Chunks {
         let started = store.now();
         let result = swarm.push(target, chunk, dots).await;
         self.count(Direction::Out, Purpose::Client, result.is_ok().then_some(bytes as u64), started);
-        Ok(result?)
+        result.map(|()| store.now().since(started))
     }
 
     /// Lets copies to stragglers go on, as far as memory allows, so that the queue need not send their bytes again. If no

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::*;
 use crate::swarm::ChunkStore;
-use crate::swarm::codec::encode;
+use crate::swarm::codec::{Pull, encode};
 
 /// Counts chunks that were begun, and keeps none.
 #[derive(Default)]
@@ -140,7 +140,16 @@ async fn what_is_too_large_or_not_understood_is_refused_before_anything_is_begun
     let (server, store) = server();
     let many = Request::Held(Held { ids: vec![ChunkId::of(Codec::Raw, b""); MAX_IDS + 1] });
     let unknown = minicbor::to_vec((9, ())).expect("a vector takes everything");
+    let id = ChunkId::of(Codec::Raw, b"kepler");
+    let part = |size, skip, take| {
+        Request::Fetch(Fetch { id, background: false, part: Some(Part { size, skip, take }) })
+    };
+    let pull = Request::Pull(Pull { id, size: MAX_CHUNK_BYTES as u64 + 1, dots: Vec::new(), source: peer() });
     let cases = [
+        (encode(&part(6, 3, 4)), Refusal::Malformed),
+        (encode(&part(6, u64::MAX, 2)), Refusal::Malformed),
+        (encode(&part(u64::MAX, 0, 1 << 40)), Refusal::Malformed),
+        (encode(&pull), Refusal::TooLarge),
         (encode(&offer(MAX_CHUNK_BYTES as u64 + 1, 1)), Refusal::TooLarge),
         (encode(&offer(u64::MAX, 1)), Refusal::TooLarge),
         (encode(&offer(6, MAX_DOTS + 1)), Refusal::TooLarge),
@@ -233,6 +242,34 @@ async fn a_giver_cannot_make_us_take_more_less_or_other_than_we_asked() {
 }
 
 #[tokio::test]
+async fn a_part_is_cut_from_the_whole_chunk_that_an_earlier_release_sends() {
+    let (id, part) = (ChunkId::of(Codec::Raw, b"kepler"), Part { size: 6, skip: 1, take: 2 });
+    let answers = [
+        (Reply::Part, "ep", Ok(Bytes::from("ep"))),
+        (Reply::Found(6), "kepler", Ok(Bytes::from("ep"))),
+        (Reply::Found(6), "keples", Err(PeerError::Corrupt)),
+    ];
+    for (reply, bytes, expected) in answers {
+        let (io, mut theirs) = pipe();
+        theirs.write_all(&[&encode(&reply), bytes.as_bytes()].concat()).await.expect("it is buffered");
+        let (limits, counters) = (Limits::default(), Counters::default());
+        assert_eq!(fetch_part(io, id, part, &Hop::new(peer(), &limits, &counters)).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn a_pull_from_a_source_that_cannot_be_reached_is_not_acknowledged() {
+    let (server, store) = server();
+    let (io, theirs) = pipe();
+    let (chunk, limits) = (Chunk::new(Codec::Raw, Bytes::from("kepler")), Limits::default());
+    let hop = Hop::new(peer(), &limits, &server.counters);
+    let pulling = pull(io, &chunk, &[], peer(), limits.stall, &hop);
+    let (served, pulled) = tokio::join!(serve(theirs, peer(), &server), pulling);
+    assert!(served.is_ok() && pulled == Err(PeerError::Missing), "{served:?}, {pulled:?}");
+    assert_eq!(store.begun.load(Ordering::SeqCst), 0);
+}
+
+#[tokio::test]
 async fn messages_of_later_versions_with_more_fields_are_understood() {
     let id = ChunkId::of(Codec::Raw, b"kepler");
     let mut bytes = Vec::new();
@@ -242,7 +279,7 @@ async fn messages_of_later_versions_with_more_fields_are_understood() {
     e.encode(id).and_then(|e| e.u32(77)).and_then(|e| e.str("news")).expect("a vector takes everything");
     assert_eq!(
         minicbor::decode::<Request>(&bytes).expect("it is a request"),
-        Request::Fetch(Fetch { id, background: false })
+        Request::Fetch(Fetch { id, background: false, part: None })
     );
 }
 
