@@ -17,9 +17,11 @@ use std::pin::pin;
 
 use anyhow::{Context as _, Result};
 use futures::{Stream, StreamExt as _};
+use kepler_protocol::chunk::SMALL_BYTES;
 use serde::Serialize;
+use tokio::sync::Semaphore;
 
-use self::merge::Options;
+use self::merge::{Action, Options};
 use self::pairing::Pairing;
 use self::pull::Pull;
 use self::push::Push;
@@ -31,11 +33,15 @@ use crate::client::Client;
 use crate::exclude::Filter;
 use crate::exit::Failure;
 use crate::given::{in_folder, no_such};
+use crate::item::{Item, Kind};
 use crate::links::make_folder;
 use crate::output::{Output, size};
 use crate::platform::folder::Folder;
 use crate::report::{Report, ends_all};
 use crate::warnings::Warnings;
+
+/// Small files that are sent at the same time. They wait for round trips, not for bandwidth, so more go at once than large ones.
+const SMALL_TRANSFERS: usize = 64;
 
 /// What was done with one item.
 #[derive(Debug, Serialize)]
@@ -131,8 +137,14 @@ async fn send(trees: &Trees<'_>, sync: &Sync, options: Options, report: &mut Rep
         bar: report.bar.clone(),
         warnings: trees.warnings,
     };
-    let changes = trees.actions(options).map(|action| async { Ok(push.act(action?).await) });
-    record(report, changes.buffer_unordered(TRANSFERS)).await?;
+    let large_files = Semaphore::new(TRANSFERS);
+    let changes = trees.actions(options).map(|action| async {
+        let action = action?;
+        let is_large = matches!(action, Action::Write { item: Item { kind: Kind::File { size, .. }, .. }, .. } if size > SMALL_BYTES as u64);
+        let _turn = if is_large { Some(large_files.acquire().await?) } else { None };
+        Ok(push.act(action).await)
+    });
+    record(report, changes.buffer_unordered(SMALL_TRANSFERS)).await?;
     if report.has_changes() && !sync.dry_run {
         // The writes may have resolved conflicts and created others.
         trees.find_conflicts().await.context("check for conflicts")?;
