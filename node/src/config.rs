@@ -97,6 +97,8 @@ pub struct NetworkConfig {
     pub trusted_proxies: TrustedProxies,
     /// `USE_RELAY`.
     pub use_relay: UseRelay,
+    /// `UPNP`.
+    pub upnp: bool,
 }
 
 /// When a node asks other members to relay connections to it.

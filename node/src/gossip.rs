@@ -149,7 +149,7 @@ impl Handle {
         self.tell(|driver| driver.swim.set_relays(relays)).await
     }
 
-    /// Replaces what the host names of unreachable members resolve to.
+    /// Replaces the further addresses at which members are probed when they do not answer.
     pub async fn set_resolved(&self, resolved: BTreeMap<NodeId, IpAddr>) -> Result<(), Stopped> {
         self.tell(|driver| driver.swim.set_resolved(resolved)).await
     }

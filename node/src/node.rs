@@ -14,6 +14,7 @@ mod membership;
 mod secrets;
 mod seeds;
 mod systemd;
+mod upnp;
 
 use std::path::PathBuf;
 use std::sync::Arc;

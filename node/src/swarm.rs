@@ -12,7 +12,7 @@
 //! | `transport`, `tls`, `proof` | from a TCP socket to streams of a proved peer |
 //! | `join` | what a new machine presents instead of that proof: its invitation |
 //! | `connection`, `link`, `addresses` | which peers may connect, where members are, opening and serving streams |
-//! | `relays`, `paths` | reaching members behind NATs, and reporting how each member is reached |
+//! | `relays`, `punching`, `paths` | reaching members behind NATs, and reporting how each member is reached |
 //! | `codec`, `transfer`, `calls`, `line` | what is said on a stream, both sides |
 //! | `driver`, `handle` | the task that polls libp2p, and the way into it |
 //!
@@ -39,6 +39,7 @@ mod link;
 mod links;
 mod paths;
 mod proof;
+mod punching;
 mod relays;
 mod tls;
 mod transfer;

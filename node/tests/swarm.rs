@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use kepler_node::config::UseRelay;
 use kepler_node::store::Entry;
 use kepler_node::swarm::{
     self, ChunkStore, Config, Handle, Inbound, Incoming, Limits, MAX_BODY_BYTES, MAX_DOTS, MAX_IDS,
@@ -19,7 +20,7 @@ use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::throttle::Pace;
 use kepler_protocol::version::{Dot, Origin};
-use kepler_protocol::view::{Member, Metadata, State, View};
+use kepler_protocol::view::{Member, Metadata, State, View, key_tag};
 use tokio::sync::{Notify, mpsc, watch};
 
 const MIB: usize = 1 << 20;
@@ -602,4 +603,50 @@ async fn a_port_in_use_is_an_error_and_the_first_node_keeps_it() {
     let started = swarm::start(second, receiver, store);
     assert!(matches!(started, Err(StartError::Listen { addr, .. }) if addr == a.addr));
     assert!(b.handle.ping(a.id, SOON).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_members_of_the_relay_reserve_it_and_connect_through_it() {
+    let behind_nat = |name| Config { use_relay: UseRelay::Always, ..config(name) };
+    let keyless = Config { cluster_keys: vec![[2; 32]], ..behind_nat("k") };
+    let nodes = [config("r"), behind_nat("t"), behind_nat("s"), keyless].map(Node::start);
+    let [relay, target, stranger, keyless] = &nodes;
+    // All but the relay announce a port at which nothing listens.
+    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let everyone = nodes.each_ref().map(|node| {
+        let mut member = node.member(State::Alive);
+        if node.id != relay.id {
+            member.metadata.transfer_port = closed;
+            member.metadata.relays = vec![key_tag(&relay.key)];
+        }
+        member
+    });
+    // The target would accept the stranger, so only the relay keeps it out.
+    nodes[1..].iter().for_each(|node| node.see(everyone.to_vec()));
+    relay.see(everyone.iter().filter(|member| member.id != stranger.id).cloned().collect());
+    let has_relay = |node: &Node| *node.handle.paths().relays().borrow() == [key_tag(&relay.key)];
+    eventually("the member has a reservation", || has_relay(target)).await;
+    for outsider in [stranger, keyless] {
+        assert!(!outsider.handle.ping(target.id, SOON).await, "{}", outsider.id);
+        assert!(!has_relay(outsider), "{}", outsider.id);
+    }
+    relay.see(everyone.to_vec());
+    eventually("the new member has a reservation", || has_relay(stranger)).await;
+    assert!(stranger.handle.ping(target.id, SOON).await);
+    assert!(!has_relay(keyless));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_is_reached_through_its_relay_although_a_neighbour_answers_at_its_address() {
+    let target = Config { use_relay: UseRelay::Always, ..config("t") };
+    let nodes = [config("r"), target, config("n"), config("a")].map(Node::start);
+    let [relay, target, neighbour, caller] = &nodes;
+    let mut everyone = nodes.each_ref().map(|node| node.member(State::Alive));
+    everyone[1].metadata.transfer_port = neighbour.addr.port();
+    everyone[1].metadata.relays = vec![key_tag(&relay.key)];
+    // The caller cannot relay, so the target does not connect to it.
+    everyone[3].metadata.level = 0;
+    nodes.iter().for_each(|node| node.see(everyone.to_vec()));
+    eventually("it has its relays", || target.handle.paths().relays().borrow().len() == 2).await;
+    assert!(caller.handle.ping(target.id, SOON).await);
 }

@@ -141,7 +141,7 @@ pub struct Swim {
     announcement: Option<Announcement>,
     round_trips: Vec<Duration>,
     members: Members,
-    /// What the host names of unreachable members resolve to now.
+    /// Further addresses of members, from their host names and from direct connections.
     resolved: BTreeMap<NodeId, IpAddr>,
     suspicions: Suspicions,
     broadcasts: Broadcasts,

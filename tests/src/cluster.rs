@@ -79,7 +79,8 @@ pub struct Node {
     /// What is started: the program under test, unless a test takes another.
     pub program: PathBuf,
     host: IpAddr,
-    namespace: Option<String>,
+    /// The command line that becomes the program, to run it in other namespaces.
+    launcher: Vec<String>,
     environment: BTreeMap<String, String>,
     log: PathBuf,
     child: Option<Child>,
@@ -111,11 +112,10 @@ impl Node {
     /// The same with its output elsewhere than in the file that [`Node::log`] reads.
     pub fn start_logging_to(&mut self, log: OwnedFd) -> Result<()> {
         ensure!(self.child.is_none(), "{} runs already", self.id);
-        // `ip netns exec` becomes the node: its process id is the node's.
-        let mut command = match &self.namespace {
-            Some(namespace) => {
-                let mut command = Command::new("ip");
-                command.args(["netns", "exec", namespace]).arg(&self.program);
+        let mut command = match self.launcher.split_first() {
+            Some((launcher, arguments)) => {
+                let mut command = Command::new(launcher);
+                command.args(arguments).arg(&self.program);
                 command
             }
             None => Command::new(&self.program),
@@ -131,6 +131,14 @@ impl Node {
             .context("start kepler-node")?;
         self.child = Some(child);
         Ok(())
+    }
+
+    /// Moves it to another machine for the next start, where the test reaches it at `host`.
+    pub(crate) fn relocate(&mut self, launcher: Vec<String>, host: IpAddr, ports: [u16; 3]) {
+        (self.launcher, self.host, self.ports) = (launcher, host, ports);
+        for (key, port) in ["HTTP_PORT", "GOSSIP_PORT", "TRANSFER_PORT"].into_iter().zip(ports) {
+            self.set(key, &port.to_string());
+        }
     }
 
     /// Sets a variable for the next start.
@@ -359,11 +367,11 @@ impl Cluster {
         ] {
             environment.insert(key.to_owned(), value);
         }
-        let (mut host, mut namespace) = (IpAddr::V4(Ipv4Addr::LOCALHOST), None);
+        let (mut host, mut launcher) = (IpAddr::V4(Ipv4Addr::LOCALHOST), Vec::new());
         if let Some(network) = &mut self.network {
             let number = network.add_host()?;
             host = network.address(number).into();
-            namespace = Some(network.namespace(number));
+            launcher = ["ip", "netns", "exec", &network.namespace(number)].map(str::to_owned).into();
             environment.insert("BIND_ADDR".into(), host.to_string());
         }
         if let Some(first) = self.nodes.first() {
@@ -372,7 +380,7 @@ impl Cluster {
         let token = environment.get("API_TOKEN").map(String::as_str);
         let node = Node {
             host,
-            namespace,
+            launcher,
             client: client_with(token),
             log: self.directory.path().join(format!("{id}.log")),
             id,

@@ -4,9 +4,11 @@
 //! | --- | --- |
 //! | [`cluster`] | nodes in temporary directories, driven over HTTP and by signals |
 //! | [`network`] | namespaces for them, whose links can be cut |
+//! | [`homes`] | namespaces behind NATs and firewalls, whose addresses change |
 //! | [`recorder`] | what clients ask real nodes and are answered, for the checker of `kepler-sim` |
 
 pub mod cluster;
+pub mod homes;
 pub mod mount;
 pub mod network;
 pub mod programs;

@@ -43,23 +43,19 @@ struct Faults {
     loss: u8,
 }
 
-/// Hosts on one bridge.
+/// Names and addresses that nothing else on this machine uses.
 #[derive(Debug)]
-pub struct Network {
-    tag: String,
-    /// The second and third byte of its addresses, in 198.18.0.0/15, which is set aside for tests.
+pub(crate) struct Claim {
+    /// The beginning of the names of namespaces.
+    pub tag: String,
+    /// The name, or its beginning, of links in the test's own namespace.
+    pub link: String,
+    /// The second and third byte of a subnet of 198.18.0.0/15, which is set aside for tests.
     subnet: (u8, u8),
-    uplink: String,
-    hosts: usize,
-    faults: Mutex<Faults>,
 }
 
-impl Network {
-    /// Lays a network of `hosts` hosts, all of whom hear each other.
-    ///
-    /// # Errors
-    /// A command fails, or the test does not run as root.
-    pub fn new(hosts: usize) -> Result<Self> {
+impl Claim {
+    pub fn new() -> Result<Self> {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         remove_left_over()?;
         let process = std::process::id();
@@ -72,14 +68,30 @@ impl Network {
                 run("ip", &["-4", "addr", "show", "to", &range], "").is_ok_and(|out| out.is_empty())
             })
             .context("no free subnet in 198.18.0.0/15")?;
+        Ok(Self { tag: format!("{PREFIX}{process}-{number}"), link: format!("kf{process}n{number}"), subnet })
+    }
+
+    pub const fn address(&self, last: u8) -> Ipv4Addr {
+        Ipv4Addr::new(198, self.subnet.0, self.subnet.1, last)
+    }
+}
+
+/// Hosts on one bridge.
+#[derive(Debug)]
+pub struct Network {
+    claim: Claim,
+    hosts: usize,
+    faults: Mutex<Faults>,
+}
+
+impl Network {
+    /// Lays a network of `hosts` hosts, all of whom hear each other.
+    ///
+    /// # Errors
+    /// A command fails, or the test does not run as root.
+    pub fn new(hosts: usize) -> Result<Self> {
         // From here on a failure drops it, which removes what has been made.
-        let mut network = Self {
-            tag: format!("{PREFIX}{process}-{number}"),
-            subnet,
-            uplink: format!("kf{process}n{number}"),
-            hosts: 0,
-            faults: Mutex::default(),
-        };
+        let mut network = Self { claim: Claim::new()?, hosts: 0, faults: Mutex::default() };
         let hub = network.hub();
         run("ip", &["netns", "add", &hub], "").with_context(|| not_here("network namespaces"))?;
         run(
@@ -87,7 +99,7 @@ impl Network {
             &["-n", &hub, "-batch", "-"],
             "link add bridge type bridge stp_state 0\nlink set bridge up\n",
         )?;
-        let (uplink, outside) = (&network.uplink, network.outside());
+        let (uplink, outside) = (&network.claim.link, network.outside());
         let lines = format!(
             "link add {uplink} type veth peer name uplink netns {hub}\n\
              addr add {outside}/24 dev {uplink}\n\
@@ -128,34 +140,17 @@ impl Network {
 
     /// The address of a host.
     pub const fn address(&self, host: usize) -> Ipv4Addr {
-        Ipv4Addr::new(198, self.subnet.0, self.subnet.1, host as u8 + 1)
+        self.claim.address(host as u8 + 1)
     }
 
     /// The address of the machine that runs the test, which every host reaches.
     pub const fn outside(&self) -> Ipv4Addr {
-        Ipv4Addr::new(198, self.subnet.0, self.subnet.1, 254)
+        self.claim.address(254)
     }
 
     /// The namespace of a host, for `ip netns exec`.
     pub fn namespace(&self, host: usize) -> String {
-        format!("{}-{host}", self.tag)
-    }
-
-    /// Lets a host accept from other hosts only replies to what it sent, as behind a home router.
-    pub fn firewall(&self, host: usize) -> Result<()> {
-        let rules = format!(
-            "table ip firewall {{\nchain incoming {{\ntype filter hook input priority 0\n\
-             iifname eth0 ip saddr != {} ct state new drop\n}}\n}}\n",
-            self.outside()
-        );
-        run("ip", &["netns", "exec", &self.namespace(host), "nft", "-f", "-"], &rules).map(drop)
-    }
-
-    /// Replaces the address of one of the first 50 hosts, once, and returns the new one.
-    pub fn renumber(&self, host: usize) -> Result<Ipv4Addr> {
-        let (old, new) = (self.address(host), self.address(host + 200));
-        let lines = format!("addr del {old}/24 dev eth0\naddr add {new}/24 dev eth0\n");
-        run("ip", &["-n", &self.namespace(host), "-batch", "-"], &lines).map(|_| new)
+        format!("{}-{host}", self.claim.tag)
     }
 
     /// `to` no longer hears `from`.
@@ -241,7 +236,7 @@ impl Network {
     }
 
     fn hub(&self) -> String {
-        format!("{}-hub", self.tag)
+        format!("{}-hub", self.claim.tag)
     }
 
     fn change(&self, change: impl FnOnce(&mut Faults)) -> Result<()> {
@@ -270,7 +265,7 @@ impl Network {
                 writeln!(rules, "ip saddr {} {protocol}counter drop", self.address(from))?;
             }
             if faults.loss > 0 {
-                let (b, c) = self.subnet;
+                let (b, c) = self.claim.subnet;
                 let loss = faults.loss;
                 writeln!(
                     rules,
@@ -287,7 +282,7 @@ impl Network {
 impl Drop for Network {
     fn drop(&mut self) {
         // The other ends of links go with the namespaces.
-        let _ = run("ip", &["link", "del", &self.uplink], "");
+        let _ = run("ip", &["link", "del", &self.claim.link], "");
         for host in 0..self.hosts {
             let _ = run("ip", &["netns", "del", &self.namespace(host)], "");
         }
@@ -313,7 +308,7 @@ fn remove_left_over() -> Result<()> {
 }
 
 /// Runs a command to its end with this on its standard input; its standard output.
-fn run(program: &str, arguments: &[&str], input: &str) -> Result<String> {
+pub(crate) fn run(program: &str, arguments: &[&str], input: &str) -> Result<String> {
     let mut child = Command::new(program)
         .args(arguments)
         .stdin(Stdio::piped())

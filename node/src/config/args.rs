@@ -110,6 +110,10 @@ pub struct NetworkArgs {
     /// When other members relay connections to this node: auto (behind a NAT), always (also behind a firewall) or never.
     #[arg(long, env = "USE_RELAY", hide_env_values = true, default_value = "auto")]
     pub use_relay: String,
+
+    /// Whether to ask the router to forward GOSSIP_PORT and TRANSFER_PORT to this node: on or off.
+    #[arg(long, env = "UPNP", hide_env_values = true, default_value = "off")]
+    pub upnp: String,
 }
 
 #[derive(Args, Clone, Debug)]

@@ -200,13 +200,21 @@ impl Reader {
             });
         let advertise = advertise.or_else(|| (!bind.is_unspecified()).then(|| bind.into()));
         let seeds = seeds.unwrap_or_default();
-        let use_relay = self.read("USE_RELAY", Some(&args.use_relay), |text| match text {
+        let use_relay = self.read("USE_RELAY", Some(&args.use_relay), |text| match &*text.to_lowercase() {
             "auto" => Ok(UseRelay::Auto),
             "always" => Ok(UseRelay::Always),
             "never" => Ok(UseRelay::Never),
-            other => Err(format!("{} is not auto, always or never", parse::quoted(other))),
+            _ => Err(format!("{} is not auto, always or never", parse::quoted(text))),
         });
         let use_relay = use_relay.unwrap_or_default();
+        let upnp = self.read("UPNP", Some(&args.upnp), |text| match &*text.to_lowercase() {
+            "off" | "no" | "false" | "0" => Ok(false),
+            "on" | "yes" | "true" | "1" if bind.is_loopback() => {
+                Err(format!("needs a BIND_ADDR that the router can reach, such as 0.0.0.0, not {bind}"))
+            }
+            "on" | "yes" | "true" | "1" => Ok(true),
+            _ => Err(format!("{} is not on or off", parse::quoted(text))),
+        });
         let public_urls =
             self.read("PUBLIC_URL", args.public_url.as_deref(), PublicUrl::parse_list).unwrap_or_default();
         let trusted_proxies = self
@@ -225,6 +233,7 @@ impl Reader {
             public_urls,
             trusted_proxies,
             use_relay,
+            upnp: upnp.unwrap_or_default(),
         }
     }
 

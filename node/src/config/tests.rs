@@ -137,6 +137,7 @@ fn each_variable_refuses_what_it_cannot_be() {
         ("GC_GRACE_SECS", &["1 moon", "1.5s", "11y"]),
         ("FORGET_AFTER_SECS", &["0"]),
         ("USE_RELAY", &["sometimes"]),
+        ("UPNP", &["maybe", "on"]),
         ("SCRUB_INTERVAL_SECS", &["0"]),
         ("INVENTORY_INTERVAL_SECS", &["0"]),
         ("LOG_FORMAT", &["xml"]),

@@ -9,8 +9,10 @@ use std::time::Duration;
 
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::view::{Member, Metadata, State, View};
+use tokio::sync::watch;
 use tracing::{debug, info, warn};
 
+use super::upnp;
 use crate::config::{Host, NetworkConfig};
 use crate::gossip::Stopped;
 use crate::interfaces;
@@ -24,9 +26,11 @@ const NAMES_AT_ONCE: usize = 16;
 
 /// Runs until the node stops.
 pub(super) async fn follow(handles: Handles, network: NetworkConfig) {
+    let (public, forwarded) = watch::channel(None);
     let following = async {
         tokio::select! {
-            _ = own_address(&handles, &network) => {}
+            () = forward_ports(&handles, &network, public), if network.upnp => {}
+            _ = own_address(&handles, &network, forwarded) => {}
             _ = members_addresses(&handles) => {}
             _ = relays(&handles) => {}
         }
@@ -34,8 +38,21 @@ pub(super) async fn follow(handles: Handles, network: NetworkConfig) {
     handles.tasks.stop().run_until_cancelled(following).await;
 }
 
-/// Announces this node's address again whenever it has changed.
-async fn own_address(handles: &Handles, network: &NetworkConfig) -> Result<(), Stopped> {
+async fn forward_ports(handles: &Handles, network: &NetworkConfig, public: watch::Sender<Option<IpAddr>>) {
+    let mut views = handles.gossip.view();
+    let view = views.wait_for(|view| view.member(&handles.me).is_some()).await.map(|view| view.clone());
+    if let Some(me) = view.as_ref().ok().and_then(|view| view.member(&handles.me)) {
+        upnp::keep_forwarded(network.bind, &me.metadata, public).await;
+    }
+}
+
+/// Announces this node's address again whenever it has changed. `forwarded` is the address of a router that forwards
+/// this node's ports.
+async fn own_address(
+    handles: &Handles,
+    network: &NetworkConfig,
+    mut forwarded: watch::Receiver<Option<IpAddr>>,
+) -> Result<(), Stopped> {
     let views = handles.gossip.view();
     let announces_name = views.borrow().member(&handles.me).is_some_and(|me| me.metadata.host.is_some());
     if matches!(network.advertise, Some(Host::Name(_))) && !announces_name {
@@ -44,16 +61,23 @@ async fn own_address(handles: &Handles, network: &NetworkConfig) -> Result<(), S
         );
     }
     loop {
-        tokio::time::sleep(CHECK_EVERY).await;
+        tokio::select! {
+            () = tokio::time::sleep(CHECK_EVERY) => {}
+            Ok(()) = forwarded.changed() => {}
+        }
+        let public = *forwarded.borrow_and_update();
         let view = views.borrow().clone();
         let Some(current) = view.member(&handles.me).map(|me| me.metadata.addr) else { continue };
         let found = match &network.advertise {
             Some(Host::Name(name)) => resolve(name, current).await,
-            None if !interfaces::is_local(current) => {
+            Some(Host::Ip(ip)) if *ip != network.bind => None,
+            _ if public.is_some() => public,
+            Some(Host::Ip(bound)) => Some(*bound),
+            None if interfaces::is_local(current) => None,
+            None => {
                 let peers = view.members().filter(|m| m.id != handles.me && m.state != State::Left);
                 interfaces::outgoing(network.bind, peers.map(|m| gossip_addr(&m.metadata)))
             }
-            Some(Host::Ip(_)) | None => None,
         };
         if let Some(addr) = found.filter(|addr| *addr != current) {
             info!(old = %current, new = %addr, "the address of this node has changed");
@@ -62,12 +86,15 @@ async fn own_address(handles: &Handles, network: &NetworkConfig) -> Result<(), S
     }
 }
 
-/// Resolves the host names of members that do not answer.
+/// Tells gossip where else members may be: what the host names of silent ones resolve to, and the other ends of direct
+/// connections. Where TCP has punched a hole, probes from both sides then punch one for UDP.
 async fn members_addresses(handles: &Handles) -> Result<(), Stopped> {
     let views = handles.gossip.view();
     loop {
         let view = views.borrow().clone();
-        handles.gossip.set_resolved(resolve_silent(&view).await).await?;
+        let mut found = handles.swarm.paths().direct_addresses();
+        found.extend(resolve_silent(&view).await);
+        handles.gossip.set_resolved(found).await?;
         tokio::time::sleep(CHECK_EVERY).await;
     }
 }
@@ -96,7 +123,7 @@ async fn relays(handles: &Handles) -> Result<(), Stopped> {
 }
 
 async fn resolve(name: &str, known: IpAddr) -> Option<IpAddr> {
-    let found = tokio::net::lookup_host((name, 0)).await;
+    let found = tokio::time::timeout(CHECK_EVERY, tokio::net::lookup_host((name, 0))).await.ok()?;
     let found = found.inspect_err(|error| debug!(name, %error, "cannot resolve a host name")).ok()?;
     choose(found.map(|addr| addr.ip().to_canonical()), known)
 }

@@ -12,7 +12,6 @@ use std::future::{Ready, ready};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use kepler_protocol::api::LinkPath;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::view::View;
 use libp2p::core::transport::PortUse;
@@ -31,9 +30,11 @@ use libp2p::swarm::{
 use tokio::time::Instant;
 use tracing::debug;
 
-use super::addresses::{circuit, multiaddr, peer_id, transfer_addr};
+use super::addresses::{circuit, direct_ip, multiaddr, peer_id, transfer_addr};
 use super::limits::{CONNECT, Server};
 use super::link::Link;
+use super::paths::Remote;
+use super::punching::leads;
 use super::{Lane, Open, OpenError, OpenHere, Peer, Protocol, Service, calls, line, transfer};
 
 /// A connection with fewer streams than this is not worth a second one beside it.
@@ -45,6 +46,14 @@ struct Target {
     peer: Peer,
     direct: Multiaddr,
     circuits: Vec<Multiaddr>,
+}
+
+impl Target {
+    /// Whether a further direct connection can be had beside `link`'s: not from a member that only relays reach.
+    fn is_dialable(&self, link: &Link) -> bool {
+        let is_at_its_address = || link.remote() == direct_ip(&self.direct).map(Remote::Direct);
+        link.is_direct() && (self.circuits.is_empty() || is_at_its_address())
+    }
 }
 
 /// The behaviour.
@@ -113,8 +122,7 @@ impl Members {
             return;
         };
         let most = self.server.limits.connections_per_peer;
-        // A second dial to a member behind a NAT would only yield another relayed connection.
-        let is_dialable = self.by_peer.get(&peer_id).is_some_and(|target| target.circuits.is_empty());
+        let target = self.by_peer.get(&peer_id);
         let link = self.links.entry(peer_id).or_default();
         let needs_connection = match link.best() {
             Some(connection) => {
@@ -122,7 +130,7 @@ impl Members {
                 let handler = NotifyHandler::One(connection.id);
                 let busy = connection.streams() > BUSY_STREAMS;
                 self.events.push_back(ToSwarm::NotifyHandler { peer_id, handler, event: here });
-                busy && is_dialable && link.connections.len() < most && link.path() == Some(LinkPath::Direct)
+                busy && link.connections.len() < most && target.is_some_and(|target| target.is_dialable(link))
             }
             None => {
                 link.waiting.retain(|waiting| !waiting.reply.is_closed());
@@ -136,20 +144,28 @@ impl Members {
     }
 
     /// Closes relayed connections that are no longer needed, and tries again for direct ones.
-    pub(super) fn maintain(&mut self, now: Instant) {
+    pub(super) fn maintain(&mut self, now: Instant, me: PeerId) {
         let mut again = Vec::new();
         for (peer_id, link) in &mut self.links {
             self.events.extend(closing(*peer_id, link.expire(now)));
-            again.extend(link.retries_direct(now).then_some(*peer_id));
+            again.extend((leads(me, *peer_id) && link.retries_direct(now)).then_some(*peer_id));
         }
         again.into_iter().for_each(|peer_id| self.dial(peer_id));
+    }
+
+    /// This node's NAT has a new address, so the holes that were punched in it are gone.
+    pub(super) fn close_punched(&mut self) {
+        for (peer_id, link) in &mut self.links {
+            self.events.extend(closing(*peer_id, link.take_punched()));
+        }
     }
 
     /// Dials a member, unless that is under way.
     fn dial(&mut self, peer_id: PeerId) {
         let link = self.links.get_mut(&peer_id).filter(|link| link.dialing.is_none());
         let Some((link, target)) = link.zip(self.by_peer.get(&peer_id)) else { return };
-        let addresses = [&target.direct].into_iter().chain(&target.circuits).cloned().collect();
+        let circuits = target.circuits.iter().filter(|_| !link.is_direct());
+        let addresses = [&target.direct].into_iter().chain(circuits).cloned().collect();
         // A port of its own: a second connection from the listening port would be the same one.
         let opts = DialOpts::peer_id(peer_id).condition(PeerCondition::Always);
         let opts = opts.addresses(addresses).allocate_new_port().build();
@@ -178,7 +194,7 @@ impl Members {
     fn link_changed(&mut self, peer_id: &PeerId) {
         let link = self.links.get(peer_id);
         if let Some(target) = self.by_peer.get(peer_id) {
-            self.server.counters.paths.set_link(target.peer.node, link.and_then(Link::path));
+            self.server.counters.paths.set_link(target.peer.node, link.and_then(Link::remote));
         }
         if link.is_some_and(Link::is_idle) {
             self.links.remove(peer_id);
@@ -256,7 +272,7 @@ impl NetworkBehaviour for Members {
     }
 
     fn poll(&mut self, _: &mut Context<'_>) -> Poll<ToSwarm<Infallible, OpenHere>> {
-        // Whoever adds events polls afterwards: the driver's loop, or the swarm itself.
+        // No waker is needed: the driver's loop, or the swarm itself, polls after adding events.
         self.events.pop_front().map_or(Poll::Pending, Poll::Ready)
     }
 }
@@ -360,7 +376,7 @@ impl ConnectionHandler for Handler {
 
 /// Answers a stream that a peer opened, in a task of its own. Yamux bounds how many there are.
 fn serve(server: &Arc<Server>, stream: Stream, protocol: Protocol, peer: Peer) {
-    // Whoever stops finishes what runs and begins nothing: under load the end would never come.
+    // A stopping node finishes running exchanges and begins none, or it would never stop under load.
     if server.stop.is_cancelled() {
         return;
     }

@@ -16,7 +16,7 @@ use libp2p::connection_limits::{self, ConnectionLimits};
 use libp2p::core::transport::ListenerId;
 use libp2p::core::upgrade::Version;
 use libp2p::identity::Keypair;
-use libp2p::swarm::{ConnectionId, FromSwarm, NetworkBehaviour, NewExternalAddrCandidate, SwarmEvent};
+use libp2p::swarm::{ConnectionId, NetworkBehaviour, SwarmEvent};
 use libp2p::{Swarm, TransportError, dcutr, identify, memory_connection_limits, ping, relay};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior};
@@ -31,6 +31,7 @@ use super::limits::{
     CONNECTIONS, Counters, IDLE, INBOUND_QUEUE, Limits, MEMORY_BYTES, PENDING_DIALS, PENDING_INCOMING, Server,
 };
 use super::proof::ClusterKeys;
+use super::punching::{self, Punching};
 use super::relays::{self, Relays};
 use super::tls::Tls;
 use super::{ChunkStore, Inbound, Open, transport};
@@ -106,7 +107,7 @@ struct Behaviour {
     identify: identify::Behaviour,
     relay: relay::Behaviour,
     circuits: relay::client::Behaviour,
-    hole_punching: dcutr::Behaviour,
+    hole_punching: Punching,
 }
 
 /// Starts a swarm on the current tokio runtime.
@@ -163,10 +164,11 @@ pub fn start(
         ),
         relay: relay::Behaviour::new(me, relays::server_config()),
         circuits,
-        hole_punching: dcutr::Behaviour::new(me),
+        hole_punching: Punching::new(me),
     };
     let swarm_config = libp2p::swarm::Config::with_tokio_executor()
         .with_idle_connection_timeout(IDLE)
+        .with_dial_concurrency_factor(punching::ADDRESSES_AT_ONCE)
         .with_substream_upgrade_protocol_override(Version::V1Lazy);
     let mut swarm = Swarm::new(transport, behaviour, me, swarm_config);
     let (listeners, addr) =
@@ -280,17 +282,13 @@ impl Driver {
         }
         // The relay serves once it has an address to give to its clients.
         self.swarm.add_external_address(multiaddr(addr));
-        // The swarm does not pass an external address on as a candidate, but behind a firewall it is the one to punch.
-        let candidate = NewExternalAddrCandidate { addr: &multiaddr(addr) };
-        self.swarm
-            .behaviour_mut()
-            .hole_punching
-            .on_swarm_event(FromSwarm::NewExternalAddrCandidate(candidate));
+        self.swarm.behaviour_mut().hole_punching.offer(&multiaddr(addr));
     }
 
     fn maintain(&mut self) {
         let now = Instant::now();
-        self.swarm.behaviour_mut().members.maintain(now);
+        let me = *self.swarm.local_peer_id();
+        self.swarm.behaviour_mut().members.maintain(now, me);
         self.relays.maintain(now, &mut self.swarm);
         self.server.counters.paths.set_relays(self.relays.reserved());
     }
@@ -371,8 +369,15 @@ impl Driver {
                 self.server.stop.cancel();
             }
             SwarmEvent::Behaviour(BehaviourEvent::Ping(event)) => self.on_ping(&event),
-            SwarmEvent::Behaviour(BehaviourEvent::Identify(identify::Event::Received { info, .. })) => {
-                self.relays.observed(&info.observed_addr);
+            SwarmEvent::Behaviour(BehaviourEvent::Identify(identify::Event::Received {
+                peer_id,
+                info,
+                ..
+            })) => {
+                let has_moved = self.relays.observed(peer_id, &info.observed_addr);
+                if has_moved {
+                    self.swarm.behaviour_mut().members.close_punched();
+                }
             }
             SwarmEvent::Behaviour(BehaviourEvent::HolePunching(dcutr::Event { remote_peer_id, result })) => {
                 debug!(peer = %remote_peer_id, ?result, "hole punching ended");

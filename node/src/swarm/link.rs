@@ -1,22 +1,23 @@
 //! The connections to one member: which carries the next stream, which to close, and when to try for a better one.
 //!
-//! A direct connection always wins over a relayed one. Every new relayed connection starts a round of hole punching, so
-//! a link that is only relayed is dialled again from time to time.
+//! A direct connection always wins over a relayed one. A round of hole punching needs a new relayed connection, so
+//! one end dials a link that is only relayed again from time to time.
 
 use std::collections::VecDeque;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kepler_protocol::api::LinkPath;
 use libp2p::core::ConnectedPoint;
+use libp2p::core::transport::PortUse;
 use libp2p::swarm::ConnectionId;
 use tokio::time::Instant;
 
 use super::Open;
 use super::addresses::direct_ip;
+use super::limits::HANDSHAKE;
+use super::paths::Remote;
 
-/// How long streams may finish on a relayed connection once there is a direct one.
+/// How long streams may finish on a relayed connection once there is a direct one. Longer ones are repeated there.
 const HANDOVER: Duration = Duration::from_secs(5);
 
 /// How long a second relayed connection is kept: enough for three attempts at hole punching.
@@ -26,13 +27,22 @@ const PUNCHING: Duration = Duration::from_secs(40);
 const RETRY_DIRECT: Duration = Duration::from_secs(60);
 const RETRY_DOUBLINGS: u32 = 4;
 
+/// How a connection came about.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Opened {
+    Accepted,
+    Dialed,
+    /// Dialled from the listening port, as hole punching does.
+    Punched,
+}
+
 pub(super) struct Connected {
     pub id: ConnectionId,
     /// Cloned into each stream: the number of clones is the number of streams.
     pub load: Arc<()>,
-    relayed: bool,
-    /// For a direct connection that the peer opened: from where.
-    source: Option<IpAddr>,
+    remote: Remote,
+    opened: Opened,
+    since: Instant,
     /// For a relayed connection that is not needed: when to close it.
     close_at: Option<Instant>,
 }
@@ -40,6 +50,25 @@ pub(super) struct Connected {
 impl Connected {
     pub fn streams(&self) -> usize {
         Arc::strong_count(&self.load) - 1
+    }
+
+    fn is_relayed(&self) -> bool {
+        self.remote == Remote::Relayed
+    }
+
+    /// Whether this connection leads nowhere, given that the peer has opened a `new` one.
+    fn is_outdated_by(&self, new: &Self) -> bool {
+        match (self.remote, new.remote) {
+            // The peer has moved.
+            (Remote::Direct(old), Remote::Direct(ip)) => {
+                self.opened == Opened::Accepted && old != ip && old.is_ipv4() == ip.is_ipv4()
+            }
+            // The peer asks a relay only while it has no direct connection, but may dial both ways at once.
+            (Remote::Direct(_), Remote::Relayed) => {
+                self.opened == Opened::Punched || self.since + HANDSHAKE < new.since
+            }
+            (Remote::Relayed, _) => false,
+        }
     }
 }
 
@@ -56,48 +85,66 @@ pub(super) struct Link {
 impl Link {
     /// The direct connection with the fewest streams, or else the oldest relayed one.
     pub fn best(&self) -> Option<&Connected> {
-        let direct = self.connections.iter().filter(|c| !c.relayed);
+        let direct = self.connections.iter().filter(|c| !c.is_relayed());
         direct.min_by_key(|c| c.streams()).or(self.connections.first())
     }
 
-    pub fn path(&self) -> Option<LinkPath> {
-        self.best().map(|best| if best.relayed { LinkPath::Relayed } else { LinkPath::Direct })
+    /// The other end of the best connection.
+    pub fn remote(&self) -> Option<Remote> {
+        self.best().map(|best| best.remote)
+    }
+
+    pub fn is_direct(&self) -> bool {
+        self.best().is_some_and(|best| !best.is_relayed())
     }
 
     pub fn is_idle(&self) -> bool {
         self.connections.is_empty() && self.dialing.is_none() && self.waiting.is_empty()
     }
 
-    /// Adds a connection. Returns those that it replaces: if the peer now calls from another address, the connections
-    /// from its old address lead nowhere, and would swallow requests until they time out.
+    /// Adds a connection. Takes out those that it shows to be dead, which would swallow requests until they time out.
     pub fn add(&mut self, now: Instant, id: ConnectionId, endpoint: &ConnectedPoint) -> Vec<ConnectionId> {
-        let relayed = endpoint.is_relayed();
-        let source = direct_ip(endpoint.get_remote_address()).filter(|_| endpoint.is_listener());
-        let moved = |old: &mut Connected| {
-            source.zip(old.source).is_some_and(|(new, old)| new != old && new.is_ipv4() == old.is_ipv4())
+        let direct = direct_ip(endpoint.get_remote_address()).filter(|_| !endpoint.is_relayed());
+        let opened = match endpoint {
+            ConnectedPoint::Listener { .. } => Opened::Accepted,
+            ConnectedPoint::Dialer { port_use: PortUse::Reuse, .. } if direct.is_some() => Opened::Punched,
+            ConnectedPoint::Dialer { .. } => Opened::Dialed,
         };
-        let replaced = self.connections.extract_if(.., moved).map(|old| old.id).collect();
-        let spare = relayed && endpoint.is_dialer() && !self.connections.is_empty();
-        let close_at = spare.then(|| now + PUNCHING);
-        self.connections.push(Connected { id, load: Arc::new(()), relayed, source, close_at });
-        replaced
+        let spare = direct.is_none() && opened == Opened::Dialed && !self.connections.is_empty();
+        let (remote, close_at) =
+            (direct.map_or(Remote::Relayed, Remote::Direct), spare.then(|| now + PUNCHING));
+        let new = Connected { id, load: Arc::new(()), remote, opened, since: now, close_at };
+        let dead = self.take(|old| opened == Opened::Accepted && old.is_outdated_by(&new));
+        self.connections.push(new);
+        match (remote, opened) {
+            // A connection from the other end has started no hole punching.
+            (Remote::Relayed, Opened::Accepted) if self.connections.len() == 1 => self.retry_at = Some(now),
+            (Remote::Relayed, Opened::Dialed) => self.retry_at = None,
+            _ => {}
+        }
+        dead
+    }
+
+    /// Takes out the connections that depend on a hole in a NAT.
+    pub fn take_punched(&mut self) -> Vec<ConnectionId> {
+        self.take(|connection| connection.opened == Opened::Punched)
     }
 
     /// Takes out the relayed connections that are to be closed now.
     pub fn expire(&mut self, now: Instant) -> Vec<ConnectionId> {
-        if self.path() == Some(LinkPath::Direct) {
-            for relayed in self.connections.iter_mut().filter(|c| c.relayed) {
+        if self.is_direct() {
+            for relayed in self.connections.iter_mut().filter(|c| c.is_relayed()) {
                 relayed.close_at = Some(relayed.close_at.map_or(now + HANDOVER, |at| at.min(now + HANDOVER)));
             }
         } else if let Some(in_use) = self.connections.first_mut() {
             in_use.close_at = None;
         }
-        self.connections.extract_if(.., |c| c.close_at.is_some_and(|at| at <= now)).map(|c| c.id).collect()
+        self.take(|connection| connection.close_at.is_some_and(|at| at <= now))
     }
 
     /// Whether it is time to try again for a direct connection.
     pub fn retries_direct(&mut self, now: Instant) -> bool {
-        if self.path() != Some(LinkPath::Relayed) {
+        if self.remote() != Some(Remote::Relayed) {
             (self.retry_at, self.retries) = (None, 0);
             return false;
         }
@@ -108,12 +155,15 @@ impl Link {
         }
         due
     }
+
+    fn take(&mut self, is_taken: impl Fn(&Connected) -> bool) -> Vec<ConnectionId> {
+        self.connections.extract_if(.., |connection| is_taken(connection)).map(|taken| taken.id).collect()
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use libp2p::core::Endpoint;
-    use libp2p::core::transport::PortUse;
 
     use super::*;
 
@@ -138,7 +188,7 @@ mod tests {
     fn a_direct_connection_takes_over_from_a_relayed_one() {
         let (mut link, now) = (Link::default(), Instant::now());
         link.add(now, id(1), &dialed(RELAYED));
-        assert_eq!(link.path(), Some(LinkPath::Relayed));
+        assert_eq!(link.remote(), Some(Remote::Relayed));
         link.add(now, id(2), &dialed(DIRECT));
         assert_eq!(link.best().map(|best| best.id), Some(id(2)));
         assert_eq!(link.expire(now), []);
@@ -156,6 +206,20 @@ mod tests {
         link.add(start, id(2), &dialed(RELAYED));
         assert_eq!(link.best().map(|best| best.id), Some(id(1)));
         assert_eq!(link.expire(start + PUNCHING), [id(2)]);
+    }
+
+    #[test]
+    fn a_peer_that_asks_a_relay_again_has_lost_its_direct_connections() {
+        let (mut link, start) = (Link::default(), Instant::now());
+        let local_addr = RELAYED.parse().expect("an address");
+        let relayed = ConnectedPoint::Listener { local_addr, send_back_addr: libp2p::Multiaddr::empty() };
+        link.add(start, id(1), &dialed(DIRECT));
+        assert_eq!(link.add(start + HANDSHAKE, id(2), &relayed), [], "it dialled before there was one");
+        assert_eq!(link.add(start + HANDSHAKE * 2, id(3), &relayed), [id(1)]);
+
+        let mut link = Link::default();
+        link.add(start, id(1), &relayed);
+        assert!(link.retries_direct(start), "hole punching needs a connection from this end");
     }
 
     #[test]

@@ -78,6 +78,8 @@ pub(super) struct Relays {
     policy: UseRelay,
     /// A member has seen this node at an address that is not one of this machine's.
     behind_nat: bool,
+    /// That address, by member.
+    seen_at: HashMap<PeerId, IpAddr>,
     /// Best first.
     candidates: Vec<Candidate>,
     attempts: HashMap<Candidate, Attempt>,
@@ -85,7 +87,13 @@ pub(super) struct Relays {
 
 impl Relays {
     pub fn new(policy: UseRelay) -> Self {
-        Self { policy, behind_nat: false, candidates: Vec::new(), attempts: HashMap::new() }
+        Self {
+            policy,
+            behind_nat: false,
+            seen_at: HashMap::new(),
+            candidates: Vec::new(),
+            attempts: HashMap::new(),
+        }
     }
 
     /// Follows a new view. Members with a public address are tried first, then those that need no relay themselves.
@@ -101,20 +109,29 @@ impl Relays {
             .map(|m| Candidate { peer: peer_id(&m.key), addr: transfer_addr(m), tag: key_tag(&m.key) })
             .collect();
         self.attempts.retain(|candidate, _| self.candidates.contains(candidate));
+        self.seen_at.retain(|peer, _| self.candidates.iter().any(|candidate| candidate.peer == *peer));
     }
 
     /// This node is on another network now, so nothing that it found out still holds.
     pub fn reset(&mut self) {
         self.behind_nat = false;
+        self.seen_at.clear();
         self.attempts.clear();
     }
 
-    /// A member says from which address it sees this node.
-    pub fn observed(&mut self, addr: &Multiaddr) {
-        if let Some(ip) = direct_ip(addr).filter(|ip| !self.behind_nat && !interfaces::is_local(*ip)) {
+    /// A member says from which address it sees this node. Returns whether that shows a new address of this node's NAT.
+    ///
+    /// Only reports of the same member are compared, since members may be on different sides of a second NAT.
+    pub fn observed(&mut self, by: PeerId, addr: &Multiaddr) -> bool {
+        let Some(ip) = direct_ip(addr).filter(|ip| !interfaces::is_local(*ip)) else { return false };
+        let changed = self.seen_at.get(&by).is_some_and(|before| *before != ip);
+        if changed || !self.behind_nat {
             info!(public_address = %ip, "this node is behind a NAT");
             self.behind_nat = true;
+            self.seen_at.clear();
         }
+        self.seen_at.insert(by, ip);
+        changed
     }
 
     /// Dials the best candidates with which there is no reservation yet.

@@ -15,10 +15,12 @@ use std::task::{Context, Poll, Waker};
 
 use futures::io::BufReader;
 use futures::{AsyncRead, AsyncWrite, ready};
+use libp2p::core::ConnectedPoint;
 use libp2p::core::muxing::{StreamMuxer, StreamMuxerBox, StreamMuxerEvent};
 use libp2p::core::transport::Boxed;
 use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo, Version};
 use libp2p::identity::PeerId;
+use libp2p::multiaddr::Protocol as Part;
 use libp2p::{Transport, relay, tcp};
 use yamux::{Connection, ConnectionError, Mode};
 
@@ -49,6 +51,21 @@ pub(super) fn build(
         .multiplex(Yamux)
         .timeout(HANDSHAKE)
         .boxed()
+        .and_then(|(peer, muxer), endpoint| ready(check_peer(peer, &endpoint).map(|()| (peer, muxer))))
+        .boxed()
+}
+
+/// Fails a connection that has reached another node than the one that was dialled.
+///
+/// Private addresses repeat from home to home, so a member's address may lead to a neighbour or to this node. The swarm
+/// checks this too, but only after it has given up the member's other addresses for the first one that answered.
+fn check_peer(reached: PeerId, endpoint: &ConnectedPoint) -> io::Result<()> {
+    match endpoint.get_remote_address().iter().last() {
+        Some(Part::P2p(wanted)) if endpoint.is_dialer() && wanted != reached => {
+            Err(io::Error::other("another node has this address"))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// A socket whose bytes are counted.

@@ -4,7 +4,7 @@
 //!
 //! - the source address of its last datagram, which follows NATs and address changes;
 //! - the address that it announces;
-//! - the address that its host name resolves to now;
+//! - an address that the node has found for it, by its host name or from a direct connection;
 //! - through one of the relays that it announces, which forwards the sealed datagram unchanged.
 //!
 //! While the first one answers, it alone is used. Otherwise probes try all of them.
@@ -36,7 +36,7 @@ impl Route {
 }
 
 impl Swim {
-    /// Replaces what the host names of unreachable members resolve to.
+    /// Replaces the further addresses at which members are probed when they do not answer.
     pub fn set_resolved(&mut self, resolved: BTreeMap<NodeId, IpAddr>) {
         self.resolved = resolved;
     }

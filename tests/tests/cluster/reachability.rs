@@ -1,26 +1,31 @@
-//! Members that accept no incoming connections, and members whose address changes while they run.
+//! Three homes: members behind NATs, relays, hole punching, port forwarding, and addresses that change.
 
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
+use bytes::Bytes;
 use kepler_protocol::api::{self, LinkPath};
-use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
-use kepler_tests::network::Traffic;
-use reqwest::StatusCode;
+use kepler_tests::cluster::{API_TOKEN, Cluster, Node, binary, eventually, is_full, random_bytes};
+use kepler_tests::homes::{Homes, Router};
+use kepler_tests::mount::Mount;
+use kepler_tests::signed;
+use reqwest::{Method, StatusCode};
+use tokio::task::JoinHandle;
 
-const PATIENCE: Duration = Duration::from_secs(90);
+use crate::healing::metric;
 
-/// The first node is reachable; the other two are behind firewalls, which let them `punch` through or not.
-async fn three_homes(punch: bool) -> Result<Cluster> {
-    let mut cluster = Cluster::start_apart(1, &[]).await?;
-    for host in 1..3 {
-        cluster.prepare()?.set("USE_RELAY", "always");
-        cluster.network().firewall(host)?;
-    }
-    cluster.network().cut_both(1, 2, if punch { Traffic::Udp } else { Traffic::All })?;
-    cluster.nodes[1..].iter_mut().try_for_each(Node::start)?;
-    cluster.settle().await?;
-    Ok(cluster)
+const PATIENCE: Duration = Duration::from_secs(180);
+const MIB: usize = 1 << 20;
+
+async fn start(cluster: &mut Cluster) -> Result<()> {
+    cluster.nodes.iter_mut().try_for_each(Node::start)?;
+    cluster.settle().await
 }
 
 async fn member(at: &Node, id: &str) -> Option<api::MemberInfo> {
@@ -28,61 +33,303 @@ async fn member(at: &Node, id: &str) -> Option<api::MemberInfo> {
     cluster.members.into_iter().find(|member| member.id.as_str() == id)
 }
 
-/// Waits until a write through one node reaches every member, and reads it through another.
-async fn writes_everywhere(cluster: &Cluster, through: usize, reader: usize, seed: u64) -> Result<()> {
-    let (name, bytes) = (format!("file-{seed}"), random_bytes(seed, 1 << 20));
-    eventually("a write reaches all members", PATIENCE, async || {
-        let response = cluster.nodes[through].try_put(&name, "?durability=all", bytes.clone()).await;
-        response.is_ok_and(|response| response.status() == StatusCode::OK)
-    })
-    .await
-    .inspect_err(|_| cluster.print_logs())?;
-    ensure!(cluster.nodes[reader].get(&name).await? == bytes);
-    Ok(())
+/// Runs `kepler` against a node, and returns what it prints.
+fn kepler(node: &Node, arguments: &[&str]) -> Result<String> {
+    let mut command = Command::new(binary("kepler"));
+    let output =
+        command.env("KEPLER_URL", node.url()).env("KEPLER_TOKEN", API_TOKEN).args(arguments).output()?;
+    ensure!(output.status.success(), "kepler {arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(String::from_utf8(output.stdout)?)
 }
 
-#[tokio::test]
-async fn members_that_cannot_reach_each_other_use_a_relay_also_after_its_restart() -> Result<()> {
-    let mut cluster = three_homes(false).await?;
-    writes_everywhere(&cluster, 1, 2, 1).await?;
-    eventually("the relay is reported", PATIENCE, async || {
-        let other = member(&cluster.nodes[1], "node-c").await;
-        let health = cluster.nodes[0].json::<api::Health>("/v1/health").await;
-        let warns = |reason: &String| reason.contains("node-a is the only relay");
-        other.is_some_and(|other| other.path == Some(LinkPath::Relayed) && other.relays.len() == 1)
-            && health.is_ok_and(|health| health.reasons.iter().any(warns))
-    })
-    .await?;
-    cluster.nodes[0].kill();
-    cluster.nodes[0].start()?;
-    cluster.settle().await?;
-    writes_everywhere(&cluster, 2, 1, 2).await
-}
-
-#[tokio::test]
-async fn hole_punching_replaces_the_relay() -> Result<()> {
-    let cluster = three_homes(true).await?;
-    writes_everywhere(&cluster, 1, 2, 1).await?;
-    // Long enough for a second round of hole punching.
-    eventually("the two are connected directly", 2 * PATIENCE, async || {
-        member(&cluster.nodes[1], "node-c").await.is_some_and(|other| other.path == Some(LinkPath::Direct))
+/// Waits until the API, the metrics and `kepler cluster status` of the second node show this path to the third.
+async fn await_path(cluster: &Cluster, path: LinkPath) -> Result<()> {
+    let node = &cluster.nodes[1];
+    let (word, gauge) = if path == LinkPath::Relayed { ("relayed", 1.0) } else { ("direct", 0.0) };
+    let is_row = |row: &str| row.starts_with("node-c") && row.contains(word);
+    eventually(&format!("the link is {word}"), PATIENCE, async || {
+        member(node, "node-c").await.is_some_and(|other| other.path == Some(path) && other.relays.len() == 1)
+            && metric(node, "kepler_link_relayed", "node-c").await.is_ok_and(|value| value == gauge)
+            && kepler(node, &["cluster", "status"]).is_ok_and(|table| table.lines().any(is_row))
     })
     .await
     .inspect_err(|_| cluster.print_logs())
 }
 
+/// Waits until each running node has accepted a write at this durability.
+async fn await_writes(cluster: &Cluster, durability: &str) -> Result<()> {
+    let query = format!("?durability={durability}");
+    for node in cluster.nodes.iter().filter(|node| node.pid().is_some()) {
+        eventually(&format!("{} accepts a write at {durability}", node.id), PATIENCE, async || {
+            let response = node.try_put("probe", &query, random_bytes(fastrand::u64(..), 100_000)).await;
+            response.is_ok_and(|response| response.status() == StatusCode::OK)
+        })
+        .await
+        .inspect_err(|_| cluster.print_logs())?;
+    }
+    Ok(())
+}
+
+/// Clients that write through every node while things go wrong, and remember what was acknowledged.
+struct Writers {
+    stop: Arc<AtomicBool>,
+    tasks: Vec<JoinHandle<Vec<u64>>>,
+}
+
+impl Writers {
+    fn start(cluster: &Cluster) -> Self {
+        let stop = Arc::new(AtomicBool::new(false));
+        let spawn = |(node, first): (&Node, u64)| {
+            let (client, folder, stop) = (node.client().clone(), node.file_url("written"), stop.clone());
+            tokio::spawn(async move {
+                let mut acknowledged = Vec::new();
+                for number in (first << 32..).take_while(|_| !stop.load(Ordering::Relaxed)) {
+                    let response =
+                        client.put(format!("{folder}/{number}")).body(Self::body(number)).send().await;
+                    acknowledged
+                        .extend(response.is_ok_and(|r| r.status() == StatusCode::OK).then_some(number));
+                    tokio::time::sleep(Duration::from_secs(1)).await;
+                }
+                acknowledged
+            })
+        };
+        let tasks = cluster.nodes.iter().zip(0..).map(spawn).collect();
+        Self { stop, tasks }
+    }
+
+    fn body(number: u64) -> Bytes {
+        random_bytes(number, [100_000, 1_000][number as usize % 2])
+    }
+
+    /// Stops them, and reads every acknowledged file through every node.
+    async fn verify(self, cluster: &Cluster) -> Result<()> {
+        self.stop.store(true, Ordering::Relaxed);
+        let acknowledged = futures::future::try_join_all(self.tasks).await?.concat();
+        ensure!(!acknowledged.is_empty(), "no write was acknowledged");
+        for node in &cluster.nodes {
+            for number in &acknowledged {
+                ensure!(
+                    node.get(&format!("written/{number}")).await? == Self::body(*number),
+                    "{number} differs"
+                );
+            }
+        }
+        println!("{} acknowledged files were read through every node", acknowledged.len());
+        Ok(())
+    }
+}
+
+/// Stores mixed files through the second node, a third each by `kepler`, S3 and a mount, and reads all of them through
+/// the third node in all three ways. Returns their size: 1 GiB with `FULL=1`.
+async fn exchange_files(cluster: &Cluster) -> Result<u64> {
+    let (writer, reader) = (&cluster.nodes[1], &cluster.nodes[2]);
+    let mut sizes = vec![0, 1_000, 70_000, 2 * MIB];
+    if is_full() {
+        sizes.extend([200 * MIB].into_iter().chain([9 * MIB; 12]).chain([MIB / 2; 62]).chain([4_000; 100]));
+    }
+    let key = signed::Key { id: "root".into(), secret: API_TOKEN.into() };
+    let s3 = |node: &Node, method, name: &str| {
+        signed::request(node.client(), method, &node.url(), &format!("/homes/{name}"), "", &key)
+    };
+    let local = tempfile::tempdir()?;
+    let text = |path: &Path| path.display().to_string();
+    kepler(writer, &["mkdir", "homes"])?;
+    let mount = Mount::new(&writer.url(), &["--token", API_TOKEN])?;
+    let mut files = BTreeMap::new();
+    for (seed, (size, way)) in
+        (0..).zip(sizes.iter().flat_map(|size| ["cli", "s3", "mount"].map(|way| (*size, way))))
+    {
+        let (name, bytes) = (format!("{way}-{seed}"), random_bytes(seed, size));
+        match way {
+            "cli" => {
+                let file = local.path().join("upload");
+                fs::write(&file, bytes)?;
+                kepler(writer, &["put", &text(&file), &format!("homes/{name}")])?;
+            }
+            "s3" => drop(s3(writer, Method::PUT, &name).body(bytes).send().await?.error_for_status()?),
+            _ => fs::write(mount.path(&format!("homes/{name}")), bytes)?,
+        }
+        files.insert(name, (seed, size));
+    }
+    mount.end()?;
+
+    let downloads = local.path().join("downloads");
+    kepler(reader, &["get", "-r", "homes", &text(&downloads)])?;
+    let mount = Mount::new(&reader.url(), &["--token", API_TOKEN])?;
+    for (name, (seed, size)) in &files {
+        let bytes = random_bytes(*seed, *size);
+        ensure!(fs::read(downloads.join(name))? == bytes, "{name} by kepler");
+        ensure!(s3(reader, Method::GET, name).send().await?.bytes().await? == bytes, "{name} by S3");
+        ensure!(fs::read(mount.path(&format!("homes/{name}")))? == bytes, "{name} on a mount");
+    }
+    mount.end()?;
+    Ok(files.values().map(|(_, size)| *size as u64).sum())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_homes_connect_directly_by_hole_punching_and_outlast_their_relay() -> Result<()> {
+    let homes = Homes::new(&[Router::PortForwarding, Router::Nat, Router::Nat])?;
+    let mut cluster = homes.cluster(&[]).await?;
+    start(&mut cluster).await?;
+    await_path(&cluster, LinkPath::Direct).await?;
+    let before = homes.uplink_bytes(0)?;
+    let size = exchange_files(&cluster).await?;
+    let relayed = homes.uplink_bytes(0)? - before;
+    println!("{size} bytes were stored, and the relay sent {relayed}");
+    ensure!(relayed < size * 3 / 4, "the relay sent {relayed} bytes for files of {size}");
+
+    let writers = Writers::start(&cluster);
+    cluster.nodes[0].kill();
+    eventually("the relay is dead", PATIENCE, async || {
+        cluster.nodes[1].sees("node-a").await == Some(api::Status::Dead)
+    })
+    .await?;
+    await_writes(&cluster, "quorum").await?;
+    cluster.nodes[0].start()?;
+    await_writes(&cluster, "all").await?;
+    writers.verify(&cluster).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_homes_that_defeat_hole_punching_use_the_relay_also_after_its_return() -> Result<()> {
+    let homes = Homes::new(&[Router::None, Router::SymmetricNat, Router::SymmetricNat])?;
+    let mut cluster = homes.cluster(&[]).await?;
+    start(&mut cluster).await?;
+    await_path(&cluster, LinkPath::Relayed).await?;
+    eventually("health names the only relay", PATIENCE, async || {
+        let warns = |reason: &String| reason.contains("node-a is the only relay for node-b, node-c");
+        let health = cluster.nodes[1].json::<api::Health>("/v1/health").await;
+        health.is_ok_and(|health| health.reasons.iter().any(warns))
+    })
+    .await?;
+    let before = homes.uplink_bytes(0)?;
+    let size = exchange_files(&cluster).await?;
+    eventually("a copy of everything has passed the relay", PATIENCE, async || {
+        homes.uplink_bytes(0).is_ok_and(|sent| sent - before > size)
+    })
+    .await?;
+
+    let writers = Writers::start(&cluster);
+    await_writes(&cluster, "all").await?;
+    cluster.nodes[0].kill();
+    eventually("the two have lost each other", PATIENCE, async || {
+        cluster.nodes[1].sees("node-c").await == Some(api::Status::Dead)
+    })
+    .await?;
+    cluster.nodes[0].start()?;
+    await_writes(&cluster, "all").await?;
+    await_path(&cluster, LinkPath::Relayed).await?;
+    writers.verify(&cluster).await
+}
+
 #[tokio::test]
-async fn a_member_announces_its_new_address_and_takes_writes_there() -> Result<()> {
-    let mut cluster = Cluster::start_apart(2, &[]).await?;
-    let moving = cluster.prepare()?;
-    moving.set("BIND_ADDR", "0.0.0.0");
-    moving.start()?;
-    cluster.settle().await?;
-    let address = cluster.network().renumber(2)?.to_string();
-    eventually("the new address is known", PATIENCE, async || {
-        member(&cluster.nodes[0], "node-c").await.is_some_and(|moved| moved.addr == address)
+async fn members_behind_firewalls_use_a_relay_if_told_to_and_punch_holes() -> Result<()> {
+    let homes = Homes::new(&[Router::None, Router::Firewall, Router::Firewall])?;
+    let mut cluster = homes.cluster(&[("USE_RELAY", "always")]).await?;
+    start(&mut cluster).await?;
+    await_path(&cluster, LinkPath::Direct).await?;
+    await_writes(&cluster, "all").await
+}
+
+/// Changes the address of each home in turn, and then of all at once. Only the first home announces a host name.
+async fn change_addresses(routers: [Router; 3], path: Option<LinkPath>) -> Result<()> {
+    let mut homes = Homes::new(&routers)?;
+    let mut cluster = homes.cluster(&[]).await?;
+    start(&mut cluster).await?;
+    let writers = Writers::start(&cluster);
+    await_writes(&cluster, "all").await?;
+    for changing in [&[2][..], &[1], &[0], &[0, 1, 2]] {
+        let started = std::time::Instant::now();
+        homes.renumber(changing)?;
+        await_writes(&cluster, "all")
+            .await
+            .with_context(|| format!("{routers:?}, after {changing:?} moved"))?;
+        println!("{routers:?}: all nodes wrote to all {:?} after {changing:?} moved", started.elapsed());
+    }
+    let announced = member(&cluster.nodes[2], "node-a").await.context("node-a is unknown")?;
+    ensure!(announced.addr == homes.public_address(0).to_string(), "{announced:?}");
+    ensure!(announced.host == Some(Homes::host_name(0)), "{announced:?}");
+    if let Some(path) = path {
+        await_path(&cluster, path).await?;
+    }
+    writers.verify(&cluster).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn homes_behind_nats_change_their_addresses_one_by_one_and_all_at_once() -> Result<()> {
+    change_addresses([Router::PortForwarding, Router::Nat, Router::Nat], Some(LinkPath::Direct)).await?;
+    if is_full() {
+        let routers = [Router::None, Router::SymmetricNat, Router::SymmetricNat];
+        change_addresses(routers, Some(LinkPath::Relayed)).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn servers_change_their_addresses_one_by_one_and_all_at_once() -> Result<()> {
+    change_addresses([Router::None; 3], None).await
+}
+
+#[tokio::test]
+async fn upnp_makes_a_home_reachable_and_is_used_only_when_asked_for() -> Result<()> {
+    let mut homes = Homes::new(&[Router::Nat, Router::SymmetricNat, Router::SymmetricNat])?;
+    homes.offer_upnp(0, None)?;
+    homes.offer_upnp(1, None)?;
+    let mut cluster = homes.cluster(&[]).await?;
+    cluster.nodes[0].unset("ADVERTISE_ADDR");
+    cluster.nodes[0].set("UPNP", "on");
+    cluster.nodes[2].set("UPNP", "on");
+    start(&mut cluster).await?;
+    await_writes(&cluster, "all").await?;
+
+    let announced = member(&cluster.nodes[1], "node-a").await.context("node-a is unknown")?;
+    ensure!(announced.addr == homes.public_address(0).to_string(), "{announced:?}");
+    let forwarded = homes.forwarded_by_upnp(0)?;
+    ensure!(forwarded == ["tcp dport 5000", "udp dport 4000"], "{forwarded:?}");
+    ensure!(homes.forwarded_by_upnp(1)?.is_empty(), "UPnP is off by default");
+    eventually("the node whose router has no UPnP says so", PATIENCE, async || {
+        cluster.nodes[2].log().contains("UPNP: cannot forward this node's ports: no router answers")
     })
     .await
-    .inspect_err(|_| cluster.print_logs())?;
-    writes_everywhere(&cluster, 0, 1, 1).await
+}
+
+#[tokio::test]
+#[ignore = "waits for the router's timeout and for a renewal"]
+async fn upnp_reports_a_taken_port_and_follows_the_routers_address() -> Result<()> {
+    let mut homes = Homes::new(&[Router::None, Router::Nat, Router::Nat])?;
+    homes.offer_upnp(1, None)?;
+    homes.offer_upnp(2, Some(5000))?;
+    let mut cluster = homes.cluster(&[("UPNP", "on")]).await?;
+    start(&mut cluster).await?;
+    for _ in 0..2 {
+        homes.renumber(&[1])?;
+        let public = homes.public_address(1).to_string();
+        eventually("the router's address is announced", PATIENCE, async || {
+            member(&cluster.nodes[0], "node-b").await.is_some_and(|member| member.addr == public)
+        })
+        .await?;
+    }
+    ensure!(cluster.nodes[0].log().contains("this machine has no private IPv4 address"));
+    ensure!(cluster.nodes[2].log().contains("the router refuses"), "{}", cluster.nodes[2].log());
+    await_writes(&cluster, "all").await
+}
+
+#[tokio::test]
+async fn any_two_of_three_accept_writes_however_long_the_third_was_off() -> Result<()> {
+    let mut cluster = Cluster::start_with(3, &[("FORGET_AFTER_SECS", "1")]).await?;
+    cluster.nodes[1].terminate().await?;
+    eventually("health says that it stays a member", PATIENCE, async || {
+        let names_command = |reason: &String| reason.ends_with("kepler cluster forget node-b");
+        let health = cluster.nodes[0].json::<api::Health>("/v1/health").await;
+        health.is_ok_and(|health| health.reasons.iter().any(names_command))
+    })
+    .await?;
+    // Nothing is to happen, so there is no state to wait for.
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    cluster.nodes[0].put("meanwhile", "kept").await?;
+    cluster.nodes[2].terminate().await?;
+    cluster.nodes[1].start()?;
+    await_writes(&cluster, "quorum").await?;
+    ensure!(cluster.nodes[1].get("meanwhile").await? == "kept");
+    Ok(())
 }
