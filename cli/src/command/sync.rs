@@ -131,6 +131,7 @@ async fn send(trees: &Trees<'_>, sync: &Sync, options: Options, report: &mut Rep
     let push = Push {
         client: &trees.client.limited(sync.transfer.bwlimit),
         root: trees.local,
+        is_mounted: trees.boundary.mounted_folder().is_some(),
         prefix: trees.prefix,
         durability: sync.durability.into(),
         dry_run: sync.dry_run,

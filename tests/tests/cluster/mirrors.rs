@@ -102,6 +102,7 @@ async fn a_file_that_changes_once_is_sent_again_with_its_new_time() -> Result<()
 async fn recursive_commands_stay_out_of_mounts() -> Result<()> {
     let desk = Desk::new().await?;
     desk.sh("echo precious | kepler put -q - photos/a; echo x | kepler put -q - other/at/new")?;
+    desk.sh("for name in both/a both/a/b; do echo x | curl -sf -H 'Kepler-Client: t' -T - $KEPLER_URL/v1/files/$name; done")?;
     let mount = Mount::new(&desk.cluster.nodes[0].url(), &[])?;
     desk.sh(&format!(
         r#"at='{}'; top=$(dirname "$at"); echo d > "$top/doc"; rules=(--exclude '.*')
@@ -110,6 +111,7 @@ async fn recursive_commands_stay_out_of_mounts() -> Result<()> {
         exits 1 kepler sync kepler:other "$top"; said 'into a KeplerFS mount'
         exits 1 kepler get -r other "$top"; said 'into a KeplerFS mount'; exits 3 kepler stat new
         exits 2 kepler sync kepler:home "$at" --delete; said overlaps; stored photos photos/a
+        exits 1 kepler sync "$at/both" kepler:both --delete; said 'may hide it'; stored both 'both/a both/a/b'
         mkdir p; echo p > p/f; ln -s "$at/photos" p/link; exits 0 kepler put -r p put; said 'KeplerFS mount'; stored put put/f
 
         mkdir -p x/disk; mount -t tmpfs tmpfs x/disk; trap 'umount x/disk' EXIT; echo 1 > x/disk/f; echo 2 > x/g

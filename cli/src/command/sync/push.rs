@@ -23,6 +23,8 @@ pub struct Push<'a> {
     pub client: &'a Client,
     /// The local folder.
     pub root: &'a Path,
+    /// Whether it is on a KeplerFS mount.
+    pub is_mounted: bool,
     /// What the names in the store begin with.
     pub prefix: &'a str,
     pub durability: api::Durability,
@@ -125,6 +127,12 @@ impl Push<'_> {
         // A folder without a marker goes with what is in it.
         let Some(version) = &item.version else { return Ok(None) };
         let name = self.name(item)?;
+        // The store can hold a file and a folder of one name, and a mount then shows only the folder.
+        if self.is_mounted && item.kind != Kind::Folder && self.place(item).is_dir() {
+            anyhow::bail!(
+                "{name} was not deleted, because a folder of that name may hide it on the mount; `kepler rm` deletes it"
+            );
+        }
         if !self.dry_run {
             let request = self.client.request(Method::DELETE, &Client::file_path(&name));
             let request = request.query(&[("durability", self.durability)]);
