@@ -71,14 +71,16 @@ impl Catalog {
                 return self.refuse(step, op, Refusal::NotFound);
             }
         }
-        // Nobody else can vouch for a base that is not published yet.
+        // No other member can vouch for a `fast` version that is not published yet, as a base or as the source of a move.
+        // The file exists, so the refusal is one that the client retries.
         let is_private = |s: &Survivor| !s.published && op.precondition == Precondition::Head(s.version.dot);
-        if !self.is_left_to_move(step, op)? {
-            return self.refuse(step, op, Refusal::NotFound);
-        }
-        if survivors.iter().any(is_private) {
+        let source = op.moved.as_ref().map(|moved| step.storage.survivor(&moved.dot)).transpose()?.flatten();
+        if survivors.iter().any(is_private) || source.is_some_and(|source| !source.published) {
             let refusal = op.too_few(step.electorate, &Tally::default());
             return self.refuse(step, op, refusal);
+        }
+        if !self.is_left_to_move(step, op)? {
+            return self.refuse(step, op, Refusal::NotFound);
         }
         if op.dot.is_none() {
             // There is something to delete.

@@ -9,7 +9,7 @@ use crate::catalog::storage::Storage;
 use crate::catalog::{Electorate, Step};
 use crate::name::Name;
 use crate::time::UnixMillis;
-use crate::version::{Dot, Version, head};
+use crate::version::{Dot, Moved, Version, head};
 
 fn name(text: &str) -> Name {
     text.parse().unwrap()
@@ -186,6 +186,25 @@ fn a_fast_write_is_shown_by_its_receiver_alone_until_it_is_settled() {
     assert_eq!(net.ask(0, Command::Settle { dot: fast }), Outcome::Done);
     net.run_for(Duration::from_secs(1));
     assert_eq!(heads(&mut net), [Some(fast); 3]);
+}
+
+#[test]
+fn a_fast_version_that_is_not_published_yet_is_not_missing_to_a_move() {
+    let mut net = Net::new(14, 3, 3);
+    let fast = dot_of(&net.put(0, &name("x"), 1, NONE, Durability::Fast));
+    let relocate = |net: &mut Net| {
+        let moved = Some(Moved { name: name("x"), dot: fast, tickets: [].into() });
+        let begin = Command::Begin { name: name("y"), precondition: NONE, durability: QUORUM, moved };
+        let Outcome::Begun { dot } = net.ask(0, begin) else { panic!("not begun") };
+        let (content, created_at, within) = (Some(content(1)), net.clock(0), Duration::from_secs(9));
+        net.ask(0, Command::Publish { dot, content, created_at, by: None, within })
+    };
+    let early = relocate(&mut net);
+    assert!(matches!(early, Outcome::Refused(Refusal::NoQuorum { .. })), "{early:?}");
+    assert_eq!(net.ask(0, Command::Settle { dot: fast }), Outcome::Done);
+    net.run_for(Duration::from_secs(1));
+    dot_of(&relocate(&mut net));
+    assert_eq!(relocate(&mut net), Outcome::Refused(Refusal::NotFound));
 }
 
 /// The copy is from before the version was published: what others have seen of it shows that it was.

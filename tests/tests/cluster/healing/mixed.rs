@@ -4,16 +4,17 @@
 //! No more goes wrong at once than the promises cover: one disk is lost at a time, and not while a member is given up.
 
 use std::cell::Cell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::os::unix::fs::FileExt as _;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use fastrand::Rng;
 use kepler_protocol::api::{Health, HealthStatus, NodeStatus, Stat};
 use kepler_protocol::chunk::ChunkId;
+use kepler_protocol::time::UnixMillis;
 use kepler_tests::cluster::{Cluster, Node, eventually, is_full, random_bytes};
 use kepler_tests::network::Traffic;
 use reqwest::{Client, RequestBuilder, StatusCode};
@@ -79,33 +80,54 @@ enum Answer {
 
 /// How a request ended. A refusal says that nothing was changed; all else that is no success may have been done.
 async fn ask(request: RequestBuilder) -> Result<Answer> {
+    Ok(ask_with_text(request).await?.0)
+}
+
+async fn ask_with_text(request: RequestBuilder) -> Result<(Answer, String)> {
     let response = match request.header("Kepler-Client", "test").timeout(Duration::from_secs(30)).send().await
     {
         Ok(response) => response,
-        Err(error) if error.is_connect() => return Ok(Answer::Refused),
-        Err(_) => return Ok(Answer::Unknown),
+        Err(error) if error.is_connect() => return Ok((Answer::Refused, error.to_string())),
+        Err(error) => return Ok((Answer::Unknown, error.to_string())),
     };
     let status = response.status();
-    let Ok(text) = response.text().await else { return Ok(Answer::Unknown) };
+    let Ok(text) = response.text().await else { return Ok((Answer::Unknown, status.to_string())) };
     if status.is_success() {
-        return Ok(Answer::Acknowledged);
+        return Ok((Answer::Acknowledged, text));
     }
     let problem: Value = serde_json::from_str(&text).unwrap_or_default();
     match (status, problem["type"].as_str()) {
-        (StatusCode::SERVICE_UNAVAILABLE, Some("unknown")) => Ok(Answer::Unknown),
-        (StatusCode::NOT_FOUND, Some(_)) => {
-            // A missing chunk is a 404 too; the log tells it from a missing name.
-            if text.contains("chunk") {
-                println!("{text}");
-            }
-            Ok(Answer::NotFound)
-        }
+        (StatusCode::SERVICE_UNAVAILABLE, Some("unknown")) => Ok((Answer::Unknown, text)),
+        (StatusCode::NOT_FOUND, Some(_)) => Ok((Answer::NotFound, text)),
         // Nothing is moved that has conflicts, and nothing written on a full disk.
         (
             StatusCode::SERVICE_UNAVAILABLE | StatusCode::CONFLICT | StatusCode::INSUFFICIENT_STORAGE,
             Some(_),
-        ) => Ok(Answer::Refused),
+        ) => Ok((Answer::Refused, text)),
         _ => anyhow::bail!("{status} {text}"),
+    }
+}
+
+/// A writer's last requests and their answers, to explain a failure.
+#[derive(Default)]
+struct History(VecDeque<String>);
+
+impl History {
+    async fn ask(&mut self, what: String, request: RequestBuilder) -> Result<Answer> {
+        let (answer, text) = ask_with_text(request).await?;
+        if self.0.len() == 100 {
+            self.0.pop_front();
+        }
+        self.0.push_back(format!(
+            "{} {what}: {answer:?} {}",
+            UnixMillis::from(SystemTime::now()),
+            text.trim()
+        ));
+        Ok(answer)
+    }
+
+    fn lines(&self) -> String {
+        self.0.iter().map(String::as_str).collect::<Vec<_>>().join("\n")
     }
 }
 
@@ -118,6 +140,7 @@ async fn write(
 ) -> Result<BTreeMap<String, Known>> {
     let mut random = Rng::with_seed(seed);
     let mut names: BTreeMap<String, Known> = BTreeMap::new();
+    let mut history = History::default();
     while !over.get() {
         let (client, url) = &doors[random.usize(..doors.len())];
         let [name, other] = [(); 2].map(|()| format!("{prefix}/{}", random.u64(..NAMES)));
@@ -127,24 +150,43 @@ async fn write(
         let known = names.entry(name.clone()).or_default();
         match random.u8(..12) {
             0..6 => {
-                let answer = ask(client.put(file).body(bytes_of(content))).await?;
+                let answer =
+                    history.ask(format!("put {file}"), client.put(file).body(bytes_of(content))).await?;
                 known.record(answer, vec![Some(content)]);
             }
             6 => {
                 // One disk has it, which may be the one that is lost.
-                ask(client.put(format!("{file}?durability=fast")).body(bytes_of(content))).await?;
+                history
+                    .ask(
+                        format!("fast put {file}"),
+                        client.put(format!("{file}?durability=fast")).body(bytes_of(content)),
+                    )
+                    .await?;
                 known.record(Answer::Unknown, vec![Some(content)]);
             }
             7 | 8 => {
-                let answer = ask(client.delete(file)).await?;
-                ensure!(answer != Answer::NotFound || known.possible().contains(&None), "{name} is there");
+                let answer = history.ask(format!("delete {file}"), client.delete(file)).await?;
+                ensure!(
+                    answer != Answer::NotFound || known.possible().contains(&None),
+                    "{name} is there:\n{}",
+                    history.lines()
+                );
                 known.record(answer, vec![None]);
             }
             verb if name != other => {
                 let (verb, moves) = if verb < 10 { ("copy", false) } else { ("move", true) };
                 let body = json!({"from": other, "to": name}).to_string();
-                let answer = ask(client.post(format!("{url}/v1/{verb}")).body(body)).await?;
-                ensure!(answer != Answer::NotFound || from.contains(&None), "{other} is there");
+                let answer = history
+                    .ask(
+                        format!("{verb} {other} to {file}"),
+                        client.post(format!("{url}/v1/{verb}")).body(body),
+                    )
+                    .await?;
+                ensure!(
+                    answer != Answer::NotFound || from.contains(&None),
+                    "{other} is there:\n{}",
+                    history.lines()
+                );
                 known.record(answer, from.into_iter().filter(Option::is_some).collect());
                 if moves {
                     names.entry(other).or_default().record(answer, vec![None]);
