@@ -139,7 +139,8 @@ impl Door {
             return Ok(form::post(&self.doorkeeper, &target, head, &query, payload).await?);
         }
         let (signer, payload) = self.verifier.verify(&mut head, &mut query, &target, payload).await?;
-        let operation = Operation::find(&head.method, &target, &query, &head.headers)?;
+        let operation = Operation::find(&head.method, &target, &query, &head.headers)
+            .map_err(|error| target.explain(error))?;
         // A document is held in memory, and an upload in parts takes up space unseen.
         let needs_signature = match operation.body {
             BodyKind::Xml(..) | BodyKind::Policy => true,

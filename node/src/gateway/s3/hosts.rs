@@ -3,7 +3,7 @@
 //! `s3s::host` is not used: it takes every unknown host for a bucket, and its domains include the port.
 
 use percent_encoding::percent_decode_str;
-use s3s::{S3Result, s3_error};
+use s3s::{S3Error, S3Result, s3_error};
 use warp::http::header;
 use warp::http::request::Parts;
 
@@ -40,6 +40,18 @@ impl Target {
     /// The bucket, if the request is for a bucket and not for an object in it.
     pub fn bucket_alone(&self) -> Option<&str> {
         (!self.bucket.is_empty() && self.key.is_empty()).then_some(&self.bucket)
+    }
+
+    /// Adds the likely cause to the refusal of an operation: a virtual-hosted request that was read in path style.
+    pub fn explain(&self, mut error: S3Error) -> S3Error {
+        let host = self.doubtful_host.as_deref().filter(|_| self.key.is_empty());
+        if let Some((bucket, domain)) = host.and_then(|host| host.split_once('.')) {
+            let message = error.message().unwrap_or_default();
+            error.set_message(format!(
+                "{message} If {bucket} is a bucket, set S3_DOMAIN={domain} on the nodes, or use path style."
+            ));
+        }
+        error
     }
 }
 
