@@ -13,7 +13,7 @@ import { eventually } from './eventually.mjs';
 import { Network } from './network.mjs';
 
 const ROOT = new URL('../../../', import.meta.url).pathname;
-const BIN = join(process.env.KEPLER_BIN_DIR ?? join(process.env.CARGO_TARGET_DIR ?? join(ROOT, 'target'), 'debug'), 'kepler-node');
+export const BIN = join(process.env.KEPLER_BIN_DIR ?? join(process.env.CARGO_TARGET_DIR ?? join(ROOT, 'target'), 'debug'), 'kepler-node');
 
 /** A port that is free now, for TCP and UDP. */
 export async function freePort() {

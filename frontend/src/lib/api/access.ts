@@ -1,7 +1,7 @@
 /** Keys and links, and the rights that they give. */
 import { post, query } from './client';
 import { json, request } from './http';
-import type { CreatedKey, Keys, Me, NewKey } from './types';
+import type { CreatedInvitation, CreatedKey, Keys, Me, NewKey } from './types';
 
 /** The caller's identity and rights. @throws {ApiError} with status 401 if the node needs a key, or another one. */
 export const me = (): Promise<Me> => json('/v1/me');
@@ -15,3 +15,6 @@ export const create = (key: NewKey): Promise<CreatedKey> => post('/v1/keys', key
 export async function revoke(id: string): Promise<void> {
 	await request(`/v1/keys/${encodeURIComponent(id)}`, { method: 'DELETE' });
 }
+
+/** Makes an invitation for one new machine, valid for a day. */
+export const invite = (): Promise<CreatedInvitation> => post('/v1/invitations', {});

@@ -7,6 +7,7 @@ export type Accepted = Schemas['Accepted'];
 export type ChunkInfo = Schemas['ChunkInfo'];
 export type Cluster = Schemas['Cluster'];
 export type ClusterEvent = Schemas['Event'] | Schemas['Lagged'];
+export type CreatedInvitation = Schemas['CreatedInvitation'];
 export type CreatedKey = Schemas['CreatedKey'];
 export type Durability = Schemas['Durability'];
 export type Earlier = Schemas['Earlier'];

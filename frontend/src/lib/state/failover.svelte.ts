@@ -87,7 +87,7 @@ class Failover {
 	}
 
 	async #look(): Promise<void> {
-		const others = [...this.#known.values()].filter((m) => m.id !== live.me && m.status !== 'left');
+		const others = [...this.#known.values()].filter((m) => m.id !== live.me && m.status !== 'left' && m.http_port !== 0);
 		// Who was well when last heard of is asked first.
 		others.sort((a, b) => Number(b.status === 'alive') - Number(a.status === 'alive'));
 		const places = others.map((m) => ({ id: m.id, origin: originOf(m) })).filter((p) => p.origin !== location.origin);

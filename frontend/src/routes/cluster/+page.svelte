@@ -1,19 +1,28 @@
 <script lang="ts">
 	import { goto } from '$app/navigation';
 	import Icon from '$lib/components/Icon.svelte';
+	import InviteDialog from '$lib/components/InviteDialog.svelte';
+	import LinkTable from '$lib/components/LinkTable.svelte';
 	import Ring from '$lib/components/Ring.svelte';
 	import StatusBadge from '$lib/components/StatusBadge.svelte';
 	import VirtualList from '$lib/components/VirtualList.svelte';
 	import { ago, bytes, count, percent, plural } from '$lib/format/format';
+	import { memberAddress } from '$lib/format/network';
 	import { live } from '$lib/state/live.svelte';
+	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import { writeMajority } from '$lib/state/verdict';
 	import type { MemberStatus } from '$lib/api';
 
+	/** The most links that are listed; the filter finds the others. */
+	const MAX_LINKS = 20;
+
 	let filter = $state('');
+	let inviting = $state(false);
 	const ORDER: MemberStatus[] = ['alive', 'joining', 'leaving', 'suspect', 'dead', 'left'];
 	const byState = $derived(ORDER.map((status) => ({ status, n: live.members.filter((m) => m.status === status).length })).filter((s) => s.n > 0));
 	const shown = $derived(live.members.filter((m) => m.id.includes(filter.trim().toLowerCase()) || m.status === filter.trim().toLowerCase()));
+	const linked = $derived(shown.filter((m) => m.id !== live.me && m.status !== 'left').slice(0, MAX_LINKS));
 	const health = $derived(new Map((live.health?.nodes ?? []).map((n) => [n.node, n])));
 	const href = (id: string) => `/nodes/${encodeURIComponent(id)}`;
 	const votes = $derived(new Set(live.cluster?.roster?.members ?? []));
@@ -28,6 +37,7 @@
 		<p class="row wrap" aria-label="Members by state">
 			{#each byState as { status, n } (status)}<span class="row state"><StatusBadge {status} /><span class="number">{count(n)}</span></span>{/each}
 		</p>
+		{#if session.may('admin', '')}<button class="button primary" onclick={() => (inviting = true)}><Icon name="plus" />Add a machine</button>{/if}
 	</header>
 
 	{#if live.cluster}
@@ -75,7 +85,7 @@
 												>{/if}
 										</span>
 										<span class="hint cut">
-											{member.id === live.me ? 'this node' : `${member.addr}:${member.http_port}`}{zones && member.zone ? `, ${member.zone}` : ''}{votes.size && !votes.has(member.id) ? ', no vote' : ''}
+											{member.id === live.me ? 'this node' : memberAddress(member)}{zones && member.zone ? `, ${member.zone}` : ''}{votes.size && !votes.has(member.id) ? ', no vote' : ''}
 										</span>
 									</span>
 									<span role="cell"><StatusBadge status={member.status} /></span>
@@ -93,6 +103,7 @@
 					</div>
 				</div>
 			</section>
+			{#if live.me && linked.length}<LinkTable me={live.me} members={linked} />{/if}
 		<section class="card">
 			<header><h2>Agreement</h2></header>
 			<dl class="facts body">
@@ -115,6 +126,8 @@
 		<div class="empty"><p>Loading…</p></div>
 	{/if}
 </div>
+
+{#if inviting}<InviteDialog onclose={() => (inviting = false)} />{/if}
 
 <style>
 	.two {

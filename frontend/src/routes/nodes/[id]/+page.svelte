@@ -30,7 +30,7 @@
 			<nav aria-label="Place"><a href="/cluster">Cluster</a></nav>
 			<h1 class="row wrap"><span class="break">{id}</span>{#if member}<StatusBadge status={member.status} />{/if}</h1>
 		</div>
-		{#if member && !mine && member.status === 'alive'}
+		{#if member && !mine && member.status === 'alive' && member.http_port}
 			<a class="button" href="{originOf(member)}/nodes/{encodeURIComponent(id)}" rel="noopener" data-sveltekit-reload><Icon name="link" />Open its own page</a>
 		{/if}
 	</header>
@@ -42,7 +42,7 @@
 					<header><h2>Addresses</h2></header>
 					<dl class="facts body">
 						<dt>HTTP</dt>
-						<dd><code>{member.addr}:{member.http_port}</code></dd>
+						<dd>{#if member.http_port}<code>{member.addr}:{member.http_port}</code>{:else}only on its own machine{/if}</dd>
 						<dt>Gossip</dt>
 						<dd><code>{member.addr}:{member.gossip_port}</code> UDP</dd>
 						<dt>Transfer</dt>

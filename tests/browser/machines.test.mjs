@@ -1,0 +1,61 @@
+/** Adding a machine from the cluster page, and the links that the page shows. */
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { ALLOW, open, signIn, violationsInBoth } from './lib/browser.mjs';
+import { API_TOKEN, BIN, CLUSTER_KEY, freePort } from './lib/cluster.mjs';
+import { eventually } from './lib/eventually.mjs';
+import { close, suite } from './lib/suite.mjs';
+
+let browser, cluster, node;
+suite({ nodes: 1, env: { CLUSTER_KEY, API_TOKEN } }, (begun) => ({ browser, cluster, node } = begun));
+
+async function clusterPage(token) {
+	const page = await open(browser, `${node.url}/cluster`, { allow: [ALLOW.token] });
+	await signIn(page, token);
+	await page.locator('[data-member="node-a"]').waitFor();
+	return page;
+}
+
+test('a key that is no admin is not offered to add a machine', async () => {
+	const body = JSON.stringify({ name: 'reader', grants: [{ right: 'read', on: '/' }] });
+	const key = await (await node.fetch('/v1/keys', { method: 'POST', body })).json();
+	const page = await clusterPage(`${key.id}.${key.secret}`);
+	assert.equal(await page.getByRole('button', { name: 'Add a machine' }).count(), 0);
+	await close(page);
+});
+
+test('the command that the dialog shows adds a machine, and its link appears', async (context) => {
+	const page = await clusterPage(API_TOKEN);
+	await page.getByRole('button', { name: 'Add a machine' }).click();
+	const dialog = page.getByRole('dialog');
+	await dialog.getByRole('button', { name: 'Create invitation' }).click();
+	const [program, ...words] = (await dialog.locator('pre').textContent()).split(' ');
+	await dialog.getByText('only inside your network').waitFor();
+	assert.deepEqual(await violationsInBoth(page), []);
+	await dialog.getByRole('button', { name: 'Done' }).click();
+
+	const home = join(cluster.folder, 'attic');
+	mkdirSync(home);
+	const run = (...rest) => spawnSync(join(BIN, '..', program), [...rest, '--user'], { env: { HOME: home }, encoding: 'utf8' });
+	context.after(() => run('stop'));
+	const ports = [];
+	for (const name of ['HTTP', 'GOSSIP', 'TRANSFER']) ports.push('--set', `${name}_PORT=${await freePort()}`);
+	const joined = run(...words, '--name', 'attic', ...ports);
+	assert.equal(joined.status, 0, joined.stderr);
+
+	const link = page.locator('[data-link="attic"]');
+	await eventually(
+		'the link is measured',
+		async () => {
+			await node.put('large.bin', randomBytes(9 << 20), undefined, '?durability=all');
+			return /direct\s*[\d.,]+ ms\s*[\d.,]+ Mbit\/s/.test(await link.textContent());
+		},
+		60_000
+	);
+	assert.deepEqual(await violationsInBoth(page), []);
+	await close(page);
+});
