@@ -153,12 +153,8 @@ impl Client {
             false => format!("http://{}:{}", member.addr, member.http_port),
         };
         let own = self.nodes.address().to_owned();
-        // The address of a member behind a NAT may be another machine's in this network, which must not get the token.
-        let others = members
-            .iter()
-            .filter(|member| member.http_port != 0 && member.relays.is_empty())
-            .map(url)
-            .filter(|url| *url != own);
+        let others =
+            members.iter().filter(|member| has_open_gateway(member)).map(url).filter(|url| *url != own);
         let urls: Vec<String> = std::iter::once(own.clone()).chain(others).collect();
         Self::new(&Login { url: urls.join(","), ..self.login.clone() }).unwrap_or(self)
     }
@@ -406,6 +402,12 @@ impl Client {
     pub fn files<'a>(&'a self, prefix: &'a str) -> impl Stream<Item = Result<api::FileEntry>> + 'a {
         files(self.pages(prefix, None, false))
     }
+}
+
+/// Whether a member's address leads to its gateway. That of a member behind a NAT may be another machine's in this network,
+/// which must not get the token.
+pub fn has_open_gateway(member: &api::MemberInfo) -> bool {
+    member.http_port != 0 && member.relays.is_empty()
 }
 
 /// The failure of a request that changes something and reached the node.

@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::args::Steer;
-use crate::client::Client;
+use crate::client::{Client, has_open_gateway};
 use crate::exit::Failure;
 use crate::output::{Output, count};
 
@@ -121,6 +121,7 @@ pub async fn leave(client: &Client, output: &Output, wait: bool, fewer_copies: b
         .members
         .iter()
         .filter(|member| member.id != node && matches!(member.status, Status::Alive | Status::Suspect))
+        .filter(|member| has_open_gateway(member))
         .filter_map(|member| client.at(&member.addr, member.http_port).ok())
         .collect();
     for _ in 0..FAREWELL_LOOKS {

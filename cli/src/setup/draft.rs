@@ -151,14 +151,22 @@ impl Draft {
             ))
             .into());
         }
-        self.settings
-            .get("ADVERTISE_ADDR")
-            .filter(|_| flags.address.is_some())
-            .map(|host| resolve(&host))
-            .transpose()?;
+        if flags.address.is_some() {
+            self.check_address()?;
+        }
         self.check_ports()?;
         if self.is_new() || self.data_dir() != self.service.data_dir(&self.saved) {
             self.claim_data_dir()?;
+        }
+        Ok(())
+    }
+
+    fn check_address(&self) -> Result<(), Failure> {
+        let address = self.settings.get("ADVERTISE_ADDR").map(|host| resolve(&host)).transpose()?;
+        let bound = self.settings.get("BIND_ADDR").and_then(|text| text.parse::<IpAddr>().ok());
+        if address.is_some_and(|ip| !ip.is_loopback()) && bound.is_some_and(|ip| ip.is_loopback()) {
+            let why = "this node listens on loopback only, so it cannot be reached at --address: add --set BIND_ADDR=0.0.0.0";
+            return Err(Failure::Usage(why.to_owned()));
         }
         Ok(())
     }
