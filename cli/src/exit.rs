@@ -13,7 +13,9 @@ pub enum Failure {
     #[error("{}", .0.detail)]
     Problem(Box<Problem>),
     /// The node could not be asked.
-    #[error("no response from {url}: {reason}; check that the node is running, or set --url or KEPLER_URL")]
+    #[error(
+        "no response from {url}: {reason}; check that the node is running (`kepler start` on its machine), or set --url or KEPLER_URL"
+    )]
     Unreachable {
         /// The node's address.
         url: String,

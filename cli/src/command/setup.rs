@@ -59,6 +59,7 @@ pub async fn join(output: &Output, Join { invitation, setup: flags }: Join, give
     let mut draft = Draft::open(&flags)?;
     let (cluster, data_dir) = (invitation.cluster.to_string(), draft.data_dir());
     if draft.settings.get("CLUSTER_ID").is_some_and(|own| own.eq_ignore_ascii_case(&cluster)) {
+        output.note("this machine is already in that cluster, so the invitation is not used now");
         draft.check(&flags)?;
         return finish(output, draft, Outcome::Unchanged, given).await;
     }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use kepler_protocol::api::{HealthStatus, HostFindingKind, HostStatus, MIN_OPEN_FILES, Status};
+use kepler_protocol::api::{HealthStatus, HostFindingKind, HostStatus, MIN_OPEN_FILES, MemberInfo, Status};
+use kepler_protocol::invitation::is_private;
 use kepler_protocol::node_id::NodeId;
 use serde::Serialize;
 
@@ -111,7 +112,7 @@ fn ports(survey: &Survey) -> Vec<Finding> {
                 Severity::Note,
                 &[id],
                 problem,
-                "run `kepler doctor` on a member, with that member's URL",
+                format!("run `kepler doctor` on the machine of {id}"),
             ));
         }
     }
@@ -120,14 +121,17 @@ fn ports(survey: &Survey) -> Vec<Finding> {
 
 fn peers(survey: &Survey) -> Vec<Finding> {
     let (mut findings, mut tcp, mut udp) = (Vec::new(), Vec::new(), Vec::new());
-    for Member { info, answer, .. } in &survey.members {
-        let id = info.id;
-        if matches!(answer, Answer::None(_)) && !running(survey).any(|member| member.info.id == id) {
-            let fix = format!(
-                "start it (`systemctl start kepler-node`; `journalctl -u kepler-node` shows why it stopped); if it is running, \
-                 open UDP {} and TCP {} on {}",
-                info.gossip_port, info.transfer_port, info.addr
-            );
+    let is_silent = |member: &Member| {
+        matches!(member.answer, Answer::None(_))
+            && !running(survey).any(|other| other.info.id == member.info.id)
+    };
+    let silent = survey.members.iter().filter(|member| is_silent(member));
+    let silent_relays: Vec<NodeId> =
+        silent.filter(|member| is_public(&member.info)).map(|member| member.info.id).collect();
+    for member in &survey.members {
+        let (info, id) = (&member.info, member.info.id);
+        if is_silent(member) {
+            let fix = revival(info, &silent_relays);
             findings.push(finding(Severity::Problem, &[id], format!("{id} does not answer"), fix));
             continue;
         }
@@ -159,6 +163,27 @@ fn peers(survey: &Survey) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// How to get a silent member back. `silent_relays` are the silent members that have a public address.
+fn revival(member: &MemberInfo, silent_relays: &[NodeId]) -> String {
+    let start = "run `kepler start` on its machine, which says why if it fails";
+    if !silent_relays.is_empty() && !is_public(member) {
+        format!(
+            "start {} first: behind a NAT, {} may be running and only lack its relay",
+            list(silent_relays),
+            member.id
+        )
+    } else if member.relays.is_empty() {
+        let (udp, tcp, addr) = (member.gossip_port, member.transfer_port, &member.addr);
+        format!("{start}; if it is running, open UDP {udp} and TCP {tcp} on {addr}")
+    } else {
+        format!("{start}; if it is running, check its connection to {}", list(&member.relays))
+    }
+}
+
+fn is_public(member: &MemberInfo) -> bool {
+    member.addr.parse().is_ok_and(|ip| !is_private(ip))
 }
 
 /// The members whose failure to reach `id` points at `id`. `failures` are pairs of a member and one that it cannot reach.

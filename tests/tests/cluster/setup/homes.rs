@@ -89,6 +89,11 @@ async fn three_homes(nat: Router, path: &str) -> Result<()> {
         println!("{path}: {} MiB out by {door} in {:.1?}", total >> 20, begun.elapsed());
         shell(&reader, &format!("diff -r out '{}' && rm -r out", writer.path("in").display()))?;
     }
+    if nat == Router::SymmetricNat {
+        reachable.run(&["stop"])?;
+        let findings = String::from_utf8(writer.spawn(&["doctor"])?.wait_with_output()?.stdout)?;
+        ensure!(findings.contains("only lack its relay"), "{findings}");
+    }
     Ok(())
 }
 
