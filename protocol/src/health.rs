@@ -201,8 +201,9 @@ fn voting(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
     if members - silent.len() + awaited <= members / 2 {
         findings.unavailable(format!(
             "{} of the {} of the roster {is} unreachable or {} lost their disks ({}): without a \
-             majority no node can join and none is removed automatically. Start one; if their disks \
-             are permanently lost, run: kepler cluster forget --lost {}",
+             majority no node can join and none is removed automatically. Start one, first any that \
+             others are reached through: members behind a NAT may be running and only lack their relay. Only \
+             if their disks are permanently lost, run: kepler cluster forget --lost {}",
             silent.len(),
             count(members as u64, "member"),
             verb(silent.len() as u64, "has", "have"),
