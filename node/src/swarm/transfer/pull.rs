@@ -6,7 +6,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use futures::{AsyncRead, AsyncWrite};
+use futures::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 use kepler_protocol::api::LinkPath;
 use kepler_protocol::chunk::{Chunk, MAX_CHUNK_BYTES};
 use kepler_protocol::link::Direction;
@@ -43,7 +43,7 @@ pub(in crate::swarm) async fn pull(
 
 /// Fetches and stores what `writer` asks for. It ends early if the writer drops the stream.
 pub(super) async fn answer_pull(
-    io: &mut (impl AsyncWrite + Unpin),
+    io: &mut (impl AsyncRead + AsyncWrite + Unpin),
     request: Pull,
     writer: NodeId,
     server: &Server,
@@ -66,7 +66,13 @@ pub(super) async fn answer_pull(
         if std::mem::replace(&mut reported, moved) != moved {
             within(server.limits.stall, write_message(io, &Reply::Receiving)).await?;
         }
-        match tokio::time::timeout(PROGRESS_EVERY, fetching.as_mut()).await {
+        let mut byte = [0];
+        let fetched = tokio::select! {
+            fetched = tokio::time::timeout(PROGRESS_EVERY, fetching.as_mut()) => fetched,
+            // The writer says nothing more, so this is the end of its stream. Its direct copy needs the slot.
+            _ = io.read(&mut byte) => return Ok(Reply::Missing),
+        };
+        match fetched {
             Err(_) => {}
             Ok(Ok(reply)) => return Ok(reply),
             Ok(Err(StreamError::Refused(refusal))) => return Err(refusal.into()),
