@@ -68,12 +68,21 @@ pub struct Traffic {
     pub doubled: u64,
 }
 
+/// The one queue in which all that a node sends waits.
+struct Uplink {
+    /// Bytes a second.
+    bandwidth: u64,
+    /// When the queue is empty again.
+    busy: Instant,
+    /// The depth of the queue, if bulk transfers keep it between half full and full.
+    filled: Duration,
+}
+
 /// All links.
 pub struct Network {
     links: BTreeMap<(Place, Place), Link>,
     busy: BTreeMap<(Place, Place), Instant>,
-    /// Bytes a second that a node sends to all others together, and until when its queue is busy.
-    uplinks: BTreeMap<Place, (u64, Instant)>,
+    uplinks: BTreeMap<Place, Uplink>,
     usual: Link,
     random: fastrand::Rng,
     /// What went over it.
@@ -105,7 +114,15 @@ impl Network {
 
     /// Gives a node an uplink of so many bytes a second, in whose one queue all its messages wait.
     pub fn limit_uplink(&mut self, node: Place, bandwidth: u64) {
-        self.uplinks.insert(node, (bandwidth.max(1), Instant::ZERO));
+        self.uplinks.insert(
+            node,
+            Uplink { bandwidth: bandwidth.max(1), busy: Instant::ZERO, filled: Duration::ZERO },
+        );
+    }
+
+    /// The same, with bulk transfers that keep a queue of this depth between half full and full.
+    pub fn fill_uplink(&mut self, node: Place, bandwidth: u64, depth: Duration) {
+        self.uplinks.insert(node, Uplink { bandwidth: bandwidth.max(1), busy: Instant::ZERO, filled: depth });
     }
 
     /// Makes every link as usual.
@@ -149,9 +166,12 @@ impl Network {
     }
 
     fn arrivals(&mut self, now: Instant, from: Place, to: Place, bytes: usize, link: Link) -> Vec<Instant> {
-        let now = self.uplinks.get_mut(&from).map_or(now, |(bandwidth, busy)| {
-            *busy = (*busy).max(now) + Duration::from_micros(bytes as u64 * 1_000_000 / *bandwidth);
-            *busy
+        let now = self.uplinks.get_mut(&from).map_or(now, |uplink| {
+            let depth = uplink.filled.as_micros() as u64;
+            let bulk = if depth == 0 { 0 } else { self.random.u64(depth / 2..=depth) };
+            let sending = Duration::from_micros(bytes as u64 * 1_000_000 / uplink.bandwidth);
+            uplink.busy = uplink.busy.max(now + Duration::from_micros(bulk)) + sending;
+            uplink.busy
         });
         let busy = self.busy.entry((from, to)).or_default();
         let sending = Duration::from_micros(bytes as u64 * 1_000_000 / link.bandwidth.max(1));
@@ -201,6 +221,16 @@ mod tests {
         let of = |n| counts.iter().filter(|c| **c == n).count();
         assert!((900..1100).contains(&of(0)), "{} of 4,000 lost", of(0));
         assert!((1400..1600).contains(&of(2)), "{} of 4,000 doubled", of(2));
+    }
+
+    #[test]
+    fn a_message_waits_behind_the_bulk_data_of_a_full_uplink() {
+        let mut network =
+            network(Link { latency: Duration::ZERO, jitter: Duration::ZERO, ..Link::default() });
+        network.fill_uplink(0, 1_000_000, Duration::from_millis(200));
+        let millis = |arrivals: Vec<Instant>| arrivals[0].since(Instant::ZERO).as_millis();
+        assert!((100..=200).contains(&millis(network.datagram(Instant::ZERO, 0, 1, 10))));
+        assert_eq!(millis(network.datagram(Instant::ZERO, 1, 0, 10)), 0);
     }
 
     #[test]

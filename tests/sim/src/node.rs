@@ -86,6 +86,11 @@ pub struct Node {
 }
 
 impl Node {
+    /// The members as this node sees them.
+    pub fn view(&self) -> &View {
+        &self.view
+    }
+
     fn place_of(&self, node: &NodeId) -> Option<Place> {
         self.seat.ids.iter().position(|id| id == node)
     }

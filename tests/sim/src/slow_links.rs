@@ -1,5 +1,5 @@
-//! The placement of a large chunk through a slow uplink. Chunks of whole-cluster runs are a few bytes; here one travels frame by
-//! frame, and queues behind the other copies.
+//! Slow uplinks. One large chunk travels frame by frame and queues behind its other copies. Whole clusters, whose chunks are a
+//! few bytes, run on uplinks that bulk data keeps full.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,8 +9,11 @@ use kepler_protocol::node_id::NodeId;
 use kepler_protocol::planted::{Bug, Bugs};
 use kepler_protocol::quorum::{Config, Outcome, Placement};
 use kepler_protocol::time::Instant;
+use kepler_protocol::view::State;
 
 use crate::network::{Link, Network, Place};
+use crate::node::{Node, Setup};
+use crate::run::{Options, Plan, Run};
 
 const FRAME_BYTES: usize = 64 << 10;
 const FRAMES: usize = 64;
@@ -100,4 +103,51 @@ fn a_planted_fixed_deadline_is_found() {
     let _planted = Bugs::from([Bug::FixedDeadline]).plant();
     assert!(matches!(place(0, 2, None).outcome, Outcome::Failed { .. }));
     assert!(place(0, 20, None).frames > 2 * FRAMES, "copies that move are duplicated");
+}
+
+/// A cluster of homes: 2 to 100 Mbit/s behind a full queue of 100 ms, 40 to 150 ms round trip, 1 % loss.
+fn homes(seed: u64, has_faults: bool) -> Run<Node> {
+    let latency = Duration::from_millis(if seed.is_multiple_of(3) { 75 } else { 20 });
+    let mut plan =
+        Plan::new(Options { usual: Link { latency, loss: 10_000, ..Link::default() }, ..Options::new(seed) });
+    plan.faults.retain(|_| has_faults);
+    let mut run = Run::new(&plan, Setup::default());
+    let megabits = [2, 5, 20, 100][seed as usize % 4];
+    for place in 0..plan.options.nodes {
+        run.world.network.fill_uplink(place, megabits * 125_000, Duration::from_millis(100));
+    }
+    run
+}
+
+#[test]
+fn every_promise_holds_on_full_uplinks() {
+    for seed in 0..8 {
+        let has_faults = seed % 8 < 4;
+        let report = homes(seed, has_faults).to_end();
+        assert!(report.violations.is_empty(), "seed {seed}: {:#?}", report.violations);
+        assert!(
+            report.operations[0] > 0 && (has_faults || report.operations[2] == 0),
+            "seed {seed}: {report}"
+        );
+    }
+}
+
+#[test]
+fn on_full_uplinks_a_dead_member_is_reported_within_ten_seconds_and_no_other() {
+    let dead = |run: &Run<Node>| -> Vec<Vec<NodeId>> {
+        let views = run.world.nodes.iter().filter_map(|node| Some(node.process.as_ref()?.view()));
+        views.map(|view| view.members().filter(|m| m.state == State::Dead).map(|m| m.id).collect()).collect()
+    };
+    for seed in 0..8 {
+        let mut run = homes(seed, false);
+        let nodes = run.world.nodes.len();
+        (0..nodes).for_each(|place| run.world.start(place));
+        for _ in 0..1200 {
+            run.advance(Duration::from_millis(100));
+            assert_eq!(dead(&run), vec![vec![]; nodes], "seed {seed}");
+        }
+        run.world.kill(1, true);
+        run.advance(Duration::from_secs(10));
+        assert_eq!(dead(&run), vec![vec![run.world.nodes[1].id]; nodes - 1], "seed {seed}");
+    }
 }

@@ -1,9 +1,14 @@
 //! Slow uplinks, a slow member and a full one: transfers take their time, and no byte is sent twice.
 
+mod disks;
+mod distant;
+
+use std::os::unix::fs::FileExt as _;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{self, NodeStatus, Problem};
+use kepler_protocol::chunk::ChunkId;
 use kepler_tests::cluster::{Cluster, Node, eventually, is_full, random_bytes};
 use kepler_tests::network::Traffic;
 use reqwest::StatusCode;
@@ -23,6 +28,11 @@ async fn owes_nothing(node: &Node) -> Result<()> {
     let is_empty =
         async || node.json::<NodeStatus>("/v1/status").await.is_ok_and(|status| status.queue.depth == 0);
     eventually("the queue is delivered", PATIENCE, is_empty).await
+}
+
+/// The number of large chunks that a node holds, without those that are still arriving.
+fn large_chunks(node: &Node) -> usize {
+    node.chunk_files().keys().filter(|name| name.parse::<ChunkId>().is_ok()).count()
 }
 
 /// Waits until `host` has sent a further MiB.
@@ -95,6 +105,35 @@ async fn a_read_fetches_each_byte_once_and_from_all_holders() -> Result<()> {
     ensure!(sent[0] + sent[1] < lacking * 3 / 2, "{sent:?} bytes were sent for {lacking}");
     ensure!(sent.iter().all(|sent| *sent > MIB as u64), "one holder sent it all: {sent:?}");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_range_of_a_remote_chunk_moves_only_its_own_bytes_and_never_rotten_ones() -> Result<()> {
+    let cluster = homes(1000, &[("REPLICATION_FACTOR", "2"), ("CHUNK_SIZE_MB", "1")]).await?;
+    let bytes = random_bytes(5, 8 * MIB);
+    cluster.nodes[0].try_put("film", "?durability=all", bytes.clone()).await?.error_for_status()?;
+    let read_everywhere = async |rounds: usize| {
+        // Each range spans two chunks.
+        for (node, border) in
+            cluster.nodes.iter().flat_map(|node| (1..8).map(move |chunk| (node, chunk * MIB)))
+        {
+            for _ in 0..rounds {
+                let range = format!("bytes={}-{}", border - 3000, border + 999);
+                let answer = node.client().get(node.file_url("film")).header("range", range).send().await?;
+                ensure!(answer.error_for_status()?.bytes().await? == bytes[border - 3000..border + 1000]);
+            }
+        }
+        anyhow::Ok(())
+    };
+    let sent = || (0..3).map(|host| cluster.network().uplink_bytes(host)).sum::<Result<u64>>();
+    let before = sent()?;
+    read_everywhere(1).await?;
+    let moved = sent()? - before;
+    ensure!(moved < MIB as u64, "{moved} bytes moved for 21 ranges of 4 kB");
+    for path in cluster.nodes[0].chunk_files().values() {
+        std::fs::OpenOptions::new().write(true).open(path)?.write_all_at(b"rotten", 10)?;
+    }
+    read_everywhere(2).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
