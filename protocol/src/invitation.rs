@@ -103,17 +103,23 @@ impl From<&Member> for Contact {
 }
 
 /// The members that a new machine is most likely to reach, best first. Those that need a relay and announce a private
-/// address are left out unless there are no others.
+/// address are left out unless there are no others. A public member that is down counts, since the invitation may outlast that.
 pub fn contacts(view: &View, me: NodeId) -> Vec<&Member> {
-    let can_redeem =
-        |member: &&Member| member.state == State::Alive && member.metadata.level >= level::RELAYS;
+    let can_redeem = |member: &&Member| {
+        let may_return =
+            matches!(member.state, State::Suspect | State::Dead) && !is_private(member.metadata.addr);
+        (member.state == State::Alive || may_return) && member.metadata.level >= level::RELAYS
+    };
     let obstacles = |member: &Member| (is_private(member.metadata.addr), !member.metadata.relays.is_empty());
     let is_open = |member: &&Member| obstacles(member) != (true, true);
     let mut members: Vec<&Member> = view.members().filter(can_redeem).collect();
     if members.iter().any(is_open) {
         members.retain(is_open);
     }
-    members.sort_by_key(|member| (obstacles(member), member.id != me));
+    members.sort_by_key(|member| {
+        let (is_private, is_relayed) = obstacles(member);
+        (is_private, member.state != State::Alive, is_relayed, member.id != me)
+    });
     members.truncate(MAX_CONTACTS);
     members
 }
@@ -264,7 +270,7 @@ mod tests {
         let (mut old, mut dead) = (member("old", "192.0.2.2", false), member("dead", "192.0.2.3", false));
         (old.metadata.level, dead.state) = (level::FOLDERS, State::Dead);
         let homes = vec![member("me", "10.0.0.2", true), member("server", "192.0.2.1", false), old, dead];
-        assert_eq!(chosen(homes), ["server"]);
+        assert_eq!(chosen(homes), ["server", "dead"]);
         assert_eq!(chosen(vec![member("me", "10.0.0.2", true)]), ["me"]);
         let just_joined = vec![member("me", "10.0.0.2", false), member("forwarded", "192.0.2.1", true)];
         assert_eq!(chosen(just_joined), ["forwarded", "me"]);

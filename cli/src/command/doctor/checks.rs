@@ -102,8 +102,12 @@ fn ports(survey: &Survey) -> Vec<Finding> {
         for (setting, port) in closed_ports {
             let problem =
                 format!("{setting} of {id} ({addr}, TCP {port}) cannot be reached from this machine");
-            let fix =
-                format!("unless that is intended, open TCP {port} on {id} and check its ADVERTISE_ADDR");
+            let fix = if *setting == "HTTP_PORT" && is_public(info) {
+                "members do not need this port: keep it closed to the internet unless it speaks https"
+                    .to_owned()
+            } else {
+                format!("unless that is intended, open TCP {port} on {id} and check its ADVERTISE_ADDR")
+            };
             findings.push(finding(Severity::Note, &[id], problem, fix));
         }
         if let Answer::None(why) = answer {
