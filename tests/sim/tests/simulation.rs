@@ -115,13 +115,13 @@ fn every_promise_holds_where_writers_race() {
 /// all they had.
 #[test]
 fn every_promise_holds_where_members_are_removed_and_return() {
-    let setup = Setup { forget_after: Duration::from_secs(3), zones: 2, ..Setup::default() };
+    let setup = Setup { forget_after: Duration::from_secs(6), zones: 2, ..Setup::default() };
     let sum = sweep_with("changing members", seeds(60), setup, |seed| {
         let mut options = Options::new(seed);
         // Who is given up counts as lost: nobody else may lose anything meanwhile.
         (options.budget.losses, options.budget.operators) = (0, true);
         // Three members lose one only by an operator's command, so most seeds have more.
-        options.nodes = [4, 5, 3, 4, 6][(seed % 5) as usize];
+        options.nodes = [3, 4, 5, 5, 4, 5][(seed % 6) as usize];
         options
     });
     assert!(sum.rosters > 10 * seeds(60), "hardly any roster was decided: {sum}");
