@@ -159,7 +159,7 @@ class Kepler:
     name = "KeplerFS"
 
     def __init__(self, network, has_reader):
-        self.network, self.nodes = network, []
+        self.network, self.nodes, self.has_reader = network, [], has_reader
         for home in HOMES:
             settings = {"NODE_ID": f"home-{home}", "BIND_ADDR": address(home), "DATA_DIR": str(network.folder / f"data{home}")}
             settings |= {"HTTP_PORT": "3000", "GOSSIP_PORT": "4000", "CLUSTER_KEY": SECRET, "API_TOKEN": TOKEN}
@@ -192,7 +192,9 @@ class Kepler:
         run(*self.network.on(home), PROGRAMS / "kepler", *arguments, env=settings)
 
     def deliver(self):
-        wait_for("all copies are delivered", lambda: self.json(1, "/v1/status")["queue"]["depth"] == 0, 1800)
+        # A put has stored both of two copies, and what the ring gives to the node without room stays queued for ever.
+        if not self.has_reader:
+            wait_for("all copies are delivered", lambda: self.json(1, "/v1/status")["queue"]["depth"] == 0, 1800)
 
 
 class Garage:
