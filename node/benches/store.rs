@@ -81,7 +81,7 @@ async fn client(
         let dots = [Dot { origin, sequence: number }];
         let begun = Instant::now();
         if streamed {
-            let mut incoming = store.receive(chunk.id(), size as u64).await.expect("there is room");
+            let mut incoming = store.chunks().receive(chunk.id(), size as u64).await.expect("there is room");
             for at in (0..size).step_by(256 << 10) {
                 incoming
                     .write(chunk.bytes().slice(at..size.min(at + (256 << 10))))
@@ -90,7 +90,7 @@ async fn client(
             }
             incoming.finish(&dots).await.expect("it is stored");
         } else {
-            store.put(chunk, &dots).await.expect("it is stored");
+            store.chunks().put(chunk, &dots).await.expect("it is stored");
         }
         latencies.push(begun.elapsed());
     }

@@ -281,9 +281,9 @@ impl Disk {
         let (store, opened) = tokio::task::spawn_blocking(move || Store::open(settings))
             .await?
             .context("DATA_DIR: open the data directory")?;
-        let usage = store.usage().await.context("measure the disk")?;
+        let usage = store.space().usage().await.context("measure the disk")?;
         let capacity = config.node.capacity.unwrap_or(usage.capacity);
-        let remembered = store.load_peers().await.context("read the peer table")?;
+        let remembered = store.cluster().load_peers().await.context("read the peer table")?;
         let is_new = remembered.is_empty() && !served_before;
         Ok(Self { store, opened, remembered, capacity, is_new })
     }

@@ -54,10 +54,10 @@ async fn store_for_ever(store: Store, seed: u64, task: u64) {
         let id = chunk.id();
         let dots = [dot(seed * 1_000 + number + 1)];
         if number % 2 == 0 {
-            store.put(chunk, &dots).await.unwrap();
+            store.chunks().put(chunk, &dots).await.unwrap();
         } else {
             let size = chunk.bytes().len();
-            let mut incoming = store.receive(id, size as u64).await.unwrap();
+            let mut incoming = store.chunks().receive(id, size as u64).await.unwrap();
             for at in (0..size).step_by(100_000) {
                 let piece: Bytes = chunk.bytes().slice(at..size.min(at + 100_000));
                 incoming.write(piece).await.unwrap();
@@ -66,7 +66,7 @@ async fn store_for_ever(store: Store, seed: u64, task: u64) {
         }
         say(&format!("stored {id} {}", dots[0]));
         let row = Owed { chunk: id, target: "node-b".parse().unwrap(), dot: dots[0] };
-        store.enqueue(vec![row]).await.unwrap();
+        store.queue().enqueue(vec![row]).await.unwrap();
         say(&format!("queued {id} {}", dots[0]));
     }
 }
@@ -134,11 +134,11 @@ async fn verify(data: &Path, round: u64, stored: &[(ChunkId, Dot)], queued: &[(C
     let (store, opened) = Store::open(config(data)).unwrap();
     assert!(!opened.fresh, "round {round}: the database was lost");
     for (id, dot) in stored {
-        store.read(*id).await.unwrap_or_else(|error| panic!("round {round}: {id}: {error}"));
-        let kept = store.kept_references(vec![*id]).await.unwrap().remove(0);
+        store.chunks().read(*id).await.unwrap_or_else(|error| panic!("round {round}: {id}: {error}"));
+        let kept = store.references().kept(vec![*id]).await.unwrap().remove(0);
         assert!(kept.is_some_and(|kept| kept.dots.contains(dot)), "round {round}: {id} {dot}");
     }
-    let due = store.due("node-b".parse().unwrap(), usize::MAX, false).await.unwrap();
+    let due = store.queue().due("node-b".parse().unwrap(), usize::MAX, false).await.unwrap();
     for (id, dot) in queued {
         assert!(due.iter().any(|row| row.chunk == *id && row.dots.contains(dot)), "round {round}: {id}");
     }

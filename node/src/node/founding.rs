@@ -25,7 +25,7 @@ pub(super) async fn decide(config: &Config, disk: &Disk) -> Result<Founding> {
         return Ok(if founds { Founding::Found { cluster: ClusterId(random()?) } } else { Founding::Join });
     };
     let path = config.node.data_dir.display();
-    match disk.store.cluster().await.context("read the roster")? {
+    match disk.store.cluster().id().await.context("read the roster")? {
         Some(stored) if stored != expected => bail!(
             "CLUSTER_ID is {expected}, but the data directory {path} belongs to cluster {stored}: check that the right \
              disk is mounted, or correct CLUSTER_ID or DATA_DIR"

@@ -55,7 +55,7 @@ pub(super) async fn answer(
             swarm::Service::Load => {
                 let store = store.clone();
                 tasks.spawn(async move {
-                    if let Ok(load) = store.load().await {
+                    if let Ok(load) = store.space().load().await {
                         let answer = minicbor::to_vec(load).expect("a load of ours encodes");
                         call.reply.send(answer.into());
                     }
@@ -103,7 +103,7 @@ impl PeerStore {
     async fn set_aside(&self, id: ChunkId, corrupt: &impl std::fmt::Display) -> Result<(), Refusal> {
         warn!(chunk = %id, error = %corrupt, "quarantining chunk");
         self.metrics.disk.quarantined.inc();
-        self.store.quarantine(id, Unreadable::Stays).await.map_err(refuse)?;
+        self.store.scrubber().quarantine(id, Unreadable::Stays).await.map_err(refuse)?;
         self.healer.report_lost(id);
         Ok(())
     }
@@ -113,13 +113,13 @@ impl PeerStore {
 impl swarm::ChunkStore for PeerStore {
     async fn receive(&self, id: ChunkId, size: u64) -> Result<Box<dyn swarm::Incoming>, Refusal> {
         self.stays()?;
-        let incoming = self.store.receive(id, size).await.map_err(refuse)?;
+        let incoming = self.store.chunks().receive(id, size).await.map_err(refuse)?;
         Ok(Box::new(Arriving { incoming, store: self.clone() }))
     }
 
     async fn adopt(&self, id: ChunkId, dots: Vec<Dot>) -> Result<bool, Refusal> {
         self.stays()?;
-        match self.store.adopt(id, &dots).await {
+        match self.store.chunks().adopt(id, &dots).await {
             Ok(here) => Ok(here),
             Err(store::ReadError::Missing(_)) => Ok(false),
             Err(store::ReadError::Corrupt(corrupt)) => {
@@ -137,23 +137,23 @@ impl swarm::ChunkStore for PeerStore {
 
     async fn refer_known(&self, ids: Vec<ChunkId>, dot: Dot) -> Result<Vec<bool>, Refusal> {
         self.stays()?;
-        self.store.refer_known(ids, dot).await.map_err(|error| {
+        self.store.chunks().refer_known(ids, dot).await.map_err(|error| {
             warn!(%error, "could not record references for a peer");
             Refusal::Failed
         })
     }
 
     async fn mark_recovered(&self, id: ChunkId) -> Result<(), Refusal> {
-        self.store.mark_recovered(id).await.map_err(|error| {
+        self.store.references().mark_recovered(id).await.map_err(|error| {
             warn!(chunk = %id, %error, "could not record that references may be lost");
             Refusal::Failed
         })
     }
 
     async fn read(&self, id: ChunkId) -> Result<Option<Chunk>, Refusal> {
-        match self.store.read(id).await {
+        match self.store.chunks().read(id).await {
             Ok(chunk) => Ok(Some(chunk)),
-            Err(store::ReadError::Missing(_)) => match self.store.is_lost(id).await {
+            Err(store::ReadError::Missing(_)) => match self.store.references().is_lost(id).await {
                 Ok(false) => Ok(None),
                 // To say that there is none would say that it never was here; but it was, and is lost.
                 Ok(true) => Err(Refusal::Corrupt),
@@ -175,23 +175,23 @@ impl swarm::ChunkStore for PeerStore {
     }
 
     async fn read_part(&self, id: ChunkId, size: u64, part: Range<u64>) -> Option<Bytes> {
-        Some(self.store.read_part(id, size, part).await?.concat().into())
+        Some(self.store.chunks().read_part(id, size, part).await?.concat().into())
     }
 
     async fn store(&self, id: ChunkId, bytes: Bytes, dots: Vec<Dot>) -> Result<(), Refusal> {
         self.stays()?;
         let chunk = Chunk::verify(id, bytes).map_err(|_| Refusal::Corrupt)?;
-        self.store.put(chunk, &dots).await.map_err(refuse)
+        self.store.chunks().put(chunk, &dots).await.map_err(refuse)
     }
 
     async fn store_all(&self, pack: Vec<store::Entry>) -> Result<Vec<bool>, Refusal> {
         self.stays()?;
-        let stored = self.store.put_all(pack).await;
+        let stored = self.store.chunks().put_all(pack).await;
         Ok(stored.into_iter().map(|stored| stored.map_err(refuse).is_ok()).collect())
     }
 
     async fn held(&self, ids: Vec<ChunkId>) -> Result<Vec<bool>, Refusal> {
-        match self.store.held(ids).await {
+        match self.store.chunks().held(ids).await {
             Ok(held) => Ok(held.iter().map(Option::is_some).collect()),
             Err(error) => {
                 warn!(%error, "could not look up chunks for a peer");

@@ -31,7 +31,7 @@ pub(super) async fn loads(handles: Handles, cluster: Arc<Cluster>) {
     let Handles { me, store, swarm, view, tasks, .. } = handles;
     let mut last = me;
     loop {
-        if let Ok(load) = store.load().await {
+        if let Ok(load) = store.space().load().await {
             cluster.heard_from(me, Some(load));
         }
         let now = view.borrow().clone();
@@ -72,10 +72,10 @@ pub(super) async fn gauges(handles: Handles, catalog: CatalogHandle) {
     let mut dropped = 0;
     let links = LinkMetrics::register(&metrics);
     loop {
-        if let Ok(usage) = store.usage().await {
+        if let Ok(usage) = store.space().usage().await {
             metrics.disk.set(usage.chunks, usage.bytes, usage.free);
         }
-        if let Ok(queue) = store.queue_status().await {
+        if let Ok(queue) = store.queue().status().await {
             metrics.queue.set(queue.depth, queue.oldest.map(|oldest| oldest.as_secs()));
         }
         {

@@ -138,7 +138,7 @@ impl Latest {
                 }
                 let peers = self.peers.lock().take();
                 if let Some(peers) = peers
-                    && let Err(error) = store.save_peers(peers).await
+                    && let Err(error) = store.cluster().save_peers(peers).await
                 {
                     warn!(%error, "could not save the peer table");
                 }

@@ -100,7 +100,7 @@ impl CatalogHandle {
         }
         // Commands that can be abandoned safely: a dot that comes too late is closed.
         let harmless = matches!(command, Command::Begin { .. } | Command::Read { .. });
-        let refused = match (self.store.room(), &command) {
+        let refused = match (self.store.database().room(), &command) {
             (Room::Enough, _) => false,
             // Deleting makes room.
             (Room::Low, command) => matches!(command, Command::Begin { .. }),
@@ -121,9 +121,9 @@ impl CatalogHandle {
         }
         // Whoever is dropped while waiting for its turn takes its entry along.
         let mut entry = Entry { waiting: &self.waiting, id: Some(id) };
-        let stuck = tokio::time::timeout(COMMAND_WITHIN, self.store.stuck());
+        let stuck = tokio::time::timeout(COMMAND_WITHIN, self.store.database().stuck());
         let mut stuck = std::pin::pin!(stuck);
-        let send = self.store.tell_replica(Input::Command(id, command));
+        let send = self.store.database().tell_replica(Input::Command(id, command));
         let sent = if harmless {
             tokio::select! {
                 sent = send => sent,
@@ -173,7 +173,7 @@ impl CatalogHandle {
 
     /// Whether the catalog waits for room on its disk: it answers nothing until it has it.
     pub fn is_stuck(&self) -> bool {
-        self.store.room() == Room::Nothing
+        self.store.database().room() == Room::Nothing
     }
 
     /// Hands the catalog something that is no command.
@@ -181,7 +181,7 @@ impl CatalogHandle {
     /// # Errors
     /// [`CommandError::Stopped`] when there is no catalog any more.
     pub async fn tell(&self, input: Input) -> Result<(), CommandError> {
-        self.store.tell_replica(input).await.map_err(|_| CommandError::Stopped)
+        self.store.database().tell_replica(input).await.map_err(|_| CommandError::Stopped)
     }
 
     /// Hands an operator's word to the catalog and waits for what becomes of it.
@@ -224,7 +224,7 @@ impl CatalogHandle {
         }
         let from = inbound.from;
         // Other calls wait behind this one.
-        if !self.store.try_tell_replica(Input::Request { from, token, request }).unwrap_or(false) {
+        if !self.store.database().try_tell_replica(Input::Request { from, token, request }).unwrap_or(false) {
             self.waiting.replies.lock().remove(&token);
         }
     }
@@ -270,7 +270,7 @@ impl Driver {
             // Once nobody carries it out, the node is stopping.
             let _ = sender.send(said);
         };
-        catalog.store.open_replica(config, say).await?;
+        catalog.store.database().open_replica(config, say).await?;
         Ok((Self { catalog: catalog.clone(), outputs, handles: handles.clone(), roster_status }, catalog))
     }
 

@@ -243,7 +243,7 @@ impl Chunks {
         within: Duration,
     ) -> Result<Vec<Vec<NodeId>>, store::ReadError> {
         let Handles { me, store, swarm, .. } = &self.handles;
-        let here = store.held(ids.to_vec()).await?.iter().map(Option::is_some).collect();
+        let here = store.chunks().held(ids.to_vec()).await?.iter().map(Option::is_some).collect();
         let view = self.view();
         let peers = view.members().filter(|m| m.state.is_reachable() && m.id != *me);
         let asked = peers.map(|m| async {

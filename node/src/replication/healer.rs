@@ -192,7 +192,7 @@ impl Healer {
     /// Runs until the node stops.
     pub async fn run(mut self) {
         let stop = self.handles.tasks.stop().clone();
-        if matches!(self.handles.store.is_leaving().await, Ok(true)) {
+        if matches!(self.handles.store.cluster().is_leaving().await, Ok(true)) {
             self.departure.resume();
             self.leaves().await;
         }
@@ -232,12 +232,12 @@ impl Healer {
         {
             // At once: a database that is lost before this is noted leaves chunks that nobody would dare to collect.
             if self.told.is_none()
-                && let Err(error) = self.handles.store.is_home(roster.constants.cluster).await
+                && let Err(error) = self.handles.store.cluster().is_home(roster.constants.cluster).await
             {
                 warn!(%error, "could not record which cluster the local chunks belong to");
             }
             if let Some(entry) = roster.members.get(&self.handles.me)
-                && let Err(error) = self.handles.store.doubt_if_other(entry.database).await
+                && let Err(error) = self.handles.store.references().doubt_if_other(entry.database).await
             {
                 // Nothing is released or collected by a database that cannot be written.
                 warn!(%error, "could not record that references may be lost");
@@ -297,7 +297,7 @@ impl Healer {
                     let (store, before) = (self.handles.store.clone(), self.noted.clone());
                     let noting = async move {
                         before.await;
-                        if let Err(error) = store.note(note).await {
+                        if let Err(error) = store.holdings().note(note).await {
                             warn!(%error, "could not save chunk marks");
                         }
                     };
@@ -331,12 +331,12 @@ impl Healer {
         let Handles { store, roster_status, .. } = &self.handles;
         let roster_status = roster_status.borrow().clone();
         let Some(roster) = roster_status.roster() else { return };
-        let noted = match store.noted_databases().await {
+        let noted = match store.cluster().noted_databases().await {
             Ok(noted) => noted,
             Err(error) => return warn!(%error, "could not read which databases were bound"),
         };
         if let Some(next) = noted.follow(roster, roster_status.standing().is_ok())
-            && let Err(error) = store.note_databases(next).await
+            && let Err(error) = store.cluster().note_databases(next).await
         {
             warn!(%error, "could not record which databases are bound");
         }
@@ -345,7 +345,7 @@ impl Healer {
     async fn tidy(&mut self) {
         let health = self.health().await;
         self.teller.measure(&health);
-        if let Err(error) = self.handles.store.forget_promises().await {
+        if let Err(error) = self.handles.store.release().forget_promises().await {
             debug!(%error, "could not remove expired promises");
         }
         self.end_lost_logs().await;
@@ -359,7 +359,7 @@ async fn retry_deletions(handles: Handles) {
         let store = handles.store.clone();
         // In a task of its own: one that panics is no reason to end the node, at each start anew.
         let retrying = handles.tasks.spawn(async move {
-            let retried = store.retry_deletions(after).await;
+            let retried = store.release().retry_deletions(after).await;
             retried.inspect_err(|error| debug!(%error, "could not finish deletions")).unwrap_or_default()
         });
         let retried = retrying.await;

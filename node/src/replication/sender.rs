@@ -116,14 +116,14 @@ impl Sender {
     /// The next rows of a node; with `all`, those too whose back-off is not over. Those that belong elsewhere by now are
     /// re-aimed.
     async fn due(&self, target: NodeId, all: bool, aims: &Aims) -> Result<Vec<DueRow>, DatabaseError> {
-        let rows = self.handles.store.due(target, BATCH, all).await?;
+        let rows = self.handles.store.queue().due(target, BATCH, all).await?;
         self.re_aim(rows, aims).await
     }
 
     /// Gives the rows of nodes that are no members any more to the owners there are.
     async fn re_aim_strangers(&self, aims: &Aims) -> Result<(), DatabaseError> {
         let Handles { store, tasks, .. } = &self.handles;
-        let targets = store.queue_status().await?.targets;
+        let targets = store.queue().status().await?.targets;
         for target in targets.into_keys().filter(|target| !aims.is_owed(target)) {
             let all = async {
                 while !tasks.stop().is_cancelled() && self.re_aim_some(target, aims).await? {}
@@ -139,7 +139,7 @@ impl Sender {
 
     /// The next rows of a node; whether there may be more to re-aim.
     async fn re_aim_some(&self, target: NodeId, aims: &Aims) -> Result<bool, DatabaseError> {
-        let rows = self.handles.store.due(target, BATCH, true).await?;
+        let rows = self.handles.store.queue().due(target, BATCH, true).await?;
         Ok(!rows.is_empty() && self.re_aim(rows, aims).await?.is_empty())
     }
 
@@ -160,8 +160,8 @@ impl Sender {
         }
         if !moved.is_empty() {
             debug!(rows = moved.len(), "redirected queued copies to the current owners");
-            self.handles.store.enqueue(copies).await?;
-            self.handles.store.delivered(moved).await?;
+            self.handles.store.queue().enqueue(copies).await?;
+            self.handles.store.queue().delivered(moved).await?;
             self.grew.notify_one();
         }
         Ok(kept)
@@ -182,7 +182,7 @@ impl Sender {
             let mut delivered = taken.len() as u64;
             metrics.queue.delivered.inc_by(delivered);
             if delivered > 0
-                && let Err(error) = store.delivered(taken).await
+                && let Err(error) = store.queue().delivered(taken).await
             {
                 warn!(peer = %target, %error, "could not record deliveries");
             }
@@ -205,12 +205,12 @@ impl Sender {
                     Ok(()) => {
                         delivered += 1;
                         metrics.queue.delivered.inc();
-                        store.delivered(vec![row]).await.map(drop)
+                        store.queue().delivered(vec![row]).await.map(drop)
                     }
                     Err(error) => {
                         metrics.queue.failed.inc();
                         debug!(peer = %target, chunk = %row.chunk, error = format!("{error:#}"), "not delivered");
-                        store.failed(vec![row]).await
+                        store.queue().failed(vec![row]).await
                     }
                 };
                 if let Err(error) = recorded {
@@ -251,7 +251,7 @@ impl Sender {
         let Some(most_owed) = aims.most_owed() else { return };
         // Rows for all owners were queued before the version was stored: what is not owed any more
         // was acknowledged.
-        let settled = match self.handles.store.settled(most_owed, SETTLE_BATCH).await {
+        let settled = match self.handles.store.queue().settled(most_owed, SETTLE_BATCH).await {
             Ok(settled) => settled,
             Err(error) => return warn!(%error, "could not find versions to publish"),
         };
@@ -265,9 +265,9 @@ impl Sender {
 
 /// Places the chunk that a full owner has refused on the next nodes clockwise, for the versions that need that.
 async fn substitute(chunks: &Chunks, store: &Store, row: &DueRow, aims: &Aims) -> anyhow::Result<()> {
-    for dot in aims.need_substitute(store.waiting_for(row.chunk).await?) {
+    for dot in aims.need_substitute(store.queue().waiting_for(row.chunk).await?) {
         chunks.place(Source::Id(row.chunk), dot, Durability::Quorum, PLACEMENT_DEADLINE).await?;
-        store.delivered(vec![DueRow { dots: vec![dot], ..row.clone() }]).await?;
+        store.queue().delivered(vec![DueRow { dots: vec![dot], ..row.clone() }]).await?;
     }
     Ok(())
 }

@@ -36,7 +36,7 @@ impl Admission {
         let (admission, name, moved) = (self.clone(), name.clone(), moved.cloned());
         let mut admitted =
             Admitted { admission, name, moved, bytes: 0, room: u64::MAX, freed: None, number: None };
-        if self.store.has_quotas() && !admitted.name.is_system() {
+        if self.store.quotas().any() && !admitted.name.is_system() {
             admitted.announce(bytes).await?;
         }
         Ok(admitted)
@@ -47,17 +47,17 @@ impl Admission {
     /// # Errors
     /// [`WriteError::OverQuota`]
     pub async fn admit_folder(&self, from: &Name, to: &Name, is_move: bool) -> Result<(), WriteError> {
-        if !self.store.has_quotas() {
+        if !self.store.quotas().any() {
             return Ok(());
         }
-        let mut quotas = self.store.quotas_of(to, None).await?;
+        let mut quotas = self.store.quotas().of(to, None).await?;
         if is_move {
             quotas.retain(|(quota, _)| !from.as_str().starts_with(quota.folder.as_str()));
         }
         if quotas.is_empty() {
             return Ok(());
         }
-        let more = self.store.size_below(from).await?;
+        let more = self.store.quotas().size_below(from).await?;
         match quotas.into_iter().find(|(quota, _)| !quota.admits(more, 0)) {
             Some((quota, _)) => Err(WriteError::OverQuota(Some(quota))),
             None => Ok(()),
@@ -95,7 +95,7 @@ impl Admitted {
     async fn announce(&mut self, bytes: u64) -> Result<(), WriteError> {
         let number = self.admission.under_way.lock().announce(self.name.clone(), bytes, self.number);
         self.number = Some(number);
-        let quotas = self.admission.store.quotas_of(&self.name, self.moved.as_ref()).await?;
+        let quotas = self.admission.store.quotas().of(&self.name, self.moved.as_ref()).await?;
         let mut under_way = self.admission.under_way.lock();
         // A file that was written under the name after this write began is not replaced by it.
         let most = if under_way.is_alone(number) { self.freed.unwrap_or(u64::MAX) } else { 0 };

@@ -173,8 +173,8 @@ impl Cluster {
     }
 
     pub(super) async fn status(&self) -> Result<api::NodeStatus, ReadError> {
-        let usage = self.handles.store.usage().await.map_err(|e| ReadError::Store(e.into()))?;
-        let queue = self.handles.store.queue_status().await.map_err(|e| ReadError::Store(e.into()))?;
+        let usage = self.handles.store.space().usage().await.map_err(|e| ReadError::Store(e.into()))?;
+        let queue = self.handles.store.queue().status().await.map_err(|e| ReadError::Store(e.into()))?;
         let waiting_for = self.readiness().err();
         Ok(api::NodeStatus {
             id: self.handles.me,
@@ -187,7 +187,7 @@ impl Cluster {
                 bytes: usage.bytes,
                 free: usage.free,
                 reserve: usage.reserve,
-                capacity: self.handles.store.capacity(),
+                capacity: self.handles.store.space().capacity(),
             },
             queue: api::QueueStatus {
                 depth: queue.depth,

@@ -146,7 +146,11 @@ impl Files {
         // All batches at once, so that a silent member costs one timeout.
         let looking = dag.chunks(STAT_BATCH).map(async |batch| {
             let ids: Vec<ChunkId> = batch.iter().map(|(id, _)| *id).collect();
-            anyhow::Ok((batch, self.chunks.holders(&ids, LOOK_WITHIN).await?, self.store.held(ids).await?))
+            anyhow::Ok((
+                batch,
+                self.chunks.holders(&ids, LOOK_WITHIN).await?,
+                self.store.chunks().held(ids).await?,
+            ))
         });
         let looked = futures::future::try_join_all(looking).await.map_err(ReadError::Store)?;
         let mut chunks = Vec::with_capacity(dag.len());
@@ -170,7 +174,7 @@ impl Files {
 
     /// The replaced and deleted versions of a name that members still remember.
     pub async fn earlier(&self, name: &Name) -> Result<api::Earlier, ReadError> {
-        let survivors = self.store.survivors(name).await?;
+        let survivors = self.store.catalog().survivors(name).await?;
         let mut replaced = self.members.replaced(name).await;
         // A member that is ahead of this node reports versions that still survive here.
         replaced.retain(|one| survivors.iter().all(|survivor| survivor.version.dot != one.dot));

@@ -124,14 +124,14 @@ impl Folders {
             self.admission.admit_folder(work.from(), to, matches!(work, FolderWork::Move { .. })).await?;
         }
         let mut job = Job::new(work, by)?;
-        let seen = self.store.seen().await?;
+        let seen = self.store.catalog().seen().await?;
         let mut begun = self.begin_job(&mut job, &seen).await?;
         let (sender, mut receiver) = mpsc::channel(WAITING);
         let (this, mut listener) = (self.clone(), Listener(Some(sender)));
         self.tasks.spawn(async move {
             // Somebody else does just this: what is left then is little.
             while !begun && listener.0.is_some() {
-                let total = this.store.count(job.work.from().as_str()).await.unwrap_or_default();
+                let total = this.store.catalog().count(job.work.from().as_str()).await.unwrap_or_default();
                 listener.tell(FolderLine::Progress { done: 0, total }).await;
                 tokio::time::sleep(WAIT + Duration::from_millis(fastrand::u64(..256))).await;
                 begun = match this.begin_job(&mut job, &seen).await {
@@ -171,10 +171,10 @@ impl Folders {
         listener: &mut Listener,
     ) -> Result<FolderLine, WriteError> {
         let from = job.work.from().to_string();
-        let total = self.store.count(&from).await?;
+        let total = self.store.catalog().count(&from).await?;
         let (mut done, mut failed, mut told, mut looked) = (0, 0, Instant::now(), Instant::now());
         loop {
-            let page = self.store.list(from.clone(), None, job.after.clone(), PAGE).await?;
+            let page = self.store.catalog().list(from.clone(), None, job.after.clone(), PAGE).await?;
             let heads = page.files.into_iter().map(|listed| listed.head);
             let mut names = heads.filter(|head| seen.contains(&head.dot)).map(|head| head.name);
             let mut under_way = FuturesUnordered::new();

@@ -272,7 +272,7 @@ impl Keys {
     ) -> Result<(Vec<Key>, Option<KeyId>), ReadError> {
         let folder = Name::system(KEYS).expect("it is a name");
         let after = after.map(|id| name_of(KEYS, &id).to_string());
-        let page = self.store.list(format!("{folder}{prefix}"), None, after, 1000).await?;
+        let page = self.store.catalog().list(format!("{folder}{prefix}"), None, after, 1000).await?;
         let mut keys = Vec::new();
         for listed in page.files {
             let key = record(&listed.head).and_then(|bytes| minicbor::decode::<Key>(bytes).ok());

@@ -227,7 +227,7 @@ impl Multipart {
         let prefix = id.name().as_str().to_owned();
         let (mut parts, mut after) = (Vec::new(), Some(prefix.clone()));
         while let Some(last) = after {
-            let page = self.store.list(prefix.clone(), None, Some(last), 1000).await?;
+            let page = self.store.catalog().list(prefix.clone(), None, Some(last), 1000).await?;
             parts.extend(page.files.into_iter().filter_map(|listed| {
                 let content = listed.head.content?;
                 let number = listed.head.name.as_str().rsplit('/').next()?.parse().ok()?;
@@ -445,12 +445,12 @@ impl Multipart {
         let folder = Name::system(FOLDER)?.to_string();
         let (mut known, mut after) = (Vec::new(), None);
         loop {
-            let page = self.store.list(folder.clone(), Some("/".to_owned()), after, 1000).await?;
+            let page = self.store.catalog().list(folder.clone(), Some("/".to_owned()), after, 1000).await?;
             for prefix in page.prefixes {
                 let Ok(id) = prefix[folder.len()..].trim_end_matches('/').parse::<UploadId>() else {
                     continue;
                 };
-                let survivors = self.store.survivors(&id.name()).await?;
+                let survivors = self.store.catalog().survivors(&id.name()).await?;
                 let head = kepler_protocol::version::head(survivors.iter().map(|s| &s.version));
                 known.extend(head.cloned().and_then(Record::read).map(|upload| (id, upload)));
             }
@@ -465,7 +465,7 @@ impl Multipart {
     async fn drop_parts(&self, id: &UploadId) {
         let prefix = id.name().as_str().to_owned();
         loop {
-            let page = self.store.list(prefix.clone(), None, Some(prefix.clone()), 1000).await;
+            let page = self.store.catalog().list(prefix.clone(), None, Some(prefix.clone()), 1000).await;
             let names: Vec<Name> =
                 page.map(|page| page.files.into_iter().map(|l| l.head.name).collect()).unwrap_or_default();
             if names.is_empty() {

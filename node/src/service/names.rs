@@ -87,7 +87,7 @@ impl Names {
 
     /// The head of a name in this node's catalog, without asking other members.
     pub async fn local_head(&self, name: &Name) -> Result<Option<Version>, ReadError> {
-        let survivors = self.store.survivors(name).await?;
+        let survivors = self.store.catalog().survivors(name).await?;
         let versions = survivors.iter().map(|survivor| &survivor.version);
         Ok(head(versions.filter(|version| !version.is_tombstone())).cloned())
     }
@@ -114,7 +114,7 @@ impl Names {
         }
         let consistency = self.sync().await?;
         let ListQuery { prefix, delimiter, after, limit } = query;
-        Ok((self.store.list(prefix, delimiter, after, limit).await?, consistency))
+        Ok((self.store.catalog().list(prefix, delimiter, after, limit).await?, consistency))
     }
 
     /// Fails unless every member supports the format level `needed`.
@@ -137,7 +137,7 @@ impl Names {
     }
 
     async fn has_system_names(&self) -> bool {
-        let first = self.store.list(name::OWN.to_owned(), None, None, 1).await;
+        let first = self.store.catalog().list(name::OWN.to_owned(), None, None, 1).await;
         first.is_ok_and(|page| !page.files.is_empty())
     }
 

@@ -47,7 +47,7 @@ impl Quotas {
     pub async fn quotas(&self) -> Result<Vec<Quota>, ReadError> {
         self.names.sync().await?;
         self.follow_quotas_for_now().await;
-        Ok(self.store.quotas().await?)
+        Ok(self.store.quotas().all().await?)
     }
 
     pub async fn set_quota(
@@ -76,7 +76,7 @@ impl Quotas {
         let prefix = Name::system(QUOTAS).expect("it is a name").to_string();
         let (mut set, mut after) = (BTreeMap::new(), None);
         loop {
-            let page = self.store.list(prefix.clone(), None, after, 1000).await?;
+            let page = self.store.catalog().list(prefix.clone(), None, after, 1000).await?;
             set.extend(page.files.iter().filter_map(|listed| {
                 let folder = listed.head.name.as_str().strip_prefix(&prefix)?.parse().ok()?;
                 let bytes = listed.head.content.as_ref()?.attributes.get(BYTES)?;
@@ -98,7 +98,7 @@ impl Quotas {
 
     /// Holds to the quotas that this node has heard of, once it has counted what is in their folders.
     async fn follow_quotas(&self) -> Result<(), ReadError> {
-        while self.store.set_quotas(self.known_quotas().await?).await? {}
+        while self.store.quotas().set(self.known_quotas().await?).await? {}
         Ok(())
     }
 

@@ -158,7 +158,7 @@ impl Reader {
                 let reader = self.clone();
                 ahead.push_back(AbortOnDropHandle::new(self.tasks.spawn(async move {
                     let part = leaf.skip..leaf.skip + leaf.take;
-                    if let Some(pieces) = reader.store.read_part(leaf.id, leaf.size, part).await {
+                    if let Some(pieces) = reader.store.chunks().read_part(leaf.id, leaf.size, part).await {
                         return Ok((Fetched::Pieces(pieces), leaf.take, share));
                     }
                     if let Some(bytes) = reader.chunks.fetch_part(&leaf, dot).await? {

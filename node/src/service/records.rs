@@ -144,7 +144,7 @@ impl Records {
         // Where types share a prefix, each key is a folder, and the other names in it are skipped.
         let in_folder = R::SUFFIX.strip_prefix('/');
         let prefix = record::prefix_of::<R>() + key_prefix;
-        let page = self.store.list(prefix, in_folder.map(|_| "/".to_owned()), after, PAGE).await?;
+        let page = self.store.catalog().list(prefix, in_folder.map(|_| "/".to_owned()), after, PAGE).await?;
         let mut heads: Vec<Version> = page.files.into_iter().map(|listed| listed.head).collect();
         for folder in page.prefixes {
             if let Ok(name) = Name::stored(&(folder + in_folder.unwrap_or_default())) {

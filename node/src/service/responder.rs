@@ -73,14 +73,16 @@ impl Responder {
             }
             Question::Verified(ids) if ids.len() > MAX_CHUNKS => Some(refused("too many chunks at once")),
             Question::Verified(ids) => {
-                let held = self.store.held(ids).await.ok()?;
+                let held = self.store.chunks().held(ids).await.ok()?;
                 let copies = held.into_iter().map(|held| Copied {
                     held: held.is_some(),
                     verified_at: held.and_then(|held| held.verified_at),
                 });
                 Some(Answer::Verified(copies.collect()))
             }
-            Question::Replaced(name) => Some(Answer::Replaced(self.store.replaced(&name).await.ok()?)),
+            Question::Replaced(name) => {
+                Some(Answer::Replaced(self.store.catalog().replaced(&name).await.ok()?))
+            }
             Question::Recent(millis) => Some(Answer::Recent(self.recorder.last(millis))),
             Question::Verify(after) => {
                 let _turn = self.hashing.acquire().await.ok()?;
@@ -92,7 +94,7 @@ impl Responder {
     /// The state of this node's chunks, queue and machine; `None` once it is stopping.
     pub(super) async fn own_health(&self) -> Option<api::NodeHealth> {
         let mut health = self.healer.health().await?;
-        if let Ok(queue) = self.store.queue_status().await {
+        if let Ok(queue) = self.store.queue().status().await {
             health.queue_depth = queue.depth;
             health.queue_oldest_secs = queue.oldest.map(|oldest| oldest.as_secs());
         }
@@ -107,7 +109,7 @@ impl Responder {
     }
 
     fn own_host(&self) -> HostStatus {
-        let file_system = self.store.file_system();
+        let file_system = self.store.space().file_system();
         HostStatus {
             clock: wall_clock(),
             file_system: file_system.name.to_owned(),
@@ -124,15 +126,24 @@ impl Responder {
     async fn hash_page(&self, mut after: Option<ChunkId>) -> Option<Page> {
         let (mut chunks, begun) = (Vec::<Checked>::new(), Instant::now());
         loop {
-            let step = self.store.chunks_after(after, STEP).await.ok()?;
+            let step = self.store.chunks().after(after, STEP).await.ok()?;
             // A step whose chunks were all deleted since it was listed ends the page as if there were no more.
             let mut last = true;
             for (id, held) in step {
-                let state = match self.store.read(id).await {
+                let state = match self.store.chunks().read(id).await {
                     Ok(_) => CopyState::Intact,
                     Err(ReadError::Database(_)) => return None,
                     // It may have been deleted since the page was read.
-                    Err(_) if self.store.held(vec![id]).await.ok()?.first().is_none_or(Option::is_none) => {
+                    Err(_)
+                        if self
+                            .store
+                            .chunks()
+                            .held(vec![id])
+                            .await
+                            .ok()?
+                            .first()
+                            .is_none_or(Option::is_none) =>
+                    {
                         continue;
                     }
                     Err(ReadError::Missing(_)) => CopyState::FileMissing,
@@ -148,7 +159,8 @@ impl Responder {
             if last || chunks.len() + STEP > MAX_CHUNKS || begun.elapsed() >= PAGE_FOR {
                 let kept = self
                     .store
-                    .kept_references(chunks.iter().map(|checked| checked.id).collect())
+                    .references()
+                    .kept(chunks.iter().map(|checked| checked.id).collect())
                     .await
                     .ok()?;
                 for (checked, kept) in chunks.iter_mut().zip(kept) {
@@ -157,12 +169,12 @@ impl Responder {
                             kept.map_or((false, false), |kept| (!kept.dots.is_empty(), kept.recovered))
                         }
                         // A quarantined copy has no row any more.
-                        _ => (self.store.is_lost(checked.id).await.ok()?, false),
+                        _ => (self.store.references().is_lost(checked.id).await.ok()?, false),
                     };
                     checked.in_doubt = (in_doubt && !needed).then_some(true);
                     checked.unneeded = (!in_doubt && !needed).then_some(true);
                 }
-                let total = self.store.usage().await.map_or(0, |usage| usage.chunks);
+                let total = self.store.space().usage().await.map_or(0, |usage| usage.chunks);
                 return Some(Page { chunks, last, total });
             }
         }

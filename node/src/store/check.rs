@@ -18,8 +18,10 @@ use parking_lot::Mutex;
 use rusqlite::{Connection, ErrorCode};
 use tracing::info;
 
+use super::database::Database;
 use super::error::DatabaseError;
-use super::{Store, catalog, in_background, schema};
+use super::threads::in_background;
+use super::{catalog, schema};
 
 /// What is checked before the node serves: promises and votes, and what they were made on.
 const AT_THE_START: [&str; 3] = ["meta", "records", "seen"];
@@ -62,13 +64,13 @@ fn pages(db: &Connection, sql: &str) -> Result<(), DatabaseError> {
 }
 
 /// Checks the rest on a thread of its own, until the other end of `open` is dropped. It does not keep the store open.
-pub(super) fn afterwards(store: &Store, open: Receiver<Infallible>) {
-    let (path, store) = (store.inner.layout.database(), Arc::downgrade(&store.inner));
+pub(super) fn afterwards(database: &Database, path: PathBuf, open: Receiver<Infallible>) {
+    let upgrade = database.downgrade();
     in_background("store-check", "the database could not be checked", move || {
         match rest(&path, &Arc::new(Mutex::new(open))) {
             Err(error) if error.is_damage() => {
-                if let Some(inner) = store.upgrade() {
-                    Store { inner }.condemn(error);
+                if let Some(database) = upgrade() {
+                    database.condemn(error);
                 }
                 Ok(())
             }

@@ -1,13 +1,15 @@
-//! Chunks: storing and reading them.
+//! Stores and reads chunks: their rows in the table `chunks`, with their bytes in `blobs`.
 //!
-//! The bytes of a chunk are in a file of its own or, where it is small, in a row of the database or a part of a pack, written in
-//! the transaction that enters it. A small chunk costs a part of a commit that is due anyway, instead of a file and two or
-//! more syncs. Its bytes are as durable as its row, come and go with it, and are verified on the way out like any others.
-//! A database that is lost takes them along: they come back from the peers, or from what was set aside.
+//! A small chunk's bytes are written in the transaction that inserts its row, so they cost part of a commit instead of a file
+//! and two syncs. They are lost with the database, and then come back from peers or from the damaged file.
 //!
-//! A chunk is stored when its row is committed, and the row is written after file and folder are durable. Operations on
-//! the file of one chunk exclude each other. A row marked *gone* is not there for anybody, until the chunk is stored anew.
+//! A large chunk's row is written after its file is durable, under the chunk's lock. A row marked *gone* counts as absent
+//! until the chunk is stored again.
 
+mod incoming;
+
+use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_protocol::chunk::{Chunk, ChunkId, SMALL_BYTES};
@@ -17,17 +19,17 @@ use rusqlite::{Connection, Row, params};
 use tokio::sync::OwnedMutexGuard;
 use tracing::warn;
 
-use super::Store;
-use super::blocks;
+pub use self::incoming::Incoming;
+use super::blobs::{self, Blobs, Sink, Stored, Written, stored};
 use super::columns::{all, forget_chunk, one, parse, saturate, time_at, unsigned_at};
-use super::error::{DatabaseError, DiskError, ReadError, WriteError};
-use super::files::{self, Layout, Sink, Written};
-use super::packs;
-use super::references::{Judge, Kept, insert_references};
+use super::database::Database;
+use super::error::{DatabaseError, ReadError, WriteError};
+use super::references::{Judge, Kept, References, insert_references};
 use super::schema::in_snapshot;
+use super::space::Space;
 use crate::clock::{wall_clock, wall_millis};
 
-/// For so long a hashed copy is taken to be intact where only a reference is added. The scrub looks at each far more often.
+/// For this long after it was hashed, a copy gets a new reference without being read. The scrub is far more frequent.
 const TRUSTED_FOR: Duration = Duration::from_secs(30 * 86_400);
 
 /// A chunk that is stored here.
@@ -39,18 +41,13 @@ pub struct Held {
     pub verified_at: Option<UnixMillis>,
     /// Whether it has a file of its own.
     pub in_file: bool,
-    /// Where it is in the packs.
-    place: Option<i64>,
+    /// The row or place of its bytes, if it has no file.
+    packed: Option<i64>,
 }
 
 fn held_at_0(row: &Row<'_>) -> Result<Held, DatabaseError> {
     let packed: Option<i64> = row.get(2)?;
-    Ok(Held {
-        size: unsigned_at(row, 0)?,
-        verified_at: time_at(row, 1)?,
-        in_file: packed.is_none(),
-        place: packed.filter(|number| *number >= packs::FIRST),
-    })
+    Ok(Held { size: unsigned_at(row, 0)?, verified_at: time_at(row, 1)?, in_file: packed.is_none(), packed })
 }
 
 /// A chunk that is stored here; `None` where it is not, or is being deleted.
@@ -59,39 +56,15 @@ pub(super) fn find(db: &Connection, id: &ChunkId) -> Result<Option<Held>, Databa
     one(db, sql, [id.to_string()], held_at_0)
 }
 
-/// A chunk with what keeps it, to be stored here or by a peer.
+/// A chunk with its references, to be stored here or by a peer.
 #[derive(Clone, Debug)]
 pub struct Entry {
     /// Its bytes.
     pub chunk: Chunk,
     /// Its references.
     pub dots: Vec<Dot>,
-    /// Whether others may have been lost with a database.
+    /// Whether further references may have been lost with a database.
     pub recovered: bool,
-}
-
-/// What is stored here of a chunk's bytes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Stored {
-    /// So many of them, in a file.
-    File(u64),
-    /// So many of them, from this place in the packs on.
-    Pack(i64, u64),
-    /// They are in a row of the database; `None` if they were lost there.
-    Row(Option<Vec<u8>>),
-}
-
-pub(super) fn stored(db: &Connection, id: &ChunkId) -> Result<Option<Stored>, DatabaseError> {
-    let sql = "SELECT size, packed, bytes FROM chunks LEFT JOIN packed_chunks ON number = packed
-         WHERE id = ?1 AND gone = 0";
-    one(db, sql, [id.to_string()], |row| {
-        let size = unsigned_at(row, 0)?;
-        Ok(match row.get::<_, Option<i64>>(1)? {
-            None => Stored::File(size),
-            Some(place) if place >= packs::FIRST => Stored::Pack(place, size),
-            Some(_) => Stored::Row(row.get(2)?),
-        })
-    })
 }
 
 /// Inserts the row of a stored chunk with its references, or makes one that was *gone* valid; says whether there was none.
@@ -105,12 +78,7 @@ pub(super) fn insert_row(
     dots: &[Dot],
 ) -> rusqlite::Result<bool> {
     let (text, now) = (id.to_string(), wall_millis());
-    // Where a person would look.
-    let path = match packed {
-        None => Layout::relative(id),
-        Some(place) if place >= packs::FIRST => packs::relative(place),
-        Some(_) => "kepler.db".to_owned(),
-    };
+    let path = blobs::path_of(id, packed);
     let (verified_at, first) = ((!recovered).then_some(now), dots.first().map(Dot::to_string));
     let inserted = db
         .prepare_cached(
@@ -136,23 +104,40 @@ pub(super) fn insert_row(
 
 /// Drops the row of a chunk, with the bytes unless they are in a file of its own.
 pub(super) fn delete_row(db: &Connection, id: &ChunkId) -> rusqlite::Result<()> {
-    packs::forget_bytes(db, id)?;
+    blobs::forget_bytes(db, id)?;
     forget_chunk(db, "blocks", id)?;
     db.prepare_cached("DELETE FROM chunks WHERE id = ?1")?.execute([id.to_string()]).map(drop)
 }
 
-impl Store {
+/// The chunks on this node; cheap to clone.
+#[derive(Clone)]
+pub struct StoredChunks {
+    db: Database,
+    blobs: Arc<Blobs>,
+    space: Space,
+    references: References,
+}
+
+impl StoredChunks {
+    pub(super) const fn new(db: Database, blobs: Arc<Blobs>, space: Space, references: References) -> Self {
+        Self { db, blobs, space, references }
+    }
+
+    #[cfg(test)]
+    pub(super) fn blobs(&self) -> &Blobs {
+        &self.blobs
+    }
+
     /// Stores a chunk and records its references; harmless to repeat. On success both are durable.
     ///
     /// # Errors
-    /// See [`WriteError`]; the chunk is then not vouched for.
+    /// See [`WriteError`]; the chunk then does not count as stored.
     pub async fn put(&self, chunk: Chunk, dots: &[Dot]) -> Result<(), WriteError> {
         let entry = Entry { chunk, dots: dots.to_vec(), recovered: false };
         self.put_all(vec![entry]).await.pop().expect("one answer for each")
     }
 
-    /// Stores chunks that came together, small ones in one go; which of them, in their order, are durable now with their
-    /// references.
+    /// Stores several chunks, the small ones in one transaction. Returns a result for each, in order.
     pub async fn put_all(&self, entries: Vec<Entry>) -> Vec<Result<(), WriteError>> {
         let packed = match self.pack_all(entries.clone()).await {
             Ok(packed) => packed,
@@ -169,51 +154,87 @@ impl Store {
         stored
     }
 
-    /// Stores a chunk as a file of its own. Keeps off whoever else works on it.
+    /// Stores small chunks in one transaction; `false` for each chunk that needs a file.
+    async fn pack_all(&self, entries: Vec<Entry>) -> Result<Vec<Result<bool, WriteError>>, DatabaseError> {
+        if entries.iter().all(|entry| entry.chunk.bytes().len() > SMALL_BYTES) {
+            return Ok(entries.iter().map(|_| Ok(false)).collect());
+        }
+        let store = self.clone();
+        self.db.execute(move |db| entries.iter().map(|entry| store.pack(db, entry)).collect()).await
+    }
+
+    /// Stores a small chunk with its references. `false` if it is large, or already has a file that must be checked.
+    fn pack(&self, db: &Connection, entry: &Entry) -> Result<Result<bool, WriteError>, DatabaseError> {
+        let (id, bytes) = (entry.chunk.id(), entry.chunk.bytes().as_ref());
+        if bytes.len() > SMALL_BYTES {
+            return Ok(Ok(false));
+        }
+        let sql = "SELECT packed FROM chunks WHERE id = ?1";
+        let before = match one(db, sql, [id.to_string()], |row| Ok(row.get::<_, Option<i64>>(0)?))? {
+            Some(None) => return Ok(Ok(false)),
+            found => found.flatten(),
+        };
+        let number = match before {
+            Some(number) if self.blobs.is_same_small(db, number, bytes)? => number,
+            _ => {
+                let size = bytes.len() as u64;
+                // A chunk that is rewritten is already counted.
+                let hold = || if before.is_none() { self.space.hold(size) } else { Ok(()) };
+                if let Err(refused) = self.space.check_reserve_in(db, size)?.and_then(|()| hold()) {
+                    return Ok(Err(refused));
+                }
+                if before.is_some() {
+                    blobs::forget_bytes(db, &id)?;
+                }
+                match self.blobs.write_small(db, bytes)? {
+                    Ok(number) => number,
+                    Err(error) => return Ok(Err(error.into())),
+                }
+            }
+        };
+        insert_row(db, &id, bytes.len() as u64, Some(number), false, &entry.dots)?;
+        if entry.recovered {
+            self.references.doubt(db, &id)?;
+        }
+        Ok(Ok(true))
+    }
+
+    /// Stores a chunk as a file of its own.
     async fn put_file(&self, Entry { chunk, dots, recovered }: Entry) -> Result<(), WriteError> {
         let (id, size) = (chunk.id(), chunk.bytes().len() as u64);
-        let (_alone, written) = self
-            .alone_on_disk(&id, move |store| -> Result<Written, WriteError> {
-                if store.has_intact_file(&chunk)? {
-                    return Ok(Written::default());
-                }
-                let mut sink = store.create_sink(id, size, true)?;
-                sink.write(&[chunk.bytes()])?;
-                store.keep(sink)
-            })
-            .await;
+        let store = self.clone();
+        let write = move || -> Result<Written, WriteError> {
+            // A file without a row may not be durable, so it is written again.
+            if store.blobs.exists(&id, None, size)
+                && store.db.read_now(|db| find(db, &id))?.is_some()
+                && store.blobs.is_same_file(&chunk)
+            {
+                return Ok(Written::default());
+            }
+            let mut sink = store.create_sink(id, size, true)?;
+            sink.write(&[chunk.bytes()])?;
+            store.blobs.finish(sink)
+        };
+        let (_lock, written) = self.blobs.run_locked(&id, write).await;
         self.enter(id, size, dots, recovered, written?).await
     }
 
-    /// Whether the chunk is entered and its file has these very bytes. A file without a row may not be
-    /// durable, so it is written again.
-    fn has_intact_file(&self, chunk: &Chunk) -> Result<bool, WriteError> {
-        let layout = &self.inner.layout;
-        let path = layout.chunk(&chunk.id());
-        Ok(path.try_exists().map_err(DiskError::when("look for", &path))?
-            && self.read_now(|db| find(db, &chunk.id()))?.is_some()
-            // A file that cannot be read is replaced like one that is rotten.
-            && files::is_same(layout, chunk).unwrap_or(false))
+    /// Starts to store a chunk whose bytes are still arriving.
+    ///
+    /// # Errors
+    /// [`WriteError::DiskFull`] or [`WriteError::AtCapacity`] (for up to 256 KiB only when it is finished), [`WriteError::Size`]
+    /// if it is larger than any chunk, or the disk failed.
+    pub async fn receive(&self, id: ChunkId, size: u64) -> Result<Incoming, WriteError> {
+        Incoming::begin(self.clone(), id, size).await
     }
 
-    /// Begins a chunk's file where there is room for it.
-    pub(super) fn create_sink(&self, id: ChunkId, size: u64, verified: bool) -> Result<Sink, WriteError> {
-        self.check_reserve(size)?;
-        Sink::create(&self.inner.layout, id, size, verified, self.inner.capacity.reserve(size)?)
-    }
-
-    /// Makes a chunk's file durable, and counts the time. What comes back is to be held until [`Store::enter`] is done.
-    pub(super) fn keep(&self, sink: Sink) -> Result<Written, WriteError> {
-        let (begun, id) = (self.now(), sink.id());
-        let written = sink.keep(&self.inner.layout)?;
-        // It may have replaced a file.
-        self.inner.opened.forget(&id);
-        self.inner.meters.sync_seconds.observe((self.now() - begun).as_secs_f64());
-        Ok(written)
+    /// Starts a chunk's file if there is room for it. Blocks.
+    fn create_sink(&self, id: ChunkId, size: u64, verified: bool) -> Result<Sink, WriteError> {
+        self.blobs.create(id, size, verified, self.space.reserve_file(size)?)
     }
 
     /// Writes the row and the references of a chunk whose file is durable.
-    pub(super) async fn enter(
+    async fn enter(
         &self,
         id: ChunkId,
         size: u64,
@@ -221,11 +242,11 @@ impl Store {
         recovered: bool,
         mut written: Written,
     ) -> Result<(), WriteError> {
-        let (store, sums) = (self.clone(), std::mem::take(&mut written.sums));
-        let entered = self.execute(move |db| {
+        let (references, sums) = (self.references.clone(), std::mem::take(&mut written.sums));
+        let entered = self.db.execute(move |db| {
             insert_row(db, &id, size, None, false, &dots)?;
-            blocks::note(db, &id, &sums)?;
-            if recovered { store.doubt(db, &id) } else { Ok(()) }
+            blobs::note_block_sums(db, &id, &sums)?;
+            if recovered { references.doubt(db, &id) } else { Ok(()) }
         });
         Ok(entered.await?)
     }
@@ -236,9 +257,9 @@ impl Store {
     /// # Errors
     /// [`ReadError::Corrupt`] if it is rotten: quarantine it.
     pub async fn adopt(&self, id: ChunkId, dots: &[Dot]) -> Result<bool, ReadError> {
-        let Some(_alone) = self.hash(id).await? else { return Ok(false) };
+        let Some(_lock) = self.hash(id).await? else { return Ok(false) };
         let dots = dots.to_vec();
-        let adopted = self.execute(move |db| {
+        let adopted = self.db.execute(move |db| {
             let sql = "UPDATE chunks SET verified_at = ?2 WHERE id = ?1 AND gone = 0";
             let is_here = db.prepare_cached(sql)?.execute(params![id.to_string(), wall_millis()])? > 0;
             if is_here {
@@ -249,49 +270,44 @@ impl Store {
         Ok(adopted.await?)
     }
 
-    /// Adds a reference to each of these chunks that is here and was hashed within [`TRUSTED_FOR`]; which those are, in the
-    /// order asked. Of a file it is looked only whether it is there and has its size.
+    /// Adds a reference to each of these chunks that is here and was hashed within [`TRUSTED_FOR`], and says for each
+    /// whether it did. Files are checked for their size only.
     ///
     /// # Errors
     /// The database failed; no reference is recorded.
     pub async fn refer_known(&self, ids: Vec<ChunkId>, dot: Dot) -> Result<Vec<bool>, DatabaseError> {
         let held = self.held(ids.clone()).await?;
         let since = UnixMillis(wall_clock().0.saturating_sub(TRUSTED_FOR.as_millis() as u64));
-        let look = move |store: &Self| {
+        let blobs = self.blobs.clone();
+        let look = move || {
             let is_known = |(id, held): (&ChunkId, &Option<Held>)| {
-                let Some(held) = held.filter(|held| held.verified_at.is_some_and(|at| at > since)) else {
-                    return false;
-                };
-                let layout = &store.inner.layout;
-                match held.place {
-                    Some(place) => packs::has(layout, place, held.size),
-                    None if held.in_file => {
-                        std::fs::metadata(layout.chunk(id)).is_ok_and(|file| file.len() == held.size)
-                    }
-                    None => true,
-                }
+                held.is_some_and(|held| {
+                    held.verified_at.is_some_and(|at| at > since) && blobs.exists(id, held.packed, held.size)
+                })
             };
             let known = ids.iter().zip(&held).map(is_known).collect::<Vec<bool>>();
             (ids, known)
         };
-        let (ids, mut known) = self.on_disk(look).await;
-        self.execute(move |db| {
-            for (id, known) in ids.iter().zip(&mut known).filter(|(_, known)| **known) {
-                // It may have been deleted since.
-                *known = find(db, id)?.is_some();
-                if *known {
-                    insert_references(db, id, &[dot])?;
+        let (ids, mut known) = self.blobs.run(look).await;
+        self.db
+            .execute(move |db| {
+                for (id, known) in ids.iter().zip(&mut known).filter(|(_, known)| **known) {
+                    // It may have been deleted since.
+                    *known = find(db, id)?.is_some();
+                    if *known {
+                        insert_references(db, id, &[dot])?;
+                    }
                 }
-            }
-            Ok(known)
-        })
-        .await
+                Ok(known)
+            })
+            .await
     }
 
-    /// Hashes a chunk that is to be vouched for; what comes back keeps others off its file. `None` if it is not here.
+    /// Verifies a chunk, and returns its lock. `None` if it is not here.
     pub(super) async fn hash(&self, id: ChunkId) -> Result<Option<OwnedMutexGuard<()>>, ReadError> {
-        match self.alone_on_disk(&id, move |store| store.read_verified(id)).await {
-            (alone, Ok(_)) => Ok(Some(alone)),
+        let store = self.clone();
+        match self.blobs.run_locked(&id, move || store.read_verified(id)).await {
+            (lock, Ok(_)) => Ok(Some(lock)),
             (_, Err(ReadError::Missing(_))) => Ok(None),
             (_, Err(error)) => Err(error),
         }
@@ -302,88 +318,96 @@ impl Store {
     /// # Errors
     /// The database failed.
     pub async fn held(&self, ids: Vec<ChunkId>) -> Result<Vec<Option<Held>>, DatabaseError> {
-        self.query(move |db| in_snapshot(db, |db| ids.iter().map(|id| find(db, id)).collect())).await
+        self.db.query(move |db| in_snapshot(db, |db| ids.iter().map(|id| find(db, id)).collect())).await
     }
 
     /// Chunks that are stored here, in the order of their CIDs, after `after`, at most `limit`.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn chunks_after(
+    pub async fn after(
         &self,
         after: Option<ChunkId>,
         limit: usize,
     ) -> Result<Vec<(ChunkId, Held)>, DatabaseError> {
-        self.query(move |db| {
-            let sql = "SELECT size, verified_at, packed, id FROM chunks WHERE id > ?1 AND gone = 0
+        self.db
+            .query(move |db| {
+                let sql = "SELECT size, verified_at, packed, id FROM chunks WHERE id > ?1 AND gone = 0
                  ORDER BY id LIMIT ?2";
-            let after = after.map_or_else(String::new, |id| id.to_string());
-            all(db, sql, params![after, saturate(limit)], |row| {
-                Ok((parse(row, 3, "a chunk id")?, held_at_0(row)?))
+                let after = after.map_or_else(String::new, |id| id.to_string());
+                all(db, sql, params![after, saturate(limit)], |row| {
+                    Ok((parse(row, 3, "a chunk id")?, held_at_0(row)?))
+                })
             })
-        })
-        .await
+            .await
     }
 
     /// Reads a chunk and verifies it.
     ///
     /// # Errors
-    /// [`ReadError::Corrupt`] if it is rotten: [`Store::quarantine`] it.
+    /// [`ReadError::Corrupt`] if it is rotten: quarantine it.
     pub async fn read(&self, id: ChunkId) -> Result<Chunk, ReadError> {
-        self.on_disk(move |store| store.read_verified(id)).await
+        let store = self.clone();
+        self.blobs.run(move || store.read_verified(id)).await
     }
 
-    /// The same on a thread that may block.
+    /// Reads `part` of a chunk of `size` bytes, in verified pieces of at most 256 KiB. `None` means that the whole chunk has
+    /// to be read: it is small, is not here, has no block checksums yet, or fails them.
+    pub async fn read_part(&self, id: ChunkId, size: u64, part: Range<u64>) -> Option<Vec<Vec<u8>>> {
+        self.blobs.read_part(&self.db, id, size, part).await
+    }
+
+    /// Like [`StoredChunks::read`], on the calling thread.
     pub(super) fn read_verified(&self, id: ChunkId) -> Result<Chunk, ReadError> {
-        self.verify(id, self.read_now(|db| stored(db, &id))?)
+        self.verify(id, self.db.read_now(|db| stored(db, &id))?)
     }
 
     fn verify(&self, id: ChunkId, found: Option<Stored>) -> Result<Chunk, ReadError> {
-        match found {
-            Some(Stored::File(size)) => files::read(&self.inner.layout, id, size),
-            Some(Stored::Row(Some(bytes))) => Ok(Chunk::verify(id, bytes.into())?),
-            Some(Stored::Pack(place, size)) => {
-                let chunk = Chunk::verify(id, packs::read(&self.inner.layout, place, size)?.into());
-                // It may have been deleted since it was looked up, and its place emptied.
-                if chunk.is_err() && self.read_now(|db| stored(db, &id))? != Some(Stored::Pack(place, size)) {
-                    return Err(ReadError::Missing(id));
-                }
-                Ok(chunk?)
+        let found = found.ok_or(ReadError::Missing(id))?;
+        match self.blobs.read(id, &found) {
+            // It may have been deleted since it was looked up, and its place in the pack emptied.
+            Err(ReadError::Corrupt(_))
+                if matches!(found, Stored::Pack(..))
+                    && self.db.read_now(|db| stored(db, &id))?.as_ref() != Some(&found) =>
+            {
+                Err(ReadError::Missing(id))
             }
-            Some(Stored::Row(None)) | None => Err(ReadError::Missing(id)),
+            read => read,
         }
     }
 
-    /// The first of these chunks with what keeps them, as many as have `room` bytes together and one at least; `None` where
-    /// one is not here, not small or not intact.
+    /// Reads as many of these chunks as fit into `room` bytes, but at least one, with their references. An entry is `None` if
+    /// the chunk is not here, not small or not intact.
     pub async fn read_small(&self, ids: Vec<ChunkId>, room: u64) -> Vec<Option<Entry>> {
-        self.on_disk(move |store| {
-            let read = |db: &Connection| {
-                let (mut judge, mut read, mut bytes) = (Judge::new(db), Vec::new(), 0);
-                for id in &ids {
-                    let kept = judge.kept(id)?.filter(|kept| kept.size <= SMALL_BYTES as u64);
-                    bytes += kept.as_ref().map_or(0, |kept| kept.size);
-                    if bytes > room && !read.is_empty() {
-                        break;
+        let store = self.clone();
+        self.blobs
+            .run(move || {
+                let read = |db: &Connection| {
+                    let (mut judge, mut read, mut bytes) = (Judge::new(db), Vec::new(), 0);
+                    for id in &ids {
+                        let kept = judge.kept(id)?.filter(|kept| kept.size <= SMALL_BYTES as u64);
+                        bytes += kept.as_ref().map_or(0, |kept| kept.size);
+                        if bytes > room && !read.is_empty() {
+                            break;
+                        }
+                        read.push(match kept {
+                            Some(kept) => Some((stored(db, id)?, kept)),
+                            None => None,
+                        });
                     }
-                    read.push(match kept {
-                        Some(kept) => Some((stored(db, id)?, kept)),
-                        None => None,
-                    });
-                }
-                Ok(read)
-            };
-            let read = store.read_now(|db| in_snapshot(db, read)).unwrap_or_else(|error| {
-                warn!(%error, "could not read small chunks");
-                ids.iter().map(|_| None).collect()
-            });
-            // Those in files are read after the snapshot: a slow disk must not hold it.
-            let verified = ids.iter().zip(read).map(|(id, read)| {
-                let (stored, Kept { dots, recovered, .. }) = read?;
-                Some(Entry { chunk: store.verify(*id, stored).ok()?, dots, recovered })
-            });
-            verified.collect()
-        })
-        .await
+                    Ok(read)
+                };
+                let read = store.db.read_now(|db| in_snapshot(db, read)).unwrap_or_else(|error| {
+                    warn!(%error, "could not read small chunks");
+                    ids.iter().map(|_| None).collect()
+                });
+                // Those in files are read after the snapshot: a slow disk must not hold it.
+                let verified = ids.iter().zip(read).map(|(id, read)| {
+                    let (stored, Kept { dots, recovered, .. }) = read?;
+                    Some(Entry { chunk: store.verify(*id, stored).ok()?, dots, recovered })
+                });
+                verified.collect()
+            })
+            .await
     }
 }

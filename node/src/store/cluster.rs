@@ -1,11 +1,10 @@
-//! What is known of the cluster across restarts: where the others were when no seed is up, whether this node is leaving,
-//! which databases rosters dropped, and of which cluster the chunks are.
+//! Cluster state that survives a restart: the peers' addresses, whether this node is leaving, which databases the roster has
+//! dropped, and which cluster the chunks belong to.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::{fs, io};
 
-use kepler_protocol::identity::{ClusterId, DatabaseId};
+use kepler_protocol::identity::ClusterId;
 use kepler_protocol::replicator::rules::{Bound, Databases, Dropped};
 use kepler_protocol::roster::council::stored_cluster;
 use kepler_protocol::swim::{Record, Statement};
@@ -14,11 +13,12 @@ use kepler_protocol::view::State;
 use rusqlite::{Connection, params};
 use tracing::warn;
 
-use super::Store;
 use super::catalog::{Journal, SqlStorage};
 use super::columns::{all, decode, encode, meta, one, set_meta};
+use super::database::Database;
 use super::error::DatabaseError;
-use super::files::{Layout, if_there, replace_file};
+use super::layout::{Layout, if_there, replace_file};
+use super::threads::joined;
 use crate::clock::wall_millis;
 
 const LEAVING: &str = "leaving";
@@ -30,16 +30,23 @@ const SEARCHED: &str = "searched_databases";
 
 const DROPPED: &str = "dropped_databases";
 
-/// The database to which the references are complete.
-const REFERENCES_OF: &str = "references_of";
+/// What this node remembers of its cluster.
+pub struct ClusterState {
+    db: Database,
+    layout: Layout,
+}
 
-impl Store {
+impl ClusterState {
+    pub(super) const fn new(db: Database, layout: Layout) -> Self {
+        Self { db, layout }
+    }
+
     /// Remembers these members in place of all that were remembered.
     ///
     /// # Errors
     /// The database failed; the former ones are still remembered.
     pub async fn save_peers(&self, peers: Vec<(State, Arc<Record>)>) -> Result<(), DatabaseError> {
-        self.execute(move |db| {
+        self.db.execute(move |db| {
             db.prepare_cached("DELETE FROM peers")?.execute([])?;
             let mut insert = db.prepare_cached(
                 "INSERT OR REPLACE INTO peers (id, addr, gossip_port, transfer_port, last_seen, status, record)
@@ -68,7 +75,7 @@ impl Store {
     /// # Errors
     /// The database failed.
     pub async fn load_peers(&self) -> Result<Vec<Arc<Record>>, DatabaseError> {
-        let records = self.query(|db| {
+        let records = self.db.query(|db| {
             all(db, "SELECT id, record FROM peers ORDER BY id", [], |row| {
                 let (peer, record): (String, Vec<u8>) = (row.get(0)?, row.get(1)?);
                 let record = Record::from_bytes(&record);
@@ -82,13 +89,14 @@ impl Store {
     ///
     /// # Errors
     /// The database failed.
-    pub async fn cluster(&self) -> Result<Option<ClusterId>, DatabaseError> {
-        self.query(|db| {
-            let mut journal = Journal::default();
-            let storage = SqlStorage::new(db, &mut journal);
-            stored_cluster(&storage).map_err(|error| storage.cause(error))
-        })
-        .await
+    pub async fn id(&self) -> Result<Option<ClusterId>, DatabaseError> {
+        self.db
+            .query(|db| {
+                let mut journal = Journal::default();
+                let storage = SqlStorage::new(db, &mut journal);
+                stored_cluster(&storage).map_err(|error| storage.cause(error))
+            })
+            .await
     }
 
     /// Whether this node was told to leave.
@@ -96,7 +104,7 @@ impl Store {
     /// # Errors
     /// The database failed.
     pub async fn is_leaving(&self) -> Result<bool, DatabaseError> {
-        self.query(|db| Ok(meta::<i64>(db, LEAVING)? == Some(1))).await
+        self.db.query(|db| Ok(meta::<i64>(db, LEAVING)? == Some(1))).await
     }
 
     /// Keeps whether this node leaves.
@@ -104,7 +112,7 @@ impl Store {
     /// # Errors
     /// The database failed.
     pub async fn set_leaving(&self, leaving: bool) -> Result<(), DatabaseError> {
-        self.execute(move |db| Ok(set_meta(db, LEAVING, i64::from(leaving))?)).await
+        self.db.execute(move |db| Ok(set_meta(db, LEAVING, i64::from(leaving))?)).await
     }
 
     /// The databases by the roster that was last noted, and those that were dropped by then.
@@ -112,7 +120,7 @@ impl Store {
     /// # Errors
     /// The database failed.
     pub async fn noted_databases(&self) -> Result<Bound, DatabaseError> {
-        self.query(|db| Ok(Bound { databases: noted(db, BOUND)?, dropped: dropped(db)? })).await
+        self.db.query(|db| Ok(Bound { databases: noted(db, BOUND)?, dropped: dropped(db)? })).await
     }
 
     /// The members' databases for which lost chunks were last looked for in all files.
@@ -120,7 +128,7 @@ impl Store {
     /// # Errors
     /// The database failed.
     pub async fn searched_databases(&self) -> Result<Databases, DatabaseError> {
-        self.query(|db| noted(db, SEARCHED)).await
+        self.db.query(|db| noted(db, SEARCHED)).await
     }
 
     /// Notes that they were looked for.
@@ -128,41 +136,21 @@ impl Store {
     /// # Errors
     /// The database failed.
     pub async fn note_searched(&self, databases: Databases) -> Result<(), DatabaseError> {
-        self.execute(move |db| Ok(set_meta(db, SEARCHED, encode(&databases))?)).await
+        self.db.execute(move |db| Ok(set_meta(db, SEARCHED, encode(&databases))?)).await
     }
 
-    /// The roster binds this node to a database. If that is another than before, this one was found to be from
-    /// the past: references that were recorded since are lost, so that none here is taken for all.
-    ///
-    /// # Errors
-    /// The database failed.
-    pub async fn doubt_if_other(&self, database: DatabaseId) -> Result<(), DatabaseError> {
-        let store = self.clone();
-        self.execute(move |db| {
-            let before: Option<Vec<u8>> = meta(db, REFERENCES_OF)?;
-            if before.as_deref() == Some(&database.0) {
-                return Ok(());
-            }
-            if before.is_some() {
-                db.execute("UPDATE chunks SET recovered = 1", [])?;
-                store.inner.doubts.fetch_add(1, Ordering::Relaxed);
-            }
-            Ok(set_meta(db, REFERENCES_OF, database.0.to_vec())?)
-        })
-        .await
-    }
-
-    /// Notes the databases that are bound, and those that were dropped: what nobody saw of their logs is
-    /// ended from now on. To be called once this node has seen all that the others know of them.
+    /// Records the bound and the dropped databases. From now on, unseen dots of a dropped database count as ended, so call
+    /// it only after this node has caught up with the other members.
     ///
     /// # Errors
     /// The database failed.
     pub async fn note_databases(&self, bound: Bound) -> Result<(), DatabaseError> {
-        self.execute(move |db| {
-            set_meta(db, BOUND, encode(&bound.databases))?;
-            Ok(set_meta(db, DROPPED, encode(&bound.dropped))?)
-        })
-        .await
+        self.db
+            .execute(move |db| {
+                set_meta(db, BOUND, encode(&bound.databases))?;
+                Ok(set_meta(db, DROPPED, encode(&bound.dropped))?)
+            })
+            .await
     }
 
     /// Whether the chunks here are of this cluster; notes it where that is not in question. Where all databases of a
@@ -171,13 +159,11 @@ impl Store {
     /// # Errors
     /// The disk failed.
     pub async fn is_home(&self, cluster: ClusterId) -> io::Result<bool> {
-        self.on_disk(move |store| {
-            let path = store.inner.layout.cluster();
-            match if_there(fs::read(&path))? {
-                Some(noted) => Ok(typed::lines(&typed::decode(&noted)).eq([cluster.to_string()])),
-                None => replace_file(&path, 0o600, format!("{cluster}\n").as_bytes()).map(|()| true),
-            }
-        })
+        let path = self.layout.cluster();
+        joined(tokio::task::spawn_blocking(move || match if_there(fs::read(&path))? {
+            Some(noted) => Ok(typed::lines(&typed::decode(&noted)).eq([cluster.to_string()])),
+            None => replace_file(&path, 0o600, format!("{cluster}\n").as_bytes()).map(|()| true),
+        }))
         .await
     }
 }
@@ -201,8 +187,8 @@ fn noted<T: Default + for<'b> minicbor::Decode<'b, ()>>(
     Ok(noted.unwrap_or_default())
 }
 
-/// For a database that was lost or is new. If there are chunks, only the file `cluster` can say whose they are: where it is
-/// lost too, nobody knows, and that is noted. If there are none, what it says is over.
+/// For a new or rebuilt database. If there are chunks but the file `cluster` is lost, their cluster is recorded as unknown.
+/// If there are no chunks, the file is removed.
 pub(super) fn find_home(layout: &Layout, db: &Connection) -> io::Result<()> {
     let any = db.prepare("SELECT 1 FROM chunks").and_then(|mut chunks| chunks.exists([]));
     match (any.unwrap_or(true), fs::exists(layout.cluster())?) {

@@ -4,7 +4,7 @@ use std::fs::{self, OpenOptions, Permissions};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
 
 use super::error::{DiskError, OpenError};
-use super::files::Layout;
+use super::layout::Layout;
 
 /// A mounted file system.
 #[derive(Clone, Copy, Debug)]

@@ -1,12 +1,9 @@
-//! What the disk holds, as the replicator is shown it, and the marks that it wants kept.
+//! The inventory of chunks for the replicator, and its marks on surplus and unreferenced ones.
 //!
 //! Reading is in pages, in the order of CIDs, each from one snapshot of the database. Marks are
 //! running time, so no downtime and no wall clock shortens a grace.
 
-use std::collections::{HashMap, HashSet};
-use std::ffi::{OsStr, OsString};
-use std::fs;
-use std::path::PathBuf;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,30 +14,43 @@ use kepler_protocol::replicator::holding::{Holding, Note, PAGE, Page, Surplus, d
 use kepler_protocol::replicator::message::{Holds, Item};
 use kepler_protocol::replicator::rules::Reference;
 use kepler_protocol::version::Dot;
+use parking_lot::Mutex;
 use rusqlite::{Connection, Row, params};
 
+use super::blobs::Blobs;
 use super::columns::{all, damaged, forget_chunk, parse, saturate, unsigned_at};
+use super::database::Database;
 use super::error::DatabaseError;
-use super::references::Judge;
+use super::references::{Judge, References};
 use super::schema::in_snapshot;
-use super::{Store, catalog, chunks};
+use super::{catalog, chunks};
 use crate::clock::elapsed;
 
-/// A folder is listed where it holds at least so many of the chunks looked for; else each is looked up.
-const LIST_FOLDER_FROM: usize = 4;
+/// The inventory of chunks.
+pub struct Holdings {
+    db: Database,
+    blobs: Arc<Blobs>,
+    references: References,
+    /// The versions that survived when the current pass over the pages began.
+    live: Mutex<Option<Arc<Seen>>>,
+}
 
-impl Store {
-    /// The chunks after `after`, with what is known of each; at most [`PAGE`]. A version that was deleted since somebody
-    /// asked for the first page may still count.
+impl Holdings {
+    pub(super) fn new(db: Database, blobs: Arc<Blobs>, references: References) -> Self {
+        Self { db, blobs, references, live: Mutex::default() }
+    }
+
+    /// The chunks after `after`, with what is known of each; at most [`PAGE`]. A version that was deleted since the first
+    /// page was read may still count.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn holdings(&self, after: Option<ChunkId>) -> Result<Page, DatabaseError> {
-        let now = self.inner.clock.running_millis();
-        let live = || self.inner.live.lock();
+    pub async fn page(&self, after: Option<ChunkId>) -> Result<Page, DatabaseError> {
+        let now = self.db.clock().running_millis();
+        let live = || self.live.lock();
         let known = after.and_then(|_| live().clone());
         let is_new = known.is_none();
-        let read = self.query(move |db| {
+        let read = self.db.query(move |db| {
             let live = known.map_or_else(|| catalog::live(db).map(Arc::new), Ok)?;
             Ok((in_snapshot(db, |db| read_page(db, after, now, &live))?, live))
         });
@@ -51,10 +61,10 @@ impl Store {
         }
         if !over.is_empty() {
             // Where that fails, the next reader finds them again.
-            let _ = self.forget_ended(over).await;
+            let _ = self.references.forget_ended(over).await;
         }
         // Bytes in the database come and go with their row; a file may be gone.
-        let present = self.files_present(files).await;
+        let present = self.blobs.files_present(files).await;
         page.holdings.iter_mut().for_each(|holding| holding.file |= present.contains(&holding.chunk));
         Ok(page)
     }
@@ -64,7 +74,7 @@ impl Store {
     /// # Errors
     /// The database failed.
     pub async fn look(&self, items: Vec<Item>) -> Result<Vec<Holds>, DatabaseError> {
-        let looked = self.query(move |db| {
+        let looked = self.db.query(move |db| {
             let (mut judge, mut files) = (Judge::new(db), Vec::new());
             let mut look = |(at, item): (usize, &Item)| {
                 let Some(held) = chunks::find(db, &item.chunk)? else { return Ok(Holds::Lacks) };
@@ -80,7 +90,7 @@ impl Store {
             Ok((holds, files))
         });
         let (mut holds, files) = looked.await?;
-        let present = self.files_present(files.iter().map(|(_, id)| *id).collect()).await;
+        let present = self.blobs.files_present(files.iter().map(|(_, id)| *id).collect()).await;
         for (at, id) in files {
             if !present.contains(&id) {
                 holds[at] = Holds::Lacks;
@@ -89,66 +99,39 @@ impl Store {
         Ok(holds)
     }
 
-    /// Those of these chunks that have their file, unread.
-    async fn files_present(&self, ids: Vec<ChunkId>) -> HashSet<ChunkId> {
-        if ids.is_empty() {
-            return HashSet::new();
-        }
-        self.on_disk(move |store| {
-            let layout = &store.inner.layout;
-            let mut folders: HashMap<PathBuf, Vec<ChunkId>> = HashMap::new();
-            for id in ids {
-                folders.entry(layout.folder(&id)).or_default().push(id);
-            }
-            let mut present = HashSet::new();
-            for (folder, ids) in folders {
-                if ids.len() < LIST_FOLDER_FROM {
-                    present.extend(ids.into_iter().filter(|id| layout.chunk(id).exists()));
-                    continue;
-                }
-                // A folder that cannot be read is as good as empty: each chunk in it is looked up again
-                // before anything is done about it.
-                let names = fs::read_dir(&folder).into_iter().flatten().flatten();
-                let names: HashSet<OsString> = names.map(|entry| entry.file_name()).collect();
-                present.extend(ids.into_iter().filter(|id| names.contains(OsStr::new(&id.to_string()))));
-            }
-            present
-        })
-        .await
-    }
-
     /// Keeps marks, in one transaction; none of what was deleted since it was read: it may come back, and would be old then.
     ///
     /// # Errors
     /// The database failed; none is kept.
     pub async fn note(&self, note: Note) -> Result<(), DatabaseError> {
-        let clock = self.inner.clock;
-        self.execute(move |db| {
-            let now = clock.running_millis();
-            let mut surplus = db.prepare_cached(
+        let clock = self.db.clock();
+        self.db
+            .execute(move |db| {
+                let now = clock.running_millis();
+                let mut surplus = db.prepare_cached(
                 "INSERT INTO surplus (chunk_id, owners, since) SELECT id, ?2, ?3 FROM chunks WHERE id = ?1
                  ON CONFLICT DO UPDATE SET owners = excluded.owners, since = excluded.since",
             )?;
-            for (chunk, owners) in &note.surplus {
-                let owners: Vec<&str> = owners.iter().map(NodeId::as_str).collect();
-                surplus.execute(params![chunk.to_string(), owners.join(","), now])?;
-            }
-            for chunk in &note.wanted {
-                forget_chunk(db, "surplus", chunk)?;
-            }
-            let mut unreferenced = db.prepare_cached(
-                "INSERT INTO unreferenced (chunk_id, since) SELECT id, ?2 FROM chunks WHERE id = ?1
+                for (chunk, owners) in &note.surplus {
+                    let owners: Vec<&str> = owners.iter().map(NodeId::as_str).collect();
+                    surplus.execute(params![chunk.to_string(), owners.join(","), now])?;
+                }
+                for chunk in &note.wanted {
+                    forget_chunk(db, "surplus", chunk)?;
+                }
+                let mut unreferenced = db.prepare_cached(
+                    "INSERT INTO unreferenced (chunk_id, since) SELECT id, ?2 FROM chunks WHERE id = ?1
                  ON CONFLICT DO NOTHING",
-            )?;
-            for chunk in &note.unreferenced {
-                unreferenced.execute(params![chunk.to_string(), now])?;
-            }
-            for chunk in &note.referenced {
-                forget_chunk(db, "unreferenced", chunk)?;
-            }
-            Ok(())
-        })
-        .await
+                )?;
+                for chunk in &note.unreferenced {
+                    unreferenced.execute(params![chunk.to_string(), now])?;
+                }
+                for chunk in &note.referenced {
+                    forget_chunk(db, "unreferenced", chunk)?;
+                }
+                Ok(())
+            })
+            .await
     }
 }
 
@@ -177,7 +160,7 @@ fn read_page(db: &Connection, after: Option<ChunkId>, now: i64, live: &Seen) -> 
     let last = holdings.last().filter(|_| more).map(|last| last.chunk.to_string());
     let mut references = references_in(db, &after, last.as_deref().unwrap_or(AFTER_ALL), live)?;
     for holding in &mut holdings {
-        let References { kept, lost } = references.remove(&holding.chunk).unwrap_or_default();
+        let Referrers { kept, lost } = references.remove(&holding.chunk).unwrap_or_default();
         holding.kept |= !kept.is_empty();
         (holding.lost, holding.references) = (lost, digest_of(&kept));
     }
@@ -185,7 +168,7 @@ fn read_page(db: &Connection, after: Option<ChunkId>, now: i64, live: &Seen) -> 
     // still has its row.
     let mut deleting = db.prepare_cached("SELECT 1 FROM chunks WHERE id = ?1")?;
     let (with_row, mut over) = (holdings.len(), Vec::new());
-    for (chunk, References { kept, lost }) in references {
+    for (chunk, Referrers { kept, lost }) in references {
         if deleting.exists([chunk.to_string()])? {
             continue;
         }
@@ -242,7 +225,7 @@ fn holding(row: &Row<'_>, now: i64) -> Result<Holding, DatabaseError> {
 
 /// The references of a chunk that have not ended.
 #[derive(Default)]
-struct References {
+struct Referrers {
     kept: Vec<Dot>,
     /// Whether there is one that is lost.
     lost: bool,
@@ -253,9 +236,9 @@ fn references_in(
     after: &str,
     last: &str,
     live: &Seen,
-) -> Result<HashMap<ChunkId, References>, DatabaseError> {
+) -> Result<HashMap<ChunkId, Referrers>, DatabaseError> {
     let mut judge = Judge::knowing(db, live);
-    let mut found: HashMap<_, References> = HashMap::new();
+    let mut found: HashMap<_, Referrers> = HashMap::new();
     let mut statement = db.prepare_cached(
         "SELECT id, file_id FROM chunks WHERE id > ?1 AND id <= ?2 AND file_id NOT NULL
          UNION SELECT chunk_id, dot FROM chunk_references WHERE chunk_id > ?1 AND chunk_id <= ?2 ORDER BY 1, 2",

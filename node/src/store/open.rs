@@ -9,29 +9,26 @@ use std::io::{self, Read as _};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::typed;
-use parking_lot::Mutex;
 use rusqlite::{Connection, ErrorCode};
-use tokio::sync::Semaphore;
 use tracing::{info, warn};
 
+use super::blobs::Blobs;
 use super::capacity::Capacity;
 use super::chunks::insert_row;
 use super::cluster::find_home;
 use super::columns::{meta, saturate, set_meta};
+use super::database::{Database, open_readers};
 use super::error::{DatabaseError, DiskError, OpenError};
 use super::file_system::FileSystem;
-use super::files::{Layout, create_folders, if_there, replace_file, sync_folder};
-use super::packs::Packs;
+use super::layout::{Layout, create_folders, if_there, replace_file, sync_folder};
 use super::release::finish_deletions;
-use super::scrub::scan;
+use super::space::Space;
 use super::writer::{Parts, Writer};
-use super::{DISK_SLOTS, Inner, MAX_INPUTS, MAX_JOBS, Meters, READERS, STRIPES, Store, in_background};
-use super::{blocks, catalog, check, disk_quota, quotas, rescue, room, schema};
+use super::{Meters, catalog, check, disk_quota, quotas, rescue, room, schema};
 use crate::clock::Clock;
 
 /// Settings of the store.
@@ -58,90 +55,67 @@ pub struct Opened {
     pub epoch: u64,
 }
 
-impl Store {
-    /// Opens a data directory: takes its lock, sweeps temporary files, checks and migrates the
-    /// database, and rebuilds it where it is lost or damaged. Blocks; takes time in proportion to the
-    /// chunks only in the last case. Most of the database is checked afterwards.
-    ///
-    /// # Errors
-    /// See [`OpenError`]. A damaged database is no error.
-    pub fn open(config: Config) -> Result<(Self, Opened), OpenError> {
-        let layout = Layout { root: config.data_dir.clone() };
-        let create = |path: &Path| create_folders(path).map_err(DiskError::when("create", path));
-        create(&layout.root)?;
-        shut(&layout.root)?;
-        // Before the database: where what follows fails, that is closed before others may have the directory.
-        let lock = lock(&layout)?;
-        create(&layout.chunks())?;
-        create(&layout.quarantine())?;
-        sweep(&layout)?;
-        room::make_way(&layout);
-        disk_quota::treat_as_full_disk();
-        let file_system = FileSystem::of(&layout)?;
-        let (identity, noted) = (identity(&layout, file_system)?, noted_epoch(&lock));
-        if let Some(warning) = file_system.warning() {
-            warn!("{warning}");
-        }
-        let suspect = layout.suspect().exists().then(|| "it was found damaged while in use".to_owned());
-        let taken = take_over(&config, &layout, noted, suspect).or_else(|error| match damage(&error) {
-            Some(damage) => take_over(&config, &layout, noted, Some(damage)),
-            None => Err(error),
-        })?;
-        note_epoch(&lock, taken.epoch).map_err(DiskError::when("write", &layout.lock()))?;
-        sync_folder(&layout.root).map_err(DiskError::when("sync", &layout.root))?;
-
-        let readers = (0..READERS).map(|_| schema::open_reader(&layout.database()));
-        let readers: Vec<Connection> = readers.collect::<rusqlite::Result<_>>()?;
-        let (clock, meters) = (taken.clock, Meters::default());
-        let (checking, open) = std::sync::mpsc::channel();
-        let has_quotas = quotas::any(&taken.connection)?;
-        let capacity = Capacity::new(config.capacity, room::held_bytes(&taken.connection)?);
-        let packs = Packs::open(&layout, &taken.connection, taken.anew)?;
-        let parts = Parts {
-            layout: layout.clone(),
-            meters: meters.clone(),
-            capacity: capacity.clone(),
-            packs: packs.clone(),
-        };
-        let (sender, stopped, room) = Writer::start(taken.connection, clock, lock, parts)
-            .map_err(DiskError::when("start the writer of", &layout.root))?;
-        let store = Self {
-            inner: Arc::new(Inner {
-                layout,
-                file_system,
-                min_free: config.min_free,
-                capacity,
-                packs,
-                clock,
-                sender,
-                jobs: Arc::new(Semaphore::new(MAX_JOBS)),
-                inputs: Arc::new(Semaphore::new(MAX_INPUTS)),
-                stopped,
-                room,
-                readers: Mutex::new(Some(readers)),
-                queries: Arc::new(Semaphore::new(READERS)),
-                disk: Arc::new(Semaphore::new(DISK_SLOTS)),
-                opened: blocks::OpenFiles::default(),
-                stripes: (0..STRIPES).map(|_| Arc::default()).collect(),
-                leases: Mutex::default(),
-                live: Mutex::default(),
-                doubts: AtomicU64::default(),
-                has_quotas: AtomicBool::new(has_quotas),
-                checking: Mutex::new(Some(checking)),
-                meters,
-            }),
-        };
-        check::afterwards(&store, open);
-        if taken.unclean {
-            let store = store.clone();
-            let failed = "the search for chunk files without a database row failed";
-            in_background("store-strays", failed, move || store.adopt_strays());
-        }
-        Ok((store, Opened { fresh: taken.fresh, identity, epoch: taken.epoch }))
-    }
+/// An open data directory: the parts that all others build on.
+pub(super) struct Directory {
+    pub layout: Layout,
+    pub database: Database,
+    pub blobs: Arc<Blobs>,
+    pub space: Space,
+    pub has_quotas: bool,
+    /// The last process did not close the store, so there may be chunk files without a row.
+    pub was_unclean: bool,
+    pub opened: Opened,
 }
 
-/// Keeps other users of the machine out of a directory that somebody made before the node did.
+/// Takes a data directory over and starts the writer's thread.
+pub(super) fn directory(config: Config, meters: &Meters) -> Result<Directory, OpenError> {
+    let layout = Layout { root: config.data_dir.clone() };
+    let create = |path: &Path| create_folders(path).map_err(DiskError::when("create", path));
+    create(&layout.root)?;
+    shut(&layout.root)?;
+    // Before the database: where what follows fails, that is closed before others may have the directory.
+    let lock = lock(&layout)?;
+    create(&layout.chunks())?;
+    create(&layout.quarantine())?;
+    sweep(&layout)?;
+    room::make_way(&layout);
+    disk_quota::treat_as_full_disk();
+    let file_system = FileSystem::of(&layout)?;
+    let (identity, noted) = (identity(&layout, file_system)?, noted_epoch(&lock));
+    if let Some(warning) = file_system.warning() {
+        warn!("{warning}");
+    }
+    let suspect = layout.suspect().exists().then(|| "it was found damaged while in use".to_owned());
+    let blobs = Arc::new(Blobs::new(layout.clone(), meters.sync_seconds.clone()));
+    let taken =
+        take_over(&config, &layout, &blobs, noted, suspect).or_else(|error| match damage(&error) {
+            Some(damage) => take_over(&config, &layout, &blobs, noted, Some(damage)),
+            None => Err(error),
+        })?;
+    note_epoch(&lock, taken.epoch).map_err(DiskError::when("write", &layout.lock()))?;
+    sync_folder(&layout.root).map_err(DiskError::when("sync", &layout.root))?;
+
+    let (readers, clock) = (open_readers(&layout.database())?, taken.clock);
+    let (checking, open) = std::sync::mpsc::channel();
+    let has_quotas = quotas::any(&taken.connection)?;
+    let capacity = Capacity::new(config.capacity, room::held_bytes(&taken.connection)?);
+    blobs.packs().recover(&taken.connection, taken.anew)?;
+    let parts = Parts {
+        layout: layout.clone(),
+        meters: meters.clone(),
+        capacity: capacity.clone(),
+        packs: blobs.packs().clone(),
+    };
+    let writer = Writer::start(taken.connection, clock, lock, parts)
+        .map_err(DiskError::when("start the writer of", &layout.root))?;
+    let database = Database::new(layout.database(), clock, readers, writer, checking);
+    check::afterwards(&database, layout.database(), open);
+    let space = Space::new(database.clone(), layout.root.clone(), file_system, config.min_free, capacity);
+    let opened = Opened { fresh: taken.fresh, identity, epoch: taken.epoch };
+    Ok(Directory { layout, database, blobs, space, has_quotas, was_unclean: taken.unclean, opened })
+}
+
+/// Keeps other users of the machine out of a directory that existed before the first start.
 fn shut(root: &Path) -> Result<(), OpenError> {
     let found = fs::metadata(root).map_err(DiskError::when("look at", root))?;
     // The system's folders, such as a mounted volume, may be shared with this user by their mode.
@@ -248,6 +222,7 @@ struct Taken {
 fn take_over(
     config: &Config,
     layout: &Layout,
+    blobs: &Blobs,
     noted: u64,
     damage: Option<String>,
 ) -> Result<Taken, OpenError> {
@@ -255,7 +230,7 @@ fn take_over(
     let mut transaction = connection.transaction()?;
     let mut fresh = found != Found::Whole;
     if found == Found::Damaged {
-        fresh = !rescue::take_over(layout, &mut transaction)?;
+        fresh = !rescue::take_over(layout, blobs, &mut transaction)?;
     }
     let node: Option<String> = meta(&transaction, "node")?;
     if let Some(theirs) = node
@@ -269,12 +244,12 @@ fn take_over(
     let last: i64 = meta(&transaction, "epoch")?.unwrap_or(0);
     let epoch = noted.max(u64::try_from(last).unwrap_or(0)) + 1;
     if found != Found::Whole {
-        rebuild(layout, &transaction)?;
+        rebuild(blobs, &transaction)?;
     }
     if fresh {
         find_home(layout, &transaction).map_err(DiskError::when("write", &layout.cluster()))?;
     }
-    let unfinished = finish_deletions(&transaction, layout)?;
+    let unfinished = finish_deletions(&transaction, blobs)?;
     if unfinished > 0 {
         info!(chunks = unfinished, "finished interrupted deletions");
     }
@@ -287,9 +262,9 @@ fn take_over(
 }
 
 /// Inserts a row for each chunk file into a new database.
-fn rebuild(layout: &Layout, db: &Connection) -> Result<(), OpenError> {
+fn rebuild(blobs: &Blobs, db: &Connection) -> Result<(), OpenError> {
     let mut found = 0;
-    scan(layout, |id, size| {
+    blobs.scan(|id, size| {
         found += u64::from(insert_row(db, &id, size, None, true, &[])?);
         Ok(())
     })?;

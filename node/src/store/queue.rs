@@ -5,6 +5,7 @@
 //! not handed out again until it is answered or the lease ends.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_protocol::chunk::ChunkId;
@@ -12,10 +13,11 @@ use kepler_protocol::node_id::NodeId;
 use kepler_protocol::time::Instant;
 use kepler_protocol::upload::Owed;
 use kepler_protocol::version::Dot;
+use parking_lot::Mutex;
 use rusqlite::{Connection, params};
 
-use super::Store;
 use super::columns::{all, one, parse, saturate, unsigned_at};
+use super::database::Database;
 use super::error::DatabaseError;
 use super::references::Judge;
 use crate::clock::{elapsed, to_millis, wall_millis};
@@ -37,7 +39,7 @@ const MAX_DUE: usize = 4_096;
 pub struct DueRow {
     /// The chunk.
     pub chunk: ChunkId,
-    /// Who is to have it.
+    /// The node that needs it.
     pub target: NodeId,
     /// Failures so far.
     pub attempts: u32,
@@ -57,16 +59,27 @@ pub struct QueueState {
 }
 
 /// Rows that are handed out, and until when.
-pub(super) type Leases = HashMap<(ChunkId, NodeId), Instant>;
+type Leases = HashMap<(ChunkId, NodeId), Instant>;
 
-impl Store {
+/// The replication queue; cheap to clone.
+#[derive(Clone)]
+pub struct Queue {
+    db: Database,
+    leases: Arc<Mutex<Leases>>,
+}
+
+impl Queue {
+    pub(super) fn new(db: Database) -> Self {
+        Self { db, leases: Arc::default() }
+    }
+
     /// Queues copies, due at once. A row that waits already gets the further dot.
     ///
     /// # Errors
     /// The database failed; nothing is queued.
     pub async fn enqueue(&self, rows: Vec<Owed>) -> Result<(), DatabaseError> {
-        let clock = self.inner.clock;
-        self.execute(move |db| {
+        let clock = self.db.clock();
+        self.db.execute(move |db| {
             let now = clock.running_millis();
             let mut row = db.prepare_cached(
                 "INSERT INTO replication_queue (chunk_id, target_node_id, enqueued, due) VALUES (?1, ?2, ?3, 0)
@@ -87,38 +100,44 @@ impl Store {
     }
 
     /// Hands out up to `limit` rows for `target` that are due, new ones first, and leases them for two
-    /// minutes. With `all`, those too whose back-off is not over. Answer each with [`Store::delivered`] or
-    /// [`Store::failed`].
+    /// minutes. With `all`, those too whose back-off is not over. Answer each with [`Queue::delivered`] or
+    /// [`Queue::failed`].
     ///
     /// # Errors
     /// The database failed.
     pub async fn due(&self, target: NodeId, limit: usize, all: bool) -> Result<Vec<DueRow>, DatabaseError> {
         let limit = limit.min(MAX_DUE);
-        let now = if all { i64::MAX } else { self.inner.clock.running_millis() };
+        let now = if all { i64::MAX } else { self.db.clock().running_millis() };
         let store = self.clone();
-        self.query(move |db| {
-            let mut found = Vec::new();
-            // Held while rows are chosen, so that two callers never get the same one.
-            let mut leases = store.inner.leases.lock();
-            let clock = store.now();
-            leases.retain(|_, until| *until > clock);
-            let mut statement = db.prepare_cached(
-                "SELECT chunk_id, attempts FROM replication_queue WHERE target_node_id = ?1 AND due <= ?2
+        self.db
+            .query(move |db| {
+                let mut found = Vec::new();
+                // Held while rows are chosen, so that two callers never get the same one.
+                let mut leases = store.leases.lock();
+                let clock = store.db.now();
+                leases.retain(|_, until| *until > clock);
+                let mut statement = db.prepare_cached(
+                    "SELECT chunk_id, attempts FROM replication_queue WHERE target_node_id = ?1 AND due <= ?2
                  ORDER BY due",
-            )?;
-            let mut rows = statement.query(params![target.as_str(), now])?;
-            while found.len() < limit {
-                let Some(row) = rows.next()? else { break };
-                let chunk: ChunkId = parse(row, 0, "a chunk id")?;
-                if leases.contains_key(&(chunk, target)) {
-                    continue;
+                )?;
+                let mut rows = statement.query(params![target.as_str(), now])?;
+                while found.len() < limit {
+                    let Some(row) = rows.next()? else { break };
+                    let chunk: ChunkId = parse(row, 0, "a chunk id")?;
+                    if leases.contains_key(&(chunk, target)) {
+                        continue;
+                    }
+                    leases.insert((chunk, target), clock + LEASE);
+                    found.push(DueRow {
+                        chunk,
+                        target,
+                        attempts: row.get(1)?,
+                        dots: dots(db, chunk, target)?,
+                    });
                 }
-                leases.insert((chunk, target), clock + LEASE);
-                found.push(DueRow { chunk, target, attempts: row.get(1)?, dots: dots(db, chunk, target)? });
-            }
-            Ok(found)
-        })
-        .await
+                Ok(found)
+            })
+            .await
     }
 
     /// Removes rows whose target has the chunk with the dots that were handed over, and returns the
@@ -144,7 +163,7 @@ impl Store {
     /// # Errors
     /// The database failed.
     pub async fn failed(&self, rows: Vec<DueRow>) -> Result<(), DatabaseError> {
-        let clock = self.inner.clock;
+        let clock = self.db.clock();
         self.answer(rows, move |db, rows| {
             let now = clock.running_millis();
             let mut update = db.prepare_cached(
@@ -153,7 +172,7 @@ impl Store {
             )?;
             let mut judge = Judge::new(db);
             for row in rows {
-                // What was deleted meanwhile is owed to nobody, and may be nowhere any more.
+                // A chunk of a deleted version is no longer owed, and may already be collected.
                 let mut ended = Vec::new();
                 for dot in &row.dots {
                     if judge.judge(dot)?.has_ended() {
@@ -176,22 +195,22 @@ impl Store {
         work: impl FnOnce(&Connection, &[DueRow]) -> Result<T, DatabaseError> + Send + 'static,
     ) -> Result<T, DatabaseError> {
         let keys: Vec<_> = rows.iter().map(|row| (row.chunk, row.target)).collect();
-        let result = self.execute(move |db| work(db, &rows)).await;
-        let mut leases = self.inner.leases.lock();
+        let result = self.db.execute(move |db| work(db, &rows)).await;
+        let mut leases = self.leases.lock();
         for key in &keys {
             leases.remove(key);
         }
         result
     }
 
-    /// Drops what is owed under a dot that will never be a version. A row that other dots ask for stays
-    /// for them. In steps, so that a large file holds up nobody.
+    /// Drops the copies that are owed under a dot that will never be published. A row that other dots need stays. Works in
+    /// batches, so that a large file does not block the writer.
     ///
     /// # Errors
     /// The database failed; some rows may stay.
     pub async fn forget_owed(&self, dot: Dot) -> Result<(), DatabaseError> {
         loop {
-            let owed = self.query(move |db| {
+            let owed = self.db.query(move |db| {
                 let sql =
                     "SELECT chunk_id, target_node_id FROM replication_queue_dots WHERE dot = ?1 LIMIT ?2";
                 all(db, sql, params![dot.to_string(), saturate(MAX_DUE)], |row| {
@@ -214,14 +233,15 @@ impl Store {
     /// # Errors
     /// The database failed.
     pub async fn settled(&self, owed: usize, limit: usize) -> Result<Vec<Dot>, DatabaseError> {
-        self.query(move |db| {
-            let sql = "SELECT id FROM files WHERE published = 0 AND NOT EXISTS \
+        self.db
+            .query(move |db| {
+                let sql = "SELECT id FROM files WHERE published = 0 AND NOT EXISTS \
                      (SELECT 1 FROM replication_queue_dots WHERE dot = files.id \
                       GROUP BY chunk_id HAVING count(*) > ?1) \
                  ORDER BY owner_node, generation, sequence LIMIT ?2";
-            all(db, sql, [saturate(owed), saturate(limit)], |row| parse(row, 0, "a version's id"))
-        })
-        .await
+                all(db, sql, [saturate(owed), saturate(limit)], |row| parse(row, 0, "a version's id"))
+            })
+            .await
     }
 
     /// The unpublished versions that wait for this chunk, each with the number of nodes that it is owed to.
@@ -229,33 +249,36 @@ impl Store {
     /// # Errors
     /// The database failed.
     pub async fn waiting_for(&self, chunk: ChunkId) -> Result<Vec<(Dot, usize)>, DatabaseError> {
-        self.query(move |db| {
-            let sql = "SELECT dot, count(*) FROM replication_queue_dots WHERE chunk_id = ?1 \
+        self.db
+            .query(move |db| {
+                let sql = "SELECT dot, count(*) FROM replication_queue_dots WHERE chunk_id = ?1 \
                      AND EXISTS (SELECT 1 FROM files WHERE id = dot AND published = 0) \
                  GROUP BY dot";
-            all(db, sql, [chunk.to_string()], |row| {
-                Ok((parse(row, 0, "a dot")?, unsigned_at(row, 1)? as usize))
+                all(db, sql, [chunk.to_string()], |row| {
+                    Ok((parse(row, 0, "a dot")?, unsigned_at(row, 1)? as usize))
+                })
             })
-        })
-        .await
+            .await
     }
 
     /// The queue as a whole.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn queue_status(&self) -> Result<QueueState, DatabaseError> {
-        let now = self.inner.clock.running_millis();
-        self.query(move |db| {
-            let sql = "SELECT target_node_id, count(*) FROM replication_queue GROUP BY target_node_id";
-            let targets = all(db, sql, [], |row| Ok((parse(row, 0, "a node id")?, unsigned_at(row, 1)?)))?;
-            let targets: BTreeMap<NodeId, u64> = targets.into_iter().collect();
-            let sql = "SELECT min(enqueued) FROM replication_queue";
-            let oldest: Option<i64> = one(db, sql, [], |row| Ok(row.get(0)?))?.flatten();
-            let oldest = oldest.map(|at| elapsed(now, at));
-            Ok(QueueState { depth: targets.values().sum(), oldest, targets })
-        })
-        .await
+    pub async fn status(&self) -> Result<QueueState, DatabaseError> {
+        let now = self.db.clock().running_millis();
+        self.db
+            .query(move |db| {
+                let sql = "SELECT target_node_id, count(*) FROM replication_queue GROUP BY target_node_id";
+                let targets =
+                    all(db, sql, [], |row| Ok((parse(row, 0, "a node id")?, unsigned_at(row, 1)?)))?;
+                let targets: BTreeMap<NodeId, u64> = targets.into_iter().collect();
+                let sql = "SELECT min(enqueued) FROM replication_queue";
+                let oldest: Option<i64> = one(db, sql, [], |row| Ok(row.get(0)?))?.flatten();
+                let oldest = oldest.map(|at| elapsed(now, at));
+                Ok(QueueState { depth: targets.values().sum(), oldest, targets })
+            })
+            .await
     }
 }
 

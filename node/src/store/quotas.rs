@@ -4,15 +4,15 @@
 //! the names before `counted_to`, whatever happens to them meanwhile.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use kepler_protocol::name::Name;
 use kepler_protocol::quota::{Quota, folders_of};
 use kepler_protocol::version::Dot;
 use rusqlite::{Connection, Row, params};
 
-use super::Store;
 use super::columns::{all, dot_params, name_at, one, saturate, unsigned_at};
+use super::database::Database;
 use super::error::DatabaseError;
 use super::schema::in_snapshot;
 
@@ -81,18 +81,28 @@ fn count_on(db: &Connection, folder: &str, from: &str) -> Result<(), DatabaseErr
     Ok(())
 }
 
-impl Store {
+/// The quotas that this node enforces, and their usage.
+pub struct Quotas {
+    db: Database,
+    any: AtomicBool,
+}
+
+impl Quotas {
+    pub(super) const fn new(db: Database, any: bool) -> Self {
+        Self { db, any: AtomicBool::new(any) }
+    }
+
     /// Whether there are quotas: without one nothing has to be looked up.
-    pub fn has_quotas(&self) -> bool {
-        self.inner.has_quotas.load(Ordering::Relaxed)
+    pub fn any(&self) -> bool {
+        self.any.load(Ordering::Relaxed)
     }
 
     /// All quotas, by folder.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn quotas(&self) -> Result<Vec<Quota>, DatabaseError> {
-        self.query(quotas).await
+    pub async fn all(&self) -> Result<Vec<Quota>, DatabaseError> {
+        self.db.query(quotas).await
     }
 
     /// The quotas of the folders that a name is in, each with the bytes that a write of the name frees there: those that it
@@ -100,13 +110,9 @@ impl Store {
     ///
     /// # Errors
     /// The database failed.
-    pub async fn quotas_of(
-        &self,
-        name: &Name,
-        moved: Option<&Name>,
-    ) -> Result<Vec<(Quota, u64)>, DatabaseError> {
+    pub async fn of(&self, name: &Name, moved: Option<&Name>) -> Result<Vec<(Quota, u64)>, DatabaseError> {
         let names: Vec<Name> = [Some(name), moved].into_iter().flatten().cloned().collect();
-        self.query(move |db| in_snapshot(db, |db| quotas_of(db, &names))).await
+        self.db.query(move |db| in_snapshot(db, |db| quotas_of(db, &names))).await
     }
 
     /// Bytes of all files in a folder. Takes a second for some hundred thousand.
@@ -115,22 +121,22 @@ impl Store {
     /// The database failed.
     pub async fn size_below(&self, folder: &Name) -> Result<u64, DatabaseError> {
         let folder = folder.to_string();
-        self.query(move |db| sum_of(db, &folder, &end_of(&folder))).await
+        self.db.query(move |db| sum_of(db, &folder, &end_of(&folder))).await
     }
 
-    /// Has exactly these folders have a quota, of so many bytes, and counts some of what is in new ones. Says whether there is
-    /// more to count.
+    /// Replaces all quotas with `set`, and counts one batch of the files under a new quota. Returns whether there is more to
+    /// count.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn set_quotas(&self, set: BTreeMap<Name, u64>) -> Result<bool, DatabaseError> {
-        let (kept, to_count) = self.query(|db| Ok((quotas(db)?, uncounted(db)?.is_some()))).await?;
+    pub async fn set(&self, set: BTreeMap<Name, u64>) -> Result<bool, DatabaseError> {
+        let (kept, to_count) = self.db.query(|db| Ok((quotas(db)?, uncounted(db)?.is_some()))).await?;
         let kept: BTreeMap<Name, u64> = kept.into_iter().map(|quota| (quota.folder, quota.bytes)).collect();
         if kept == set && !to_count {
             return Ok(false);
         }
         let any = !set.is_empty();
-        let more = self.execute(move |db| {
+        let more = self.db.execute(move |db| {
             for folder in kept.keys().filter(|folder| !set.contains_key(*folder)) {
                 db.prepare_cached("DELETE FROM quotas WHERE folder = ?1")?.execute([folder.as_str()])?;
             }
@@ -145,7 +151,7 @@ impl Store {
             Ok(uncounted(db)?.is_some())
         });
         let more = more.await?;
-        self.inner.has_quotas.store(any, Ordering::Relaxed);
+        self.any.store(any, Ordering::Relaxed);
         Ok(more)
     }
 }

@@ -4,28 +4,34 @@
 //! that it is here. Whether one has ended is judged from the catalog's tables, by the rule of
 //! `protocol::replicator`.
 //!
-//! References can be lost with a database; then the chunk is in doubt, and is not collected for want of one. Somebody
-//! walks all surviving versions and says which chunks each needs. Then the references of every chunk that was in doubt
+//! References can be lost with a database; then the chunk is in doubt, and is not collected for want of one. The healer
+//! walks all surviving versions and reports which chunks each needs. Then the references of every chunk that was in doubt
 //! are known again, unless more came into doubt meanwhile.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use kepler_protocol::catalog::seen::Seen;
 use kepler_protocol::chunk::ChunkId;
+use kepler_protocol::identity::DatabaseId;
 use kepler_protocol::replicator::rules::{self, Dropped, Reference};
 use kepler_protocol::version::{Dot, Origin};
 use rusqlite::{Connection, params};
 
-use super::columns::{all, forget_chunk, one, parse, unsigned_at};
+use super::columns::{all, forget_chunk, meta, one, parse, set_meta, unsigned_at};
+use super::database::Database;
 use super::error::DatabaseError;
 use super::schema::in_snapshot;
-use super::{Store, catalog, cluster};
+use super::{catalog, cluster};
 
 /// Rows of chunks that are looked at in one transaction.
 const STEP: i64 = 4_096;
 
-/// What keeps a chunk.
+/// The database to which the references are complete.
+const REFERENCES_OF: &str = "references_of";
+
+/// A chunk's references.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Kept {
     /// Its bytes.
@@ -53,7 +59,7 @@ impl<'a> Judge<'a> {
         Self { db, live: None, seen: Seen::default(), known: BTreeMap::new(), dropped: None }
     }
 
-    /// The same, that takes these versions to be [`catalog::live`].
+    /// A judge that takes these versions to be [`catalog::live`].
     pub(super) fn knowing(db: &'a Connection, live: &'a Seen) -> Self {
         Self { live: Some(live), ..Self::new(db) }
     }
@@ -81,7 +87,7 @@ impl<'a> Judge<'a> {
         Ok(Reference::judge(dot, &self.seen, false, declared))
     }
 
-    /// What keeps a chunk; `None` if it is not here.
+    /// A chunk's references; `None` if it is not here.
     pub(super) fn kept(&mut self, id: &ChunkId) -> Result<Option<Kept>, DatabaseError> {
         let sql = "SELECT size, recovered FROM chunks WHERE id = ?1 AND gone = 0";
         let row = one(self.db, sql, [id.to_string()], |row| Ok((unsigned_at(row, 0)?, row.get(1)?)))?;
@@ -101,17 +107,30 @@ impl<'a> Judge<'a> {
     }
 }
 
-impl Store {
-    /// What keeps each of these chunks; `None` for one that is not here.
+/// The references of all chunks; cheap to clone.
+#[derive(Clone)]
+pub struct References {
+    db: Database,
+    /// How often a chunk came into doubt.
+    doubts: Arc<AtomicU64>,
+}
+
+impl References {
+    pub(super) fn new(db: Database) -> Self {
+        Self { db, doubts: Arc::default() }
+    }
+
+    /// The references of each of these chunks; `None` for one that is not here.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn kept_references(&self, ids: Vec<ChunkId>) -> Result<Vec<Option<Kept>>, DatabaseError> {
-        self.query(move |db| {
-            let mut judge = Judge::new(db);
-            in_snapshot(db, |_| ids.iter().map(|id| judge.kept(id)).collect())
-        })
-        .await
+    pub async fn kept(&self, ids: Vec<ChunkId>) -> Result<Vec<Option<Kept>>, DatabaseError> {
+        self.db
+            .query(move |db| {
+                let mut judge = Judge::new(db);
+                in_snapshot(db, |_| ids.iter().map(|id| judge.kept(id)).collect())
+            })
+            .await
     }
 
     /// Whether a chunk that cannot be read here should be here: references to it have not ended, or may have
@@ -121,21 +140,22 @@ impl Store {
     /// # Errors
     /// The database failed.
     pub async fn is_lost(&self, id: ChunkId) -> Result<bool, DatabaseError> {
-        self.query(move |db| {
-            let sql = "SELECT gone, recovered FROM chunks WHERE id = ?1";
-            match one(db, sql, [id.to_string()], |row| Ok((row.get(0)?, row.get(1)?)))? {
-                Some((true, _)) => return Ok(false),
-                Some((false, true)) => return Ok(true),
-                Some((false, false)) | None => {}
-            }
-            let lost = "SELECT 1 FROM lost_references WHERE chunk_id = ?1";
-            if db.prepare_cached(lost)?.exists([id.to_string()])? {
-                return Ok(true);
-            }
-            let judged = Judge::new(db).references(&id)?;
-            Ok(!judged.values().all(|worth| worth.has_ended()))
-        })
-        .await
+        self.db
+            .query(move |db| {
+                let sql = "SELECT gone, recovered FROM chunks WHERE id = ?1";
+                match one(db, sql, [id.to_string()], |row| Ok((row.get(0)?, row.get(1)?)))? {
+                    Some((true, _)) => return Ok(false),
+                    Some((false, true)) => return Ok(true),
+                    Some((false, false)) | None => {}
+                }
+                let lost = "SELECT 1 FROM lost_references WHERE chunk_id = ?1";
+                if db.prepare_cached(lost)?.exists([id.to_string()])? {
+                    return Ok(true);
+                }
+                let judged = Judge::new(db).references(&id)?;
+                Ok(!judged.values().all(|worth| worth.has_ended()))
+            })
+            .await
     }
 
     /// Notes that references of a chunk may have been lost: it is not collected for want of one before they were
@@ -145,21 +165,43 @@ impl Store {
     /// The database failed.
     pub async fn mark_recovered(&self, id: ChunkId) -> Result<(), DatabaseError> {
         let store = self.clone();
-        self.execute(move |db| store.doubt(db, &id)).await
+        self.db.execute(move |db| store.doubt(db, &id)).await
     }
 
-    /// The same in a transaction.
+    /// Like [`References::mark_recovered`], in a transaction.
     pub(super) fn doubt(&self, db: &Connection, id: &ChunkId) -> Result<(), DatabaseError> {
         let sql = "UPDATE chunks SET recovered = 1 WHERE id = ?1 AND recovered = 0";
         if db.prepare_cached(sql)?.execute([id.to_string()])? > 0 {
-            self.inner.doubts.fetch_add(1, Ordering::Relaxed);
+            self.doubts.fetch_add(1, Ordering::Relaxed);
         }
         Ok(())
     }
 
+    /// The roster binds this node to a database. If that is another than before, this one was found to be from
+    /// the past: references that were recorded since are lost, so that none here is taken for all.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn doubt_if_other(&self, database: DatabaseId) -> Result<(), DatabaseError> {
+        let store = self.clone();
+        self.db
+            .execute(move |db| {
+                let before: Option<Vec<u8>> = meta(db, REFERENCES_OF)?;
+                if before.as_deref() == Some(&database.0) {
+                    return Ok(());
+                }
+                if before.is_some() {
+                    db.execute("UPDATE chunks SET recovered = 1", [])?;
+                    store.doubts.fetch_add(1, Ordering::Relaxed);
+                }
+                Ok(set_meta(db, REFERENCES_OF, database.0.to_vec())?)
+            })
+            .await
+    }
+
     /// How often a chunk came into doubt since the store was opened.
     pub fn doubts(&self) -> u64 {
-        self.inner.doubts.load(Ordering::Relaxed)
+        self.doubts.load(Ordering::Relaxed)
     }
 
     /// Records which versions need which chunks, for chunks whose references are in doubt.
@@ -167,19 +209,20 @@ impl Store {
     /// # Errors
     /// The database failed.
     pub async fn refer(&self, needs: Vec<(ChunkId, Dot)>) -> Result<(), DatabaseError> {
-        self.execute(move |db| {
-            let mut in_doubt = db.prepare_cached(
-                "SELECT 1 FROM chunks WHERE id = ?1 AND recovered = 1 AND gone = 0
+        self.db
+            .execute(move |db| {
+                let mut in_doubt = db.prepare_cached(
+                    "SELECT 1 FROM chunks WHERE id = ?1 AND recovered = 1 AND gone = 0
                  UNION ALL SELECT 1 FROM lost_references WHERE chunk_id = ?1",
-            )?;
-            for (chunk, dot) in &needs {
-                if in_doubt.exists([chunk.to_string()])? {
-                    insert_references(db, chunk, &[*dot])?;
+                )?;
+                for (chunk, dot) in &needs {
+                    if in_doubt.exists([chunk.to_string()])? {
+                        insert_references(db, chunk, &[*dot])?;
+                    }
                 }
-            }
-            Ok(())
-        })
-        .await
+                Ok(())
+            })
+            .await
     }
 
     /// Those of these chunks that are not known here, each with the version that needs it.
@@ -187,38 +230,40 @@ impl Store {
     /// # Errors
     /// The database failed.
     pub async fn unknown(&self, needs: Vec<(ChunkId, Dot)>) -> Result<Vec<(ChunkId, Dot)>, DatabaseError> {
-        self.query(move |db| {
-            in_snapshot(db, |db| {
-                let mut row = db.prepare_cached("SELECT 1 FROM chunks WHERE id = ?1")?;
-                let mut unknown = Vec::new();
-                for need in needs {
-                    if !row.exists([need.0.to_string()])? {
-                        unknown.push(need);
+        self.db
+            .query(move |db| {
+                in_snapshot(db, |db| {
+                    let mut row = db.prepare_cached("SELECT 1 FROM chunks WHERE id = ?1")?;
+                    let mut unknown = Vec::new();
+                    for need in needs {
+                        if !row.exists([need.0.to_string()])? {
+                            unknown.push(need);
+                        }
                     }
-                }
-                Ok(unknown)
+                    Ok(unknown)
+                })
             })
-        })
-        .await
+            .await
     }
 
-    /// Records that versions need chunks that nobody has: from now on each is missed here, for as long as it is needed.
-    /// Which of them are; what was deleted meanwhile is not.
+    /// Records references to chunks that no member has, so that they count as missing here for as long as they are needed.
+    /// Returns those chunks, except for versions that were deleted meanwhile.
     ///
     /// # Errors
     /// The database failed; none is recorded.
     pub async fn miss(&self, needs: Vec<(ChunkId, Dot)>) -> Result<BTreeSet<ChunkId>, DatabaseError> {
-        self.execute(move |db| {
-            let mut missed = BTreeSet::new();
-            for (chunk, dot) in &needs {
-                if catalog::survives(db, dot)? {
-                    insert_references(db, chunk, &[*dot])?;
-                    missed.insert(*chunk);
+        self.db
+            .execute(move |db| {
+                let mut missed = BTreeSet::new();
+                for (chunk, dot) in &needs {
+                    if catalog::survives(db, dot)? {
+                        insert_references(db, chunk, &[*dot])?;
+                        missed.insert(*chunk);
+                    }
                 }
-            }
-            Ok(missed)
-        })
-        .await
+                Ok(missed)
+            })
+            .await
     }
 
     /// Drops the references to chunks that have no row, where all have ended: no deletion takes them along.
@@ -226,32 +271,33 @@ impl Store {
     /// # Errors
     /// The database failed; none is dropped.
     pub(super) async fn forget_ended(&self, chunks: Vec<ChunkId>) -> Result<(), DatabaseError> {
-        self.execute(move |db| {
-            let mut judge = Judge::new(db);
-            let mut row = db.prepare_cached("SELECT 1 FROM chunks WHERE id = ?1")?;
-            for id in &chunks {
-                let references = judge.references(id)?;
-                if references.values().all(|worth| *worth == Reference::Ended)
-                    && !row.exists([id.to_string()])?
-                {
-                    forget_chunk(db, "chunk_references", id)?;
+        self.db
+            .execute(move |db| {
+                let mut judge = Judge::new(db);
+                let mut row = db.prepare_cached("SELECT 1 FROM chunks WHERE id = ?1")?;
+                for id in &chunks {
+                    let references = judge.references(id)?;
+                    if references.values().all(|worth| *worth == Reference::Ended)
+                        && !row.exists([id.to_string()])?
+                    {
+                        forget_chunk(db, "chunk_references", id)?;
+                    }
                 }
-            }
-            Ok(())
-        })
-        .await
+                Ok(())
+            })
+            .await
     }
 
-    /// All versions were walked since [`Store::doubts`] was as it is told: nothing is in doubt any more. `false` where
-    /// something has come into doubt since.
+    /// Clears all doubts after a walk of all versions that began when [`References::doubts`] was `doubts`. Returns `false`
+    /// if a chunk has come into doubt since.
     ///
     /// # Errors
     /// The database failed; what is still in doubt is kept.
-    pub async fn trust_references(&self, doubts: u64) -> Result<bool, DatabaseError> {
+    pub async fn trust(&self, doubts: u64) -> Result<bool, DatabaseError> {
         let mut after = String::new();
         loop {
             let (store, from) = (self.clone(), after);
-            let next = self.execute(move |db| {
+            let next = self.db.execute(move |db| {
                 if store.doubts() != doubts {
                     return Ok(None);
                 }

@@ -1,18 +1,16 @@
 //! Promises to keep chunks, and the deletion of chunks.
 //!
-//! Each deletion begins with one transaction that asks the rule of `protocol::replicator` about facts
-//! read in that transaction, and marks the row *gone*. From that commit on nobody finds the chunk,
-//! it counts as no hit, and nobody is promised it. Then its bytes are unlinked, their folder is synced,
-//! and the row goes, with its references and marks. Where the bytes are in the database, that one transaction does it
-//! all. Invariants:
+//! A deletion starts with one transaction that applies the rule of `protocol::replicator` to facts read in that transaction,
+//! and marks the row *gone*. From then on the chunk counts as absent and cannot be promised. Its file is unlinked, the
+//! folder synced, and the row deleted with its references and marks. For a small chunk the first transaction does all of it.
+//! Invariants:
 //!
 //! - All of it happens while no other operation on the chunk's file runs, so a chunk that is stored
 //!   anew meanwhile waits until the old bytes are gone.
 //! - A crash in between is finished when the store is opened, before anything else is done.
 
-use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
-use std::{fs, io};
 
 use futures::StreamExt as _;
 use kepler_protocol::chunk::ChunkId;
@@ -22,13 +20,14 @@ use kepler_protocol::version::Dot;
 use rusqlite::{Connection, params};
 use tracing::warn;
 
-use super::chunks::{Held, delete_row, find};
+use super::blobs::Blobs;
+use super::chunks::{Held, StoredChunks, delete_row, find};
 use super::columns::{all, forget_chunk, one, saturate};
+use super::database::Database;
 use super::error::{DatabaseError, ReadError};
-use super::files::{Layout, if_there, sync_folder};
 use super::queue::forget_dot_of;
 use super::references::{Judge, insert_references};
-use super::{Store, joined};
+use super::threads::joined;
 use crate::clock::{Clock, elapsed, to_millis, wall_millis};
 
 /// Chunks of one collection that are deleted at the same time.
@@ -37,16 +36,28 @@ const DELETED_AT_ONCE: usize = 16;
 /// Deletions that are tried again at a time.
 const RETRIED: usize = 64;
 
-impl Store {
+/// Promises and deletions; cheap to clone.
+#[derive(Clone)]
+pub struct Release {
+    db: Database,
+    blobs: Arc<Blobs>,
+    chunks: StoredChunks,
+}
+
+impl Release {
+    pub(super) const fn new(db: Database, blobs: Arc<Blobs>, chunks: StoredChunks) -> Self {
+        Self { db, blobs, chunks }
+    }
+
     /// Promises to keep a chunk for [`rules::PROMISE`] from the commit on, having hashed its file and
     /// adopted `dots`. `false` if it is not here, or is being deleted.
     ///
     /// # Errors
     /// [`ReadError::Corrupt`] if it is rotten: quarantine it.
     pub async fn promise(&self, id: ChunkId, dots: Vec<Dot>) -> Result<bool, ReadError> {
-        let Some(_alone) = self.hash(id).await? else { return Ok(false) };
-        let clock = self.inner.clock;
-        let promised = self.execute(move |db| {
+        let Some(_lock) = self.chunks.hash(id).await? else { return Ok(false) };
+        let clock = self.db.clock();
+        let promised = self.db.execute(move |db| {
             let text = id.to_string();
             let sql = "SELECT gone FROM chunks WHERE id = ?1";
             let gone: Option<bool> = one(db, sql, [&text], |row| Ok(row.get(0)?))?;
@@ -73,19 +84,20 @@ impl Store {
     /// # Errors
     /// The database failed.
     pub async fn forget_promises(&self) -> Result<(), DatabaseError> {
-        if self.now() < Instant::ZERO + rules::PROMISE {
+        if self.db.now() < Instant::ZERO + rules::PROMISE {
             return Ok(()); // Those of an earlier process hold until then, whatever their rows say.
         }
-        let clock = self.inner.clock;
-        self.execute(move |db| {
-            let sql = "DELETE FROM promises WHERE until <= ?1";
-            db.prepare_cached(sql)?.execute([clock.running_millis()])?;
-            Ok(())
-        })
-        .await
+        let clock = self.db.clock();
+        self.db
+            .execute(move |db| {
+                let sql = "DELETE FROM promises WHERE until <= ?1";
+                db.prepare_cached(sql)?.execute([clock.running_millis()])?;
+                Ok(())
+            })
+            .await
     }
 
-    /// Deletes those of these chunks to which `rule` agrees, each like [`Store::delete`]; returns how many and how many
+    /// Deletes those of these chunks to which `rule` agrees, each like [`Release::delete`]; returns how many and how many
     /// bytes.
     ///
     /// # Errors
@@ -121,9 +133,9 @@ impl Store {
         // next start.
         let store = self.clone();
         let deleting = tokio::spawn(async move {
-            let _alone = store.stripe(&id).lock_owned().await;
-            let clock = store.inner.clock;
-            let marked = store.execute(move |db| mark_gone(db, clock, &id, rule)).await?;
+            let _lock = store.blobs.lock_of(&id).lock_owned().await;
+            let clock = store.db.clock();
+            let marked = store.db.execute(move |db| mark_gone(db, clock, &id, rule)).await?;
             if marked.as_ref().is_ok_and(|held| held.in_file) {
                 store.finish_deletion(id).await?;
             }
@@ -132,20 +144,16 @@ impl Store {
         joined(deleting).await
     }
 
-    /// Unlinks a chunk that is marked gone and drops its row. To be called alone with the chunk.
+    /// Unlinks a chunk that is marked gone and drops its row. The caller holds the chunk's lock.
     async fn finish_deletion(&self, id: ChunkId) -> Result<(), DatabaseError> {
-        let unlinking = self.on_disk(move |store| {
-            let unlinked = unlink_files(&store.inner.layout, &[id]);
-            store.inner.opened.forget(&id);
-            unlinked
-        });
-        let unlinked = unlinking.await;
+        let blobs = self.blobs.clone();
+        let unlinked = self.blobs.run(move || blobs.unlink(&[id])).await;
         if let Err(error) = unlinked {
             // It stays marked, and is tried again.
             warn!(chunk = %id, %error, "could not unlink a deleted chunk");
             return Ok(());
         }
-        self.execute(move |db| Ok(forget_gone(db, &id)?)).await
+        self.db.execute(move |db| Ok(forget_gone(db, &id)?)).await
     }
 
     /// Tries deletions again that the disk failed: until then this node neither has such a chunk nor takes it. A
@@ -154,12 +162,12 @@ impl Store {
     /// # Errors
     /// The database failed.
     pub async fn retry_deletions(&self, after: Option<ChunkId>) -> Result<Option<ChunkId>, DatabaseError> {
-        let gone: Vec<ChunkId> = self.query(move |db| gone(db, after, RETRIED)).await?;
+        let gone: Vec<ChunkId> = self.db.query(move |db| gone(db, after, RETRIED)).await?;
         let next = gone.last().filter(|_| gone.len() == RETRIED).copied();
         for id in gone {
-            // Whoever is about to delete it has finished then.
-            let _alone = self.stripe(&id).lock_owned().await;
-            if self.query(move |db| Ok(is_gone(db, &id)?)).await? {
+            // Waits for a deletion that is in progress.
+            let _lock = self.blobs.lock_of(&id).lock_owned().await;
+            if self.db.query(move |db| Ok(is_gone(db, &id)?)).await? {
                 self.finish_deletion(id).await?;
             }
         }
@@ -213,7 +221,7 @@ fn forget_gone(db: &Connection, id: &ChunkId) -> rusqlite::Result<()> {
         return Ok(());
     }
     delete_row(db, id)?;
-    // Lost references too: what is deleted by the rule has its copies elsewhere, or is wanted by nobody.
+    // Lost references too: a chunk that the rule lets go has copies elsewhere, or is not needed.
     let tables = ["chunk_references", "surplus", "unreferenced", "promises", "lost_references"];
     tables.iter().try_for_each(|table| forget_chunk(db, table, id))
 }
@@ -231,9 +239,9 @@ fn is_gone(db: &Connection, id: &ChunkId) -> rusqlite::Result<bool> {
 }
 
 /// Finishes deletions that a crash cut short. For the opening of the store.
-pub(super) fn finish_deletions(db: &Connection, layout: &Layout) -> Result<usize, DatabaseError> {
+pub(super) fn finish_deletions(db: &Connection, blobs: &Blobs) -> Result<usize, DatabaseError> {
     let gone = gone(db, None, usize::MAX)?;
-    if let Err(error) = unlink_files(layout, &gone) {
+    if let Err(error) = blobs.unlink(&gone) {
         warn!(%error, "could not unlink deleted chunks; retrying later");
         return Ok(0);
     }
@@ -241,15 +249,4 @@ pub(super) fn finish_deletions(db: &Connection, layout: &Layout) -> Result<usize
         forget_gone(db, id)?;
     }
     Ok(gone.len())
-}
-
-/// Unlinks the files of chunks durably; none need be there. The only place that does.
-fn unlink_files(layout: &Layout, ids: &[ChunkId]) -> io::Result<()> {
-    let mut folders = BTreeSet::new();
-    for id in ids {
-        if if_there(fs::remove_file(layout.chunk(id)))?.is_some() {
-            folders.insert(layout.folder(id));
-        }
-    }
-    folders.iter().try_for_each(|folder| sync_folder(folder))
 }

@@ -8,19 +8,19 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use bytes::Bytes;
 use kepler_protocol::catalog::seen::SeenSet;
-use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
+use kepler_protocol::chunk::{ChunkId, Codec};
 use kepler_protocol::version::{Dot, Origin};
 use rusqlite::types::Value;
-use rusqlite::{Connection, Row, Transaction, params, params_from_iter};
+use rusqlite::{Connection, Row, Transaction, params_from_iter};
 use tracing::{info, warn};
 
+use super::blobs::Blobs;
 use super::chunks::insert_row;
-use super::columns::{all, damaged, dot_at, dot_params, meta, one, origin_at, parse, unsigned_at, value_of};
+use super::columns::{all, damaged, dot_at, dot_params, meta, origin_at, parse, unsigned_at, value_of};
 use super::error::{DatabaseError, DiskError};
-use super::files::{Layout, if_there, sync_folder};
-use super::{catalog, check, cluster, packs, schema};
+use super::layout::{Layout, if_there, sync_folder};
+use super::{catalog, check, cluster, schema};
 
 /// Tables of which every row is needed: what was promised, voted, seen and is owed.
 const WHOLE: [&str; 6] = ["meta", "records", "seen", "stubs", "replication_queue", "replication_queue_dots"];
@@ -64,7 +64,7 @@ pub(super) fn was_cut_short(layout: &Layout) -> Result<bool, DiskError> {
         return Ok(false);
     }
     if path.exists() {
-        // Nobody has used it yet, so it is no loss where it cannot be read.
+        // It has never been used, so nothing is lost if it cannot be read.
         let node = |db: Connection| meta::<String>(&db, "node").ok().flatten();
         if schema::open_writer(&path).ok().and_then(node).is_some() {
             number(layout)?;
@@ -84,7 +84,11 @@ fn with(path: &Path, suffix: &str) -> PathBuf {
 }
 
 /// Takes over what the database gives that was set aside. Whether the names are there, with all that votes rest on.
-pub(super) fn take_over(layout: &Layout, into: &mut Transaction<'_>) -> Result<bool, DatabaseError> {
+pub(super) fn take_over(
+    layout: &Layout,
+    blobs: &Blobs,
+    into: &mut Transaction<'_>,
+) -> Result<bool, DatabaseError> {
     let old = match schema::open_reader(&layout.aside()) {
         Ok(old) => old,
         Err(error) => {
@@ -100,7 +104,7 @@ pub(super) fn take_over(layout: &Layout, into: &mut Transaction<'_>) -> Result<b
         attempt.rollback()?;
     }
     attempt.commit()?;
-    let chunks = small_chunks(layout, &old, into).or_else(|error| {
+    let chunks = small_chunks(blobs, &old, into).or_else(|error| {
         waits_for_room(&error)?;
         warn!(%error, "no more small chunks can be recovered");
         Ok::<_, DatabaseError>(0)
@@ -178,7 +182,7 @@ fn versions(old: &Connection, new: &Connection) -> Result<(), DatabaseError> {
 }
 
 /// Copies small chunks, each verified, and says how many: the others may have the rest.
-fn small_chunks(layout: &Layout, old: &Connection, new: &Connection) -> Result<u64, DatabaseError> {
+fn small_chunks(blobs: &Blobs, old: &Connection, new: &Connection) -> Result<u64, DatabaseError> {
     let mut copied = 0;
     for codec in [Codec::Raw, Codec::DagPb] {
         // All CIDs of a codec begin alike, and go on with what is as good as random.
@@ -188,40 +192,15 @@ fn small_chunks(layout: &Layout, old: &Connection, new: &Connection) -> Result<u
             format!("SELECT id, packed, size FROM chunks WHERE id > ?1 AND id < '{prefix}~' ORDER BY id");
         around_damage(old, &sql, key, |row| {
             let id: ChunkId = parse(row, 0, "a chunk id")?;
-            if let Ok(Some(number)) = row.get::<_, Option<i64>>(1) {
-                copied += u64::from(small_chunk(layout, old, new, id, number, unsigned_at(row, 2)?)?);
+            if let Ok(Some(packed)) = row.get::<_, Option<i64>>(1)
+                && let Some(size) = blobs.recover_small(old, new, id, packed, unsigned_at(row, 2)?)?
+            {
+                copied += u64::from(insert_row(new, &id, size, Some(packed), true, &[])?);
             }
             Ok(place_of(&id.to_string()[PREFIX..]))
         })?;
     }
     Ok(copied)
-}
-
-fn small_chunk(
-    layout: &Layout,
-    old: &Connection,
-    new: &Connection,
-    id: ChunkId,
-    number: i64,
-    size: u64,
-) -> Result<bool, DatabaseError> {
-    let sql = "SELECT bytes FROM packed_chunks WHERE number = ?1";
-    let is_in_pack = number >= packs::FIRST;
-    let bytes = match is_in_pack {
-        true => packs::read(layout, number, size).ok(),
-        false => one(old, sql, [number], |row| Ok(row.get::<_, Vec<u8>>(0)?)).ok().flatten(),
-    };
-    let Some(bytes) = bytes else { return Ok(false) };
-    let Ok(chunk) = Chunk::verify(id, Bytes::from(bytes)) else { return Ok(false) };
-    if !insert_row(new, &id, chunk.bytes().len() as u64, Some(number), true, &[])? {
-        return Ok(false);
-    }
-    if is_in_pack {
-        return Ok(true);
-    }
-    new.prepare_cached("INSERT INTO packed_chunks (number, bytes) VALUES (?1, ?2)")?
-        .execute(params![number, chunk.bytes().as_ref()])?;
-    Ok(true)
 }
 
 /// Characters of a CID that are the same for all of its codec.

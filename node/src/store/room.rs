@@ -1,154 +1,26 @@
-//! What room there is: on the disk, and in the database.
+//! The ballast, which keeps the database writable when the disk fills up.
 //!
-//! When a transaction does not fit on the disk any more, the replica has moved on and its part must be
-//! written all the same. For that a file of [`BALLAST_BYTES`] is given up. Until there is room for it again only what
-//! makes room is begun: deletes, and the collection of what they leave. A start on a full disk gives it up too.
-//!
-//! Pages of the database that hold nothing any more are room for new rows at once.
+//! If a transaction does not fit on the disk, the replica has already moved on and its changes must still be written. A file of
+//! [`BALLAST_BYTES`] is deleted for that, and also for a start on a full disk. Until it can be restored, only work that frees
+//! space is started: deletes and garbage collection.
 
 use std::fs::{self, OpenOptions};
 use std::io;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
-use kepler_protocol::wire::Load;
 use rusqlite::Connection;
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 
-use super::Store;
 use super::columns::unsigned_at;
-use super::error::{DiskError, WriteError, is_full};
-use super::file_system::FileSystem;
-use super::files::Layout;
-use super::packs::IN_DATABASE;
-use crate::machine;
+use super::error::is_full;
+use super::layout::Layout;
 
-/// Disk use.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Usage {
-    /// Chunks stored.
-    pub chunks: u64,
-    /// Their bytes.
-    pub bytes: u64,
-    /// Live names.
-    pub files: u64,
-    /// Bytes free on the disk, and in the database; or below the node's `CAPACITY`, where that is less.
-    pub free: u64,
-    /// Bytes kept free.
-    pub reserve: u64,
-    /// Bytes of the disk.
-    pub capacity: u64,
-}
-
-/// Where no more than this is left beside the reserve, hardly anything is taken: a chunk of the default size.
-const LITTLE: u64 = 4 << 20;
-
-impl Usage {
-    /// The same where so many bytes are left below `CAPACITY`: of those nothing is kept in reserve.
-    fn limited(self, left: Option<u64>) -> Self {
-        match left {
-            Some(left) if left < self.free.saturating_sub(self.reserve) => {
-                Self { free: left, reserve: 0, ..self }
-            }
-            _ => self,
-        }
-    }
-
-    /// How many bytes are still taken, where that is next to nothing.
-    pub fn room_left(&self) -> Option<u64> {
-        Some(self.free.saturating_sub(self.reserve)).filter(|room| *room < LITTLE)
-    }
-}
-
-/// What a small chunk takes of the database at most, beside its bytes: a page in each tree that gets a row, and
-/// those that are split for it.
-const ROWS_OF_A_CHUNK: u64 = 64 << 10;
-
-impl Store {
-    /// Bytes that are held at most, where that is not left to the disk.
-    pub fn capacity(&self) -> Option<u64> {
-        self.inner.capacity.most()
-    }
-
-    /// What is held.
-    ///
-    /// # Errors
-    /// The disk or the database failed.
-    pub async fn usage(&self) -> Result<Usage, WriteError> {
-        let (free, capacity) = self.on_disk(Self::space).await?;
-        let reserve = self.reserve();
-        // Under a user quota the disk reports free space that this node may not use.
-        let free = if self.room() == Room::Enough { free } else { free.min(reserve) };
-        let usage = self.query(move |db| {
-            let free = free.saturating_add(spare_bytes(db)?);
-            let mut totals = db.prepare_cached("SELECT chunks, bytes, names FROM totals")?;
-            Ok(totals.query_row([], |row| {
-                let (chunks, bytes, files) =
-                    (unsigned_at(row, 0)?, unsigned_at(row, 1)?, unsigned_at(row, 2)?);
-                Ok(Usage { chunks, bytes, files, free, reserve, capacity })
-            })?)
-        });
-        Ok(usage.await?.limited(self.inner.capacity.left()))
-    }
-
-    /// What members need to compute the cluster's free space.
-    ///
-    /// # Errors
-    /// The disk or the database failed.
-    pub async fn load(&self) -> Result<Load, WriteError> {
-        let usage = self.usage().await?;
-        let room = usage.free.saturating_sub(usage.reserve);
-        let disk = machine::kernel().map(|kernel| kernel ^ self.inner.file_system.device);
-        let is_disk_the_limit = self.inner.capacity.left().is_none_or(|left| left > room + LITTLE);
-        Ok(Load { used: usage.bytes, room: Some(room), disk: disk.filter(|_| is_disk_the_limit) })
-    }
-
-    /// The file system of the data directory.
-    pub fn file_system(&self) -> FileSystem {
-        self.inner.file_system
-    }
-
-    /// Bytes free and in all.
-    fn space(&self) -> Result<(u64, u64), DiskError> {
-        let root = &self.inner.layout.root;
-        space(root).map_err(DiskError::when("measure the disk of", root))
-    }
-
-    /// Bytes that are kept free.
-    fn reserve(&self) -> u64 {
-        match *self.inner.room.borrow() {
-            Room::Enough => self.inner.min_free,
-            // What was given up is for the database alone.
-            Room::Low | Room::Nothing => self.inner.min_free.max(ENOUGH_BYTES),
-        }
-    }
-
-    /// Refuses to write `bytes` more where that would go below the reserve.
-    pub(super) fn check_reserve(&self, bytes: u64) -> Result<(), WriteError> {
-        let (free, _) = self.space()?;
-        let reserve = self.reserve();
-        if free < reserve.saturating_add(bytes) {
-            return Err(WriteError::DiskFull { free, reserve });
-        }
-        Ok(())
-    }
-
-    /// The same for a small chunk: in the database it fills free pages first, which takes nothing from the disk.
-    pub(super) fn check_reserve_in(
-        &self,
-        db: &Connection,
-        bytes: u64,
-    ) -> rusqlite::Result<Result<(), WriteError>> {
-        let refused = self.check_reserve(bytes);
-        if refused.is_err() && bytes <= IN_DATABASE as u64 && spare_bytes(db)? >= bytes + ROWS_OF_A_CHUNK {
-            return Ok(Ok(()));
-        }
-        Ok(refused)
-    }
-}
+/// A node with less free space than this, one chunk of the default size, counts as full.
+pub(super) const LITTLE: u64 = 4 << 20;
 
 /// Bytes free on the disk of a folder, and in all.
-fn space(folder: &Path) -> io::Result<(u64, u64)> {
+pub(super) fn space(folder: &Path) -> io::Result<(u64, u64)> {
     let disk = statvfs(folder)?;
     Ok((disk.f_bavail.saturating_mul(disk.f_frsize), disk.f_blocks.saturating_mul(disk.f_frsize)))
 }
@@ -156,8 +28,8 @@ fn space(folder: &Path) -> io::Result<(u64, u64)> {
 /// More than one transaction writes.
 const BALLAST_BYTES: u64 = 16 << 20;
 
-/// What has to be free before it is taken again.
-const ENOUGH_BYTES: u64 = 2 * BALLAST_BYTES;
+/// The free space that restoring the ballast needs.
+pub(super) const ENOUGH_BYTES: u64 = 2 * BALLAST_BYTES;
 
 /// How much room the database has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -165,7 +37,7 @@ pub enum Room {
     /// Enough.
     #[default]
     Enough,
-    /// The ballast was given up: what is under way ends, and only what makes room is to be begun.
+    /// The ballast was deleted: work in progress finishes, and only work that frees space may start.
     Low,
     /// Nothing can be written: the machine waits.
     Nothing,

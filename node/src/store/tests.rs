@@ -24,25 +24,32 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use kepler_protocol::catalog::storage::{Storage as _, Survivor};
-use kepler_protocol::chunk::{Chunk, Codec, SMALL_BYTES};
+use kepler_protocol::chunk::{Chunk, ChunkId, Codec, SMALL_BYTES};
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::swim::{Record, SigningKey, Statement};
 use kepler_protocol::time::UnixMillis;
 use kepler_protocol::version::{Content, Context, Dot, Origin, Version};
 use kepler_protocol::view::{Metadata, State};
 
+use rusqlite::Connection;
+
+use super::layout::Layout;
 use super::*;
 pub(crate) use replica::founder;
 
 impl Store {
     /// Has the next `commits` commits find the disk full.
     pub(crate) fn plant_full(&self, commits: u64) {
-        self.inner.meters.planted.store(commits, Ordering::Relaxed);
+        self.meters().planted.store(commits, Ordering::Relaxed);
+    }
+
+    fn root(&self) -> &Path {
+        &self.chunks().blobs().layout().root
     }
 
     /// The dots that refer to a chunk, by token.
-    async fn references(&self, id: ChunkId) -> Result<Vec<Dot>, DatabaseError> {
-        let judged = self.query(move |db| references::Judge::new(db).references(&id)).await?;
+    async fn dots_of(&self, id: ChunkId) -> Result<Vec<Dot>, DatabaseError> {
+        let judged = self.database().query(move |db| references::Judge::new(db).references(&id)).await?;
         Ok(judged.into_keys().collect())
     }
 }
@@ -108,7 +115,7 @@ async fn keep(store: &Store, survivors: Vec<Survivor>) {
         let put = survivors.iter().try_for_each(|survivor| storage.put_survivor(survivor));
         put.map_err(|error| storage.cause(error))
     };
-    store.execute(put).await.unwrap();
+    store.database().execute(put).await.unwrap();
 }
 
 #[tokio::test]
@@ -116,22 +123,22 @@ async fn a_stored_chunk_is_read_back_after_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let (store, first) = open(dir.path());
     let (small, empty) = (chunk("kepler"), chunk(""));
-    store.put(small.clone(), &[dot(1)]).await.unwrap();
-    store.put(small.clone(), &[dot(2)]).await.unwrap();
-    store.put(empty.clone(), &[]).await.unwrap();
+    store.chunks().put(small.clone(), &[dot(1)]).await.unwrap();
+    store.chunks().put(small.clone(), &[dot(2)]).await.unwrap();
+    store.chunks().put(empty.clone(), &[]).await.unwrap();
     assert!(first.fresh);
-    assert_eq!(store.usage().await.unwrap().chunks, 2);
+    assert_eq!(store.space().usage().await.unwrap().chunks, 2);
     store.close().await;
     let (store, second) = open(dir.path());
     assert!(!second.fresh && second.epoch > first.epoch && second.identity == first.identity);
-    assert_eq!(store.read(small.id()).await.unwrap(), small);
-    assert_eq!(store.read(empty.id()).await.unwrap(), empty);
-    assert_eq!(store.references(small.id()).await.unwrap(), [dot(1), dot(2)]);
-    let held = store.held(vec![chunk("other").id(), small.id()]).await.unwrap();
+    assert_eq!(store.chunks().read(small.id()).await.unwrap(), small);
+    assert_eq!(store.chunks().read(empty.id()).await.unwrap(), empty);
+    assert_eq!(store.dots_of(small.id()).await.unwrap(), [dot(1), dot(2)]);
+    let held = store.chunks().held(vec![chunk("other").id(), small.id()]).await.unwrap();
     assert!(held[0].is_none() && held[1].is_some_and(|held| held.size == 6 && held.verified_at.is_some()));
-    let usage = store.usage().await.unwrap();
+    let usage = store.space().usage().await.unwrap();
     assert_eq!((usage.chunks, usage.bytes), (2, 6));
-    assert!(matches!(store.read(chunk("other").id()).await, Err(ReadError::Missing(_))));
+    assert!(matches!(store.chunks().read(chunk("other").id()).await, Err(ReadError::Missing(_))));
 }
 
 #[tokio::test]
@@ -142,28 +149,28 @@ async fn an_incoming_chunk_is_kept_only_if_it_is_what_was_announced() {
     let whole = Chunk::new(Codec::Raw, bytes.into());
     let size = whole.bytes().len() as u64;
     for piece in [1_000, 70_000, 1 << 20] {
-        let mut incoming = store.receive(whole.id(), size).await.unwrap();
+        let mut incoming = store.chunks().receive(whole.id(), size).await.unwrap();
         for at in (0..whole.bytes().len()).step_by(piece) {
             let end = (at + piece).min(whole.bytes().len());
             incoming.write(whole.bytes().slice(at..end)).await.unwrap();
         }
         incoming.finish(&[dot(1)]).await.unwrap();
-        assert_eq!(store.read(whole.id()).await.unwrap(), whole);
+        assert_eq!(store.chunks().read(whole.id()).await.unwrap(), whole);
     }
 
     let wrong = chunk("wrong");
-    let mut incoming = store.receive(wrong.id(), 5).await.unwrap();
+    let mut incoming = store.chunks().receive(wrong.id(), 5).await.unwrap();
     incoming.write(Bytes::from_static(b"right")).await.unwrap();
     assert!(matches!(incoming.finish(&[]).await, Err(WriteError::Corrupt(_))));
-    let mut short = store.receive(wrong.id(), 5).await.unwrap();
+    let mut short = store.chunks().receive(wrong.id(), 5).await.unwrap();
     short.write(Bytes::from_static(b"wron")).await.unwrap();
     assert!(matches!(short.finish(&[]).await, Err(WriteError::Size { .. })));
-    let mut long = store.receive(wrong.id(), 5).await.unwrap();
+    let mut long = store.chunks().receive(wrong.id(), 5).await.unwrap();
     assert!(matches!(long.write(Bytes::from_static(b"wrong!")).await, Err(WriteError::Size { .. })));
     drop(long);
-    drop(store.receive(wrong.id(), 5).await.unwrap());
-    assert!(matches!(store.receive(wrong.id(), u64::MAX).await, Err(WriteError::Size { .. })));
-    assert!(matches!(store.read(wrong.id()).await, Err(ReadError::Missing(_))));
+    drop(store.chunks().receive(wrong.id(), 5).await.unwrap());
+    assert!(matches!(store.chunks().receive(wrong.id(), u64::MAX).await, Err(WriteError::Size { .. })));
+    assert!(matches!(store.chunks().read(wrong.id()).await, Err(ReadError::Missing(_))));
     assert_eq!(temporary_files(dir.path()), 0);
 }
 
@@ -177,19 +184,22 @@ async fn a_hit_is_hashed_again_before_it_counts() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());
     let kept = large("kepler");
-    assert!(!store.adopt(kept.id(), &[dot(1)]).await.unwrap());
-    store.put(kept.clone(), &[dot(1)]).await.unwrap();
-    assert!(store.adopt(kept.id(), &[dot(2)]).await.unwrap());
-    assert_eq!(store.references(kept.id()).await.unwrap(), [dot(1), dot(2)]);
+    assert!(!store.chunks().adopt(kept.id(), &[dot(1)]).await.unwrap());
+    store.chunks().put(kept.clone(), &[dot(1)]).await.unwrap();
+    assert!(store.chunks().adopt(kept.id(), &[dot(2)]).await.unwrap());
+    assert_eq!(store.dots_of(kept.id()).await.unwrap(), [dot(1), dot(2)]);
     for rotten in ["keplEr", "kepler and more", "kep", ""] {
         std::fs::write(file_of(dir.path(), &kept), rotten).unwrap();
-        assert!(matches!(store.adopt(kept.id(), &[dot(3)]).await, Err(ReadError::Corrupt(_))), "{rotten:?}");
-        assert!(matches!(store.read(kept.id()).await, Err(ReadError::Corrupt(_))));
+        assert!(
+            matches!(store.chunks().adopt(kept.id(), &[dot(3)]).await, Err(ReadError::Corrupt(_))),
+            "{rotten:?}"
+        );
+        assert!(matches!(store.chunks().read(kept.id()).await, Err(ReadError::Corrupt(_))));
     }
     // Bytes in hand heal what is rotten.
-    store.put(kept.clone(), &[]).await.unwrap();
-    assert_eq!(store.read(kept.id()).await.unwrap(), kept);
-    assert_eq!(store.references(kept.id()).await.unwrap().len(), 2);
+    store.chunks().put(kept.clone(), &[]).await.unwrap();
+    assert_eq!(store.chunks().read(kept.id()).await.unwrap(), kept);
+    assert_eq!(store.dots_of(kept.id()).await.unwrap().len(), 2);
 }
 
 #[tokio::test]
@@ -197,30 +207,36 @@ async fn a_rotten_chunk_is_set_aside_and_keeps_its_references() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());
     let kept = large("kepler");
-    store.put(kept.clone(), &[dot(1)]).await.unwrap();
-    assert_eq!(store.quarantine(kept.id(), Unreadable::Stays).await.unwrap(), Looked::Intact);
+    store.chunks().put(kept.clone(), &[dot(1)]).await.unwrap();
+    assert_eq!(store.scrubber().quarantine(kept.id(), Unreadable::Stays).await.unwrap(), Looked::Intact);
     for _ in 0..2 {
         std::fs::write(file_of(dir.path(), &kept), "keplEr").unwrap();
-        assert_eq!(store.quarantine(kept.id(), Unreadable::Stays).await.unwrap(), Looked::SetAside);
-        assert!(matches!(store.read(kept.id()).await, Err(ReadError::Missing(_))));
-        assert_eq!(store.usage().await.unwrap().chunks, 0);
-        store.put(kept.clone(), &[]).await.unwrap();
+        assert_eq!(
+            store.scrubber().quarantine(kept.id(), Unreadable::Stays).await.unwrap(),
+            Looked::SetAside
+        );
+        assert!(matches!(store.chunks().read(kept.id()).await, Err(ReadError::Missing(_))));
+        assert_eq!(store.space().usage().await.unwrap().chunks, 0);
+        store.chunks().put(kept.clone(), &[]).await.unwrap();
     }
     assert_eq!(std::fs::read_dir(dir.path().join("data/quarantine")).unwrap().count(), 2);
-    assert_eq!(store.references(kept.id()).await.unwrap(), [dot(1)]);
+    assert_eq!(store.dots_of(kept.id()).await.unwrap(), [dot(1)]);
     // A file that somebody removed is no chunk either.
     std::fs::remove_file(file_of(dir.path(), &kept)).unwrap();
-    assert!(matches!(store.read(kept.id()).await, Err(ReadError::Missing(_))));
+    assert!(matches!(store.chunks().read(kept.id()).await, Err(ReadError::Missing(_))));
 }
 
 #[tokio::test]
 async fn a_write_that_would_go_below_the_reserve_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = Store::open(Config { min_free: u64::MAX / 2, ..config(dir.path()) }).unwrap();
-    let refused = store.put(chunk("kepler"), &[]).await;
+    let refused = store.chunks().put(chunk("kepler"), &[]).await;
     assert!(matches!(refused, Err(WriteError::DiskFull { reserve, .. }) if reserve == u64::MAX / 2));
-    assert!(matches!(store.receive(chunk("large").id(), 1 << 20).await, Err(WriteError::DiskFull { .. })));
-    let mut small = store.receive(chunk("kepler").id(), 6).await.unwrap();
+    assert!(matches!(
+        store.chunks().receive(chunk("large").id(), 1 << 20).await,
+        Err(WriteError::DiskFull { .. })
+    ));
+    let mut small = store.chunks().receive(chunk("kepler").id(), 6).await.unwrap();
     small.write(Bytes::from_static(b"kepler")).await.unwrap();
     assert!(matches!(small.finish(&[]).await, Err(WriteError::DiskFull { .. })));
 }
@@ -233,11 +249,11 @@ async fn a_failing_disk_is_an_error_and_nothing_is_vouched_for() {
     // A file where the folder should be fails for every user, root too.
     let outer = file_of(dir.path(), &kept).parent().unwrap().parent().unwrap().to_owned();
     std::fs::write(&outer, "").unwrap();
-    assert!(matches!(store.put(kept.clone(), &[]).await, Err(WriteError::Io { .. })));
-    assert_eq!(store.held(vec![kept.id()]).await.unwrap(), [None]);
+    assert!(matches!(store.chunks().put(kept.clone(), &[]).await, Err(WriteError::Io { .. })));
+    assert_eq!(store.chunks().held(vec![kept.id()]).await.unwrap(), [None]);
     assert_eq!(temporary_files(dir.path()), 0);
     std::fs::remove_file(&outer).unwrap();
-    store.put(kept.clone(), &[]).await.unwrap();
+    store.chunks().put(kept.clone(), &[]).await.unwrap();
 }
 
 #[tokio::test]
@@ -246,7 +262,7 @@ async fn a_lost_or_damaged_database_is_set_aside_and_chunks_are_found_again() {
     let kept: Vec<Chunk> = (0..20).map(|n| large(&format!("chunk {n}"))).collect();
     let (store, first) = open(dir.path());
     for chunk in &kept {
-        store.put(chunk.clone(), &[dot(1)]).await.unwrap();
+        store.chunks().put(chunk.clone(), &[dot(1)]).await.unwrap();
     }
     store.close().await;
     let path = dir.path().join("data/kepler.db");
@@ -267,9 +283,9 @@ async fn a_lost_or_damaged_database_is_set_aside_and_chunks_are_found_again() {
         assert!(opened.epoch > epoch, "damage {number}");
         epoch = opened.epoch;
         assert_eq!(temporary_files(dir.path()), 0);
-        assert_eq!(store.usage().await.unwrap().chunks, 20, "damage {number}");
+        assert_eq!(store.space().usage().await.unwrap().chunks, 20, "damage {number}");
         for chunk in &kept {
-            assert_eq!(store.read(chunk.id()).await.unwrap(), *chunk);
+            assert_eq!(store.chunks().read(chunk.id()).await.unwrap(), *chunk);
         }
         store.close().await;
         let (store, opened) = open(dir.path());
@@ -289,14 +305,14 @@ async fn files_that_a_crash_left_without_a_row_get_one() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());
     let (kept, rotten) = (large("kepler"), large("rotten"));
-    store.put(kept.clone(), &[]).await.unwrap();
-    store.put(rotten.clone(), &[]).await.unwrap();
-    store.execute(|db| Ok(db.execute("DELETE FROM chunks", [])?)).await.unwrap();
+    store.chunks().put(kept.clone(), &[]).await.unwrap();
+    store.chunks().put(rotten.clone(), &[]).await.unwrap();
+    store.database().execute(|db| Ok(db.execute("DELETE FROM chunks", [])?)).await.unwrap();
     std::fs::write(file_of(dir.path(), &rotten), "rotted").unwrap();
     let handle = store.clone();
-    tokio::task::spawn_blocking(move || handle.adopt_strays()).await.unwrap().unwrap();
-    assert_eq!(store.read(kept.id()).await.unwrap(), kept);
-    assert_eq!(store.held(vec![rotten.id()]).await.unwrap(), [None]);
+    tokio::task::spawn_blocking(move || handle.scrubber().adopt_strays()).await.unwrap().unwrap();
+    assert_eq!(store.chunks().read(kept.id()).await.unwrap(), kept);
+    assert_eq!(store.chunks().held(vec![rotten.id()]).await.unwrap(), [None]);
 }
 
 #[tokio::test]
@@ -304,9 +320,9 @@ async fn one_failing_job_takes_no_other_with_it() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());
     let insert = |key: &'static str| {
-        store.execute(move |db| columns::set_meta(db, key, 1).map_err(DatabaseError::from))
+        store.database().execute(move |db| columns::set_meta(db, key, 1).map_err(DatabaseError::from))
     };
-    let failing = store.execute(|db| -> Result<(), DatabaseError> {
+    let failing = store.database().execute(|db| -> Result<(), DatabaseError> {
         columns::set_meta(db, "half", 1)?;
         db.execute("INSERT INTO no_such_table VALUES (1)", [])?;
         Ok(())
@@ -314,11 +330,11 @@ async fn one_failing_job_takes_no_other_with_it() {
     let (before, failed, after) = tokio::join!(insert("before"), failing, insert("after"));
     assert!(before.is_ok() && after.is_ok());
     assert!(matches!(failed, Err(DatabaseError::Sql(_))));
-    let kept = |key: &'static str| store.query(move |db| columns::meta::<i64>(db, key));
+    let kept = |key: &'static str| store.database().query(move |db| columns::meta::<i64>(db, key));
     assert_eq!(kept("before").await.unwrap(), Some(1));
     assert_eq!(kept("half").await.unwrap(), None);
     assert_eq!(kept("after").await.unwrap(), Some(1));
-    assert!(store.failure().is_none());
+    assert!(store.database().failure().is_none());
 }
 
 /// One damaged byte in a version's row. The database stays, and nothing else in it is lost.
@@ -331,8 +347,9 @@ async fn a_version_whose_row_is_damaged_counts_as_lost_and_costs_no_database() {
             .await;
         let damaged = format!("CAST(x'41' || substr(CAST({column} AS BLOB), 2) AS {kind})");
         let sql = format!("UPDATE files SET {column} = {damaged} WHERE sequence = 5");
-        store.execute(move |db| Ok(db.execute(&sql, [])?)).await.unwrap();
+        store.database().execute(move |db| Ok(db.execute(&sql, [])?)).await.unwrap();
         let noticed = store
+            .database()
             .execute(|db| {
                 let mut journal = catalog::Journal::default();
                 let storage = catalog::SqlStorage::new(db, &mut journal);
@@ -344,10 +361,14 @@ async fn a_version_whose_row_is_damaged_counts_as_lost_and_costs_no_database() {
         store.close().await;
         let (store, opened) = open(dir.path());
         assert!(!opened.fresh, "{column}");
-        let left = store.versions_after(None, 100).await.unwrap();
+        let left = store.catalog().versions_after(None, 100).await.unwrap();
         let left: Vec<u64> = left.iter().map(|survivor| survivor.version.dot.sequence).collect();
         assert_eq!(left, [1, 2, 3, 4, 6, 7, 8, 9], "{column}");
-        assert_eq!(store.list(String::new(), None, None, 100).await.unwrap().files.len(), 8, "{column}");
+        assert_eq!(
+            store.catalog().list(String::new(), None, None, 100).await.unwrap().files.len(),
+            8,
+            "{column}"
+        );
         store.close().await;
         assert!(!open(dir.path()).1.fresh, "{column}: it is mended once");
     }
@@ -361,8 +382,8 @@ async fn a_database_with_hundreds_of_damaged_versions_is_set_aside() {
         let (store, _) = open(dir.path());
         keep(&store, (1..=200).map(|number| survivor(&format!("{number}"), number, 1, true)).collect()).await;
         let sql = "UPDATE files SET record = x'41' WHERE sequence <= ?1";
-        store.execute(move |db| Ok(db.execute(sql, [damaged])?)).await.unwrap();
-        assert!(store.execute(|_| Err::<(), _>(columns::damaged("a record"))).await.is_err());
+        store.database().execute(move |db| Ok(db.execute(sql, [damaged])?)).await.unwrap();
+        assert!(store.database().execute(|_| Err::<(), _>(columns::damaged("a record"))).await.is_err());
         store.close().await;
         let (store, opened) = open(dir.path());
         assert_eq!(opened.fresh, fresh, "{damaged}");
@@ -374,13 +395,13 @@ async fn a_database_with_hundreds_of_damaged_versions_is_set_aside() {
 async fn damage_found_in_use_leads_to_a_rebuild_at_the_next_start() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());
-    store.put(chunk("kepler"), &[]).await.unwrap();
-    let damaged = store.execute(|_| Err::<(), _>(columns::damaged("a record"))).await;
+    store.chunks().put(chunk("kepler"), &[]).await.unwrap();
+    let damaged = store.database().execute(|_| Err::<(), _>(columns::damaged("a record"))).await;
     assert!(matches!(damaged, Err(DatabaseError::Stopped(_))));
     store.close().await;
     let (store, opened) = open(dir.path());
     assert!(opened.fresh);
-    assert_eq!(store.usage().await.unwrap().chunks, 1);
+    assert_eq!(store.space().usage().await.unwrap().chunks, 1);
     store.close().await;
     assert!(!open(dir.path()).1.fresh);
 }
@@ -389,9 +410,9 @@ async fn damage_found_in_use_leads_to_a_rebuild_at_the_next_start() {
 async fn a_panic_on_the_writers_thread_is_told_to_all() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());
-    let panicked = store.execute(|_| -> Result<(), DatabaseError> { panic!("planted") }).await;
+    let panicked = store.database().execute(|_| -> Result<(), DatabaseError> { panic!("planted") }).await;
     assert!(matches!(panicked, Err(DatabaseError::Stopped(_))));
-    assert!(matches!(store.save_peers(vec![]).await, Err(DatabaseError::Stopped(_))));
+    assert!(matches!(store.cluster().save_peers(vec![]).await, Err(DatabaseError::Stopped(_))));
 }
 
 #[tokio::test]
@@ -418,17 +439,21 @@ async fn peers_are_remembered() {
         Record::sign(&key, statement)
     };
     let [b, c, d] = ["b", "c", "d"].map(peer);
-    store.save_peers(vec![(State::Alive, b.clone()), (State::Alive, c)]).await.unwrap();
-    store.save_peers(vec![(State::Dead, d.clone()), (State::Alive, b.clone())]).await.unwrap();
+    store.cluster().save_peers(vec![(State::Alive, b.clone()), (State::Alive, c)]).await.unwrap();
+    store.cluster().save_peers(vec![(State::Dead, d.clone()), (State::Alive, b.clone())]).await.unwrap();
     store.close().await;
     let (store, _) = open(dir.path());
-    assert_eq!(store.load_peers().await.unwrap(), [b.clone(), d]);
-    let for_people = store.query(|db| {
+    assert_eq!(store.cluster().load_peers().await.unwrap(), [b.clone(), d]);
+    let for_people = store.database().query(|db| {
         let sql = "SELECT id || ' ' || addr || ' ' || gossip_port || ' ' || transfer_port || ' ' || status
              || ' ' || (last_seen NOTNULL) FROM peers ORDER BY id";
         columns::all(db, sql, [], |row| Ok(row.get::<_, String>(0)?))
     });
     assert_eq!(for_people.await.unwrap(), ["b ::1 4000 5000 alive 1", "d ::1 4000 5000 dead 0"]);
-    store.execute(|db| Ok(db.execute("UPDATE peers SET record = x'00' WHERE id = 'd'", [])?)).await.unwrap();
-    assert_eq!(store.load_peers().await.unwrap(), [b], "what cannot be read is left out");
+    store
+        .database()
+        .execute(|db| Ok(db.execute("UPDATE peers SET record = x'00' WHERE id = 'd'", [])?))
+        .await
+        .unwrap();
+    assert_eq!(store.cluster().load_peers().await.unwrap(), [b], "what cannot be read is left out");
 }

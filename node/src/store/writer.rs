@@ -13,7 +13,6 @@ mod room;
 
 use std::fs::File;
 use std::sync::Arc;
-use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use kepler_protocol::catalog::storage;
@@ -25,14 +24,15 @@ use tracing::{error, warn};
 
 use self::batch::{Batch, Failure};
 use self::inbox::{Inbox, Next};
+use super::Meters;
+use super::blobs::Packs;
 use super::capacity::Capacity;
 use super::catalog::SqlStorage;
 use super::columns::set_meta;
+use super::database::{CLOSED, Job, Message, Outputs, Stopped, WriterLink};
 use super::error::DatabaseError;
-use super::files::Layout;
-use super::packs::Packs;
+use super::layout::Layout;
 use super::room::{Room, held_bytes, restore_ballast};
-use super::{CLOSED, Job, Message, Meters, Outputs, Stopped};
 use crate::clock::Clock;
 
 /// How often running time is kept on disk while nothing else is written.
@@ -72,7 +72,7 @@ impl Writer {
         clock: Clock,
         lock: File,
         parts: Parts,
-    ) -> std::io::Result<(Sender<Message>, watch::Receiver<Stopped>, watch::Receiver<Room>)> {
+    ) -> std::io::Result<WriterLink> {
         let (sender, receiver) = std::sync::mpsc::channel();
         let (stopped, watched) = watch::channel(None);
         let (room, watched_room) = watch::channel(Room::Enough);
@@ -93,7 +93,7 @@ impl Writer {
             _lock: lock,
         };
         std::thread::Builder::new().name("store-writer".into()).spawn(move || writer.run())?;
-        Ok((sender, watched, watched_room))
+        Ok(WriterLink { sender, stopped: watched, room: watched_room })
     }
 
     fn run(mut self) {
@@ -364,7 +364,7 @@ impl Writer {
 }
 
 impl Drop for Writer {
-    /// Tells everybody if the thread dies of a panic.
+    /// Stops the store if the thread panics.
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.stopped.send_replace(Some("the writer failed unexpectedly".into()));

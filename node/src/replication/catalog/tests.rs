@@ -13,7 +13,7 @@ use crate::store::{Config, Store, founder};
 
 /// The catalog of a cluster of one, whose answers nobody carries out.
 async fn handle(store: &Store) -> CatalogHandle {
-    store.open_replica(founder(), |_| {}).await.unwrap();
+    store.database().open_replica(founder(), |_| {}).await.unwrap();
     CatalogHandle { store: store.clone(), waiting: Arc::default() }
 }
 

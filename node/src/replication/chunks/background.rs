@@ -40,21 +40,21 @@ impl Chunks {
         let Handles { me, store, swarm, .. } = &self.handles;
         let (background, unknown_bytes) = (&self.shared.background, self.shared.unknown_bytes);
         if target == *me {
-            if matches!(store.adopt(id, dots).await, Ok(true)) {
+            if matches!(store.chunks().adopt(id, dots).await, Ok(true)) {
                 return Ok(());
             }
             let _share = background.take(unknown_bytes).await;
             let chunk = self.gather(id, &[]).await?;
-            return Ok(store.put(chunk, dots).await?);
+            return Ok(store.chunks().put(chunk, dots).await?);
         }
         let _only_copy = self.sending(target, id).lock_owned().await;
         if swarm.adopt(target, id, dots).await? {
             return Ok(());
         }
-        let held = store.held(vec![id]).await?;
+        let held = store.chunks().held(vec![id]).await?;
         let size = held.first().copied().flatten().and_then(|held| usize::try_from(held.size).ok());
         let _share = background.take(size.unwrap_or(unknown_bytes)).await;
-        let chunk = match store.read(id).await {
+        let chunk = match store.chunks().read(id).await {
             Ok(chunk) => chunk,
             Err(_) => self.gather(id, &[]).await?,
         };
@@ -94,7 +94,7 @@ impl Chunks {
             let first = sent.len();
             let next = ids[first..].iter().take(MAX_PACKED).copied().collect();
             let _share = self.shared.background.take(MAX_PACK_BYTES as usize).await;
-            let read = self.handles.store.read_small(next, MAX_PACK_BYTES).await;
+            let read = self.handles.store.chunks().read_small(next, MAX_PACK_BYTES).await;
             sent.resize(first + read.len(), None);
             let (mut places, mut pack) = (Vec::new(), Vec::new());
             for (at, read) in (first..).zip(read) {
@@ -127,7 +127,7 @@ impl Chunks {
     async fn send_one(&self, id: ChunkId, to: NodeId, pace: Pace) -> Sent {
         let Handles { store, swarm, .. } = &self.handles;
         let _only_copy = self.sending(to, id).lock_owned().await;
-        let kept = match store.kept_references(vec![id]).await.map(|mut kept| kept.pop().flatten()) {
+        let kept = match store.references().kept(vec![id]).await.map(|mut kept| kept.pop().flatten()) {
             Ok(Some(kept)) => kept,
             Ok(None) => return Sent::NotHere,
             Err(error) => {
@@ -147,7 +147,7 @@ impl Chunks {
             }
         }
         let _share = self.shared.background.take(usize::try_from(kept.size).unwrap_or(usize::MAX)).await;
-        let chunk = match store.read(id).await {
+        let chunk = match store.chunks().read(id).await {
             Ok(chunk) => chunk,
             Err(ReadError::Missing(_)) => return Sent::NotHere,
             Err(error) => {
@@ -174,7 +174,7 @@ impl Chunks {
         let chunk =
             chunk.inspect_err(|error| debug!(chunk = %id, %error, "a lost chunk was not found")).ok()?;
         let bytes = chunk.bytes().len() as u64;
-        let stored = self.handles.store.put(chunk, &[]).await;
+        let stored = self.handles.store.chunks().put(chunk, &[]).await;
         stored.inspect_err(|error| warn!(chunk = %id, %error, "could not store a refetched chunk")).ok()?;
         Some(bytes)
     }

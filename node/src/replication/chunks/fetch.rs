@@ -68,7 +68,7 @@ impl Chunks {
             if matches!(local, Local::Quarantined) {
                 lacking.damaged.clear();
                 // The references survived the quarantine; the bytes come back under them.
-                if let Err(error) = self.handles.store.put(chunk.clone(), &[]).await {
+                if let Err(error) = self.handles.store.chunks().put(chunk.clone(), &[]).await {
                     warn!(chunk = %id, %error, "could not replace a quarantined chunk");
                 }
             }
@@ -89,7 +89,7 @@ impl Chunks {
         let LeafRead { id, size, skip, take, .. } = *leaf;
         if take == size
             || size <= SMALL_BYTES as u64
-            || !matches!(store.held(vec![id]).await.as_deref(), Ok([None]))
+            || !matches!(store.chunks().held(vec![id]).await.as_deref(), Ok([None]))
         {
             return Ok(None);
         }
@@ -116,16 +116,16 @@ impl Chunks {
         let store = self.handles.store.clone();
         self.handles.tasks.spawn(async move {
             let _permit = permit;
-            if let Err(error) = store.enqueue(rows).await {
+            if let Err(error) = store.queue().enqueue(rows).await {
                 warn!(chunk = %id, %error, "could not queue a repair");
             }
         });
     }
 
     async fn read_local(&self, id: ChunkId) -> Local {
-        match self.handles.store.read(id).await {
+        match self.handles.store.chunks().read(id).await {
             Ok(chunk) => Local::Intact(chunk),
-            Err(store::ReadError::Missing(_)) => match self.handles.store.is_lost(id).await {
+            Err(store::ReadError::Missing(_)) => match self.handles.store.references().is_lost(id).await {
                 Ok(false) => Local::Missing,
                 Ok(true) => Local::Damaged,
                 Err(error) => {
@@ -136,7 +136,7 @@ impl Chunks {
             Err(store::ReadError::Corrupt(corrupt)) => {
                 warn!(chunk = %id, error = %corrupt, "quarantining chunk");
                 self.note_quarantined(id);
-                if let Err(error) = self.handles.store.quarantine(id, Unreadable::Stays).await {
+                if let Err(error) = self.handles.store.scrubber().quarantine(id, Unreadable::Stays).await {
                     warn!(chunk = %id, %error, "could not quarantine");
                 }
                 Local::Quarantined

@@ -203,7 +203,7 @@ impl Chunks {
             Source::Chunk(chunk) => chunk,
             Source::Id(id) => {
                 let has_it = match is_here {
-                    true => matches!(store.adopt(id, dots).await, Ok(true)),
+                    true => matches!(store.chunks().adopt(id, dots).await, Ok(true)),
                     false => matches!(swarm.adopt(target, id, dots).await, Ok(true)),
                 };
                 if has_it {
@@ -216,7 +216,7 @@ impl Chunks {
             }
         };
         if is_here {
-            return Ok(store.put(chunk, dots).await?);
+            return Ok(store.chunks().put(chunk, dots).await?);
         }
         match role {
             Some(Role::Source(ticket, stored)) => {

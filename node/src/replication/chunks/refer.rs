@@ -37,7 +37,7 @@ impl Chunks {
         let asking = asked.into_iter().map(async |(node, places)| {
             let ids = places.iter().map(|at| ids[*at]).collect();
             let known = match node == *me {
-                true => store.refer_known(ids, dot).await.ok(),
+                true => store.chunks().refer_known(ids, dot).await.ok(),
                 false => swarm.refer(node, ids, dot).await.ok(),
             };
             (places, known.unwrap_or_default())

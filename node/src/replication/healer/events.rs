@@ -25,9 +25,9 @@ impl Healer {
     /// How healed this node is, as people are told it.
     pub(super) async fn health(&self) -> NodeHealth {
         let health = self.machine.health(self.handles.store.now());
-        let usage = self.handles.store.usage().await.ok();
+        let usage = self.handles.store.space().usage().await.ok();
         let chunks = usage.map_or(0, |usage| usage.chunks);
-        let at = self.handles.store.scrubbed_at().await.ok().flatten();
+        let at = self.handles.store.scrubber().scrubbed_at().await.ok().flatten();
         let scrub = api::ScrubStatus {
             at: at.map(|at| at.to_string()),
             checked: health.scrub.checked,

@@ -28,7 +28,7 @@ impl Healer {
             return;
         }
         if !was_leaving {
-            if let Err(error) = self.handles.store.set_leaving(true).await {
+            if let Err(error) = self.handles.store.cluster().set_leaving(true).await {
                 self.departure.cancel();
                 return warn!(%error, "could not record that this node is leaving");
             }
@@ -47,7 +47,7 @@ impl Healer {
     /// It leaves no more.
     pub(super) async fn stay(&mut self) {
         info!("leave cancelled: this node owns its share again");
-        if let Err(error) = self.handles.store.set_leaving(false).await {
+        if let Err(error) = self.handles.store.cluster().set_leaving(false).await {
             // It would go on to leave after a restart, and may be told again.
             warn!(%error, "could not record that this node stays");
         }
@@ -119,7 +119,7 @@ impl Healer {
         let (store, left) = (self.handles.store.clone(), self.left.clone());
         let stop = self.handles.tasks.stop().clone();
         self.handles.tasks.spawn(async move {
-            while let Err(error) = store.set_leaving(false).await {
+            while let Err(error) = store.cluster().set_leaving(false).await {
                 warn!(%error, "could not record that this node has left");
                 // Who is stopped meanwhile leaves at its next start.
                 if stop.run_until_cancelled(tokio::time::sleep(NOTE_AGAIN)).await.is_none() {

@@ -58,7 +58,7 @@ impl<'a> Needs<'a> {
                 self.below.extend(version.content.iter().map(|content| content.root));
                 self.of = Some((version.name, version.dot));
             } else if let Some(after) = self.after {
-                let page = self.worker.handles.store.versions_after(after, VERSIONS);
+                let page = self.worker.handles.store.catalog().versions_after(after, VERSIONS);
                 let page = self.worker.handles.swarm.throttle().beside_clients(page).await?;
                 self.after =
                     page.last().filter(|_| page.len() == VERSIONS).map(|last| Some(last.version.dot));
@@ -94,12 +94,12 @@ impl Worker {
     /// as missing.
     pub(super) async fn search(&self, members: Databases) -> bool {
         let looked = async {
-            if self.handles.store.searched_databases().await? == members {
+            if self.handles.store.cluster().searched_databases().await? == members {
                 return Ok(());
             }
             let begun = Instant::now();
             let lost = self.find_lost().await?;
-            self.handles.store.note_searched(members).await?;
+            self.handles.store.cluster().note_searched(members).await?;
             debug!(lost, elapsed_ms = begun.elapsed().as_millis(), "checked all files for lost chunks");
             if lost > 0 {
                 warn!(chunks = lost, "files need these chunks, and no reachable member has them");
@@ -127,8 +127,12 @@ impl Worker {
                 let roster_status = self.handles.roster_status.borrow();
                 some.retain(|(chunk, _)| roster_status.owners(chunk.key()).contains(&self.handles.me));
             }
-            let unknown =
-                self.handles.swarm.throttle().beside_clients(self.handles.store.unknown(some)).await?;
+            let unknown = self
+                .handles
+                .swarm
+                .throttle()
+                .beside_clients(self.handles.store.references().unknown(some))
+                .await?;
             if unknown.is_empty() {
                 continue;
             }
@@ -136,7 +140,7 @@ impl Worker {
             let asking = self.chunks.holders(&ids, HOLDERS_WITHIN);
             let holders = self.handles.swarm.throttle().beside_clients(asking).await?;
             let lost = unknown.into_iter().zip(holders).filter(|(_, holders)| holders.is_empty());
-            let missed = self.handles.store.miss(lost.map(|(need, _)| need).collect()).await?;
+            let missed = self.handles.store.references().miss(lost.map(|(need, _)| need).collect()).await?;
             count += missed.len() as u64;
             missed.into_iter().for_each(|chunk| self.tell(Input::Lost(chunk)));
         }
@@ -159,10 +163,10 @@ impl Worker {
     async fn recount_all(&self) -> Result<bool, Stopped> {
         let cluster = self.handles.roster_status.borrow().roster().map(|roster| roster.constants.cluster);
         match cluster {
-            Some(cluster) if self.handles.store.is_home(cluster).await? => {}
+            Some(cluster) if self.handles.store.cluster().is_home(cluster).await? => {}
             _ => return Err(Stopped::Elsewhere),
         }
-        let doubts = self.handles.store.doubts();
+        let doubts = self.handles.store.references().doubts();
         let mut needs = Needs::new(self);
         loop {
             let some = needs.next().await?;
@@ -172,15 +176,15 @@ impl Worker {
             if some.is_empty() {
                 break;
             }
-            self.handles.swarm.throttle().beside_clients(self.handles.store.refer(some)).await?;
+            self.handles.swarm.throttle().beside_clients(self.handles.store.references().refer(some)).await?;
         }
         // Where the catalog is ready no more, it may lack versions after all.
-        Ok(self.ready() && self.handles.store.trust_references(doubts).await?)
+        Ok(self.ready() && self.handles.store.references().trust(doubts).await?)
     }
 
     /// What a manifest node lists.
     async fn children(&self, id: ChunkId) -> Option<Vec<ChunkId>> {
-        let chunk = match self.handles.store.read(id).await {
+        let chunk = match self.handles.store.chunks().read(id).await {
             Ok(chunk) => chunk,
             Err(_) => self.chunks.gather(id, &[]).await.ok()?,
         };

@@ -46,8 +46,12 @@ impl Worker {
         let worker = self.clone();
         self.start(id, async move {
             noted.await;
-            let page =
-                worker.handles.swarm.throttle().beside_clients(worker.handles.store.holdings(after)).await;
+            let page = worker
+                .handles
+                .swarm
+                .throttle()
+                .beside_clients(worker.handles.store.holdings().page(after))
+                .await;
             Done::Page(or_warn(page.map(Some), "could not list the local chunks", None))
         });
     }
@@ -70,7 +74,7 @@ impl Worker {
             Action::Look { id, items } => {
                 let asked = items.len();
                 self.start(id, async move {
-                    let looked = worker.handles.store.look(items).await;
+                    let looked = worker.handles.store.holdings().look(items).await;
                     // Where nothing can be looked up, nothing is said to be here.
                     let nothing = vec![replicator::message::Holds::NotMine; asked];
                     Done::Looked(or_warn(looked, "could not look up chunks for a peer", nothing))
@@ -81,7 +85,7 @@ impl Worker {
                 Done::Promised(stream::iter(promises).buffered(PROMISED_AT_ONCE).collect().await)
             }),
             Action::References { id, chunks } => self.start(id, async move {
-                let kept = worker.handles.store.kept_references(chunks).await;
+                let kept = worker.handles.store.references().kept(chunks).await;
                 let kept = or_warn(kept, "could not read references", Vec::new());
                 Done::References(kept.into_iter().map(|kept| kept.map(|kept| kept.dots)).collect())
             }),
@@ -102,14 +106,14 @@ impl Worker {
             }
             Action::Release { id, claim } => self.start(id, async move {
                 let store = worker.handles.store.clone();
-                let released = store.delete(claim.chunk, move |facts, now| {
+                let released = store.release().delete(claim.chunk, move |facts, now| {
                     rules::release(&claim, facts, now, worker.breaker())
                 });
                 Done::Released(or_warn(released.await, "could not release a chunk", Err(Kept::Gone)))
             }),
             Action::Collect { id, chunks } => self.start(id, async move {
                 let store = worker.handles.store.clone();
-                let collected = store.delete_all(chunks, move |facts, now| {
+                let collected = store.release().delete_all(chunks, move |facts, now| {
                     rules::collect(facts, now, worker.gc_grace, worker.ready(), worker.breaker())
                 });
                 let (chunks, bytes) = or_warn(collected.await, "could not collect chunks", (0, 0));
@@ -143,11 +147,11 @@ impl Worker {
     /// Sets a copy aside if it is rotten or its bytes are gone, and tells the machine. What becomes of one that the
     /// disk fails to give (`unreadable`) is for the machine to say.
     async fn set_aside(&self, id: ChunkId, unreadable: Unreadable) {
-        let held = self.handles.store.held(vec![id]).await;
+        let held = self.handles.store.chunks().held(vec![id]).await;
         if !held.is_ok_and(|held| held.first().is_some_and(Option::is_some)) {
             return;
         }
-        match self.handles.store.quarantine(id, unreadable).await {
+        match self.handles.store.scrubber().quarantine(id, unreadable).await {
             Ok(Looked::SetAside) => {
                 self.chunks.note_quarantined(id);
                 self.tell(Input::Lost(id));
@@ -159,7 +163,7 @@ impl Worker {
     }
 
     async fn promise(&self, Vouch { chunk, dots }: Vouch) -> bool {
-        match self.handles.store.promise(chunk, dots).await {
+        match self.handles.store.release().promise(chunk, dots).await {
             Ok(promised) => promised,
             Err(bad @ (ReadError::Corrupt(_) | ReadError::Io { .. })) => {
                 warn!(chunk = %chunk, error = %bad, "cannot confirm a chunk to a peer: it is corrupt or unreadable");
@@ -174,7 +178,7 @@ impl Worker {
     }
 
     async fn scrub(&self, restart: bool, limit: usize) -> Scrubbed {
-        match self.handles.store.scrub(restart, limit).await {
+        match self.handles.store.scrubber().scrub(restart, limit).await {
             Ok(step) => {
                 for id in &step.bad {
                     warn!(chunk = %id, "quarantined a corrupt or missing chunk");

@@ -185,7 +185,7 @@ impl Folders {
         let folder = Name::system(JOBS).expect("it is a name");
         let (mut jobs, mut after) = (Vec::new(), None);
         loop {
-            let page = self.store.list(folder.to_string(), None, after, 1000).await?;
+            let page = self.store.catalog().list(folder.to_string(), None, after, 1000).await?;
             let heads = page.files.into_iter().map(|listed| listed.head);
             jobs.extend(heads.filter_map(|head| Some((Job::read(&head)?, head.content?))));
             after = page.next;
@@ -211,7 +211,7 @@ impl Folders {
                 continue;
             };
             if !has_begun(&content) {
-                let written = self.store.survivors(&job.name).await.unwrap_or_default();
+                let written = self.store.catalog().survivors(&job.name).await.unwrap_or_default();
                 let written = written.iter().map(|s| s.version.created_at.0).max().unwrap_or_default();
                 let age = Duration::from_millis(wall_clock().0.saturating_sub(written));
                 if age > BEGINS_WITHIN && self.names.looks_after(&job.name) {

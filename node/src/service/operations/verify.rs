@@ -301,7 +301,7 @@ impl<'a> Run<'a> {
         let mut batch: Vec<(Arc<Version>, ChunkId)> = Vec::new();
         let mut after = None;
         loop {
-            let page = self.parts.handles.store.list(String::new(), None, after, NAMES).await;
+            let page = self.parts.handles.store.catalog().list(String::new(), None, after, NAMES).await;
             // Without a listing nothing can be said of the files; the total then never comes.
             let page = page.map_err(|_| Gone)?;
             for listed in page.files {

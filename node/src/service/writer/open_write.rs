@@ -104,7 +104,7 @@ impl Backend {
 
     /// Removes the queued copies of a version that will never be published.
     async fn forget_owed(&self, dot: Dot) {
-        if let Err(error) = self.handles.store.forget_owed(dot).await {
+        if let Err(error) = self.handles.store.queue().forget_owed(dot).await {
             warn!(version = %dot, %error, "could not remove the queued copies of a failed upload");
         }
     }
@@ -276,7 +276,7 @@ impl OpenWrite {
     async fn queue_owed(&mut self) -> Result<(), WriteError> {
         let owed = self.progress.take_owed();
         if !owed.is_empty() {
-            self.backend.handles.store.enqueue(owed).await?;
+            self.backend.handles.store.queue().enqueue(owed).await?;
             self.backend.queue_grew.notify_one();
         }
         Ok(())
@@ -336,7 +336,7 @@ impl OpenWrite {
             Outcome::Published { version, acked, wanted } => {
                 // The link of a one-chunk file was recorded with the version.
                 if links.len() > 1
-                    && let Err(error) = backend.handles.store.note_links(dot, &links).await
+                    && let Err(error) = backend.handles.store.catalog().note_links(dot, &links).await
                 {
                     warn!(version = %dot, %error, "could not record a file's direct links");
                 }

@@ -1,4 +1,4 @@
-//! What people ask the catalog's tables without its machine: versions of a name, and a page of live names.
+//! Queries that read the catalog's tables without its state machine: the versions of a name, and pages of live names.
 //!
 //! A page is in the order of the names' bytes. It costs O(log n) and its entries: a folded prefix is stepped over with
 //! one seek.
@@ -13,8 +13,8 @@ use kepler_protocol::wire::operations::{MAX_REPLACED, Replaced};
 use rusqlite::{Connection, params};
 
 use super::{origins, survivor_of, survivors};
-use crate::store::Store;
 use crate::store::columns::{after_params, all, decode, dot_params, name_at, one, saturate, unsigned_at};
+use crate::store::database::Database;
 use crate::store::error::DatabaseError;
 
 /// A live name.
@@ -37,14 +37,23 @@ pub struct Page {
     pub next: Option<String>,
 }
 
-impl Store {
+/// The catalog's tables, as last committed.
+pub struct Catalog {
+    db: Database,
+}
+
+impl Catalog {
+    pub(in crate::store) const fn new(db: Database) -> Self {
+        Self { db }
+    }
+
     /// The survivors of a name, by dot, as last committed.
     ///
     /// # Errors
     /// The database failed.
     pub async fn survivors(&self, name: &Name) -> Result<Vec<Survivor>, DatabaseError> {
         let name = name.clone();
-        self.query(move |db| survivors(db, &name)).await
+        self.db.query(move |db| survivors(db, &name)).await
     }
 
     /// Surviving versions after `after`, by dot, at most `limit`.
@@ -56,11 +65,12 @@ impl Store {
         after: Option<Dot>,
         limit: usize,
     ) -> Result<Vec<Survivor>, DatabaseError> {
-        self.query(move |db| {
-            let (node, generation, sequence) = after_params(after.as_ref());
-            all(db, AFTER, params![node, generation, sequence, saturate(limit)], survivor_of)
-        })
-        .await
+        self.db
+            .query(move |db| {
+                let (node, generation, sequence) = after_params(after.as_ref());
+                all(db, AFTER, params![node, generation, sequence, saturate(limit)], survivor_of)
+            })
+            .await
     }
 
     /// What is remembered of versions of a name that do not survive, the last to go first; at most [`MAX_REPLACED`].
@@ -69,7 +79,7 @@ impl Store {
     /// The database failed.
     pub async fn replaced(&self, name: &Name) -> Result<Vec<Replaced>, DatabaseError> {
         let name = name.clone();
-        self.query(move |db| replaced(db, &name)).await
+        self.db.query(move |db| replaced(db, &name)).await
     }
 
     /// Notes the direct links of the root of a version's file, for people who read the database.
@@ -78,7 +88,7 @@ impl Store {
     /// The database failed.
     pub async fn note_links(&self, dot: Dot, links: &[ChunkId]) -> Result<(), DatabaseError> {
         let links = format!("[{}]", links.iter().map(|id| format!("\"{id}\"")).collect::<Vec<_>>().join(","));
-        self.execute(move |db| {
+        self.db.execute(move |db| {
             let sql =
                 "UPDATE files SET chunk_ids = ?4 WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3";
             let (node, generation, sequence) = dot_params(&dot);
@@ -93,12 +103,13 @@ impl Store {
     /// # Errors
     /// The database failed.
     pub async fn seen(&self) -> Result<Seen, DatabaseError> {
-        self.query(|db| {
-            let mut seen = Seen::default();
-            origins(db)?.into_iter().for_each(|(origin, set)| seen.set_origin(origin, set));
-            Ok(seen)
-        })
-        .await
+        self.db
+            .query(|db| {
+                let mut seen = Seen::default();
+                origins(db)?.into_iter().for_each(|(origin, set)| seen.set_origin(origin, set));
+                Ok(seen)
+            })
+            .await
     }
 
     /// How many live names begin so.
@@ -107,12 +118,14 @@ impl Store {
     /// The database failed.
     pub async fn count(&self, prefix: &str) -> Result<u64, DatabaseError> {
         let (first, last) = (prefix.to_owned(), successor(prefix));
-        self.query(move |db| {
-            let sql = "SELECT count(DISTINCT name) FROM files WHERE deleted = 0 AND name >= ?1 AND name < ?2";
-            let count = one(db, sql, params![first, last], |row| Ok(unsigned_at(row, 0)?))?;
-            Ok(count.unwrap_or_default())
-        })
-        .await
+        self.db
+            .query(move |db| {
+                let sql =
+                    "SELECT count(DISTINCT name) FROM files WHERE deleted = 0 AND name >= ?1 AND name < ?2";
+                let count = one(db, sql, params![first, last], |row| Ok(unsigned_at(row, 0)?))?;
+                Ok(count.unwrap_or_default())
+            })
+            .await
     }
 
     /// A page of live names in the order of their bytes. With `delimiter`, names that hold it after
@@ -128,7 +141,7 @@ impl Store {
         after: Option<String>,
         limit: usize,
     ) -> Result<Page, DatabaseError> {
-        self.query(move |db| list(db, &prefix, delimiter.as_deref(), after.as_deref(), limit.max(1))).await
+        self.db.query(move |db| list(db, &prefix, delimiter.as_deref(), after.as_deref(), limit.max(1))).await
     }
 }
 

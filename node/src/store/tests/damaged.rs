@@ -10,10 +10,11 @@ async fn damaged(dir: &Path, name: &'static str) -> Vec<Chunk> {
     let mut chunks: Vec<Chunk> = (0..300).map(|n| chunk(&format!("small {n}"))).collect();
     chunks.push(large("kepler"));
     futures::future::join_all(
-        chunks.iter().map(async |chunk| store.put(chunk.clone(), &[dot(1)]).await.unwrap()),
+        chunks.iter().map(async |chunk| store.chunks().put(chunk.clone(), &[dot(1)]).await.unwrap()),
     )
     .await;
     let page: u64 = store
+        .database()
         .query(move |db| {
             let sql = "SELECT rootpage FROM sqlite_schema WHERE name = ?1";
             Ok(db.query_row(sql, [name], |row| row.get::<_, i64>(0))?.unsigned_abs())
@@ -34,7 +35,7 @@ async fn damage_to_what_votes_rest_on_or_the_start_needs_is_found_before_anythin
         let (store, opened) = open(dir.path());
         assert_eq!(opened.fresh, name != "chunks_gone", "{name}");
         for chunk in &chunks {
-            assert_eq!(store.read(chunk.id()).await.unwrap(), *chunk, "{name}");
+            assert_eq!(store.chunks().read(chunk.id()).await.unwrap(), *chunk, "{name}");
         }
     }
 }
@@ -47,11 +48,14 @@ async fn damage_elsewhere_is_found_while_the_node_serves_and_costs_no_names() {
         let (store, opened) = open(dir.path());
         assert!(!opened.fresh, "{name}");
         store.stopped().await;
-        assert!(matches!(store.put(chunk("more"), &[]).await, Err(WriteError::Database(_))), "{name}");
+        assert!(
+            matches!(store.chunks().put(chunk("more"), &[]).await, Err(WriteError::Database(_))),
+            "{name}"
+        );
         store.close().await;
         let (store, opened) = open(dir.path());
         assert!(!opened.fresh, "{name}");
-        assert_eq!(store.usage().await.unwrap().chunks, chunks.len() as u64, "{name}");
+        assert_eq!(store.space().usage().await.unwrap().chunks, chunks.len() as u64, "{name}");
     }
 }
 
@@ -61,12 +65,12 @@ async fn damage_among_the_bytes_of_small_chunks_is_found_by_reading_one() {
     let chunks = damaged(dir.path(), "packed_chunks").await;
     let (store, opened) = open(dir.path());
     assert!(!opened.fresh);
-    assert!(matches!(store.read(chunks[0].id()).await, Err(ReadError::Database(_))));
-    assert!(store.failure().is_some());
+    assert!(matches!(store.chunks().read(chunks[0].id()).await, Err(ReadError::Database(_))));
+    assert!(store.database().failure().is_some());
     store.close().await;
     let (store, opened) = open(dir.path());
     assert!(!opened.fresh);
-    assert_eq!(store.usage().await.unwrap().chunks, 1, "what has a file stays");
+    assert_eq!(store.space().usage().await.unwrap().chunks, 1, "what has a file stays");
 }
 
 /// A power cut may damage pages of every node's database at once.
@@ -80,7 +84,7 @@ async fn whatever_pages_are_damaged_few_names_are_lost_and_the_node_knows_which(
     deleting::end(&store, NAMES).await;
     let chunks =
         (0..100).map(|n| Entry { chunk: chunk(&"x".repeat(n)), dots: vec![dot(1)], recovered: false });
-    assert!(store.put_all(chunks.collect()).await.iter().all(Result::is_ok));
+    assert!(store.chunks().put_all(chunks.collect()).await.iter().all(Result::is_ok));
     store.close().await;
     let path = dir.path().join("data/kepler.db");
     let good = std::fs::read(&path).unwrap();
@@ -95,14 +99,19 @@ async fn whatever_pages_are_damaged_few_names_are_lost_and_the_node_knows_which(
         std::fs::write(&path, bytes).unwrap();
         std::fs::write(dir.path().join("data/kepler.db.suspect"), "").unwrap();
         let (store, opened) = open(dir.path());
-        let left = store.versions_after(None, 1_000).await.unwrap();
+        let left = store.catalog().versions_after(None, 1_000).await.unwrap();
         let left: BTreeSet<u64> = left.iter().map(|survivor| survivor.version.dot.sequence).collect();
-        let seen = store.query(|db| catalog::seen_of(db, &dot(1).origin)).await.unwrap().unwrap_or_default();
+        let seen = store
+            .database()
+            .query(|db| catalog::seen_of(db, &dot(1).origin))
+            .await
+            .unwrap()
+            .unwrap_or_default();
         assert!((1..=NAMES).all(|number| seen.contains(number) == left.contains(&number)), "{damaged:?}");
         assert_eq!(left.len() as u64 >= NAMES - 100, !opened.fresh, "{damaged:?}: {}", left.len());
         if damaged.len() == 1 {
             anew += usize::from(opened.fresh);
-            chunks += store.usage().await.unwrap().chunks;
+            chunks += store.space().usage().await.unwrap().chunks;
         }
         store.close().await;
     }
@@ -126,7 +135,7 @@ async fn filling_a_new_database_from_a_damaged_one_goes_on_after_a_crash() {
         }
         let (store, opened) = open(dir.path());
         assert!(!opened.fresh, "{stopped}");
-        assert_eq!(store.usage().await.unwrap().chunks, chunks.len() as u64, "{stopped}");
+        assert_eq!(store.space().usage().await.unwrap().chunks, chunks.len() as u64, "{stopped}");
         store.close().await;
         assert!(!data.join("kepler.db.damaged").exists(), "{stopped}");
         moved("kepler.db", "kepler.db.whole");
@@ -140,5 +149,5 @@ async fn filling_a_new_database_from_a_damaged_one_goes_on_after_a_crash() {
     moved("kepler.db.whole", "kepler.db");
     let (store, opened) = open(dir.path());
     assert!(!opened.fresh && data.join("kepler.db.damaged-1").exists());
-    assert_eq!(store.usage().await.unwrap().chunks, chunks.len() as u64);
+    assert_eq!(store.space().usage().await.unwrap().chunks, chunks.len() as u64);
 }

@@ -23,35 +23,36 @@ async fn what_the_replica_did_in_a_transaction_that_did_not_fit_is_written_again
         let mut said = Said::by(&store, founder()).await;
         let publish = said.begin(&store, &["a".into(), "b".into(), "c".into()]).await;
         let [a, b, c] = publish.try_into().unwrap();
-        store.tell_replica(a).await.unwrap();
+        store.database().tell_replica(a).await.unwrap();
         assert_eq!(said.written().await, Some(("a".into(), 1)));
         store.plant_full(failures);
-        store.tell_replica(b).await.unwrap();
+        store.database().tell_replica(b).await.unwrap();
         if failures > 1 {
-            store.stuck().await;
-            assert_eq!(store.room(), Room::Nothing);
-            let refused = store.put(chunk("meanwhile"), &[]).await;
+            store.database().stuck().await;
+            assert_eq!(store.database().room(), Room::Nothing);
+            let refused = store.chunks().put(chunk("meanwhile"), &[]).await;
             assert!(matches!(refused, Err(WriteError::Database(DatabaseError::Full))), "{refused:?}");
         }
         // What comes meanwhile waits.
-        store.tell_replica(c).await.unwrap();
+        store.database().tell_replica(c).await.unwrap();
         // The two may share a transaction.
         let (written, names) = said.written().await.unwrap();
         assert!(written == "b" && names >= 2, "{written} was told of before it was durable: {names}");
         assert_eq!(said.written().await, Some(("c".into(), 3)));
-        assert!(store.failure().is_none());
-        eventually("room is found again", async || store.room() == Room::Enough).await;
+        assert!(store.database().failure().is_none());
+        eventually("room is found again", async || store.database().room() == Room::Enough).await;
         assert!(ballast.exists());
-        store.put(chunk("afterwards"), &[dot(4)]).await.unwrap();
+        store.chunks().put(chunk("afterwards"), &[dot(4)]).await.unwrap();
         store.close().await;
         let (store, opened) = open(dir.path());
         assert!(!opened.fresh);
         let names: i64 = store
+            .database()
             .query(|db| Ok(db.query_row("SELECT count(*) FROM files", [], |row| row.get(0))?))
             .await
             .unwrap();
         assert_eq!(names, 3);
-        assert!(store.read(chunk("afterwards").id()).await.is_ok());
+        assert!(store.chunks().read(chunk("afterwards").id()).await.is_ok());
     }
 }
 
@@ -60,11 +61,11 @@ async fn jobs_that_did_not_fit_are_refused_and_can_be_done_again() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());
     store.plant_full(1);
-    let refused = store.put(chunk("kepler"), &[dot(1)]).await;
+    let refused = store.chunks().put(chunk("kepler"), &[dot(1)]).await;
     assert!(matches!(refused, Err(WriteError::Database(DatabaseError::Full))), "{refused:?}");
-    assert_eq!(store.held(vec![chunk("kepler").id()]).await.unwrap(), [None]);
-    store.put(chunk("kepler"), &[dot(1)]).await.unwrap();
-    assert_eq!(store.usage().await.unwrap().chunks, 1);
+    assert_eq!(store.chunks().held(vec![chunk("kepler").id()]).await.unwrap(), [None]);
+    store.chunks().put(chunk("kepler"), &[dot(1)]).await.unwrap();
+    assert_eq!(store.space().usage().await.unwrap().chunks, 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -74,10 +75,10 @@ async fn closing_while_nothing_can_be_written_ends() {
     let mut said = Said::by(&store, founder()).await;
     let publish = said.begin(&store, &["a".into()]).await;
     store.plant_full(u64::MAX);
-    store.tell_replica(publish.into_iter().next().unwrap()).await.unwrap();
-    store.stuck().await;
+    store.database().tell_replica(publish.into_iter().next().unwrap()).await.unwrap();
+    store.database().stuck().await;
     store.close().await;
     assert_eq!(said.written().await, None, "what was not written is not said");
     let (store, _) = open(dir.path());
-    assert!(store.survivors(&"a".parse().unwrap()).await.unwrap().is_empty());
+    assert!(store.catalog().survivors(&"a".parse().unwrap()).await.unwrap().is_empty());
 }

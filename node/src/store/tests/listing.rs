@@ -15,7 +15,11 @@ async fn walk(store: &Store, prefix: &str, delimiter: Option<&str>, limit: usize
     let mut after = None;
     let mut pages = 0;
     loop {
-        let page = store.list(prefix.into(), delimiter.map(Into::into), after.clone(), limit).await.unwrap();
+        let page = store
+            .catalog()
+            .list(prefix.into(), delimiter.map(Into::into), after.clone(), limit)
+            .await
+            .unwrap();
         pages += 1;
         let mut entries: Vec<String> = page.files.iter().map(|file| file.head.name.to_string()).collect();
         entries.extend(page.prefixes);
@@ -55,7 +59,7 @@ async fn ten_thousand_names_are_listed_in_pages_with_and_without_folding() {
         .chain(odd.map(|name| (name.to_owned(), true)))
         .collect();
     fill(&store, &names).await;
-    assert_eq!(store.usage().await.unwrap().files as usize, expected(&names, "", None).len());
+    assert_eq!(store.space().usage().await.unwrap().files as usize, expected(&names, "", None).len());
     for (prefix, delimiter, limit) in [
         ("", None, 1_000),
         ("", Some("/"), 3),
@@ -90,14 +94,14 @@ async fn the_head_is_listed_with_the_number_of_its_conflicts() {
         survivor("one", 6, 1, true),
     ];
     keep(&store, all.to_vec()).await;
-    let page = store.list(String::new(), None, None, 10).await.unwrap();
+    let page = store.catalog().list(String::new(), None, None, 10).await.unwrap();
     let heads: Vec<_> =
         page.files.iter().map(|f| (f.head.name.as_str(), f.head.dot.sequence, f.conflicts)).collect();
     assert_eq!(heads, [("both", 2, 2), ("one", 6, 0)]);
-    let survivors = store.survivors(&"both".parse().unwrap()).await.unwrap();
+    let survivors = store.catalog().survivors(&"both".parse().unwrap()).await.unwrap();
     assert_eq!(survivors, all[..4]);
-    assert!(store.survivors(&"none".parse().unwrap()).await.unwrap().is_empty());
-    store.note_links(dot(6), &[chunk("x").id()]).await.unwrap();
+    assert!(store.catalog().survivors(&"none".parse().unwrap()).await.unwrap().is_empty());
+    store.catalog().note_links(dot(6), &[chunk("x").id()]).await.unwrap();
 }
 
 #[tokio::test]
@@ -115,7 +119,8 @@ async fn any_after_is_taken() {
         ("c/zz", vec![]),
         ("\u{10ffff}/", vec![]),
     ] {
-        let page = store.list(String::new(), Some("/".into()), Some(after.into()), 10).await.unwrap();
+        let page =
+            store.catalog().list(String::new(), Some("/".into()), Some(after.into()), 10).await.unwrap();
         let mut found: Vec<String> = page.files.iter().map(|f| f.head.name.to_string()).collect();
         found.extend(page.prefixes);
         found.sort();

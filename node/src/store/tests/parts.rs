@@ -8,31 +8,34 @@ async fn a_part_is_given_as_long_as_its_bytes_are_those_that_were_hashed() {
     let (store, _) = open(dir.path());
     let (whole, small) = (large("kepler"), chunk("kepler"));
     let size = whole.bytes().len() as u64;
-    let part = async |store: &Store| store.read_part(whole.id(), size, 1_000..70_000).await;
+    let part = async |store: &Store| store.chunks().read_part(whole.id(), size, 1_000..70_000).await;
     assert_eq!(part(&store).await, None, "it is not here");
     for chunk in [&whole, &small] {
-        store.put(chunk.clone(), &[dot(1)]).await.unwrap();
+        store.chunks().put(chunk.clone(), &[dot(1)]).await.unwrap();
     }
     assert_eq!(part(&store).await, None, "it has no so many bytes");
-    let given = store.read_part(whole.id(), size, 1_000..60_000).await.unwrap();
+    let given = store.chunks().read_part(whole.id(), size, 1_000..60_000).await.unwrap();
     assert_eq!(given.concat(), whole.bytes().slice(1_000..60_000));
-    let again = store.read_part(whole.id(), size, 1_000..60_000).await.unwrap();
+    let again = store.chunks().read_part(whole.id(), size, 1_000..60_000).await.unwrap();
     assert_eq!(again, given, "its file is open now, and its pages are in memory");
-    assert_eq!(store.read_part(whole.id(), size + 1, 0..9).await, None, "a manifest that lies");
-    assert_eq!(store.read_part(small.id(), 6, 0..6).await, None, "it has no file");
+    assert_eq!(store.chunks().read_part(whole.id(), size + 1, 0..9).await, None, "a manifest that lies");
+    assert_eq!(store.chunks().read_part(small.id(), 6, 0..6).await, None, "it has no file");
 
     let path = file_of(dir.path(), &whole);
     let mut bytes = std::fs::read(&path).unwrap();
     bytes[7] ^= 1;
     std::fs::write(&path, &bytes).unwrap();
-    assert_eq!(store.read_part(whole.id(), size, 0..9).await, None);
-    assert_eq!(store.quarantine(whole.id(), Unreadable::Stays).await.unwrap(), Looked::SetAside);
-    assert_eq!(store.read_part(whole.id(), size, 0..9).await, None);
+    assert_eq!(store.chunks().read_part(whole.id(), size, 0..9).await, None);
+    assert_eq!(store.scrubber().quarantine(whole.id(), Unreadable::Stays).await.unwrap(), Looked::SetAside);
+    assert_eq!(store.chunks().read_part(whole.id(), size, 0..9).await, None);
 
     // One from before: the scrub sums its blocks.
-    store.put(whole.clone(), &[]).await.unwrap();
-    store.execute(|db| Ok(db.execute("DELETE FROM blocks", [])?)).await.unwrap();
-    assert_eq!(store.read_part(whole.id(), size, 0..9).await, None);
-    store.scrub(true, 9).await.unwrap();
-    assert_eq!(store.read_part(whole.id(), size, 0..9).await.unwrap().concat(), whole.bytes().slice(..9));
+    store.chunks().put(whole.clone(), &[]).await.unwrap();
+    store.database().execute(|db| Ok(db.execute("DELETE FROM blocks", [])?)).await.unwrap();
+    assert_eq!(store.chunks().read_part(whole.id(), size, 0..9).await, None);
+    store.scrubber().scrub(true, 9).await.unwrap();
+    assert_eq!(
+        store.chunks().read_part(whole.id(), size, 0..9).await.unwrap().concat(),
+        whole.bytes().slice(..9)
+    );
 }

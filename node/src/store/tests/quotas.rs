@@ -12,11 +12,11 @@ fn name(text: &str) -> Name {
 
 async fn set(store: &Store, quotas: &[(&str, u64)]) {
     let quotas: BTreeMap<Name, u64> = quotas.iter().map(|(folder, bytes)| (name(folder), *bytes)).collect();
-    while store.set_quotas(quotas.clone()).await.unwrap() {}
+    while store.quotas().set(quotas.clone()).await.unwrap() {}
 }
 
 async fn used(store: &Store) -> Vec<(String, u64)> {
-    let quotas = store.quotas().await.unwrap();
+    let quotas = store.quotas().all().await.unwrap();
     quotas.into_iter().map(|quota| (quota.folder.to_string(), quota.used)).collect()
 }
 
@@ -30,14 +30,14 @@ async fn remove(store: &Store, sequence: u64) {
         let mut storage = catalog::SqlStorage::new(db, &mut journal);
         storage.remove_survivor(&dot(sequence)).map_err(|error| storage.cause(error))
     };
-    store.execute(remove).await.unwrap();
+    store.database().execute(remove).await.unwrap();
 }
 
 #[tokio::test]
 async fn what_is_used_follows_each_change_of_a_name() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());
-    assert!(!store.has_quotas());
+    assert!(!store.quotas().any());
     // As large as its name is long.
     keep(
         &store,
@@ -45,7 +45,7 @@ async fn what_is_used_follows_each_change_of_a_name() {
     )
     .await;
     set(&store, &[("a/", 100), ("a/b/", 50), ("c/", 1)]).await;
-    assert!(store.has_quotas());
+    assert!(store.quotas().any());
     assert_eq!(used(&store).await, expected(&[("a/", 8), ("a/b/", 5), ("c/", 0)]));
     // A new one, one in conflict, one that was known already, a deleted one, others elsewhere.
     let conflict = survivor("a/b/2", 4, 1, true);
@@ -64,20 +64,20 @@ async fn what_is_used_follows_each_change_of_a_name() {
         remove(&store, sequence).await;
     }
     assert_eq!(used(&store).await, expected(&[("a/", 10), ("a/b/", 7), ("c/", 0)]));
-    let freed = store.quotas_of(&name("a/b/333"), Some(&name("a/1"))).await.unwrap();
+    let freed = store.quotas().of(&name("a/b/333"), Some(&name("a/1"))).await.unwrap();
     let freed: Vec<(&str, u64, u64)> =
         freed.iter().map(|(quota, freed)| (quota.folder.as_str(), quota.bytes, *freed)).collect();
     assert_eq!(freed, [("a/", 100, 10), ("a/b/", 50, 7)]);
-    assert!(store.quotas_of(&name("b/a/1"), None).await.unwrap().is_empty());
-    assert_eq!(store.size_below(&name("a/")).await.unwrap(), 10);
+    assert!(store.quotas().of(&name("b/a/1"), None).await.unwrap().is_empty());
+    assert_eq!(store.quotas().size_below(&name("a/")).await.unwrap(), 10);
     store.close().await;
     let (store, _) = open(dir.path());
-    assert!(store.has_quotas());
+    assert!(store.quotas().any());
     set(&store, &[("a/", 7)]).await;
-    assert_eq!(store.quotas().await.unwrap()[0].bytes, 7);
+    assert_eq!(store.quotas().all().await.unwrap()[0].bytes, 7);
     assert_eq!(used(&store).await, expected(&[("a/", 10)]));
     set(&store, &[]).await;
-    assert!(!store.has_quotas() && used(&store).await.is_empty());
+    assert!(!store.quotas().any() && used(&store).await.is_empty());
 }
 
 #[tokio::test]
@@ -88,7 +88,7 @@ async fn names_are_counted_once_that_change_while_a_folder_is_counted() {
     keep(&store, (1..=3_500).map(file).collect()).await;
     let quotas: BTreeMap<Name, u64> = [(name("a/"), 1)].into();
     let mut counted = 0;
-    while store.set_quotas(quotas.clone()).await.unwrap() {
+    while store.quotas().set(quotas.clone()).await.unwrap() {
         counted += 1;
         // One of those that were counted, and one of the others; and a new one on each side.
         remove(&store, counted).await;
@@ -101,7 +101,7 @@ async fn names_are_counted_once_that_change_while_a_folder_is_counted() {
         .await;
     }
     assert_eq!(counted, 3, "a thousand at a time");
-    let total = store.size_below(&name("a/")).await.unwrap();
+    let total = store.quotas().size_below(&name("a/")).await.unwrap();
     assert_eq!(total, 6 * 3_500 - 3 * 12 + 3 * (7 + 4));
     assert_eq!(used(&store).await, expected(&[("a/", total)]));
 }

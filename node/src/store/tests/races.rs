@@ -29,12 +29,12 @@ enum Clears {
 
 async fn clear(store: &Store, id: ChunkId, how: Clears) {
     match how {
-        Clears::Quarantine => drop(store.quarantine(id, Unreadable::SetAside).await.unwrap()),
-        Clears::Scrub => drop(store.scrub(true, 64).await.unwrap()),
+        Clears::Quarantine => drop(store.scrubber().quarantine(id, Unreadable::SetAside).await.unwrap()),
+        Clears::Scrub => drop(store.scrubber().scrub(true, 64).await.unwrap()),
         Clears::Collection => {
             store.collect(vec![id], GcGrace::new(Duration::ZERO), CALM).await.unwrap();
         }
-        Clears::Release => drop(store.release(claim(store, id, &[dot(1)]), CALM).await.unwrap()),
+        Clears::Release => drop(store.release_claim(claim(store, id, &[dot(1)]), CALM).await.unwrap()),
     }
 }
 
@@ -54,8 +54,8 @@ async fn what_is_stored_anew_is_there_whoever_clears_away_what_was_there_before(
                 {
                     let id = chunk.id();
                     if !matches!(before, Before::Nothing) {
-                        store.put(chunk.clone(), &[dot(1)]).await.unwrap();
-                        store.note(unreferenced(vec![id])).await.unwrap();
+                        store.chunks().put(chunk.clone(), &[dot(1)]).await.unwrap();
+                        store.holdings().note(unreferenced(vec![id])).await.unwrap();
                     }
                     match (before, size) {
                         (Before::Rotten, "small" | "middling") => rot(&store, &chunk, b"rotten").await,
@@ -71,15 +71,15 @@ async fn what_is_stored_anew_is_there_whoever_clears_away_what_was_there_before(
                     let wait = Duration::from_micros(100 * (round % 6));
                     let storing = tokio::spawn(async move {
                         tokio::time::sleep(wait).await;
-                        storing.put(anew, &[dot(9)]).await
+                        storing.chunks().put(anew, &[dot(9)]).await
                     });
                     storing.await.unwrap().unwrap();
                     for clearing in clearing {
                         clearing.await.unwrap();
                     }
                     rounds += 1;
-                    let there = store.read(id).await.is_ok_and(|read| read == chunk);
-                    if !there || !store.references(id).await.unwrap().contains(&dot(9)) {
+                    let there = store.chunks().read(id).await.is_ok_and(|read| read == chunk);
+                    if !there || !store.dots_of(id).await.unwrap().contains(&dot(9)) {
                         *lost.entry(format!("{size}, {before:?}, {how:?}")).or_default() += 1;
                     }
                 }

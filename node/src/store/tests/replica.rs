@@ -38,12 +38,12 @@ impl Said {
     /// Opens a replica.
     pub(super) async fn by(store: &Store, config: Config) -> Self {
         let (sender, receiver) = tokio::sync::mpsc::unbounded_channel();
-        let reader = schema::open_reader(&store.inner.layout.database()).unwrap();
+        let reader = schema::open_reader(&store.root().join("kepler.db")).unwrap();
         let say = move |said: Vec<Output>| {
             let names = reader.query_row("SELECT count(*) FROM files", [], |row| row.get(0)).unwrap();
             said.into_iter().for_each(|output| drop(sender.send((output, names))));
         };
-        store.open_replica(config, say).await.unwrap();
+        store.database().open_replica(config, say).await.unwrap();
         Self(receiver)
     }
 
@@ -75,7 +75,7 @@ impl Said {
         for (id, name) in (0..).zip(names) {
             let (name, durability) = (name.parse().unwrap(), Durability::Quorum);
             let begin = Command::Begin { name, precondition: Precondition::None, durability, moved: None };
-            store.tell_replica(Input::Command(CommandId(id), begin)).await.unwrap();
+            store.database().tell_replica(Input::Command(CommandId(id), begin)).await.unwrap();
             let begun = |output| match output {
                 Output::Completed(_, Outcome::Begun { dot }) => Some(dot),
                 _ => None,
@@ -99,7 +99,7 @@ async fn what_the_replica_says_leaves_only_after_the_commit_and_in_order() {
     let mut said = Said::by(&store, founder()).await;
     let names: Vec<String> = (1..=300).map(|number| format!("n{number:03}")).collect();
     for publish in said.begin(&store, &names).await {
-        store.tell_replica(publish).await.unwrap();
+        store.database().tell_replica(publish).await.unwrap();
     }
     for (number, name) in (1..).zip(names) {
         let (written, seen) = said.written().await.unwrap();
@@ -153,7 +153,7 @@ async fn the_next_names_are_asked_for_before_the_last_ones_are_merged() {
         let put = storage.put_seen(&origin, &seen);
         put.map_err(|error| storage.cause(error))
     };
-    peer.execute(note).await.unwrap();
+    peer.database().execute(note).await.unwrap();
 
     let of_peer = Config {
         council: council::Config { node, ..founder().council },
@@ -167,8 +167,8 @@ async fn the_next_names_are_asked_for_before_the_last_ones_are_merged() {
         _ => None,
     };
     let (announcement, _) = peer_said.next(announced).await.unwrap();
-    asker.tell_replica(a_second_node()).await.unwrap();
-    asker.tell_replica(Input::Announced { from: node, announcement }).await.unwrap();
+    asker.database().tell_replica(a_second_node()).await.unwrap();
+    asker.database().tell_replica(Input::Announced { from: node, announcement }).await.unwrap();
     let mut merged = Vec::new();
     while merged.len() < 3 {
         let asked = |output| match output {
@@ -180,13 +180,17 @@ async fn the_next_names_are_asked_for_before_the_last_ones_are_merged() {
             merged.push(names);
         }
         let from = council::Peer { node: "node-a".parse().unwrap(), key: [1; 32] };
-        peer.tell_replica(Input::Request { from, token: 1, request }).await.unwrap();
+        peer.database().tell_replica(Input::Request { from, token: 1, request }).await.unwrap();
         let answered = |output| match output {
             Output::Response { token: 1, response } => Some(response),
             _ => None,
         };
         let (response, _) = peer_said.next(answered).await.unwrap();
-        asker.tell_replica(Input::Response { id, from: node, result: Ok(response) }).await.unwrap();
+        asker
+            .database()
+            .tell_replica(Input::Response { id, from: node, result: Ok(response) })
+            .await
+            .unwrap();
     }
     assert_eq!(merged, [0, 0, 1_000], "names that were merged when the next were asked for");
 }
@@ -197,13 +201,13 @@ async fn what_is_due_is_done_though_nothing_comes() {
     let (store, _) = open(dir.path());
     let joins = council::Config { founding: Founding::Join, ..founder().council };
     let mut said = Said::by(&store, Config { council: joins, ..founder() }).await;
-    store.tell_replica(a_second_node()).await.unwrap();
+    store.database().tell_replica(a_second_node()).await.unwrap();
     let asked = |output| match output {
         Output::Request { to, id, .. } => Some((to, id)),
         _ => None,
     };
     let ((from, id), _) = said.next(asked).await.unwrap();
-    store.tell_replica(Input::Response { id, from, result: Err(Unreachable) }).await.unwrap();
+    store.database().tell_replica(Input::Response { id, from, result: Err(Unreachable) }).await.unwrap();
     // Much sooner than the writer looks up by itself.
     let again = tokio::time::timeout(Duration::from_secs(8), said.next(asked)).await;
     assert!(again.unwrap().is_some(), "it asks again");
@@ -216,7 +220,7 @@ async fn each_commit_of_the_catalog_raises_the_mark_that_others_are_told() {
     let mut said = Said::by(&store, founder()).await;
     let mut last = 0;
     for publish in said.begin(&store, &["a".into(), "b".into()]).await {
-        store.tell_replica(publish).await.unwrap();
+        store.database().tell_replica(publish).await.unwrap();
         said.written().await.unwrap();
         let mark = |output| match output {
             Output::Announce(announcement) => Some(announcement.mark),
@@ -233,26 +237,29 @@ async fn a_replica_that_cannot_write_ends_all_writes_aloud() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());
     let kept = chunk("kepler");
-    store.put(kept.clone(), &[]).await.unwrap();
+    store.chunks().put(kept.clone(), &[]).await.unwrap();
     let mut said = Said::by(&store, founder()).await;
     let mut publish = said.begin(&store, &["a".into(), "b".into(), "c".into()]).await;
     let after = publish.pop().unwrap();
-    store.tell_replica(publish.remove(0)).await.unwrap();
+    store.database().tell_replica(publish.remove(0)).await.unwrap();
     assert_eq!(said.written().await, Some(("a".into(), 1)));
     let plant = "CREATE TRIGGER planted AFTER INSERT ON files BEGIN SELECT RAISE(ABORT, 'planted'); END";
-    store.execute(move |db| Ok(db.execute_batch(plant)?)).await.unwrap();
-    store.tell_replica(publish.remove(0)).await.unwrap();
+    store.database().execute(move |db| Ok(db.execute_batch(plant)?)).await.unwrap();
+    store.database().tell_replica(publish.remove(0)).await.unwrap();
     assert!(store.stopped().await.contains("planted"));
     assert_eq!(said.written().await, None, "the replica is gone, with what it had to say");
-    assert!(matches!(store.tell_replica(after).await, Err(DatabaseError::Stopped(_))));
-    let refused = store.put(chunk("after"), &[]).await;
+    assert!(matches!(store.database().tell_replica(after).await, Err(DatabaseError::Stopped(_))));
+    let refused = store.chunks().put(chunk("after"), &[]).await;
     assert!(matches!(refused, Err(WriteError::Database(DatabaseError::Stopped(_)))));
-    assert!(matches!(store.save_peers(vec![]).await, Err(DatabaseError::Stopped(_))));
-    assert_eq!(store.read(kept.id()).await.unwrap(), kept);
+    assert!(matches!(store.cluster().save_peers(vec![]).await, Err(DatabaseError::Stopped(_))));
+    assert_eq!(store.chunks().read(kept.id()).await.unwrap(), kept);
     store.close().await;
     let (store, opened) = open(dir.path());
     assert!(!opened.fresh);
-    assert!(store.failure().is_none());
-    assert_eq!(store.survivors(&"a".parse().unwrap()).await.unwrap().len(), 1);
-    assert!(store.survivors(&"b".parse().unwrap()).await.unwrap().is_empty(), "nothing of it is kept");
+    assert!(store.database().failure().is_none());
+    assert_eq!(store.catalog().survivors(&"a".parse().unwrap()).await.unwrap().len(), 1);
+    assert!(
+        store.catalog().survivors(&"b".parse().unwrap()).await.unwrap().is_empty(),
+        "nothing of it is kept"
+    );
 }

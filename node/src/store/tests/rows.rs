@@ -68,7 +68,7 @@ impl Both {
         keep(&store, vec![survivor("live", LIVE, 1, true)]).await;
         end(&store, SEEN).await;
         let dropped = [(gone().origin.node, None)].into();
-        store.note_databases(Bound { databases: [].into(), dropped }).await.unwrap();
+        store.cluster().note_databases(Bound { databases: [].into(), dropped }).await.unwrap();
         let chunks = (0..6).map(|n| if n % 2 == 0 { large(&n.to_string()) } else { chunk(&n.to_string()) });
         Self { rows: ChunkRows::default(), store, chunks: chunks.collect(), dir, deleted: [0; 2] }
     }
@@ -85,18 +85,18 @@ impl Both {
         let ids: Vec<ChunkId> = self.chunks.iter().map(Chunk::id).collect();
         match rng.u8(..16) {
             0..5 => {
-                self.store.put(chunk, &dots).await.unwrap();
+                self.store.chunks().put(chunk, &dots).await.unwrap();
                 assert!(self.rows.enter(id, size, &dots, false));
             }
             5 => {
-                let here = self.store.adopt(id, &dots).await.unwrap();
+                let here = self.store.chunks().adopt(id, &dots).await.unwrap();
                 assert_eq!(here, self.rows.has(&id), "a hit");
                 if here {
                     assert!(self.rows.enter(id, size, &dots, false));
                 }
             }
             6 => {
-                let promised = self.store.promise(id, dots.clone()).await.unwrap();
+                let promised = self.store.release().promise(id, dots.clone()).await.unwrap();
                 assert_eq!(promised, self.rows.promise(self.store.now(), id, &dots), "a promise");
             }
             7..10 => {
@@ -104,13 +104,13 @@ impl Both {
                 let surplus = some(rng, &ids).into_iter().map(|id| (id, owners.clone())).collect();
                 let (wanted, unreferenced, referenced) = (some(rng, &ids), some(rng, &ids), some(rng, &ids));
                 let note = Note { surplus, wanted, unreferenced, referenced };
-                self.store.note(note.clone()).await.unwrap();
+                self.store.holdings().note(note.clone()).await.unwrap();
                 self.rows.note(self.store.now(), note);
             }
             10 | 11 => {
                 let claimed = claim(&self.store, id, &dots);
                 let released = self.rows.release(&self.judge(), &claimed);
-                assert_eq!(self.store.release(claimed, CALM).await.unwrap(), released, "a release");
+                assert_eq!(self.store.release_claim(claimed, CALM).await.unwrap(), released, "a release");
                 if released.is_ok() {
                     self.deleted[0] += 1;
                     self.rows.forget(&id);
@@ -118,7 +118,7 @@ impl Both {
             }
             12 | 13 => {
                 if rng.bool() {
-                    self.store.note(unreferenced(ids.clone())).await.unwrap();
+                    self.store.holdings().note(unreferenced(ids.clone())).await.unwrap();
                     self.rows.note(self.store.now(), unreferenced(ids.clone()));
                 }
                 let some = some(rng, &ids);
@@ -135,18 +135,21 @@ impl Both {
             }
             14 if self.rows.has(&id) && size > SMALL_BYTES as u64 => {
                 std::fs::write(file_of(self.dir.path(), &chunk), "rot").unwrap();
-                assert_eq!(self.store.quarantine(id, Unreadable::Stays).await.unwrap(), Looked::SetAside);
+                assert_eq!(
+                    self.store.scrubber().quarantine(id, Unreadable::Stays).await.unwrap(),
+                    Looked::SetAside
+                );
                 self.rows.set_aside(&id);
             }
             14 => {
                 if self.rows.has(&id) {
-                    self.store.mark_recovered(id).await.unwrap();
+                    self.store.references().mark_recovered(id).await.unwrap();
                     assert!(self.rows.enter(id, size, &[], true));
                 }
             }
             _ => {
-                self.store.refer(vec![(id, dot(LIVE))]).await.unwrap();
-                assert!(self.store.trust_references(self.store.doubts()).await.unwrap());
+                self.store.references().refer(vec![(id, dot(LIVE))]).await.unwrap();
+                assert!(self.store.references().trust(self.store.references().doubts()).await.unwrap());
                 let needs = |needed: &ChunkId| if *needed == id { vec![dot(LIVE)] } else { Vec::new() };
                 self.rows.recount(needs);
             }
@@ -154,14 +157,14 @@ impl Both {
     }
 
     async fn compare(&mut self) {
-        let page = self.store.holdings(None).await.unwrap();
+        let page = self.store.holdings().page(None).await.unwrap();
         let judge = self.judge();
         let expected = self.rows.page(&judge, None, |_| true);
         let [found, expected] =
             [page, expected].map(|page| page.holdings.into_iter().map(timeless).collect::<BTreeMap<_, _>>());
         assert_eq!(found, expected);
         let ids: Vec<ChunkId> = self.chunks.iter().map(Chunk::id).collect();
-        let kept = self.store.kept_references(ids.clone()).await.unwrap();
+        let kept = self.store.references().kept(ids.clone()).await.unwrap();
         let kept: Vec<_> = kept.into_iter().map(|kept| kept.map(|kept| kept.dots)).collect();
         let expected: Vec<_> = ids.iter().map(|id| self.rows.references(&worth, id)).collect();
         assert_eq!(kept, expected);
@@ -169,7 +172,7 @@ impl Both {
             let references = digest_of(&dots);
             let items: Vec<Item> = ids.iter().map(|id| Item { chunk: *id, references }).collect();
             assert_eq!(
-                self.store.look(items.clone()).await.unwrap(),
+                self.store.holdings().look(items.clone()).await.unwrap(),
                 self.rows.look(&worth, &items, |_| true)
             );
         }

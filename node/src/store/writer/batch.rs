@@ -2,8 +2,8 @@
 
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-use crate::store::Answer;
 use crate::store::catalog::Journal;
+use crate::store::database::Answer;
 use crate::store::error::DatabaseError;
 
 /// One transaction, and whom to answer after it.

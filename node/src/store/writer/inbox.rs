@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-use crate::store::Message;
+use crate::store::database::Message;
 
 /// The most messages in one transaction.
 pub(super) const MOST: usize = 512;

@@ -12,10 +12,10 @@ use tracing::{error, info};
 
 use super::Writer;
 use super::batch::{Batch, Failure};
-use crate::store::Message;
+use crate::store::blobs::Packs;
 use crate::store::catalog::Journal;
+use crate::store::database::Message;
 use crate::store::error::DatabaseError;
-use crate::store::packs::Packs;
 use crate::store::room::{Room, give_up_ballast, restore_ballast, spare_bytes};
 
 /// How often room is looked for while there is little.
@@ -62,7 +62,7 @@ impl Writer {
                 match self.inbox.receive(left) {
                     Ok(Message::Job(_, answer, _)) => drop(answer.send(Err(DatabaseError::Full))),
                     Ok(Message::Close(answer)) => {
-                        // What was not written was never said to anybody.
+                        // Nothing that was left unwritten has been acknowledged.
                         batch.closing = Some(answer);
                         return Err(Failure::Fatal(DatabaseError::Full));
                     }

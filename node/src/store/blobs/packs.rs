@@ -1,12 +1,11 @@
-//! Packs: files in which chunks lie one behind another.
+//! Packs: files that hold many small chunks, one after another.
 //!
-//! A row of the database is written twice, page by page: to its log, and from there. A file of its own costs three syncs. In
-//! a pack a chunk of some pages costs one write, and shares a sync with all that are entered in its transaction, which is
-//! committed once its packs are durable.
+//! A database row is written twice, to the log and then to the database, and a file of its own costs three syncs. In a pack a
+//! chunk costs one write, and shares one sync with all chunks of its transaction, which commits after that sync.
 //!
-//! A *place* is a byte, counted through all packs in a row. A chunk begins at a page and is in one pack. What is deleted leaves a
-//! *hole*, written down in the transaction that deletes it; the disk has its pages back soon after. Only the thread that
-//! writes to the database writes packs, and it overwrites nothing that was committed.
+//! A *place* is a byte offset, counted through all packs. A chunk starts at a page boundary and lies in one pack. Deleting it
+//! records a *hole*, whose pages are returned to the file system soon after. Only the database's writer thread writes packs,
+//! and it never overwrites committed bytes.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -20,16 +19,16 @@ use rustix::fs::{FallocateFlags, fallocate};
 use tracing::warn;
 
 use super::blocks::read_at;
-use super::columns::{all, one, saturate};
-use super::error::{DatabaseError, DiskError};
-use super::files::{Layout, create_folders, if_there, sync_folder};
+use crate::store::columns::{all, one, saturate};
+use crate::store::error::{DatabaseError, DiskError};
+use crate::store::layout::{Layout, create_folders, if_there, sync_folder};
 
-/// Up to so many bytes a chunk is in a row of the database: it would share its page in a pack with nobody.
-pub(super) const IN_DATABASE: usize = 16 << 10;
+/// Chunks up to this size are stored in a database row: in a pack they would waste much of their last page.
+pub const IN_DATABASE: usize = 16 << 10;
 
 /// The first place. What is below is the number of a row in `packed_chunks`. Queries have it as a literal: only then SQLite uses
 /// the index of places.
-pub(super) const FIRST: i64 = 1 << 40;
+pub const FIRST: i64 = 1 << 40;
 
 /// Bytes that a pack has place for.
 const PACK: i64 = 1 << 30;
@@ -42,7 +41,7 @@ const GIVEN_AT_ONCE: usize = 1_000;
 
 /// The packs of a data directory. All clones are one.
 #[derive(Clone, Debug)]
-pub(super) struct Packs {
+pub struct Packs {
     layout: Layout,
     tail: Arc<Mutex<Tail>>,
 }
@@ -52,11 +51,11 @@ pub(super) struct Packs {
 struct Tail {
     /// The next free place.
     end: i64,
-    /// The same when the last transaction was committed.
+    /// `end` as of the last commit.
     committed: i64,
     /// Packs that were written since the last commit, by their numbers; the last of them is written on.
     open: Vec<(i64, File)>,
-    /// The disk gives no room of a deleted chunk back: the database does.
+    /// The file system cannot punch holes, so all small chunks go into the database.
     is_useless: bool,
 }
 
@@ -66,9 +65,16 @@ const fn pages(bytes: i64) -> i64 {
 }
 
 impl Packs {
-    /// The packs as the database knows them. What else there is was never committed, and goes. Where the database was made
-    /// `anew`, it may be all that is left of the chunks that the last one knew: it is kept as `N.lost`.
-    pub(super) fn open(layout: &Layout, db: &Connection, anew: bool) -> Result<Self, DatabaseError> {
+    /// Packs that take no chunks until [`Packs::recover`] has run.
+    pub(super) fn new(layout: &Layout) -> Self {
+        let tail = Tail { end: FIRST, committed: FIRST, open: Vec::new(), is_useless: true };
+        Self { layout: layout.clone(), tail: Arc::new(Mutex::new(tail)) }
+    }
+
+    /// Makes the packs agree with the database, and removes what was never committed. If the database was made `anew`, such
+    /// a pack may be the last copy of its chunks, so it is kept as `N.lost`.
+    pub fn recover(&self, db: &Connection, anew: bool) -> Result<(), DatabaseError> {
+        let layout = &self.layout;
         forget_missing(layout, db)?;
         let last =
             "SELECT packed + size FROM chunks WHERE packed >= 1099511627776 ORDER BY packed DESC LIMIT 1";
@@ -86,7 +92,7 @@ impl Packs {
             let Some(pack) = number else { continue };
             let is_lost = path.extension().is_some();
             if is_lost || anew {
-                // No place is used that a database had which somebody may bring back.
+                // The old database may be restored, so its places are not reused.
                 next = next.max((pack + 1) * PACK);
             }
             if !is_lost && (pack > last || !has_any(db, pack)?) {
@@ -102,8 +108,8 @@ impl Packs {
                 shorten.map_err(DiskError::when("shorten", &path))?;
             }
         }
-        let tail = Tail { end: next, committed: next, open: Vec::new(), is_useless: false };
-        Ok(Self { layout: layout.clone(), tail: Arc::new(Mutex::new(tail)) })
+        *self.tail.lock() = Tail { end: next, committed: next, open: Vec::new(), is_useless: false };
+        Ok(())
     }
 
     /// Appends a chunk's bytes and returns their place; `None` where the disk is no good for packs. They are durable once the
@@ -132,23 +138,23 @@ impl Packs {
     }
 
     /// Where the next chunk goes.
-    pub(super) fn end(&self) -> i64 {
+    pub fn end(&self) -> i64 {
         self.tail.lock().end
     }
 
     /// Forgets what was appended from this place on: it is not to be committed.
-    pub(super) fn forget_from(&self, place: i64) {
+    pub fn forget_from(&self, place: i64) {
         self.tail.lock().end = place;
     }
 
-    /// The same for all that was appended since the last commit.
-    pub(super) fn roll_back(&self) {
+    /// Forgets everything that was appended since the last commit.
+    pub fn roll_back(&self) {
         let mut tail = self.tail.lock();
         tail.end = tail.committed;
     }
 
     /// Makes what was appended durable. To be called before the commit.
-    pub(super) fn sync(&self) -> Result<(), DatabaseError> {
+    pub fn sync(&self) -> Result<(), DatabaseError> {
         let mut tail = self.tail.lock();
         if tail.end == tail.committed {
             return Ok(());
@@ -163,14 +169,14 @@ impl Packs {
     }
 
     /// What was appended counts from now on.
-    pub(super) fn commit(&self) {
+    pub fn commit(&self) {
         let mut tail = self.tail.lock();
         tail.committed = tail.end;
     }
 
     /// Gives the disk back what was deleted, a part at a time; says whether there is more. On the writer's thread, outside a
     /// transaction.
-    pub(super) fn give_back(&self, db: &Connection) -> Result<bool, DatabaseError> {
+    pub fn give_back(&self, db: &Connection) -> Result<bool, DatabaseError> {
         let sql = "SELECT place, size FROM holes ORDER BY place LIMIT ?1";
         let holes: Vec<(i64, i64)> =
             all(db, sql, [saturate(GIVEN_AT_ONCE)], |row| Ok((row.get(0)?, row.get(1)?)))?;
@@ -220,7 +226,7 @@ fn has_any(db: &Connection, pack: i64) -> Result<bool, DatabaseError> {
 }
 
 /// Drops the bytes of a chunk, unless they are in a file of its own.
-pub(super) fn forget_bytes(db: &Connection, id: &ChunkId) -> rusqlite::Result<()> {
+pub fn forget_bytes(db: &Connection, id: &ChunkId) -> rusqlite::Result<()> {
     let hole = "INSERT INTO holes SELECT packed, size FROM chunks WHERE id = ?1 AND packed >= 1099511627776";
     db.prepare_cached(hole)?.execute([id.to_string()])?;
     let row = "DELETE FROM packed_chunks WHERE number = (SELECT packed FROM chunks WHERE id = ?1)";
@@ -309,7 +315,8 @@ mod tests {
         let layout = Layout { root: folder.path().to_owned() };
         let mut db = schema::open_writer(&layout.database()).unwrap();
         schema::migrate(&mut db).unwrap();
-        let packs = Packs::open(&layout, &db, false).unwrap();
+        let packs = Packs::new(&layout);
+        packs.recover(&db, false).unwrap();
         let open = || packs.tail.lock().open.iter().map(|(pack, _)| pack - FIRST / PACK).collect::<Vec<_>>();
         packs.forget_from(FIRST + PACK - PAGE);
         packs.append(b"before").unwrap().unwrap();

@@ -1,7 +1,7 @@
 //! Writing past the page cache (`O_DIRECT`), for copies that peers send.
 //!
-//! Somebody who reads a new chunk soon asks the node that took it, most likely. On the others its pages would only be found, filled,
-//! written and dropped again. Direct writes promise nothing of durability: the file is synced like any other.
+//! A client that reads a new chunk most likely asks the node that it uploaded to. On the other nodes, caching the chunk would
+//! only cost time. Direct writes are not durable by themselves: the file is synced like any other.
 
 use std::fs::File;
 use std::io::{self, IoSlice, Write as _};

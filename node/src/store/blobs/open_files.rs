@@ -1,5 +1,5 @@
-//! Files of the chunks that were read last, kept open with the checksums of their blocks: whoever reads one range of a chunk mostly
-//! reads another, and to find a file anew takes a disk longer than to read from it.
+//! Keeps recently read chunk files open, with their block checksums. A client that reads one range of a chunk usually reads
+//! another, and opening the file takes longer than the read.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -20,9 +20,9 @@ pub(super) struct OpenChunk {
     pub sums: Vec<u8>,
 }
 
-/// Those that were used last, the latest first.
+/// Most recently used first.
 #[derive(Debug, Default)]
-pub(in super::super) struct OpenFiles(Mutex<VecDeque<Arc<OpenChunk>>>);
+pub(super) struct OpenFiles(Mutex<VecDeque<Arc<OpenChunk>>>);
 
 impl OpenFiles {
     pub(super) fn find(&self, id: &ChunkId) -> Option<Arc<OpenChunk>> {
@@ -33,7 +33,7 @@ impl OpenFiles {
         Some(chunk)
     }
 
-    /// Keeps a file open, unless it has lost its name meanwhile: whoever takes that away has it forgotten only after that.
+    /// Keeps a file open, unless it was unlinked meanwhile. A deletion unlinks first and calls [`OpenFiles::forget`] afterwards.
     pub(super) fn keep(&self, chunk: &Arc<OpenChunk>) {
         self.forget(&chunk.id);
         let last = {
@@ -47,7 +47,7 @@ impl OpenFiles {
         }
     }
 
-    /// Closes a chunk's file once nobody reads it, which may take a disk a while: it gives the room of a deleted one back.
+    /// Closes a chunk's file after its last reader. That can block, because it frees the space of a deleted file.
     pub fn forget(&self, id: &ChunkId) {
         let forgotten = {
             let mut open = self.0.lock();

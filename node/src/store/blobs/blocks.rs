@@ -1,31 +1,25 @@
-//! Checksums of blocks, by which a chunk's file is read once its bytes were found to match their CID.
+//! Block checksums, which let a range of a chunk file be verified without hashing all of it.
 //!
-//! To hash a chunk takes ten times as long as to check all blocks of it, and a range needs few of them. The checksums are those of
-//! bytes that matched the CID: on their way in, or when the chunk was hashed again. Whoever finds a block that fails them reads
-//! the whole chunk, which is then corrupt like any other.
-
-mod open_files;
+//! Hashing a chunk takes ten times as long as checking all its blocks. The checksums are computed from bytes that matched the
+//! CID, on arrival or during a scrub. If a block fails its checksum, the reader falls back to the whole chunk and its CID.
 
 use std::fs::File;
 use std::io::{self, IoSliceMut};
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt as _;
-use std::sync::Arc;
 
 use crc_fast::CrcAlgorithm::Crc64Nvme;
 use crc_fast::Digest;
-use kepler_protocol::chunk::{ChunkId, SMALL_BYTES};
+use kepler_protocol::chunk::ChunkId;
 use rusqlite::{Connection, params};
 use rustix::buffer::spare_capacity;
 use rustix::io::{Errno, ReadWriteFlags, pread, preadv2};
 
-use self::open_files::OpenChunk;
-pub(super) use self::open_files::OpenFiles;
-use super::Store;
-use super::columns::{one, saturate};
+use crate::store::columns::{one, saturate};
+use crate::store::error::DatabaseError;
 
 /// Bytes of a block; the last of a chunk may have fewer.
-const BLOCK: usize = 64 << 10;
+pub(super) const BLOCK: usize = 64 << 10;
 
 /// Bytes that are read at a time, and checked while the processor still has them.
 const PIECE: u64 = 4 * BLOCK as u64;
@@ -62,14 +56,14 @@ impl Summing {
 }
 
 /// The checksums of a chunk's bytes.
-pub(super) fn of(bytes: &[u8]) -> Vec<u8> {
+pub fn block_sums(bytes: &[u8]) -> Vec<u8> {
     let mut summing = Summing::default();
     summing.update(bytes);
     summing.finish()
 }
 
-/// Keeps the checksums of a chunk that has a file, unless there are none or they are known: bytes that match a CID have no others.
-pub(super) fn note(db: &Connection, id: &ChunkId, sums: &[u8]) -> rusqlite::Result<()> {
+/// Stores the checksums of a chunk file, unless they are empty or already stored.
+pub fn note_block_sums(db: &Connection, id: &ChunkId, sums: &[u8]) -> rusqlite::Result<()> {
     if sums.is_empty() {
         return Ok(());
     }
@@ -78,44 +72,15 @@ pub(super) fn note(db: &Connection, id: &ChunkId, sums: &[u8]) -> rusqlite::Resu
     db.prepare_cached(sql)?.execute(params![id.to_string(), sums]).map(drop)
 }
 
-impl Store {
-    /// A part of a chunk's bytes in pieces of at most 256 KiB, if the chunk has a file of `size` bytes here whose checksums are known
-    /// and hold. `None` says nothing of the chunk: read it whole.
-    pub async fn read_part(&self, id: ChunkId, size: u64, part: Range<u64>) -> Option<Vec<Vec<u8>>> {
-        // A small one has no file.
-        if size <= SMALL_BYTES as u64 {
-            return None;
-        }
-        // To hand it to another thread takes longer than to copy so little out of memory.
-        if part.end.saturating_sub(part.start) <= BLOCK as u64
-            && let Some(chunk) = self.inner.opened.find(&id)
-            && let Ok(Some(pieces)) = read(&chunk.file, size, part.clone(), &chunk.sums, read_cached)
-        {
-            return Some(pieces);
-        }
-        self.on_disk(move |store| {
-            let opened = &store.inner.opened;
-            if let Some(chunk) = opened.find(&id) {
-                let bytes = read(&chunk.file, size, part.clone(), &chunk.sums, read_at).ok().flatten();
-                if bytes.is_some() {
-                    return bytes;
-                }
-                opened.forget(&id);
-            }
-            let sql = "SELECT sums FROM blocks JOIN chunks ON id = chunk_id WHERE chunk_id = ?1 AND gone = 0 AND size = ?2";
-            let known = |db: &Connection| one(db, sql, params![id.to_string(), saturate(size)], |row| Ok(row.get(0)?));
-            let sums: Vec<u8> = store.read_now(known).ok()??;
-            let file = File::open(store.inner.layout.chunk(&id)).ok()?;
-            let bytes = read(&file, size, part, &sums, read_at).ok()??;
-            opened.keep(&Arc::new(OpenChunk { id, file, sums }));
-            Some(bytes)
-        })
-        .await
-    }
+/// The stored checksums of a chunk of `size` bytes.
+pub(super) fn load(db: &Connection, id: &ChunkId, size: u64) -> Result<Option<Vec<u8>>, DatabaseError> {
+    let sql =
+        "SELECT sums FROM blocks JOIN chunks ON id = chunk_id WHERE chunk_id = ?1 AND gone = 0 AND size = ?2";
+    one(db, sql, params![id.to_string(), saturate(size)], |row| Ok(row.get(0)?))
 }
 
-/// `None` where the file has another size or no name any more, or a block fails its checksum.
-fn read(
+/// Reads `part` in pieces; `None` if the file has another size or was unlinked, or a block fails its checksum.
+pub(super) fn read(
     file: &File,
     size: u64,
     part: Range<u64>,
@@ -138,7 +103,7 @@ fn read(
         }
         bytes.truncate((part.end - from) as usize);
         bytes.drain(..part.start.saturating_sub(from) as usize);
-        // Whoever holds it counts its length.
+        // Memory budgets count its length, not its capacity.
         bytes.shrink_to_fit();
         pieces.push(bytes);
     }
@@ -148,7 +113,7 @@ fn read(
 }
 
 /// Reads what the page cache has of so many bytes, and waits for no disk.
-fn read_cached(file: &File, from: u64, most: usize) -> io::Result<Vec<u8>> {
+pub(super) fn read_cached(file: &File, from: u64, most: usize) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; most];
     let read = preadv2(file, &mut [IoSliceMut::new(&mut bytes)], from, ReadWriteFlags::NOWAIT)?;
     bytes.truncate(read);

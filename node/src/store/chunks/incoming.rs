@@ -5,44 +5,24 @@ use kepler_protocol::chunk::{Chunk, ChunkId, MAX_CHUNK_BYTES, SMALL_BYTES};
 use kepler_protocol::version::Dot;
 use tokio::task::JoinHandle;
 
-use super::Store;
-use super::error::WriteError;
-use super::files::Sink;
+use super::StoredChunks;
+use crate::store::blobs::Sink;
+use crate::store::error::WriteError;
 
-/// What comes in fewer bytes is copied together until it has so many.
+/// Smaller writes are gathered until they have this size.
 const PIECE: usize = 256 << 10;
 
 /// Pieces that are hashed and written in one go.
 const AT_ONCE: usize = 4;
 
-impl Store {
-    /// Begins to store a chunk whose bytes are still on their way.
-    ///
-    /// # Errors
-    /// [`WriteError::DiskFull`], [`WriteError::AtCapacity`] (of at most 256 KiB only when it is finished), [`WriteError::Size`] where
-    /// no chunk is as large, or the disk failed.
-    pub async fn receive(&self, id: ChunkId, size: u64) -> Result<Incoming, WriteError> {
-        if size > MAX_CHUNK_BYTES as u64 {
-            return Err(WriteError::Size { id, expected: MAX_CHUNK_BYTES as u64, actual: size });
-        }
-        // What fits in one piece touches the disk once, when it is complete.
-        let sink = match size <= PIECE as u64 {
-            true => None,
-            false => Some(self.on_disk(move |store| store.create_sink(id, size, false)).await?),
-        };
-        let (store, gathered) = (self.clone(), BytesMut::new());
-        Ok(Incoming { store, id, size, taken: 0, pieces: Vec::new(), gathered, sink, writing: None })
-    }
-}
-
 /// A chunk whose bytes are on their way in. They are hashed and written while more arrive; dropped
 /// before [`Incoming::finish`], it leaves nothing.
 pub struct Incoming {
-    store: Store,
+    store: StoredChunks,
     id: ChunkId,
     size: u64,
     taken: u64,
-    /// What waits to be written, and after them what is not a piece yet.
+    /// Pieces that wait to be written; `gathered` follows them.
     pieces: Vec<Bytes>,
     gathered: BytesMut,
     /// The file, if there is one and nothing is being written to it.
@@ -51,8 +31,24 @@ pub struct Incoming {
 }
 
 impl Incoming {
+    pub(super) async fn begin(store: StoredChunks, id: ChunkId, size: u64) -> Result<Self, WriteError> {
+        if size > MAX_CHUNK_BYTES as u64 {
+            return Err(WriteError::Size { id, expected: MAX_CHUNK_BYTES as u64, actual: size });
+        }
+        // What fits in one piece touches the disk once, when it is complete.
+        let sink = match size <= PIECE as u64 {
+            true => None,
+            false => {
+                let creator = store.clone();
+                Some(store.blobs.run(move || creator.create_sink(id, size, false)).await?)
+            }
+        };
+        let gathered = BytesMut::new();
+        Ok(Self { store, id, size, taken: 0, pieces: Vec::new(), gathered, sink, writing: None })
+    }
+
     /// Appends bytes. Waits while what came before is being written, so at most eight pieces of 256 KiB
-    /// are in memory beside `bytes`. Such pieces go past the page cache if they lie at multiples of [`ALIGNMENT`](super::ALIGNMENT).
+    /// are in memory beside `bytes`. Such pieces go past the page cache if they lie at multiples of [`ALIGNMENT`](crate::store::ALIGNMENT).
     ///
     /// # Errors
     /// More bytes than announced, or the disk failed. The chunk is lost then.
@@ -89,14 +85,13 @@ impl Incoming {
             return self.store.put(Chunk::verify(id, rest)?, dots).await;
         }
         self.pieces.push(rest);
-        let (_alone, kept) = self
-            .store
-            .alone_on_disk(&id, move |store| {
-                let mut sink = sink.map_or_else(|| store.create_sink(id, size, false), Ok)?;
-                sink.write(&self.pieces)?;
-                store.keep(sink)
-            })
-            .await;
+        let (store, pieces) = (self.store.clone(), self.pieces);
+        let write = move || {
+            let mut sink = sink.map_or_else(|| store.create_sink(id, size, false), Ok)?;
+            sink.write(&pieces)?;
+            store.blobs.finish(sink)
+        };
+        let (_lock, kept) = self.store.blobs.run_locked(&id, write).await;
         self.store.enter(id, size, dots.to_vec(), false, kept?).await
     }
 

@@ -1,0 +1,324 @@
+//! The bytes of chunks. Every read, write and removal of them passes through [`Blobs`].
+//!
+//! | size | stored in | module |
+//! | --- | --- | --- |
+//! | up to 16 KiB | a row of `packed_chunks` | this one |
+//! | up to [`SMALL_BYTES`] | a pack | `packs` |
+//! | larger | a file of its own | `files`, `direct`, `blocks`, `open_files` |
+//!
+//! Callers pass and get plain bytes that match the chunk's CID, and never open a chunk's path. So another stored form, such as
+//! shards or ciphertext, concerns only this module and its children. The `chunks` table belongs to the callers; its column
+//! `packed` holds the number that [`Blobs::write_small`] returns, or NULL for a file.
+
+mod blocks;
+mod direct;
+mod files;
+mod open_files;
+mod packs;
+
+use std::collections::HashSet;
+use std::fs::{self, File};
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::Bytes;
+use kepler_protocol::chunk::{Chunk, ChunkId, SMALL_BYTES};
+use prometheus_client::metrics::histogram::Histogram;
+use rusqlite::{Connection, params};
+use tokio::sync::{Mutex, OwnedMutexGuard};
+
+pub(super) use self::blocks::{block_sums, note_block_sums};
+pub use self::direct::ALIGNMENT;
+pub(super) use self::files::{Sink, Written};
+use self::open_files::{OpenChunk, OpenFiles};
+pub(super) use self::packs::{FIRST, IN_DATABASE, Packs, forget_bytes};
+use super::capacity::Arriving;
+use super::columns::{one, unsigned_at};
+use super::database::Database;
+use super::error::{DatabaseError, DiskError, OpenError, ReadError, WriteError};
+use super::layout::{Layout, sync_folder};
+use super::threads::Slots;
+
+/// The most file operations at once.
+const DISK_SLOTS: usize = 32;
+
+/// The number of locks that serialize operations on one chunk's file. Different chunks rarely share one.
+const STRIPES: usize = 1_024;
+
+/// Where a chunk's bytes are.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Stored {
+    /// In a file of this size.
+    File(u64),
+    /// At this place in the packs, with this size.
+    Pack(i64, u64),
+    /// In a row, which was read; `None` if the row is lost.
+    Row(Option<Bytes>),
+}
+
+/// Looks a chunk's bytes up; `None` if the chunk is not stored here.
+pub(super) fn stored(db: &Connection, id: &ChunkId) -> Result<Option<Stored>, DatabaseError> {
+    let sql = "SELECT size, packed, bytes FROM chunks LEFT JOIN packed_chunks ON number = packed
+         WHERE id = ?1 AND gone = 0";
+    one(db, sql, [id.to_string()], |row| {
+        let size = unsigned_at(row, 0)?;
+        Ok(match row.get::<_, Option<i64>>(1)? {
+            None => Stored::File(size),
+            Some(place) if place >= packs::FIRST => Stored::Pack(place, size),
+            Some(_) => Stored::Row(row.get::<_, Option<Vec<u8>>>(2)?.map(Bytes::from)),
+        })
+    })
+}
+
+/// The path of a chunk's bytes below the data directory, for people who read the database.
+pub(super) fn path_of(id: &ChunkId, packed: Option<i64>) -> String {
+    match packed {
+        None => Layout::relative(id),
+        Some(place) if place >= FIRST => packs::relative(place),
+        Some(_) => "kepler.db".to_owned(),
+    }
+}
+
+/// The chunk bytes of one data directory. Methods that are not async block.
+pub(super) struct Blobs {
+    layout: Layout,
+    packs: Packs,
+    open_files: OpenFiles,
+    slots: Slots,
+    stripes: Vec<Arc<Mutex<()>>>,
+    sync_seconds: Histogram,
+}
+
+/// Scheduling.
+impl Blobs {
+    pub fn new(layout: Layout, sync_seconds: Histogram) -> Self {
+        Self {
+            packs: Packs::new(&layout),
+            layout,
+            open_files: OpenFiles::default(),
+            slots: Slots::new(DISK_SLOTS),
+            stripes: (0..STRIPES).map(|_| Arc::default()).collect(),
+            sync_seconds,
+        }
+    }
+
+    /// The packs, which the database's writer syncs and rolls back with its transactions.
+    pub const fn packs(&self) -> &Packs {
+        &self.packs
+    }
+
+    #[cfg(test)]
+    pub const fn layout(&self) -> &Layout {
+        &self.layout
+    }
+
+    /// Runs file work off the async threads.
+    pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
+        self.slots.run(work).await
+    }
+
+    /// The lock for changes to a chunk's file.
+    pub fn lock_of(&self, id: &ChunkId) -> Arc<Mutex<()>> {
+        let at = usize::try_from(id.key() % STRIPES as u64).expect("fewer stripes than addresses");
+        self.stripes[at].clone()
+    }
+
+    /// Like [`Blobs::run`] under the chunk's lock, which is returned so that the caller can update the row under it.
+    pub async fn run_locked<T: Send + 'static>(
+        &self,
+        id: &ChunkId,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> (OwnedMutexGuard<()>, T) {
+        let guard = self.lock_of(id).lock_owned().await;
+        self.run(move || (guard, work())).await
+    }
+}
+
+/// Writing.
+impl Blobs {
+    /// Writes a small chunk in the writer's transaction, and returns the value for the column `packed`. A failure of the disk
+    /// is the inner error, because it leaves the transaction intact.
+    pub fn write_small(&self, db: &Connection, bytes: &[u8]) -> rusqlite::Result<Result<i64, DiskError>> {
+        let place = if bytes.len() > IN_DATABASE { self.packs.append(bytes) } else { Ok(None) };
+        match place.transpose() {
+            Some(place) => Ok(place),
+            None => {
+                db.prepare_cached("INSERT INTO packed_chunks (bytes) VALUES (?1)")?.insert([bytes]).map(Ok)
+            }
+        }
+    }
+
+    /// Starts a chunk's file. Its bytes are hashed as they are written, unless they are already `verified`.
+    pub fn create(&self, id: ChunkId, size: u64, verified: bool, room: Arriving) -> Result<Sink, WriteError> {
+        Sink::create(&self.layout, id, size, verified, room)
+    }
+
+    /// Checks a file's size and hash, and makes it durable under the chunk's name.
+    pub fn finish(&self, sink: Sink) -> Result<Written, WriteError> {
+        let (begun, id) = (Instant::now(), sink.id());
+        let written = sink.keep(&self.layout)?;
+        // It may have replaced a file.
+        self.open_files.forget(&id);
+        self.sync_seconds.observe(begun.elapsed().as_secs_f64());
+        Ok(written)
+    }
+}
+
+/// Reading.
+impl Blobs {
+    /// Reads a chunk and verifies it against its CID.
+    pub fn read(&self, id: ChunkId, stored: &Stored) -> Result<Chunk, ReadError> {
+        match stored {
+            Stored::File(size) => files::read(&self.layout, id, *size),
+            Stored::Pack(place, size) => {
+                Ok(Chunk::verify(id, packs::read(&self.layout, *place, *size)?.into())?)
+            }
+            Stored::Row(Some(bytes)) => Ok(Chunk::verify(id, bytes.clone())?),
+            Stored::Row(None) => Err(ReadError::Missing(id)),
+        }
+    }
+
+    /// Reads `part` of a chunk's file, verified by its block checksums. `None` means that the whole chunk has to be read.
+    pub async fn read_part(
+        self: &Arc<Self>,
+        db: &Database,
+        id: ChunkId,
+        size: u64,
+        part: Range<u64>,
+    ) -> Option<Vec<Vec<u8>>> {
+        if size <= SMALL_BYTES as u64 {
+            return None;
+        }
+        // Copying one block out of the page cache is quicker than handing the work to another thread.
+        if part.end.saturating_sub(part.start) <= blocks::BLOCK as u64
+            && let Some(open) = self.open_files.find(&id)
+            && let Ok(Some(pieces)) =
+                blocks::read(&open.file, size, part.clone(), &open.sums, blocks::read_cached)
+        {
+            return Some(pieces);
+        }
+        let (this, db) = (self.clone(), db.clone());
+        self.run(move || {
+            let read = |open: &OpenChunk| {
+                blocks::read(&open.file, size, part.clone(), &open.sums, blocks::read_at).ok()?
+            };
+            if let Some(open) = this.open_files.find(&id) {
+                if let Some(pieces) = read(&open) {
+                    return Some(pieces);
+                }
+                this.open_files.forget(&id);
+            }
+            let sums = db.read_now(|db| blocks::load(db, &id, size)).ok()??;
+            let open = Arc::new(OpenChunk { id, file: File::open(this.layout.chunk(&id)).ok()?, sums });
+            let pieces = read(&open)?;
+            this.open_files.keep(&open);
+            Some(pieces)
+        })
+        .await
+    }
+
+    /// Whether the small chunk stored under `packed` has exactly these bytes. An unreadable one does not.
+    pub fn is_same_small(&self, db: &Connection, packed: i64, bytes: &[u8]) -> rusqlite::Result<bool> {
+        if packed >= FIRST {
+            return Ok(
+                packs::read(&self.layout, packed, bytes.len() as u64).is_ok_and(|found| found == bytes)
+            );
+        }
+        db.prepare_cached("SELECT 1 FROM packed_chunks WHERE number = ?1 AND bytes = ?2")?
+            .exists(params![packed, bytes])
+    }
+
+    /// Whether the chunk's file has exactly its bytes. An unreadable one does not.
+    pub fn is_same_file(&self, chunk: &Chunk) -> bool {
+        files::is_same(&self.layout, chunk).unwrap_or(false)
+    }
+
+    /// Whether a chunk's file or pack exists and is long enough, without reading it.
+    pub fn exists(&self, id: &ChunkId, packed: Option<i64>, size: u64) -> bool {
+        match packed {
+            None => fs::metadata(self.layout.chunk(id)).is_ok_and(|file| file.len() == size),
+            Some(place) if place >= FIRST => packs::has(&self.layout, place, size),
+            Some(_) => true,
+        }
+    }
+
+    /// Those of `ids` whose file exists.
+    pub async fn files_present(self: &Arc<Self>, ids: Vec<ChunkId>) -> HashSet<ChunkId> {
+        if ids.is_empty() {
+            return HashSet::new();
+        }
+        let this = self.clone();
+        self.run(move || files::present(&this.layout, ids)).await
+    }
+}
+
+/// Removing and recovering.
+impl Blobs {
+    /// Unlinks chunk files durably. The bytes of small chunks go with [`forget_bytes`].
+    pub fn unlink(&self, ids: &[ChunkId]) -> io::Result<()> {
+        let unlinked = files::unlink(&self.layout, ids);
+        ids.iter().for_each(|id| self.open_files.forget(id));
+        unlinked
+    }
+
+    /// Copies a small chunk's bytes into the quarantine, if they can be read. Returns `false` if they turn out to be intact.
+    pub fn quarantine_small(&self, id: ChunkId, stored: &Stored) -> Result<bool, DiskError> {
+        let bytes = match stored {
+            Stored::File(_) => None,
+            Stored::Pack(place, size) => packs::read(&self.layout, *place, *size).ok().map(Bytes::from),
+            Stored::Row(bytes) => bytes.clone(),
+        };
+        let Some(bytes) = bytes else { return Ok(true) };
+        if ChunkId::of(id.codec(), &bytes) == id {
+            return Ok(false);
+        }
+        files::quarantine_bytes(&self.layout, id, &bytes)
+            .map_err(DiskError::when("quarantine", &self.layout.chunk(&id)))?;
+        Ok(true)
+    }
+
+    /// Moves a chunk's file into the quarantine, if it has one.
+    pub fn quarantine_file(&self, id: ChunkId) -> Result<(), DiskError> {
+        files::quarantine_file(&self.layout, id)
+            .map_err(DiskError::when("quarantine", &self.layout.chunk(&id)))?;
+        self.open_files.forget(&id);
+        Ok(())
+    }
+
+    /// Visits all chunk files with their sizes.
+    pub fn scan(&self, visit: impl FnMut(ChunkId, u64) -> Result<(), OpenError>) -> Result<(), OpenError> {
+        files::scan(&self.layout, visit)
+    }
+
+    /// Verifies a file that a crash left without a row, and makes its name durable. Returns whether it may get a row.
+    pub fn recover_file(&self, id: ChunkId, size: u64) -> bool {
+        files::read(&self.layout, id, size).is_ok() && sync_folder(&self.layout.folder(&id)).is_ok()
+    }
+
+    /// Makes a small chunk that the damaged database `old` knew readable through `new`, under the same `packed`. Returns its
+    /// size, or `None` if its bytes are not intact.
+    pub fn recover_small(
+        &self,
+        old: &Connection,
+        new: &Connection,
+        id: ChunkId,
+        packed: i64,
+        size: u64,
+    ) -> rusqlite::Result<Option<u64>> {
+        let sql = "SELECT bytes FROM packed_chunks WHERE number = ?1";
+        let stored = match packed >= FIRST {
+            true => Stored::Pack(packed, size),
+            false => Stored::Row(
+                one(old, sql, [packed], |row| Ok(row.get::<_, Vec<u8>>(0)?.into())).ok().flatten(),
+            ),
+        };
+        let Ok(chunk) = self.read(id, &stored) else { return Ok(None) };
+        if let Stored::Row(bytes) = stored {
+            let sql = "INSERT INTO packed_chunks (number, bytes) VALUES (?1, ?2) ON CONFLICT DO NOTHING";
+            new.prepare_cached(sql)?.execute(params![packed, bytes.as_deref()])?;
+        }
+        Ok(Some(chunk.bytes().len() as u64))
+    }
+}
