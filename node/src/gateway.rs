@@ -13,7 +13,7 @@
 //! | [`files`], [`recipes`], [`folders`], [`multipart`], [`chunks`], [`cluster`], [`keys`], [`invitations`], [`quotas`] | the calls |
 //! | [`openapi`] | the calls, described for machines |
 //! | [`assets`] | the browser UI, or a plain page where it was not built |
-//! | [`body`], [`json_body`], [`headers`] | what else requests are made of |
+//! | [`body`], [`json_body`], [`headers`], [`conditions`] | bodies and headers; preconditions and ranges |
 //! | [`error`] | what went wrong, as problems |
 
 mod accept;
@@ -22,6 +22,7 @@ mod assets;
 mod body;
 mod chunks;
 mod cluster;
+mod conditions;
 mod dav;
 mod error;
 mod files;

@@ -3,6 +3,7 @@
 //! A chunk never changes, so answers are cached for ever. `/ipfs/` serves raw blocks alone: whoever
 //! wants a file asks for its name, or puts the blocks together and checks them.
 
+use ::headers::HeaderMapExt as _;
 use kepler_protocol::chunk::{ChunkId, Codec};
 use kepler_protocol::time::UnixMillis;
 use warp::http::header::{self, HeaderName};
@@ -10,8 +11,9 @@ use warp::http::{Method, StatusCode};
 use warp::reply::{Reply as _, Response};
 
 use super::body;
+use super::conditions::{self, Verdict, etag};
 use super::error::Failure;
-use super::headers::{self, Verdict};
+use super::headers;
 use super::{Call, set};
 use crate::service::OpenChunk;
 
@@ -110,24 +112,23 @@ fn block(
 ) -> Result<Response, Failure> {
     let size = chunk.size;
     // A block has no date of its own; the epoch keeps every date condition true.
-    let verdict = headers::condition(&call.headers, tag, UnixMillis(0), None)?;
+    let verdict = conditions::of_read(&call.headers, &etag(tag), UnixMillis(0), None)?;
     let mut response = Response::default();
     match verdict {
         Verdict::Failed => return Err(Failure::precondition_failed(None)),
         Verdict::NotModified => *response.status_mut() = StatusCode::NOT_MODIFIED,
         Verdict::Serve { range } => {
             let reads = call.method == Method::GET;
-            let part = if range && reads { headers::part(&call.headers, size)? } else { None };
+            let part = if range && reads { conditions::part(&call.headers, size)? } else { None };
             if reads {
                 let bytes = (chunk.reader)(part.clone().unwrap_or(0..size));
                 response = warp::reply::stream(body::download(bytes)).into_response();
             }
             let disposition = headers::disposition(&format!("{cid}.bin"), false);
             headers::describe_bytes(&mut response, part, size, content_type, &disposition);
-            set(&mut response, header::ACCEPT_RANGES, "bytes");
         }
     }
-    set(&mut response, header::ETAG, &format!("\"{tag}\""));
+    response.headers_mut().typed_insert(etag(tag));
     let open = !call.shared.config.access.has_tokens();
     let scope = if open { "public" } else { "private" };
     set(&mut response, header::CACHE_CONTROL, &format!("{scope}, max-age=29030400, immutable"));

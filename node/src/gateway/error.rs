@@ -1,9 +1,11 @@
 //! Errors as clients see them: RFC 9457 problems with stable `type` names.
 //!
-//! Services know nothing of HTTP: here one match an operation, without a catch-all arm, names the
-//! status, so a new failure cannot be forgotten. What a 5xx hides from the client is logged here.
+//! Each error type of the services has one match here that picks the status. There is no catch-all arm, so a new error
+//! cannot be forgotten. The cause of a 500 is logged and not sent.
 
+use headers::{ContentRange, HeaderMapExt as _};
 use kepler_protocol::api::{Problem, Quota};
+use kepler_protocol::version::Dot;
 use tracing::{error, warn};
 use warp::http::header::{self, HeaderName, HeaderValue};
 use warp::http::{HeaderMap, StatusCode};
@@ -59,6 +61,11 @@ impl Failure {
         self
     }
 
+    /// Adds the ETag of a version.
+    pub fn with_etag(self, version: Dot) -> Self {
+        self.with_header(header::ETAG, &format!("\"{version}\""))
+    }
+
     fn retry_after(self, seconds: u32) -> Self {
         self.with_header(header::RETRY_AFTER, &seconds.to_string())
     }
@@ -79,13 +86,13 @@ impl Failure {
         Self::new(StatusCode::BAD_REQUEST, "bad-parameter", detail)
     }
 
-    /// 401: who asks has to prove who that is, as `challenge` says.
+    /// 401: the client must authenticate as `challenge` says.
     pub fn unauthorized(detail: &str, challenge: &str) -> Self {
         Self::new(StatusCode::UNAUTHORIZED, "unauthorized", detail)
             .with_header(header::WWW_AUTHENTICATE, challenge)
     }
 
-    /// 403: whoever asks may not do that.
+    /// 403: the caller lacks the permission.
     pub fn forbidden(detail: impl Into<String>) -> Self {
         Self::new(StatusCode::FORBIDDEN, "forbidden", detail)
     }
@@ -106,25 +113,26 @@ impl Failure {
         Self::new(StatusCode::REQUEST_TIMEOUT, "timeout", detail).with_header(header::CONNECTION, "close")
     }
 
-    /// 412: the file is not what the request says.
-    pub fn precondition_failed(head: Option<&str>) -> Self {
+    /// 412: the file does not match the precondition; `head` is its current version.
+    pub fn precondition_failed(head: Option<Dot>) -> Self {
         let failed = |detail| Self::new(StatusCode::PRECONDITION_FAILED, "precondition-failed", detail);
         let Some(version) = head else {
             let detail = "precondition failed: read the file again, then retry";
             return failed(detail.to_owned());
         };
         failed(format!("the file is now version {version}: read it, then send its ETag in If-Match"))
-            .with_header(header::ETAG, &format!("\"{version}\""))
+            .with_etag(version)
     }
 
-    /// 416: no byte of the file is asked for.
+    /// 416: the range contains no byte of the file.
     pub fn range_not_satisfiable(size: u64) -> Self {
         let detail = format!("the range is outside the file's {size} bytes: request bytes=FIRST-LAST");
-        Self::new(StatusCode::RANGE_NOT_SATISFIABLE, "range-not-satisfiable", detail)
-            .with_header(header::CONTENT_RANGE, &format!("bytes */{size}"))
+        let mut failure = Self::new(StatusCode::RANGE_NOT_SATISFIABLE, "range-not-satisfiable", detail);
+        failure.headers.typed_insert(ContentRange::unsatisfied_bytes(size));
+        failure
     }
 
-    /// 429: one thing too many at once.
+    /// 429: a limit on concurrent requests is reached.
     pub fn too_many(detail: impl Into<String>) -> Self {
         Self::new(StatusCode::TOO_MANY_REQUESTS, "too-many-requests", detail).retry_after(RETRY_SOON)
     }
@@ -246,9 +254,7 @@ impl From<WriteError> for Failure {
                 format!("{error}; check with stat before you retry"),
                 RETRY_LATER,
             ),
-            WriteError::PreconditionFailed { head } => {
-                Self::precondition_failed(head.map(|dot| dot.to_string()).as_deref())
-            }
+            WriteError::PreconditionFailed { head } => Self::precondition_failed(head),
             WriteError::NotFound(_) | WriteError::Collected(_) => Self::not_found(error.to_string()),
             WriteError::Denied(why) => Self::forbidden(why),
             WriteError::InvalidName(_)

@@ -1,5 +1,6 @@
-//! Files: put, get, head, delete, list, copy, move, stat.
+//! Handlers for files: put, patch, get, delete, list, stat and links.
 
+use ::headers::{AcceptRanges, HeaderMapExt as _};
 use futures::StreamExt as _;
 use kepler_protocol::api;
 use kepler_protocol::catalog::command::Precondition;
@@ -14,16 +15,16 @@ use warp::reply::{Reply, Response};
 
 use super::access::{FILE_PARAMETERS, TICKET};
 use super::body::{self, Upload};
+use super::conditions::{self, Verdict, etag};
 use super::error::Failure;
-use super::headers::{self, Tags, Verdict};
+use super::headers;
 use super::places::{pieces, places};
 use super::ticket::TICKET_LIFETIME;
 use super::url::{self, VERSION, version_of};
 use super::{Call, Shared, json, set, slot};
 use crate::clock::wall_clock;
 use crate::service::{
-    Body, BodyError, Description, Guarded, ListQuery, Listed, OpenFile, Piece, ReadError, Receipt, Source,
-    WriteRequest,
+    Body, BodyError, Description, ListQuery, Listed, OpenFile, Piece, Receipt, Source, WriteRequest,
 };
 
 const KEPLER_CID: HeaderName = HeaderName::from_static("kepler-cid");
@@ -64,11 +65,11 @@ pub(super) async fn patch(call: Call) -> Result<Response, Failure> {
     };
     let content_type = headers::content_type(&call.headers)?.or_else(|| kept.content_type.clone());
     let description = Some(Description { content_type, attributes });
-    // Whoever changes part of a file replaces what was read of it, and nothing newer.
-    let precondition = match precondition(&call.services, &call.headers, &name).await? {
+    // An edit replaces the version that it read, and nothing newer.
+    let precondition = match conditions::of_write(&call.services, &call.headers, &name).await? {
         Precondition::None => Precondition::Head(head.dot),
         Precondition::Head(dot) if dot != head.dot => {
-            return Err(Failure::precondition_failed(Some(&head.dot.to_string())));
+            return Err(Failure::precondition_failed(Some(head.dot)));
         }
         other => other,
     };
@@ -105,7 +106,7 @@ async fn write(
 ) -> Result<Response, Failure> {
     let announced = call.body.announced;
     let body = body_of(&call.shared, call.body)?;
-    let precondition = precondition(&call.services, &call.headers, &name).await?;
+    let precondition = conditions::of_write(&call.services, &call.headers, &name).await?;
     let bytes = match announced {
         Some(length) => Piece::Announced(length, body),
         None => Piece::Bytes(body),
@@ -125,14 +126,15 @@ pub(super) async fn get(call: Call) -> Result<Response, Failure> {
     let Some(content) = file.version.content.clone() else {
         return Err(Failure::not_found(format!("there is no file {name}")));
     };
-    let tag = file.version.dot.to_string();
+    let dot = file.version.dot;
     let unchanged_until = file.is_only_version.then(wall_clock);
-    let verdict = headers::condition(&call.headers, &tag, file.version.created_at, unchanged_until)?;
+    let verdict = conditions::of_read(&call.headers, &etag(dot), file.version.created_at, unchanged_until)?;
     let size = content.size;
     let part = match verdict {
-        Verdict::Failed => return Err(Failure::precondition_failed(Some(&tag))),
-        Verdict::Serve { range: true } if call.method == Method::GET => headers::part(&call.headers, size)
-            .map_err(|failure| failure.with_header(header::ETAG, &format!("\"{tag}\"")))?,
+        Verdict::Failed => return Err(Failure::precondition_failed(Some(dot))),
+        Verdict::Serve { range: true } if call.method == Method::GET => {
+            conditions::part(&call.headers, size).map_err(|failure| failure.with_etag(dot))?
+        }
         Verdict::Serve { .. } | Verdict::NotModified => None,
     };
     let range = part.clone().unwrap_or(0..size);
@@ -141,14 +143,14 @@ pub(super) async fn get(call: Call) -> Result<Response, Failure> {
         Response::default()
     } else {
         let mut bytes = file.read(range);
-        // The head promises the bytes: it waits for the first of them, and says so where none come.
+        // Wait for the first piece, so that a file that cannot be read gets an error status.
         let first = match bytes.next().await {
             Some(Err(error)) => return Err(error.into()),
             first => futures::stream::iter(first),
         };
         warp::reply::stream(body::download(Box::pin(first.chain(bytes)))).into_response()
     };
-    describe(&mut response, &file, &tag, !call.shared.config.access.has_tokens());
+    describe(&mut response, &file, !call.shared.config.access.has_tokens());
     if not_modified {
         *response.status_mut() = StatusCode::NOT_MODIFIED;
         return Ok(response);
@@ -162,14 +164,14 @@ pub(super) async fn get(call: Call) -> Result<Response, Failure> {
     Ok(response)
 }
 
-/// What GET, HEAD and 304 say of a file alike.
-fn describe(response: &mut Response, file: &OpenFile, tag: &str, public: bool) {
-    set(response, header::ETAG, &format!("\"{tag}\""));
-    if let Some(date) = headers::last_modified(file.version.created_at, wall_clock()) {
-        set(response, header::LAST_MODIFIED, &date);
+/// Sets the headers that GET, HEAD and 304 have in common.
+fn describe(response: &mut Response, file: &OpenFile, public: bool) {
+    response.headers_mut().typed_insert(etag(file.version.dot));
+    if let Some(date) = conditions::last_modified(file.version.created_at, wall_clock()) {
+        response.headers_mut().typed_insert(date);
     }
-    set(response, header::ACCEPT_RANGES, "bytes");
-    // The name may have another head at any time: caches keep it, but ask.
+    response.headers_mut().typed_insert(AcceptRanges::bytes());
+    // The file can change at any time, so caches must revalidate.
     set(response, header::CACHE_CONTROL, if public { "no-cache" } else { "private, no-cache" });
     if let Some(content) = &file.version.content {
         set(response, KEPLER_CID, &content.root.to_string());
@@ -189,7 +191,7 @@ pub(super) async fn delete(call: Call) -> Result<Response, Failure> {
     let query = call.query(&["version", "durability"])?;
     let version = query.parsed::<Dot>("version", VERSION)?;
     let durability = durability(query.get("durability"))?;
-    let precondition = precondition(&call.services, &call.headers, &name).await?;
+    let precondition = conditions::of_write(&call.services, &call.headers, &name).await?;
     call.services.delete(&name, version, precondition, durability).await?;
     let mut response = Response::default();
     *response.status_mut() = StatusCode::NO_CONTENT;
@@ -277,7 +279,7 @@ pub(super) async fn link(mut call: Call) -> Result<Response, Failure> {
 pub(super) fn receipt_response(receipt: Receipt) -> Result<Response, Failure> {
     let receipt = api::Receipt::from(receipt);
     let mut response = json(&receipt)?;
-    set(&mut response, header::ETAG, &format!("\"{}\"", receipt.version));
+    response.headers_mut().typed_insert(etag(&receipt.version));
     set(&mut response, KEPLER_CID, &receipt.cid.to_string());
     set(&mut response, header::LOCATION, &url::location(&receipt.name));
     Ok(response)
@@ -316,47 +318,4 @@ fn refuse_partial(headers: &HeaderMap) -> Result<(), Failure> {
         ));
     }
     Ok(())
-}
-
-/// What `If-Match`, `If-None-Match` and `If-Unmodified-Since` demand of a write.
-///
-/// The services fence a write against one version, or against any. Where the header leaves a choice
-/// (`If-Match: *`, a list or a date) the choice is made here from the head, and fenced by the services.
-pub(super) async fn precondition(
-    files: &Guarded,
-    headers: &HeaderMap,
-    name: &Name,
-) -> Result<Precondition, Failure> {
-    let matches = Tags::parse(headers, header::IF_MATCH)?;
-    let matches_none = Tags::parse(headers, header::IF_NONE_MATCH)?;
-    // Where both are given the date is for servers that know no tags (RFC 9110, section 13.1.4).
-    let unmodified = headers::unmodified_since(headers).filter(|_| matches.is_none());
-    match matches_none {
-        None if matches.is_none() && unmodified.is_none() => return Ok(Precondition::None),
-        None => {}
-        Some(Tags::Any) if matches.is_none() && unmodified.is_none() => return Ok(Precondition::Absent),
-        Some(Tags::List(_)) if matches.is_none() => {
-            return Err(Failure::bad_parameter(
-                "a write accepts If-None-Match: * (create only) or If-Match with an ETag",
-            ));
-        }
-        Some(_) => {
-            return Err(Failure::bad_parameter(
-                "If-None-Match cannot be combined with If-Match or If-Unmodified-Since",
-            ));
-        }
-    }
-    if let Some(dot) = matches.as_ref().and_then(Tags::only_version) {
-        return Ok(Precondition::Head(dot));
-    }
-    let head = match files.head(name).await {
-        Ok(head) => head,
-        // Deleted is modified too.
-        Err(ReadError::NotFound(_)) => return Err(Failure::precondition_failed(None)),
-        Err(error) => return Err(error.into()),
-    };
-    let tag = head.dot.to_string();
-    let holds = matches.is_none_or(|tags| tags.match_strongly(&tag))
-        && unmodified.is_none_or(|since| head.created_at.0 / 1000 <= since);
-    if holds { Ok(Precondition::Head(head.dot)) } else { Err(Failure::precondition_failed(Some(&tag))) }
 }

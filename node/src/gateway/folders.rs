@@ -8,8 +8,9 @@ use kepler_protocol::name::Name;
 use warp::http::{Method, StatusCode};
 use warp::reply::{Reply, Response};
 
+use super::conditions;
 use super::error::Failure;
-use super::files::{durability, precondition, receipt_response, upload_slot};
+use super::files::{durability, receipt_response, upload_slot};
 use super::headers::is_media_type;
 use super::{Call, fresh, json, url};
 use crate::service::{FolderWork, Piece, Upload, UploadId, UploadPart, is_part};
@@ -22,7 +23,7 @@ pub(super) async fn make(mut call: Call) -> Result<Response, Failure> {
     call.query(&[])?;
     let NewFolder { name, attributes } = call.json(MAX_JSON, r#"{"name": "photos/"}"#).await?;
     let name = folder(name)?;
-    let precondition = precondition(&call.services, &call.headers, &name).await?;
+    let precondition = conditions::of_write(&call.services, &call.headers, &name).await?;
     receipt_response(call.services.make_folder(name, attributes, precondition).await?)
 }
 
@@ -103,7 +104,7 @@ pub(super) async fn upload(mut call: Call) -> Result<Response, Failure> {
                 return Err(Failure::bad_parameter("an upload must have 1 to 10000 parts"));
             }
             let name = services.parts(&id).await?.name;
-            let precondition = precondition(&call.services, &call.headers, &name).await?;
+            let precondition = conditions::of_write(&call.services, &call.headers, &name).await?;
             receipt_response(
                 services
                     .complete_upload(

@@ -6,8 +6,9 @@ use kepler_protocol::name::Name;
 use serde::Deserialize;
 use warp::reply::Response;
 
+use super::conditions;
 use super::error::Failure;
-use super::files::{durability, precondition, receipt_response};
+use super::files::{durability, receipt_response};
 use super::url::{self, version_of};
 use super::{Call, body, headers};
 use crate::service::{Description, Piece, Source, WriteRequest};
@@ -24,7 +25,7 @@ pub(super) async fn copy(mut call: Call) -> Result<Response, Failure> {
     if matches!(&from, Source::Name(name, None) if *name == to) {
         return Err(same_name());
     }
-    let precondition = precondition(&call.services, &call.headers, &to).await?;
+    let precondition = conditions::of_write(&call.services, &call.headers, &to).await?;
     let pieces = vec![Piece::Whole(from)];
     let copy = WriteRequest { name: to, pieces, description, precondition, durability, sums: None };
     receipt_response(call.services.write(copy).await?)
@@ -54,7 +55,7 @@ pub(super) async fn compose(mut call: Call) -> Result<Response, Failure> {
         }
     });
     let pieces = pieces.collect::<Result<_, Failure>>()?;
-    let precondition = precondition(&call.services, &call.headers, &to).await?;
+    let precondition = conditions::of_write(&call.services, &call.headers, &to).await?;
     let compose = WriteRequest { name: to, pieces, description, precondition, durability, sums: None };
     receipt_response(call.services.write(compose).await?)
 }
@@ -68,7 +69,7 @@ pub(super) async fn rename(mut call: Call) -> Result<Response, Failure> {
     if from == to {
         return Err(same_name());
     }
-    let precondition = precondition(&call.services, &call.headers, &to).await?;
+    let precondition = conditions::of_write(&call.services, &call.headers, &to).await?;
     receipt_response(call.services.rename(from, version, to, precondition, durability).await?)
 }
 
