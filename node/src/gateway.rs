@@ -5,7 +5,7 @@
 //!
 //! | module | owns |
 //! | --- | --- |
-//! | [`accept`], [`tls`], [`requests`] | connections and what they ask: deadlines, cap, who makes room, counting, graceful end |
+//! | [`accept`], [`tls`], [`requests`] | connections and requests: deadlines, limits, eviction, metrics and shutdown |
 //! | [`guard`], [`forwarded`] | checks before authentication: hosts, origins, proxy headers |
 //! | [`s3`], [`dav`] | the same services for clients of S3, and as a drive for file managers |
 //! | [`access`], [`ticket`], [`handover`] | authentication: tokens, keys and tickets |
@@ -126,7 +126,7 @@ struct Shared {
     stop: CancellationToken,
     uploads: Arc<Semaphore>,
     followers: Arc<Semaphore>,
-    /// Those of them that have no token, where others have one.
+    /// The followers without a token, on a node that has tokens.
     anonymous_followers: Arc<Semaphore>,
 }
 
@@ -142,21 +142,21 @@ async fn respond(
         // The connection is being closed, and this dropped with it.
         return std::future::pending().await;
     };
-    // What is logged meanwhile says who asked.
+    // Log lines of this request name its client and caller.
     let span = tracing::debug_span!("request", client = Empty, caller = Empty);
     let response = answer(&shared, ends, request).instrument(span.clone()).await;
     Ok(span.in_scope(|| measured.answered(response)))
 }
 
-/// Guards, routes and dresses one request's answer.
+/// Checks, authenticates and routes a request, and adds the security headers to its response.
 async fn answer(shared: &Arc<Shared>, ends: Endpoints, request: Request<Incoming>) -> Response {
     let (mut head, body) = request.into_parts();
     let (route, rest) = Route::of(head.uri.path()).map(|(route, rest)| (route, rest.to_owned())).unzip();
     let is_s3 = shared.config.only_s3 || s3::is_for_s3(&head, shared.s3.hosts());
     let is_drive = !is_s3 && routes::is_drive(head.uri.path());
-    // Who asks first whether to send the body does not send it after a refusal, and no byte of it is to be waited for.
+    // A client that sent `Expect` does not send its body after a refusal, so the connection cannot be reused.
     let asks_first = head.headers.contains_key(header::EXPECT);
-    // Before whoever asks is let in: what replaces the tokens after that is noticed.
+    // Taken before authentication, so that any later change of the tokens is noticed.
     let granted = shared.config.access.granted();
     let checked = guard::check(&mut head, route, ends, &shared.config).inspect(|arrival| {
         Span::current().record("client", field::display(arrival.client));
@@ -194,7 +194,7 @@ async fn answer(shared: &Arc<Shared>, ends: Endpoints, request: Request<Incoming
                 head.extensions.insert(asked);
                 (shared.calls)(Request::from_parts(head, body)).await
             };
-            // Whoever only forgot the token is told so; nobody else learns whether there is such a file.
+            // 401 tells a client that it forgot its token, without revealing whether the file exists.
             if is_stranger && matches!(response.status(), StatusCode::FORBIDDEN | StatusCode::NOT_FOUND) {
                 access::unauthorized("this path requires a token").into_response()
             } else {
@@ -202,7 +202,7 @@ async fn answer(shared: &Arc<Shared>, ends: Endpoints, request: Request<Incoming
             }
         }
     };
-    // That a process is alive is what another member's page looks for when its own node is gone.
+    // Another member's UI probes `/healthz` when its own node is down.
     let for_pages_of_others = route == Some(Route::Healthz) || shared.config.only_s3;
     let resource_policy = if for_pages_of_others { "cross-origin" } else { "same-origin" };
     let refused = response.status().is_client_error() || response.status().is_server_error();
@@ -258,7 +258,7 @@ struct Asked {
 /// Takes a request apart and answers it.
 type Calls = Box<dyn Fn(Request<Incoming>) -> BoxFuture<'static, Response> + Send + Sync>;
 
-/// One filter for all routes: warp's take long to compile.
+/// One warp filter for all routes; docs/DECISIONS.md says why [`Route`] does the routing.
 fn calls() -> Calls {
     let query = warp::query::raw().or(warp::any().map(String::new)).unify();
     let parts = warp::method().and(query).and(warp::header::headers_cloned()).and(warp::body::stream());
@@ -279,7 +279,7 @@ fn calls() -> Calls {
 struct Call {
     shared: Arc<Shared>,
     caller: Caller,
-    /// As whoever asks may use them.
+    /// The services behind the caller's permissions.
     services: Arc<Guarded>,
     method: Method,
     /// What follows the route's prefix, raw.
@@ -358,23 +358,23 @@ async fn handle(route: Option<Route>, call: Call) -> Result<Response, Failure> {
     answer.await
 }
 
-/// One of what may be used at once; 429 with `why` where all are taken.
+/// Takes one of `slots`; 429 with `why` if none is free.
 fn slot(slots: &Arc<Semaphore>, why: &str) -> Result<OwnedSemaphorePermit, Failure> {
     Arc::clone(slots).try_acquire_owned().map_err(|_| Failure::too_many(why))
 }
 
-/// A JSON answer that nobody caches.
+/// An uncacheable JSON response.
 fn json(value: &impl Serialize) -> Result<Response, Failure> {
     let body = serde_json::to_vec(value).map_err(Failure::internal)?;
     Ok(fresh("application/json", Response::new(body.into())))
 }
 
-/// A plain text answer that nobody caches.
+/// An uncacheable text response.
 fn text(content_type: &str, body: impl Into<String>) -> Response {
     fresh(content_type, Response::new(body.into().into()))
 }
 
-/// An answer that nobody caches.
+/// Marks a response as uncacheable.
 fn fresh(content_type: &str, mut response: Response) -> Response {
     set(&mut response, header::CONTENT_TYPE, content_type);
     set(&mut response, header::CACHE_CONTROL, "no-store");

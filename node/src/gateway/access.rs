@@ -31,10 +31,10 @@ pub const TICKET: &str = "ticket";
 /// What reading a file takes in its query.
 pub const FILE_PARAMETERS: [&str; 3] = ["version", "download", TICKET];
 
-/// What is set of who may do what; the rest are keys.
+/// The access settings. All other permissions come from keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Access {
-    /// Whoever has any of these may do everything; without one everybody may do what `anonymous` says.
+    /// Each of these tokens grants everything. Without a token, `anonymous` applies.
     pub tokens: ApiTokens,
     /// What requests without a token may do.
     pub anonymous: Anonymous,
@@ -184,12 +184,12 @@ pub fn admit_s3(head: &Parts, arrival: Arrival, control: &AccessControl) -> Resu
     if !arrival.is_known_host && access.is_open() { Err(unknown_host(head, access)) } else { Ok(()) }
 }
 
-/// Who holds a key, if the secret is its own.
+/// The key's caller, if the secret is right.
 ///
 /// # Errors
 /// 401 if not, or if it was revoked or has ended.
 async fn by_key(keys: &Keys, id: &KeyId, secret: &str) -> Result<Caller, Failure> {
-    // Who knows no secret has nothing looked up: a majority may have to be asked for that.
+    // The key is looked up only after the secret is verified, because the lookup may ask a majority.
     let proved = keys.secret(id).await?.is_some_and(|known| is_same(&known, secret));
     let caller = if proved { keys.caller(id).await? } else { None };
     caller.ok_or_else(|| invalid("the key is wrong, was revoked or has expired"))
@@ -261,7 +261,7 @@ fn nobody() -> Caller {
     Caller { id: CallerId::Anyone, grants: vec![], knows_cluster: false }
 }
 
-/// Who reads one file by a ticket that `holder` drew, as far as they may themselves.
+/// The caller of a ticket: it may read one file, as far as the ticket's `holder` may.
 fn only(holder: &Caller, name: &Name) -> Caller {
     let id = if holder.id == CallerId::Root { CallerId::Anyone } else { holder.id.clone() };
     Caller { knows_cluster: holder.knows_cluster, ..Caller::new(id, Right::Read, name.as_str()) }
@@ -299,12 +299,12 @@ fn expired() -> Failure {
     unauthorized("this link has expired or is for another file: request a new one with POST /v1/links")
 }
 
-/// 401 for who proves nothing.
+/// 401 for a request without credentials.
 pub(super) fn unauthorized(detail: &str) -> Failure {
     Failure::unauthorized(detail, "Bearer realm=\"kepler\"")
 }
 
-/// 401 for who proves something that is wrong.
+/// 401 for wrong credentials.
 fn invalid(detail: &str) -> Failure {
     Failure::unauthorized(detail, "Bearer realm=\"kepler\", error=\"invalid_token\"")
 }

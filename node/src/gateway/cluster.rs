@@ -57,8 +57,7 @@ pub(super) async fn status(call: Call) -> Result<Response, Failure> {
 pub(super) async fn metrics(call: Call) -> Result<Response, Failure> {
     let mut all = call.shared.metrics.encode();
     if !call.caller.may_all(Right::Read, "") {
-        // The others count what is stored: by that anybody could find out whether the very bytes that they bring are there already.
-        // And by bytes received how large the files of others are.
+        // The other metrics count stored data, which reveals whether bytes that the caller uploads were already stored.
         let is_traffic =
             |line: &&str| line.contains("kepler_http_") && !line.contains("bytes") || *line == "# EOF";
         all = all.lines().filter(is_traffic).flat_map(|line| [line, "\n"]).collect();
@@ -177,7 +176,7 @@ pub(super) async fn events(call: Call) -> Result<Response, Failure> {
     call.query(&[])?;
     let shared = Arc::clone(&call.shared);
     let slot = |slots| slot(slots, "this node has reached its limit of event subscribers");
-    // Strangers leave room for whoever has a token, which was checked if it was sent.
+    // Anonymous followers get only half of the slots. A token, if one was sent, has been checked.
     let known = !shared.config.access.has_tokens() || call.headers.contains_key(header::AUTHORIZATION);
     let anonymous = if known { None } else { Some(slot(&shared.anonymous_followers)?) };
     let slots = (slot(&shared.followers)?, anonymous);
@@ -185,7 +184,7 @@ pub(super) async fn events(call: Call) -> Result<Response, Failure> {
     let (events, granted) = (call.services.events(), shared.config.access.granted());
     let key = call.caller.id.key().cloned();
     tokio::spawn(async move {
-        // Who follows on is asked for its token again.
+        // When the tokens are replaced the stream ends, and the client must authenticate again.
         let _ = granted.run_until_cancelled(relay(shared, key, events, sender, slots)).await;
     });
     let texts =
@@ -214,7 +213,7 @@ async fn relay(
             () = shared.stop.cancelled() => return,
             () = sender.closed() => return,
             _ = heartbeat.tick() => Bytes::from_static(b": heartbeat\n\n"),
-            // Who follows by a key does so until it is revoked, or ends.
+            // The stream of a key ends when the key is revoked or expires.
             _ = looked.tick(), if key.is_some() => {
                 match &key {
                     Some(key) if matches!(shared.services.keys.caller(key).await, Ok(None)) => return,

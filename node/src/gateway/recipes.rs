@@ -15,7 +15,7 @@ use crate::service::{Description, Piece, Source, WriteRequest};
 
 /// The largest JSON body, in bytes: two names and change.
 const MAX_JSON: usize = 64 << 10;
-/// The same of a recipe.
+/// The most bytes of a compose request.
 const MAX_COMPOSE_JSON: usize = 1 << 20;
 
 /// `POST /v1/copy`

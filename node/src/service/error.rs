@@ -1,4 +1,4 @@
-//! Why something was not done, and what went wrong below in these words.
+//! The errors of the services, and conversions from those of the layers below.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ pub enum BodyError {
     /// Nothing came for longer than the idle deadline.
     #[error("the upload sent nothing for {0:?}")]
     Idle(Duration),
-    /// Bytes came, but too few for how long they were waited for.
+    /// The body arrived too slowly.
     #[error("the upload sent only {received} bytes in {waited:?}")]
     Slow {
         /// Bytes received.
@@ -35,10 +35,10 @@ pub enum BodyError {
         /// How long was waited for them.
         waited: Duration,
     },
-    /// The key of whoever sends it was revoked, or has ended.
+    /// The sender's key was revoked or has expired.
     #[error("the key was revoked or expired during the request")]
     Revoked,
-    /// What came is not what the client says it sent.
+    /// The body does not match its announced checksum.
     #[error("{0} mismatch in request body")]
     Mismatch(&'static str),
     /// More bytes than a file may have.
@@ -70,7 +70,7 @@ pub enum WriteError {
         /// Which links stalled and how fast they were.
         links: String,
     },
-    /// It may or may not have been kept.
+    /// The write may or may not have been stored.
     #[error("the write may or may not have been stored: {answered} of the {needed} needed replicas answered")]
     Unknown {
         /// The version that may surface.
@@ -99,7 +99,7 @@ pub enum WriteError {
         /// The head now, if there is one.
         head: Option<Dot>,
     },
-    /// Whoever asks may not write that.
+    /// The caller lacks the permission.
     #[error("{0}")]
     Denied(String),
     /// Nothing to delete, copy or move.
@@ -131,13 +131,13 @@ pub enum WriteError {
     /// A multipart upload was completed with a part that is missing or has been replaced.
     #[error("part {0} was not uploaded")]
     NoSuchPart(u32),
-    /// Something else is done with a folder.
+    /// Another operation on the folder is in progress.
     #[error("another operation on folder {0} is in progress: retry when it has finished")]
     Busy(Name),
-    /// What a folder brings is not put in the place of what is there.
+    /// A folder operation does not replace an existing file.
     #[error("file {0} already exists")]
     Taken(Name),
-    /// A member runs a program that would refuse what is to be written.
+    /// A member runs a release that would refuse this write.
     #[error("member {0} runs an older version without folders and attributes: upgrade it first")]
     MemberTooOld(NodeId),
     /// A chunk of what is to be copied is on no member any more.
@@ -174,7 +174,7 @@ pub enum WriteError {
     /// The locks in one top-level folder have reached their size limit.
     #[error("there are too many locks in this top-level folder")]
     TooManyLocks,
-    /// A folder would have more than its quota; none where whoever asks may not know what is in it.
+    /// A folder would exceed its quota; `None` if the caller may not read that folder.
     #[error("{}", .0.as_ref().map_or_else(|| "a parent folder has reached its quota".to_owned(), Quota::to_string))]
     OverQuota(Option<Quota>),
     /// The upload ended early.
@@ -208,7 +208,7 @@ pub enum ReadError {
     /// No live member has an intact copy of a chunk.
     #[error("no reachable node has an intact copy of chunk {0}")]
     ChunkUnavailable(ChunkId),
-    /// The same, of a file that was asked for by its name.
+    /// Like [`ReadError::ChunkUnavailable`], for a file that was requested by name.
     #[error("{name} cannot be read: no reachable node has an intact copy of its chunk {chunk}")]
     FileUnavailable {
         /// The file.
@@ -227,7 +227,7 @@ pub enum ReadError {
     /// A file was to be located as if this node were down, which is no member.
     #[error("{0} is not a member of the cluster: `kepler cluster members` lists them")]
     NotAMember(NodeId),
-    /// A manifest node is not what manifests are.
+    /// A manifest node is malformed.
     #[error("the manifest of the file is damaged: {0}")]
     Manifest(String),
     /// A disk or the database failed.
@@ -236,7 +236,7 @@ pub enum ReadError {
 }
 
 impl ReadError {
-    /// The same, with the name of the file that it happened to.
+    /// Adds the file's name to the error.
     pub(super) fn of_file(self, name: &Name) -> Self {
         match self {
             Self::ChunkUnavailable(chunk) => Self::FileUnavailable { name: name.clone(), chunk },
@@ -245,7 +245,7 @@ impl ReadError {
     }
 }
 
-/// Why an operator's word was not followed.
+/// Why an operator's command was refused.
 #[derive(Debug, thiserror::Error)]
 pub enum OperatorError {
     /// This node is not admitted or not ready, or cannot decide it now.
@@ -254,13 +254,13 @@ pub enum OperatorError {
     /// There is no such member.
     #[error("{0} is not a member of the cluster")]
     NotAMember(NodeId),
-    /// What is asked would do harm.
+    /// The command would do harm in the present state.
     #[error("{0}")]
     Conflict(String),
-    /// Whoever asks is no operator.
+    /// The caller is not an admin of everything.
     #[error("{0}")]
     Denied(String),
-    /// Another one runs.
+    /// Another verification is running.
     #[error("a verification is already running on this node")]
     Busy,
     /// This node is stopping.
@@ -268,7 +268,7 @@ pub enum OperatorError {
     Stopping,
 }
 
-/// Whoever asks may not any more: their key was revoked, or the token replaced.
+/// The caller's key was revoked, or its token replaced.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("the key was revoked or replaced during the operation; nothing was changed")]
 pub(super) struct Revoked;

@@ -28,24 +28,24 @@ use crate::store::Store;
 use crate::swarm;
 use crate::tasks::Tasks;
 
-/// Chunks of one reader fetched at once: the one it waits for, and others ahead of it as far as the
-/// bytes fetched ahead of all readers allow. Long, fast links get more.
+/// Chunks that one reader fetches at once, within the read-ahead budget of all readers. Fast links with high latency get
+/// more.
 const READ_AHEAD: usize = 4;
 
 /// How long a reader waits for room for its next chunk while no chunk arrives from a peer. Readers that take nothing
 /// release theirs meanwhile.
 const TURN_WITHIN: Duration = Duration::from_secs(30);
 
-/// Bytes given at a time.
+/// The size of the pieces that a client gets.
 const PIECE: usize = 256 << 10;
 
-/// Bytes given at a time where too much is on its way to others. The HTTP library keeps 16 pieces at most.
+/// The size of pieces once the budget for them is used up. The HTTP library buffers at most 16.
 const SMALL_PIECE: usize = 8 << 10;
 
 /// Pieces that wait for the client, beside what the HTTP library has taken.
 const WAITING: usize = 2;
 
-/// A client that takes nothing for so long lets go of its chunk if another waits for one.
+/// A client that stalls this long releases its chunk if another reader waits for memory.
 const PATIENCE: Duration = Duration::from_millis(100);
 
 /// The size that is reserved for a chunk before it is fetched, if this node's chunks are not larger.
@@ -100,7 +100,7 @@ impl Reader {
         })
     }
 
-    /// What `send` gives the client. The task behind it, and what it fetches ahead, ends when the stream is dropped.
+    /// Runs `send` in a task and streams what it sends. Dropping the stream ends the task and its read-ahead.
     fn stream<F>(&self, send: impl FnOnce(Arc<PieceSender>) -> F) -> ByteStream
     where
         F: Future<Output = Result<(), ReadError>> + Send + 'static,
@@ -115,15 +115,14 @@ impl Reader {
                 () = client.sender.closed() => return,
             };
             if let Err(error) = sent {
-                // The client may be gone; then nobody needs the reason.
+                // The client may have disconnected.
                 let _ = client.sender.send(Err(error)).await;
             }
         });
         Box::pin(futures::stream::poll_fn(move |cx| receiver.poll_recv(cx)))
     }
 
-    /// Gives the client the bytes of `range`, or those before the offset that is returned: then it takes no
-    /// more for now, and nothing is held for it.
+    /// Sends the bytes of `range`. If the client stalls, releases all chunks and returns the offset to resume at.
     async fn send_range(
         self: &Arc<Self>,
         content: &Content,
@@ -145,7 +144,7 @@ impl Reader {
                 }
                 let share = match self.chunks.reading().try_take(bytes_of(leaf.size)) {
                     Some(share) => Some(share),
-                    // The client gets it in one piece, so it is held for no time: those who do not read hold up nobody.
+                    // A small chunk goes out in one piece, so it needs no share of the budget.
                     None if leaf.size <= SMALL_BYTES as u64 => None,
                     // A reader that holds nothing waits for its turn; the others go on with what they have.
                     None if ahead.is_empty() => Some(self.turn(leaf.size).await?),
@@ -199,7 +198,7 @@ impl Reader {
         Ok(node)
     }
 
-    /// Room for a chunk that is held for a reader, once it is its turn.
+    /// Waits for memory for one chunk.
     async fn turn(&self, bytes: u64) -> Result<Share, ReadError> {
         let mut turn = std::pin::pin!(self.chunks.reading().take(bytes_of(bytes)));
         let links = self.swarm.links();
@@ -214,11 +213,11 @@ impl Reader {
         }
     }
 
-    /// A chunk, and the room for it: both are held until it is sent or its client is too slow for another that waits.
+    /// Fetches a chunk, with its share of the read budget.
     async fn hold_chunk(&self, id: ChunkId, size: u64) -> Result<(Chunk, Share), ReadError> {
         let share = self.turn(size).await?;
         let chunk = self.chunks.fetch(id, None).await.map_err(|unavailable| match unavailable {
-            // Only where everybody who could have it has said that he has not.
+            // Only if every member that could have it has answered that it does not.
             Unavailable { id, nowhere: true } => ReadError::NotFound(format!("with the id {id}")),
             unavailable => unavailable.into(),
         })?;
@@ -266,7 +265,7 @@ impl Reader {
         Ok(leaves)
     }
 
-    /// The next chunk of a file: leaves in file order, manifest nodes as they are come upon.
+    /// The next chunk of a file: leaves in file order, and manifest nodes as the walk reaches them.
     pub async fn next_of(&self, dag: &mut Dag) -> Result<Option<(ChunkId, u64)>, ReadError> {
         if let Some(only) = dag.only.take() {
             return Ok(Some(only));
@@ -314,31 +313,31 @@ fn bytes_of(size: u64) -> usize {
 
 /// What a reader wants of one leaf.
 enum Fetched {
-    /// As this disk gave it.
+    /// Read from the local disk.
     Pieces(Vec<Vec<u8>>),
     /// A part of the whole chunk, which it keeps in memory.
     InChunk(Bytes),
 }
 
-/// The way to one client.
+/// Sends pieces to one client.
 struct PieceSender {
     sender: mpsc::Sender<Result<Bytes, ReadError>>,
     reading: Budget,
     pieces: Budget,
 }
 
-/// How far bytes got.
+/// How much the client took.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Passed {
     /// The client has taken all, or will.
     All,
-    /// So many; it takes no more for now, and others wait.
+    /// This many bytes; then it stalled while other readers were waiting.
     Some(usize),
     /// The client is gone.
     Gone,
 }
 
-/// A piece with its share of what is on its way.
+/// A piece that holds its share of the budget until it is sent.
 struct Piece {
     bytes: Vec<u8>,
     _share: Share,
@@ -351,12 +350,12 @@ impl AsRef<[u8]> for Piece {
 }
 
 impl PieceSender {
-    /// Gives the client `bytes` as it takes them, or as many as it takes before another needs the room.
+    /// Sends `bytes`, unless the client stalls while another reader waits for memory.
     async fn pass(&self, bytes: &[u8]) -> Passed {
         self.pass_pieces(bytes.chunks(PIECE).map(Cow::Borrowed)).await
     }
 
-    /// The same of bytes that are in pieces already; those that are owned are not copied.
+    /// Like [`PieceSender::pass`], for bytes that are already in pieces. Owned pieces are not copied.
     async fn pass_pieces(&self, pieces: impl Iterator<Item = Cow<'_, [u8]>>) -> Passed {
         let mut passed = 0;
         for mut piece in pieces {
@@ -387,7 +386,7 @@ impl PieceSender {
         Passed::All
     }
 
-    /// Waits until the client goes on; `false` where it is gone.
+    /// Waits until the client resumes; `false` if it has disconnected.
     async fn goes_on(&self) -> bool {
         self.sender.reserve().await.is_ok()
     }

@@ -1,4 +1,4 @@
-//! What gateways ask with, and the streams that they are answered by.
+//! The requests and results of the services.
 
 use std::ops::Range;
 use std::pin::Pin;
@@ -16,34 +16,34 @@ use kepler_protocol::version::{Dot, InvalidDot, Version};
 
 use super::{BodyError, ReadError};
 
-/// Bytes on their way to a client, verified, in pieces of at most 256 KiB: so much waits for one that takes nothing.
+/// Verified bytes for a client, in pieces of at most 256 KiB.
 pub type ByteStream = Pin<Box<dyn Stream<Item = Result<Bytes, ReadError>> + Send + Sync>>;
 
-/// Bytes on their way in. An error means that the client broke off, was too slow or sent too much.
+/// A request body. An error means that the client disconnected, was too slow or sent too much.
 pub type Body = Pin<Box<dyn Stream<Item = Result<Bytes, BodyError>> + Send>>;
 
-/// What happens from now on; in place of what came too fast, how many those were.
+/// Live events. An error is the number of events that a slow follower missed.
 pub type EventStream = Pin<Box<dyn Stream<Item = Result<api::Event, u64>> + Send>>;
 
 /// Lines of a verification.
 pub type VerifyStream = Pin<Box<dyn Stream<Item = api::VerifyLine> + Send + Sync>>;
 
-/// What becomes of a folder, line by line.
+/// The progress of a folder operation.
 pub type FolderStream = Pin<Box<dyn Stream<Item = api::FolderLine> + Send + Sync>>;
 
 /// A file to be written: a put, a copy, an append and the end of an upload in parts differ only in their pieces.
 pub struct WriteRequest {
     /// Its name.
     pub name: Name,
-    /// What it is made of, one after another.
+    /// Its pieces, in order.
     pub pieces: Vec<Piece>,
-    /// What is said of it; `None` for what the first stored file says of itself.
+    /// Its content type and attributes; `None` takes those of the first stored piece.
     pub description: Option<Description>,
-    /// What must hold.
+    /// The condition on the current head.
     pub precondition: Precondition,
-    /// What must be reached before the answer.
+    /// The durability level of the write.
     pub durability: api::Durability,
-    /// What clients check its bytes by, where that is wanted.
+    /// The client's checksums, if they are to be stored.
     pub sums: Option<SumsLater>,
 }
 
@@ -93,54 +93,54 @@ impl TryFrom<api::Receipt> for Receipt {
     }
 }
 
-/// Sums that are there once all bytes were read.
+/// Checksums that are available once the body has been read.
 pub type SumsLater = Pin<Box<dyn Future<Output = Option<Sums>> + Send>>;
 
-/// What a writer says of a file beside its bytes.
+/// A file's metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Description {
     /// Its MIME type.
     pub content_type: Option<String>,
-    /// Whatever else.
+    /// Its attributes.
     pub attributes: Attributes,
 }
 
 /// A piece of a file.
 pub enum Piece {
-    /// Bytes on their way in.
+    /// A request body.
     Bytes(Body),
-    /// The same, where it was announced how many they are.
+    /// A request body of announced length.
     Announced(u64, Body),
-    /// All that a stored file has; its chunks stay as they are, so no byte is read.
+    /// A whole stored file. Its chunks are reused, so no byte is read.
     Whole(Source),
-    /// So many bytes of a stored file, or all that follow `offset`, which may be none. They are cut as if they came from a client.
+    /// A range of a stored file. It is cut into chunks as if a client had sent it.
     Part {
         /// The file.
         from: Source,
-        /// Where they begin.
+        /// The first byte.
         offset: u64,
-        /// How many.
+        /// The length; `None` for the rest of the file, which may be empty.
         length: Option<u64>,
     },
 }
 
-/// A part of an upload by its number; with a version only that, and not what was brought in its place later.
+/// The number of a part, and optionally the version that it must still have.
 pub type ChosenPart = (u32, Option<Dot>);
 
 /// A stored file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// The head of a name, or one of its surviving versions, by the word of a majority.
+    /// The head of a name or one of its surviving versions, read from a majority.
     Name(Name, Option<Dot>),
     /// A version that was read.
     Version(Box<Version>),
-    /// What a version had that does not survive, by its root, for as long as its chunks are there.
+    /// Content by its root CID, as long as its chunks have not been collected.
     Root(ChunkId),
 }
 
 /// A chunk opened for reading.
 pub struct OpenChunk {
-    /// Its bytes.
+    /// Its size in bytes.
     pub size: u64,
     /// Gives the bytes of a range that lies within the chunk.
     pub reader: Box<dyn FnOnce(Range<u64>) -> ByteStream + Send>,
@@ -149,7 +149,7 @@ pub struct OpenChunk {
 /// Which names to list.
 #[derive(Clone, Debug)]
 pub struct ListQuery {
-    /// Only names that begin so.
+    /// Only names with this prefix.
     pub prefix: String,
     /// Fold what follows the prefix up to and including this text into one prefix.
     pub delimiter: Option<String>,

@@ -1,10 +1,9 @@
-//! Verification: every copy on every node hashed again, and put side by side, chunk by chunk.
+//! Verification: hashes every copy on every node, and compares the copies of each chunk.
 //!
-//! Each node hashes what it holds in the order of the chunks' texts and answers in pages; the node
-//! that was asked merges these streams, so that all copies of one chunk meet while only a few pages
-//! of each node are in memory. At the end the files are walked: every chunk of every file must be somewhere. They tell
-//! too whether what looked wrong is a fault, for a holder cannot: it may take a chunk for needed by a write that was given
-//! up, or by a file whose end it has yet to hear of. What a file needs is asked about once more, as chunks move meanwhile.
+//! Each node hashes its chunks in the order of their CIDs and answers in pages. The coordinator merges these streams, so all
+//! copies of a chunk meet while only a few pages per node are in memory. Then it walks all files, because only that shows
+//! whether a suspect chunk is needed: a holder may still count an aborted write or a deleted file. Each finding is checked
+//! once more, because chunks move during the scan.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,17 +27,17 @@ use crate::service::names::Names;
 use crate::service::reader::{Dag, Reader};
 use crate::service::{ReadError, VerifyStream};
 
-/// How often progress is told.
+/// How often progress is reported.
 const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 
-/// Findings looked at once more together.
+/// Findings that are rechecked together.
 const BATCH: usize = 256;
 
 /// Names listed at a time.
 const NAMES: usize = 256;
 
-/// Chunks remembered as missing, so that they are counted once; beyond, they may be counted again. Of those that look wrong,
-/// what is beyond counts as needed.
+/// The most chunks that are remembered as missing or suspect. Beyond it, a missing chunk may be counted twice and a suspect
+/// one counts as needed.
 const MOST_REMEMBERED: usize = 100_000;
 
 /// The parts that a verification uses.
@@ -68,13 +67,13 @@ impl Verifier {
     }
 }
 
-/// Nobody listens any more.
+/// The run cannot continue, usually because the client has disconnected.
 struct Gone;
 
 /// A chunk that an owner seems to lack.
 struct Suspect {
     id: ChunkId,
-    /// Whose copy is bad. They may say that they hold it until they have set it aside.
+    /// The nodes with a bad copy. They may still report it as held until they have quarantined it.
     bad: BTreeSet<NodeId>,
 }
 
@@ -89,7 +88,7 @@ struct Run<'a> {
     missing: BTreeSet<ChunkId>,
     /// Whose copies of these are bad, and how; at most [`MOST_REMEMBERED`] chunks.
     bad: BTreeMap<ChunkId, BTreeMap<NodeId, CopyState>>,
-    /// Something is wrong with these if a file needs them. At most [`MOST_REMEMBERED`].
+    /// Chunks that have a fault if a file needs them; at most [`MOST_REMEMBERED`].
     in_doubt: BTreeSet<ChunkId>,
     told: Instant,
 }
@@ -164,7 +163,7 @@ impl<'a> Run<'a> {
         members.filter(|node| !asked.contains_key(node)).copied().collect()
     }
 
-    /// Takes all copies of the least chunk from all streams, again and again.
+    /// Merges the streams of all nodes, and judges the copies of each chunk.
     async fn merge(&mut self, nodes: &mut BTreeMap<NodeId, Copies>) -> Result<(), Gone> {
         loop {
             for copies in nodes.values_mut() {
@@ -202,7 +201,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Looks at the copies of a chunk that some holder takes for needed.
+    /// Judges the copies of a chunk that at least one holder considers needed.
     async fn judge(
         &mut self,
         id: ChunkId,
@@ -260,11 +259,11 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         let ids: Vec<ChunkId> = suspects.iter().map(|suspect| suspect.id).collect();
-        // Whoever cannot be asked about what looks wrong can say nothing of the whole either.
+        // Without the holders there can be no verdict, so the run ends without a total.
         let holders = self.parts.chunks.holders(&ids, HOLDERS_WITHIN).await.map_err(|_| Gone)?;
         self.ring = self.parts.chunks.view().ring().clone();
         for (suspect, mut holders) in suspects.into_iter().zip(holders) {
-            // Whoever else holds it now either had it intact, or has stored it since and hashed it then.
+            // Any other holder either had an intact copy, or has stored and hashed one since.
             holders.retain(|node| !suspect.bad.contains(node));
             if holders.is_empty() {
                 if !suspect.bad.is_empty() {
@@ -368,7 +367,7 @@ impl<'a> Run<'a> {
             if !holders.is_empty() && !self.in_doubt.contains(&id) {
                 continue;
             }
-            // A file deleted since it was listed may have lost its chunks by right.
+            // A file that was deleted since it was listed no longer needs its chunks.
             let is_live = match looked_up {
                 Some((dot, is_live)) if dot == version.dot => is_live,
                 _ => self.is_live(&version).await,
@@ -401,7 +400,7 @@ impl<'a> Run<'a> {
     async fn damaged(&mut self, version: &Version, cid: ChunkId) -> Result<(), Gone> {
         self.total.damaged += 1;
         if version.name.is_system() {
-            // Nobody can ask for it by name; that a chunk is missing is told anyway.
+            // A system name means nothing to a user, and the missing chunk is reported anyway.
             return Ok(());
         }
         let (name, version) = (version.name.clone(), version.dot.to_string());
