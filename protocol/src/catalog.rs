@@ -21,6 +21,7 @@
 //! | [`command`], [`message`] | what services, council and other nodes say, and what a catalog says to them |
 //! | [`seen`], [`storage`], [`memory`] | seen dots; what is durable; a database in memory |
 //! | `merge` | what becomes of a version that is learnt: the invariant of survivors |
+//! | `tombstones` | superseded tombstones, kept so that a move that surfaces late is still undone |
 //! | `write` | takes commands, gives writes their dots, begins their operations |
 //! | `operation`, `drive` | operations of this node as a coordinator; taking them through their stages |
 //! | `read`, `reserve`, `publish` | the stages: what the coordinator asks, and what a replica answers |
@@ -49,6 +50,7 @@ mod read;
 mod reserve;
 #[cfg(test)]
 mod tests;
+mod tombstones;
 mod write;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -129,6 +129,15 @@ pub enum Bug {
     CopiesAnew,
     /// What a node remembers that reaches no majority is copied.
     FromMemory,
+    /// A tombstone is forgotten when its name is written again, so a move that surfaces later is not undone.
+    RewriteForgetsDelete,
+    // In protocols on records.
+    /// A folder job starts beside one that is announced and has not begun.
+    JobIgnoresAnnounced,
+    /// A multipart upload stays open when it is completed.
+    CompletionLeavesMarker,
+    /// Only the head of a lock table is read.
+    LocksOfHeadOnly,
 }
 
 impl Bug {
@@ -148,7 +157,7 @@ impl Bug {
 /// Bugs that are planted together.
 #[cfg(any(test, feature = "planted"))]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Bugs(u64);
+pub struct Bugs(u128);
 
 #[cfg(any(test, feature = "planted"))]
 impl<const N: usize> From<[Bug; N]> for Bugs {

@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 
 use crate::api::Durability;
+use crate::level::{self, Level};
 use crate::name::Name;
 use crate::planted::Bug;
 use crate::time::UnixMillis;
@@ -59,6 +60,14 @@ impl Relocation {
     }
 }
 
+/// Whether a move is done as a copy followed by a delete, because a member predates atomic moves.
+///
+/// `announced` has the level of each member, or `None` while it is unknown, as when the member is being replaced. That is no
+/// reason to give up atomicity.
+pub fn needs_two_steps(announced: impl IntoIterator<Item = Option<Level>>) -> bool {
+    announced.into_iter().flatten().any(|level| level < level::FOLDERS)
+}
+
 /// Whether work on a folder still copies a file, by what survives of the new name: nothing is there, and nothing ended there that
 /// was not seen when the work began. A node that died may have copied it, and somebody else deleted that.
 pub fn is_to_copy(there: &[Version], was_seen: impl Fn(&Dot) -> bool) -> bool {
@@ -77,25 +86,25 @@ pub struct Undone {
     pub created_at: UnixMillis,
 }
 
-/// Which versions have to end under the names to which moves brought them, by what survives of the old name. A delete
-/// that did not see the move counts more than the move; of several moves of one version the last counts: the others are
-/// of nodes that died or stood still over them, and were answered to nobody.
-pub fn undone(survivors: &[Version]) -> Vec<Undone> {
+/// The moved files that have to be deleted under their new names, given the versions of the old name. A delete that did not
+/// see a move wins over it. Of several moves of one version the last wins: the others were never acknowledged.
+pub fn undone(versions: &[Version]) -> Vec<Undone> {
     let outranks = |one: &Version, other: &Version| match (&one.moved, &other.moved) {
         (None, other) => other.is_some(),
         (Some(_), None) => false,
         (Some(ours), Some(theirs)) => ours.is_later(theirs).unwrap_or(one.dot > other.dot),
     };
+    let mut ended: BTreeMap<Dot, Vec<&Version>> = BTreeMap::new();
+    for tombstone in versions.iter().filter(|version| version.is_tombstone()) {
+        tombstone.context.iter().for_each(|dot| ended.entry(*dot).or_default().push(tombstone));
+    }
     let undone = |of: &Version| {
-        let Moved { name, dot, .. } =
-            of.moved.as_deref().cloned().filter(|_| !Bug::MovedForGood.is_planted())?;
-        let ends_the_same = |other: &&Version| {
-            other.is_tombstone() && of.context.iter().any(|dot| other.context.contains(dot))
-        };
-        let by = survivors.iter().filter(ends_the_same).find(|other| outranks(other, of))?;
-        Some(Undone { name, dot, created_at: by.created_at })
+        let Moved { name, dot, .. } = of.moved.as_deref().filter(|_| !Bug::MovedForGood.is_planted())?;
+        let mut rivals = of.context.iter().filter_map(|dot| ended.get(dot)).flatten();
+        let by = rivals.find(|other| outranks(other, of))?;
+        Some(Undone { name: name.clone(), dot: *dot, created_at: by.created_at })
     };
-    survivors.iter().filter_map(undone).collect()
+    versions.iter().filter_map(undone).collect()
 }
 
 #[cfg(test)]
@@ -158,6 +167,13 @@ mod tests {
         assert_eq!(decided(&[], Durability::Quorum), Err(Refusal::NotFound));
         // A delete that did not see the file is no conflict: only the file moves.
         assert_eq!(decided(&[a(), tombstone], Durability::Quorum).unwrap().version, a());
+    }
+
+    #[test]
+    fn a_move_takes_two_steps_only_beside_a_member_that_is_known_to_be_old() {
+        let (old, new) = (Some(level::FOLDERS - 1), Some(level::FOLDERS));
+        assert!(needs_two_steps([new, old]) && needs_two_steps([None, old]));
+        assert!(!needs_two_steps([new, new]) && !needs_two_steps([new, None]));
     }
 
     /// The tombstone of a move of `a` to `to`, which is this version there.

@@ -185,8 +185,7 @@ impl Catalog {
             return Ok(());
         }
         let versions = found.versions.iter().filter(|version| !version.is_tombstone()).cloned().collect();
-        let part =
-            NamePart { name: name.clone(), holds: Vec::new(), versions, stubs: Vec::new(), last: true };
+        let part = NamePart::new(name.clone(), Vec::new(), versions);
         let recalled = Recalled { names: vec![part], gone: found.superseded.clone(), next: None };
         let mut round =
             Round { peer, requests: BTreeSet::new(), phase: Phase::Hearing, doubts: BTreeMap::new() };
@@ -357,7 +356,7 @@ impl Catalog {
             let holds = live.iter().map(|version| version.dot).collect();
             let versions: Vec<Version> = live.into_iter().filter(|v| !theirs.contains(&v.dot)).collect();
             if !versions.is_empty() {
-                let part = NamePart { name: name.clone(), holds, versions, stubs: Vec::new(), last: true };
+                let part = NamePart::new(name.clone(), holds, versions);
                 let bytes = encoded_len(&part);
                 if bytes > room && !answer.names.is_empty() {
                     answer.next = last;

@@ -8,21 +8,20 @@
 //! that survives goes with the stubs it left. What was announced is kept in memory only: after a
 //! restart stubs wait until everybody was heard again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::command::Electorate;
-use super::merge::{Knowledge, published};
+use super::merge::Knowledge;
 use super::operation::Goal;
 use super::seen::{Seen, SeenSet};
 use super::storage::{Result, Storage, Stub};
-use super::{Catalog, Step};
+use super::{Catalog, Step, tombstones};
 use crate::identity::DatabaseId;
 use crate::name::Name;
 use crate::node_id::NodeId;
 use crate::planted::Bug;
-use crate::relocation::undone;
 use crate::time::Instant;
 use crate::version::Dot;
 
@@ -214,9 +213,18 @@ impl Catalog {
             self.collect.cursor = stubs.last().map(|stub| stub.dot);
             self.collect.next = step.now + BETWEEN_BATCHES;
         }
+        let mut settled = BTreeSet::new();
         for stub in stubs {
             if !self.is_seen_by_all(&stub.dot) || !stub.by.is_none_or(|by| self.is_seen_by_all(&by)) {
                 continue;
+            }
+            let tombstone = tombstones::superseded(&*step.storage, &stub.dot)?;
+            if let Some(tombstone) = tombstone.as_ref().filter(|tombstone| !settled.contains(&tombstone.name))
+            {
+                if self.has_move_to_undo(step, &tombstone.name)? {
+                    continue;
+                }
+                settled.insert(tombstone.name.clone());
             }
             if let Some(by) = stub.by
                 && let Some(survivor) = step.storage.survivor(&by)?
@@ -227,6 +235,9 @@ impl Catalog {
                     continue;
                 }
                 step.storage.remove_survivor(&by)?;
+            }
+            if tombstone.is_some() {
+                tombstones::forget(step.storage, &stub.dot)?;
             }
             step.storage.remove_stub(&stub.dot)?;
         }
@@ -264,9 +275,13 @@ impl Catalog {
         if stubs.iter().any(is_unseen) && !Bug::TombstoneGoesFirst.is_planted() {
             return Ok(true);
         }
-        // What a move brought elsewhere has to end there, and whoever began to end it did not come to it.
+        self.has_move_to_undo(step, name)
+    }
+
+    /// Whether a file that lost its move from this name still exists under the new one. If so, deletes it again.
+    fn has_move_to_undo(&mut self, step: &Step<'_>, name: &Name) -> Result<bool> {
         let mut is_still = false;
-        for undone in undone(&published(&*step.storage, name)?) {
+        for undone in tombstones::undone_moves(&*step.storage, name)? {
             let undone = self.follow(&*step.storage, undone)?;
             if step.storage.survivor(&undone.dot)?.is_some() {
                 self.undone.insert(undone);

@@ -17,8 +17,15 @@ use crate::node_id::NodeId;
 use crate::time::UnixMillis;
 use crate::version::{Content, Context, Dot, Origin, Version};
 
-const TABLES: [Table; 6] =
-    [Table::Catalog, Table::Council, Table::Open, Table::Reservation, Table::Vote, Table::Mark];
+const TABLES: [Table; 7] = [
+    Table::Catalog,
+    Table::Council,
+    Table::Open,
+    Table::Reservation,
+    Table::Vote,
+    Table::Mark,
+    Table::Tombstone,
+];
 
 /// Runs `steps` random steps on an empty storage and on one in memory, comparing what they answer.
 ///

@@ -31,6 +31,7 @@ use super::merge::is_lost_there;
 use super::message::{Check, Cursor, MAX_CHECKED, NamePart, Page, Pull, Request, Response};
 use super::seen::Seen;
 use super::storage::Result;
+use super::tombstones;
 use super::{Catalog, Event, Purpose, REQUEST_TIMEOUT, Step, Unreachable};
 use crate::identity::DatabaseId;
 use crate::name::Name;
@@ -380,6 +381,9 @@ impl Catalog {
         for stub in part.stubs.iter().filter(|stub| stub.name.as_ref() == Some(&part.name)) {
             let mark = part.last && current.theirs.contains(&stub.dot);
             self.knowledge.adopt_stub(step.storage, stub, mark)?;
+        }
+        if tombstones::adopt(step.storage, part.tombstones.iter().flatten())? {
+            self.undone.extend(tombstones::undone_moves(&*step.storage, &part.name)?);
         }
         for dot in part.holds.iter().copied().chain(stubs) {
             current.told.insert(dot);

@@ -17,9 +17,8 @@ use super::command::{Electorate, Ends};
 use super::message::{NamePart, is_plausible};
 use super::seen::{Seen, SeenSet};
 use super::storage::{Result, Storage, Stub, Survivor};
-use super::{Catalog, Event};
+use super::{Catalog, Event, tombstones};
 use crate::name::Name;
-use crate::relocation::undone;
 use crate::version::{Dot, Origin, Version};
 
 /// What became of a version that was offered.
@@ -151,6 +150,7 @@ impl Knowledge {
             let leaves_stub = survivor.is_some() || !self.contains(&dot) || version.is_tombstone();
             if let Some(survivor) = survivor {
                 storage.remove_survivor(&dot)?;
+                tombstones::keep(storage, &survivor.version)?;
                 if !survivor.published {
                     self.mark(storage, dot)?; // Nobody will ever meet it.
                 }
@@ -162,6 +162,7 @@ impl Knowledge {
         }
         self.mark(storage, version.dot)?;
         if stub.is_some() {
+            tombstones::keep(storage, version)?;
             return Ok(Learned::Known); // It was superseded before it came.
         }
         storage.put_survivor(&Survivor { version: version.clone(), published: true })?;
@@ -208,6 +209,9 @@ impl Knowledge {
     /// Drops a survivor that a peer, all of whose survivors of the name are known here, knows to
     /// be superseded.
     pub fn drop_superseded(&mut self, storage: &mut dyn Storage, name: &Name, dot: Dot) -> Result<()> {
+        if let Some(survivor) = storage.survivor(&dot)? {
+            tombstones::keep(storage, &survivor.version)?;
+        }
         storage.remove_survivor(&dot)?;
         if storage.stub(&dot)?.is_none() {
             storage.put_stub(&Stub { dot, name: Some(name.clone()), by: None })?;
@@ -283,12 +287,14 @@ impl Catalog {
     }
 
     fn learn_quietly(&mut self, storage: &mut dyn Storage, version: &Version) -> Result<Learned> {
+        let is_contested =
+            !self.knowledge.contains(&version.dot) && tombstones::is_contested(storage, version)?;
         let learned = self.knowledge.learn(storage, version)?;
         if learned == Learned::New {
             self.tell_written(version);
-            if version.is_tombstone() {
-                self.undone.extend(undone(&published(storage, &version.name)?));
-            }
+        }
+        if is_contested {
+            self.undone.extend(tombstones::undone_moves(storage, &version.name)?);
         }
         Ok(learned)
     }

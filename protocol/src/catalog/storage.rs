@@ -54,6 +54,8 @@ pub enum Table {
     Vote = 4,
     /// The greatest mark remembered of each member.
     Mark = 5,
+    /// Tombstones that were superseded, by dot, for as long as their stubs stay.
+    Tombstone = 6,
 }
 
 /// The disk or the database failed; nothing of the step may be acknowledged.

@@ -11,7 +11,7 @@ use super::command::{Command, CommandId, Outcome, Precondition, Refusal};
 use super::merge::Knowledge;
 use super::operation::{Goal, MAX_OPERATIONS, Operation, Progress, Stage};
 use super::storage::{Result, Storage, Survivor, Table, from_record, to_record};
-use super::{Catalog, Event, Step};
+use super::{Catalog, Event, Step, tombstones};
 use crate::api::Durability;
 use crate::identity::DatabaseId;
 use crate::node_id::NodeId;
@@ -145,9 +145,9 @@ impl Catalog {
     /// Where that is now, if it was moved on since.
     pub(super) fn follow(&self, storage: &dyn Storage, mut undone: Undone) -> Result<Undone> {
         for _ in 0..MOST_FOLLOWED {
-            let survivors = storage.survivors(&undone.name)?;
-            let left = survivors.into_iter().find(|s| s.version.context.contains(&undone.dot));
-            let Some(moved) = left.and_then(|left| left.version.moved) else { break };
+            let versions = tombstones::with_survivors(storage, &undone.name)?;
+            let left = versions.into_iter().find(|version| version.context.contains(&undone.dot));
+            let Some(moved) = left.and_then(|left| left.moved) else { break };
             (undone.name, undone.dot) = (moved.name, moved.dot);
         }
         Ok(undone)

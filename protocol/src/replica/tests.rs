@@ -44,7 +44,7 @@ fn joining(zone: &str) -> Request {
 
 fn page(version: Version) -> Response {
     let (name, dot) = (version.name.clone(), version.dot);
-    let part = NamePart { name, holds: vec![dot], versions: vec![version], stubs: vec![], last: true };
+    let part = NamePart::new(name, vec![dot], vec![version]);
     let database = Some(DatabaseId([5; 16]));
     let page = Page { database, closed: vec![dot], names: vec![part], next: None, ready: true };
     Response::Catalog(catalog::message::Response::Page(page))

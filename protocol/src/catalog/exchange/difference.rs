@@ -19,7 +19,7 @@ use super::super::message::{
 };
 use super::super::seen::{Seen, SeenSet};
 use super::super::storage::Result;
-use super::super::{Catalog, Step};
+use super::super::{Catalog, Step, tombstones};
 use super::PAGE_NAMES;
 use crate::identity::DatabaseId;
 use crate::name::Name;
@@ -321,8 +321,7 @@ impl Catalog {
     ) -> Result<NamePart> {
         let ours = published(&*step.storage, name)?;
         let holds: Vec<Dot> = ours.iter().map(|v| v.dot).collect();
-        let mut part =
-            NamePart { name: name.clone(), holds, versions: Vec::new(), stubs: Vec::new(), last: true };
+        let mut part = NamePart::new(name.clone(), holds, Vec::new());
         *room = room.saturating_sub(encoded_len(&part));
         for version in ours.into_iter().filter(|v| asker.may_lack(&v.dot, went_on.is_some())) {
             let bytes = encoded_len(&version);
@@ -338,13 +337,17 @@ impl Catalog {
             if went_on.flatten().is_some_and(|after| stub.dot <= *after) {
                 continue;
             }
-            let bytes = encoded_len(&stub);
+            let tombstone = tombstones::superseded(&*step.storage, &stub.dot)?;
+            let bytes = encoded_len(&stub) + tombstone.as_ref().map_or(0, encoded_len);
             if bytes > *room {
                 part.last = false;
                 return Ok(part);
             }
             *room -= bytes;
             part.stubs.push(stub);
+            if let Some(tombstone) = tombstone {
+                part.tombstones.get_or_insert_default().push(tombstone);
+            }
         }
         Ok(part)
     }

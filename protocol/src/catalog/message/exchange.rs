@@ -169,6 +169,9 @@ pub struct NamePart {
     /// Whether no part of this name follows.
     #[n(4)]
     pub last: bool,
+    /// The tombstones among the versions of `stubs`, if there are any. Older programs neither send nor read them.
+    #[n(5)]
+    pub tombstones: Option<Vec<Version>>,
 }
 
 /// A page of names.
@@ -199,8 +202,18 @@ impl Page {
 }
 
 impl NamePart {
+    /// A name's only part, without stubs.
+    pub const fn new(name: Name, holds: Vec<Dot>, versions: Vec<Version>) -> Self {
+        Self { name, holds, versions, stubs: Vec::new(), last: true, tombstones: None }
+    }
+
     pub(super) fn is_plausible(&self) -> bool {
         self.versions.iter().all(|v| is_plausible(v) && v.name == self.name)
+            && self
+                .tombstones
+                .iter()
+                .flatten()
+                .all(|v| is_plausible(v) && v.name == self.name && v.is_tombstone())
             && self.stubs.iter().all(|s| is_drawn(&s.dot) && s.name.as_ref() == Some(&self.name))
     }
 }

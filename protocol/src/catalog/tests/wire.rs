@@ -96,6 +96,7 @@ fn examples() -> (Vec<Request>, Vec<Response>) {
         holds: vec![version(2).dot],
         versions: vec![Version { name: name.clone(), ..version(2) }],
         stubs: vec![stub],
+        tombstones: None,
         last: true,
     };
     let page = Page {
