@@ -114,6 +114,9 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Cluster(args::Cluster::Forget { nodes, lost }) => {
             operate::forget(&client, output, &nodes, lost).await
         }
+        Command::Cluster(args::Cluster::Discard { version }) => {
+            operate::discard(&client, output, version).await
+        }
         Command::Locate { name, if_down } => locate::run(&client, output, &name, if_down).await,
         Command::Health { watch: false } => health::run(&client, output).await,
         Command::Health { watch: true } => health::watch(&client, output).await,

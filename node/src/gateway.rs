@@ -39,6 +39,7 @@ mod openapi;
 mod places;
 mod quotas;
 mod recipes;
+mod records;
 mod requests;
 mod routes;
 mod s3;
@@ -348,6 +349,7 @@ async fn handle(route: Option<Route>, call: Call) -> Result<Response, Failure> {
         Route::Key => keys::revoke(call).boxed(),
         Route::Quotas => quotas::list(call).boxed(),
         Route::Quota => quotas::set(call).boxed(),
+        Route::Record => records::discard(call).boxed(),
         Route::Metrics => cluster::metrics(call).boxed(),
         Route::Healthz => cluster::healthz(call).boxed(),
         Route::Readyz => cluster::readyz(call).boxed(),

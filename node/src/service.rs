@@ -9,7 +9,7 @@
 //! | `reader` | streams a file's bytes |
 //! | `writer` | stores chunks, and publishes, moves and deletes versions |
 //! | `admission` | reserves quota for writes in progress |
-//! | `records` | typed records under system names |
+//! | `records`, `procedures` | typed records under system names; the calls of the state machines that use them |
 //! | `members`, `responder`, `recorder` | ask members about themselves; answer such questions; keep the last hour |
 //! | `files`, `folders`, `multipart` | files, operations on whole folders, multipart uploads |
 //! | `keys`, `quotas`, `locks` | access keys, quota settings, WebDAV locks |
@@ -29,6 +29,7 @@ mod members;
 mod multipart;
 mod names;
 mod operations;
+mod procedures;
 mod quotas;
 mod random;
 mod reader;
@@ -41,6 +42,7 @@ mod writer;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use kepler_protocol::multipart::{ChosenPart, UploadId};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -50,24 +52,25 @@ pub use self::cluster::Cluster;
 pub use self::error::{BodyError, OperatorError, ReadError, WriteError};
 use self::files::Files;
 pub use self::files::OpenFile;
-pub use self::folders::FolderWork;
 use self::folders::Folders;
 pub use self::guarded::Guarded;
 pub use self::invitations::{Invitations, InviteError};
 pub use self::keys::{Keys, is_same};
 use self::locks::Locks;
+pub use self::locks::Submitted;
 use self::members::Members;
 use self::multipart::Multipart;
-pub use self::multipart::{InvalidUploadId, Upload, UploadId, UploadPart, is_part};
+pub use self::multipart::{Upload, UploadPart, is_part};
 use self::names::Names;
 use self::operations::Operations;
+use self::procedures::Procedures;
 use self::quotas::Quotas;
 use self::reader::Reader;
 pub use self::recorder::Recorder;
 pub use self::records::Records;
 pub use self::requests::{
-    Body, ByteStream, ChosenPart, Description, EventStream, FolderStream, ListQuery, OpenChunk, Piece,
-    Receipt, Source, SumsLater, VerifyStream, WriteRequest,
+    Body, ByteStream, Description, EventStream, FolderStream, ListQuery, OpenChunk, Piece, Receipt, Source,
+    SumsLater, VerifyStream, WriteRequest,
 };
 pub use self::responder::Responder;
 use self::writer::Writer;
@@ -79,7 +82,7 @@ pub use crate::store::{Listed, Page};
 /// How often abandoned folder jobs are looked for, and keys and quotas refreshed.
 const TIDY_EVERY: Duration = Duration::from_secs(5);
 
-/// How often expired uploads and keys are removed.
+/// How often expired records are removed.
 const SWEEP_EVERY: Duration = Duration::from_secs(600);
 
 /// The settings that the services need.
@@ -112,7 +115,7 @@ pub struct Services {
     folders: Arc<Folders>,
     multipart: Arc<Multipart>,
     quotas: Quotas,
-    locks: Locks,
+    locks: Arc<Locks>,
     operations: Operations,
 }
 
@@ -142,7 +145,7 @@ impl Services {
         let recorder = Arc::new(Recorder::new(handles, healer.clone()));
         let responder = Arc::new(Responder::new(handles, healer.clone(), recorder.clone()));
         let members = Arc::new(Members::new(handles, responder.clone()));
-        let keys = Arc::new(Keys::new(handles, names.clone(), writer.clone()));
+        let keys = Arc::new(Keys::new(handles, names.clone(), records.clone()));
         let invitations =
             Invitations::new(handles, names.clone(), records.clone(), keys.clone(), config.chunk_size);
         let cluster = Cluster::new(
@@ -152,17 +155,28 @@ impl Services {
             members.clone(),
             responder.clone(),
             keys.clone(),
+            records.clone(),
             config.forget_after,
         );
+        let procedures = Arc::new(Procedures::new(
+            handles.store.clone(),
+            names.clone(),
+            records.clone(),
+            writer.clone(),
+            members.clone(),
+        ));
+        let locks =
+            Arc::new(Locks::new(handles, names.clone(), records.clone(), procedures.clone(), keys.clone()));
         let folders = Folders::new(
             handles,
-            catalog.clone(),
             names.clone(),
-            reader.clone(),
-            writer.clone(),
+            records.clone(),
+            procedures.clone(),
+            locks.clone(),
             admission.clone(),
         );
-        let multipart = Multipart::new(handles, names.clone(), writer.clone(), members.clone(), admission);
+        let multipart =
+            Multipart::new(handles, names.clone(), records.clone(), procedures, writer.clone(), admission);
         Self {
             files: Files::new(
                 handles,
@@ -174,8 +188,8 @@ impl Services {
             ),
             folders: Arc::new(folders),
             multipart: Arc::new(multipart),
-            quotas: Quotas::new(handles.store.clone(), names.clone(), writer.clone()),
-            locks: Locks::new(names.clone(), reader.clone(), writer.clone(), keys.clone()),
+            quotas: Quotas::new(handles.store.clone(), names.clone(), records.clone()),
+            locks,
             operations: Operations::new(handles, chunks, names.clone(), reader.clone(), members),
             invitations: Arc::new(invitations),
             cluster: Arc::new(cluster),
@@ -204,6 +218,8 @@ impl Services {
                 self.multipart.sweep().await;
                 self.keys.sweep().await;
                 self.invitations.sweep().await;
+                self.locks.sweep().await;
+                self.folders.sweep().await;
             }
         }
     }

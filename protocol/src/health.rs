@@ -21,6 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::api::{Health, HealthStatus, NodeHealth, RepairProgress};
 use crate::chunk::ChunkId;
 use crate::node_id::NodeId;
+use crate::record::Undecodable;
 use crate::roster::Roster;
 use crate::view::{State, View};
 
@@ -43,6 +44,8 @@ pub struct Facts<'a> {
     pub standing: Result<(), &'a str>,
     /// What threatens the keys by which people are let in.
     pub keys_at_risk: Option<&'a str>,
+    /// The records that the asked node cannot decode.
+    pub undecodable: &'a [Undecodable],
 }
 
 /// The members to be asked: all of the roster, and of the view those that are not gone.
@@ -86,6 +89,12 @@ pub fn judge(facts: Facts<'_>, nodes: Vec<NodeHealth>) -> Health {
     };
     if let Some(why) = facts.keys_at_risk {
         findings.degraded(why.to_owned());
+    }
+    for record in facts.undecodable {
+        findings.degraded(format!(
+            "{record}: upgrade this node if a later release wrote it, or delete it with `kepler cluster discard {}`",
+            record.version
+        ));
     }
     let mut host_findings = Vec::new();
     for (status, finding) in hosts::judge(&nodes, owners) {

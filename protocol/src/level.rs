@@ -33,3 +33,6 @@ pub const RELAYS: Level = 4;
 
 /// An owner fetches a new chunk from another owner when the writer asks it to.
 pub const FORWARDING: Level = 4;
+
+/// A folder job can replace files in its target.
+pub const FOLDER_OVERWRITE: Level = 4;

@@ -22,7 +22,9 @@
 //! | [`level`] | what each member's program understands |
 //! | [`record`] | typed values that the cluster keeps for itself |
 //! | [`invitation`] | the string that lets a machine join, and the rules for spending it |
-//! | [`lock`] | who may write what somebody has locked |
+//! | [`key_records`] | the records behind access keys |
+//! | [`procedure`] | the calls that protocols on records make |
+//! | [`folder`], [`multipart`], [`lock`] | folder jobs, the end of a multipart upload, WebDAV locks |
 //! | [`relocation`] | a file gets another name: when the old one ends |
 //! | [`hint`] | where an owed copy goes when owners change |
 //! | [`replicator`] | what to send, fetch, vouch for, delete and re-hash, so that copies are where they belong |
@@ -45,6 +47,7 @@ pub mod catalog;
 pub mod chunk;
 pub mod chunker;
 pub mod explain;
+pub mod folder;
 pub mod forwarding;
 #[doc(hidden)]
 pub mod fuzz;
@@ -52,13 +55,16 @@ pub mod health;
 pub mod hint;
 pub mod identity;
 pub mod invitation;
+pub mod key_records;
 pub mod level;
 pub mod link;
 pub mod lock;
 pub mod manifest;
+pub mod multipart;
 pub mod name;
 pub mod node_id;
 pub mod planted;
+pub mod procedure;
 pub mod quorum;
 pub mod quota;
 pub mod recent;
@@ -71,6 +77,8 @@ pub mod replicator;
 pub mod ring;
 pub mod roster;
 pub mod space;
+#[cfg(test)]
+mod stored_records;
 pub mod sums;
 pub mod swim;
 mod text;

@@ -1,103 +1,160 @@
-//! Locks on files and folders, as clients of WebDAV set them (RFC 4918, section 6), so that of two who work on a file one waits.
+//! WebDAV write locks on files and folders (RFC 4918, sections 6 and 7).
 //!
-//! Paths have no slash at either end. A lock is *deep* where it also holds for all that is below.
+//! Paths have no slash at either end. All locks below one top-level folder are one record, a [`LockTable`], so a single
+//! write can check a lock against all that could conflict with it. [`update`] changes that record.
+
+pub mod update;
+
+use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 
+use crate::record::{Encoded, Encoding, Malformed, Record, Stored, TooLarge, to_cbor};
 use crate::time::UnixMillis;
+
+/// The attribute that holds a table while it fits.
+const LOCKS: &str = "locks";
 
 /// A lock.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Lock {
-    /// What whoever has it shows.
+    /// What a client submits to use it.
     #[n(0)]
     pub token: String,
     /// What is locked.
     #[n(1)]
     pub path: String,
-    /// Who set it.
+    /// The caller that set it.
     #[n(2)]
     pub holder: String,
-    /// What they say of themselves, in XML.
+    /// The client's description of itself, in XML.
     #[n(3)]
     pub owner: Option<String>,
-    /// When it ends unless it is made longer.
+    /// When it expires unless it is refreshed.
     #[n(4)]
     pub ends: UnixMillis,
-    /// Whether others may have such a lock too.
+    /// Whether other shared locks may overlap it.
     #[n(5)]
     pub shared: bool,
-    /// Whether it holds for all that is below.
+    /// Whether it covers everything below its path (depth infinity).
     #[n(6)]
     pub deep: bool,
 }
 
-/// Whether `path` is below `folder`, or is it.
+impl Lock {
+    /// Whether it covers this path.
+    pub fn holds_for(&self, path: &str) -> bool {
+        self.path == path || self.deep && is_within(path, &self.path)
+    }
+
+    /// Whether both cannot be granted together.
+    pub fn conflicts_with(&self, other: &Self) -> bool {
+        (self.holds_for(&other.path) || other.holds_for(&self.path)) && !(self.shared && other.shared)
+    }
+}
+
+/// The locks below one top-level folder, which is the key.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LockTable(pub Vec<Lock>);
+
+impl LockTable {
+    /// The locks in all live versions of a table that have not expired by `now`.
+    pub fn merge(versions: Vec<Stored<Self>>, now: UnixMillis) -> Self {
+        let mut locks: Vec<Lock> = versions.into_iter().flat_map(|stored| stored.value.0).collect();
+        locks.retain(|lock| lock.ends > now);
+        locks.sort_by_key(|lock| lock.ends);
+        let latest: BTreeMap<String, Lock> =
+            locks.into_iter().map(|lock| (lock.token.clone(), lock)).collect();
+        Self(latest.into_values().collect())
+    }
+}
+
+impl Record for LockTable {
+    const PREFIX: &'static str = "locks/";
+    type Key = String;
+}
+
+impl Encoding for LockTable {
+    fn encode(&self) -> Result<Encoded, TooLarge> {
+        let mut encoded = Encoded::default();
+        encoded.set_or_spill(LOCKS, to_cbor(&self.0))?;
+        Ok(encoded)
+    }
+
+    fn decode(encoded: &Encoded) -> Result<Self, Malformed> {
+        Ok(Self(minicbor::decode(encoded.get_or_spilled(LOCKS)?)?))
+    }
+}
+
+/// The top-level folder of a path; empty for the root.
+pub fn top_of(path: &str) -> &str {
+    path.split_once('/').map_or(path, |(top, _)| top)
+}
+
+/// Whether `path` is `folder` or below it.
 pub fn is_within(path: &str, folder: &str) -> bool {
     let rest = path.strip_prefix(folder);
     folder.is_empty() || rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-impl Lock {
-    /// Whether it holds for this path.
-    pub fn holds_for(&self, path: &str) -> bool {
-        self.path == path || self.deep && is_within(path, &self.path)
-    }
-
-    /// Whether it holds for this path or, with `deep`, for anything below it.
-    fn meets(&self, path: &str, deep: bool) -> bool {
-        self.holds_for(path) || deep && is_within(&self.path, path)
-    }
+/// What a request changes at a path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// The content or the properties of something that exists.
+    Content,
+    /// The path is created or removed, which also changes the folder that it is in.
+    Entry,
+    /// The same, together with everything below it.
+    Tree,
 }
 
-/// Sets a lock beside those that stand.
+/// Checks that a client may make a change: for each locked resource that it affects, it `has` a lock on that resource.
 ///
 /// # Errors
-/// The one that is in its way.
-pub fn set(locks: &mut Vec<Lock>, lock: Lock) -> Result<(), Lock> {
-    let is_in_its_way = |other: &&Lock| other.meets(&lock.path, lock.deep) && !(other.shared && lock.shared);
-    if let Some(other) = locks.iter().find(is_in_its_way) {
-        return Err(other.clone());
-    }
-    locks.push(lock);
-    Ok(())
-}
-
-/// Ends the lock with this token that holds for a path, at once or at another time than it would; returns it, if there is one.
-pub fn end(locks: &mut Vec<Lock>, path: &str, token: &str, ends: Option<UnixMillis>) -> Option<Lock> {
-    let place = locks.iter().position(|lock| lock.token == token && lock.holds_for(path))?;
-    let Some(ends) = ends else { return Some(locks.remove(place)) };
-    locks[place].ends = ends;
-    Some(locks[place].clone())
-}
-
-/// Whether who `has` some of these locks may change a path and, with `deep`, all that is below.
-///
-/// # Errors
-/// A lock that forbids it: one that is somebody else's, unless it is shared and whoever asks has another.
-pub fn check(locks: &[Lock], path: &str, deep: bool, has: impl Fn(&Lock) -> bool) -> Result<(), Lock> {
-    let (mut has_one, mut shared) = (false, None);
-    for lock in locks.iter().filter(|lock| lock.meets(path, deep)) {
-        match has(lock) {
-            true => has_one = true,
-            false if lock.shared => shared = Some(lock),
-            false => return Err(lock.clone()),
-        }
-    }
-    shared.filter(|_| !has_one).map_or(Ok(()), |lock| Err(lock.clone()))
+/// A lock that forbids the change.
+pub fn check<'a>(
+    locks: &'a [Lock],
+    path: &str,
+    scope: Scope,
+    has: impl Fn(&Lock) -> bool,
+) -> Result<(), &'a Lock> {
+    let parent = path.rsplit_once('/').map(|(parent, _)| parent).filter(|_| scope != Scope::Content);
+    let held: Vec<&Lock> = locks.iter().filter(|lock| has(lock)).collect();
+    let covers =
+        |resource: &str, deep: bool| held.iter().any(|lock| lock.holds_for(resource) && (lock.deep || !deep));
+    let forbids = |lock: &&Lock| {
+        let at_path = lock.holds_for(path) && !covers(path, lock.deep && scope == Scope::Tree);
+        let at_parent = parent.is_some_and(|parent| lock.holds_for(parent) && !covers(parent, false));
+        let below = scope == Scope::Tree && is_within(&lock.path, path) && !covers(&lock.path, false);
+        at_path || at_parent || below
+    };
+    locks.iter().find(forbids).map_or(Ok(()), Err)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn lock(path: &str, shared: bool, deep: bool) -> Lock {
+    pub(super) fn lock(path: &str, shared: bool, deep: bool) -> Lock {
         let (holder, owner, ends) = ("root".to_owned(), None, UnixMillis(0));
-        Lock { token: format!("{path} {shared}"), path: path.to_owned(), holder, owner, ends, shared, deep }
+        Lock {
+            token: format!("{path} {shared} {deep}"),
+            path: path.to_owned(),
+            holder,
+            owner,
+            ends,
+            shared,
+            deep,
+        }
+    }
+
+    /// Whether a client that has the locks at these indexes may make a change.
+    fn allows(locks: &[Lock], held: &[usize], path: &str, scope: Scope) -> bool {
+        check(locks, path, scope, |lock| held.iter().any(|index| locks[*index] == *lock)).is_ok()
     }
 
     #[test]
-    fn a_lock_holds_for_what_is_below_if_it_is_deep() {
+    fn only_a_deep_lock_covers_what_is_below() {
         for (deep, path, holds) in [
             (true, "a/b", true),
             (true, "a/b/c", true),
@@ -111,40 +168,30 @@ mod tests {
     }
 
     #[test]
-    fn only_shared_locks_stand_beside_each_other() {
-        let mut locks = Vec::new();
-        set(&mut locks, lock("a/b", true, false)).unwrap();
-        set(&mut locks, lock("a/b", true, false)).unwrap();
-        assert!(set(&mut locks, lock("a/b", false, false)).is_err());
-        assert!(set(&mut locks, lock("a", false, true)).is_err(), "it would hold for what is locked");
-        set(&mut locks, lock("a", false, false)).unwrap();
-        set(&mut locks, lock("a/c", false, true)).unwrap();
-        assert!(set(&mut locks, lock("a/c/d", true, false)).is_err());
+    fn a_locked_file_and_the_trees_around_it_need_its_token() {
+        let locks = [lock("a/b", false, false)];
+        assert!(!allows(&locks, &[], "a/b", Scope::Content) && allows(&locks, &[0], "a/b", Scope::Content));
+        assert!(!allows(&locks, &[], "a", Scope::Tree) && allows(&locks, &[0], "a", Scope::Tree));
+        assert!(allows(&locks, &[], "a", Scope::Content) && allows(&locks, &[], "a/c", Scope::Entry));
     }
 
     #[test]
-    fn a_lock_is_ended_by_its_token_and_a_path_that_it_holds_for() {
-        let mut locks = vec![lock("a", true, true), lock("b", false, false)];
-        for (path, token) in [("b", "a true"), ("b/c", "b false"), ("a", "x")] {
-            assert_eq!(end(&mut locks, path, token, None), None, "{path} {token}");
+    fn a_depth_0_lock_protects_the_entries_of_a_folder_but_not_their_content() {
+        let locks = [lock("a", false, false)];
+        for scope in [Scope::Entry, Scope::Tree] {
+            assert!(!allows(&locks, &[], "a/b", scope) && allows(&locks, &[0], "a/b", scope));
         }
-        let longer = end(&mut locks, "a/x", "a true", Some(UnixMillis(9)));
-        assert_eq!((longer.map(|lock| lock.ends), locks[0].ends), (Some(UnixMillis(9)), UnixMillis(9)));
-        assert_eq!(end(&mut locks, "a", "a true", None).map(|lock| lock.path), Some("a".to_owned()));
-        assert_eq!(locks, [lock("b", false, false)]);
+        assert!(allows(&locks, &[], "a/b", Scope::Content) && allows(&locks, &[], "a/b/c", Scope::Entry));
     }
 
     #[test]
-    fn who_has_a_lock_may_write_and_nobody_else() {
-        let nothing = |_: &Lock| false;
-        let mut locks = vec![lock("a/b", false, false)];
-        assert!(check(&locks, "a/b", false, nothing).is_err());
-        assert!(check(&locks, "a/b", false, |_| true).is_ok());
-        assert!(check(&locks, "a", true, nothing).is_err(), "what is below would go along");
-        assert!(check(&locks, "a", false, nothing).is_ok());
-        locks = vec![lock("x", true, true), lock("x", true, true)];
-        locks[1].token = "mine".to_owned();
-        assert!(check(&locks, "x/y", false, nothing).is_err());
-        assert!(check(&locks, "x/y", false, |lock| lock.token == "mine").is_ok(), "one of them is enough");
+    fn a_shared_lock_stands_in_only_for_others_on_the_same_resource() {
+        let locks = [lock("a/x", true, false), lock("a/x", true, true), lock("a/y", true, false)];
+        assert!(allows(&locks, &[0], "a/x", Scope::Entry));
+        assert!(!allows(&locks, &[0, 1], "a", Scope::Tree) && allows(&locks, &[0, 2], "a", Scope::Tree));
+        let locks = [lock("a", true, true), lock("a", true, false), lock("a/x", true, false)];
+        assert!(!allows(&locks, &[1, 2], "a", Scope::Tree), "the deep lock covers other files too");
+        assert!(allows(&locks, &[2], "a/x", Scope::Content) && !allows(&locks, &[2], "a/x", Scope::Entry));
+        assert!(allows(&locks, &[0], "a", Scope::Tree));
     }
 }

@@ -11,6 +11,28 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::name::Name;
+use crate::record::{Encoded, Encoding, Malformed, Record, TooLarge};
+
+/// The number of bytes that is set as the quota of a folder, which is the key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct QuotaLimit(pub u64);
+
+impl Record for QuotaLimit {
+    const PREFIX: &'static str = "quotas/";
+    type Key = Name;
+}
+
+impl Encoding for QuotaLimit {
+    fn encode(&self) -> Result<Encoded, TooLarge> {
+        let mut encoded = Encoded::default();
+        encoded.set("bytes", self.0.to_string())?;
+        Ok(encoded)
+    }
+
+    fn decode(encoded: &Encoded) -> Result<Self, Malformed> {
+        encoded.parse("bytes").map(Self)
+    }
+}
 
 /// A folder's quota.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

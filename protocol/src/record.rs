@@ -9,6 +9,7 @@
 
 use std::fmt::{self, Display};
 use std::str::FromStr;
+use std::time::Duration;
 
 use minicbor::{Decode, Encode};
 
@@ -88,6 +89,23 @@ impl<T: Cbor> Encoding for T {
         }
     }
 }
+
+/// Implements [`Encoding`] for a unit type whose records say everything by existing.
+macro_rules! marker_encoding {
+    ($type:ty) => {
+        impl $crate::record::Encoding for $type {
+            fn encode(&self) -> Result<$crate::record::Encoded, $crate::record::TooLarge> {
+                Ok($crate::record::Encoded::default())
+            }
+
+            fn decode(_: &$crate::record::Encoded) -> Result<Self, $crate::record::Malformed> {
+                Ok(Self)
+            }
+        }
+    };
+}
+
+pub(crate) use marker_encoding;
 
 /// The stored form of a record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -200,6 +218,21 @@ impl<R: Record> Stored<R> {
         let encoded = Encoded { content_type: content.content_type, attributes: content.attributes, body };
         let value = R::decode(&encoded).map_err(|Malformed(reason)| undecodable(reason))?;
         Ok(Self { key, value, version: version.dot, written_at: version.created_at })
+    }
+
+    /// The time since it was written, by the wall clock.
+    pub const fn age(&self, now: UnixMillis) -> Duration {
+        Duration::from_millis(now.0.saturating_sub(self.written_at.0))
+    }
+
+    /// Decodes all live versions of one record, the head last. There are several if a write that got no answer surfaced
+    /// after another had taken its place.
+    ///
+    /// # Errors
+    /// One of them cannot be decoded.
+    pub fn decode_all(mut versions: Vec<(Version, Vec<u8>)>) -> Result<Vec<Self>, Undecodable> {
+        versions.sort_by_key(|(version, _)| version.stamp());
+        versions.into_iter().map(|(version, body)| Self::decode(&version, body)).collect()
     }
 }
 

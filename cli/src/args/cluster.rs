@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args as ClapArgs, Subcommand};
 use kepler_protocol::api;
 use kepler_protocol::node_id::NodeId;
+use kepler_protocol::version::Dot;
 
 #[derive(Subcommand, Debug)]
 pub enum Cluster {
@@ -51,6 +52,16 @@ pub enum Cluster {
         /// A majority is permanently lost: make the remaining members the cluster.
         #[arg(long)]
         lost: bool,
+    },
+    /// Delete an internal record that cannot be decoded.
+    ///
+    /// `kepler health` names such a record with its version. What it stood for (locks, a quota, a key, an
+    /// upload or a folder operation) is gone afterwards. Intact records cannot be deleted this way.
+    #[command(after_help = "Examples:
+  kepler cluster discard node-a.506cb8aa22a83b80.10")]
+    Discard {
+        /// The record's version.
+        version: Dot,
     },
 }
 

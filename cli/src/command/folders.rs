@@ -60,22 +60,20 @@ pub async fn is_there(client: &Client, folder: &Name) -> Result<bool> {
     Ok(!page.files.is_empty())
 }
 
-/// Copies or moves a folder, and says how many names it had, those included that were done `before`.
+/// Copies or moves a folder, and returns how many names it had, including those that were done `before`.
 ///
 /// # Errors
 /// As [`change`].
 pub async fn relocate(
     client: &Client,
     output: &Output,
-    from: Name,
-    to: Name,
+    request: &FolderRequest,
     copies: bool,
     before: u64,
 ) -> Result<u64> {
     let path = if copies { "/v1/folders/copy" } else { "/v1/folders/move" };
     let verb = if copies { "copied" } else { "moved" };
-    let request = FolderRequest { from, to };
-    let post = || client.request(Method::POST, path).json(&request);
+    let post = || client.request(Method::POST, path).json(request);
     change(client, output, &request.from, verb, before, BTreeSet::new(), post).await
 }
 

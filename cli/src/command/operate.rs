@@ -1,4 +1,4 @@
-//! `kepler scrub`, `repair`, `cluster leave` and `cluster forget`.
+//! `kepler scrub`, `repair`, `cluster leave`, `cluster forget` and `cluster discard`.
 
 use std::time::Duration;
 
@@ -7,6 +7,7 @@ use kepler_protocol::api::{
     Accepted, BANDWIDTH_MBPS, Cluster, NodeStatus, RepairRequest, ScrubRequest, Status,
 };
 use kepler_protocol::node_id::NodeId;
+use kepler_protocol::version::Dot;
 use reqwest::Method;
 use serde::Serialize;
 use serde_json::json;
@@ -56,6 +57,12 @@ pub async fn forget(client: &Client, output: &Output, nodes: &[NodeId], lost: bo
         post::<()>(client, output, &format!("/v1/cluster/forget/{node}"), None, &what).await?;
     }
     Ok(())
+}
+
+/// Deletes a record that cannot be decoded.
+pub async fn discard(client: &Client, output: &Output, version: Dot) -> Result<()> {
+    client.send(client.request(Method::DELETE, &format!("/v1/records/{version}"))).await?;
+    output.print(&json!({ "discarded": version.to_string() }), |_| format!("record {version} deleted"))
 }
 
 /// Refuses where it is not clear who leaves: if the first node were down, the next would.

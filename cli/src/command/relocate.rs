@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result};
 use futures::TryStreamExt as _;
 use futures::stream::FuturesUnordered;
 use indicatif::ProgressBar;
-use kepler_protocol::api::{CopyRequest, FileEntry, Receipt};
+use kepler_protocol::api::{CopyRequest, FileEntry, FolderRequest, Receipt};
 use kepler_protocol::name::Name;
 use reqwest::Method;
 
@@ -141,12 +141,13 @@ async fn file(
     output.print(&client.parse::<Receipt>(response).await?, describe)
 }
 
-/// Copies or moves a folder. One that is there already gets what is in it beside its own, and in place of files of the same
-/// names, if `replace` or a person says so.
+/// Copies or moves a folder. If the target exists, the two are merged and files with the same names replaced, once `replace` or
+/// the user has agreed.
 async fn folder(client: &Client, output: &Output, copy: &Copy, copies: bool) -> Result<()> {
     let (from, to): (Name, Name) = (as_folder(&copy.from)?, as_folder(&target(copy))?);
     let confirm = Confirm::new(copy.replace, output.is_json());
-    if confirm.policy() != Policy::Replace && is_there(client, &to).await? {
+    let asks = confirm.policy() != Policy::Replace && is_there(client, &to).await?;
+    if asks {
         let what = format!("files in {to} with those in {from}");
         if !confirm.replace(&what, &ProgressBar::hidden()).await? {
             return match copy.replace.no_clobber {
@@ -155,17 +156,24 @@ async fn folder(client: &Client, output: &Output, copy: &Copy, copies: bool) -> 
             };
         }
     }
-    let replaced = replace_files(client, copy, &from, &to, copies).await?;
-    // A copied file is still there, and counted with the others.
-    let before = if copies { 0 } else { replaced };
-    if folders::relocate(client, output, from, to, copies, before).await? == 0 {
-        return Err(no_such(&copy.from));
-    }
-    Ok(())
+    let mut request = FolderRequest { from, to, overwrite: asks || confirm.policy() == Policy::Replace };
+    let names = match folders::relocate(client, output, &request, copies, 0).await {
+        // An older node refuses the field with 400, and a node beside older members refuses the job with 409.
+        Err(error)
+            if request.overwrite
+                && matches!(error.downcast_ref(), Some(Failure::Problem(p)) if matches!(p.status, 400 | 409)) =>
+        {
+            request.overwrite = false;
+            let replaced = replace_files(client, copy, &request.from, &request.to, copies).await?;
+            // A copied file is still in the source, and is counted with the others.
+            folders::relocate(client, output, &request, copies, if copies { 0 } else { replaced }).await?
+        }
+        names => names?,
+    };
+    if names == 0 { Err(no_such(&copy.from)) } else { Ok(()) }
 }
 
-/// Copies or moves the files that `to` has others of the same names of, in place of those, and says how many: nodes replace nothing
-/// where whole folders are copied or moved.
+/// Replaces the files in `to` that `from` has too, one by one, for a cluster that cannot do so itself. Returns how many.
 async fn replace_files(client: &Client, copy: &Copy, from: &Name, to: &Name, copies: bool) -> Result<u64> {
     if from.as_str().starts_with(to.as_str()) || to.as_str().starts_with(from.as_str()) {
         // What one file replaced could be another that is yet to go: nodes refuse that, name by name.

@@ -109,12 +109,12 @@ async fn answer(
     mtime: Option<Timestamp>,
 ) -> Response {
     let (trouble, method) = (Trouble::default(), head.method.clone());
-    let mut tree = Tree::new(Arc::clone(&services), caller.clone(), trouble.clone());
+    let mut tree = Tree::new(services, caller.clone(), trouble.clone());
     tree.mtime = mtime;
     let (status, mut headers, body) = match look_at(head, &mut tree).await {
         Err(status) => (status, HeaderMap::new(), dav_server::body::Body::empty()),
         Ok(head) => {
-            let locks = LockedPaths::new(services, trouble.clone(), tree.replaced.clone());
+            let locks = LockedPaths::new(tree.clone());
             let handler = DavHandler::builder()
                 .strip_prefix(DRIVE)
                 .filesystem(Box::new(tree))
@@ -124,7 +124,12 @@ async fn answer(
                 .build_handler();
             let body = StreamBody::new(body.map_ok(Frame::data));
             let (head, body) = handler.handle(Request::from_parts(head, body)).await.into_parts();
-            (head.status, head.headers, body)
+            // A lock that was set during the request. Dropping the body ends the library's walk over the folder.
+            if head.status == StatusCode::MULTI_STATUS && trouble.get() == Some(StatusCode::LOCKED) {
+                (StatusCode::LOCKED, HeaderMap::new(), dav_server::body::Body::empty())
+            } else {
+                (head.status, head.headers, body)
+            }
         }
     };
     if mtime.is_some() && matches!(status, StatusCode::CREATED | StatusCode::NO_CONTENT) {

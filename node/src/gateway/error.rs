@@ -267,6 +267,7 @@ impl From<WriteError> for Failure {
             WriteError::Conflicted(_)
             | WriteError::Busy(_)
             | WriteError::Taken(_)
+            | WriteError::Locked(_)
             | WriteError::MemberTooOld(_) => Self::new(StatusCode::CONFLICT, "conflict", error.to_string()),
             WriteError::TooManyConflicts(_) => {
                 let detail = format!(
@@ -313,6 +314,11 @@ impl From<ReadError> for Failure {
                 Self::new(StatusCode::PAYLOAD_TOO_LARGE, "too-many-chunks", detail)
             }
             ReadError::NotAMember(_) => Self::bad_parameter(error.to_string()),
+            ReadError::Undecodable(_) => Self::new(
+                StatusCode::INTERNAL_SERVER_ERROR,
+                "internal",
+                format!("{error}: see `kepler health`"),
+            ),
             ReadError::Manifest(_) => Self::internal(error),
             ReadError::Store(cause) => Self::internal(cause),
         }

@@ -4,6 +4,7 @@ use std::convert::Infallible;
 
 use futures::StreamExt as _;
 use kepler_protocol::api::{self, CompleteRequest, FolderRequest, NewFolder, NewUpload};
+use kepler_protocol::folder::{Existing, FolderWork};
 use kepler_protocol::name::Name;
 use warp::http::{Method, StatusCode};
 use warp::reply::{Reply, Response};
@@ -13,7 +14,7 @@ use super::error::Failure;
 use super::files::{durability, receipt_response, upload_slot};
 use super::headers::is_media_type;
 use super::{Call, fresh, json, url};
-use crate::service::{FolderWork, Piece, Upload, UploadId, UploadPart, is_part};
+use crate::service::{Piece, Upload, UploadId, UploadPart, is_part};
 
 /// The most bytes of a call's JSON: two names, or one and its attributes.
 const MAX_JSON: usize = 64 << 10;
@@ -32,7 +33,16 @@ pub(super) async fn relocate(mut call: Call, copies: bool) -> Result<Response, F
     call.query(&[])?;
     let request: FolderRequest = call.json(MAX_JSON, r#"{"from": "a/", "to": "b/"}"#).await?;
     let (from, to) = (folder(request.from)?, folder(request.to)?);
-    change(call, if copies { FolderWork::Copy { from, to } } else { FolderWork::Move { from, to } }).await
+    let existing = if request.overwrite { Existing::Overwrite } else { Existing::Keep };
+    change(
+        call,
+        if copies {
+            FolderWork::Copy { from, to, existing }
+        } else {
+            FolderWork::Move { from, to, existing }
+        },
+    )
+    .await
 }
 
 /// `DELETE /v1/folders/{name}`
@@ -56,7 +66,7 @@ pub(super) fn folder(name: Name) -> Result<Name, Failure> {
 
 /// JSON, a line each.
 async fn change(call: Call, work: FolderWork) -> Result<Response, Failure> {
-    let lines = call.services.change_folder(work).await?;
+    let lines = call.services.change_folder(work, None).await?;
     let lines = lines.map(|line| {
         let mut text = serde_json::to_string(&line).expect("a line is text and numbers");
         text.push('\n');

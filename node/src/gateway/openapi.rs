@@ -258,5 +258,6 @@ fn operations(s: &mut SchemaGenerator) -> Vec<Operation> {
         Operation(Route::Quotas, "get", "", &[], Nothing, of::<api::Quotas>(s)),
         Operation(Route::Quota, "put", "", &[], of::<api::NewQuota>(s), Nothing),
         Operation(Route::Quota, "delete", "", &[], Nothing, Nothing),
+        Operation(Route::Record, "delete", "", &[], Nothing, Nothing),
     ]
 }

@@ -44,6 +44,7 @@ pub enum Route {
     Key,
     Quotas,
     Quota,
+    Record,
 }
 
 const READ: &str = "GET, HEAD";
@@ -111,6 +112,7 @@ static ROUTES: &[(Route, &str, &str, &str)] = &[
     (Route::Key, "/v1/keys/{id}", "DELETE", "revoke a key"),
     (Route::Quotas, "/v1/quotas", READ, "quotas and usage"),
     (Route::Quota, "/v1/quotas/{name}", "PUT, DELETE", "set or remove a folder's quota"),
+    (Route::Record, "/v1/records/{version}", "DELETE", "delete an internal record that cannot be decoded"),
 ];
 
 /// First segments of the UI's screens (the folders of `frontend/src/routes`).

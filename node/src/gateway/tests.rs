@@ -11,5 +11,6 @@ mod openapi;
 mod operations;
 mod problems;
 mod proxies;
+mod records;
 mod security;
 mod tls;

@@ -20,6 +20,7 @@ use tracing::{info, warn};
 
 use super::keys::Keys;
 use super::members::Members;
+use super::records::Records;
 use super::responder::Responder;
 use super::{EventStream, OperatorError, ReadError};
 use crate::clock::wall_clock;
@@ -62,6 +63,7 @@ pub struct Cluster {
     members: Arc<Members>,
     responder: Arc<Responder>,
     keys: Arc<Keys>,
+    records: Records,
     /// `FORGET_AFTER_SECS`.
     forget_after: Duration,
     started: time::Instant,
@@ -69,6 +71,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
+    #[allow(clippy::too_many_arguments, reason = "each is a part that health reports on")]
     pub(super) fn new(
         handles: &Handles,
         catalog: CatalogHandle,
@@ -76,10 +79,11 @@ impl Cluster {
         members: Arc<Members>,
         responder: Arc<Responder>,
         keys: Arc<Keys>,
+        records: Records,
         forget_after: Duration,
     ) -> Self {
         let (handles, started, heard) = (handles.clone(), handles.store.now(), Mutex::default());
-        Self { handles, catalog, healer, members, responder, keys, forget_after, started, heard }
+        Self { handles, catalog, healer, members, responder, keys, records, forget_after, started, heard }
     }
 
     fn view(&self) -> Arc<View> {
@@ -324,7 +328,7 @@ impl Cluster {
         let mut asked = health::members(roster, &states);
         asked.insert(self.handles.me);
         let nodes = self.members.health(asked, &view).await;
-        let keys_at_risk = self.keys.at_risk().await;
+        let (keys_at_risk, undecodable) = (self.keys.at_risk().await, self.records.undecodable().await);
         // A halted node's own roster means nothing: it is judged as a node outside any cluster.
         let halted = self.catalog.is_halted().then(|| CommandError::Halted.to_string());
         let (roster, standing) = match &halted {
@@ -332,7 +336,14 @@ impl Cluster {
             None => (roster, roster_status.standing().as_ref().copied().map_err(String::as_str)),
         };
         let successors = health::successors(roster, &view);
-        let facts = Facts { roster, states: &states, successors: &successors, standing, keys_at_risk };
+        let facts = Facts {
+            roster,
+            states: &states,
+            successors: &successors,
+            standing,
+            keys_at_risk,
+            undecodable: &undecodable,
+        };
         health::judge(facts, nodes)
     }
 

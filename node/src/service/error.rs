@@ -11,6 +11,7 @@ use kepler_protocol::name::{InvalidName, Name};
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::quota::Quota;
 use kepler_protocol::record;
+use kepler_protocol::record::Undecodable;
 use kepler_protocol::version::Dot;
 use tokio::task::JoinError;
 
@@ -137,8 +138,11 @@ pub enum WriteError {
     /// A folder operation does not replace an existing file.
     #[error("file {0} already exists")]
     Taken(Name),
+    /// A WebDAV client's folder job met another client's lock.
+    #[error("{0} is locked")]
+    Locked(Name),
     /// A member runs a release that would refuse this write.
-    #[error("member {0} runs an older version without folders and attributes: upgrade it first")]
+    #[error("member {0} runs an older version that does not support this operation: upgrade it first")]
     MemberTooOld(NodeId),
     /// A chunk of what is to be copied is on no member any more.
     #[error("chunk {0} was garbage collected, so the file cannot be restored")]
@@ -230,6 +234,9 @@ pub enum ReadError {
     /// A manifest node is malformed.
     #[error("the manifest of the file is damaged: {0}")]
     Manifest(String),
+    /// A record that the request depends on exists and cannot be decoded.
+    #[error(transparent)]
+    Undecodable(#[from] Undecodable),
     /// A disk or the database failed.
     #[error("reading failed")]
     Store(#[source] anyhow::Error),

@@ -15,7 +15,9 @@ use kepler_protocol::api::{self, Durability};
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::catalog::command::{Consistency, Precondition};
 use kepler_protocol::chunk::ChunkId;
-use kepler_protocol::lock::Lock;
+use kepler_protocol::folder::FolderWork;
+use kepler_protocol::lock::{Lock, is_within};
+use kepler_protocol::multipart::CompleteRequest;
 use kepler_protocol::name::Name;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::quota::Quota;
@@ -25,10 +27,10 @@ use kepler_protocol::version::{Dot, Version};
 use tokio_util::sync::CancellationToken;
 
 use super::error::Revoked;
-use super::random::draw_id;
+use super::random;
 use super::{
-    Body, BodyError, ChosenPart, Description, EventStream, FolderStream, FolderWork, InviteError, ListQuery,
-    OpenChunk, OpenFile, OperatorError, Page, Piece, ReadError, Receipt, Services, Source, SumsLater, Upload,
+    Body, BodyError, ChosenPart, Description, EventStream, FolderStream, InviteError, ListQuery, OpenChunk,
+    OpenFile, OperatorError, Page, Piece, ReadError, Receipt, Services, Source, Submitted, SumsLater, Upload,
     UploadId, UploadPart, VerifyStream, WriteError, WriteRequest,
 };
 
@@ -151,7 +153,7 @@ impl Guarded {
         if !self.caller.may(Right::Add, &name) || name.is_folder() {
             return Err(self.denied(&name));
         }
-        let letters = draw_id().map_err(WriteError::Store)?;
+        let letters = format!("{:032x}", random::id()?);
         let (folder, file) = name.as_str().rsplit_once('/').unwrap_or(("", name.as_str()));
         let (stem, extension) = match file.rfind('.') {
             Some(at) if at > 0 => file.split_at(at),
@@ -321,7 +323,12 @@ impl Guarded {
     }
 
     /// Moves, copies or deletes a folder, and reports progress. The work continues if the client or this node goes away.
-    pub async fn change_folder(&self, work: FolderWork) -> Result<FolderStream, WriteError> {
+    /// With `submitted`, it skips the names that other WebDAV locks protect.
+    pub async fn change_folder(
+        &self,
+        work: FolderWork,
+        submitted: Option<Submitted>,
+    ) -> Result<FolderStream, WriteError> {
         self.check_not_revoked().await?;
         if let Some(to) = work.to() {
             if !self.caller.may_all(Right::Read, work.from().as_str()) {
@@ -332,7 +339,7 @@ impl Guarded {
         if !matches!(work, FolderWork::Copy { .. }) {
             self.check_write_below(work.from())?;
         }
-        let started = self.services.folders.change_folder(work, self.by.clone());
+        let started = self.services.folders.change_folder(work, submitted, self.by.clone());
         started.await.map_err(|error| self.redact_error(error))
     }
 }
@@ -396,8 +403,9 @@ impl Guarded {
         // A caller that may only add replaces nothing, even if another caller started the upload.
         let precondition =
             if self.caller.may(Right::Write, &name) { precondition } else { Precondition::Absent };
-        let done =
-            multipart.complete_upload(id, parts, sums, precondition, durability, self.by.clone()).await;
+        let done = multipart
+            .complete_upload(id, CompleteRequest { parts, sums, precondition, durability }, self.by.clone())
+            .await;
         done.map(|receipt| self.redact_receipt(receipt)).map_err(|error| self.redact_error(error))
     }
 
@@ -459,7 +467,7 @@ impl Guarded {
             let why = format!("{} may not set the quota of {folder}", self.caller.id);
             return Err(WriteError::Denied(why));
         }
-        self.services.quotas.set_quota(folder, bytes, self.by.clone()).await
+        self.services.quotas.set_quota(folder, bytes).await
     }
 }
 
@@ -471,7 +479,7 @@ impl Guarded {
         let may_write =
             |lock: &Lock| lock.path.parse::<Name>().is_ok_and(|name| self.caller.may(Right::Write, &name));
         // A lock below the path reveals a name, so only callers that it can block see it.
-        locks.retain(|lock| lock.holds_for(path) || may_write(lock));
+        locks.retain(|lock| is_within(path, &lock.path) || may_write(lock));
         Ok(locks)
     }
 
@@ -577,6 +585,12 @@ impl Guarded {
     pub async fn forget(&self, nodes: BTreeSet<NodeId>, lost: bool) -> Result<api::Accepted, OperatorError> {
         self.check_operator().await?;
         self.services.cluster.forget(nodes, lost).await
+    }
+
+    /// Deletes the undecodable record with this version, and returns whether this node knows one.
+    pub async fn discard_record(&self, version: Dot) -> Result<bool, WriteError> {
+        self.check_operator().await.map_err(|error| WriteError::Denied(error.to_string()))?;
+        self.services.records.discard(version).await
     }
 
     /// The owners and holders of a file's chunks; with `if_down`, also their owners if that member were down.

@@ -1,179 +1,212 @@
-//! Locks that hold on every node: those of all that is in one folder at the top are kept together, under a name of the store's
-//! own that is changed by conditional writes. A lock ends at its time, or with the key that set it.
+//! WebDAV locks, which hold on every node. A lock ends when it expires, or with the key that set it.
+//!
+//! Edits to the locks of one top-level folder wait for the update that is running, and then share the next one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
-use bytes::Bytes;
-use futures::{TryStreamExt as _, stream};
 use kepler_protocol::access::{Caller, CallerId, Right};
-use kepler_protocol::api::Durability;
-use kepler_protocol::attributes::Attributes;
-use kepler_protocol::catalog::command::{Consistency, Precondition};
-use kepler_protocol::lock::{self, Lock, is_within};
+use kepler_protocol::lock::update::{Edit, Edited, Refused, Update};
+use kepler_protocol::lock::{self, Lock, LockTable, Scope, is_within, top_of};
 use kepler_protocol::name::Name;
+use kepler_protocol::record;
 use kepler_protocol::time::UnixMillis;
-use tokio::time::Instant;
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+use tracing::debug;
 
 use super::keys::Keys;
 use super::names::Names;
-use super::reader::Reader;
-use super::writer::{Options, Writer};
-use super::{Description, Piece, ReadError, WriteError, WriteRequest};
+use super::procedures::Procedures;
+use super::records::Records;
+use super::{ReadError, WriteError};
 use crate::clock::wall_clock;
+use crate::replication::Handles;
+use crate::store::Store;
+use crate::tasks::Tasks;
 
-/// The attribute that has them while they fit; more are the bytes under that name.
-const LOCKS: &str = "locks";
-
-/// The most bytes of the locks in one folder at the top: about 1,500 as file managers set them.
-const MOST_BYTES: usize = 256 << 10;
-
-/// How long a change is retried while other nodes change the same locks.
-const TRIED_FOR: Duration = Duration::from_secs(5);
-
-/// Where the locks for a path are kept.
-fn name_for(path: &str) -> Result<Name, WriteError> {
-    let top = path.split('/').next().unwrap_or_default();
-    if top.is_empty() {
-        return Err(WriteError::Denied("the root folder cannot be locked".to_owned()));
-    }
-    Ok(Name::system(&format!("locks/{top}"))?)
+/// The locks that a request may use: those of its caller whose tokens it submits.
+#[derive(Clone, Debug, Default)]
+pub struct Submitted {
+    /// The caller's id.
+    pub holder: String,
+    /// The request's `If` header.
+    pub tokens: String,
 }
+
+impl Submitted {
+    /// Whether a lock is one of them.
+    pub fn has(&self, lock: &Lock) -> bool {
+        let mut words = self.tokens.split(['<', '>', '(', ')', '[', ']', ' ', '\t']);
+        lock.holder == self.holder && words.any(|word| word == lock.token)
+    }
+}
+
+/// An edit and the request that waits for it. Requests are limited by the gateway's connection limit.
+type Waiter = (Edit, oneshot::Sender<Result<Edited, WriteError>>);
 
 /// WebDAV locks.
 pub struct Locks {
+    store: Store,
+    tasks: Tasks,
     names: Arc<Names>,
-    reader: Arc<Reader>,
-    writer: Arc<Writer>,
+    records: Records,
+    procedures: Arc<Procedures>,
     keys: Arc<Keys>,
+    /// The edits for the next update, by top-level folder. A folder has an entry while an update of it is running.
+    waiting: Mutex<BTreeMap<String, Vec<Waiter>>>,
 }
 
 impl Locks {
-    pub const fn new(names: Arc<Names>, reader: Arc<Reader>, writer: Arc<Writer>, keys: Arc<Keys>) -> Self {
-        Self { names, reader, writer, keys }
+    pub fn new(
+        handles: &Handles,
+        names: Arc<Names>,
+        records: Records,
+        procedures: Arc<Procedures>,
+        keys: Arc<Keys>,
+    ) -> Self {
+        let Handles { store, tasks, .. } = handles.clone();
+        Self { store, tasks, names, records, procedures, keys, waiting: Mutex::default() }
     }
 
+    /// The locks on a path, above it and below it.
     pub async fn locks(&self, path: &str) -> Result<Vec<Lock>, ReadError> {
-        let Ok(name) = name_for(path) else { return Ok(Vec::new()) };
-        let (mut locks, _) = self.standing(&name).await?;
+        if path.is_empty() {
+            return Ok(Vec::new());
+        }
+        let LockTable(mut locks) =
+            LockTable::merge(self.records.get_all(&top_of(path).to_owned()).await?, wall_clock());
         locks.retain(|lock| is_within(&lock.path, path) || is_within(path, &lock.path));
+        let orphans = self.orphans(&locks).await?;
+        locks.retain(|lock| !orphans.contains(lock));
         Ok(locks)
     }
 
-    pub async fn lock(&self, lock: Lock) -> Result<Result<(), Lock>, WriteError> {
-        let name = name_for(&lock.path)?;
-        self.change_locks(&name, |locks| lock::set(locks, lock.clone())).await
+    /// Fails if a lock forbids creating or removing a name.
+    pub async fn check_entry(&self, name: &Name, submitted: &Submitted) -> Result<(), WriteError> {
+        let path = name.as_str().trim_end_matches('/');
+        let locks = self.locks(path).await?;
+        lock::check(&locks, path, Scope::Entry, |lock| submitted.has(lock))
+            .map_err(|_| WriteError::Locked(name.clone()))
     }
 
+    /// Sets a lock, or returns one that conflicts with it.
+    pub async fn lock(self: &Arc<Self>, lock: Lock) -> Result<Result<(), Lock>, WriteError> {
+        match self.edit(top_of(&lock.path).to_owned(), Edit::Set(lock)).await? {
+            Ok(_) => Ok(Ok(())),
+            Err(Refused::Conflict(other)) => Ok(Err(other)),
+            Err(Refused::Full) => Err(WriteError::TooManyLocks),
+        }
+    }
+
+    /// Refreshes or releases a lock, and returns it if it exists.
     pub async fn end_lock(
-        &self,
+        self: &Arc<Self>,
         path: &str,
         token: &str,
         ends: Option<UnixMillis>,
     ) -> Result<Option<Lock>, WriteError> {
-        self.change_locks(&name_for(path)?, |locks| lock::end(locks, path, token, ends)).await
+        let edit = Edit::End { path: path.to_owned(), token: token.to_owned(), ends };
+        Ok(self.edit(top_of(path).to_owned(), edit).await?.ok().flatten())
     }
 
-    pub async fn drop_locks(&self, path: &str) -> Result<(), WriteError> {
-        let Ok(name) = name_for(path) else { return Ok(()) };
-        self.change_locks(&name, |locks| locks.retain(|lock| !is_within(&lock.path, path))).await
+    /// Releases the locks on a path and below it.
+    pub async fn drop_locks(self: &Arc<Self>, path: &str) -> Result<(), WriteError> {
+        self.edit(top_of(path).to_owned(), Edit::ReleaseBelow(path.to_owned())).await.map(drop)
     }
 
-    /// The locks under a name that have not ended, and the precondition for changing them.
-    async fn standing(&self, name: &Name) -> Result<(Vec<Lock>, Precondition), ReadError> {
-        let version = match self.names.survivor(name, None, Consistency::Majority).await {
-            Err(ReadError::NotFound(_)) => return Ok((Vec::new(), Precondition::Absent)),
-            found => found?.0,
-        };
-        let kept = match &version.content {
-            Some(content) if content.size > 0 => self
-                .reader
-                .read_range(content, version.dot, 0..content.size)
-                .try_collect::<Vec<_>>()
-                .await?
-                .concat(),
-            content => content
-                .iter()
-                .filter_map(|content| content.attributes.get(LOCKS))
-                .flatten()
-                .copied()
-                .collect(),
-        };
-        let mut locks: Vec<Lock> = minicbor::decode(&kept).unwrap_or_default();
-        let now = wall_clock();
-        locks.retain(|lock| lock.ends > now);
-        self.drop_orphans(&mut locks).await?;
-        Ok((locks, Precondition::Head(version.dot)))
+    /// Deletes the tables whose locks have all expired.
+    pub async fn sweep(&self) {
+        for table in self.records.scan::<LockTable>().await.unwrap_or_default().records {
+            if table.value.0.iter().all(|lock| lock.ends <= wall_clock())
+                && record::name_of::<LockTable>(&table.key).is_ok_and(|name| self.names.looks_after(&name))
+                && let Err(error) =
+                    self.records.compare_and_delete::<LockTable>(&table.key, table.version).await
+            {
+                debug!(%error, path = table.key, "deferred the cleanup of expired locks");
+            }
+        }
     }
 
-    /// Removes the locks of keys that were revoked or have expired: only an admin could unlock them.
-    async fn drop_orphans(&self, locks: &mut Vec<Lock>) -> Result<(), ReadError> {
-        let holders: BTreeSet<String> = locks.iter().map(|lock| lock.holder.clone()).collect();
+    async fn edit(self: &Arc<Self>, top: String, edit: Edit) -> Result<Edited, WriteError> {
+        if top.is_empty() {
+            return Err(WriteError::Denied("the root folder cannot be locked".to_owned()));
+        }
+        let (sender, receiver) = oneshot::channel();
+        {
+            let mut waiting = self.waiting.lock();
+            if !waiting.contains_key(&top) {
+                self.tasks.spawn(self.clone().run_updates(top.clone()));
+            }
+            waiting.entry(top.clone()).or_default().push((edit.clone(), sender));
+        }
+        match receiver.await {
+            Ok(result) => result,
+            // The shared update failed and another request got its error. This one tries alone, to get an answer of its own.
+            Err(_) => Ok(self.update(top, vec![edit]).await?.remove(0)),
+        }
+    }
+
+    /// Updates a table until no edit is waiting.
+    async fn run_updates(self: Arc<Self>, top: String) {
+        while let Some(waiters) = self.take_waiters(&top) {
+            let (edits, mut senders): (Vec<_>, Vec<_>) = waiters.into_iter().unzip();
+            match self.update(top.clone(), edits).await {
+                Ok(results) => {
+                    senders.into_iter().zip(results).for_each(|(to, result)| drop(to.send(Ok(result))))
+                }
+                Err(error) => drop(senders.swap_remove(0).send(Err(error))),
+            }
+        }
+    }
+
+    fn take_waiters(&self, top: &str) -> Option<Vec<Waiter>> {
+        let mut waiting = self.waiting.lock();
+        let waiters = std::mem::take(waiting.get_mut(top)?);
+        if waiters.is_empty() {
+            waiting.remove(top);
+            return None;
+        }
+        Some(waiters)
+    }
+
+    /// Applies edits after releasing the orphaned locks that this node knows of.
+    async fn update(&self, top: String, edits: Vec<Edit>) -> Result<Vec<Edited>, WriteError> {
+        let known =
+            self.records.get_local::<LockTable>(&top).await?.map(|table| table.value).unwrap_or_default();
+        let orphans = self.orphans(&known.0).await?;
+        let count = orphans.len();
+        let releases =
+            orphans.into_iter().map(|Lock { path, token, .. }| Edit::End { path, token, ends: None });
+        let mut update = Update::new(top, releases.chain(edits).collect(), self.store.now(), wall_clock())?;
+        Ok(self.procedures.run(&mut update, None).await?.split_off(count))
+    }
+
+    /// The locks whose holders have lost their access. Only an admin could release them.
+    async fn orphans(&self, locks: &[Lock]) -> Result<Vec<Lock>, ReadError> {
+        let holders: BTreeSet<&str> = locks.iter().map(|lock| lock.holder.as_str()).collect();
+        let mut orphans = Vec::new();
         for holder in holders {
-            match holder.parse() {
-                Ok(CallerId::Key(id)) if self.keys.key(&id).await?.is_none() => {
-                    locks.retain(|lock| lock.holder != holder)
-                }
+            let caller = match holder.parse() {
+                Ok(CallerId::Key(id)) => match self.keys.key(&id).await {
+                    Ok(Some(_)) | Err(ReadError::Undecodable(_)) => continue,
+                    revoked => revoked.map(|_| None)?,
+                },
                 Ok(id @ CallerId::Anyone) => {
-                    let anyone = Caller { id, grants: self.keys.public().await?, knows_cluster: false };
-                    let may_write = |path: &str| {
-                        anyone.may_all(Right::Write, &format!("{path}/"))
-                            || path.parse().is_ok_and(|name| anyone.may(Right::Write, &name))
-                    };
-                    locks.retain(|lock| lock.holder != holder || may_write(&lock.path));
+                    Some(Caller { id, grants: self.keys.public().await?, knows_cluster: false })
                 }
-                _ => {}
-            }
-        }
-        Ok(())
-    }
-
-    async fn keep_locks(
-        &self,
-        name: Name,
-        locks: &[Lock],
-        precondition: Precondition,
-    ) -> Result<(), WriteError> {
-        let bytes = minicbor::to_vec(locks).expect("writing to memory cannot fail");
-        if bytes.len() > MOST_BYTES {
-            return Err(WriteError::TooManyLocks);
-        }
-        let mut attributes = Attributes::default();
-        let pieces = match attributes.insert(LOCKS, bytes.clone()) {
-            Ok(()) => vec![],
-            Err(_) => vec![Piece::Bytes(Box::pin(stream::iter([Ok(Bytes::from(bytes))])))],
-        };
-        let (description, durability) =
-            (Some(Description { content_type: None, attributes }), Durability::Quorum);
-        let request = WriteRequest { name, pieces, description, precondition, durability, sums: None };
-        self.writer.write(request, Options::default()).await.map(drop)
-    }
-
-    async fn change_locks<T>(
-        &self,
-        name: &Name,
-        change: impl Fn(&mut Vec<Lock>) -> T,
-    ) -> Result<T, WriteError> {
-        let begun = Instant::now();
-        loop {
-            let (mut locks, precondition) = self.standing(name).await?;
-            let before = locks.clone();
-            let changed = change(&mut locks);
-            if locks == before {
-                return Ok(changed);
-            }
-            let written = if locks.is_empty() {
-                self.writer.delete(name, None, precondition, Durability::Quorum, None).await
-            } else {
-                self.keep_locks(name.clone(), &locks, precondition).await
+                _ => continue,
             };
-            match written {
-                // Somebody else was first.
-                Err(WriteError::PreconditionFailed { .. } | WriteError::NotFound(_))
-                    if begun.elapsed() < TRIED_FOR => {}
-                written => return written.map(|()| changed),
-            }
+            let is_orphan = |lock: &&Lock| {
+                lock.holder == holder && !caller.as_ref().is_some_and(|caller| may_write(caller, &lock.path))
+            };
+            orphans.extend(locks.iter().filter(is_orphan).cloned());
         }
+        Ok(orphans)
     }
+}
+
+fn may_write(caller: &Caller, path: &str) -> bool {
+    caller.may_all(Right::Write, &format!("{path}/"))
+        || path.parse().is_ok_and(|name| caller.may(Right::Write, &name))
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kepler_protocol::catalog::command::{Command, Consistency, Outcome, Refusal};
-use kepler_protocol::level::Level;
+use kepler_protocol::level::{self, Level};
 use kepler_protocol::name::{self, Name};
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::version::{Dot, Version, head};
@@ -42,15 +42,23 @@ impl Names {
 
     /// The surviving versions of a name. A read that a write builds on needs [`Consistency::Majority`].
     pub async fn find(&self, name: &Name, least: Consistency) -> Result<Found, ReadError> {
+        let (mut survivors, consistency) = self.read(name, least).await?;
+        let has_tombstone = survivors.iter().any(Version::is_tombstone);
+        survivors.retain(|v| !v.is_tombstone());
+        if survivors.is_empty() {
+            return Err(ReadError::NotFound(name.to_string()));
+        }
+        Ok(Found { survivors, consistency, has_tombstone })
+    }
+
+    /// All survivors of a name, tombstones included, read from a majority.
+    pub async fn survivors(&self, name: &Name) -> Result<Vec<Version>, ReadError> {
+        Ok(self.read(name, Consistency::Majority).await?.0)
+    }
+
+    async fn read(&self, name: &Name, least: Consistency) -> Result<(Vec<Version>, Consistency), ReadError> {
         match self.catalog.command(Command::Read { name: name.clone(), least }).await? {
-            Outcome::Read { mut survivors, consistency } => {
-                let has_tombstone = survivors.iter().any(Version::is_tombstone);
-                survivors.retain(|v| !v.is_tombstone());
-                if survivors.is_empty() {
-                    return Err(ReadError::NotFound(name.to_string()));
-                }
-                Ok(Found { survivors, consistency, has_tombstone })
-            }
+            Outcome::Read { survivors, consistency } => Ok((survivors, consistency)),
             Outcome::Refused(Refusal::NotReady(reason)) => Err(ReadError::NotReady(reason)),
             Outcome::Refused(Refusal::NoQuorum { answered, needed }) => {
                 Err(ReadError::NoQuorum { answered, needed })
@@ -129,11 +137,22 @@ impl Names {
             roster.oldest(&self.view.borrow())
         };
         match oldest {
-            Some((level, member)) if level < needed && !self.has_system_names().await => {
+            Some((level, member))
+                if level < needed && (needed > level::FOLDERS || !self.has_system_names().await) =>
+            {
                 Err(WriteError::MemberTooOld(member))
             }
             _ => Ok(()),
         }
+    }
+
+    /// The format level of each member, or `None` while its process has not announced one.
+    pub fn announced_levels(&self) -> Vec<Option<Level>> {
+        let (roster_status, view) = (self.roster_status.borrow(), self.view.borrow());
+        let members = roster_status.roster().into_iter().flat_map(|roster| &roster.members);
+        let announced =
+            members.map(|(id, entry)| view.member(id).filter(|member| member.metadata.key == entry.key));
+        announced.map(|member| Some(member?.metadata.level)).collect()
     }
 
     async fn has_system_names(&self) -> bool {

@@ -1,11 +1,16 @@
-//! Random ids.
+//! Random ids that cannot be guessed.
 
-/// 32 random hex digits.
-///
-/// # Errors
-/// The system gives no randomness.
-pub fn draw_id() -> anyhow::Result<String> {
-    let mut bytes = [0; 16];
-    getrandom::fill(&mut bytes).map_err(|error| anyhow::anyhow!("generate an id: {error}"))?;
-    Ok(format!("{:032x}", u128::from_be_bytes(bytes)))
+use super::WriteError;
+
+/// Bytes from the system's random source.
+pub fn bytes<const N: usize>() -> Result<[u8; N], WriteError> {
+    let mut bytes = [0; N];
+    getrandom::fill(&mut bytes)
+        .map_err(|error| WriteError::Store(anyhow::anyhow!("generate an id: {error}")))?;
+    Ok(bytes)
+}
+
+/// 128 random bits.
+pub fn id() -> Result<u128, WriteError> {
+    bytes().map(u128::from_be_bytes)
 }

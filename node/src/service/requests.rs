@@ -124,9 +124,6 @@ pub enum Piece {
     },
 }
 
-/// The number of a part, and optionally the version that it must still have.
-pub type ChosenPart = (u32, Option<Dot>);
-
 /// A stored file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Source {

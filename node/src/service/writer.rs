@@ -16,11 +16,10 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use kepler_protocol::access::CallerId;
 use kepler_protocol::api::{self, Durability};
-use kepler_protocol::attributes::Attributes;
 use kepler_protocol::catalog::command::{Command, Outcome, Precondition};
 use kepler_protocol::level;
 use kepler_protocol::name::Name;
-use kepler_protocol::relocation::{Refusal, Relocation};
+use kepler_protocol::relocation::{Refusal, Relocation, needs_two_steps};
 use kepler_protocol::version::{Dot, Moved, Version};
 use tokio::sync::Notify;
 use tokio_util::task::TaskTracker;
@@ -31,7 +30,7 @@ use self::pieces::Pieces;
 use super::admission::Admission;
 use super::error::refused;
 use super::names::Names;
-use super::{Description, Piece, Receipt, Source, WriteError, WriteRequest};
+use super::{Piece, Receipt, Source, WriteError, WriteRequest};
 use crate::clock::wall_clock;
 use crate::replication::Handles;
 use crate::replication::catalog::CatalogHandle;
@@ -134,22 +133,6 @@ impl Writer {
         write.finish(stored, by).await
     }
 
-    /// Writes a version that has a description and no bytes.
-    pub async fn write_attributes(
-        &self,
-        name: Name,
-        content_type: Option<String>,
-        attributes: Attributes,
-        precondition: Precondition,
-        durability: Durability,
-        by: Option<CallerId>,
-    ) -> Result<Receipt, WriteError> {
-        let description = Some(Description { content_type, attributes });
-        let request =
-            WriteRequest { name, pieces: vec![], description, precondition, durability, sums: None };
-        self.write(request, Options { by, ..Options::default() }).await
-    }
-
     /// Deletes a name, or only its surviving version `version`.
     pub async fn delete(
         &self,
@@ -196,16 +179,11 @@ impl Writer {
         let pieces = vec![Piece::Whole(Source::Version(Box::new(version)))];
         let request =
             WriteRequest { name: to, pieces, description: None, precondition, durability, sums: None };
-        // A member whose level is unknown, as while it is replaced, counts as too old but is no reason to give up atomicity.
-        let is_known_to_be_old = |member| {
-            let view = self.backend.chunks.view();
-            view.member(&member).is_some_and(|member| member.metadata.level < level::FOLDERS)
-        };
-        let written = match (moved, self.names.requires(level::FOLDERS).await) {
-            (Some(moved), Err(WriteError::MemberTooOld(member))) if is_known_to_be_old(member) => {
+        let written = match moved {
+            Some(moved) if needs_two_steps(self.names.announced_levels()) => {
                 self.copy_then_delete(request, moved, by).await
             }
-            (moved, _) => self.write(request, Options { moved, by, chunk_size: None }).await,
+            moved => self.write(request, Options { moved, by, chunk_size: None }).await,
         };
         written.map_err(|error| match error {
             WriteError::NotFound(_) => not_found(),

@@ -30,6 +30,9 @@ pub const MAX_NAME_CHARS: usize = 100;
 /// The most grants of a key.
 pub const MAX_GRANTS: usize = 32;
 
+/// The most bytes of an encoded key: what fits into the attribute of its record.
+const MAX_ENCODED_BYTES: usize = crate::attributes::MAX_BYTES - "record".len();
+
 /// What a key is for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
@@ -148,6 +151,9 @@ pub enum InvalidKey {
     /// What people call it is too long or has a control character.
     #[error("a key's name must have at most {MAX_NAME_CHARS} characters and no control characters")]
     Name,
+    /// It does not fit into the catalog, where every node can check it during a partition.
+    #[error("the grants of a key exceed 8,192 bytes: use fewer or shorter names")]
+    TooLarge,
 }
 
 impl Key {
@@ -168,6 +174,9 @@ impl Key {
         }
         if self.name.chars().count() > MAX_NAME_CHARS || self.name.chars().any(char::is_control) {
             return Err(InvalidKey::Name);
+        }
+        if !minicbor::to_vec(self).is_ok_and(|bytes| bytes.len() <= MAX_ENCODED_BYTES) {
+            return Err(InvalidKey::TooLarge);
         }
         Ok(())
     }
@@ -225,6 +234,8 @@ mod tests {
         assert_eq!(Key { name: "a\nb".to_owned(), ..key() }.check(), Err(InvalidKey::Name));
         let grants = vec![Grant { right: Right::Read, on: "../a".to_owned() }];
         assert_eq!(Key { grants, ..key() }.check(), Err(InvalidKey::On("../a".to_owned())));
+        let grants = vec![Grant { right: Right::Read, on: "x".repeat(1024) }; 8];
+        assert_eq!(Key { grants, ..key() }.check(), Err(InvalidKey::TooLarge));
     }
 
     #[test]

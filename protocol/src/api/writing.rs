@@ -154,6 +154,9 @@ pub struct FolderRequest {
     pub from: Name,
     /// Its new name; ends in a slash.
     pub to: Name,
+    /// Whether its files replace those with the same names in `to`. Otherwise they fail.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub overwrite: bool,
 }
 
 /// One line of the answer to what is done with a whole folder.

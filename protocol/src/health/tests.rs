@@ -55,6 +55,7 @@ fn health(members: usize, down: &[usize], change: impl Fn(usize, &mut NodeHealth
             successors: &NOBODY,
             standing: Ok(()),
             keys_at_risk: None,
+            undecodable: &[],
         },
         nodes,
     )
@@ -226,6 +227,7 @@ fn too_few_members_for_the_copies_asked_for_is_said() {
         successors: &NOBODY,
         standing: Ok(()),
         keys_at_risk: None,
+        undecodable: &[],
     };
     assert_eq!(judge(facts, nodes).status, HealthStatus::Ok, "one copy was asked for");
 }
@@ -244,6 +246,7 @@ fn that_a_leave_takes_copies_along_is_said_while_it_lasts() {
                 successors: &NOBODY,
                 standing: Ok(()),
                 keys_at_risk: None,
+                undecodable: &[],
             },
             nodes,
         );
@@ -264,6 +267,7 @@ fn a_member_that_is_alive_and_silent_counts_as_down() {
         successors: &NOBODY,
         standing: Ok(()),
         keys_at_risk: None,
+        undecodable: &[],
     };
     let health = judge(facts, nodes);
     assert_eq!(health.status, HealthStatus::Unavailable, "{health:?}");
@@ -289,6 +293,7 @@ fn the_successor_of_a_lost_disk_is_no_part_of_a_majority() {
                 successors,
                 standing: Ok(()),
                 keys_at_risk: None,
+                undecodable: &[],
             };
             judge(facts, nodes.clone())
         };
@@ -305,6 +310,7 @@ fn the_successor_of_a_lost_disk_is_no_part_of_a_majority() {
             successors: &NOBODY,
             standing: Ok(()),
             keys_at_risk: None,
+            undecodable: &[],
         };
         assert_eq!(
             judge(facts, nodes).status,
@@ -322,6 +328,7 @@ fn who_is_not_admitted_cannot_say_more_than_that() {
         successors: &NOBODY,
         standing: Err("no seed answers"),
         keys_at_risk: None,
+        undecodable: &[],
     };
     let health = judge(facts, vec![NodeHealth::idle(id("a"))]);
     assert_eq!(health.status, HealthStatus::Unavailable);
@@ -369,6 +376,7 @@ fn keys_that_a_change_of_the_cluster_key_would_end_are_no_small_thing() {
         successors: &NOBODY,
         standing: Ok(()),
         keys_at_risk: Some("they are sealed"),
+        undecodable: &[],
     };
     assert!(judge(facts, vec![]).reasons.contains(&"they are sealed".to_owned()));
 }

@@ -81,11 +81,31 @@ pub struct Workload {
     pub conditional: u8,
     /// The mean time between moves; none without.
     pub moves: Option<Duration>,
+    /// The protocol on records that further clients use, on names of their own.
+    pub records: Option<Records>,
+}
+
+/// A protocol on records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Records {
+    /// Folder jobs.
+    Folders,
+    /// The completion of multipart uploads.
+    Uploads,
+    /// Locks.
+    Locks,
 }
 
 impl Default for Workload {
     fn default() -> Self {
-        Self { every: Duration::from_millis(400), names: 4, fast: 10, conditional: 25, moves: None }
+        Self {
+            every: Duration::from_millis(400),
+            names: 4,
+            fast: 10,
+            conditional: 25,
+            moves: None,
+            records: None,
+        }
     }
 }
 
@@ -170,6 +190,11 @@ pub struct Clients {
 /// The name number `index`.
 pub fn name_of(index: usize) -> Name {
     format!("folder/file-{index}").parse().expect("a plain name")
+}
+
+/// Whether a name is one of [`name_of`], and so belongs in the history.
+pub fn is_numbered(name: &Name) -> bool {
+    name.as_str().starts_with("folder/")
 }
 
 /// The chunk that a file shares with others: its other one is its root.
@@ -378,7 +403,10 @@ impl Clients {
             history.push(line);
         }
         // What the store deleted by itself, where a move was undone: nobody asked for it, and nobody was told.
-        let own = ledger.stored.values().filter(|v| v.is_tombstone() && !named.contains(&v.dot));
+        let own = ledger
+            .stored
+            .values()
+            .filter(|v| v.is_tombstone() && is_numbered(&v.name) && !named.contains(&v.dot));
         for (version, id) in own.zip(self.next + 1..) {
             let mut line = Line::new(Phase::Invoke, id);
             (line.node, line.name) = (version.dot.origin.node.to_string(), version.name.to_string());

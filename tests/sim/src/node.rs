@@ -34,6 +34,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use kepler_protocol::catalog::seen::Seen;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::identity::DatabaseId;
 use kepler_protocol::name::Name;
@@ -209,6 +210,14 @@ impl Process for Node {
     fn homes(&self, name: &Name) -> Vec<Vec<Place>> {
         let lists = self.replica.council().electorate().homes(name).into_iter();
         lists.map(|list| list.nodes.iter().filter_map(|id| self.place_of(id)).collect()).collect()
+    }
+
+    fn seen(&self) -> Seen {
+        Seen::clone(self.replica.catalog().seen())
+    }
+
+    fn is_reachable(&self, node: &NodeId) -> bool {
+        self.view.member(node).is_some_and(|member| member.state.is_reachable())
     }
 
     fn roster(&self) -> Option<u64> {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kepler_protocol::api::Durability;
 use kepler_protocol::catalog::command::{Precondition, Refusal};
+use kepler_protocol::catalog::seen::Seen;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::identity::DatabaseId;
 use kepler_protocol::name::Name;
@@ -369,6 +370,14 @@ pub trait Process: Sized + 'static {
     fn homes(&self, name: &Name) -> Vec<Vec<Place>> {
         let _ = name;
         Vec::new()
+    }
+    /// The dots that its catalog has seen.
+    fn seen(&self) -> Seen {
+        Seen::default()
+    }
+    /// Whether it believes that a member can be reached.
+    fn is_reachable(&self, _: &NodeId) -> bool {
+        true
     }
     /// The number of its roster.
     fn roster(&self) -> Option<u64> {

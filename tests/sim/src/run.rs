@@ -9,6 +9,7 @@
 //! | [`harm`] | what goes wrong, and what it took |
 //! | [`rosters`] | who was a member, and what becomes of those that are no more |
 //! | [`moves`] | how moves go on, and whether their files are there in the end |
+//! | [`procedures`] | folder jobs, upload completion and locks, and what must hold of them |
 //! | [`judge`], [`copies`] | whether a step keeps what was promised; where everything is in the end |
 
 mod copies;
@@ -17,6 +18,7 @@ mod judge;
 mod moves;
 mod phases;
 mod plan;
+mod procedures;
 mod report;
 mod rosters;
 mod shrink;
@@ -35,6 +37,7 @@ use super::process::{Durable, Process};
 use super::rng;
 use super::world::{Happening, World};
 use harm::Harm;
+use procedures::Procedures;
 use rosters::{Rosters, Thrown};
 
 pub use plan::{Options, Plan};
@@ -51,6 +54,7 @@ pub struct Run<P: Process> {
     pub world: World<P>,
     plan: Plan,
     clients: Clients,
+    procedures: Procedures<P>,
     ledger: Ledger,
     harm: Harm,
     /// N at the node that each operation was asked of, when it was.
@@ -90,6 +94,7 @@ impl<P: Process> Run<P> {
             world,
             plan: plan.clone(),
             clients: Clients::default(),
+            procedures: Procedures::new(seed),
             ledger: Ledger::default(),
             harm: Harm::default(),
             began_with: BTreeMap::new(),
@@ -110,6 +115,7 @@ impl<P: Process> Run<P> {
         let phases = self.warm_up().and_then(|()| {
             self.chaos();
             self.liveness()?;
+            self.judge_procedures()?;
             if self.plan.options.heal {
                 self.placement()?;
             }
@@ -130,6 +136,12 @@ impl<P: Process> Run<P> {
                 Happening::Mark(u64::MAX) if self.world.now() == until => break,
                 Happening::Mark(mark) => self.marked(mark),
                 Happening::Stepped(place) => self.stepped(place),
+                Happening::Answered { operation: operation @ procedures::FIRST.., answer, .. } => {
+                    self.request_ended(operation, Some(answer));
+                }
+                Happening::Broken { operation: operation @ procedures::FIRST.. } => {
+                    self.request_ended(operation, None)
+                }
                 Happening::Answered { operation, place, answer, decided } => {
                     self.answered(operation, place, &answer, decided);
                 }
@@ -174,6 +186,7 @@ impl<P: Process> Run<P> {
     fn marked(&mut self, mark: u64) {
         match mark {
             u64::MAX => {}
+            procedures::FIRST.. => self.timer_fired(mark),
             RESTART.. => self.start((mark - RESTART) as usize),
             QUESTION.. => {
                 let planned = self.plan.questions[(mark - QUESTION) as usize];
@@ -253,6 +266,7 @@ impl<P: Process> Run<P> {
             excused,
             equal_after: self.equal_after,
             moved: self.clients.moved.len() as u64,
+            procedures: self.procedures.succeeded,
             delivered,
             history: history.to_json_lines(),
         }

@@ -218,7 +218,7 @@ async fn rclone_copies_times_and_edits_that_keep_the_size() -> Result<()> {
 
 /// A client asks again where it loses patience, or its node.
 #[tokio::test]
-async fn moves_that_are_repeated_or_cross_lose_no_file() -> Result<()> {
+async fn repeated_moves_lose_no_file_and_crossing_ones_only_what_they_replace() -> Result<()> {
     let cluster = Cluster::start(2).await?;
     let [first, second] = &cluster.nodes[..] else { anyhow::bail!("two were started") };
     let shift = async |node, from: &str, to: &str, after| {
@@ -232,9 +232,15 @@ async fn moves_that_are_repeated_or_cross_lose_no_file() -> Result<()> {
         writing.buffer_unordered(16).try_for_each(|_| async { Ok(()) }).await?;
         let (one, other) = tokio::try_join!(shift(first, &a, &b, 0), shift(second, &a, &b, after))?;
         ensure!(one.status().is_success() || other.status().is_success(), "{one:?} {other:?}");
+        let files = async || {
+            let is_counted = |name: &str| name.starts_with(&format!("{round}/")) && !name.ends_with('/');
+            anyhow::Ok(first.list().await?.iter().filter(|file| is_counted(file.name.as_str())).count())
+        };
+        ensure!(files().await? == 41, "files were lost in round {round}");
+        // Each of these replaces the other's source, so one folder may go, but as a whole.
         tokio::try_join!(shift(first, &b, &c, 0), shift(second, &c, &b, 0))?;
-        let files = first.list().await?.iter().filter(|file| !file.name.is_folder()).count();
-        ensure!(files == 41 * (round + 1), "{files} files after round {round}");
+        let left = files().await?;
+        ensure!([1, 40, 41].contains(&left), "{left} files after round {round}");
     }
     Ok(())
 }
@@ -263,7 +269,6 @@ async fn no_request_takes_files_along_that_it_does_not_name() -> Result<()> {
         ("PUT", "/dav/other", ("if", "garbage"), "new", 400),
         ("PUT", "/dav/other", ("if", "(["), "new", 400),
         ("PUT", "/dav/other", ("content-range", "bytes */5"), "new", 400),
-        ("MOVE", "/dav/full/", to("/dav/a/"), "", 409),
         ("PUT", "/dav/nowhere/x", ("depth", "0"), "new", 409),
     ] {
         let answer = ask(node, method, path, &[header], body).await?;

@@ -76,17 +76,17 @@ async fn the_data_directories_of_earlier_programs_are_opened_and_served() -> Res
     Ok(())
 }
 
-/// The previous program: `KEPLER_PREVIOUS`, or built from its commit.
-fn previous() -> Result<PathBuf> {
-    if let Some(program) = std::env::var_os("KEPLER_PREVIOUS") {
+/// The node of an earlier release: the program that `variable` names, or one built from `commit`.
+pub fn program_of(commit: &str, variable: &str) -> Result<PathBuf> {
+    if let Some(program) = std::env::var_os(variable) {
         return Ok(program.into());
     }
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace")?;
-    let folder = root.join("target/previous").join(PREVIOUS);
+    let folder = root.join("target/previous").join(commit);
     let (root, at) = (root.display(), folder.display());
     sh(&format!(
         "mkdir -p '{at}/source'
-         git -C '{root}' archive {PREVIOUS} | tar -x -C '{at}/source'
+         git -C '{root}' archive {commit} | tar -x -C '{at}/source'
          cd '{at}/source' && cargo build --locked --bin kepler-node --target-dir '{at}/target'"
     ))?;
     Ok(folder.join("target/debug/kepler-node"))
@@ -139,7 +139,7 @@ async fn load(
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "builds the previous program"]
 async fn a_cluster_is_upgraded_node_by_node_under_load_and_loses_nothing() -> Result<()> {
-    let previous = previous()?;
+    let previous = program_of(PREVIOUS, "KEPLER_PREVIOUS")?;
     let mut cluster = Cluster::start(0).await?;
     for _ in 0..3 {
         let node = cluster.prepare()?;

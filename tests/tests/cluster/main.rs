@@ -36,6 +36,7 @@ mod pieces;
 mod quotas;
 mod reachability;
 mod readme;
+mod records;
 mod setup;
 mod slow_links;
 mod strangers;

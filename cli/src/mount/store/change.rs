@@ -350,7 +350,7 @@ impl Store {
     /// # Errors
     /// Something stayed where it was, or nobody answers.
     pub async fn rename_folder(&self, from: Name, to: Name) -> Result<()> {
-        let request = FolderRequest { from, to };
+        let request = FolderRequest { from, to, overwrite: false };
         let rename = || async {
             let post = self.client.request(Method::POST, "/v1/folders/move").json(&request);
             let mut failed = None;

@@ -56,9 +56,8 @@ pub(super) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, S
     tree.path.clone_from(&from);
     tree.unchanged = said("if-match").is_some() || said("if").is_some();
     tree.keeps = said("overwrite") == Some("F");
-    if matches!(head.method, Method::PUT | Method::PATCH) {
-        tree.tokens = Some(said("if").unwrap_or_default().to_owned());
-    }
+    said("if").unwrap_or_default().clone_into(&mut tree.submitted.tokens);
+    tree.uploads = matches!(head.method, Method::PUT | Method::PATCH);
     let many = |range: &str| range.contains(',') || range.split(['=', '-']).any(|number| number.len() > 18);
     let is_much = said("range").is_some_and(many);
     let moves = head.method.as_str() == "MOVE";
@@ -73,7 +72,7 @@ pub(super) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, S
         }
         let source = look(tree, &from, head.uri.path()).await?;
         let there = look(tree, &to, path.as_str()).await?;
-        look_before(tree, (&from, source), (&to, there), moves).await?;
+        look_before(tree, (&from, source), (&to, there), moves)?;
         // The library reads a whole address in another way. A path it takes as it is.
         let path = HeaderValue::from_str(path.as_str()).map_err(|_| StatusCode::BAD_REQUEST)?;
         head.headers.insert("destination", path);
@@ -104,10 +103,10 @@ async fn look(tree: &Tree, place: &str, address: &str) -> Result<Option<Found>, 
     }
 }
 
-/// The library deletes what is at the new place first, and that may be what the same request has brought there before: clients ask
-/// again, also while the first is still at it. So it deletes only what is found there now and cannot be that, once it is sure that
-/// the caller may do the rest. A folder is not moved onto one of which anything would be lost.
-async fn look_before(
+/// The library deletes the target first, but on a retry the target may be what the first attempt has moved there. So it may delete
+/// only a target that exists now, once the caller's permissions for the whole request are certain. A folder that is moved onto
+/// another is left to a folder job, which recognizes retries.
+fn look_before(
     tree: &mut Tree,
     (from, source): (&str, Option<Found>),
     (to, there): (&str, Option<Found>),
@@ -130,15 +129,8 @@ async fn look_before(
     if source.is_some() && !may_all {
         return Err(StatusCode::FORBIDDEN);
     }
-    let deletes_first = match (source, there) {
-        (Some(Found::Folder(_)), Some(Found::Folder(_))) if moves => {
-            if !tree.keeps && !tree.has_all_of(from, to).await.map_err(|_| StatusCode::SERVICE_UNAVAILABLE)? {
-                return Err(StatusCode::CONFLICT);
-            }
-            false
-        }
-        (source, there) => source.is_some() && there.is_some(),
-    };
+    tree.clears = moves && matches!((&source, &there), (Some(Found::Folder(_)), Some(Found::Folder(_))));
+    let deletes_first = source.is_some() && there.is_some() && !tree.clears;
     tree.replaced = (!deletes_first).then(|| to.to_owned());
     Ok(())
 }

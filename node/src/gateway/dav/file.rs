@@ -8,6 +8,7 @@ use dav_server::fs::{DavFile, DavMetaData, FsError, FsFuture, FsResult, OpenOpti
 use futures::{FutureExt as _, StreamExt as _, stream};
 use kepler_protocol::api::Durability;
 use kepler_protocol::catalog::command::Precondition;
+use kepler_protocol::lock::Scope;
 use kepler_protocol::name::Name;
 use kepler_protocol::version::Version;
 use tokio::sync::mpsc;
@@ -187,7 +188,10 @@ impl Writing {
     async fn end(&mut self) -> FsResult<()> {
         self.begin()?;
         let Some((sender, writing)) = self.going.take() else { return Ok(()) };
-        self.tree.demand_unlocked().await?;
+        if self.tree.uploads {
+            let scope = if self.base.is_some() { Scope::Content } else { Scope::Entry };
+            self.tree.demand_unlocked(&self.tree.path, scope).await?;
+        }
         // Who takes nothing more says why.
         let _ = sender.send(None).await;
         let written = writing.await.unwrap_or_else(|error| Err(error.into()));

@@ -10,7 +10,7 @@ use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use kepler_protocol::api::Durability;
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::catalog::command::Precondition;
-use kepler_protocol::lock::is_within;
+use kepler_protocol::lock::{Scope, is_within};
 use kepler_protocol::name::Name;
 use warp::http::StatusCode;
 
@@ -18,7 +18,7 @@ use super::entry::Property;
 use super::file::{Reading, Writing};
 use super::mtime;
 use super::tree::{Found, Tree, folder, parsed, text};
-use crate::service::{FolderWork, Piece, Source, WriteError, WriteRequest};
+use crate::service::{Piece, Source, WriteError, WriteRequest};
 
 impl DavFileSystem for Tree {
     fn open<'a>(&'a self, path: &'a DavPath, options: OpenOptions) -> FsFuture<'a, Box<dyn DavFile>> {
@@ -120,7 +120,7 @@ impl DavFileSystem for Tree {
             let wants_folder = from.is_collection();
             let (from, to) = (text(from)?, text(to)?);
             let Found::File(version) = self.find(&from, wants_folder).await? else {
-                return self.work(FolderWork::Move { from: folder(&from)?, to: folder(&to)? }).await;
+                return self.move_folder(&from, &to).await;
             };
             let (from, to) = (parsed(&from)?, parsed(&to)?);
             self.inherit_mode(version, &to).await?;
@@ -132,6 +132,7 @@ impl DavFileSystem for Tree {
 
     fn copy<'a>(&'a self, from: &'a DavPath, to: &'a DavPath) -> FsFuture<'a, ()> {
         async move {
+            self.demand_unlocked(&text(to)?, Scope::Entry).await?;
             let request = WriteRequest {
                 name: parsed(&text(to)?)?,
                 pieces: vec![Piece::Whole(Source::Name(parsed(&text(from)?)?, None))],
@@ -217,6 +218,7 @@ impl Tree {
             if self.replaced.as_ref().is_some_and(|place| is_within(name.as_str(), place)) {
                 return Ok(());
             }
+            self.demand_unlocked(name.as_str(), Scope::Entry).await?;
             match self.services.delete(&name, None, self.of_file(&name), Durability::Quorum).await {
                 Err(WriteError::NotFound(_)) => Ok(()),
                 done => done.map_err(|error| self.trouble.unwritten(error)),

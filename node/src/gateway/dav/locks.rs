@@ -5,20 +5,19 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use dav_server::davpath::DavPath;
-use dav_server::fs::FsError;
+use dav_server::fs::{FsError, FsResult};
 use dav_server::ls::{DavLock, DavLockSystem, LsFuture};
 use futures::FutureExt as _;
-use kepler_protocol::lock::{self, Lock};
+use kepler_protocol::lock::{self, Lock, Scope};
 use kepler_protocol::time::UnixMillis;
 use parking_lot::Mutex;
 use warp::http::StatusCode;
 use xmltree::{Element, Namespace};
 
-use super::Trouble;
-use super::tree::text;
+use super::tree::{Found, Tree, text};
 use crate::clock::wall_clock;
 use crate::gateway::routes::DRIVE;
-use crate::service::{Guarded, WriteError};
+use crate::service::{ReadError, WriteError};
 
 /// The longest that a lock stands before it is asked for again.
 const LONGEST: Duration = Duration::from_secs(3600);
@@ -32,10 +31,7 @@ type Below = (String, Vec<Lock>);
 /// The locks as one caller may use them.
 #[derive(Clone)]
 pub(super) struct LockedPaths {
-    services: Arc<Guarded>,
-    trouble: Trouble,
-    /// What is replaced without being deleted first: it stays locked as it was.
-    replaced: Option<String>,
+    tree: Tree,
     /// The locks below a folder at the top, once they were asked for by who lists what is in it.
     seen: Arc<Mutex<Option<Below>>>,
 }
@@ -86,12 +82,41 @@ fn url(path: &str) -> String {
 }
 
 impl LockedPaths {
-    pub fn new(services: Arc<Guarded>, trouble: Trouble, replaced: Option<String>) -> Self {
-        Self { services, trouble, replaced, seen: Arc::default() }
+    pub fn new(tree: Tree) -> Self {
+        Self { tree, seen: Arc::default() }
+    }
+
+    /// The lock that forbids writing a path, or with `removes` deleting or replacing it.
+    async fn blocking(&self, path: &DavPath, removes: bool) -> FsResult<Option<Lock>> {
+        let text = text(path)?;
+        let locks = self.tree.services.locks(&text).await.map_err(|error| self.tree.trouble.unread(error))?;
+        let blocking =
+            |scope| lock::check(&locks, &text, scope, |lock| self.tree.submitted.has(lock)).err().cloned();
+        // Usually no lock is near, and it does not matter what is at the path.
+        if blocking(Scope::Tree).is_none() {
+            return Ok(None);
+        }
+        Ok(blocking(match (self.tree.find(&text, path.is_collection()).await, removes) {
+            (Ok(_), false) => Scope::Content,
+            (Ok(Found::File(_)), true) | (Err(FsError::NotFound), false) => Scope::Entry,
+            (Ok(Found::Folder(_)) | Err(FsError::NotFound), true) => Scope::Tree,
+            (Err(error), _) => return Err(error),
+        }))
+    }
+
+    /// Locking an unmapped path creates a file there, which a lock on its folder may forbid.
+    async fn demand_creatable(&self, path: &DavPath) -> FsResult<()> {
+        let text = text(path)?;
+        match (text.rsplit_once('/'), self.tree.find(&text, path.is_collection()).await) {
+            (Some((parent, _)), Err(FsError::NotFound)) => {
+                self.tree.demand_unlocked(parent, Scope::Content).await
+            }
+            _ => Ok(()),
+        }
     }
 
     fn failed(&self, error: WriteError) {
-        self.trouble.unwritten(error);
+        self.tree.trouble.unwritten(error);
     }
 
     /// All locks beside a path, as they were when the request first asked.
@@ -102,8 +127,11 @@ impl LockedPaths {
         {
             return locks.clone();
         }
-        let locks = self.services.locks(top).await.map_err(|error| self.trouble.unread(error));
-        let locks = locks.unwrap_or_default();
+        let locks = match self.tree.services.locks(top).await {
+            // A listing does not depend on the locks. Writes do, and fail.
+            Err(ReadError::Undecodable(_)) => Vec::new(),
+            locks => locks.map_err(|error| self.tree.trouble.unread(error)).unwrap_or_default(),
+        };
         *self.seen.lock() = Some((top.to_owned(), locks.clone()));
         locks
     }
@@ -141,15 +169,16 @@ impl DavLockSystem for LockedPaths {
             let refused = || Self::unknown(path.clone());
             let mut random = [0; 16];
             let text = text(&path).map_err(|_| refused())?;
+            self.demand_creatable(&path).await.map_err(|_| refused())?;
             getrandom::fill(&mut random).map_err(|_| refused())?;
             let token = format!("opaquelocktoken:{}", hex::encode(random));
             let lock = Lock { token, path: text, holder, owner, ends: ends(timeout), shared, deep };
-            match self.services.lock(lock.clone()).await {
+            match self.tree.services.lock(lock.clone()).await {
                 Ok(Ok(())) => shown(lock).ok_or_else(refused),
                 Ok(Err(other)) => Err(shown(other).unwrap_or_else(refused)),
                 Err(error) => {
-                    if self.trouble.unwritten(error) == FsError::InsufficientStorage {
-                        self.trouble.note(StatusCode::INSUFFICIENT_STORAGE);
+                    if self.tree.trouble.unwritten(error) == FsError::InsufficientStorage {
+                        self.tree.trouble.note(StatusCode::INSUFFICIENT_STORAGE);
                     }
                     Err(refused())
                 }
@@ -163,7 +192,7 @@ impl DavLockSystem for LockedPaths {
         async move {
             let path = path.map_err(drop)?;
             let ended =
-                self.services.end_lock(&path, &token, None).await.map_err(|error| self.failed(error))?;
+                self.tree.services.end_lock(&path, &token, None).await.map_err(|error| self.failed(error))?;
             ended.map(drop).ok_or(())
         }
         .boxed()
@@ -178,7 +207,7 @@ impl DavLockSystem for LockedPaths {
         let (path, token) = (text(path), token.to_owned());
         async move {
             let path = path.map_err(drop)?;
-            let lock = self.services.end_lock(&path, &token, Some(ends(timeout))).await;
+            let lock = self.tree.services.end_lock(&path, &token, Some(ends(timeout))).await;
             let lock = lock.map_err(|error| self.failed(error))?;
             lock.and_then(shown).ok_or(())
         }
@@ -188,29 +217,28 @@ impl DavLockSystem for LockedPaths {
     fn check(
         &self,
         path: &DavPath,
-        principal: Option<&str>,
-        ignore_principal: bool,
+        _: Option<&str>,
+        evaluates_condition: bool,
         deep: bool,
         submitted_tokens: &[String],
     ) -> LsFuture<'_, Result<(), DavLock>> {
         let (path, tokens) = (path.clone(), submitted_tokens.to_vec());
-        let holder = principal.unwrap_or_default().to_owned();
         async move {
             let refused = || Self::unknown(path.clone());
-            let text = text(&path).map_err(|_| refused())?;
-            let locks = self.services.locks(&text).await.map_err(|error| {
-                self.trouble.unread(error);
-                refused()
-            })?;
-            // So the library asks whether a client has the lock that it believes to have: it may have ended.
-            let stands = |lock: &Lock| tokens.contains(&lock.token) && lock.holds_for(&text);
-            if ignore_principal && !locks.iter().any(stands) {
-                return Err(refused());
+            // For a condition of an `If` header, the library asks whether a token names a lock on the path.
+            if evaluates_condition {
+                let text = text(&path).map_err(|_| refused())?;
+                let locks =
+                    self.tree.services.locks(&text).await.map_err(|error| self.tree.trouble.unread(error));
+                let stands = |lock: &Lock| tokens.contains(&lock.token) && lock.holds_for(&text);
+                return if locks.is_ok_and(|locks| locks.iter().any(stands)) {
+                    Ok(())
+                } else {
+                    Err(refused())
+                };
             }
-            let has =
-                |lock: &Lock| tokens.contains(&lock.token) && (ignore_principal || lock.holder == holder);
-            let checked = lock::check(&locks, &text, deep, has);
-            checked.map_err(|lock| shown(lock).unwrap_or_else(refused))
+            let blocking = self.blocking(&path, deep).await.map_err(|_| refused())?;
+            blocking.map_or(Ok(()), |lock| Err(shown(lock).unwrap_or_else(refused)))
         }
         .boxed()
     }
@@ -229,10 +257,10 @@ impl DavLockSystem for LockedPaths {
         let path = text(path);
         async move {
             let path = path.map_err(drop)?;
-            if self.replaced.as_ref() == Some(&path) {
+            if self.tree.replaced.as_ref() == Some(&path) {
                 return Ok(());
             }
-            self.services.drop_locks(&path).await.map_err(|error| self.failed(error))
+            self.tree.services.drop_locks(&path).await.map_err(|error| self.failed(error))
         }
         .boxed()
     }

@@ -11,7 +11,8 @@ use kepler_protocol::access::{Caller, Right};
 use kepler_protocol::api::{Durability, FolderLine};
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::catalog::command::{Consistency, Precondition};
-use kepler_protocol::lock;
+use kepler_protocol::folder::{Existing, FolderWork};
+use kepler_protocol::lock::{self, Scope};
 use kepler_protocol::name::Name;
 use kepler_protocol::version::{Dot, Version};
 use parking_lot::Mutex;
@@ -21,7 +22,8 @@ use super::Trouble;
 use super::entry::{Entry, MODE, Metadata, PROPERTIES, Property, attribute, properties, set, unchanged};
 use super::mtime::MTIME;
 use crate::service::{
-    Description, FolderWork, Guarded, ListQuery, Listed, Page, Piece, ReadError, Source, WriteRequest,
+    Description, Guarded, ListQuery, Listed, Page, Piece, ReadError, Source, Submitted, WriteError,
+    WriteRequest,
 };
 
 /// Names of a page of a listing.
@@ -77,8 +79,12 @@ pub(super) struct Tree {
     pub keeps: bool,
     /// The place that something is moved or copied to, where nothing is to be deleted first.
     pub replaced: Option<String>,
-    /// Of a request that brings a file: the text in which it shows its locks.
-    pub tokens: Option<String>,
+    /// The request moves a folder onto another, which it replaces.
+    pub clears: bool,
+    /// The locks that the request may use.
+    pub submitted: Submitted,
+    /// The request uploads a file, so locks are checked again once its bytes have arrived.
+    pub uploads: bool,
     /// The modification time that the request sets.
     pub mtime: Option<Timestamp>,
     /// The clients' own properties of the last page that was listed. The library asks for them once for each requested property.
@@ -101,6 +107,7 @@ pub(super) fn folder(text: &str) -> FsResult<Name> {
 
 impl Tree {
     pub fn new(services: Arc<Guarded>, caller: Caller, trouble: Trouble) -> Self {
+        let submitted = Submitted { holder: caller.id.to_string(), tokens: String::new() };
         let (first, replaced, noted) = (Arc::default(), None, Arc::default());
         Self {
             services,
@@ -111,7 +118,9 @@ impl Tree {
             first,
             keeps: false,
             replaced,
-            tokens: None,
+            clears: false,
+            submitted,
+            uploads: false,
             mtime: None,
             noted,
         }
@@ -186,7 +195,7 @@ impl Tree {
     }
 
     /// Whether all that is in the folder `other` is in `ours` too, and each file is the same there.
-    pub async fn has_all_of(&self, ours: &str, other: &str) -> Result<bool, ReadError> {
+    async fn has_all_of(&self, ours: &str, other: &str) -> Result<bool, ReadError> {
         let (prefix, mut after) = (format!("{other}/"), None);
         loop {
             let query = ListQuery { prefix: prefix.clone(), delimiter: None, after, limit: PAGE };
@@ -210,11 +219,11 @@ impl Tree {
         }
     }
 
-    /// Refuses a file that somebody has locked while its bytes came.
-    pub async fn demand_unlocked(&self) -> FsResult<()> {
-        let Some(tokens) = &self.tokens else { return Ok(()) };
-        let locks = self.services.locks(&self.path).await.map_err(|error| self.trouble.unread(error))?;
-        lock::check(&locks, &self.path, false, |lock| tokens.contains(&lock.token)).map_err(|_| {
+    /// Refuses a change that a lock forbids. The library checks only when a request begins, and a lock may have been set since.
+    pub async fn demand_unlocked(&self, path: &str, scope: Scope) -> FsResult<()> {
+        let path = path.trim_end_matches('/');
+        let locks = self.services.locks(path).await.map_err(|error| self.trouble.unread(error))?;
+        lock::check(&locks, path, scope, |lock| self.submitted.has(lock)).map_err(|_| {
             self.trouble.note(StatusCode::LOCKED);
             FsError::Forbidden
         })
@@ -240,12 +249,36 @@ impl Tree {
         }
     }
 
-    pub async fn work(&self, work: FolderWork) -> FsResult<()> {
-        let mut lines =
-            self.services.change_folder(work).await.map_err(|error| self.trouble.unwritten(error))?;
+    /// Moves a folder, as a job that outlives this request and this node.
+    pub async fn move_folder(&self, from: &str, to: &str) -> FsResult<()> {
+        let start = async |existing| {
+            let work = FolderWork::Move { from: folder(from)?, to: folder(to)?, existing };
+            FsResult::Ok(self.services.change_folder(work, Some(self.submitted.clone())).await)
+        };
+        let started = match start(if self.clears { Existing::Clear } else { Existing::Keep }).await? {
+            // An older member could not resume the job, so the target is replaced only if nothing in it would be lost.
+            Err(WriteError::MemberTooOld(_)) if self.clears => {
+                if !self.has_all_of(from, to).await.map_err(|error| self.trouble.unread(error))? {
+                    self.trouble.note(StatusCode::CONFLICT);
+                    return Err(FsError::Exists);
+                }
+                start(Existing::Keep).await?
+            }
+            started => started,
+        };
+        let mut lines = started.map_err(|error| self.trouble.unwritten(error))?;
         while let Some(line) = lines.next().await {
-            if let FolderLine::Total { failed, .. } = line {
-                return if failed == 0 { Ok(()) } else { Err(FsError::GeneralFailure) };
+            match line {
+                FolderLine::Total { failed: 0, .. } if self.clears => {
+                    return self.services.drop_locks(to).await.map_err(|error| self.trouble.unwritten(error));
+                }
+                FolderLine::Total { failed: 0, .. } => return Ok(()),
+                FolderLine::Total { .. } => {
+                    self.demand_unlocked(from, Scope::Tree).await?;
+                    self.demand_unlocked(to, Scope::Tree).await?;
+                    return Err(FsError::GeneralFailure);
+                }
+                FolderLine::Progress { .. } | FolderLine::Failed { .. } => {}
             }
         }
         self.trouble.note(StatusCode::SERVICE_UNAVAILABLE);

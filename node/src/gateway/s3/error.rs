@@ -67,7 +67,7 @@ pub fn read_error(error: ReadError) -> S3Error {
         | ReadError::ChunkUnavailable(_)
         | ReadError::FileUnavailable { .. } => unavailable(error),
         ReadError::TooManyChunks { .. } | ReadError::NotAMember(_) => s3_error!(InvalidRequest, "{error}"),
-        ReadError::Manifest(_) => internal(&error.into()),
+        ReadError::Manifest(_) | ReadError::Undecodable(_) => internal(&error.into()),
         ReadError::Store(cause) => internal(&cause),
     }
 }
@@ -94,6 +94,7 @@ pub fn write_error(error: WriteError) -> S3Error {
         | WriteError::NoSuchPart(_) => s3_error!(InvalidArgument, "{error}"),
         WriteError::Busy(_)
         | WriteError::Taken(_)
+        | WriteError::Locked(_)
         | WriteError::MemberTooOld(_)
         | WriteError::Conflicted(_)
         | WriteError::TooManyConflicts(_) => s3_error!(OperationAborted, "{error}"),

@@ -70,7 +70,7 @@ pub async fn list(asker: &Asker, input: ListMultipartUploadsInput) -> S3Result<L
         None => after.0.is_empty() || key > after.0.as_str(),
     };
     let mut is_truncated = false;
-    for (key, upload) in found.into_iter().filter(|(key, upload)| is_after(key, upload.id.as_str())) {
+    for (key, upload) in found.into_iter().filter(|(key, upload)| is_after(key, &upload.id.to_string())) {
         let folded = delimiter.as_ref().and_then(|delimiter| {
             let at = key[wanted.len()..].find(delimiter.as_str())?;
             Some(key[..wanted.len() + at + delimiter.len()].to_owned())

@@ -9,6 +9,7 @@ use kepler_protocol::api::{Durability, NewUpload};
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::catalog::command::Precondition;
 use kepler_protocol::chunk::{ChunkId, Codec};
+use kepler_protocol::folder::{Existing, FolderWork};
 use kepler_protocol::name::Name;
 use tokio_util::sync::CancellationToken;
 
@@ -56,7 +57,7 @@ async fn allowed(caller: Caller, granted: CancellationToken) -> String {
     let (content_type, attributes) = (None, Attributes::default());
     let new = NewUpload { name: name("inbox/u"), content_type, attributes, size: None };
     let copies = async |from: &str, to: &str| match services
-        .change_folder(FolderWork::Copy { from: name(from), to: name(to) })
+        .change_folder(FolderWork::Copy { from: name(from), to: name(to), existing: Existing::Keep }, None)
         .await
     {
         Ok(lines) => lines.count().await > 0,

@@ -36,6 +36,7 @@ async fn the_description_has_every_call_with_the_parameters_that_it_takes() {
                 .replace("{id}", &"0".repeat(32))
                 .replace("{part}", "1")
                 .replace("{node}", "a")
+                .replace("{version}", "a.0000000000000001.1")
                 .replace("{cid}", "bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku");
             let asked = format!("{method} {real}?misspelt=1 HTTP/1.1\r\nKepler-Client: test");
             let answer = gateway.send(&asked, "").await;

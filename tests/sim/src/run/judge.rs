@@ -93,6 +93,9 @@ impl<P: Process> Run<P> {
     pub(super) fn stepped(&mut self, place: Place) {
         let now = self.world.now();
         for version in self.world.nodes[place].durable.take_stored() {
+            if !self.ledger.stored.contains_key(&version.dot) {
+                self.crash_after_write(place, &version);
+            }
             self.ledger.stored(self.plan.options.seed, now, version);
         }
         let leaving = !self.plan.options.heal && self.harm.leaving.contains_key(&place);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kepler_protocol::version::{Dot, Version};
 
 use super::Run;
-use crate::client::name_of;
+use crate::client::{is_numbered, name_of};
 use crate::network::Place;
 use crate::process::{Answer, Durable, Process};
 
@@ -43,7 +43,7 @@ impl<P: Process> Run<P> {
             |dot: &Dot| survivors.iter().any(|version| version.dot == *dot && !version.is_tombstone());
         let stored = &self.ledger.stored;
         let mut moves: BTreeMap<Dot, Vec<Dot>> = BTreeMap::new();
-        for version in stored.values() {
+        for version in stored.values().filter(|version| is_numbered(&version.name)) {
             if let (Some(moved), Some(from)) = (&version.moved, version.context.iter().next()) {
                 moves.entry(*from).or_default().push(moved.dot);
             }

@@ -66,6 +66,7 @@ impl<P: Process> Run<P> {
             let at = self.started_at + chaos * (index as u32 + 1) / (late as u32 + 2);
             self.world.mark(at, RESTART + (nodes - late + index) as u64);
         }
+        self.start_procedures();
         self.advance(self.plan.options.chaos);
         self.heal();
     }

@@ -49,6 +49,8 @@ pub struct Report {
     pub equal_after: Duration,
     /// Files that were moved.
     pub moved: u64,
+    /// Folder jobs that finished, uploads that were completed, and locks that were granted.
+    pub procedures: u64,
     /// What clients missed of versions that only members knew who were given up: those count as lost.
     pub excused: u64,
     /// Lines of JSON: what clients saw.
@@ -83,6 +85,7 @@ impl Report {
         self.busiest = self.busiest.max(other.busiest);
         self.excused += other.excused;
         self.moved += other.moved;
+        self.procedures += other.procedures;
         self.equal_after = self.equal_after.max(other.equal_after);
         self.delivered += other.delivered;
     }

@@ -1,0 +1,154 @@
+//! Performs the calls of the protocols on records ([`kepler_protocol::procedure`]).
+
+use std::sync::Arc;
+
+use kepler_protocol::access::CallerId;
+use kepler_protocol::api::Durability;
+use kepler_protocol::catalog::command::Precondition;
+use kepler_protocol::name::Name;
+use kepler_protocol::procedure::{Call, CallError, Composition, ErrorKind, Failure, Procedure, Reply, Step};
+use kepler_protocol::version::Version;
+
+use super::members::Members;
+use super::names::Names;
+use super::records::Records;
+use super::writer::{Options, Writer};
+use super::{Description, Piece, ReadError, Source, SumsLater, WriteError, WriteRequest};
+use crate::store::Store;
+
+/// Runs procedures on this node.
+pub struct Procedures {
+    store: Store,
+    names: Arc<Names>,
+    records: Records,
+    writer: Arc<Writer>,
+    members: Arc<Members>,
+}
+
+impl Procedures {
+    pub const fn new(
+        store: Store,
+        names: Arc<Names>,
+        records: Records,
+        writer: Arc<Writer>,
+        members: Arc<Members>,
+    ) -> Self {
+        Self { store, names, records, writer, members }
+    }
+
+    /// Runs a procedure to its end. `by` is recorded in the files that it writes and deletes.
+    pub async fn run<P: Procedure>(
+        &self,
+        procedure: &mut P,
+        by: Option<CallerId>,
+    ) -> Result<P::Output, WriteError> {
+        let mut call = procedure.start();
+        loop {
+            let result = self.perform(call, by.clone()).await;
+            match procedure.resume(self.store.now(), result)? {
+                Step::Call(next) => call = next,
+                Step::Done(output) => return Ok(output),
+            }
+        }
+    }
+
+    /// Performs one call.
+    pub async fn perform(&self, call: Call, by: Option<CallerId>) -> Result<Reply, WriteError> {
+        Ok(match call {
+            Call::Backoff(most) => {
+                if !most.is_zero() {
+                    tokio::time::sleep(most.mul_f64(0.5 + fastrand::f64() / 2.0)).await;
+                }
+                Reply::Done
+            }
+            Call::Sync => Reply::Synced(self.names.sync().await?),
+            Call::List { prefix, after, limit } => {
+                let page = self.store.catalog().list(prefix, None, after, limit).await?;
+                Reply::Page(page.files.into_iter().map(|listed| listed.head).collect(), page.next)
+            }
+            Call::Read(name) => Reply::Versions(self.names.survivors(&name).await?),
+            Call::ReadReplaced(name) => {
+                let replaced = self.members.replaced(&name).await;
+                Reply::Versions(replaced.into_iter().map(|one| one.into_version(&name)).collect())
+            }
+            Call::Get(name) => Reply::Records(self.records.read(&name).await?),
+            Call::Put { name, encoded, precondition } => {
+                Reply::Stored(self.records.write(name, encoded, precondition, Durability::Quorum).await?)
+            }
+            Call::Delete { name, version, precondition } => {
+                self.writer.delete(&name, version, precondition, Durability::Quorum, by).await?;
+                Reply::Done
+            }
+            Call::Copy { version, to, precondition, within } => {
+                let copying =
+                    self.writer.write(copy(*version, to, precondition), Options { by, ..Options::default() });
+                tokio::time::timeout(within, copying).await.map_err(|_| WriteError::TimedOut(within))??;
+                Reply::Done
+            }
+            Call::Move { relocation, to, precondition } => {
+                let options = Options { moved: relocation.moved, by, chunk_size: None };
+                self.writer.write(copy(relocation.version, to, precondition), options).await?;
+                Reply::Done
+            }
+            Call::Compose(composition) => {
+                let Composition {
+                    name,
+                    parts,
+                    content_type,
+                    attributes,
+                    sums,
+                    chunk_size,
+                    precondition,
+                    durability,
+                    moved,
+                } = *composition;
+                let request = WriteRequest {
+                    name,
+                    pieces: parts
+                        .into_iter()
+                        .map(|(name, dot)| Piece::Whole(Source::Name(name, dot)))
+                        .collect(),
+                    description: Some(Description { content_type, attributes }),
+                    precondition,
+                    durability,
+                    sums: sums.map(|sums| Box::pin(std::future::ready(Some(sums))) as SumsLater),
+                };
+                let receipt =
+                    self.writer.write(request, Options { chunk_size: Some(chunk_size), moved, by }).await?;
+                Reply::Written(Box::new(receipt.into()))
+            }
+        })
+    }
+}
+
+fn copy(version: Version, name: Name, precondition: Precondition) -> WriteRequest {
+    let pieces = vec![Piece::Whole(Source::Version(Box::new(version)))];
+    WriteRequest { name, pieces, description: None, precondition, durability: Durability::Quorum, sums: None }
+}
+
+impl CallError for WriteError {
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::PreconditionFailed { .. } => ErrorKind::PreconditionFailed,
+            Self::NotFound(_) => ErrorKind::NotFound,
+            Self::NoQuorum { .. } | Self::Read(ReadError::NoQuorum { .. }) => ErrorKind::Unavailable,
+            Self::Unknown { .. } | Self::TimedOut(_) => ErrorKind::Unknown,
+            _ => ErrorKind::Other,
+        }
+    }
+}
+
+impl From<Failure> for WriteError {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::Undecodable(undecodable) => Self::Read(undecodable.into()),
+            Failure::TooLarge(error) => error.into(),
+            Failure::InvalidName(error) => error.into(),
+            Failure::Busy(folder) => Self::Busy(folder),
+            Failure::NotSynced => Self::NotReady(failure.to_string()),
+            Failure::Exists(name) => Self::Taken(name),
+            Failure::Conflicted(name) => Self::Conflicted(name.to_string()),
+            Failure::NoSuchUpload(id) => Self::NotFound(format!("upload {id}")),
+        }
+    }
+}

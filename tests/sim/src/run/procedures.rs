@@ -1,0 +1,204 @@
+//! Runs the protocols on records (folder jobs, upload completion, locks) on the simulated nodes.
+//!
+//! A task is one machine on one run of a process, and dies with it. Its calls become ordinary client requests to that
+//! process. Simulated files have no bytes or attributes, so a record is stored as the id of its encoding.
+//!
+//! | module | decides |
+//! | --- | --- |
+//! | [`calls`] | how a call is performed |
+//! | [`folders`], [`uploads`], [`locks`] | what clients ask for, and what must hold of the results |
+
+mod calls;
+mod folders;
+mod locks;
+mod uploads;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kepler_protocol::chunk::ChunkId;
+use kepler_protocol::procedure::{Call, Procedure, Reply, Step};
+use kepler_protocol::record::Encoded;
+use kepler_protocol::time::Instant;
+use kepler_protocol::version::Version;
+
+use self::calls::Error;
+use super::{RESTART, Run};
+use crate::client::Records;
+use crate::invariants::Violation;
+use crate::network::Place;
+use crate::process::{Answer, Durable as _, Process};
+use crate::rng;
+
+/// The first operation number and mark that belongs to this module.
+pub(super) const FIRST: u64 = 1 << 43;
+
+/// One in so many moves, and one in so many writes of records, is followed by a crash before any message about it leaves.
+const MOVE_CRASH_ONE_IN: u32 = 4;
+const RECORD_CRASH_ONE_IN: u32 = 20;
+
+/// What happens with the result of a call, or when a timer fires.
+type Then<P, T> = Box<dyn FnOnce(&mut Run<P>, T)>;
+
+/// One run of a node's process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Host {
+    place: Place,
+    run: u64,
+}
+
+/// The tasks under way and what they have observed.
+pub(super) struct Procedures<P: Process> {
+    random: fastrand::Rng,
+    last: u64,
+    timers: BTreeMap<u64, Then<P, ()>>,
+    /// `None` stands for an answer that never came.
+    requests: BTreeMap<u64, Then<P, Option<Answer>>>,
+    /// The records that were written, by the id that stands for each.
+    encodings: BTreeMap<ChunkId, Encoded>,
+    folders: folders::Observed,
+    uploads: uploads::Observed,
+    locks: locks::Observed,
+    /// Jobs that finished, uploads that were completed, and locks that were granted.
+    pub(super) succeeded: u64,
+}
+
+impl<P: Process> Procedures<P> {
+    pub(super) fn new(seed: u64) -> Self {
+        Self {
+            random: rng::stream(seed, "procedures", 0),
+            last: FIRST,
+            timers: BTreeMap::new(),
+            requests: BTreeMap::new(),
+            encodings: BTreeMap::new(),
+            folders: folders::Observed::default(),
+            uploads: uploads::Observed::default(),
+            locks: locks::Observed::default(),
+            succeeded: 0,
+        }
+    }
+}
+
+impl<P: Process> Run<P> {
+    /// Starts the clients of the plan's kind of records. They stop when the faults do.
+    pub(super) fn start_procedures(&mut self) {
+        match self.plan.options.workload.records {
+            None => {}
+            Some(Records::Folders) => self.start_folder_clients(),
+            Some(Records::Uploads) => self.repeat(Duration::from_secs(2), Self::begin_upload),
+            Some(Records::Locks) => self.repeat(Duration::from_secs(2), Self::use_new_lock_table),
+        }
+    }
+
+    /// Lets what is under way finish, and checks the final state.
+    pub(super) fn judge_procedures(&mut self) -> Result<(), Violation> {
+        let Some(records) = self.plan.options.workload.records else { return Ok(()) };
+        if records == Records::Folders {
+            self.await_jobs()?;
+        }
+        // A move that lost is undone when the garbage collector next looks, at the latest.
+        self.advance(Duration::from_secs(30));
+        let mut files = self.world.nodes[0].durable.survivors();
+        files.retain(|version| !version.is_tombstone());
+        self.judge_folders(&files);
+        self.judge_uploads(&files);
+        Ok(())
+    }
+
+    /// A version reached the disk of a node. Now and then its writer crashes at that point, with the only copy.
+    pub(super) fn crash_after_write(&mut self, place: Place, version: &Version) {
+        let is_exposed = self.plan.options.workload.records.is_some()
+            && !self.healed
+            && (version.name.is_system() || version.moved.is_some())
+            && version.dot.origin.node == self.world.nodes[place].id
+            && (0..self.world.nodes.len()).all(|other| self.world.is_responsive(other));
+        let one_in = if version.moved.is_some() { MOVE_CRASH_ONE_IN } else { RECORD_CRASH_ONE_IN };
+        if is_exposed && self.procedures.random.u32(..one_in) == 0 {
+            self.world.kill(place, false);
+            let back = self.world.now() + self.up_to(Duration::from_secs(15));
+            self.world.mark(back, RESTART + place as u64);
+        }
+    }
+
+    pub(super) fn timer_fired(&mut self, mark: u64) {
+        if let Some(then) = self.procedures.timers.remove(&mark) {
+            then(self, ());
+        }
+    }
+
+    pub(super) fn request_ended(&mut self, operation: u64, answer: Option<Answer>) {
+        if let Some(then) = self.procedures.requests.remove(&operation) {
+            then(self, answer);
+        }
+    }
+
+    /// Drives a procedure to its end, unless its process dies first.
+    fn drive<M: Procedure + 'static>(
+        &mut self,
+        host: Host,
+        mut machine: M,
+        then: impl FnOnce(&mut Self, Result<M::Output, Error>) + 'static,
+    ) {
+        let call = machine.start();
+        self.drive_from(host, machine, call, Box::new(then));
+    }
+
+    fn drive_from<M: Procedure + 'static>(
+        &mut self,
+        host: Host,
+        mut machine: M,
+        call: Call,
+        then: Then<P, Result<M::Output, Error>>,
+    ) {
+        self.perform(host, call, move |run, result: Result<Reply, Error>| {
+            match machine.resume(run.now(), result) {
+                Ok(Step::Call(call)) => run.drive_from(host, machine, call, then),
+                Ok(Step::Done(output)) => then(run, Ok(output)),
+                Err(error) => then(run, Err(error)),
+            }
+        });
+    }
+
+    /// Does something again and again until the faults end, with this mean time in between.
+    fn repeat(&mut self, every: Duration, action: fn(&mut Self)) {
+        let wait = self.up_to(every * 2);
+        self.after(wait, move |run| {
+            if !run.healed {
+                action(run);
+                run.repeat(every, action);
+            }
+        });
+    }
+
+    /// Has a random node do something within a time, if it runs then and the faults have not ended.
+    fn on_any_node(&mut self, within: Duration, action: impl FnOnce(&mut Self, Host) + 'static) {
+        let (wait, place) = (self.up_to(within), self.procedures.random.usize(..self.world.nodes.len()));
+        self.after(wait, move |run| {
+            if !run.healed && run.world.is_responsive(place) {
+                action(run, Host { place, run: run.world.nodes[place].run });
+            }
+        });
+    }
+
+    fn after(&mut self, wait: Duration, action: impl FnOnce(&mut Self) + 'static) {
+        self.procedures.last += 1;
+        self.procedures.timers.insert(self.procedures.last, Box::new(move |run, ()| action(run)));
+        self.world.mark(self.now() + wait, self.procedures.last);
+    }
+
+    fn is_alive(&self, host: Host) -> bool {
+        self.world.is_up(host.place) && self.world.nodes[host.place].run == host.run
+    }
+
+    fn up_to(&mut self, most: Duration) -> Duration {
+        Duration::from_micros(self.procedures.random.u64(..=most.as_micros() as u64))
+    }
+
+    fn now(&self) -> Instant {
+        self.world.now()
+    }
+
+    fn violated(&mut self, invariant: &'static str, detail: String) {
+        self.ledger.violations.push(self.violation(invariant, detail));
+    }
+}

@@ -1,0 +1,223 @@
+//! Performs the calls of a procedure on a simulated node.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use kepler_protocol::api::{Durability, Receipt, Replicas};
+use kepler_protocol::catalog::command::{Consistency, Precondition, Refusal};
+use kepler_protocol::chunk::{ChunkId, Codec};
+use kepler_protocol::name::Name;
+use kepler_protocol::procedure::{Call, CallError, Composition, ErrorKind, Failure, Reply};
+use kepler_protocol::record::Encoded;
+use kepler_protocol::version::{Moved, Version, head};
+
+use super::Host;
+use crate::client::name_of;
+use crate::process::{Answer, Ask, Durable as _, Process};
+use crate::run::Run;
+
+/// How often a frozen process is looked at while something waits for it.
+const THAW_CHECK: Duration = Duration::from_millis(100);
+
+/// Why a call or a procedure failed.
+#[derive(Clone, Debug)]
+pub(super) enum Error {
+    Call(ErrorKind),
+    Procedure(Failure),
+}
+
+impl From<Failure> for Error {
+    fn from(failure: Failure) -> Self {
+        Self::Procedure(failure)
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Call(kind) => write!(f, "{kind:?}"),
+            Self::Procedure(failure) => failure.fmt(f),
+        }
+    }
+}
+
+impl CallError for Error {
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Call(kind) => *kind,
+            Self::Procedure(_) => ErrorKind::Other,
+        }
+    }
+}
+
+impl<P: Process> Run<P> {
+    /// Performs a call and passes its result on, unless the process dies first.
+    pub(super) fn perform(
+        &mut self,
+        host: Host,
+        call: Call,
+        then: impl FnOnce(&mut Self, Result<Reply, Error>) + 'static,
+    ) {
+        let ask = match call.clone() {
+            Call::Backoff(most) => {
+                let wait = most / 2 + self.up_to(most / 2);
+                return self.after(wait, move |run| run.when_thawed(host, |run| then(run, Ok(Reply::Done))));
+            }
+            Call::List { prefix, after, limit } => {
+                let page = self.list(host, &prefix, after.as_deref(), limit);
+                return self
+                    .after(Duration::ZERO, move |run| run.when_thawed(host, |run| then(run, Ok(page))));
+            }
+            Call::ReadReplaced(name) => {
+                let replaced = |v: &&Version| v.name == name && self.ledger.superseded.contains(&v.dot);
+                let versions =
+                    self.ledger.stored.values().filter(replaced).map(|v| self.described(v)).collect();
+                return then(self, Ok(Reply::Versions(versions)));
+            }
+            Call::Sync => Ask::List { name: name_of(0) },
+            Call::Read(name) | Call::Get(name) => Ask::Get { name, copied: true },
+            Call::Delete { name, version, precondition } => Ask::Delete { name, only: version, precondition },
+            Call::Put { name, encoded, precondition } => self.write(name, encoded, precondition, None),
+            Call::Copy { version, to, precondition, .. } => copy(&version, to, precondition, None),
+            Call::Move { relocation, to, precondition } => {
+                copy(&relocation.version, to, precondition, relocation.moved)
+            }
+            Call::Compose(composition) => {
+                let Composition { name, attributes, precondition, moved, .. } = *composition;
+                self.write(name, Encoded { attributes, ..Encoded::default() }, precondition, moved)
+            }
+        };
+        self.procedures.last += 1;
+        let answered = move |run: &mut Self, answer| {
+            let result = run.reply(&call, answer);
+            run.when_thawed(host, |run| then(run, result));
+        };
+        self.procedures.requests.insert(self.procedures.last, Box::new(answered));
+        self.world.ask(host.place, self.procedures.last, ask);
+    }
+
+    /// A version with the attributes that its root stands for.
+    pub(super) fn described(&self, version: &Version) -> Version {
+        let mut version = version.clone();
+        if let Some(content) = &mut version.content
+            && let Some(encoded) = self.procedures.encodings.get(&content.root)
+        {
+            content.attributes = encoded.attributes.clone();
+        }
+        version
+    }
+
+    /// The body that a version's root stands for.
+    pub(super) fn body(&self, version: &Version) -> Vec<u8> {
+        let encoded =
+            version.content.as_ref().and_then(|content| self.procedures.encodings.get(&content.root));
+        encoded.map(|encoded| encoded.body.clone()).unwrap_or_default()
+    }
+
+    /// A page of a node's own catalog.
+    pub(super) fn list(&mut self, host: Host, prefix: &str, after: Option<&str>, limit: usize) -> Reply {
+        let mut names: BTreeMap<Name, Vec<Version>> = BTreeMap::new();
+        for version in self.world.nodes[host.place].durable.known() {
+            if version.name.as_str().starts_with(prefix)
+                && after.is_none_or(|after| version.name.as_str() > after)
+            {
+                names.entry(version.name.clone()).or_default().push(version);
+            }
+        }
+        names.values().for_each(|survivors| self.procedures.folders.note_conflicts(survivors));
+        let mut heads: Vec<Version> =
+            names.values().filter_map(head).map(|head| self.described(head)).collect();
+        // Short pages make the few files of a simulated folder span several.
+        let limit = if limit == usize::MAX { limit } else { limit.min(3) };
+        let next = (heads.len() > limit).then(|| heads[limit - 1].name.to_string());
+        heads.truncate(limit);
+        Reply::Page(heads, next)
+    }
+
+    fn when_thawed(&mut self, host: Host, action: impl FnOnce(&mut Self) + 'static) {
+        match (self.is_alive(host), self.world.is_responsive(host.place)) {
+            (false, _) => {}
+            (true, true) => action(self),
+            (true, false) => self.after(THAW_CHECK, move |run| run.when_thawed(host, action)),
+        }
+    }
+
+    fn write(
+        &mut self,
+        name: Name,
+        encoded: Encoded,
+        precondition: Precondition,
+        moved: Option<Moved>,
+    ) -> Ask {
+        let value = ChunkId::of(Codec::Raw, format!("record {}", self.procedures.last).as_bytes());
+        self.procedures.encodings.insert(value, encoded);
+        Ask::Put {
+            name,
+            value,
+            precondition,
+            durability: Durability::Quorum,
+            hit: false,
+            moved: moved.map(Box::new),
+        }
+    }
+
+    fn reply(&mut self, call: &Call, answer: Option<Answer>) -> Result<Reply, Error> {
+        let kind = match answer {
+            Some(Answer::Listed { local, .. }) => {
+                return Ok(Reply::Synced(if local { Consistency::Local } else { Consistency::Majority }));
+            }
+            Some(Answer::Read { survivors, .. }) => {
+                self.procedures.folders.note_conflicts(&survivors);
+                let versions = survivors.iter().map(|version| self.described(version));
+                if !matches!(call, Call::Get(_)) {
+                    return Ok(Reply::Versions(versions.collect()));
+                }
+                let live = versions.filter(|version| !version.is_tombstone());
+                return Ok(Reply::Records(
+                    live.map(|version| (version.clone(), self.body(&version))).collect(),
+                ));
+            }
+            Some(Answer::Written(version)) => {
+                self.procedures.folders.note_acknowledged(&version, self.world.now());
+                return Ok(match call {
+                    Call::Put { .. } => Reply::Stored(version.dot),
+                    Call::Compose(_) => Reply::Written(Box::new(receipt(version))),
+                    _ => Reply::Done,
+                });
+            }
+            Some(Answer::Refused(Refusal::PreconditionFailed { .. })) => ErrorKind::PreconditionFailed,
+            Some(Answer::Refused(Refusal::NotFound)) => ErrorKind::NotFound,
+            Some(Answer::Refused(Refusal::NoQuorum { .. }) | Answer::NoOwners) => ErrorKind::Unavailable,
+            Some(Answer::Refused(Refusal::Unknown { .. })) | None => ErrorKind::Unknown,
+            Some(Answer::Refused(_)) => ErrorKind::Other,
+        };
+        Err(Error::Call(kind))
+    }
+}
+
+fn copy(version: &Version, name: Name, precondition: Precondition, moved: Option<Moved>) -> Ask {
+    let value = version.content.as_ref().expect("only files are copied").root;
+    Ask::Put {
+        name,
+        value,
+        precondition,
+        durability: Durability::Quorum,
+        hit: true,
+        moved: moved.map(Box::new),
+    }
+}
+
+fn receipt(version: Version) -> Receipt {
+    let content = version.content.expect("a composition writes a file");
+    Receipt {
+        name: version.name,
+        cid: content.root,
+        size: content.size,
+        chunks: content.chunks,
+        version: version.dot.to_string(),
+        created_at: version.created_at,
+        durability: Durability::Quorum,
+        replicas: Replicas { wanted: 0, acked: 0, nodes: Vec::new(), queued: Vec::new() },
+    }
+}
