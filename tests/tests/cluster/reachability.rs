@@ -266,6 +266,7 @@ async fn homes_behind_nats_change_their_addresses_one_by_one_and_all_at_once() -
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs with FULL=1; homes behind NATs change their addresses in every run"]
 async fn servers_change_their_addresses_one_by_one_and_all_at_once() -> Result<()> {
     change_addresses([Router::None; 3], None).await
 }
