@@ -51,9 +51,10 @@ describe('the verdict', () => {
 		for (const not of [{ under_replicated: 1 }, { moving: 1 }, { missing: 1 }, { status: 'at-risk' as const }, { nodes: nodes.map((n) => ({ ...n, answered: n.node === 'n0' })) }]) {
 			expect(onlyAway(here, { ...healed, ...not }), JSON.stringify(not)).toBeNull();
 		}
+		expect(inCalm([gone], here, now + 3_600_000)[1]).toContain('is being removed');
 		here.roster.members = ['n0', 'n1', 'n3'];
 		expect(inCalm([gone], here, now)[0]).toContain('on each of the 2 members');
-		expect(inCalm([gone], here, now + 3_600_000)[1]).toContain('is being removed');
+		expect(inCalm([gone], here, now + 3_600_000)[1], 'three members stay').toBe('n3 has been gone for 1 h 10 min.');
 		here.roster.members = ['n0', 'n1', 'n2'];
 		expect(onlyAway(here, healed)).toBeNull();
 	});
