@@ -102,8 +102,8 @@ def addressing():
         assert b"<Key>two/report</Key>" in signed("GET", "/?list-type=2", headers={"Host": f"one.{domain}"})[2]
     assert signed("GET", "/two/report", headers={"Host": "s3.localhost"})[2] == b"precious"
     for method, path in [("PUT", "/"), ("GET", "/?list-type=2"), ("POST", "/key?uploads")]:
-        status, _, body = signed(method, path, headers={"Host": "fresh.unknown.test"})
-        assert status == 501 and b"S3_DOMAIN=unknown.test" in body, body
+        status, _, body = signed(method, path, headers={"Host": "files.localhost"})
+        assert status == 501 and b"If files is a bucket, set S3_DOMAIN=localhost" in body, body
     # PUBLIC_URL names this host, but it is below localhost too.
     assert signed("GET", "/two/report", headers={"Host": "files.localhost"})[2] == b"precious"
     S3.create_bucket(Bucket="files")
