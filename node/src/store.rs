@@ -54,7 +54,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
 pub use self::blobs::ALIGNMENT;
-pub use self::catalog::{Catalog, Listed, Page};
+pub use self::catalog::{CatalogTables, Listed, Page};
 pub use self::chunks::{Entry, Held, Incoming, StoredChunks};
 pub use self::cluster::ClusterState;
 pub use self::database::Database;
@@ -84,7 +84,7 @@ struct Parts {
     release: Release,
     scrubber: Scrubber,
     queue: Queue,
-    catalog: Catalog,
+    catalog: CatalogTables,
     quotas: Quotas,
     cluster: ClusterState,
     space: Space,
@@ -114,7 +114,7 @@ impl Store {
             holdings: Holdings::new(database.clone(), blobs.clone(), references.clone()),
             release: Release::new(database.clone(), blobs, chunks.clone()),
             queue: Queue::new(database.clone()),
-            catalog: Catalog::new(database.clone()),
+            catalog: CatalogTables::new(database.clone()),
             quotas: Quotas::new(database.clone(), has_quotas),
             cluster: ClusterState::new(database.clone(), layout),
             database,
@@ -163,7 +163,7 @@ impl Store {
     }
 
     /// Queries of names and versions.
-    pub fn catalog(&self) -> &Catalog {
+    pub fn catalog(&self) -> &CatalogTables {
         &self.0.catalog
     }
 

@@ -90,5 +90,11 @@ fn every_dependency_has_a_licence_that_is_allowed() {
                 .is_some_and(|(_, licence)| !licence.is_empty() && is_met(licence, &allowed))
         })
         .collect();
+    let is_excepted = |package: &&str| {
+        let (name, licence) = (package.split(' ').next(), package.rsplit('|').next());
+        let (name, licence) = (name.unwrap_or_default(), licence.unwrap_or_default());
+        rules.contains(&format!("{{ crate = \"{name}\", allow = [\"{licence}\"] }}"))
+    };
+    let refused: Vec<&str> = refused.into_iter().filter(|package| !is_excepted(package)).collect();
     assert!(refused.is_empty(), "deny.toml does not allow these: {refused:#?}");
 }

@@ -23,7 +23,7 @@ use super::columns::{
 use super::error::DatabaseError;
 use super::quotas;
 
-pub use queries::{Catalog, Listed, Page};
+pub use queries::{CatalogTables, Listed, Page};
 
 /// What the replica wrote in the present transaction, so that it can be written again.
 pub(super) type Journal = Vec<(&'static str, Vec<Value>)>;

@@ -38,11 +38,11 @@ pub struct Page {
 }
 
 /// The catalog's tables, as last committed.
-pub struct Catalog {
+pub struct CatalogTables {
     db: Database,
 }
 
-impl Catalog {
+impl CatalogTables {
     pub(in crate::store) const fn new(db: Database) -> Self {
         Self { db }
     }
