@@ -2,17 +2,21 @@
  * Makes the build what the node serves: no inline script, everything compressed once and for all.
  *
  * The node's content security policy allows scripts from files alone, so the few lines that start the
- * app move into a file of their own, hashed like the others. Fails if the app has grown beyond its
- * budget, counting every screen and not only the first.
+ * app move into a file of their own, hashed like the others. Fails if the first page load, which contains
+ * every screen, or the libraries that are loaded on demand have grown beyond their budgets.
  */
 import { createHash } from 'node:crypto';
-import { readFileSync, readdirSync, statSync, utimesSync, writeFileSync } from 'node:fs';
+import { readFileSync, readdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { brotliCompressSync, constants, gzipSync } from 'node:zlib';
 
 const BUILD = new URL('../build/', import.meta.url).pathname;
-const BUDGET_BYTES = 200_000;
-const COMPRESSED = /\.(js|css|html|svg|json|txt|webmanifest)$/;
+/** Bytes after compression. */
+const FIRST_LOAD_BUDGET = 200_000;
+const ON_DEMAND_BUDGET = 100_000;
+/** The assets of src/lib/content/libraries.ts. */
+const ON_DEMAND = /\.mjs$/;
+const COMPRESSED = /\.(m?js|css|html|svg|json|txt|webmanifest)$/;
 
 // Cargo looks at this file's time to see that there is something new to embed. Before the page is
 // written, whose time says to make that it is newer than its sources.
@@ -45,7 +49,7 @@ const walk = (folder) =>
 		entry.isDirectory() ? walk(join(folder, entry.name)) : [join(folder, entry.name)]
 	);
 
-let [total, all] = [0, 0];
+let [firstLoad, onDemand] = [0, 0];
 for (const path of walk(BUILD)) {
 	if (!COMPRESSED.test(path)) continue;
 	const bytes = readFileSync(path);
@@ -53,8 +57,9 @@ for (const path of walk(BUILD)) {
 	const gz = gzipSync(bytes, { level: 9 });
 	if (br.length < bytes.length) writeFileSync(`${path}.br`, br);
 	if (gz.length < bytes.length) writeFileSync(`${path}.gz`, gz);
-	total += Math.min(br.length, bytes.length);
-	all += statSync(path).size;
+	if (ON_DEMAND.test(path)) onDemand += Math.min(br.length, bytes.length);
+	else firstLoad += Math.min(br.length, bytes.length);
 }
-console.log(`the whole app: ${all} bytes, ${total} compressed`);
-if (total > BUDGET_BYTES) throw new Error(`over the budget of ${BUDGET_BYTES} bytes`);
+console.log(`compressed: ${firstLoad} bytes in the first load, ${onDemand} on demand`);
+if (firstLoad > FIRST_LOAD_BUDGET) throw new Error(`the first load is over its budget of ${FIRST_LOAD_BUDGET} bytes`);
+if (onDemand > ON_DEMAND_BUDGET) throw new Error(`the on-demand libraries are over their budget of ${ON_DEMAND_BUDGET} bytes`);

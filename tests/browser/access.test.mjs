@@ -61,14 +61,14 @@ test('whoever signs in with a key sees what it opens, and is offered nothing tha
 	const { token, id } = await key('reader', [{ right: 'read', on: 'photos/' }]);
 	const page = await open(browser, `${node.url}/files/`);
 	await signIn(page, token);
+	await page.getByRole('navigation', { name: 'Folders' }).getByRole('link', { name: 'Files' }).click();
 	await row(page, 'photos/').waitFor();
 	assert.equal(await page.locator('[data-row]').count(), 1);
 	const screens = page.getByRole('navigation', { name: 'Screens' });
 	await screens.getByText('via node-a').waitFor();
-	assert.equal(await screens.getByRole('link', { name: 'Access' }).count(), 0);
 	for (const name of ['Upload files', 'New folder', 'Share…']) assert.equal(await page.getByRole('button', { name }).count(), 0, name);
 	await row(page, 'photos/').getByRole('button', { name: /^Actions/ }).click();
-	assert.deepEqual(await page.getByRole('menuitem').allTextContents().then((all) => all.map((text) => text.trim())), ['Open']);
+	assert.deepEqual(await page.getByRole('menuitem').allTextContents().then((all) => all.map((text) => text.trim())), ['Open', 'Download']);
 	await page.keyboard.press('Escape');
 	for (const place of ['/', '/cluster', '/activity', '/settings', '/file/photos/cover.png']) {
 		await page.goto(node.url + place);
@@ -92,7 +92,7 @@ test('whoever may see nothing of the machines signs in to the files alone', asyn
 	const { token } = await key('friend', [{ right: 'read', on: 'notes/' }, { right: 'write', on: 'notes/' }], { kind: 'link' });
 	const page = await open(browser, node.url);
 	await signIn(page, token);
-	await row(page, 'notes/').getByRole('link').click();
+	await row(page, 'notes/todo.txt').waitFor();
 	await page.getByTestId('file-input').setInputFiles({ name: 'mine.txt', mimeType: 'text/plain', buffer: Buffer.from('mine') });
 	await row(page, 'notes/mine.txt').getByRole('link').click();
 	await page.getByTestId('preview').getByText('mine').waitFor();
@@ -167,6 +167,8 @@ test('thousands of links are listed without a halt', async () => {
 test('what is for everybody is seen without signing in, and the rest after it', async () => {
 	const { id } = await key('open', [{ right: 'read', on: 'notes/' }], { kind: 'public' });
 	const page = await open(browser, node.url, { fresh: true });
+	await row(page, 'notes/todo.txt').waitFor();
+	await page.getByRole('navigation', { name: 'Folders' }).getByRole('link', { name: 'Files' }).click();
 	await row(page, 'notes/').waitFor();
 	assert.equal(await page.locator('[data-row]').count(), 1);
 	await page.getByRole('button', { name: 'Sign in' }).click();

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import { open, violationsInBoth } from './lib/browser.mjs';
 import { eventually } from './lib/eventually.mjs';
+import { chooseDurability, showDetails } from './lib/files.mjs';
 import { suite } from './lib/suite.mjs';
 
 let browser, cluster;
@@ -23,6 +24,7 @@ test('a node that is killed is seen within two seconds of its suspicion, without
 	await a.put('where/is.bin', randomBytes(9 << 20));
 	const page = await open(browser, `${a.url}/cluster`);
 	const file = await open(browser, `${a.url}/file/where/is.bin`);
+	await showDetails(file);
 	const log = await open(browser, `${a.url}/activity`);
 	await seen(page, 'node-c', 'alive');
 	await file.getByText('every owner has every chunk').waitFor();
@@ -65,7 +67,7 @@ test('a node that is killed is seen within two seconds of its suspicion, without
 test('an upload for all owners fails while one is away, is no success when tried again, and is one with its receipt later', async () => {
 	const [a, b, c] = cluster.nodes;
 	const page = await open(browser, `${a.url}/files/all`);
-	await page.getByLabel('Durability').selectOption('all');
+	await chooseDurability(page, 'all');
 	await c.kill();
 	const sent = [];
 	page.on('request', (request) => {
@@ -117,6 +119,7 @@ test('a cluster that lost a node heals to zero in sight', async () => {
 	const [a, , , d] = cluster.nodes;
 	for (let i = 0; i < 6; i += 1) await a.put(`heal/${i}.bin`, randomBytes(3 << 20), 'application/octet-stream', '?durability=all');
 	const file = await open(browser, `${a.url}/file/heal/0.bin`);
+	await showDetails(file);
 	const page = await open(browser, `${a.url}/activity`);
 	// What the fourth node takes as its share is no repair.
 	await eventually('nothing is under way', async () => {

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import { ALLOW, busy, open, violationsInBoth } from './lib/browser.mjs';
 import { eventually } from './lib/eventually.mjs';
-import { act, row, sha, stored } from './lib/files.mjs';
+import { act, row, sha, showDetails, stored } from './lib/files.mjs';
 import { close, suite } from './lib/suite.mjs';
 
 let browser, cluster, node;
@@ -35,10 +35,8 @@ test('the link and the CID that are copied are those of the file', async () => {
 	assert.equal(await copied(), cid);
 
 	await row(page, 'copied/ü #1.txt').getByRole('link').click();
-	await page.getByRole('button', { name: 'Copy link' }).click();
-	await page.getByRole('button', { name: 'Copied' }).waitFor();
-	assert.equal(await copied(), link);
-	for (const [label, text] of [['Copy the CID', cid], ['Copy the version', version], ['Copy the command', "kepler get 'copied/ü #1.txt'"]]) {
+	await showDetails(page);
+	for (const [label, text] of [['Copy the CID', cid], ['Copy the URL', link], ['Copy the version', version], ['Copy the command', "kepler get 'copied/ü #1.txt'"]]) {
 		await page.getByRole('button', { name: label, exact: true }).click();
 		await eventually(`${label}: it is on the clipboard`, async () => (await copied()) === text);
 	}

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { busy, open, violationsInBoth } from './lib/browser.mjs';
+import { showDetails } from './lib/files.mjs';
 import { pictures } from './lib/pictures.mjs';
 import { suite } from './lib/suite.mjs';
 
@@ -15,11 +16,11 @@ suite({}, (begun) => {
 const SCREENS = {
 	overview: ['/', (page) => page.getByTestId('health-word').waitFor()],
 	files: ['/files/', (page) => page.locator('[data-row]').first().waitFor()],
-	file: ['/file/photos/2026/transit.png', (page) => page.getByTestId('chunk-summary').waitFor()],
+	file: ['/file/photos/2026/transit.png', (page) => page.locator('main img').waitFor()],
 	folder: ['/files/photos/2026', (page) => page.locator('[data-row]').first().waitFor()],
-	large: ['/file/backups/2026-03-01.tar.zst', (page) => page.getByTestId('chunk-summary').waitFor()],
+	large: ['/file/backups/2026-03-01.tar.zst', (page) => showDetails(page).then(() => page.getByTestId('chunk-summary').waitFor())],
 	empty: ['/files/nothing/here', (page) => page.getByTestId('empty').waitFor()],
-	text: ['/file/notes/kepler.md', (page) => page.getByTestId('preview').locator('pre').waitFor()],
+	text: ['/file/notes/kepler.md', (page) => page.getByRole('heading', { name: 'Laws' }).waitFor()],
 	missing: ['/file/none', (page) => page.getByText('File not found').waitFor()],
 	node: ['/nodes/node-a', (page) => page.getByRole('heading', { name: 'Storage' }).waitFor()],
 	cluster: ['/cluster', (page) => page.locator('[data-member]').first().waitFor()],
@@ -209,6 +210,7 @@ test('the policy is strict, the first load is light, and files are cached by wha
 	);
 	assert.ok(weight > 10_000 && weight < 200_000, `the first load has ${weight} bytes`);
 	console.log(`first load: ${weight} bytes compressed`);
+	assert.deepEqual(page.requests.filter((url) => url.endsWith('.mjs')), [], 'libraries are loaded on demand');
 	const script = page.requests.find((url) => /bundle.*\.js$/.test(url));
 	const asset = await fetch(script, { headers: { 'Accept-Encoding': 'br' } });
 	assert.match(asset.headers.get('cache-control'), /immutable/);
@@ -262,5 +264,5 @@ test('the theme and the units are what was set, also after a reload', async () =
 	await page.getByText('Theme').waitFor();
 	assert.equal(await background(), dark);
 	await page.goto(`${node.url}/file/backups/2026-03-01.tar.zst`);
-	await page.getByText(/MB in \d+ chunks/).first().waitFor();
+	await page.getByText('23.5 MB, modified').waitFor();
 });

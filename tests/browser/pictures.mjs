@@ -2,6 +2,7 @@
  * Takes screenshots of every screen into target/pictures, light and dark. docs/images holds the README's.
  *
  * node --test tests/browser/pictures.mjs
+ * PICTURES=1 node --test tests/browser/everyday.test.mjs adds the photo grid, the viewer, the editor and the sign-in links.
  */
 import { randomBytes } from 'node:crypto';
 import { mkdirSync } from 'node:fs';
@@ -9,7 +10,7 @@ import { test } from 'node:test';
 import { ALLOW, open, signIn } from './lib/browser.mjs';
 import { API_TOKEN, CLUSTER_KEY, Cluster } from './lib/cluster.mjs';
 import { eventually } from './lib/eventually.mjs';
-import { row } from './lib/files.mjs';
+import { row, showDetails } from './lib/files.mjs';
 import { pictures, sky } from './lib/pictures.mjs';
 import { suite } from './lib/suite.mjs';
 
@@ -45,7 +46,7 @@ test('pictures of every screen', async () => {
 		overview: ['/', (page) => page.getByTestId('health-word').waitFor()],
 		files: ['/files/', (page) => page.locator('[data-row]').first().waitFor()],
 		file: ['/file/photos/2026/transit.png', (page) => page.getByRole('button', { name: 'Restore' }).first().waitFor()],
-		large: ['/file/backups/2026-03-01.tar.zst', (page) => page.getByTestId('chunk-summary').waitFor()],
+		large: ['/file/backups/2026-03-01.tar.zst', (page) => showDetails(page).then(() => page.getByTestId('chunk-summary').waitFor())],
 		node: ['/nodes/node-a', (page) => page.getByRole('heading', { name: 'Storage' }).waitFor()],
 		activity: ['/activity', (page) => page.getByTestId('log').waitFor()],
 		connect: ['/connect', (page) => page.getByRole('heading', { name: 'curl' }).waitFor()],
@@ -142,6 +143,7 @@ test('pictures of a cluster that changes', async () => {
 	await cluster.settled();
 	await eventually('it has its share', async () => (await node.json('/v1/health')).status === 'ok');
 	await take('if-down', `${node.url}/file/backups/2026-03-01.tar.zst`, async (page) => {
+		await showDetails(page);
 		await page.getByLabel('If this node were down').selectOption('node-b');
 		await page.getByText('if down').first().waitFor();
 		await page.getByTestId('chunk-summary').scrollIntoViewIfNeeded();

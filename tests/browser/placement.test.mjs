@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import { open, violationsInBoth } from './lib/browser.mjs';
 import { eventually } from './lib/eventually.mjs';
+import { showDetails } from './lib/files.mjs';
 import { close, suite } from './lib/suite.mjs';
 
 let browser, cluster, node;
@@ -13,6 +14,7 @@ suite({ nodes: 4, env: { INVENTORY_INTERVAL_SECS: '5', HANDOFF_GRACE_SECS: '5', 
 test('if a node were down, the map says who would own each chunk instead, as the node itself says', async () => {
 	await node.put('where/four.bin', randomBytes(13 << 20));
 	const page = await open(browser, `${node.url}/file/where/four.bin`);
+	await showDetails(page);
 	const map = page.getByRole('table', { name: 'Chunks by nodes' });
 	await page.getByText('every owner has every chunk').waitFor();
 	for (const down of ['node-b', 'node-a']) {

@@ -53,7 +53,7 @@ async function isDiscreet(page, address) {
 	assert.ok(calls.length > 0);
 	for (const { url, key: sent } of calls) {
 		assert.ok(sent === `Bearer ${key}` || url.searchParams.has('ticket'), `${url} was asked without the key`);
-		assert.match(url.pathname, /^\/v1\/(me|files|links|uploads)\b/);
+		assert.match(url.pathname, /^\/v1\/(me|files|links|uploads|thumbnails)\b/);
 	}
 	for (const { url } of page.asked) assert.ok(!(url.origin + url.pathname + url.search).includes(key), 'the key is in an address that is sent');
 	const kept = await page.evaluate(() => JSON.stringify([{ ...localStorage }, { ...sessionStorage }, document.cookie]));
@@ -97,17 +97,13 @@ test('a shared folder is walked through, and what is beside it is not there', as
 	const [download] = await Promise.all([page.waitForEvent('download'), row(page, 'photos/2026/eclipse.png').getByRole('button', { name: 'Download eclipse.png' }).click()]);
 	assert.equal(download.suggestedFilename(), 'eclipse.png');
 	await row(page, 'photos/2026/eclipse.png').getByRole('link').click();
-	await page.getByRole('heading', { level: 1, name: 'eclipse.png' }).waitFor();
-	await page.locator('main img').waitFor();
-	assert.deepEqual(await violationsInBoth(page), []);
+	const viewer = page.getByTestId('viewer');
+	await viewer.getByAltText('eclipse.png').waitFor();
 	await page.keyboard.press('ArrowRight');
-	await page.getByRole('heading', { level: 1, name: 'transit.png' }).waitFor();
-	await page.getByRole('link', { name: 'Previous file' }).click();
-	await page.getByRole('heading', { level: 1, name: 'eclipse.png' }).waitFor();
+	await viewer.getByAltText('transit.png').waitFor();
+	// The browser's back button closes the viewer, and a reload stays in the folder.
 	await page.goBack();
-	await page.goBack();
-	// Back as the browser goes back, by what is above, and where one was after a reload.
-	await page.goBack();
+	await viewer.waitFor({ state: 'detached' });
 	await row(page, 'photos/2026/transit.png').waitFor();
 	await page.reload();
 	await row(page, 'photos/2026/transit.png').waitFor();

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import { open, violationsInBoth } from './lib/browser.mjs';
 import { eventually } from './lib/eventually.mjs';
-import { state, stored } from './lib/files.mjs';
+import { chooseDurability, showDetails, state, stored } from './lib/files.mjs';
 import { close, suite } from './lib/suite.mjs';
 
 let browser, cluster, node;
@@ -43,6 +43,7 @@ test('a cluster that loses one member and then its majority says so without a re
 	await a.put('sick/a.bin', randomBytes(9 << 20), 'application/octet-stream', '?durability=all');
 	const page = await open(browser, `${a.url}/`);
 	const file = await open(browser, `${a.url}/file/sick/a.bin`);
+	await showDetails(file);
 	await word(page, 'Healthy');
 	await c.kill();
 	await page.getByRole('region', { name: 'Health' }).getByText(/node-c/).first().waitFor();
@@ -59,7 +60,7 @@ test('a cluster that loses one member and then its majority says so without a re
 	assert.deepEqual(await violationsInBoth(file), []);
 	// It takes what needs no more than itself.
 	const folder = await open(browser, `${a.url}/files/sick`);
-	await folder.getByLabel('Durability').selectOption('fast');
+	await chooseDurability(folder, 'fast');
 	await folder.getByTestId('file-input').setInputFiles({ name: 'fast.txt', mimeType: 'text/plain', buffer: Buffer.from('fast') });
 	await eventually('the upload is done', async () => (await state(folder, 'sick/fast.txt')) === 'done', 60_000);
 	assert.equal(String(await stored(a, 'sick/fast.txt')), 'fast');

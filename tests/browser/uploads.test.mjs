@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { ALLOW, busy, open } from './lib/browser.mjs';
 import { eventually } from './lib/eventually.mjs';
-import { act, item, row, sha, state, stored } from './lib/files.mjs';
+import { act, chooseDurability, item, row, sha, state, stored } from './lib/files.mjs';
 import { close, suite } from './lib/suite.mjs';
 
 let browser, node;
@@ -82,9 +82,9 @@ test('fifty files at once all arrive whole', async () => {
 	await page.getByText(/^50 entries/).waitFor();
 	for (const file of files) assert.equal(sha(await stored(node, `fifty/${file.name}`)), sha(file.buffer), file.name);
 
-	await page.getByLabel('Filter by name').fill('file-4');
-	await page.getByText(/^10 entries/).waitFor();
-	await page.getByLabel('Filter by name').fill('');
+	await page.getByLabel('Search').fill('file-4');
+	await page.getByText('10 results').waitFor();
+	await page.getByLabel('Search').fill('');
 	await page.getByRole('button', { name: 'Size' }).click();
 	assert.equal(await page.locator('[data-row]').first().getAttribute('data-row'), 'fifty/file-49.bin');
 	await close(page);
@@ -188,7 +188,7 @@ test('what exists is replaced only after a question', async () => {
 
 test('the durability that is chosen is the one that is asked for', async () => {
 	const page = await open(browser, `${node.url}/files/durable`);
-	await page.getByLabel('Durability').selectOption('all');
+	await chooseDurability(page, 'all');
 	await page.getByTestId('file-input').setInputFiles({ name: 'all.txt', mimeType: 'text/plain', buffer: Buffer.from('all') });
 	await item(page, 'durable/all.txt').getByText('3 of 3 copies durable').waitFor();
 	assert.ok(page.requests.some((url) => url.endsWith('/v1/files/durable/all.txt?durability=all')));

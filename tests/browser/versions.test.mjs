@@ -95,7 +95,7 @@ test('a file that is deleted says what it was, and comes back from its own page'
 	await of(page, version).getByText(/by node-a, deleted/).waitFor();
 	assert.deepEqual(await violationsInBoth(page), []);
 	await of(page, version).getByRole('button', { name: 'Restore' }).click();
-	await page.getByTestId('chunk-summary').waitFor();
+	await page.getByText('Technical details').waitFor();
 	assert.equal(sha(await stored(node, 'gone/a.bin')), sha(bytes));
 	// A name that never was has none.
 	await page.goto(`${node.url}/file/never/was`);

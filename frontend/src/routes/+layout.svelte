@@ -1,7 +1,7 @@
 <script lang="ts">
 	import '../app.css';
 	import type { Snippet } from 'svelte';
-	import { onMount } from 'svelte';
+	import { onMount, untrack } from 'svelte';
 	import { goto } from '$app/navigation';
 	import { page } from '$app/state';
 	import Connection from '$lib/components/Connection.svelte';
@@ -10,6 +10,9 @@
 	import SignIn from '$lib/components/SignIn.svelte';
 	import Toasts from '$lib/components/Toasts.svelte';
 	import UploadDock from '$lib/components/UploadDock.svelte';
+	import { readSignInCode } from '$lib/format/links';
+	import { folderHref } from '$lib/format/names';
+	import { drafts } from '$lib/state/drafts.svelte';
 	import { failover } from '$lib/state/failover.svelte';
 	import { live } from '$lib/state/live.svelte';
 	import { session } from '$lib/state/session.svelte';
@@ -24,12 +27,13 @@
 		label: string;
 		icon: IconName;
 		also?: string;
-		/** Who sees it; everybody if not said. */
+		/** The access that it needs, if any. */
 		for?: 'cluster' | 'keys';
 	}
+	const FILES: Place = { href: '/files/', label: 'Files', icon: 'files', also: '/file/' };
 	const PLACES: Place[] = [
 		{ href: '/', label: 'Overview', icon: 'overview', for: 'cluster' },
-		{ href: '/files/', label: 'Files', icon: 'files', also: '/file/' },
+		FILES,
 		{ href: '/cluster', label: 'Cluster', icon: 'cluster', also: '/nodes/', for: 'cluster' },
 		{ href: '/activity', label: 'Activity', icon: 'activity', for: 'cluster' },
 		{ href: '/access', label: 'Access', icon: 'key', for: 'keys' },
@@ -37,8 +41,13 @@
 		{ href: '/settings', label: 'Settings', icon: 'settings' }
 	];
 	const barred = $derived(live.link === 'barred');
-	const places = $derived(PLACES.filter((place) => (place.for === 'cluster' ? !barred : place.for !== 'keys' || session.managesKeys)));
-	/** Whoever came by a link sees what was shared, and nothing of this app around it. */
+	const home = $derived(folderHref(session.home));
+	const places = $derived.by(() => {
+		const offered = PLACES.filter((place) => (place.for === 'cluster' ? !barred : place.for !== 'keys' || session.managesKeys || session.signsInDevices));
+		return session.operates ? offered : offered.sort((a, b) => Number(b === FILES) - Number(a === FILES));
+	});
+	const signInCode = $derived(readSignInCode(page.url.hash));
+	/** The holder of a link sees what was shared, without this app around it. */
 	const friend = $derived(page.route.id === '/share');
 	const TONES = { ok: 'good', degraded: 'warn', 'at-risk': 'bad', unavailable: 'bad' } as const;
 
@@ -48,16 +57,26 @@
 		return path.startsWith(place.href.replace(/\/$/, '')) || (!!place.also && path.startsWith(place.also));
 	};
 
-	// What tells of the cluster has nothing to say to who may not see it.
+	// A key that may not see the cluster has no use for its screens.
 	$effect(() => {
-		if (barred && PLACES.some((place) => place.for === 'cluster' && here(place))) void goto('/files/', { replaceState: true });
+		if (barred && PLACES.some((place) => place.for === 'cluster' && here(place))) void goto(home, { replaceState: true });
+	});
+
+	// Only an operator starts on the overview. Any other key starts in its folder, unless the address names something else.
+	const identity = $derived(friend || signInCode !== null ? undefined : session.me?.id);
+	$effect(() => {
+		if (identity === undefined) return;
+		untrack(() => {
+			const path = page.url.pathname;
+			if (!session.operates && path !== home && /^\/(files\/?)?$/.test(path)) void goto(home, { replaceState: true });
+		});
 	});
 
 	onMount(() => {
 		settings.apply();
-		const stops = friend ? [] : [live.start(), failover.start()];
+		const stops = friend ? [] : [live.start(), failover.start(), session.whenChanged(() => session.signedIn || drafts.closeAll())];
 		const unload = (event: BeforeUnloadEvent) => {
-			if (uploads.unfinished > 0) event.preventDefault();
+			if (uploads.unfinished > 0 || drafts.hasChanges) event.preventDefault();
 		};
 		addEventListener('beforeunload', unload);
 		return () => {
@@ -71,16 +90,16 @@
 
 {#if friend}
 	{@render children()}
-{:else if session.needed}
-	<main class="gate" id="main"><SignIn /></main>
+{:else if session.needed || signInCode !== null}
+	<main class="gate" id="main">{#key signInCode}<SignIn code={signInCode} />{/key}</main>
 {:else}
 	<div class="shell">
 		<nav aria-label="Screens">
-			<a class="brand" href="/" aria-label="KeplerFS, overview"><Logo /><span>KeplerFS</span></a>
+			<a class="brand" href={session.operates ? '/' : home} aria-label="KeplerFS, home"><Logo /><span>KeplerFS</span></a>
 			<ul>
 				{#each places as place (place.href)}
 					<li>
-						<a href={place.href} aria-current={here(place) ? 'page' : undefined}>
+						<a href={place === FILES ? home : place.href} aria-current={here(place) ? 'page' : undefined}>
 							<Icon name={place.icon} size={20} /><span>{place.label}</span>
 						</a>
 					</li>

@@ -15,3 +15,14 @@ export async function act(page, name, label) {
 	await row(page, name).getByRole('button', { name: /^Actions/ }).click();
 	await page.getByRole('menuitem', { name: label }).click();
 }
+
+/** Opens the technical details on the page of a file. The browser remembers that for other files. */
+export const showDetails = (page) => page.getByText('Technical details').click();
+
+/** Chooses the durability of this browser's writes in the settings, and returns to the folder. */
+export async function chooseDurability(page, durability) {
+	await page.getByRole('link', { name: 'Settings' }).click();
+	await page.locator(`input[name=durability][value=${durability}]`).check();
+	await page.goBack();
+	await page.getByText(`Durability: ${durability}`).waitFor();
+}

@@ -1,7 +1,7 @@
 /** Keys and links, and the rights that they give. */
 import { post, query } from './client';
-import { json, request } from './http';
-import type { CreatedInvitation, CreatedKey, Keys, Me, NewKey } from './types';
+import { ApiError, json, request } from './http';
+import type { CreatedInvitation, CreatedKey, CreatedSignIn, Grant, HandedOver, Keys, Me, NewKey } from './types';
 
 /** The caller's identity and rights. @throws {ApiError} with status 401 if the node needs a key, or another one. */
 export const me = (): Promise<Me> => json('/v1/me');
@@ -14,6 +14,35 @@ export const create = (key: NewKey): Promise<CreatedKey> => post('/v1/keys', key
 
 export async function revoke(id: string): Promise<void> {
 	await request(`/v1/keys/${encodeURIComponent(id)}`, { method: 'DELETE' });
+}
+
+/** Whether the caller can see a key with this id. */
+export async function exists(id: string): Promise<boolean> {
+	// Keys are listed in the order of their ids, so the page that starts just before this id contains it.
+	const before = `${id.slice(0, 12)}${'2'.repeat(id.length - 12)}`;
+	return (await keys(before)).keys.some((key) => key.id === id);
+}
+
+/** Exchanges a link's key and password for the token that opens it. @throws {ApiError} of kind `wrong-password`. */
+export const unlock = async (token: string, password: string): Promise<string> =>
+	(await post<HandedOver>('/v1/unlock', { token, password }, { anonymous: true })).token;
+
+/** Makes a one-time code that gives another device a key of its own. */
+export const createSignIn = (name: string, grants: Grant[]): Promise<CreatedSignIn> => post('/v1/signins', { name, grants });
+
+/** Spends a code, and returns the new key. @throws {ApiError} with status 401 if the code is used or has expired. */
+export const redeemSignIn = async (code: string): Promise<string> =>
+	(await post<HandedOver>('/v1/signins/redeem', { code }, { anonymous: true })).token;
+
+/** Ends a code. If it has just been spent, this revokes the key that it gave. */
+export async function cancelSignIn(id: string): Promise<void> {
+	const ignoreMissing = (error: unknown): void => {
+		if (!(error instanceof ApiError && error.status === 404)) throw error;
+	};
+	await request(`/v1/signins/${encodeURIComponent(id)}`, { method: 'DELETE' }).catch(async (error: unknown) => {
+		ignoreMissing(error);
+		await revoke(id).catch(ignoreMissing);
+	});
 }
 
 /** Makes an invitation for one new machine, valid for a day. */

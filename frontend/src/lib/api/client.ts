@@ -81,19 +81,21 @@ export function readAttributes(header: string | null): Record<string, string> {
 /** The version that a read would return. */
 export const versionOf = (head: Head): string => head.etag.replace(/^(W\/)?"|"$/g, '');
 
+/** What the headers of a response to GET or HEAD say about the file. */
+export const headOf = (headers: Headers): Head => ({
+	size: Number(headers.get('Content-Length') ?? 0),
+	etag: headers.get('ETag') ?? '',
+	cid: headers.get('Kepler-Cid') ?? '',
+	contentType: headers.get('Content-Type') ?? '',
+	modified: headers.get('Last-Modified'),
+	conflicts: Number(headers.get('Kepler-Conflicts') ?? 0),
+	attributes: readAttributes(headers.get('Kepler-Attributes'))
+});
+
 /** What a read would return, without its bytes; null where there is no such file. */
 export async function head(name: string, signal?: AbortSignal): Promise<Head | null> {
 	try {
-		const { headers } = await request(filePath(name), { method: 'HEAD', signal });
-		return {
-			size: Number(headers.get('Content-Length') ?? 0),
-			etag: headers.get('ETag') ?? '',
-			cid: headers.get('Kepler-Cid') ?? '',
-			contentType: headers.get('Content-Type') ?? '',
-			modified: headers.get('Last-Modified'),
-			conflicts: Number(headers.get('Kepler-Conflicts') ?? 0),
-			attributes: readAttributes(headers.get('Kepler-Attributes'))
-		};
+		return headOf((await request(filePath(name), { method: 'HEAD', signal })).headers);
 	} catch (error) {
 		if (error instanceof ApiError && error.status === 404) return null;
 		throw error;
@@ -131,14 +133,13 @@ export async function readAll(name: string, version?: string, signal?: AbortSign
 export const post = <T>(
 	path: string,
 	body: unknown,
-	options: { headers?: Record<string, string>; signal?: AbortSignal | undefined; deadlineMs?: number } = {}
+	options: { headers?: Record<string, string>; signal?: AbortSignal | undefined; deadlineMs?: number; anonymous?: boolean } = {}
 ): Promise<T> =>
 	json(path, {
+		...options,
 		method: 'POST',
 		body: JSON.stringify(body),
-		headers: { 'Content-Type': 'application/json', ...options.headers },
-		signal: options.signal,
-		deadlineMs: options.deadlineMs
+		headers: { 'Content-Type': 'application/json', ...options.headers }
 	});
 
 /** Whether the browser has no token to send along: then a file's plain address is enough. */

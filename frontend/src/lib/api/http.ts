@@ -60,10 +60,14 @@ export interface RequestOptions {
 	signal?: AbortSignal | undefined;
 	/** 0 for none. */
 	deadlineMs?: number | undefined;
+	/** `default` lets the browser's HTTP cache answer. */
+	cache?: 'default' | 'no-store';
+	/** Sends no token, and leaves the session alone if the response is 401. */
+	anonymous?: boolean;
 }
 
-export function authHeaders(): Record<string, string> {
-	return { 'Kepler-Client': 'ui', ...(token ? { Authorization: `Bearer ${token}` } : {}) };
+export function authHeaders(bearer = token): Record<string, string> {
+	return { 'Kepler-Client': 'ui', ...(bearer ? { Authorization: `Bearer ${bearer}` } : {}) };
 }
 
 /**
@@ -83,10 +87,10 @@ export async function request(path: string, options: RequestOptions = {}): Promi
 	try {
 		response = await fetch(path, {
 			method,
-			headers: { ...authHeaders(), ...options.headers },
+			headers: { ...authHeaders(options.anonymous ? null : token), ...options.headers },
 			body: options.body ?? null,
 			signal: AbortSignal.any(signals),
-			cache: 'no-store',
+			cache: options.cache ?? 'no-store',
 			credentials: 'omit',
 			redirect: 'error'
 		});
@@ -98,13 +102,19 @@ export async function request(path: string, options: RequestOptions = {}): Promi
 		if (timer !== null) clearTimeout(timer);
 	}
 	if (response.ok) return response;
-	if (response.status === 401 && sent === null && (await findToken())) return request(path, options);
-	throw problem(response.status, await response.text().catch(() => ''), response.headers.get('Retry-After'));
+	if (response.status === 401 && sent === null && !options.anonymous && (await findToken())) return request(path, options);
+	// A refusal of a token that has been replaced meanwhile says nothing about the new one.
+	const read = options.anonymous || sent !== token ? readProblem : problem;
+	throw read(response.status, await response.text().catch(() => ''), response.headers.get('Retry-After'));
 }
 
 /** Turns an answer that is no success into an error. */
 export function problem(status: number, body: string, retryAfter: string | null): ApiError {
 	if (status === 401) onUnauthorized();
+	return readProblem(status, body, retryAfter);
+}
+
+function readProblem(status: number, body: string, retryAfter: string | null): ApiError {
 	const seconds = retryAfter === null ? null : Number(retryAfter);
 	const after = seconds !== null && Number.isFinite(seconds) ? seconds : null;
 	try {

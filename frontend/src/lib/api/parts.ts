@@ -39,11 +39,11 @@ async function persist<T>(signal: AbortSignal, attempt: () => Promise<T>): Promi
 }
 
 /** An upload of this file that broke off, or a new one. */
-async function begin({ name, contentType, signal }: UploadOptions): Promise<StagedUpload> {
+async function begin({ name, contentType, attributes, signal }: UploadOptions): Promise<StagedUpload> {
 	const { uploads } = await json<StagedUploads>('/v1/uploads', { signal });
-	const known = uploads.find((one) => one.name === name && one.content_type === contentType && !one.attributes);
+	const known = uploads.find((one) => one.name === name && one.content_type === contentType && JSON.stringify(one.attributes ?? {}) === JSON.stringify(attributes));
 	if (known) return json<StagedUpload>(`/v1/uploads/${known.id}`, { signal });
-	const body = JSON.stringify({ name, content_type: contentType });
+	const body = JSON.stringify({ name, content_type: contentType, attributes });
 	return json<StagedUpload>('/v1/uploads', { method: 'POST', body, signal });
 }
 

@@ -19,7 +19,7 @@ export type HandedOver = Schemas['HandedOver'];
 export type Handover = Schemas['Handover'];
 export type Health = Schemas['Health'];
 export type HealthWord = Schemas['HealthStatus'];
-export type KeyInfo = Schemas['KeyInfo'];
+export type KeyInfo = Schemas['KeyInfo'] & { has_password?: boolean };
 export type KeyKind = Schemas['KeyKind'];
 export type Keys = Schemas['Keys'];
 export type Link = Schemas['Link'];
@@ -45,3 +45,6 @@ export type UploadPart = Schemas['UploadPart'];
 export type VersionInfo = Schemas['VersionInfo'];
 
 export type EventKind = ClusterEvent['type'];
+
+export type ArchiveLink = { url: string; files: number; bytes: number };
+export type CreatedSignIn = { id: string; code: string; expires: string };

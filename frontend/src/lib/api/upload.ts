@@ -7,6 +7,7 @@ export interface UploadOptions {
 	name: string;
 	body: Blob;
 	contentType: string;
+	attributes: Record<string, string>;
 	durability: Durability;
 	/** Only over this version, or where it is null only where there is no file: else it is an ApiError of status 412. */
 	over?: string | null | undefined;
@@ -22,7 +23,8 @@ export interface UploadOptions {
 export function upload(options: UploadOptions): Promise<Receipt> {
 	const { over } = options;
 	const condition: Record<string, string> = over ? { 'If-Match': `"${over}"` } : over === null ? { 'If-None-Match': '*' } : {};
-	const headers = { 'Content-Type': options.contentType, ...condition };
+	const attributes = Object.entries(options.attributes).map((pair) => pair.map(encodeURIComponent).join('=')).join('&');
+	const headers = { 'Content-Type': options.contentType, ...(attributes ? { 'Kepler-Attributes': attributes } : {}), ...condition };
 	const path = `${filePath(options.name)}?durability=${options.durability}`;
 	return put<Receipt>(path, headers, options.body, options.onProgress, options.signal);
 }

@@ -1,123 +1,98 @@
-<!-- The rows of a folder, of which only those in sight exist, with what sorts and picks them. -->
+<!-- A folder as a table, with headers that sort it. Only the rows in sight exist. -->
 <script lang="ts">
-	import { api, type FileEntry } from '$lib/api';
+	import type { Snippet } from 'svelte';
+	import { modified } from '$lib/format/dates';
 	import { ago, bytes, dateTime, plural } from '$lib/format/format';
-	import { kindOf } from '$lib/format/kind';
-	import { folderHref, visible } from '$lib/format/names';
+	import { iconOf, kindOf } from '$lib/format/kind';
+	import { visible } from '$lib/format/names';
 	import { drag, dropInto } from '$lib/state/drag';
-	import type { Folder, Row, SortKey } from '$lib/state/folder.svelte';
+	import type { Row } from '$lib/state/folder.svelte';
 	import { live } from '$lib/state/live.svelte';
+	import type { Selection } from '$lib/state/selection.svelte';
 	import { session } from '$lib/state/session.svelte';
-	import { settings } from '$lib/state/settings.svelte';
+	import { settings, type SortKey } from '$lib/state/settings.svelte';
 	import Icon from './Icon.svelte';
-	import Menu, { type MenuItem } from './Menu.svelte';
 	import VirtualList from './VirtualList.svelte';
 
 	interface Props {
-		folder: Folder;
-		/** Names of the files and folders that are picked. */
-		selected: Set<string>;
-		onselect: (names: Set<string>) => void;
-		onresolve: (name: string) => void;
-		/** Something was dropped on a folder. */
-		onmove: (names: string[], to: string) => void;
-		actions: (file: FileEntry) => MenuItem[];
-		folderActions: (at: string) => MenuItem[];
+		selection: Selection;
+		href: (name: string) => string;
+		onopen: (event: MouseEvent, row: Row) => void;
+		/** Called when rows are dropped on a folder. */
+		onmove?: ((names: string[], to: string) => void) | undefined;
+		onresolve?: ((name: string) => void) | undefined;
+		control: Snippet<[row: Row]>;
 	}
-	const { folder, selected, onselect, onresolve, onmove, actions, folderActions }: Props = $props();
+	const { selection, href, onopen, onmove, onresolve, control }: Props = $props();
 	const ROW = 48;
+	const COLUMNS: [key: SortKey, label: string, css: string][] = [
+		['name', 'Name', 'c-name'],
+		['size', 'Size', 'c-size'],
+		['type', 'Type', 'c-type'],
+		['modified', 'Modified', 'c-time']
+	];
 
-	const all = $derived(folder.rows.length > 0 && folder.rows.every((row) => selected.has(row.name)));
-	const ordered = (key: SortKey) => (folder.sort !== key ? 'none' : folder.descending ? 'descending' : 'ascending');
-	const rowKey = (row: Row) => `${row.kind}/${row.name}`;
-
-	/** All that is picked moves with one of it. */
-	const dragged = (name: string) => (selected.has(name) ? [...selected] : [name]);
-
-	function choose(name: string, on: boolean) {
-		const next = new Set(selected);
-		if (on) next.add(name);
-		else next.delete(name);
-		onselect(next);
-	}
+	const folder = $derived(selection.folder);
+	const ordered = (key: SortKey) => (settings.sort !== key ? 'none' : settings.descending ? 'descending' : 'ascending');
 </script>
 
 <div role="table" aria-label="Files" aria-rowcount={folder.rows.length + 1} class="files" aria-busy={folder.loading}>
 	<div role="rowgroup">
 		<div role="row" class="line head" aria-rowindex="1">
 			<span role="columnheader" class="c-pick">
-				<input
-					type="checkbox"
-					aria-label="Select all"
-					checked={all}
-					disabled={folder.rows.length === 0}
-					onchange={(e) => onselect(e.currentTarget.checked ? new Set(folder.rows.map((row) => row.name)) : new Set())}
-				/>
+				<input type="checkbox" aria-label="Select all" checked={selection.isAll} onchange={(e) => (e.currentTarget.checked ? selection.selectAll() : selection.clear())} />
 			</span>
-			{#each [['name', 'Name', 'c-name'], ['size', 'Size', 'c-size'], ['type', 'Type', 'c-type'], ['created_at', 'Stored', 'c-time']] as const as [key, label, css] (key)}
+			{#each COLUMNS as [key, label, css] (key)}
 				<span role="columnheader" class={css} aria-sort={ordered(key)}>
-					<button class="sort" onclick={() => folder.sortBy(key)}
-						>{label}{#if folder.sort === key}<Icon name={folder.descending ? 'down' : 'up'} size={13} />{/if}</button
+					<button class="sort" onclick={() => settings.sortBy(key)}
+						>{label}{#if settings.sort === key}<Icon name={settings.descending ? 'down' : 'up'} size={13} />{/if}</button
 					>
 				</span>
 			{/each}
 			<span role="columnheader" class="c-menu"><span class="hidden">Actions</span></span>
 		</div>
 	</div>
-	<VirtualList items={folder.rows} height={ROW} key={rowKey} label="Files">
+	<VirtualList items={folder.rows} height={ROW} key={(item) => item.name} label="Files">
 		{#snippet row(item, index)}
+			{@const file = item.kind === 'file' ? item.file : undefined}
+			{@const sum = item.kind === 'folder' ? item.sum : undefined}
+			{@const size = file ?? sum ? bytes((file ?? sum)?.size ?? 0, settings.units) : undefined}
+			{@const time = file ? modified(file) : sum?.newest}
+			{@const date = time === undefined ? '' : ago(time, live.now)}
 			<div
 				role="row"
 				tabindex="-1"
 				class="line"
 				aria-rowindex={index + 2}
-				class:picked={selected.has(item.name)}
+				class:picked={selection.has(item.name)}
 				data-row={item.name}
-				draggable={session.may('write', item.name)}
-				ondragstart={(e) => drag(e, dragged(item.name))}
-				{@attach item.kind === 'folder' && dropInto(item.name, onmove)}
+				draggable={!!onmove && session.may('write', item.name)}
+				ondragstart={(e) => drag(e, selection.draggedWith(item.name))}
+				{@attach !file && onmove && dropInto(item.name, onmove)}
 			>
 				<span role="cell" class="c-pick">
 					<input
 						type="checkbox"
-						aria-label="Select {item.kind === 'folder' ? 'the folder ' : ''}{visible(item.label)}"
-						checked={selected.has(item.name)}
-						onchange={(e) => choose(item.name, e.currentTarget.checked)}
+						aria-label="Select {file ? '' : 'the folder '}{visible(item.label)}"
+						checked={selection.has(item.name)}
+						onclick={(e) => selection.toggle(item.name, e.shiftKey)}
 					/>
 				</span>
-				{#if item.kind === 'folder'}
-					{@const sum = item.sum}
-					<span role="cell" class="c-name row">
-						<span class="kind folder"><Icon name="folder" /></span>
-						<span class="two">
-							<a class="cut name" draggable="false" href={folderHref(item.name)}>{visible(item.label)}</a>
-							{#if sum}<span class="hint narrow number">{plural(sum.files, 'file')}, {bytes(sum.size, settings.units)}</span>{/if}
-						</span>
+				<span role="cell" class="c-name row">
+					<span class="kind" class:folder={!file}><Icon name={file ? iconOf(kindOf(file.name, file.content_type)) : 'folder'} /></span>
+					<span class="two">
+						<a class="cut name" draggable="false" href={href(item.name)} title={visible(item.parent + item.label)} onclick={(e) => onopen(e, item)}>{visible(item.label)}</a>
+						{#if item.parent}<span class="hint cut">in {visible(item.parent.slice(0, -1))}</span>
+						{:else if size}<span class="hint cut narrow number">{sum ? `${plural(sum.files, 'file')}, ${size}` : `${size}, ${date}`}</span>{/if}
 					</span>
-					<span role="cell" class="c-size number" class:muted={!sum}>{sum ? bytes(sum.size, settings.units) : '–'}</span>
-					<span role="cell" class="c-type muted number">{sum ? plural(sum.files, 'file') : 'folder'}</span>
-					<span role="cell" class="c-time muted number" title={sum && `The newest file in it: ${dateTime(sum.newest)}`}>{sum ? ago(sum.newest, live.now) : ''}</span>
-					<span role="cell" class="c-menu"><Menu label="Actions for the folder {visible(item.label)}" items={() => folderActions(item.name)} /></span>
-				{:else}
-					{@const file = item.file}
-					{@const kind = kindOf(file.name, file.content_type)}
-					<span role="cell" class="c-name row">
-						<span class="kind"><Icon name={kind === 'pdf' ? 'text' : kind === 'other' ? 'file' : kind} /></span>
-						<span class="two">
-							<a class="cut name" draggable="false" href="/file/{api.encodeName(file.name)}" title={visible(file.name)}>{visible(item.label)}</a>
-							<span class="hint narrow number">{bytes(file.size, settings.units)}, {ago(file.created_at, live.now)}</span>
-						</span>
-						{#if file.conflicts > 0}
-							<button class="badge tone-warn conflict" onclick={() => onresolve(file.name)}
-								><Icon name="conflict" size={14} />{plural(file.conflicts, 'conflict')}</button
-							>
-						{/if}
-					</span>
-					<span role="cell" class="c-size number">{bytes(file.size, settings.units)}</span>
-					<span role="cell" class="c-type muted cut" title={file.content_type ?? ''}>{file.content_type ?? '–'}</span>
-					<span role="cell" class="c-time muted number" title={dateTime(file.created_at)}>{ago(file.created_at, live.now)}</span>
-					<span role="cell" class="c-menu"><Menu label="Actions for {visible(item.label)}" items={() => actions(file)} /></span>
-				{/if}
+					{#if file && file.conflicts > 0 && onresolve}
+						<button class="badge tone-warn conflict" onclick={() => onresolve(file.name)}><Icon name="conflict" size={14} />{plural(file.conflicts, 'conflict')}</button>
+					{/if}
+				</span>
+				<span role="cell" class="c-size number" class:muted={!size}>{size ?? '–'}</span>
+				<span role="cell" class="c-type muted cut" title={file?.content_type}>{file ? (file.content_type ?? '–') : sum ? plural(sum.files, 'file') : 'folder'}</span>
+				<span role="cell" class="c-time muted number" title={time === undefined ? undefined : `${file ? '' : 'The newest file in it: '}${dateTime(time)}`}>{date}</span>
+				<span role="cell" class="c-menu">{@render control(item)}</span>
 			</div>
 		{/snippet}
 	</VirtualList>
@@ -185,10 +160,12 @@
 	.two {
 		display: grid;
 		min-width: 0;
+		line-height: 1.3;
 	}
 	.name {
 		color: var(--text);
 		font-weight: 520;
+		line-height: 24px;
 	}
 	.narrow {
 		display: none;
@@ -217,7 +194,6 @@
 		}
 		.narrow {
 			display: block;
-			line-height: 1.25;
 		}
 	}
 </style>

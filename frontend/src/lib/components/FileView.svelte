@@ -1,12 +1,14 @@
-<!-- A file: what it is, its versions, and where each of its chunks is. -->
+<!-- A file's page: its content and versions first, and its technical details on request. -->
 <script lang="ts">
 	import { onMount } from 'svelte';
 	import { goto } from '$app/navigation';
-	import { api, ApiError, type Located, type Stat } from '$lib/api';
-	import { ago, bytes, dateTime, plural } from '$lib/format/format';
-	import { hasPreview } from '$lib/format/kind';
-	import { base, crumbs, folder, folderHref, getCommand, visible } from '$lib/format/names';
+	import { api, ApiError, type Stat } from '$lib/api';
+	import { modified } from '$lib/format/dates';
+	import { bytes, dateTime, plural } from '$lib/format/format';
+	import { hasPreview, iconOf, kindOf } from '$lib/format/kind';
+	import { base, fileHref, folder, folderHref, visible } from '$lib/format/names';
 	import { download } from '$lib/state/download';
+	import { drafts } from '$lib/state/drafts.svelte';
 	import { live } from '$lib/state/live.svelte';
 	import { place, type How } from '$lib/state/placing';
 	import { settings } from '$lib/state/settings.svelte';
@@ -14,30 +16,33 @@
 	import { toasts } from '$lib/state/toasts.svelte';
 	import { trash } from '$lib/state/trash.svelte';
 	import { undo } from '$lib/state/undo';
-	import { copiesWanted } from '$lib/state/verdict';
-	import ChunkMap from './ChunkMap.svelte';
 	import Conflicts from './Conflicts.svelte';
-	import Copy from './Copy.svelte';
+	import Crumbs from './Crumbs.svelte';
+	import FileDetails from './FileDetails.svelte';
 	import Icon from './Icon.svelte';
 	import Menu, { type MenuItem } from './Menu.svelte';
 	import NameDialog from './NameDialog.svelte';
 	import Preview from './Preview.svelte';
 	import ReplaceDialog from './ReplaceDialog.svelte';
 	import ShareDialog from './ShareDialog.svelte';
+	import TextEditor from './TextEditor.svelte';
 	import Versions from './Versions.svelte';
 
 	const { name }: { name: string } = $props();
 
 	let stat = $state.raw<Stat | null>(null);
 	let error = $state.raw<unknown>(null);
-	let located = $state.raw<Located | null>(null);
-	let down = $state('');
+	/** Counts the changes that may have moved the file's chunks. */
+	let changes = $state(0);
 	let naming = $state<How | null>(null);
 	let sharing = $state(false);
 	/** What could not be done, for there is a file of that name. */
 	let taken = $state.raw<{ how: How; to: string } | null>(null);
 	const head = $derived(stat?.versions.find((v) => v.head) ?? stat?.versions[0] ?? null);
+	const kind = $derived(kindOf(name, head?.content_type));
 	const showable = $derived(head !== null && hasPreview(name, head.size, head.content_type));
+	const draft = $derived(drafts.get(name));
+	const editable = $derived(showable && (kind === 'text' || kind === 'other') && stat?.versions.length === 1 && session.may('write', name));
 	const REFRESH_MS = 5_000;
 	const MANY = 2_000;
 
@@ -51,17 +56,14 @@
 		}
 	}
 
-	/** Who hashed what when, and who would own what: it asks every member, so only when something changed. */
-	async function locate() {
-		if ((head?.chunks ?? 0) > MANY || live.link === 'barred') return;
-		located = await api.locate(name, down || undefined).catch(() => null);
-	}
+	const reload = () => void load().then(() => (changes += 1));
+	const edit = () => void drafts.open(name).catch((e: unknown) => toasts.fail('Cannot edit', e));
 
 	onMount(() => {
-		void load().then(locate);
+		void load();
 		const stop = live.whenEvent((event) => {
-			if (event.type === 'member' || event.type === 'repaired' || event.type === 'delivered') void load().then(locate);
-			if (event.type === 'written' && event.name === name) void load().then(locate);
+			if (event.type === 'member' || event.type === 'repaired' || event.type === 'delivered') reload();
+			if (event.type === 'written' && event.name === name) reload();
 		});
 		const timer = setInterval(() => {
 			// Every chunk's owners are asked: for a large file that is no small question.
@@ -95,7 +97,7 @@
 		[naming, taken] = [null, null];
 		const { done, taken: left } = await place(how, [{ from: name, to }], () => Promise.resolve(), over);
 		if (left.length > 0) taken = { how, to };
-		if (done.length > 0) await goto(`/file/${api.encodeName(to)}`);
+		if (done.length > 0) await goto(fileHref(to));
 	}
 
 	const more = (): MenuItem[] => [
@@ -110,17 +112,13 @@
 <div class="page">
 	<header class="top">
 		<div class="where">
-			<nav aria-label="Folders">
-				<ol class="row wrap crumbs">
-					<li><a href="/files/">Files</a></li>
-					{#each crumbs(folder(name)) as crumb (crumb.prefix)}<li><a href={folderHref(crumb.prefix)}>{visible(crumb.label)}</a></li>{/each}
-				</ol>
-			</nav>
+			<Crumbs prefix={folder(name)} />
 			<h1 class="break">{visible(base(name))}</h1>
+			{#if head}<p class="muted number">{bytes(head.size, settings.units)}, modified {dateTime(modified(head)).slice(0, -3)}</p>{/if}
 		</div>
-		{#if head}
-			<div class="row">
-				<span class="plain-link"><Copy text={session.publicOrigin + api.filePath(name)} label="Copy the link" shown="Copy link" /></span>
+		{#if head && !draft}
+			<div class="row wrap">
+				{#if editable}<button class="button" onclick={edit}><Icon name="rename" />Edit</button>{/if}
 				{#if session.may('admin', name)}<button class="button" onclick={() => (sharing = true)}><Icon name="share" />Share…</button>{/if}
 				<button class="button primary" onclick={() => void download(name)}><Icon name="download" />Download</button>
 				{#if session.writes}<Menu label="More actions for this file" items={more} small={false} />{/if}
@@ -128,9 +126,11 @@
 		{/if}
 	</header>
 
+	{#if draft}{#key draft}<TextEditor {draft} onsaved={reload} />{/key}{/if}
+
 	{#if error instanceof ApiError && error.status === 404}
-		<div class="card empty"><Icon name="search" size={32} /><strong>File not found</strong><p>It may have been deleted or renamed.</p></div>
-		<Versions {name} versions={[]} onchange={() => void load().then(locate)} />
+		{#if !draft}<div class="card empty"><Icon name="search" size={32} /><strong>File not found</strong><p>It may have been deleted or renamed.</p></div>{/if}
+		<Versions {name} versions={[]} onchange={reload} />
 	{:else if error && !stat}
 		<div class="card empty">
 			<Icon name="warn" size={32} /><strong>This file is unavailable</strong>
@@ -146,45 +146,19 @@
 				<header><h2>{plural(stat.versions.length, 'concurrent version')}</h2></header>
 				<div class="body grid"><Conflicts {name} onresolved={() => void load()} /></div>
 			</section>
-		{/if}
-
-		<div class="grid" class:two={showable && stat.versions.length === 1}>
-			<section class="card facts-card">
-				<header><h2>About</h2></header>
-				<dl class="facts body">
-					<dt>Size</dt>
-					<dd>{bytes(head.size, settings.units)} <span class="muted">in {plural(head.chunks, 'chunk')}</span></dd>
-					<dt>Type</dt>
-					<dd>{head.content_type ?? 'not given'}</dd>
-					<dt>Stored</dt>
-					<dd>{dateTime(head.created_at)} <span class="muted">({ago(head.created_at, live.now)})</span></dd>
-					<dt>CID</dt>
-					<dd class="id"><code>{head.cid}</code><Copy text={head.cid} label="Copy the CID" /></dd>
-					<dt>Version</dt>
-					<dd class="id"><code>{head.version}</code><Copy text={head.version} label="Copy the version" /></dd>
-					<dt>Shell</dt>
-					<dd class="id"><code>{getCommand(name)}</code><Copy text={getCommand(name)} label="Copy the command" /></dd>
-				</dl>
-			</section>
-			{#if showable && stat.versions.length === 1}
-				<section class="card preview-card">
-					<header><h2>Preview</h2></header>
-					<Preview {name} version={head.version} size={head.size} contentType={head.content_type} />
-				</section>
-			{/if}
-		</div>
-
-		<Versions {name} versions={stat.versions} onchange={() => void load().then(locate)} />
-
-		{#if live.link !== 'barred'}
-			<section class="card">
-				<header><h2>Chunk placement</h2></header>
-				<div class="body"><ChunkMap chunks={stat.chunks} leaves={head.chunks} members={live.members} wanted={live.cluster ? copiesWanted(live.cluster) : 1} me={live.me} now={live.now} {located} {down} ondown={(node) => {
-							down = node;
-							void locate();
-						}} /></div>
+		{:else if !draft}
+			<section class="card" aria-label="Preview">
+				{#if showable}<Preview {name} version={head.version} size={head.size} contentType={head.content_type} place="page" />
+				{:else}<div class="empty"><Icon name={iconOf(kind)} size={40} /><p>There is no preview for this kind of file.</p></div>{/if}
 			</section>
 		{/if}
+
+		<Versions {name} versions={stat.versions} onchange={reload} />
+
+		<details bind:open={settings.showsDetails}>
+			<summary><Icon name="chevron" size={16} />Technical details</summary>
+			{#if settings.showsDetails}<FileDetails {stat} {head} {changes} />{/if}
+		</details>
 	{:else}
 		<div class="empty"><p>Loading…</p></div>
 	{/if}
@@ -207,44 +181,28 @@
 	.where {
 		min-width: 0;
 	}
-	.crumbs {
-		gap: 0 6px;
-		color: var(--muted);
-	}
-	.crumbs li + li::before {
-		content: '/';
-		margin-right: 6px;
-	}
-	.two {
-		grid-template-columns: minmax(0, 1fr) minmax(0, 1.1fr);
-		align-items: start;
-	}
-	.id {
+	summary {
 		display: flex;
-		align-items: flex-start;
+		align-items: center;
 		gap: 6px;
+		width: fit-content;
+		min-height: 36px;
+		padding-right: 8px;
+		border-radius: var(--radius-small);
+		color: var(--muted);
+		font-weight: 560;
+		cursor: pointer;
 	}
-	.id :global(button) {
-		margin: -3px 0;
+	summary::-webkit-details-marker {
+		display: none;
 	}
-	.id code {
-		overflow-wrap: anywhere;
+	summary:hover {
+		color: var(--text);
 	}
-	.preview-card {
-		overflow: hidden;
+	[open] summary {
+		margin-bottom: 8px;
 	}
-	/* A phone has no room for it, and more use for a link that needs no token. */
-	@media (max-width: 760px) {
-		.plain-link {
-			display: none;
-		}
-	}
-	@media (max-width: 1000px) {
-		.two {
-			grid-template-columns: minmax(0, 1fr);
-		}
-		.preview-card {
-			order: -1;
-		}
+	[open] summary :global(svg) {
+		rotate: 90deg;
 	}
 </style>

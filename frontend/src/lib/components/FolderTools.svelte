@@ -1,58 +1,92 @@
-<!-- What is above the rows of a folder: the filter and how much there is, or what can be done with those that are picked. -->
+<!-- The bar above a folder's contents: search, order and layout, or what can be done with the selection. -->
 <script lang="ts">
+	import type { Snippet } from 'svelte';
 	import { bytes, count, plural } from '$lib/format/format';
-	import type { Folder } from '$lib/state/folder.svelte';
-	import { session } from '$lib/state/session.svelte';
-	import { settings } from '$lib/state/settings.svelte';
-	import { trash } from '$lib/state/trash.svelte';
+	import { downloadSelection } from '$lib/state/download';
+	import type { Selection } from '$lib/state/selection.svelte';
+	import { settings, type SortKey } from '$lib/state/settings.svelte';
 	import Icon from './Icon.svelte';
 
 	interface Props {
-		folder: Folder;
-		/** How many files and folders are picked. */
-		selected: number;
-		onclear: () => void;
-		ondelete: () => void;
-		onmove: () => void;
-		onmake: () => void;
-		onbin: () => void;
-		onshare: () => void;
+		selection: Selection;
+		/** Further buttons while nothing is selected. */
+		children?: Snippet;
+		/** Further buttons for the selection. */
+		selectionActions?: Snippet;
 	}
-	const { folder, selected, onclear, ondelete, onmove, onmake, onbin, onshare }: Props = $props();
-	const writable = $derived(session.may('write', folder.prefix));
-	const totalBytes = $derived(folder.files.reduce((sum, f) => sum + f.size, 0));
+	const { selection, children, selectionActions }: Props = $props();
+
+	const ORDERS: [key: SortKey, descending: boolean, label: string][] = [
+		['name', false, 'A to Z'],
+		['name', true, 'Z to A'],
+		['modified', true, 'Newest first'],
+		['modified', false, 'Oldest first'],
+		['size', true, 'Largest first'],
+		['size', false, 'Smallest first'],
+		['type', false, 'By type'],
+		['type', true, 'By type, reversed']
+	];
+
+	const folder = $derived(selection.folder);
+	const totalBytes = $derived(folder.files.reduce((sum, file) => sum + file.size, 0));
+	const order = $derived(ORDERS.findIndex(([key, descending]) => key === settings.sort && descending === settings.descending));
+	let input: HTMLInputElement | undefined = $state();
+
+	function setOrder(index: number): void {
+		const [key, descending] = ORDERS[index] ?? ['name', false];
+		settings.sortBy(key, descending);
+	}
+
+	function onkeydown(event: KeyboardEvent): void {
+		const isTaken = event.target instanceof HTMLElement && event.target.closest('input:not([type=checkbox]), textarea, select, dialog, [role=menu]');
+		if (isTaken || event.defaultPrevented || event.ctrlKey || event.metaKey || event.altKey) return;
+		if (event.key === 'Escape') selection.clear();
+		else if (event.key === '/') {
+			event.preventDefault();
+			input?.focus();
+		}
+	}
 </script>
 
-<div class="tools">
-	{#if selected > 0}
-		<p class="grow"><strong>{count(selected)}</strong> selected</p>
-		<button class="button small" onclick={onclear}>Clear</button>
-		{#if writable}
-			<button class="button small" onclick={onmove}><Icon name="folder" size={16} />Move…</button>
-			<button class="button small danger" onclick={ondelete}><Icon name="trash" size={16} />Delete</button>
-		{/if}
+<svelte:window {onkeydown} />
+
+<div class="tools" class:selecting={selection.rows.length > 0}>
+	{#if selection.rows.length > 0}
+		<div class="row lead">
+			<button class="button bare square small" aria-label="Clear the selection" title="Clear the selection" onclick={() => selection.clear()}><Icon name="cross" size={16} /></button>
+			<p role="status"><strong>{count(selection.rows.length)}</strong> selected</p>
+			{#if !selection.isAll}<button class="button bare small" onclick={() => selection.selectAll()}>Select all {count(folder.rows.length)}</button>{/if}
+		</div>
+		<div class="row wrap rest">
+			<button class="button small" onclick={() => void downloadSelection(selection)}><Icon name="download" size={16} />Download</button>
+			{@render selectionActions?.()}
+		</div>
 	{:else}
-		<label class="search">
-			<span class="hidden">Filter by name</span>
-			<Icon name="search" size={16} />
-			<input id="filter" class="input" type="search" placeholder="Filter by name" bind:value={folder.filter} autocomplete="off" />
-		</label>
-		<p class="hint number total" role="status">
-			{#if folder.loading}Reading… {count(folder.files.length)}
-			{:else}{plural(folder.rows.length, 'entry', 'entries')}{folder.files.length ? `, ${bytes(totalBytes, settings.units)}` : ''}{/if}
-		</p>
-		{#if folder.prefix !== '' && session.may('admin', folder.prefix)}<button class="button small" onclick={onshare}><Icon name="share" size={16} />Share…</button>{/if}
-		{#if writable}<button class="button small" onclick={onmake}><Icon name="plus" size={16} />New folder</button>{/if}
-		<label class="row flat"
-			><input
-				type="checkbox"
-				bind:checked={folder.flat}
-				onchange={() => folder.reload()}
-			/>Without folders</label
-		>
-		{#if trash.items.length > 0}
-			<button class="button small bare" onclick={onbin}><Icon name="trash" size={16} />Recently deleted or replaced</button>
-		{/if}
+		<div class="row lead">
+			<label class="search">
+				<span class="hidden">Search</span>
+				<Icon name="search" size={16} />
+				<input bind:this={input} id="filter" class="input" type="search" placeholder="Search" bind:value={folder.filter} autocomplete="off" />
+			</label>
+			{#if folder.isFiltered}<label class="choice muted"><input type="checkbox" bind:checked={folder.searchesSubfolders} />In subfolders</label>{/if}
+		</div>
+		<div class="row wrap rest">
+			<p class="hint number total" role="status">
+				{#if folder.search.running}Searching…
+				{:else if folder.isFiltered}{plural(folder.rows.length, 'result')}{folder.search.found?.next ? ' so far' : ''}
+				{:else if folder.loading}Reading… {count(folder.files.length)}
+				{:else}{plural(folder.rows.length, 'entry', 'entries')}{folder.files.length ? `, ${bytes(totalBytes, settings.units)}` : ''}{/if}
+			</p>
+			{@render children?.()}
+			<select class="select" class:narrow-only={folder.layout === 'list'} aria-label="Order" value={order} onchange={(event) => setOrder(Number(event.currentTarget.value))}>
+				{#each ORDERS as [, , label], index (label)}<option value={index}>{label}</option>{/each}
+			</select>
+			<div class="layouts" role="group" aria-label="Layout">
+				{#each [['list', 'List'], ['grid', 'Grid']] as const as [layout, label] (layout)}
+					<button class="button bare square" aria-label={label} title={label} aria-pressed={folder.layout === layout} onclick={() => settings.setLayout(folder.prefix, layout)}><Icon name={layout} /></button>
+				{/each}
+			</div>
+		</div>
 	{/if}
 </div>
 
@@ -63,16 +97,29 @@
 		align-items: center;
 		gap: 8px 16px;
 		min-height: 54px;
-		padding: 8px 16px;
+		padding: 8px 12px 8px 16px;
 		border-bottom: 1px solid var(--line);
+		background: var(--surface);
 	}
-	.grow,
+	.selecting {
+		position: sticky;
+		top: 0;
+		z-index: 5;
+		padding-left: 10px;
+	}
+	.rest {
+		flex: 1 1 auto;
+		justify-content: flex-end;
+		gap: 8px;
+	}
 	.total {
-		flex: 1;
+		flex: 1 1 0;
+		min-width: 4em;
+		line-height: 1.25;
 	}
 	.search {
 		position: relative;
-		flex: 0 1 300px;
+		width: 280px;
 	}
 	.search > :global(svg) {
 		position: absolute;
@@ -84,29 +131,40 @@
 	}
 	.search .input {
 		padding-left: 33px;
-		border-color: var(--line-strong);
 	}
-	.flat {
-		gap: 7px;
-		color: var(--muted);
+	.choice {
+		gap: 6px;
+		white-space: nowrap;
 	}
-	input[type='checkbox'] {
-		width: 16px;
-		height: 16px;
-		margin: 0;
-		accent-color: var(--accent);
+	.select {
+		max-width: 10em;
+		border-color: var(--line);
+	}
+	.layouts {
+		display: flex;
+	}
+	/* A wide list is sorted by its column headers. */
+	@media (min-width: 761px) {
+		.narrow-only {
+			display: none;
+		}
 	}
 	@media (max-width: 760px) {
 		.tools {
-			gap: 8px;
+			padding: 10px 10px 8px 12px;
 		}
-		.search,
-		.grow,
-		.total {
+		/* Equal heights with and without a selection, so that the rows stay under the finger. */
+		.lead,
+		.rest {
 			flex: 1 1 100%;
+			min-height: 40px;
 		}
-		.flat {
-			margin-left: auto;
+		.search {
+			flex: 1;
+			width: auto;
+		}
+		.selecting .rest > :global(.button) {
+			flex: 1;
 		}
 	}
 </style>

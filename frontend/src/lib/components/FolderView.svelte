@@ -1,32 +1,32 @@
 <!-- A folder: its rows, and everything that can be done to them. -->
 <script lang="ts">
 	import { onMount } from 'svelte';
-	import { goto } from '$app/navigation';
 	import { api, ApiError, type FileEntry } from '$lib/api';
 	import { unlisted } from '$lib/format/grants';
-	import { base, crumbs, folderHref, isFolder, shortName, visible } from '$lib/format/names';
+	import { base, fileHref, folder as parentOf, folderHref, isFolder, shortName, visible } from '$lib/format/names';
 	import { copyText } from '$lib/state/clipboard';
-	import { download } from '$lib/state/download';
-	import { dropInto } from '$lib/state/drag';
+	import { download, downloadArchive } from '$lib/state/download';
 	import { Folder } from '$lib/state/folder.svelte';
 	import { live } from '$lib/state/live.svelte';
 	import { into, place, type How, type Step } from '$lib/state/placing';
 	import { remove as removeAll } from '$lib/state/removal';
 	import { quotas } from '$lib/state/quotas.svelte';
+	import { Selection } from '$lib/state/selection.svelte';
 	import { session } from '$lib/state/session.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
+	import { trash } from '$lib/state/trash.svelte';
 	import { undo } from '$lib/state/undo';
 	import { uploads } from '$lib/state/uploads.svelte';
 	import ClearDialog from './ClearDialog.svelte';
 	import Conflicts from './Conflicts.svelte';
+	import Crumbs from './Crumbs.svelte';
 	import Dialog from './Dialog.svelte';
-	import FileTable from './FileTable.svelte';
+	import FolderContents from './FolderContents.svelte';
 	import FolderTools from './FolderTools.svelte';
 	import Icon from './Icon.svelte';
-	import type { MenuItem } from './Menu.svelte';
+	import Menu, { type MenuItem } from './Menu.svelte';
 	import MoveDialog from './MoveDialog.svelte';
 	import NameDialog from './NameDialog.svelte';
-	import Preview from './Preview.svelte';
 	import QuotaDialog from './QuotaDialog.svelte';
 	import QuotaMeter from './QuotaMeter.svelte';
 	import ReplaceDialog from './ReplaceDialog.svelte';
@@ -38,6 +38,7 @@
 	// The page makes a new view for each prefix.
 	// svelte-ignore state_referenced_locally
 	const folder = new Folder(prefix);
+	const selection = new Selection(folder);
 
 	$effect(() => {
 		folder.unlisted = unlisted(session.me?.grants ?? [], prefix);
@@ -45,7 +46,7 @@
 
 	const REFRESH_MS = 5_000;
 
-	let selected = $state.raw(new Set<string>());
+	let contents: FolderContents | undefined = $state();
 	/** A file or folder that gets another name, or a copy. */
 	let naming = $state.raw<{ name: string; how: How } | null>(null);
 	let making = $state(false);
@@ -53,7 +54,6 @@
 	let moving = $state.raw<string[] | null>(null);
 	/** What could not be done, for something of the name is there. */
 	let taken = $state.raw<{ how: How; steps: Step[] } | null>(null);
-	let showing = $state.raw<FileEntry | null>(null);
 	let resolving = $state<string | null>(null);
 	/** Folders, and the files picked with them, which are to be deleted once that is confirmed. */
 	let clearing = $state.raw<{ folders: string[]; files: FileEntry[] } | null>(null);
@@ -63,7 +63,8 @@
 	/** A folder that is to hold so much and no more. */
 	let limiting = $state<string | null>(null);
 
-	const chosen = $derived(folder.files.filter((f) => selected.has(f.name)));
+	const chosen = $derived(selection.rows.flatMap((row) => (row.kind === 'file' ? [row.file] : [])));
+	const writable = $derived(session.may('write', prefix));
 	const moveInto = (names: string[], to: string) => {
 		const steps = into(names, to);
 		if (steps.length > 0) void put('move', steps);
@@ -108,7 +109,7 @@
 		};
 	});
 
-	const changed = () => folder.load();
+	const changed = () => folder.refresh();
 
 	/** Deletes files at once, and asks before folders: they may hold much. */
 	function remove(files: FileEntry[], folders: string[] = []) {
@@ -116,12 +117,13 @@
 			clearing = { files, folders };
 			return;
 		}
-		selected = new Set();
+		selection.clear();
 		void removeAll(files, null, changed);
 	}
 
 	async function put(how: How, steps: Step[], over = false) {
-		[naming, moving, taken, selected] = [null, null, null, new Set()];
+		[naming, moving, taken] = [null, null, null];
+		selection.clear();
 		const left = (await place(how, steps, changed, over)).taken;
 		if (left.length > 0) taken = { how, steps: left };
 	}
@@ -137,11 +139,9 @@
 		await folder.load();
 	}
 
-	const fileHref = (name: string) => `/file/${api.encodeName(name)}`;
-
 	const actions = (file: FileEntry): MenuItem[] => [
 		{ label: 'Details', icon: 'info', href: fileHref(file.name) },
-		{ label: 'Preview', icon: 'eye', run: () => (showing = file) },
+		{ label: 'Preview', icon: 'eye', run: () => contents?.view(file) },
 		{ label: 'Download', icon: 'download', run: () => void download(file.name) },
 		{ label: 'Share…', icon: 'share', may: session.may('admin', file.name), run: () => (sharing = file.name) },
 		{
@@ -156,8 +156,11 @@
 		{ label: 'Delete', icon: 'trash', danger: true, may: session.may('write', file.name), run: () => remove([file]) }
 	];
 
+	const viewerActions = (file: FileEntry): MenuItem[] => actions(file).filter(({ label }) => label !== 'Preview' && label !== 'Download');
+
 	const folderActions = (at: string): MenuItem[] => [
 		{ label: 'Open', icon: 'folder', href: folderHref(at) },
+		{ label: 'Download', icon: 'download', may: session.may('read', at), run: () => void downloadArchive(at) },
 		{ label: 'Share…', icon: 'share', may: session.may('admin', at), run: () => (sharing = at) },
 		{ label: 'Set quota…', icon: 'info', may: session.may('admin', at), run: () => (limiting = at) },
 		{ label: 'Rename…', icon: 'rename', may: session.may('write', at), run: () => (naming = { name: at, how: 'move' }) },
@@ -172,62 +175,50 @@
 <div class="page">
 	<header class="top">
 		<div class="where">
-			{#if prefix === ''}
-				<h1>Files</h1>
-			{:else}
-				{@const path = crumbs(prefix)}
-				<nav aria-label="Folders">
-					<ol class="row wrap crumbs">
-						<li><a href="/files/" {@attach dropInto('', moveInto)}>Files</a></li>
-						{#each path.slice(0, -1) as crumb (crumb.prefix)}<li><a {@attach dropInto(crumb.prefix, moveInto)} href={folderHref(crumb.prefix)}>{visible(crumb.label)}</a></li>{/each}
-					</ol>
-				</nav>
-				<h1 class="cut">{visible(path.at(-1)?.label ?? '')}</h1>
-			{/if}
+			{#if prefix !== ''}<Crumbs prefix={parentOf(prefix)} onmove={moveInto} />{/if}
+			<h1 class="cut">{prefix === '' ? 'Files' : shortName(prefix)}</h1>
 		</div>
-		{#if session.may('add', prefix)}<UploadZone {prefix} />{/if}
+		<div class="row wrap actions">
+			{#if prefix !== '' && !folder.isEmpty}
+				<button class="button compact" title="Download this folder as a ZIP file" onclick={() => void downloadArchive(prefix)}><Icon name="download" /><span>Download all</span></button>
+			{/if}
+			{#if prefix !== '' && session.may('admin', prefix)}<button class="button compact" onclick={() => (sharing = prefix)}><Icon name="share" /><span>Share…</span></button>{/if}
+			{#if writable}<button class="button compact" onclick={() => (making = true)}><Icon name="newFolder" /><span>New folder</span></button>{/if}
+			{#if session.may('add', prefix)}<UploadZone {prefix} />{/if}
+		</div>
 	</header>
 
 	<section class="card">
-		<FolderTools
-			{folder}
-			selected={selected.size}
-			onclear={() => (selected = new Set())}
-			ondelete={() => remove(chosen, [...selected].filter(isFolder))}
-			onmove={() => (moving = [...selected])}
-			onmake={() => (making = true)}
-			onbin={() => (bin = true)}
-			onshare={() => (sharing = prefix)}
-		/>
+		<FolderTools {selection}>
+			{#if trash.items.length > 0}
+				<button class="button bare compact" onclick={() => (bin = true)}><Icon name="trash" size={16} /><span>Recently deleted or replaced</span></button>
+			{/if}
+			{#snippet selectionActions()}
+				{#if writable}
+					<button class="button small" onclick={() => (moving = selection.names)}><Icon name="folder" size={16} />Move…</button>
+					<button class="button small danger" onclick={() => remove(chosen, selection.names.filter(isFolder))}><Icon name="trash" size={16} />Delete</button>
+				{/if}
+			{/snippet}
+		</FolderTools>
 		{#each quotas.above(prefix) as quota (quota.folder)}<QuotaMeter {quota} />{/each}
 
-		{#if folder.error && folder.rows.length === 0}
-			<div class="empty">
-				<Icon name="warn" size={30} /><strong>This folder cannot be read now</strong>
-				<p>{folder.error}</p>
-				<button class="button" onclick={() => void folder.load()}>Try again</button>
-			</div>
-		{:else if folder.rows.length === 0 && !folder.loading}
-			<div class="empty" data-testid="empty">
-				<Icon name={folder.filter ? 'search' : 'upload'} size={34} />
-				{#if folder.filter}
-					<strong>No name here contains “{folder.filter}”</strong>
-				{:else}
-					<strong>{!session.may('read', prefix) && session.may('add', prefix) ? 'You can upload files here, but not list them' : prefix === '' ? 'No files yet' : 'Nothing in this folder'}</strong>
-					{#if session.may('add', prefix)}<p>Drop files or whole folders anywhere on this page, or press <kbd>U</kbd>.</p>{/if}
-				{/if}
-			</div>
-		{:else}
-			<FileTable
-				{folder}
-				{selected}
-				onselect={(names) => (selected = names)}
-				onresolve={(name) => (resolving = name)}
-				onmove={moveInto}
-				{actions}
-				{folderActions}
-			/>
-		{/if}
+		<FolderContents
+			bind:this={contents}
+			{selection}
+			href={(name) => (isFolder(name) ? folderHref(name) : fileHref(name))}
+			{viewerActions}
+			onmove={moveInto}
+			onresolve={(name) => (resolving = name)}
+		>
+			{#snippet control(row)}
+				<Menu label="Actions for {row.kind === 'folder' ? 'the folder ' : ''}{visible(row.label)}" items={() => (row.kind === 'folder' ? folderActions(row.name) : actions(row.file))} />
+			{/snippet}
+			{#snippet empty()}
+				<Icon name="upload" size={34} />
+				<strong>{!session.may('read', prefix) && session.may('add', prefix) ? 'You can upload files here, but not list them' : prefix === '' ? 'No files yet' : 'Nothing in this folder'}</strong>
+				{#if session.may('add', prefix)}<p>Drop files or whole folders anywhere on this page, or press <kbd>U</kbd>.</p>{/if}
+			{/snippet}
+		</FolderContents>
 	</section>
 </div>
 
@@ -252,24 +243,13 @@
 	<ReplaceDialog names={steps.map((step) => step.to)} onreplace={() => void put(how, steps, true)} onclose={() => (taken = null)} />
 {/if}
 
-{#if showing}
-	{@const file = showing}
-	<Dialog title={visible(base(file.name))} wide onclose={() => (showing = null)}>
-		<Preview name={file.name} size={file.size} contentType={file.content_type} />
-		{#snippet actions()}
-			<button class="button" onclick={() => void goto(fileHref(file.name))}>Details</button>
-			<button class="button primary" onclick={() => void download(file.name)}><Icon name="download" />Download</button>
-		{/snippet}
-	</Dialog>
-{/if}
-
 {#if resolving !== null}
 	<Dialog title="Concurrent versions of {visible(base(resolving))}" wide onclose={() => (resolving = null)}>
 		<Conflicts
 			name={resolving}
 			onresolved={() => {
 				resolving = null;
-				void folder.load();
+				void changed();
 			}}
 		/>
 	</Dialog>
@@ -281,7 +261,7 @@
 		{files}
 		{folders}
 		onclear={(below) => {
-			selected = new Set();
+			selection.clear();
 			void removeAll(files, below, changed);
 		}}
 		onclose={() => (clearing = null)}
@@ -298,17 +278,12 @@
 	.where {
 		min-width: 0;
 	}
-	.crumbs {
-		gap: 0 6px;
-		color: var(--muted);
+	.actions {
+		gap: 8px;
 	}
-	.crumbs :global(.drop-here) {
-		outline: 2px solid var(--accent);
-		outline-offset: 2px;
-	}
-	.crumbs li + li::before {
-		content: '/';
-		margin-right: 6px;
-		color: var(--muted);
+	@media (max-width: 760px) {
+		.actions:has(:global(.primary)) {
+			width: 100%;
+		}
 	}
 </style>

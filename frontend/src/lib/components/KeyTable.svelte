@@ -36,10 +36,11 @@
 	<VirtualList items={list.rows} height={56} key={(key) => key.id} label="Keys and links">
 		{#snippet row(key, index)}
 			{@const [first = '', ...others] = said(key)}
+			{@const kind = key.has_password ? 'link with a password' : WORDS[key.kind]}
 			{@const name = key.name || WORDS[key.kind]}
 			<div role="row" class="line" class:ended={ended(key)} aria-rowindex={index + 2} data-key={key.id}>
 				<span role="rowheader" class="row">
-					<span class="sign" title={WORDS[key.kind]}><Icon name={SIGNS[key.kind]} /><span class="hidden">{WORDS[key.kind]}</span></span>
+					<span class="sign" title={kind}><Icon name={key.has_password ? 'lock' : SIGNS[key.kind]} /><span class="hidden">{kind}</span></span>
 					<span class="two">
 						<button class="link cut" onclick={() => onshow(key)}>{name}</button>
 						<span class="hint narrow">

@@ -9,15 +9,18 @@
 	import { tick } from 'svelte';
 	import { api } from '$lib/api';
 	import { bytes } from '$lib/format/format';
-	import { kindOf } from '$lib/format/kind';
+	import { isMarkdown, kindOf } from '$lib/format/kind';
 	import { settings } from '$lib/state/settings.svelte';
 	import Icon from './Icon.svelte';
+	import Markdown from './Markdown.svelte';
 
 	interface Props {
 		name: string;
 		version?: string | undefined;
 		size: number;
 		contentType?: string | null | undefined;
+		/** `page` and `viewer` format Markdown and use more room; the viewer also starts playback. */
+		place?: 'inset' | 'page' | 'viewer';
 	}
 	const props: Props = $props();
 	// The page reads the file's state anew every few seconds: what is equal is no reason to load it again.
@@ -25,6 +28,8 @@
 	const version = $derived(props.version);
 	const size = $derived(props.size);
 	const contentType = $derived(props.contentType ?? null);
+
+	const place = $derived(props.place ?? 'inset');
 
 	const TEXT_BYTES = 256 << 10;
 	const PDF_BYTES = 128 << 20;
@@ -89,7 +94,7 @@
 		}
 	}
 
-	const unplayable = () => (failed = 'The browser cannot show this file.');
+	const unplayable = () => (failed = 'This browser cannot show the file. Download it to open it in another app.');
 
 	const RENEW_AGAIN_MS = 60_000;
 	let renewed = 0;
@@ -122,7 +127,7 @@
 	}
 </script>
 
-<div class="preview" data-testid="preview">
+<div class="preview in-{place}" data-testid="preview">
 	{#if failed}
 		<div class="empty"><Icon name="warn" size={28} /><p>{failed}</p></div>
 	{:else if !shown}
@@ -130,16 +135,21 @@
 	{:else if shown.kind === 'none'}
 		<div class="empty"><Icon name="file" size={28} /><p>{shown.why}</p></div>
 	{:else if shown.kind === 'text'}
-		<!-- svelte-ignore a11y_no_noninteractive_tabindex -->
-		<pre tabindex="0" aria-label={version ? `Text of version ${version}` : 'Text of the file'} role="region">{shown.text}</pre>
+		{#if place !== 'inset' && isMarkdown(name, contentType)}
+			<!-- svelte-ignore a11y_no_noninteractive_tabindex -->
+			<div class="paper" tabindex="0" aria-label="Text of the file" role="region"><Markdown source={shown.text} /></div>
+		{:else}
+			<!-- svelte-ignore a11y_no_noninteractive_tabindex -->
+			<pre tabindex="0" aria-label={version ? `Text of version ${version}` : 'Text of the file'} role="region">{shown.text}</pre>
+		{/if}
 		{#if !shown.whole}<p class="hint note">The first {bytes(TEXT_BYTES, settings.units)} of {bytes(size, settings.units)}.</p>{/if}
 	{:else if shown.as === 'image'}
 		<img src={shown.url} alt="Preview" onerror={unplayable} />
 	{:else if shown.as === 'audio'}
-		<audio src={shown.url} controls preload="metadata" onseeking={note} ontimeupdate={note} onerror={renew}></audio>
+		<audio src={shown.url} controls autoplay={place === 'viewer'} preload="metadata" onseeking={note} ontimeupdate={note} onerror={renew}></audio>
 	{:else if shown.as === 'video'}
 		<!-- svelte-ignore a11y_media_has_caption -->
-		<video src={shown.url} controls preload="metadata" onseeking={note} ontimeupdate={note} onerror={renew}></video>
+		<video src={shown.url} controls playsinline autoplay={place === 'viewer'} preload="metadata" onseeking={note} ontimeupdate={note} onerror={renew}></video>
 	{:else}
 		<iframe src={shown.url} title="Preview of the PDF" referrerpolicy="no-referrer"></iframe>
 	{/if}
@@ -184,6 +194,35 @@
 		width: 100%;
 		height: 70vh;
 		border: 0;
+	}
+	.paper {
+		overflow: auto;
+		background: var(--surface);
+		outline-offset: -2px;
+	}
+	.in-page :is(pre, img, video) {
+		max-height: 72vh;
+	}
+	.in-viewer {
+		width: min(1000px, 100%);
+		max-height: 100%;
+		grid-template-rows: minmax(0, 1fr);
+		border-radius: var(--radius);
+	}
+	.in-viewer pre {
+		max-height: none;
+	}
+	.in-viewer:has(video, iframe) {
+		width: 100%;
+		height: 100%;
+		border-radius: 0;
+	}
+	.in-viewer :is(video, iframe) {
+		height: 100%;
+		max-height: none;
+	}
+	.in-viewer:has(audio, .empty) {
+		width: min(560px, 100% - 24px);
 	}
 	.note {
 		padding: 8px 16px;

@@ -21,6 +21,7 @@
 	];
 	let choice = $state<Choice>('read');
 	let ends = $state(7 * 86_400);
+	let password = $state('');
 	let busy = $state(false);
 	let copied = $state(false);
 	let error = $state<string | null>(null);
@@ -35,6 +36,7 @@
 				name: shortName(name),
 				kind: 'link',
 				grants: grant(choice, name),
+				...(password === '' ? {} : { password }),
 				...(ends > 0 ? { expires_in_secs: ends } : {})
 			});
 			made = { address: linkAddress(session.publicOrigin, id, secret ?? ''), expires: expires ?? null };
@@ -51,13 +53,13 @@
 	{#if made}
 		{@const { address, expires } = made}
 		<label class="field">
-			<span>Anyone with this link can open it without signing in</span>
+			<span>Anyone with this link{password === '' ? '' : ' and the password'} can open it without signing in</span>
 			<input class="input mono" readonly value={address} onfocus={(e) => e.currentTarget.select()} data-testid="link" />
 		</label>
 		{#if isLoopback(new URL(address).hostname)}
 			<p class="notice tone-warn"><Icon name="warn" />Only this machine reaches {new URL(address).host}: recipients need an address that they can reach.</p>
 		{/if}
-		<p class="muted">{expires ? `It expires on ${dateTime(expires)}.` : 'It does not expire.'} You can revoke it at any time under <a href="/access">Access</a>.</p>
+		<p class="muted">{expires ? `It expires on ${dateTime(expires)}.` : 'It does not expire.'} It stops working if you rename, move or delete the {isFolder(name) ? 'folder' : 'file'}, or revoke the link under <a href="/access">Access</a>.</p>
 	{:else}
 		<form id="{id}-form" onsubmit={make} class="grid">
 			{#if isFolder(name)}
@@ -69,6 +71,12 @@
 				</fieldset>
 			{/if}
 			<EndChooser bind:value={ends} />
+			<label class="field">
+				<span>Password <span class="muted">(optional)</span></span>
+				<!-- Shown as it is typed, because the sender has to pass it on. -->
+				<input class="input" bind:value={password} maxlength="256" autocomplete="off" autocapitalize="off" spellcheck="false" />
+				{#if password !== ''}<span class="hint">Send it separately from the link. It cannot be shown again.</span>{/if}
+			</label>
 			{#if error}<p class="error" role="alert">{error}</p>{/if}
 		</form>
 	{/if}

@@ -2,8 +2,9 @@
 <script lang="ts">
 	import { onMount } from 'svelte';
 	import { api, type Head } from '$lib/api';
+	import { modified } from '$lib/format/dates';
 	import { bytes, day } from '$lib/format/format';
-	import { hasPreview, kindOf } from '$lib/format/kind';
+	import { hasPreview, iconOf, kindOf } from '$lib/format/kind';
 	import { shortName } from '$lib/format/names';
 	import { download } from '$lib/state/download';
 	import { settings } from '$lib/state/settings.svelte';
@@ -15,6 +16,7 @@
 	/** Null where there is no such file. */
 	let head = $state.raw<Head | null | undefined>(undefined);
 	let error = $state<string | null>(null);
+	const date = $derived(modified({ attributes: head?.attributes, created_at: head?.modified ?? '' }));
 
 	async function load() {
 		error = null;
@@ -32,16 +34,16 @@
 <header class="top">
 	<div class="what">
 		<h1 class="break">{shortName(name)}</h1>
-		<p class="muted number" data-testid="size">{#if head}{bytes(head.size, settings.units)}{head.modified ? `, ${day(Date.parse(head.modified))}` : ''}{:else}&nbsp;{/if}</p>
+		<p class="muted number" data-testid="size">{#if head}{bytes(head.size, settings.units)}{Number.isFinite(date) ? `, ${day(date)}` : ''}{:else}&nbsp;{/if}</p>
 	</div>
 	{#if head}<button class="button primary large" onclick={() => void download(name)}><Icon name="download" />Download</button>{/if}
 </header>
 
 {#if head}
 	{#if hasPreview(name, head.size, head.contentType)}
-		<section class="card" aria-label="Preview"><Preview {name} size={head.size} contentType={head.contentType} /></section>
+		<section class="card" aria-label="Preview"><Preview {name} size={head.size} contentType={head.contentType} place="page" /></section>
 	{:else}
-		<div class="card empty"><Icon name={kindOf(name, head.contentType) === 'archive' ? 'archive' : 'file'} size={40} /><p>There is no preview for this kind of file.</p></div>
+		<div class="card empty"><Icon name={iconOf(kindOf(name, head.contentType))} size={40} /><p>There is no preview for this kind of file.</p></div>
 	{/if}
 {:else if head === null}
 	<div class="card empty"><Icon name="search" size={32} /><strong>This file no longer exists</strong><p>Ask the person who sent you the link.</p></div>

@@ -1,7 +1,7 @@
 <!-- Ways in: buttons that pick, and a page that takes what is dropped. -->
 <script lang="ts">
 	import { visible } from '$lib/format/names';
-	import DurabilityChooser from './DurabilityChooser.svelte';
+	import { settings } from '$lib/state/settings.svelte';
 	import FileDrops from './FileDrops.svelte';
 	import FilePicker from './FilePicker.svelte';
 	import Icon from './Icon.svelte';
@@ -15,21 +15,16 @@
 	function shortcut(event: KeyboardEvent) {
 		const typing = event.target instanceof HTMLElement && event.target.closest('input, textarea, select, dialog');
 		if (typing || event.ctrlKey || event.metaKey || event.altKey) return;
-		if (event.key === '/') {
-			event.preventDefault();
-			document.getElementById('filter')?.focus();
-		} else if (event.key === 'u') files?.open();
+		if (event.key === 'u') files?.open();
 	}
 </script>
 
 <svelte:window onkeydown={shortcut} />
 <FileDrops {prefix} bind:over />
 
-<div class="row wrap deeds">
-	<DurabilityChooser />
-	<button class="button wide-only" onclick={() => folders?.open()}><Icon name="folder" />Upload folder</button>
-	<button class="button primary" onclick={() => files?.open()}><Icon name="upload" />Upload files</button>
-</div>
+<button class="button wide-only" onclick={() => folders?.open()}><Icon name="folder" />Upload folder</button>
+<button class="button primary" onclick={() => files?.open()}><Icon name="upload" />Upload files</button>
+{#if settings.durability !== 'quorum'}<a class="badge tone-plain" href="/settings"><Icon name="shield" size={14} />Durability: {settings.durability}</a>{/if}
 <FilePicker bind:this={files} {prefix} />
 <FilePicker bind:this={folders} {prefix} folder />
 
@@ -60,17 +55,8 @@
 		font-size: 1.2rem;
 	}
 	@media (max-width: 760px) {
-		.deeds {
-			display: grid;
-			grid-template-columns: auto 1fr;
-			width: 100%;
-		}
-		.deeds :global(.select) {
-			width: 100%;
-			height: 100%;
-		}
-		.deeds :global(.button) {
-			justify-content: center;
+		.primary {
+			flex: 1;
 		}
 		/* Phones have no folders to pick. */
 		.wide-only {

@@ -14,12 +14,13 @@
 		role?: 'rowgroup' | 'list';
 		/** The element that scrolls; the window if there is none. */
 		within?: boolean;
+		/** How many rows exist above and below those in sight. */
+		spare?: number;
 	}
-	const { items, height, key, row, label, role = 'rowgroup', within = false }: Props = $props();
-	const SPARE = 8;
+	const { items, height, key, row, label, role = 'rowgroup', within = false, spare = 8 }: Props = $props();
 
 	let first = $state(0);
-	let last = $state(40);
+	let last = $state(0);
 	const visible = $derived(items.slice(first, Math.min(last, items.length)));
 
 	let measure = () => {};
@@ -31,8 +32,8 @@
 					? -list.getBoundingClientRect().top
 					: scroller.getBoundingClientRect().top - list.getBoundingClientRect().top;
 			const room = scroller instanceof Window ? innerHeight : scroller.clientHeight;
-			first = Math.max(0, Math.floor(top / height) - SPARE);
-			last = Math.ceil((top + room) / height) + SPARE;
+			first = Math.max(0, Math.floor(top / height) - spare);
+			last = Math.ceil((top + room) / height) + spare;
 		};
 		measure();
 		scroller.addEventListener('scroll', measure, { passive: true });
@@ -45,7 +46,7 @@
 
 	// A shorter list may end above what is in sight.
 	$effect(() => {
-		void items.length;
+		void [items.length, height];
 		measure();
 	});
 </script>

@@ -1,6 +1,6 @@
 import { describe as about, expect, it } from 'vitest';
 import type { Grant, Right } from '$lib/api';
-import { describe, grant, managesKeys, may, sharedBy, unlisted } from './grants';
+import { describe, grant, homeFolder, managesKeys, may, sharedBy, unlisted } from './grants';
 
 const on = (right: Right, on: string): Grant => ({ right, on });
 
@@ -41,6 +41,12 @@ about('what a key may do', () => {
 	it('leads to folders that no listing has', () => {
 		const grants = [on('add', 'a/b/in/'), on('write', 'a/out/'), on('read', 'c/'), on('add', 'c/in/'), on('write', 'd')];
 		expect([unlisted(grants, ''), unlisted(grants, 'a/'), unlisted(grants, 'a/b/in/')]).toEqual([['a/'], ['a/b/', 'a/out/'], []]);
+	});
+
+	it('has a home folder that contains all of it', () => {
+		const home = (...names: string[]) => homeFolder(names.map((name) => on('read', name)));
+		expect([home('a/b/'), home('a/b/c/', 'a/b/'), home('a/b/', 'a/bc/'), home('a/f.txt')]).toEqual(['a/b/', 'a/b/', 'a/', 'a/']);
+		expect([home('a/', 'b/'), home('a/', '/'), home()]).toEqual(['', '', '']);
 	});
 
 	it('begins at what alone it is on', () => {

@@ -1,6 +1,6 @@
 /** What a key may do: asked by the app, and said in plain words. The rules are those of `protocol/src/access.rs`. */
 import type { Grant, Right } from '$lib/api';
-import { isFolder, visible } from './names';
+import { folder, isFolder, visible } from './names';
 
 /** What the names begin with that a grant is on; empty for all. */
 const start = ({ on }: Grant): string => (on === '/' ? '' : on);
@@ -21,6 +21,15 @@ export const managesKeys = (grants: Grant[]): boolean => grants.some((grant) => 
 export function sharedBy(grants: Grant[]): string {
 	const [first, ...others] = new Set(grants.map(start));
 	return first !== undefined && others.length === 0 ? first : '';
+}
+
+/** The folder in which a key starts: the deepest one that contains everything that the key may use. */
+export function homeFolder(grants: Grant[]): string {
+	const names = grants.map(start);
+	let home = names[0] ?? '';
+	if (!isFolder(home)) home = folder(home);
+	while (!names.every((name) => name.startsWith(home))) home = folder(home);
+	return home;
 }
 
 /** Folders in a folder on the way to where something may be stored and nothing seen: no listing has them. */

@@ -3,12 +3,12 @@
 export type Kind = 'image' | 'audio' | 'video' | 'pdf' | 'text' | 'archive' | 'other';
 
 const BY_EXTENSION: Record<string, string> = {
-	txt: 'text/plain', log: 'text/plain', md: 'text/markdown', csv: 'text/csv', json: 'application/json',
+	txt: 'text/plain', log: 'text/plain', md: 'text/markdown', markdown: 'text/markdown', csv: 'text/csv', json: 'application/json',
 	js: 'text/javascript', ts: 'text/plain', css: 'text/css', html: 'text/html', htm: 'text/html', xml: 'application/xml',
 	yaml: 'application/yaml', yml: 'application/yaml', toml: 'application/toml', rs: 'text/plain', py: 'text/x-python',
 	sh: 'text/x-shellscript', c: 'text/plain', h: 'text/plain', go: 'text/plain', svelte: 'text/plain', sql: 'text/plain',
 	png: 'image/png', jpg: 'image/jpeg', jpeg: 'image/jpeg', gif: 'image/gif', webp: 'image/webp', avif: 'image/avif',
-	svg: 'image/svg+xml', bmp: 'image/bmp', ico: 'image/x-icon',
+	heic: 'image/heic', tif: 'image/tiff', tiff: 'image/tiff', svg: 'image/svg+xml', bmp: 'image/bmp', ico: 'image/x-icon',
 	mp3: 'audio/mpeg', wav: 'audio/wav', ogg: 'audio/ogg', flac: 'audio/flac', m4a: 'audio/mp4', aac: 'audio/aac', opus: 'audio/ogg',
 	mp4: 'video/mp4', webm: 'video/webm', mov: 'video/quicktime', mkv: 'video/x-matroska', ogv: 'video/ogg',
 	pdf: 'application/pdf', zip: 'application/zip', gz: 'application/gzip', tar: 'application/x-tar', xz: 'application/x-xz',
@@ -29,10 +29,15 @@ function byName(name: string): string | null {
 	return dot < 0 ? null : (BY_EXTENSION[name.slice(dot + 1).toLowerCase()] ?? null);
 }
 
-/** How a file can be shown. The name helps where nobody gave a type. */
-export function kindOf(name: string, contentType?: string | null): Kind {
+/** The type of a stored file. Its name decides if it was stored without a specific type. */
+export function typeOfStored(name: string, contentType?: string | null): string {
 	const stored = contentType?.split(';')[0]?.trim().toLowerCase() ?? '';
-	const type = stored === '' || stored === 'application/octet-stream' ? (byName(name) ?? stored) : stored;
+	return stored === '' || stored === 'application/octet-stream' ? (byName(name) ?? stored) : stored;
+}
+
+/** How a file can be shown. */
+export function kindOf(name: string, contentType?: string | null): Kind {
+	const type = typeOfStored(name, contentType);
 	if (type.startsWith('image/')) return 'image';
 	if (type.startsWith('audio/')) return 'audio';
 	if (type.startsWith('video/')) return 'video';
@@ -45,3 +50,16 @@ export function kindOf(name: string, contentType?: string | null): Kind {
 /** Whether there is something to see of a file; small ones of unknown kind may be text. */
 export const hasPreview = (name: string, size: number, contentType?: string | null): boolean =>
 	size <= 4096 || !['other', 'archive'].includes(kindOf(name, contentType));
+
+/** Whether a file is shown as formatted Markdown. */
+export const isMarkdown = (name: string, contentType?: string | null): boolean =>
+	byName(name) === 'text/markdown' || typeOfStored(name, contentType) === 'text/markdown';
+
+/** Whether a file is a picture or a video. */
+export const isVisual = (kind: Kind): boolean => kind === 'image' || kind === 'video';
+
+/** Whether a click opens a file in the viewer instead of on its own page. */
+export const isMedia = (kind: Kind): boolean => isVisual(kind) || kind === 'audio';
+
+/** The name of the icon for a kind of file. */
+export const iconOf = (kind: Kind): Exclude<Kind, 'pdf' | 'other'> | 'file' => (kind === 'pdf' ? 'text' : kind === 'other' ? 'file' : kind);

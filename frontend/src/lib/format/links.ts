@@ -11,6 +11,12 @@ export const ENDS: [seconds: number, label: string][] = [
 
 export const linkAddress = (origin: string, id: string, secret: string): string => `${origin}/share#${id}.${secret}`;
 
+/** The one-time link that signs a device in. */
+export const signInAddress = (origin: string, code: string): string => `${origin}/files/#signin=${code}`;
+
+/** The code in the fragment of a sign-in link; null for any other fragment. */
+export const readSignInCode = (hash: string): string | null => /^#signin=(\w+\.\w+)/.exec(hash)?.[1] ?? null;
+
 export interface Fragment {
 	/** As requests carry it. */
 	key: string;

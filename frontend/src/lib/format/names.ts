@@ -47,6 +47,9 @@ export function visible(name: string): string {
 /** What people call a file or folder: its last segment, without the slash of a folder. */
 export const shortName = (name: string): string => visible(base(name).replace(/\/$/, ''));
 
+/** A text without case, accents and differences of Unicode form, as a search compares it. */
+export const folded = (text: string): string => text.normalize('NFKD').replace(/[\u0300-\u036f]/g, '').toLowerCase();
+
 /** Whether it is that of a folder. */
 export const isFolder = (name: string): boolean => name.endsWith('/');
 
@@ -63,6 +66,9 @@ export const nodeOf = (version: string): string => version.split('.').slice(0, -
 
 /** Where a folder is shown. */
 export const folderHref = (prefix: string): string => `/files/${encodeName(prefix.replace(/\/$/, ''))}`;
+
+/** The page of a file. */
+export const fileHref = (name: string): string => `/file/${encodeName(name)}`;
 
 /** The command that fetches a file. */
 export const getCommand = (name: string): string => `kepler get ${name.startsWith('-') ? '-- ' : ''}${shellWord(name)}`;

@@ -5,6 +5,7 @@
  * go there as a whole, to the same screen.
  */
 import { api, type Member } from '$lib/api';
+import { drafts } from './drafts.svelte';
 import { live } from './live.svelte';
 import { session } from './session.svelte';
 import { uploads } from './uploads.svelte';
@@ -77,8 +78,8 @@ class Failover {
 			return;
 		}
 		if (this.#stays === live.lostAt || document.hidden) return;
-		// Leaving would end them: the files are known to this page alone.
-		if (uploads.unfinished > 0) {
+		// Uploads and unsaved text exist only in this page.
+		if (uploads.unfinished > 0 || drafts.hasChanges) {
 			this.left = null;
 			return;
 		}

@@ -1,84 +1,92 @@
-/** One folder's files, page after page, sorted and filtered here. */
+/** One folder's contents, read page by page and sorted here, or the results of a search in it. */
 import { api, type FileEntry } from '$lib/api';
-import { base, isFolder } from '$lib/format/names';
+import { modified } from '$lib/format/dates';
+import { isVisual, kindOf } from '$lib/format/kind';
+import { base, folded, folder as parentOf, isFolder } from '$lib/format/names';
+import { Search } from './search.svelte';
+import { settings, type Layout, type SortKey } from './settings.svelte';
 import { Sums, type Sum } from './sums.svelte';
 
-export type SortKey = 'name' | 'size' | 'created_at' | 'type';
-
-export type Row =
-	| { kind: 'folder'; name: string; label: string; sum: Sum | undefined }
-	| { kind: 'file'; name: string; label: string; file: FileEntry };
+/** `parent` is the subfolder in which a search found the name; otherwise it is empty. */
+export type Row = { name: string; label: string; parent: string } & ({ kind: 'folder'; sum: Sum | undefined } | { kind: 'file'; file: FileEntry });
 
 const PAGE = 1_000;
 /** Pages are shown as they come, but not sorted anew for each. */
 const SHOW_MS = 250;
+/** The layout is chosen from the first files, so that it does not change while further pages load. */
+const SAMPLE = 200;
+const MIN_PHOTOS_FOR_GRID = 4;
+/** Puts `IMG_2` before `IMG_10`, and `apple` before `Pear`. */
+const NAMES = new Intl.Collator(undefined, { numeric: true });
 
 export class Folder {
 	files = $state.raw<FileEntry[]>([]);
 	prefixes = $state.raw<string[]>([]);
-	/** Folders that no listing has, and that one may go into all the same. */
+	/** Folders that no listing has, but that the key may enter. */
 	unlisted = $state.raw<string[]>([]);
 	loading = $state(true);
 	error = $state<string | null>(null);
-	filter = $state('');
-	sort = $state<SortKey>('name');
-	descending = $state(false);
-	/** All names below, without folders. */
-	flat = $state(false);
+	#filter = $state('');
+	#searchesSubfolders = $state(true);
 
+	readonly search: Search;
+	readonly #words = $derived(folded(this.#filter).split(/[\s/]+/).filter((word) => word !== ''));
+	readonly isFiltered = $derived(this.#words.length > 0);
+	readonly isEmpty = $derived(this.files.length + this.prefixes.length === 0);
 	readonly rows = $derived.by(() => this.#arrange());
+	/** As the user chose it for this folder, or else a grid if the folder is mostly photos. */
+	readonly layout: Layout = $derived.by(() => {
+		const sample = this.files.slice(0, SAMPLE);
+		const photos = sample.filter((file) => isVisual(kindOf(file.name, file.content_type))).length;
+		return settings.layoutOf(this.prefix) ?? (photos >= MIN_PHOTOS_FOR_GRID && photos > sample.length / 2 ? 'grid' : 'list');
+	});
 	readonly #sums: Sums;
 	#abort: AbortController | null = null;
 
 	constructor(readonly prefix: string) {
 		this.#sums = new Sums(prefix);
+		this.search = new Search(prefix);
 	}
 
+	/** The text in the search box. */
+	get filter(): string {
+		return this.#filter;
+	}
+	set filter(text: string) {
+		this.#filter = text;
+		this.#startSearch();
+	}
+
+	get searchesSubfolders(): boolean {
+		return this.#searchesSubfolders;
+	}
+	set searchesSubfolders(value: boolean) {
+		this.#searchesSubfolders = value;
+		this.#startSearch();
+	}
+
+	#startSearch(): void {
+		this.search.start(this.isFiltered && this.#searchesSubfolders ? this.#filter.trim() : '');
+	}
+
+	/** The matches in the folder itself are shown at once, until the node has searched the subfolders. */
 	#arrange(): Row[] {
-		const wanted = this.filter.trim().toLowerCase();
-		const label = (name: string) => (this.flat ? name.slice(this.prefix.length) : base(name));
-		const matches = (name: string) => wanted === '' || name.slice(this.prefix.length).toLowerCase().includes(wanted);
-		const hidden = this.flat ? [] : this.unlisted.filter((name) => !this.prefixes.includes(name));
-		const folders: Row[] = [...this.prefixes, ...hidden]
-			.filter(matches)
-			.map((name) => ({ kind: 'folder', name, label: base(name).replace(/\/$/, ''), sum: this.#sums.of.get(name) }));
-		const files = this.files
-			.filter((f) => matches(f.name))
-			.map((file): Row & { kind: 'file' } => ({ kind: 'file', name: file.name, label: label(file.name), file }));
-		const key = this.sort;
-		if (key === 'size' || key === 'created_at') {
-			const of = (row: Row) => (row.kind === 'folder' ? ((key === 'size' ? row.sum?.size : row.sum && Date.parse(row.sum.newest)) ?? -1) : 0);
-			folders.sort((a, b) => of(a) - of(b));
-		}
-		if (key !== 'name') {
-			const of = (row: { file: FileEntry }) =>
-				key === 'size' ? row.file.size : key === 'type' ? (row.file.content_type ?? '') : row.file.created_at;
-			files.sort((a, b) => {
-				const [x, y] = [of(a), of(b)];
-				return x < y ? -1 : x > y ? 1 : 0;
-			});
-		}
-		if (this.descending) {
-			files.reverse();
-			if (key !== 'type') folders.reverse();
-		}
-		return [...folders, ...files];
+		const words = this.#words;
+		const matches = (name: string) => words.every((word) => folded(name.slice(this.prefix.length)).includes(word));
+		const { files, prefixes } = this.search.found ?? {
+			files: this.files.filter((file) => matches(file.name)),
+			prefixes: [...this.prefixes, ...this.unlisted.filter((name) => !this.prefixes.includes(name))].filter(matches)
+		};
+		const place = (name: string) => ({ name, label: base(name).replace(/\/$/, ''), parent: parentOf(name).slice(this.prefix.length) });
+		return [
+			...sorted(prefixes.map((name) => ({ kind: 'folder', ...place(name), sum: this.#sums.of.get(name) }))),
+			...sorted(files.map((file) => ({ kind: 'file', ...place(file.name), file })))
+		];
 	}
 
-	sortBy(key: SortKey): void {
-		if (this.sort === key) this.descending = !this.descending;
-		else {
-			this.sort = key;
-			// The newest and the greatest are what one looks for.
-			this.descending = key === 'size' || key === 'created_at';
-		}
-	}
-
-	/** Shows nothing of what was read before, and reads it anew. */
-	reload(): void {
-		this.files = [];
-		this.prefixes = [];
-		void this.load();
+	/** Reads the folder and the search results anew, after the user has changed something. */
+	async refresh(): Promise<void> {
+		await Promise.all([this.load(), this.search.repeat()]);
 	}
 
 	/** Reads the folder anew. What is shown stays until there is something else to show. */
@@ -86,7 +94,7 @@ export class Folder {
 		this.#abort?.abort();
 		const abort = new AbortController();
 		this.#abort = abort;
-		const first = this.files.length === 0 && this.prefixes.length === 0;
+		const first = this.isEmpty || this.loading;
 		this.loading = first;
 		const [files, prefixes]: [FileEntry[], string[]] = [[], []];
 		let after: string | null = null;
@@ -94,7 +102,7 @@ export class Folder {
 		try {
 			do {
 				const page: Awaited<ReturnType<typeof api.list>> = await api.list(
-					{ prefix: this.prefix, after, limit: PAGE, ...(this.flat ? {} : { delimiter: '/' }) },
+					{ prefix: this.prefix, after, limit: PAGE, delimiter: '/' },
 					abort.signal
 				);
 				// Markers of folders are no files: a folder is listed as such.
@@ -110,7 +118,7 @@ export class Folder {
 			this.files = files;
 			this.prefixes = prefixes;
 			this.error = null;
-			if (!this.flat && prefixes.length > 0) void this.#sums.read();
+			if (prefixes.length > 0) void this.#sums.read();
 		} catch (error) {
 			if (abort.signal.aborted) return;
 			this.error = error instanceof Error ? error.message : String(error);
@@ -128,7 +136,23 @@ export class Folder {
 
 	stop(): void {
 		this.#sums.stop();
+		this.search.stop();
 		this.#abort?.abort();
 		this.#abort = null;
 	}
+}
+
+/** Sorts rows in the order that the user chose. Rows that are equal in it stay in the node's order. */
+function sorted(rows: Row[]): Row[] {
+	const { sort, descending } = settings;
+	const keyed = rows.map((row) => ({ row, key: sortValue(row, sort) }));
+	const sign = descending ? -1 : 1;
+	keyed.sort((a, b) => sign * (typeof a.key === 'number' ? a.key - Number(b.key) : NAMES.compare(a.key, String(b.key))));
+	return keyed.map(({ row }) => row);
+}
+
+function sortValue(row: Row, key: SortKey): string | number {
+	if (key === 'name') return row.label;
+	if (row.kind === 'file') return key === 'size' ? row.file.size : key === 'type' ? (row.file.content_type ?? '') : modified(row.file);
+	return (key === 'size' ? row.sum?.size : key === 'modified' ? row.sum?.newest : 0) ?? Number.MIN_SAFE_INTEGER;
 }

@@ -3,11 +3,12 @@
  * the cluster's own.
  *
  * Each tab keeps the token for itself, and gives it to other tabs of the same origin that ask: so a link opens in a new tab
- * without signing in again, and with the last tab the token is forgotten.
+ * without signing in again, and with the last tab the token is forgotten. If the user chooses to stay signed in, local storage
+ * keeps the token too, until the user signs out.
  */
 import { api, ApiError, type Me, type Right } from '$lib/api';
 import { currentToken, setToken, whenUnauthorized, whenWithout } from '$lib/api/http';
-import { managesKeys, may } from '$lib/format/grants';
+import { homeFolder, managesKeys, may } from '$lib/format/grants';
 import { load, save } from './stored';
 
 type Message = { ask: true } | { token: string | null };
@@ -15,15 +16,25 @@ type Message = { ask: true } | { token: string | null };
 /** How long a tab without a token waits for one that has it. */
 const ANSWER_MS = 400;
 
+const storedToken = (storage: 'local' | 'session'): string | null => load(storage, 'token', (v) => (typeof v === 'string' ? v : null));
+
 export class Session {
 	/** The node asked for a token, or refused the one that it got. */
 	needed = $state(false);
 	/** A token is set. */
 	signedIn = $state(false);
+	/** The token is kept after the last tab is closed. */
+	stays = $state(false);
 	/** Who asks, as the node says; null until it has said so. */
 	me = $state.raw<Me | null>(null);
 	/** Whether keys for anything may be made. */
 	readonly managesKeys = $derived(this.me === null || managesKeys(this.me.grants));
+	/** Whether the user may sign other devices in. Anonymous users and links, whose ids start with KL, may not. */
+	readonly signsInDevices = $derived(this.me !== null && this.me.id !== 'anyone' && !this.me.id.startsWith('KL'));
+	/** Whether the user may run the cluster, and so starts on its overview. */
+	readonly operates = $derived(this.may('admin', ''));
+	/** The folder that contains everything that the user may use. */
+	readonly home = $derived(homeFolder(this.me?.grants ?? []));
 	/** Whether anything at all may be written. */
 	readonly writes = $derived(this.me === null || this.me.grants.some(({ right }) => right !== 'read'));
 	/** The origin for links that others will open: the node's `PUBLIC_URL`, or else this page's. */
@@ -36,7 +47,7 @@ export class Session {
 	#answered: () => void = () => {};
 
 	constructor() {
-		const token = load('session', 'token', (v) => (typeof v === 'string' ? v : null));
+		const token = storedToken('session') ?? storedToken('local');
 		if (token) this.#take(token);
 		whenUnauthorized(() => (this.needed = true));
 		whenWithout(() => this.#find());
@@ -78,6 +89,7 @@ export class Session {
 		setToken(token);
 		save('session', 'token', token);
 		this.signedIn = token !== null;
+		this.stays = token !== null && token === storedToken('local');
 	}
 
 	#change(token: string | null): void {
@@ -110,8 +122,8 @@ export class Session {
 		setToken(key);
 	}
 
-	/** Tries a token; false where the node does not take it. */
-	async signIn(token: string): Promise<boolean> {
+	/** Tries a token; false if the node refuses it. `stay`: as for {@link setStays}. */
+	async signIn(token: string, stay = false): Promise<boolean> {
 		setToken(token);
 		const works = await api.access.me().then(
 			() => true,
@@ -125,13 +137,22 @@ export class Session {
 		if (!works) this.#take(null);
 		else {
 			this.#change(token);
+			this.setStays(stay);
 			this.#tell({ token });
 		}
 		return works;
 	}
 
+	/** Sets whether this browser keeps the token after its last tab is closed. */
+	setStays(stay: boolean): void {
+		save('local', 'token', stay ? this.#token : null);
+		// The browser may refuse to store it.
+		this.stays = storedToken('local') !== null;
+	}
+
 	/** Forgets the token, in every tab. */
 	signOut(): void {
+		this.setStays(false);
 		this.#change(null);
 		this.#tell({ token: null });
 	}

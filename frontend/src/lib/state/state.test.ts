@@ -1,8 +1,10 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { FileEntry } from '$lib/api';
 import { EVENT_KINDS } from '$lib/api/events';
 import { describe as words, type Entry } from './activity.svelte';
 import { Folder } from './folder.svelte';
+import { Selection } from './selection.svelte';
+import { settings } from './settings.svelte';
 import { Upload } from './uploads.svelte';
 
 const file = (name: string, size: number, day: number, content_type?: string): FileEntry => ({
@@ -15,29 +17,57 @@ describe('a folder', () => {
 	folder.prefixes = ['a/x/', 'a/y one/'];
 	const names = () => folder.rows.map((row) => row.label);
 
-	it('lists its folders first, by name as the node orders them', () => {
+	it('lists its folders first, and names as people sort them', () => {
 		expect(names()).toEqual(['x', 'y one', 'one', 'Three', 'two']);
+		const photos = new Folder('');
+		photos.files = ['IMG_10.jpg', 'IMG_2.jpg', 'apple.jpg', 'Äpfel.jpg'].map((name) => file(name, 1, 1));
+		expect([photos.rows.map((row) => row.label), photos.layout, folder.layout]).toEqual([['Äpfel.jpg', 'apple.jpg', 'IMG_2.jpg', 'IMG_10.jpg'], 'grid', 'list']);
 	});
 
-	it('is sorted by what was asked for, the greatest and the newest first', () => {
-		folder.sortBy('size');
+	it('is sorted by what was asked for, the largest and the newest first', () => {
+		settings.sortBy('size');
 		expect(names().slice(2)).toEqual(['Three', 'two', 'one']);
-		folder.sortBy('created_at');
+		settings.sortBy('modified');
 		expect(names().slice(2)).toEqual(['one', 'two', 'Three']);
-		folder.sortBy('created_at');
+		settings.sortBy('modified');
 		expect(names().slice(2)).toEqual(['Three', 'two', 'one']);
-		folder.sortBy('name');
-		folder.sortBy('name');
+		settings.sortBy('name', true);
 		expect(names()).toEqual(['y one', 'x', 'two', 'Three', 'one']);
-		folder.sortBy('name');
+		settings.sortBy('name');
 	});
 
-	it('is filtered by any part of the name below it, never by the folder itself', () => {
-		folder.filter = 'ONE';
+	it("is sorted by the files' own dates where they have valid ones", () => {
+		const dated = new Folder('');
+		const mtimes = { new: '2026-03-05T00:00:00.123456789Z', odd: 'draft 1', old: '1965-01-01T00:00:00+02:00' };
+		dated.files = Object.entries(mtimes).map(([name, mtime]) => ({ ...file(name, 1, 2), attributes: { mtime } }));
+		settings.sortBy('modified', false);
+		expect(dated.rows.map((row) => row.name)).toEqual(['old', 'odd', 'new']);
+		settings.sortBy('name');
+	});
+
+	it('shows its own matches at once, and then those that the node finds below it', async () => {
+		const fetch = vi.fn(async (path: string) => Response.json({ files: [file(`a/x/${new URLSearchParams(path.split('?')[1]).get('q')}`, 1, 1)], prefixes: [] }));
+		vi.stubGlobal('fetch', fetch);
+		folder.filter = 'O';
+		folder.filter = 'ÓNE ';
+		expect(names()).toEqual(['y one', 'one']);
+		await vi.waitFor(() => expect(folder.rows).toMatchObject([{ label: 'ÓNE', parent: 'x/' }]), { timeout: 10_000 });
+		expect(fetch).toHaveBeenCalledTimes(1);
+		folder.searchesSubfolders = false;
 		expect(names()).toEqual(['y one', 'one']);
 		folder.filter = 'a/';
 		expect(names()).toEqual([]);
 		folder.filter = '';
+		vi.unstubAllGlobals();
+	});
+
+	it('has a selection that Shift extends', () => {
+		const selection = new Selection(folder);
+		selection.toggle('a/Three');
+		selection.toggle('a/y one/', true);
+		expect(selection.names).toEqual(['a/y one/', 'a/one', 'a/Three']);
+		selection.toggle('a/one', true);
+		expect([selection.names, selection.isAll]).toEqual([['a/Three'], false]);
 	});
 });
 

@@ -3,13 +3,14 @@
  * read, and a folder that fills more than one is left out.
  */
 import { api, type FileEntry } from '$lib/api';
+import { modified } from '$lib/format/dates';
 import { isFolder } from '$lib/format/names';
 
 export interface Sum {
 	files: number;
 	size: number;
-	/** When the newest file was stored. */
-	newest: string;
+	/** When the newest file in it was modified, in milliseconds. An empty folder has the date of its marker. */
+	newest: number;
 }
 
 const PAGE = 1_000;
@@ -21,14 +22,17 @@ const END = '\u{10ffff}';
 
 /** Adds a page of names below `prefix`, which are in order, to what is known of each folder in it. */
 export function add(sums: Map<string, Sum>, prefix: string, files: FileEntry[]): void {
-	for (const { name, size, created_at } of files) {
+	for (const file of files) {
+		const { name, size } = file;
 		const slash = name.indexOf('/', prefix.length);
 		if (slash < 0) continue;
 		const folder = name.slice(0, slash + 1);
-		const sum = sums.get(folder) ?? { files: 0, size: 0, newest: '' };
-		if (!isFolder(name)) sum.files += 1;
+		const sum = sums.get(folder) ?? { files: 0, size: 0, newest: modified(file) };
+		if (!isFolder(name)) {
+			sum.newest = sum.files === 0 ? modified(file) : Math.max(sum.newest, modified(file));
+			sum.files += 1;
+		}
 		sum.size += size;
-		if (created_at > sum.newest) sum.newest = created_at;
 		sums.set(folder, sum);
 	}
 }

@@ -26,8 +26,8 @@ describe('what is in the folders of a folder', () => {
 		const sums = new Sums('a/');
 		await sums.read();
 		expect(Object.fromEntries(sums.of)).toEqual({
-			'a/x/': { files: 2, size: 15, newest: '2026-03-03T00:00:00.000Z' },
-			'a/y/': { files: 0, size: 0, newest: '2026-03-04T00:00:00.000Z' }
+			'a/x/': { files: 2, size: 15, newest: Date.UTC(2026, 2, 3) },
+			'a/y/': { files: 0, size: 0, newest: Date.UTC(2026, 2, 4) }
 		});
 	});
 

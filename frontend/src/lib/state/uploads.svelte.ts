@@ -7,6 +7,7 @@ import { api, ApiError, type Durability, type Head, type Receipt } from '$lib/ap
 import { LARGE_BYTES, uploadInParts } from '$lib/api/parts';
 import { upload } from '$lib/api/upload';
 import { cidOf } from '$lib/content/cid';
+import { dateAttributes } from '$lib/format/dates';
 import { typeOf } from '$lib/format/kind';
 import { settings } from './settings.svelte';
 import { trash } from './trash.svelte';
@@ -246,6 +247,7 @@ class Uploads {
 				name: item.name,
 				body: item.file,
 				contentType: typeOf(item.file.name, item.file.type),
+				attributes: dateAttributes(item.file.lastModified),
 				durability: item.durability,
 				over,
 				onProgress: (sent) => item.progress(sent),
@@ -327,7 +329,7 @@ async function isThere(item: Upload, signal: AbortSignal): Promise<Head | null> 
  */
 async function confirm(item: Upload, there: Head, signal: AbortSignal): Promise<Receipt | null> {
 	try {
-		const source = { cid: there.cid, content_type: typeOf(item.file.name, item.file.type) };
+		const source = { cid: there.cid, content_type: typeOf(item.file.name, item.file.type), attributes: dateAttributes(item.file.lastModified) };
 		return await api.copy(source, item.name, item.durability, api.versionOf(there), signal);
 	} catch (error) {
 		// Replaced since, or collected. And a node alone cannot say that it was not replaced, but takes `fast` uploads.

@@ -12,7 +12,7 @@ const receipt = (name: string, acked: number): Receipt => ({
 	name, cid: 'c', size: 3, chunks: 1, version: 'n.1.2', created_at: '2026-03-01T00:00:00.000Z', durability: 'quorum',
 	replicas: { wanted: 3, acked, nodes: ['a', 'b', 'c'].slice(0, acked), queued: [] }
 });
-const body = new File(['abc'], 'f.txt', { type: 'text/plain' });
+const body = new File(['abc'], 'f.txt', { type: 'text/plain', lastModified: Date.UTC(2019, 6, 14) });
 const until = (check: () => void) => vi.waitFor(check, { timeout: 5_000, interval: 5 });
 
 /** A node that has the bytes already; `answers` to each copy, in order. */
@@ -59,7 +59,7 @@ describe('an upload that is tried again', () => {
 		expect(item.receipt?.replicas.acked).toBe(3);
 		expect(item.skipped).toBe(true);
 		expect(stored).toEqual([item.receipt]);
-		expect(copies[1]).toEqual({ body: { cid, content_type: 'text/plain', to: 'r/f.txt', durability: item.durability }, match: '"n.1.1"' });
+		expect(copies[1]).toEqual({ body: { cid, content_type: 'text/plain', attributes: { mtime: '2019-07-14T00:00:00.000Z' }, to: 'r/f.txt', durability: item.durability }, match: '"n.1.1"' });
 		expect(upload).toHaveBeenCalledTimes(1);
 		stop();
 	});

@@ -1,4 +1,4 @@
-<!-- Who is let in: keys of devices and programs, and links that were sent to friends. -->
+<!-- The keys of devices and programs, and share links. -->
 <script lang="ts">
 	import { onMount } from 'svelte';
 	import type { KeyInfo } from '$lib/api';
@@ -7,6 +7,7 @@
 	import Icon from '$lib/components/Icon.svelte';
 	import KeyTable from '$lib/components/KeyTable.svelte';
 	import NewKeyDialog from '$lib/components/NewKeyDialog.svelte';
+	import PhoneDialog from '$lib/components/PhoneDialog.svelte';
 	import { ago, dateTime, plural } from '$lib/format/format';
 	import { describe } from '$lib/format/grants';
 	import { KeyList } from '$lib/state/keys.svelte';
@@ -16,6 +17,7 @@
 
 	const list = new KeyList();
 	let making = $state(false);
+	let signingIn = $state(false);
 	let showing = $state.raw<KeyInfo | null>(null);
 	let revoking = $state.raw<KeyInfo | null>(null);
 
@@ -43,9 +45,10 @@
 <div class="page">
 	<header class="top">
 		<h1>Access</h1>
+		{#if session.signsInDevices}<button class="button" onclick={() => (signingIn = true)}><Icon name="phone" />Sign in a phone</button>{/if}
 		{#if session.managesKeys}<button class="button primary" onclick={() => (making = true)}><Icon name="plus" />New key</button>{/if}
 	</header>
-	<p class="muted intro">Keys give devices and programs access. To create a link, use <strong>Share…</strong> on a file or folder. Each has only the permissions listed here.</p>
+	<p class="muted intro">Keys give devices and programs access. {#if session.managesKeys}To create a link, use <strong>Share…</strong> on a file or folder.{/if} Each has only the permissions listed here.</p>
 
 	<section class="card">
 		{#if list.items.length > 0}
@@ -81,12 +84,15 @@
 
 {#if making}<NewKeyDialog onmade={() => void list.load()} onclose={() => (making = false)} />{/if}
 
+{#if signingIn}<PhoneDialog onsignedin={() => void list.load()} onclose={() => (signingIn = false)} />{/if}
+
 {#if showing}
 	{@const key = showing}
 	<Dialog title={key.name || KINDS[key.kind]} onclose={() => (showing = null)}>
 		<dl class="facts">
 			<dt>May</dt>
 			<dd><ul>{#each describe(key.grants) as line (line)}<li>{line}</li>{/each}</ul></dd>
+			{#if key.has_password}<dt>Password</dt><dd>required</dd>{/if}
 			<dt>Ends</dt>
 			<dd>{key.expires ? dateTime(key.expires) : 'never'}</dd>
 			<dt>Last used</dt>

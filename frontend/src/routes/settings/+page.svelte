@@ -124,12 +124,15 @@
 		<div class="body may">
 			<p>
 				{#if !session.signedIn}This node lets you in without a token.
-				{:else if session.me?.id === 'root'}Signed in with the cluster's own token, until the last tab of this page is closed.
-				{:else}Signed in with the key <code>{session.me?.id ?? ''}</code>, until the last tab of this page is closed.{/if}
+				{:else if session.me?.id === 'root'}Signed in with the cluster's own token.
+				{:else}Signed in with the key <code>{session.me?.id ?? ''}</code>.{/if}
 			</p>
 			<ul class="muted">
 				{#each describe(session.me?.grants ?? []) as line (line)}<li>{line}</li>{/each}
 			</ul>
+			{#if session.signedIn}
+				<label class="choice"><input type="checkbox" checked={session.stays} onchange={(e) => session.setStays(e.currentTarget.checked)} />Stay signed in on this device</label>
+			{/if}
 		</div>
 	</section>
 
@@ -137,11 +140,15 @@
 		<header><h2>Keyboard</h2></header>
 		<dl class="facts body">
 			<dt><kbd>/</kbd></dt>
-			<dd>filter the files of a folder</dd>
+			<dd>search a folder and its subfolders</dd>
 			<dt><kbd>U</kbd></dt>
 			<dd>upload files into a folder</dd>
+			<dt><kbd>←</kbd> <kbd>→</kbd></dt>
+			<dd>go to the previous or the next file in the viewer</dd>
+			<dt><kbd>Ctrl</kbd> <kbd>S</kbd></dt>
+			<dd>save in the editor</dd>
 			<dt><kbd>Esc</kbd></dt>
-			<dd>close a dialog or a menu</dd>
+			<dd>close the viewer, a dialog or a menu, or clear the selection</dd>
 		</dl>
 	</section>
 </div>

@@ -1,0 +1,24 @@
+/** Search, thumbnails and ZIP archives. */
+import { encodeName } from '$lib/format/names';
+import { post, query } from './client';
+import { json, request } from './http';
+import type { ArchiveLink, FileEntry, Listing } from './types';
+
+export type ThumbnailSize = 'small' | 'large';
+
+/** A busy node queues thumbnails, and may first have to fetch the photo from another member. */
+const THUMBNAIL_DEADLINE_MS = 60_000;
+
+/** A page of the files and folders below `prefix` whose names contain the words of `q`. */
+export const search = (parameters: { q: string; prefix: string; after: string | null; limit: number }, signal?: AbortSignal): Promise<Listing> =>
+	json(`/v1/search${query(parameters)}`, { signal });
+
+/** A thumbnail. Its URL contains the CID, so the browser caches it for good. @throws {ApiError} with status 422 if there is none. */
+export async function thumbnail({ name, cid }: Pick<FileEntry, 'name' | 'cid'>, size: ThumbnailSize, signal?: AbortSignal): Promise<Blob> {
+	const path = `/v1/thumbnails/${encodeName(name)}${query({ size, cid })}`;
+	return (await request(path, { signal, cache: 'default', deadlineMs: THUMBNAIL_DEADLINE_MS })).blob();
+}
+
+/** A URL from which the browser can download a folder, or the given full names below it, as a ZIP file. */
+export const archive = (folder: string, names?: string[]): Promise<ArchiveLink> =>
+	post('/v1/archives', { folder, names: names?.map((name) => name.slice(folder.length)) });

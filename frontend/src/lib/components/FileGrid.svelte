@@ -1,0 +1,204 @@
+<!-- A folder as square tiles with thumbnails. Only the tiles in sight exist. -->
+<script lang="ts">
+	import type { Snippet } from 'svelte';
+	import { iconOf, kindOf } from '$lib/format/kind';
+	import { visible } from '$lib/format/names';
+	import { drag, dropInto } from '$lib/state/drag';
+	import type { Row } from '$lib/state/folder.svelte';
+	import type { Selection } from '$lib/state/selection.svelte';
+	import { session } from '$lib/state/session.svelte';
+	import Icon from './Icon.svelte';
+	import Thumbnail from './Thumbnail.svelte';
+	import VirtualList from './VirtualList.svelte';
+
+	interface Props {
+		selection: Selection;
+		href: (name: string) => string;
+		onopen: (event: MouseEvent, row: Row) => void;
+		onmove?: ((names: string[], to: string) => void) | undefined;
+		control: Snippet<[row: Row]>;
+	}
+	const { selection, href, onopen, onmove, control }: Props = $props();
+
+	const MIN_TILE_PX = 170;
+	const MIN_COLUMNS = 3;
+
+	let width = $state(0);
+	const rows = $derived(selection.folder.rows);
+	const columns = $derived(Math.max(MIN_COLUMNS, Math.floor(width / MIN_TILE_PX)));
+	const side = $derived(Math.floor(width / columns));
+	/** The index of the first tile of each line. */
+	const lines = $derived(Array.from({ length: Math.ceil(rows.length / columns) }, (_, line) => line * columns));
+	const isSelecting = $derived(selection.rows.length > 0);
+
+	function onclick(event: MouseEvent, row: Row): void {
+		if (!isSelecting) return onopen(event, row);
+		event.preventDefault();
+		selection.toggle(row.name, event.shiftKey);
+	}
+</script>
+
+{#snippet tile(row: Row, index: number)}
+	{@const label = visible(row.label)}
+	<div
+		role="listitem"
+		class="tile"
+		class:selected={selection.has(row.name)}
+		aria-posinset={index + 1}
+		aria-setsize={rows.length}
+		data-row={row.name}
+		draggable={!!onmove && session.may('write', row.name)}
+		ondragstart={(event) => drag(event, selection.draggedWith(row.name))}
+		{@attach row.kind === 'folder' && onmove && dropInto(row.name, onmove)}
+	>
+		<a href={href(row.name)} draggable="false" title={visible(row.parent + row.label)} onclick={(event) => onclick(event, row)}>
+			<span class="icon" class:folder={row.kind === 'folder'}><Icon name={row.kind === 'folder' ? 'folder' : iconOf(kindOf(row.name, row.file.content_type))} size={40} /></span>
+			{#if row.kind === 'file'}<Thumbnail file={row.file} />{/if}
+			<span class="name cut">{label}</span>
+		</a>
+		<input
+			type="checkbox"
+			aria-label="Select {row.kind === 'folder' ? 'the folder ' : ''}{label}"
+			checked={selection.has(row.name)}
+			onclick={(event) => selection.toggle(row.name, event.shiftKey)}
+		/>
+		<span class="control">{@render control(row)}</span>
+		{#if row.kind === 'file' && row.file.conflicts > 0}<span class="badge tone-warn"><Icon name="conflict" size={14} />conflict</span>{/if}
+	</div>
+{/snippet}
+
+<div class="frame" class:selecting={isSelecting} data-testid="grid">
+	<div bind:clientWidth={width}>
+		{#if side > 0}
+			<VirtualList items={lines} height={side} spare={1} key={(first) => first} role="list" label="Files">
+				{#snippet row(first)}
+					<div class="line" style:height="{side}px" style:grid-template-columns="repeat({columns}, minmax(0, 1fr))">
+						{#each rows.slice(first, first + columns) as one, column (one.name)}{@render tile(one, first + column)}{/each}
+					</div>
+				{/snippet}
+			</VirtualList>
+		{/if}
+	</div>
+</div>
+
+<style>
+	.frame {
+		--space: 3px;
+		padding: calc(3 * var(--space));
+	}
+	.line {
+		display: grid;
+	}
+	.tile {
+		position: relative;
+		margin: var(--space);
+	}
+	a {
+		position: absolute;
+		inset: 0;
+		display: grid;
+		place-items: center;
+		overflow: hidden;
+		border-radius: var(--radius-small);
+		background: var(--sunken);
+		color: var(--text);
+		text-decoration: none;
+		outline-offset: 0;
+	}
+	.icon {
+		color: var(--muted);
+	}
+	.icon.folder {
+		color: var(--accent);
+	}
+	.name {
+		position: absolute;
+		inset: auto 0 0;
+		padding: 6px 10px;
+		background: var(--sunken);
+		font-size: 0.93rem;
+		font-weight: 520;
+		text-align: center;
+	}
+	input,
+	.control {
+		position: absolute;
+		top: 6px;
+		opacity: 0;
+	}
+	input {
+		left: 6px;
+		width: 24px;
+		height: 24px;
+		margin: 0;
+		border: 2px solid #fff;
+		border-radius: 50%;
+		background: rgb(0 0 0 / 25%);
+		box-shadow: 0 0 2px rgb(0 0 0 / 60%);
+		appearance: none;
+		cursor: pointer;
+	}
+	input:checked {
+		display: grid;
+		place-content: center;
+		background: var(--accent);
+	}
+	input:checked::before {
+		content: '';
+		width: 6px;
+		height: 11px;
+		margin-top: -2px;
+		border: solid var(--on-accent);
+		border-width: 0 2px 2px 0;
+		rotate: 45deg;
+	}
+	.control {
+		right: 6px;
+		display: flex;
+		border-radius: var(--radius-small);
+		background: var(--surface);
+	}
+	.badge {
+		position: absolute;
+		left: 6px;
+		bottom: 36px;
+		pointer-events: none;
+	}
+	/* A photo speaks for itself. */
+	.tile:not(:hover, :focus-within) a:has(:global(img)) .name {
+		opacity: 0;
+	}
+	.tile:is(:hover, :focus-within) :is(input, .control),
+	.selecting input {
+		opacity: 1;
+	}
+	.selected a,
+	.tile:global(.drop-here) a {
+		outline: 3px solid var(--accent);
+		outline-offset: -1px;
+	}
+	@media (hover: none) {
+		input,
+		.control {
+			opacity: 1;
+		}
+		.control {
+			top: 2px;
+			right: 2px;
+			background: none;
+		}
+		/* The viewer has the same actions. */
+		a:has(:global(img)) ~ .control {
+			display: none;
+		}
+	}
+	@media (max-width: 760px) {
+		.frame {
+			--space: 1.5px;
+		}
+		.name {
+			padding: 4px 6px;
+			font-size: 0.86rem;
+		}
+	}
+</style>

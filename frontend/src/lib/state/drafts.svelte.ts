@@ -1,0 +1,165 @@
+/**
+ * Text files that are being edited in this tab.
+ *
+ * A draft outlives its page, so neither a navigation nor a new sign-in loses it. Every save is conditional on the version
+ * that the user has seen.
+ */
+import { SvelteMap } from 'svelte/reactivity';
+import { api, ApiError, type Head } from '$lib/api';
+import { readSmall, type SmallFile } from '$lib/api/text';
+import { upload } from '$lib/api/upload';
+import { decodeText, encodeText, MAX_EDIT_BYTES, type TextFile } from '$lib/content/text';
+import { dateAttributes } from '$lib/format/dates';
+import { bytes } from '$lib/format/format';
+import { typeOf } from '$lib/format/kind';
+import { beside } from '$lib/format/names';
+import { settings } from './settings.svelte';
+
+/** How many names like `a (1).txt` are tried for a copy. */
+const MAX_COPIES = 100;
+
+/** What a save found instead of the version that was edited. */
+export interface Conflict {
+	/** Null if the file was deleted or renamed. */
+	head: Head | null;
+	/** Null if there is no text to show. */
+	text: string | null;
+}
+
+export class Draft {
+	text = $state('');
+	conflict = $state.raw<Conflict | null>(null);
+	#savedText = $state('');
+	#version: string;
+	readonly #head: Head;
+	readonly #original: TextFile;
+
+	constructor(
+		readonly name: string,
+		head: Head,
+		original: TextFile
+	) {
+		this.text = this.#savedText = original.text;
+		this.#version = api.versionOf(head);
+		this.#head = head;
+		this.#original = original;
+	}
+
+	get isChanged(): boolean {
+		return this.text !== this.#savedText;
+	}
+
+	/** Saves over the version that was edited. Returns false, and sets `conflict`, if the file has changed since. */
+	save(): Promise<boolean> {
+		return this.#saveOver(this.#version);
+	}
+
+	/** Saves over the version that `conflict` shows. Returns as `save` does. */
+	overwrite(): Promise<boolean> {
+		const head = this.conflict?.head;
+		return this.#saveOver(head ? api.versionOf(head) : null);
+	}
+
+	/** Saves under a free name beside the file, and returns that name. */
+	async saveCopy(): Promise<string> {
+		const body = this.encoded();
+		for (let attempt = 1; ; attempt += 1) {
+			const name = beside(this.name, attempt);
+			try {
+				await this.#write(name, body, null);
+				return name;
+			} catch (error) {
+				if (!isPreconditionFailure(error) || attempt === MAX_COPIES) throw error;
+			}
+		}
+	}
+
+	/** The bytes that a save would write. */
+	encoded(): Uint8Array<ArrayBuffer> {
+		return encodeText(this.text, this.#original);
+	}
+
+	async #saveOver(version: string | null): Promise<boolean> {
+		// The user may go on typing during the save.
+		const [text, body] = [this.text, this.encoded()];
+		if (body.length > MAX_EDIT_BYTES) throw new Error(`the text is larger than the editor's limit of ${limit()}`);
+		// A write also replaces the concurrent versions of the head, which the editor has not shown.
+		if ((await api.head(this.name))?.conflicts) throw new Error(HAS_CONFLICTS);
+		try {
+			this.#version = await this.#write(this.name, body, version);
+		} catch (error) {
+			if (!isPreconditionFailure(error)) throw error;
+			const current = await readSmall(this.name, MAX_EDIT_BYTES);
+			// An earlier save may have succeeded although its response was lost.
+			if (!current || !hasBytes(current, body)) {
+				this.conflict = { head: current?.head ?? null, text: (current?.bytes && decodeText(current.bytes)?.text) ?? null };
+				return false;
+			}
+			this.#version = api.versionOf(current.head);
+		}
+		this.#savedText = text;
+		this.conflict = null;
+		return true;
+	}
+
+	/** Returns the new version. Other attributes than the permissions describe the old content, and are dropped. */
+	async #write(name: string, body: Uint8Array<ArrayBuffer>, over: string | null): Promise<string> {
+		const { contentType, attributes } = this.#head;
+		const receipt = await upload({
+			name,
+			body: new Blob([body]),
+			contentType: contentType || typeOf(name),
+			attributes: { ...(attributes.mode ? { mode: attributes.mode } : {}), ...dateAttributes(Date.now()) },
+			durability: settings.durability,
+			over,
+			onProgress: () => {},
+			signal: new AbortController().signal
+		});
+		return receipt.version;
+	}
+}
+
+class Drafts {
+	readonly #byName = new SvelteMap<string, Draft>();
+
+	get(name: string): Draft | undefined {
+		return this.#byName.get(name);
+	}
+
+	get hasChanges(): boolean {
+		return [...this.#byName.values()].some((draft) => draft.isChanged);
+	}
+
+	/** Starts editing a file. @throws an error that says why the file cannot be edited. */
+	async open(name: string): Promise<Draft> {
+		const file = await readSmall(name, MAX_EDIT_BYTES);
+		if (!file) throw new Error('the file no longer exists');
+		if (!file.bytes) throw new Error(`the file is larger than the editor's limit of ${limit()}; download it to edit it`);
+		if (file.head.conflicts > 0) throw new Error(HAS_CONFLICTS);
+		if ('link' in file.head.attributes) throw new Error('the file is a symbolic link');
+		const original = decodeText(file.bytes);
+		if (!original) throw new Error('the file is not UTF-8 text, and saving it here would damage it; download it to edit it');
+		const draft = new Draft(name, file.head, original);
+		this.#byName.set(name, draft);
+		return draft;
+	}
+
+	close(name: string): void {
+		this.#byName.delete(name);
+	}
+
+	closeAll(): void {
+		this.#byName.clear();
+	}
+}
+
+const HAS_CONFLICTS = 'the file has concurrent versions; choose one of them first';
+
+const limit = (): string => bytes(MAX_EDIT_BYTES, settings.units);
+
+const isPreconditionFailure = (error: unknown): boolean => error instanceof ApiError && error.status === 412;
+
+const hasBytes = (file: SmallFile, expected: Uint8Array): boolean =>
+	file.bytes?.length === expected.length && file.bytes.every((byte, index) => byte === expected[index]);
+
+export const drafts = new Drafts();

@@ -1,0 +1,67 @@
+/**
+ * Loads the thumbnails of the tiles in sight, a few at a time. The browser's HTTP cache keeps them.
+ *
+ * A tile that scrolls out of sight leaves the queue, so the queue never holds much more than one screen.
+ */
+import { api, ApiError, type FileEntry } from '$lib/api';
+import { typeOfStored } from '$lib/format/kind';
+
+type Picture = Pick<FileEntry, 'name' | 'cid'>;
+
+/** A browser has six connections to a host. Events and listings need the others. */
+const AT_ONCE = 4;
+/** The node's limit. */
+const MAX_SOURCE_BYTES = 32 << 20;
+const MAX_ATTEMPTS = 4;
+const MAX_REFUSED = 20_000;
+
+/** The CIDs for which the node has no thumbnail. */
+const refused = new Set<string>();
+const waiting = new Set<() => void>();
+let running = 0;
+
+/** Whether it is worth asking the node for a thumbnail. */
+export const mayHaveThumbnail = (file: FileEntry): boolean =>
+	file.size <= MAX_SOURCE_BYTES && /^image\/(jpe?g|png|gif|webp)$/.test(typeOfStored(file.name, file.content_type)) && !refused.has(file.cid);
+
+/** The small thumbnail of a picture; null if there is none, it cannot be loaded now, or `signal` has aborted. */
+export async function loadThumbnail(picture: Picture, signal: AbortSignal): Promise<Blob | null> {
+	for (let attempt = 1; attempt <= MAX_ATTEMPTS && (await takeTurn(signal)); attempt += 1) {
+		try {
+			// A request that has started is not aborted: that would close its connection, and its result is worth caching.
+			return await api.browse.thumbnail(picture, 'small');
+		} catch (error) {
+			if (error instanceof ApiError && error.status === 422) remember(picture.cid);
+			if (error instanceof ApiError && error.status !== 429 && error.status < 500) return null;
+		} finally {
+			endTurn();
+		}
+		await new Promise((resolve) => setTimeout(resolve, attempt * 1_000));
+	}
+	return null;
+}
+
+/** Waits for a free connection; false if `signal` aborts first. */
+function takeTurn(signal: AbortSignal): Promise<boolean> {
+	if (signal.aborted) return Promise.resolve(false);
+	return new Promise((resolve) => {
+		const start = (): void => {
+			waiting.delete(start);
+			running += 1;
+			resolve(true);
+		};
+		if (running < AT_ONCE) return start();
+		waiting.add(start);
+		signal.addEventListener('abort', () => waiting.delete(start) && resolve(false), { once: true });
+	});
+}
+
+function endTurn(): void {
+	running -= 1;
+	waiting.values().next().value?.();
+}
+
+function remember(cid: string): void {
+	if (refused.size === MAX_REFUSED) refused.clear();
+	refused.add(cid);
+}

@@ -1,0 +1,32 @@
+/** Checks a screen at desktop and phone size. With PICTURES=1 it also saves screenshots in target/pictures. */
+import assert from 'node:assert/strict';
+import { violations, violationsInBoth } from './browser.mjs';
+
+const FOLDER = new URL('../../../target/pictures/', import.meta.url).pathname;
+const SIZES = { desktop: { width: 1280, height: 800 }, phone: { width: 360, height: 740 } };
+/** The rules whose results depend on the layout. */
+const LAYOUT_RULES = { type: 'rule', values: ['target-size', 'scrollable-region-focusable', 'button-name', 'link-name'] };
+
+/**
+ * Asserts that the page has no accessibility violation in either theme, and fits both sizes.
+ *
+ * @param {import('playwright-core').Page} page
+ * @param {string} name
+ */
+export async function inspect(page, name) {
+	const before = page.viewportSize();
+	const found = [];
+	for (const [size, viewport] of Object.entries(SIZES)) {
+		await page.setViewportSize(viewport);
+		await page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
+		found.push(...(await (size === 'desktop' ? violationsInBoth(page) : violations(page, LAYOUT_RULES))).map((violation) => `${size}: ${violation}`));
+		const overflow = await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth);
+		if (overflow > 0) found.push(`${size}: ${overflow} pixels too wide`);
+		for (const colorScheme of process.env.PICTURES ? ['dark', 'light'] : []) {
+			await page.emulateMedia({ colorScheme });
+			await page.screenshot({ path: `${FOLDER}${name}-${size}-${colorScheme}.png` });
+		}
+	}
+	await page.setViewportSize(before);
+	assert.deepEqual(found, [], name);
+}
