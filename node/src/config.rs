@@ -124,6 +124,8 @@ pub struct StorageConfig {
     pub background_bytes_per_second: u64,
     /// `MIN_FREE_MB` in bytes.
     pub min_free: u64,
+    /// `THUMBNAIL_CACHE_MB` in bytes.
+    pub thumbnail_cache: u64,
 }
 
 /// Who may talk to the node.

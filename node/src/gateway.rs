@@ -11,6 +11,7 @@
 //! | [`access`], [`ticket`], [`handover`] | authentication: tokens, keys and tickets |
 //! | [`routes`], [`url`] | which path is what; names and parameters |
 //! | [`files`], [`recipes`], [`folders`], [`multipart`], [`chunks`], [`cluster`], [`keys`], [`invitations`], [`quotas`] | the calls |
+//! | [`archives`], [`search`], [`thumbnails`], [`signins`] | the calls for people in a browser |
 //! | [`openapi`] | the calls, described for machines |
 //! | [`assets`] | the browser UI, or a plain page where it was not built |
 //! | [`body`], [`json_body`], [`headers`], [`conditions`] | bodies and headers; preconditions and ranges |
@@ -18,6 +19,7 @@
 
 mod accept;
 mod access;
+mod archives;
 mod assets;
 mod body;
 mod chunks;
@@ -43,9 +45,12 @@ mod records;
 mod requests;
 mod routes;
 mod s3;
+mod search;
 mod settings;
+mod signins;
 #[cfg(test)]
 mod tests;
+mod thumbnails;
 mod ticket;
 mod tls;
 mod url;
@@ -327,6 +332,14 @@ async fn handle(route: Option<Route>, call: Call) -> Result<Response, Failure> {
         Route::Move => recipes::rename(call).boxed(),
         Route::Handover => handover::answer(call).boxed(),
         Route::Links => files::link(call).boxed(),
+        Route::Archive => archives::get(call).boxed(),
+        Route::Archives => archives::link(call).boxed(),
+        Route::Thumbnail => thumbnails::get(call).boxed(),
+        Route::Search => search::get(call).boxed(),
+        Route::SignIns => signins::create(call).boxed(),
+        Route::RedeemSignIn => signins::redeem(call).boxed(),
+        Route::SignIn => signins::cancel(call).boxed(),
+        Route::Unlock => signins::unlock(call).boxed(),
         Route::Stat => files::stat(call).boxed(),
         Route::Earlier => files::earlier(call).boxed(),
         Route::Chunk => chunks::get(call).boxed(),

@@ -117,6 +117,8 @@ impl Node {
         let chunks = Chunks::new(&handles, config.timing.ack_grace, config.storage.chunk_size);
         let queue_grew = Arc::new(Notify::new());
         let settings = service::Config {
+            thumbnail_cache: config.node.data_dir.join("thumbnail-cache"),
+            thumbnail_cache_bytes: config.storage.thumbnail_cache,
             forget_after: config.timing.forget_after,
             chunk_size: config.storage.chunk_size,
         };

@@ -12,11 +12,13 @@
 //! | `records`, `procedures` | typed records under system names; the calls of the state machines that use them |
 //! | `members`, `responder`, `recorder` | ask members about themselves; answer such questions; keep the last hour |
 //! | `files`, `folders`, `multipart` | files, operations on whole folders, multipart uploads |
+//! | `archives`, `search`, `thumbnails` | folders as ZIP files, search by name, small versions of images |
 //! | `keys`, `quotas`, `locks` | access keys, quota settings, WebDAV locks |
 //! | `invitations` | makes invitations, and redeems them for new machines |
 //! | `cluster`, `operations` | status, health and membership; locate, scrub, repair and verify |
 
 mod admission;
+mod archives;
 mod cluster;
 mod error;
 mod files;
@@ -37,8 +39,12 @@ mod recorder;
 mod records;
 mod requests;
 mod responder;
+mod scope;
+mod search;
+mod thumbnails;
 mod writer;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -48,6 +54,8 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use self::admission::Admission;
+use self::archives::Archives;
+pub use self::archives::{Archive, ArchiveError};
 pub use self::cluster::Cluster;
 pub use self::error::{BodyError, OperatorError, ReadError, WriteError};
 use self::files::Files;
@@ -55,7 +63,7 @@ pub use self::files::OpenFile;
 use self::folders::Folders;
 pub use self::guarded::Guarded;
 pub use self::invitations::{Invitations, InviteError};
-pub use self::keys::{Keys, is_same};
+pub use self::keys::{Keys, SignInError, UnlockError, is_same};
 use self::locks::Locks;
 pub use self::locks::Submitted;
 use self::members::Members;
@@ -73,6 +81,10 @@ pub use self::requests::{
     SumsLater, VerifyStream, WriteRequest,
 };
 pub use self::responder::Responder;
+use self::search::Search;
+pub use self::search::{Matcher, SearchQuery};
+use self::thumbnails::Thumbnails;
+pub use self::thumbnails::{NoThumbnail, ThumbnailError, ThumbnailSize};
 use self::writer::Writer;
 use crate::replication::catalog::CatalogHandle;
 use crate::replication::chunks::Chunks;
@@ -86,8 +98,12 @@ const TIDY_EVERY: Duration = Duration::from_secs(5);
 const SWEEP_EVERY: Duration = Duration::from_secs(600);
 
 /// The settings that the services need.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Config {
+    /// The folder of cached thumbnails.
+    pub thumbnail_cache: PathBuf,
+    /// `THUMBNAIL_CACHE_MB`, in bytes.
+    pub thumbnail_cache_bytes: u64,
     /// `FORGET_AFTER_SECS`.
     pub forget_after: Duration,
     /// `CHUNK_SIZE_MB`, in bytes.
@@ -112,6 +128,9 @@ pub struct Services {
     reader: Arc<Reader>,
     writer: Arc<Writer>,
     files: Files,
+    archives: Archives,
+    search: Search,
+    thumbnails: Thumbnails,
     folders: Arc<Folders>,
     multipart: Arc<Multipart>,
     quotas: Quotas,
@@ -186,6 +205,13 @@ impl Services {
                 writer.clone(),
                 members.clone(),
             ),
+            archives: Archives::new(handles, names.clone(), reader.clone()),
+            search: Search::new(handles.store.clone(), names.clone()),
+            thumbnails: Thumbnails::new(
+                handles,
+                config.thumbnail_cache.clone(),
+                config.thumbnail_cache_bytes,
+            ),
             folders: Arc::new(folders),
             multipart: Arc::new(multipart),
             quotas: Quotas::new(handles.store.clone(), names.clone(), records.clone()),
@@ -217,6 +243,7 @@ impl Services {
                 sweep_at = Instant::now() + SWEEP_EVERY;
                 self.multipart.sweep().await;
                 self.keys.sweep().await;
+                self.thumbnails.sweep().await;
                 self.invitations.sweep().await;
                 self.locks.sweep().await;
                 self.folders.sweep().await;

@@ -11,7 +11,9 @@ use minicbor::{Decode, Encode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-pub use self::key::{InvalidKey, InvalidKeyId, Key, KeyId, KeyKind, RANDOM};
+pub use self::key::{
+    InvalidKey, InvalidKeyId, Key, KeyId, KeyKind, MAX_PASSWORD_CHARS, PasswordHash, RANDOM,
+};
 use crate::name::Name;
 use crate::text::{text_in_cbor, text_in_json};
 
@@ -193,6 +195,13 @@ impl Caller {
         });
         found.dedup();
         found
+    }
+
+    /// Whether the caller may itself do everything that `grant` allows.
+    pub fn holds(&self, grant: &Grant) -> bool {
+        let allows =
+            |own: &Grant| own.allows(grant.right) || grant.right == Right::Get && own.allows(Right::Read);
+        self.grants.iter().any(|own| allows(own) && (own.on == grant.on || own.covers_all(&grant.on)))
     }
 
     /// Whether they may give a grant to others: whoever may do everything with what it is on.

@@ -3,6 +3,7 @@
 //! Times are RFC 3339 strings. Fields may be added; a client ignores what it does not know.
 
 mod access;
+mod archive;
 mod cluster;
 mod events;
 mod host;
@@ -21,6 +22,7 @@ use crate::node_id::NodeId;
 use crate::time::UnixMillis;
 pub use crate::view::State as Status;
 pub use access::*;
+pub use archive::*;
 pub use cluster::*;
 pub use events::*;
 pub use host::*;

@@ -1,7 +1,10 @@
 //! The records behind access keys.
 
+use minicbor::{Decode, Encode};
+
 use crate::access::{Key, KeyId};
 use crate::record::{self, Cbor, Encoded, Encoding, Malformed, Record, Singleton, TooLarge};
+use crate::time::UnixMillis;
 
 impl Record for Key {
     const PREFIX: &'static str = "access/keys/";
@@ -9,6 +12,25 @@ impl Record for Key {
 }
 
 impl Cbor for Key {}
+
+/// A key that waits for its one-time code to be redeemed.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct SignIn {
+    /// The key that the device gets.
+    #[n(0)]
+    pub key: Key,
+    /// When the code expires.
+    #[n(1)]
+    pub expires: UnixMillis,
+}
+
+impl Record for SignIn {
+    const PREFIX: &'static str = "access/signins/";
+    type Key = KeyId;
+}
+
+impl Cbor for SignIn {}
 
 /// Says that a key was revoked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,7 +4,10 @@
 //! Clients and nodes share the machine's processors, so CPU seconds are the honest figure.
 //! `BENCH_ROUNDS` says how often the cluster is measured (3), `BENCH_LARGE_MIB` how large the large file is (1,024),
 //! `BENCH_FILES` how many small files a lost disk is refilled with (100,000).
+//! With the argument `browsing` it measures only thumbnails, archives and a search of `BENCH_NAMES` names (1,000,000).
 
+#[path = "endtoend/browsing.rs"]
+mod browsing;
 #[path = "endtoend/budget.rs"]
 mod budget;
 #[path = "endtoend/meter.rs"]
@@ -36,6 +39,9 @@ async fn main() -> Result<()> {
     let number =
         |name: &str, default| std::env::var(name).ok().and_then(|v| v.parse().ok()).unwrap_or(default);
     let (rounds, large_mib) = (number("BENCH_ROUNDS", 3), number("BENCH_LARGE_MIB", 1024));
+    if std::env::args().any(|argument| argument == "browsing") {
+        return browsing::measure(number("BENCH_NAMES", 1_000_000), large_mib).await;
+    }
     println!("## The cluster\n");
     println!("| what | figure | CPU s, nodes | CPU s, client | peak memory of a node |");
     println!("| --- | --- | --- | --- | --- |");

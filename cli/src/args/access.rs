@@ -85,6 +85,9 @@ pub struct Share {
     /// Allow only uploads into the folder, without seeing or changing its contents.
     #[arg(long)]
     pub upload: bool,
+    /// Protect the link with a password, which is asked for, or read from standard input.
+    #[arg(long)]
+    pub password: bool,
 }
 
 /// Parses a grant's target: a folder, a file, or a slash for everything.

@@ -1,5 +1,6 @@
 //! `kepler key create`, `list` and `revoke`, and `share`.
 
+use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
 use std::time::SystemTime;
 
 use anyhow::{Context as _, Result};
@@ -17,12 +18,17 @@ use crate::client::Client;
 use crate::exit::{Cause, Failure};
 use crate::given::{as_folder, no_such, parse};
 use crate::output::{Output, table};
+use crate::platform::terminal::without_echo;
+
+/// The most bytes that are read as a password. The node refuses far fewer.
+const MAX_PASSWORD_BYTES: u64 = 4096;
 
 /// Makes a key, and shows its secret this once.
 pub async fn create(client: &Client, output: &Output, create: Create) -> Result<()> {
     let kind = if create.public { KeyKind::Public } else { KeyKind::Key };
     let (grants, expires_in_secs) = (create.grants(), create.expires.map(|time| time.as_secs()));
-    let key = make(client, &NewKey { name: create.name, kind, grants, expires_in_secs }).await?;
+    let key =
+        make(client, &NewKey { name: create.name, kind, grants, expires_in_secs, password: None }).await?;
     output.print(&key, told)
 }
 
@@ -47,7 +53,7 @@ fn told(key: &CreatedKey) -> String {
     lines.join("\n")
 }
 
-/// Shows all keys that whoever asks may manage.
+/// Lists the keys that the caller may manage.
 pub async fn list(client: &Client, output: &Output) -> Result<()> {
     let mut keys: Vec<KeyInfo> = Vec::new();
     let mut after = None::<KeyId>;
@@ -80,7 +86,7 @@ fn row(key: &KeyInfo, now: UnixMillis) -> [String; 7] {
     };
     [
         key.id.to_string(),
-        word(&key.kind),
+        word(&key.kind) + if key.has_password { " with password" } else { "" },
         if key.name.is_empty() { "-".to_owned() } else { key.name.clone() },
         rights(&key.grants),
         until,
@@ -118,6 +124,7 @@ pub async fn share(client: &Client, output: &Output, share: Share) -> Result<()>
         kind: KeyKind::Link,
         grants: vec![Grant { right, on }],
         expires_in_secs: share.lasts.map(|time| time.as_secs()),
+        password: share.password.then(ask_password).transpose().context("read the password")?,
     };
     let public_url = client.json::<Me>("/v1/me").await?.public_url;
     let key = make(client, &new).await?;
@@ -127,7 +134,8 @@ pub async fn share(client: &Client, output: &Output, share: Share) -> Result<()>
     let (may, id) = (rights(&key.grants), key.id.clone());
     let until = key.expires.map(|end| format!(" until {end}")).unwrap_or_default();
     output.print(&Link { url, key }, |link| link.url.clone())?;
-    output.note(&format!("anyone with this link may {may}{until}; revoke it with `kepler key revoke {id}`"));
+    let needed = if share.password { "this link and its password" } else { "this link" };
+    output.note(&format!("anyone with {needed} may {may}{until}; revoke it with `kepler key revoke {id}`"));
     if public_url.is_none() && client.nodes.is_local() {
         output.note(
             "this link works only on this machine: set --url to an address that the recipient can \
@@ -135,6 +143,20 @@ pub async fn share(client: &Client, output: &Output, share: Share) -> Result<()>
         );
     }
     Ok(())
+}
+
+/// The first line of standard input. A terminal does not show it.
+fn ask_password() -> io::Result<String> {
+    let (stdin, mut line) = (io::stdin(), String::new());
+    let mut read = || stdin.lock().take(MAX_PASSWORD_BYTES).read_line(&mut line);
+    if stdin.is_terminal() {
+        write!(io::stderr(), "password for the link: ")?;
+        without_echo(read)?;
+        writeln!(io::stderr())?;
+    } else {
+        read()?;
+    }
+    Ok(line.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned())
 }
 
 /// The file of this name, else the folder.
@@ -154,7 +176,7 @@ fn rights(grants: &[Grant]) -> String {
     grants.iter().map(spoken).collect::<Vec<_>>().join(", ")
 }
 
-/// A grant as people say it. Who meant a folder and left out its slash sees that it is a file.
+/// A grant in words. It says "the file", so that a user notices a folder's missing slash.
 pub fn spoken(grant: &Grant) -> String {
     let on = match grant.on.as_str() {
         "" => "everything".to_owned(),

@@ -134,6 +134,10 @@ pub struct StorageArgs {
     /// Disk space to keep free, in MiB; writes that would use it are refused.
     #[arg(long, env = "MIN_FREE_MB", hide_env_values = true, default_value = "1024")]
     pub min_free_mb: String,
+
+    /// Disk space for cached thumbnails, in MiB; 0 makes each thumbnail again when it is requested.
+    #[arg(long, env = "THUMBNAIL_CACHE_MB", hide_env_values = true, default_value = "512")]
+    pub thumbnail_cache_mb: String,
 }
 
 #[derive(Args, Clone, Debug)]

@@ -261,6 +261,7 @@ impl Reader {
             background_bytes_per_second: 1_000_000
                 * self.number("REBALANCE_BANDWIDTH_MBPS", bandwidth, 1..=1_000_000),
             min_free: self.number("MIN_FREE_MB", &args.min_free_mb, 0..=1 << 40) << 20,
+            thumbnail_cache: self.number("THUMBNAIL_CACHE_MB", &args.thumbnail_cache_mb, 0..=4096) << 20,
         }
     }
 

@@ -7,20 +7,19 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use kepler_protocol::access::{Caller, CallerId, KeyId, ROOT, Right};
-use kepler_protocol::name::Name;
+use kepler_protocol::access::{Caller, CallerId, Grant, KeyId, ROOT, Right};
 use kepler_protocol::version::Dot;
 use parking_lot::{MappedRwLockReadGuard, RwLock, RwLockReadGuard};
 use tokio_util::sync::CancellationToken;
 use warp::http::request::Parts;
 use warp::http::{Method, StatusCode, header};
 
-use super::Shared;
 use super::error::Failure;
 use super::guard::Arrival;
 use super::routes::{Route, is_drive};
-use super::ticket::Tickets;
+use super::ticket::{Subject, Tickets};
 use super::url::{self, Query};
+use super::{Shared, archives, thumbnails};
 use crate::clock::wall_clock;
 use crate::config::{Anonymous, ApiTokens, ClusterKey};
 use crate::service::{Keys, is_same};
@@ -126,8 +125,8 @@ enum Presented {
     Open(Caller),
     /// A key that still has to be looked up, with its secret.
     Key(KeyId, String),
-    /// A valid ticket for a file, issued to a key that still has to be looked up.
-    Ticket(KeyId, Name),
+    /// A valid ticket, issued to a key that still has to be looked up.
+    Ticket(KeyId, Subject),
     /// No credentials: only public grants apply.
     Nothing,
 }
@@ -153,9 +152,8 @@ pub async fn identify(
         Presented::Token => Caller::root(),
         Presented::Open(caller) => caller,
         Presented::Key(id, secret) => by_key(keys, &id, &secret).await?,
-        Presented::Ticket(id, name) => {
-            let holder = keys.caller(&id).await?.filter(|holder| holder.may(Right::Read, &name));
-            holder.map(|holder| only(&holder, &name)).ok_or_else(expired)?
+        Presented::Ticket(id, subject) => {
+            keys.caller(&id).await?.and_then(|holder| narrowed(holder, &subject)).ok_or_else(expired)?
         }
         Presented::Nothing => {
             let grants = keys.public().await?;
@@ -191,6 +189,10 @@ pub fn admit_s3(head: &Parts, arrival: Arrival, control: &AccessControl) -> Resu
 async fn by_key(keys: &Keys, id: &KeyId, secret: &str) -> Result<Caller, Failure> {
     // The key is looked up only after the secret is verified, because the lookup may ask a majority.
     let proved = keys.secret(id).await?.is_some_and(|known| is_same(&known, secret));
+    if !proved && keys.needs_password(id, secret).await? {
+        let detail = "this link has a password: exchange both for a token with POST /v1/unlock";
+        return Err(invalid(detail).of_kind("password-required"));
+    }
     let caller = if proved { keys.caller(id).await? } else { None };
     caller.ok_or_else(|| invalid("the key is wrong, was revoked or has expired"))
 }
@@ -222,10 +224,12 @@ fn classify(head: &Parts, arrival: Arrival, state: &State) -> Result<Presented, 
     if arrival.is_known_host && access.anonymous == Anonymous::Read && reads {
         return Ok(Presented::Open(Caller::new(CallerId::Anyone, Right::Read, "")));
     }
-    if let Some((ticket, name, version)) = presented_ticket(head).filter(|_| reads) {
-        match state.tickets.accept(wall_clock(), &ticket, &name, version).ok_or_else(expired)? {
-            CallerId::Key(id) => return Ok(Presented::Ticket(id, name)),
-            CallerId::Root => return Ok(Presented::Open(only(&Caller::root(), &name))),
+    if let Some((ticket, subject)) = presented_ticket(head).filter(|_| reads) {
+        match state.tickets.accept(wall_clock(), &ticket, &subject).ok_or_else(expired)? {
+            CallerId::Key(id) => return Ok(Presented::Ticket(id, subject)),
+            CallerId::Root => {
+                return narrowed(Caller::root(), &subject).map(Presented::Open).ok_or_else(expired);
+            }
             // An anonymous client's ticket opens only what is public anyway.
             CallerId::Anyone => {}
         }
@@ -261,14 +265,21 @@ fn nobody() -> Caller {
     Caller { id: CallerId::Anyone, grants: vec![], knows_cluster: false }
 }
 
-/// The caller of a ticket: it may read one file, as far as the ticket's `holder` may.
-fn only(holder: &Caller, name: &Name) -> Caller {
-    let id = if holder.id == CallerId::Root { CallerId::Anyone } else { holder.id.clone() };
-    Caller { knows_cluster: holder.knows_cluster, ..Caller::new(id, Right::Read, name.as_str()) }
+/// The caller of a ticket: it may read the ticket's subject, as far as its `holder` may.
+fn narrowed(holder: Caller, subject: &Subject) -> Option<Caller> {
+    let read = |on: &str| Grant { right: Right::Read, on: on.to_owned() };
+    let grants = match subject {
+        Subject::File { name, .. } => vec![holder.may(Right::Read, name).then(|| read(name.as_str()))?],
+        // The ticket is accepted for no other call, and that one reads only the signed folder.
+        Subject::Archive { .. } => holder.grants,
+    };
+    let id = if holder.id == CallerId::Root { CallerId::Anyone } else { holder.id };
+    Some(Caller { id, grants, knows_cluster: holder.knows_cluster })
 }
 
 fn is_read(head: &Parts) -> bool {
     matches!(head.method, Method::GET | Method::HEAD)
+        || head.uri.path() == Route::Archives.pattern()
         || is_drive(head.uri.path()) && matches!(head.method.as_str(), "OPTIONS" | "PROPFIND")
 }
 
@@ -287,12 +298,23 @@ fn check_sender(head: &Parts, route: Option<Route>) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The ticket of a request for a file, and what it would open.
-fn presented_ticket(head: &Parts) -> Option<(String, Name, Option<Dot>)> {
-    let (Route::File, rest) = Route::of(head.uri.path())? else { return None };
-    let query = Query::parse(head.uri.query()?, &FILE_PARAMETERS).ok()?;
-    let ticket = query.get(TICKET)?.to_owned();
-    Some((ticket, url::decode(rest).ok()?, query.parsed::<Dot>("version", "").ok()?))
+/// The ticket of a request, and what it would open.
+fn presented_ticket(head: &Parts) -> Option<(String, Subject)> {
+    let (route, rest) = Route::of(head.uri.path())?;
+    let parameters: &[&str] = match route {
+        Route::File => &FILE_PARAMETERS,
+        Route::Thumbnail => &thumbnails::PARAMETERS,
+        Route::Archive => &archives::PARAMETERS,
+        _ => return None,
+    };
+    let query = Query::parse(head.uri.query()?, parameters).ok()?;
+    let subject = if route == Route::Archive {
+        let selection = query.get(archives::SELECTION).map(str::to_owned);
+        Subject::Archive { folder: url::decode_folder(rest).ok()?, selection }
+    } else {
+        Subject::File { name: url::decode(rest).ok()?, version: query.parsed::<Dot>("version", "").ok()? }
+    };
+    Some((query.get(TICKET)?.to_owned(), subject))
 }
 
 fn expired() -> Failure {
@@ -331,7 +353,7 @@ pub(super) fn bearer(value: &[u8]) -> Option<&[u8]> {
 }
 
 /// The id and the secret of `ID.SECRET`.
-fn key(token: &[u8]) -> Option<(KeyId, String)> {
+pub(super) fn key(token: &[u8]) -> Option<(KeyId, String)> {
     let (id, secret) = std::str::from_utf8(token).ok()?.split_once('.')?;
     Some((id.parse().ok()?, secret.to_owned()))
 }

@@ -61,6 +61,11 @@ impl Failure {
         self
     }
 
+    /// Gives the problem a more specific type.
+    pub fn of_kind(self, kind: &str) -> Self {
+        Self { headers: self.headers, ..Self::new(self.status, kind, self.problem.detail) }
+    }
+
     /// Adds the ETag of a version.
     pub fn with_etag(self, version: Dot) -> Self {
         self.with_header(header::ETAG, &format!("\"{version}\""))

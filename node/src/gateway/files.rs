@@ -3,7 +3,7 @@
 use ::headers::{AcceptRanges, HeaderMapExt as _};
 use futures::StreamExt as _;
 use kepler_protocol::api;
-use kepler_protocol::catalog::command::Precondition;
+use kepler_protocol::catalog::command::{Consistency, Precondition};
 use kepler_protocol::name::Name;
 use kepler_protocol::version::Dot;
 use schemars::JsonSchema;
@@ -19,12 +19,12 @@ use super::conditions::{self, Verdict, etag};
 use super::error::Failure;
 use super::headers;
 use super::places::{pieces, places};
-use super::ticket::TICKET_LIFETIME;
+use super::ticket::{Subject, TICKET_LIFETIME};
 use super::url::{self, VERSION, version_of};
 use super::{Call, Shared, json, set, slot};
 use crate::clock::wall_clock;
 use crate::service::{
-    Body, BodyError, Description, ListQuery, Listed, OpenFile, Piece, Receipt, Source, WriteRequest,
+    Body, BodyError, Description, ListQuery, Listed, OpenFile, Page, Piece, Receipt, Source, WriteRequest,
 };
 
 const KEPLER_CID: HeaderName = HeaderName::from_static("kepler-cid");
@@ -201,10 +201,7 @@ pub(super) async fn delete(call: Call) -> Result<Response, Failure> {
 /// `GET /v1/files`
 pub(super) async fn list(call: Call) -> Result<Response, Failure> {
     let query = call.query(&["prefix", "delimiter", "after", "limit"])?;
-    let limit = query.parsed::<usize>("limit", "a number from 1 to 1000")?.unwrap_or(MAX_PAGE);
-    if !(1..=MAX_PAGE).contains(&limit) {
-        return Err(Failure::bad_parameter("the parameter limit is not a number from 1 to 1000"));
-    }
+    let limit = page_limit(&query, MAX_PAGE)?;
     let text = |key: &str| query.get(key).filter(|text| !text.is_empty()).map(str::to_owned);
     let query = ListQuery {
         prefix: text("prefix").unwrap_or_default(),
@@ -213,6 +210,20 @@ pub(super) async fn list(call: Call) -> Result<Response, Failure> {
         limit,
     };
     let (page, consistency) = call.services.list(query).await?;
+    listing_response(page, consistency)
+}
+
+/// The parameter `limit` of a listing.
+pub(super) fn page_limit(query: &url::Query, default: usize) -> Result<usize, Failure> {
+    let limit = query.parsed::<usize>("limit", "a number from 1 to 1000")?.unwrap_or(default);
+    if !(1..=MAX_PAGE).contains(&limit) {
+        return Err(Failure::bad_parameter("the parameter limit is not a number from 1 to 1000"));
+    }
+    Ok(limit)
+}
+
+/// 200 with a page of names.
+pub(super) fn listing_response(page: Page, consistency: Consistency) -> Result<Response, Failure> {
     let files = page.files.into_iter().filter_map(|Listed { head, conflicts }| {
         let content = head.content?;
         Some(api::FileEntry {
@@ -262,7 +273,8 @@ pub(super) async fn link(mut call: Call) -> Result<Response, Failure> {
     let raw: RawLink = call.json(MAX_LINK_JSON, r#"{"name": "a", "download": true}"#).await?;
     let name = url::parse(&raw.name)?;
     let version = version_of(raw.version)?;
-    let ticket = call.shared.config.access.tickets().issue(wall_clock(), &call.caller.id, &name, version);
+    let subject = Subject::File { name: name.clone(), version };
+    let ticket = call.shared.config.access.tickets().issue(wall_clock(), &call.caller.id, &subject);
     let ticket =
         ticket.ok_or_else(|| Failure::internal(anyhow::anyhow!("cannot generate the ticket secret")))?;
     let mut address = format!("{}?{TICKET}={ticket}", url::location(&name));

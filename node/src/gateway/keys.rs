@@ -1,4 +1,4 @@
-//! Keys: made, listed and revoked; and what whoever asks may do.
+//! Handlers that create, list and revoke keys, and report the caller's permissions.
 
 use kepler_protocol::access::KeyId;
 use kepler_protocol::api::{Me, NewKey};
@@ -9,7 +9,7 @@ use super::error::Failure;
 use super::{Call, json};
 
 /// The most bytes of a new key's JSON.
-const MAX_JSON: usize = 64 << 10;
+pub(super) const MAX_JSON: usize = 64 << 10;
 
 /// The longest that a key may be made for, in seconds: a hundred years.
 const LONGEST: u64 = 100 * 366 * 86_400;
@@ -31,10 +31,16 @@ pub(super) async fn keys(mut call: Call) -> Result<Response, Failure> {
     call.query(&[])?;
     let example = r#"{"name": "phone", "grants": [{"right": "read", "on": "photos/"}]}"#;
     let new: NewKey = call.json(MAX_JSON, example).await?;
-    if new.expires_in_secs.is_some_and(|secs| !(1..=LONGEST).contains(&secs)) {
+    check_lifetime(new.expires_in_secs)?;
+    json(&call.services.create_key(new).await?)
+}
+
+/// Checks the `expires_in_secs` of a new key.
+pub(super) fn check_lifetime(secs: Option<u64>) -> Result<(), Failure> {
+    if secs.is_some_and(|secs| !(1..=LONGEST).contains(&secs)) {
         return Err(Failure::bad_parameter("expires_in_secs must be between 1 second and 100 years"));
     }
-    json(&call.services.create_key(new).await?)
+    Ok(())
 }
 
 /// `DELETE /v1/keys/{id}`

@@ -12,7 +12,7 @@ use super::error::{Failure, PROBLEM_JSON};
 use super::files::RawLink;
 use super::multipart::Uploaded;
 use super::routes::Route;
-use super::{Call, json as answer};
+use super::{Call, archives, json as answer, thumbnails};
 
 /// What a body is.
 enum Content {
@@ -27,11 +27,12 @@ struct Operation(Route, &'static str, &'static str, &'static [&'static str], Con
 const WRITE: &[&str] = &["durability", "If-Match", "If-None-Match"];
 
 /// What parameters and headers mean. Headers begin with a capital letter.
-const PARAMETERS: [(&str, &str); 22] = [
+const PARAMETERS: &[(&str, &str)] = &[
     ("after", "continue after this name: `next` from the previous page"),
     ("all", "1: query all members"),
     ("at", "byte offset to write at; appends if omitted"),
     ("cancel", "1: cancel the leave"),
+    ("cid", "the CID that the file is expected to have; if it does, the response may be cached for good"),
     ("delimiter", "group names by their prefix up to this delimiter"),
     ("download", "1: send as an attachment"),
     ("durability", "durability level of the write: fast, quorum or all"),
@@ -41,7 +42,10 @@ const PARAMETERS: [(&str, &str); 22] = [
     ("limit", "names per page, 1 to 1000"),
     ("lost", "1: accept the loss of data that only these members held"),
     ("prefix", "list only names with this prefix"),
+    ("q", "the words to search for"),
     ("secs", "seconds of history, 1 to 3600"),
+    ("selection", "the selected names, as POST /v1/archives encodes them"),
+    ("size", "of a file: its new length in bytes; of a thumbnail: small or large"),
     ("ticket", "ticket from a link, instead of a token"),
     ("version", "a current version: its ETag without the quotes"),
     ("Content-Type", "the MIME type to store"),
@@ -224,6 +228,35 @@ fn operations(s: &mut SchemaGenerator) -> Vec<Operation> {
             of::<api::Receipt>(s),
         ),
         Operation(Route::Links, "post", "", &[], of::<RawLink>(s), of::<api::Link>(s)),
+        Operation(
+            Route::Archive,
+            "get",
+            "",
+            &archives::PARAMETERS,
+            Nothing,
+            Content::Typed("application/zip", json!({})),
+        ),
+        Operation(Route::Archives, "post", "", &[], of::<api::NewArchive>(s), of::<api::ArchiveLink>(s)),
+        Operation(
+            Route::Thumbnail,
+            "get",
+            "",
+            &thumbnails::PARAMETERS,
+            Nothing,
+            Content::Typed("image/jpeg", json!({})),
+        ),
+        Operation(
+            Route::Search,
+            "get",
+            "",
+            &["q", "prefix", "after", "limit"],
+            Nothing,
+            of::<api::Listing>(s),
+        ),
+        Operation(Route::SignIns, "post", "", &[], of::<api::NewSignIn>(s), of::<api::CreatedSignIn>(s)),
+        Operation(Route::RedeemSignIn, "post", "", &[], of::<api::RedeemSignIn>(s), of::<api::Token>(s)),
+        Operation(Route::SignIn, "delete", "", &[], Nothing, Nothing),
+        Operation(Route::Unlock, "post", "", &[], of::<api::Unlock>(s), of::<api::Token>(s)),
         Operation(Route::Handover, "get", "", &[], Nothing, of::<api::Handover>(s)),
         Operation(Route::Handover, "post", "", &[], of::<api::Handover>(s), of::<api::HandedOver>(s)),
         Operation(Route::Stat, "get", "", &[], Nothing, of::<api::Stat>(s)),

@@ -21,6 +21,14 @@ pub enum Route {
     Uploads,
     Upload,
     Links,
+    Archive,
+    Archives,
+    Thumbnail,
+    Search,
+    SignIns,
+    RedeemSignIn,
+    SignIn,
+    Unlock,
     Handover,
     Stat,
     Earlier,
@@ -84,6 +92,19 @@ static ROUTES: &[(Route, &str, &str, &str)] = &[
         "upload a part, complete or abort, through any node",
     ),
     (Route::Links, "/v1/links", "POST", "create a link that opens one file without a token for ten minutes"),
+    (Route::Archive, "/v1/archive/{folder}", READ, "download a folder as a ZIP file"),
+    (
+        Route::Archives,
+        "/v1/archives",
+        "POST",
+        "create a link that downloads a folder or a selection without a token",
+    ),
+    (Route::Thumbnail, "/v1/thumbnails/{name}", READ, "a small JPEG of an image"),
+    (Route::Search, "/v1/search", READ, "find files and folders by words in their names"),
+    (Route::SignIns, "/v1/signins", "POST", "create a one-time code that signs another device in"),
+    (Route::RedeemSignIn, "/v1/signins/redeem", "POST", "exchange a one-time code for a token"),
+    (Route::SignIn, "/v1/signins/{id}", "DELETE", "cancel an unused one-time code"),
+    (Route::Unlock, "/v1/unlock", "POST", "exchange a share link and its password for a token"),
     (Route::Handover, "/v1/handover", "GET, POST", "keep the web UI signed in when it moves to another node"),
     (Route::Stat, "/v1/stat/{name}", READ, "metadata and versions of a file"),
     (Route::Earlier, "/v1/earlier/{name}", READ, "recently replaced or deleted versions"),
@@ -167,7 +188,7 @@ impl Route {
 
     /// Whether it answers with bytes of what is stored.
     pub const fn is_content(self) -> bool {
-        matches!(self, Self::File | Self::Chunk | Self::Ipfs)
+        matches!(self, Self::File | Self::Archive | Self::Chunk | Self::Ipfs)
     }
 
     /// Whether it tells of the machines, and not of the files: friends with a link have no business there.
@@ -196,7 +217,16 @@ impl Route {
 
     /// Whether it answers without a token, whatever is configured: it tells nothing of the files.
     pub const fn is_public(self) -> bool {
-        matches!(self, Self::Page | Self::Asset | Self::Healthz | Self::Readyz | Self::Handover)
+        matches!(
+            self,
+            Self::Page
+                | Self::Asset
+                | Self::Healthz
+                | Self::Readyz
+                | Self::Handover
+                | Self::RedeemSignIn
+                | Self::Unlock
+        )
     }
 }
 

@@ -1,5 +1,6 @@
 //! The gateway over real sockets, on a one-node cluster in the same process.
 
+mod archives;
 mod bodies;
 mod callers;
 mod calls;
@@ -12,5 +13,9 @@ mod operations;
 mod problems;
 mod proxies;
 mod records;
+mod search;
 mod security;
+mod signins;
+mod thumbnails;
 mod tls;
+mod users;

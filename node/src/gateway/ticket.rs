@@ -1,6 +1,6 @@
 //! Tickets: short-lived proofs that fit in a URL and are valid on every node.
 //!
-//! A *file ticket* opens one file. A browser's media players and downloads cannot send a token, and a cookie would open
+//! A *ticket* opens one file or archive. A browser's media players and downloads cannot send a token, and a cookie would open
 //! everything to any page that makes the browser send a request. A *handover ticket* carries a token, encrypted, from the
 //! web UI of one node to that of another, so that the token itself never enters the browser's history.
 //!
@@ -23,6 +23,15 @@ pub const TICKET_LIFETIME: Duration = Duration::from_secs(600);
 
 /// How far the issuing node's clock may be ahead. Without this bound, a wrong clock would issue tickets that last for years.
 const MAX_CLOCK_SKEW: Duration = Duration::from_secs(900);
+
+/// What a ticket opens.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Subject {
+    /// A file and its thumbnail, in `version` if one is given.
+    File { name: Name, version: Option<Dot> },
+    /// The archive of a folder, or of an encoded selection in it.
+    Archive { folder: String, selection: Option<String> },
+}
 
 /// Issues and checks tickets.
 #[derive(Debug)]
@@ -47,31 +56,19 @@ impl Tickets {
         Self { keys: pairs.map(|(cluster_key, token)| derive(cluster_key, token)).collect() }
     }
 
-    /// A ticket for `name`, in `version` if one is given. It opens the file only if `issuer` may read it when it is used.
-    pub fn issue(
-        &self,
-        now: UnixMillis,
-        issuer: &CallerId,
-        name: &Name,
-        version: Option<Dot>,
-    ) -> Option<String> {
+    /// A ticket that opens as much of `subject` as `issuer` may read when it is used.
+    pub fn issue(&self, now: UnixMillis, issuer: &CallerId, subject: &Subject) -> Option<String> {
         let until = expiry(now);
-        let tag = hmac::sign(self.keys.first()?, signed(until, issuer, name, version).as_bytes());
+        let tag = hmac::sign(self.keys.first()?, signed(until, issuer, subject).as_bytes());
         Some(format!("{until:x}.{issuer}.{}", hex::encode(tag)))
     }
 
-    /// The issuer of a ticket, if it is valid for this name and version.
-    pub fn accept(
-        &self,
-        now: UnixMillis,
-        ticket: &str,
-        name: &Name,
-        version: Option<Dot>,
-    ) -> Option<CallerId> {
+    /// The issuer of a ticket, if it is valid for `subject`.
+    pub fn accept(&self, now: UnixMillis, ticket: &str, subject: &Subject) -> Option<CallerId> {
         let (until, rest) = unexpired(now, ticket)?;
         let (issuer, tag) = rest.split_once('.')?;
         let (issuer, tag) = (issuer.parse().ok()?, hex::decode(tag).ok()?);
-        let signed = signed(until, &issuer, name, version);
+        let signed = signed(until, &issuer, subject);
         // `verify` compares in constant time.
         self.keys.iter().any(|key| hmac::verify(key, signed.as_bytes(), &tag).is_ok()).then_some(issuer)
     }
@@ -115,9 +112,16 @@ fn unexpired(now: UnixMillis, ticket: &str) -> Option<(u64, &str)> {
 }
 
 /// The signed text. Names contain no zero byte, so it is unambiguous.
-fn signed(until: u64, issuer: &CallerId, name: &Name, version: Option<Dot>) -> String {
-    let version = version.map(|dot| dot.to_string()).unwrap_or_default();
-    format!("file\0{until}\0{issuer}\0{name}\0{version}")
+fn signed(until: u64, issuer: &CallerId, subject: &Subject) -> String {
+    match subject {
+        Subject::File { name, version } => {
+            let version = version.map(|dot| dot.to_string()).unwrap_or_default();
+            format!("file\0{until}\0{issuer}\0{name}\0{version}")
+        }
+        Subject::Archive { folder, selection } => {
+            format!("archive\0{until}\0{issuer}\0{folder}\0{}", selection.as_deref().unwrap_or("*"))
+        }
+    }
 }
 
 fn cipher(key: &hmac::Key) -> LessSafeKey {
@@ -153,10 +157,15 @@ mod tests {
         Tickets::new(&keys, &ApiTokens::parse(tokens.iter().map(String::as_str)).unwrap())
     }
 
+    fn file(name: &Name, version: Option<Dot>) -> Subject {
+        Subject::File { name: name.clone(), version }
+    }
+
     /// Whether `to`, whose clock is `secs` ahead, accepts the tickets of `from`. Both kinds must agree.
     fn accepts(from: &Tickets, to: &Tickets, secs: i64) -> bool {
         let (name, then) = ("a".parse().unwrap(), UnixMillis(NOW.0.saturating_add_signed(secs * 1000)));
-        let file = to.accept(then, &from.issue(NOW, &CallerId::Root, &name, None).unwrap(), &name, None);
+        let subject = file(&name, None);
+        let file = to.accept(then, &from.issue(NOW, &CallerId::Root, &subject).unwrap(), &subject);
         let token = to.unseal(then, &from.seal(NOW, b"the token").unwrap());
         assert_eq!(token.as_deref(), file.as_ref().map(|_| "the token"));
         file.is_some()
@@ -186,8 +195,8 @@ mod tests {
     fn a_file_ticket_opens_its_file_and_nothing_else() {
         let (tickets, name): (_, Name) = (node("a", "x"), "a/b".parse().unwrap());
         let accept =
-            |ticket: &str, name: &Name, version| tickets.accept(NOW, ticket, name, version).is_some();
-        let issue = |version| tickets.issue(NOW, &CallerId::Root, &name, version).unwrap();
+            |ticket: &str, name: &Name, version| tickets.accept(NOW, ticket, &file(name, version)).is_some();
+        let issue = |version| tickets.issue(NOW, &CallerId::Root, &file(&name, version)).unwrap();
         let version: Dot = "node-a.00000000000000ab.1".parse().unwrap();
         let (of_name, of_version) = (issue(None), issue(Some(version)));
         assert!(accept(&of_name, &name, None) && accept(&of_version, &name, Some(version)));
@@ -200,12 +209,13 @@ mod tests {
     #[test]
     fn an_altered_ticket_is_refused() {
         let (tickets, name): (_, Name) = (node("a", "x"), "a".parse().unwrap());
-        let issued = [tickets.issue(NOW, &CallerId::Root, &name, None), tickets.seal(NOW, b"the token")];
+        let issued =
+            [tickets.issue(NOW, &CallerId::Root, &file(&name, None)), tickets.seal(NOW, b"the token")];
         for ticket in issued.map(Option::unwrap) {
             let (until, rest) = unexpired(NOW, &ticket).unwrap();
             let (later, bare) = (format!("{:x}.{rest}", until + 1), format!("{until:x}."));
             for altered in ["", ".", &later, &bare, &ticket[..ticket.len() - 2], &format!("-1.{rest}")] {
-                assert_eq!(tickets.accept(NOW, altered, &name, None), None, "{altered}");
+                assert_eq!(tickets.accept(NOW, altered, &file(&name, None)), None, "{altered}");
                 assert_eq!(tickets.unseal(NOW, altered), None, "{altered}");
             }
         }

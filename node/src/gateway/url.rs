@@ -48,7 +48,31 @@ pub fn parse(text: &str) -> Result<Name, Failure> {
 
 /// The path of a file: what `Location` says.
 pub fn location(name: &Name) -> String {
-    format!("/v1/files/{}", utf8_percent_encode(name.as_str(), &PATH))
+    format!("/v1/files/{}", encode(name.as_str()))
+}
+
+/// A name or folder as part of a path.
+pub fn encode(text: &str) -> impl std::fmt::Display {
+    utf8_percent_encode(text, &PATH)
+}
+
+/// Parses a folder, with or without its final slash, into a prefix that has one. The whole store is the empty prefix.
+///
+/// # Errors
+/// `bad-name`.
+pub fn folder(text: &str) -> Result<String, Failure> {
+    match text.strip_suffix('/').unwrap_or(text) {
+        "" => Ok(String::new()),
+        path => Ok(parse(&format!("{path}/"))?.to_string()),
+    }
+}
+
+/// The same for the part of a path after its route.
+///
+/// # Errors
+/// `bad-name`.
+pub fn decode_folder(raw: &str) -> Result<String, Failure> {
+    if raw.is_empty() { Ok(String::new()) } else { folder(decode(raw)?.as_str()) }
 }
 
 /// Strict: every `%` begins two hex digits and the result is UTF-8.

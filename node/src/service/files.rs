@@ -50,6 +50,16 @@ impl OpenFile {
         let name = self.version.name.clone();
         Box::pin((self.reader)(range).map(move |piece| piece.map_err(|error| error.of_file(&name))))
     }
+
+    /// The same file, whose bytes never arrive.
+    #[cfg(test)]
+    pub fn stalled(&self) -> Self {
+        Self {
+            version: self.version.clone(),
+            reader: Box::new(|_| Box::pin(futures::stream::pending())),
+            ..*self
+        }
+    }
 }
 
 /// Operations on single files. A change runs to its end even if the client disconnects.

@@ -3,7 +3,9 @@
 //! A name that the caller may not read is reported as not found. A name that it may not write is refused. Facts about the
 //! cluster are open to every authenticated caller, except for the names in them.
 
+mod browsing;
 mod listing;
+mod signins;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -142,6 +144,11 @@ impl Guarded {
 
     fn may_grant(&self, grants: &[Grant]) -> bool {
         grants.iter().all(|grant| self.caller.hands_out(grant))
+    }
+
+    /// Whether the caller may see and revoke a key: an admin of its grants, or its creator.
+    fn may_manage(&self, made_by: &CallerId, grants: &[Grant]) -> bool {
+        self.may_grant(grants) || made_by.key().is_some() && *made_by == self.caller.id
     }
 
     /// The name that a new file gets. A caller that may only add must neither replace a file nor learn whether a name is
@@ -431,13 +438,13 @@ impl Guarded {
     /// A page of the keys that are not revoked.
     pub async fn keys(&self, after: Option<KeyId>) -> Result<api::Keys, ReadError> {
         let mut page = self.services.keys.keys(after).await?;
-        page.keys.retain(|key| self.may_grant(&key.grants));
+        page.keys.retain(|key| self.may_manage(&key.made_by, &key.grants));
         Ok(page)
     }
 
     /// A key, unless it is revoked or has expired.
     pub async fn key(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
-        Ok(self.services.keys.key(id).await?.filter(|key| self.may_grant(&key.grants)))
+        Ok(self.services.keys.key(id).await?.filter(|key| self.may_manage(&key.made_by, &key.grants)))
     }
 
     /// Revokes a key. On the minority side of a partition it takes effect there, and everywhere once the partition heals.

@@ -5,7 +5,9 @@
 //! reaching it.
 
 mod known;
+mod passwords;
 mod secret;
+mod signins;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,8 +20,11 @@ use kepler_protocol::time::UnixMillis;
 use tracing::{debug, info, warn};
 
 use self::known::KnownKeys;
-use self::secret::Secret;
+use self::passwords::Passwords;
+pub use self::passwords::UnlockError;
 pub use self::secret::is_same;
+use self::secret::{Purpose, Secret};
+pub use self::signins::SignInError;
 use super::names::Names;
 use super::records::Records;
 use super::{ReadError, WriteError, random};
@@ -51,12 +56,13 @@ pub struct Keys {
     names: Arc<Names>,
     records: Records,
     known: KnownKeys,
+    passwords: Passwords,
 }
 
 impl Keys {
     pub(super) fn new(handles: &Handles, names: Arc<Names>, records: Records) -> Self {
         let Handles { store, tasks, .. } = handles.clone();
-        Self { store, tasks, names, records, known: KnownKeys::default() }
+        Self { store, tasks, names, records, known: KnownKeys::default(), passwords: Passwords::default() }
     }
 
     /// Sets the cluster keys. The first encrypts the master secret, and any may decrypt it.
@@ -103,16 +109,11 @@ impl Keys {
         new: api::NewKey,
         by: Option<CallerId>,
     ) -> Result<api::CreatedKey, WriteError> {
-        let api::NewKey { name, kind, grants, expires_in_secs } = new;
-        let created_at = wall_clock();
-        let expires =
-            expires_in_secs.map(|secs| UnixMillis(created_at.0.saturating_add(secs.saturating_mul(1000))));
-        let (id, made_by) = (KeyId::new(kind, random::bytes()?), by.unwrap_or(CallerId::Root));
-        let key = Key { id, name, grants, created_at, expires, made_by };
-        key.check()?;
-        let secret = match kind {
-            KeyKind::Public => None,
-            KeyKind::Key | KeyKind::Link => Some(self.create_master_secret().await?.of(&key.id)),
+        let key = self.draft(new, by.unwrap_or(CallerId::Root)).await?;
+        let secret = match (key.id.kind(), key.password) {
+            (KeyKind::Public, _) => None,
+            (_, None) => Some(self.create_master_secret().await?.of(&key.id)),
+            (_, Some(_)) => Some(self.create_master_secret().await?.derive(Purpose::Locked, &key.id)),
         };
         self.records.put(&key.id, &key, Durability::Quorum).await?;
         self.known.forget(&key.id);
@@ -143,14 +144,8 @@ impl Keys {
 
     /// A key, unless it or one of its creators is revoked or expired. So a stolen key leaves no others behind.
     pub(super) async fn key(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
-        let found = self.valid_key(id).await?;
-        let mut creator = found.as_ref().and_then(|key| key.made_by.key().cloned());
-        for _ in 0..MAX_CREATORS {
-            let Some(id) = creator else { return Ok(found) };
-            let Some(key) = self.valid_key(&id).await? else { return Ok(None) };
-            creator = key.made_by.key().cloned();
-        }
-        Ok(None)
+        let Some(key) = self.valid_key(id).await? else { return Ok(None) };
+        Ok(self.is_valid_creator(&key.made_by).await?.then_some(key))
     }
 
     pub(super) async fn revoke_key(&self, id: &KeyId, by: Option<CallerId>) -> Result<(), WriteError> {
@@ -167,7 +162,7 @@ impl Keys {
             }
             written => drop(written?),
         }
-        self.known.forget(id);
+        self.known.forget_all();
         info!(key = %id, by = %by.unwrap_or(CallerId::Root), "revoked a key");
         let (records, id) = (self.records.clone(), id.clone());
         self.tasks.spawn(async move { delete_key(&records, &id).await });
@@ -187,8 +182,9 @@ impl Keys {
         }
     }
 
-    /// Deletes keys that expired long ago.
+    /// Deletes expired sign-in codes, and keys that expired long ago.
     pub(super) async fn sweep(&self) {
+        self.sweep_sign_ins().await;
         let long_ago = UnixMillis(wall_clock().0.saturating_sub(LISTED_FOR.as_millis() as u64));
         for stored in self.records.scan::<Key>().await.unwrap_or_default().records {
             if stored.value.has_ended(long_ago) && self.looks_after::<Key>(&stored.key) {
@@ -205,6 +201,33 @@ impl Keys {
             Some((_, false)) => Some(SEALED_BEFORE),
             None => Some(SEALED_BY_OTHERS),
         }
+    }
+
+    /// A new key that is checked and not stored yet.
+    async fn draft(&self, new: api::NewKey, made_by: CallerId) -> Result<Key, WriteError> {
+        let api::NewKey { name, kind, grants, expires_in_secs, password } = new;
+        let created_at = wall_clock();
+        let expires =
+            expires_in_secs.map(|secs| UnixMillis(created_at.0.saturating_add(secs.saturating_mul(1000))));
+        let password = match password {
+            Some(password) => Some(self.passwords.hash(kind, &password).await?),
+            None => None,
+        };
+        let id = KeyId::new(kind, random::bytes()?);
+        let key = Key { id, name, grants, created_at, expires, made_by, password };
+        key.check()?;
+        Ok(key)
+    }
+
+    /// Whether the keys that `creator` makes are valid: it and its own creators are, and their chain is not too long.
+    async fn is_valid_creator(&self, creator: &CallerId) -> Result<bool, ReadError> {
+        let mut creator = creator.key().cloned();
+        for _ in 0..MAX_CREATORS {
+            let Some(id) = creator else { return Ok(true) };
+            let Some(key) = self.valid_key(&id).await? else { return Ok(false) };
+            creator = key.made_by.key().cloned();
+        }
+        Ok(false)
     }
 
     /// A key that is neither revoked nor expired, whatever became of its creator.

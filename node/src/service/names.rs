@@ -108,11 +108,8 @@ impl Names {
         })
     }
 
-    /// A page of users' names, after a [`Names::sync`].
-    pub async fn list(&self, query: ListQuery) -> Result<(Page, Consistency), ReadError> {
-        if query.prefix.starts_with(char::is_control) {
-            return Ok((Page::default(), Consistency::Majority));
-        }
+    /// A [`Names::sync`] before names are listed from this node's catalog.
+    pub async fn catch_up(&self) -> Result<Consistency, ReadError> {
         {
             // A new member would list too few files. A member that has caught up once lists what it knows.
             let roster_status = self.roster_status.borrow();
@@ -120,7 +117,15 @@ impl Names {
                 return Err(ReadError::NotReady(roster_status.reason()));
             }
         }
-        let consistency = self.sync().await?;
+        Ok(self.sync().await?)
+    }
+
+    /// A page of users' names, after a [`Names::sync`].
+    pub async fn list(&self, query: ListQuery) -> Result<(Page, Consistency), ReadError> {
+        if query.prefix.starts_with(char::is_control) {
+            return Ok((Page::default(), Consistency::Majority));
+        }
+        let consistency = self.catch_up().await?;
         let ListQuery { prefix, delimiter, after, limit } = query;
         Ok((self.store.catalog().list(prefix, delimiter, after, limit).await?, consistency))
     }

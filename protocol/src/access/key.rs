@@ -27,6 +27,9 @@ pub const RANDOM: usize = LENGTH - 2;
 /// The most characters of what people call a key.
 pub const MAX_NAME_CHARS: usize = 100;
 
+/// The most characters of a link's password.
+pub const MAX_PASSWORD_CHARS: usize = 256;
+
 /// The most grants of a key.
 pub const MAX_GRANTS: usize = 32;
 
@@ -134,6 +137,27 @@ pub struct Key {
     /// Who made it.
     #[n(5)]
     pub made_by: CallerId,
+    /// The password of a link that has one.
+    #[n(6)]
+    pub password: Option<PasswordHash>,
+}
+
+/// An Argon2id hash of a password, with one lane.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct PasswordHash {
+    /// The memory cost.
+    #[n(0)]
+    pub memory_kib: u32,
+    /// The time cost.
+    #[n(1)]
+    pub passes: u32,
+    /// Random bytes.
+    #[cbor(n(2), with = "minicbor::bytes")]
+    pub salt: [u8; 16],
+    /// The hash of the password in Unicode form NFKC.
+    #[cbor(n(3), with = "minicbor::bytes")]
+    pub hash: [u8; 32],
 }
 
 /// Why a key cannot be made.
@@ -151,6 +175,9 @@ pub enum InvalidKey {
     /// What people call it is too long or has a control character.
     #[error("a key's name must have at most {MAX_NAME_CHARS} characters and no control characters")]
     Name,
+    /// The password is empty or too long, or the key is not a link.
+    #[error("only a link can have a password, and it must have 1 to {MAX_PASSWORD_CHARS} characters")]
+    Password,
     /// It does not fit into the catalog, where every node can check it during a partition.
     #[error("the grants of a key exceed 8,192 bytes: use fewer or shorter names")]
     TooLarge,
@@ -208,6 +235,7 @@ mod tests {
             created_at: UnixMillis(5),
             expires: Some(UnixMillis(9)),
             made_by: CallerId::Root,
+            password: None,
         }
     }
 

@@ -22,6 +22,9 @@ pub struct NewKey {
     /// When it ends, in seconds from now; without it never.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub expires_in_secs: Option<u64>,
+    /// The password that a link asks for.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub password: Option<String>,
 }
 
 /// A key that was just made. Nobody is told its secret a second time.
@@ -70,13 +73,17 @@ pub struct KeyInfo {
     /// When it was last used, to the hour, RFC 3339.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub last_used: Option<UnixMillis>,
+    /// Whether it is a link that asks for a password.
+    #[serde(default)]
+    pub has_password: bool,
 }
 
 impl KeyInfo {
     /// A key that was last used then.
     pub fn new(key: Key, last_used: Option<UnixMillis>) -> Self {
-        let Key { id, name, grants, created_at, expires, made_by } = key;
-        Self { kind: id.kind(), id, name, grants, made_by, created_at, expires, last_used }
+        let Key { id, name, grants, created_at, expires, made_by, password, .. } = key;
+        let has_password = password.is_some();
+        Self { kind: id.kind(), id, name, grants, made_by, created_at, expires, last_used, has_password }
     }
 }
 
@@ -108,6 +115,57 @@ pub struct Handover {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct HandedOver {
     /// The token that the ticket was issued for.
+    pub token: String,
+}
+
+/// `POST /v1/signins`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewSignIn {
+    /// The name of the device's key.
+    #[serde(default)]
+    pub name: String,
+    /// The permissions of that key. The default, and the most, are the caller's own.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub grants: Option<Vec<Grant>>,
+    /// When that key expires, in seconds from now; by default never.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub expires_in_secs: Option<u64>,
+}
+
+/// A one-time code that signs a device in.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct CreatedSignIn {
+    /// The id that the device's key will have.
+    pub id: KeyId,
+    /// The code.
+    pub code: String,
+    /// When the code expires, RFC 3339.
+    pub expires: UnixMillis,
+}
+
+/// `POST /v1/signins/redeem`.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RedeemSignIn {
+    /// The one-time code.
+    pub code: String,
+}
+
+/// `POST /v1/unlock`.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Unlock {
+    /// The `ID.SECRET` in the link's address.
+    pub token: String,
+    /// The link's password.
+    pub password: String,
+}
+
+/// What a one-time code or a password is exchanged for.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Token {
+    /// The bearer token for further requests.
     pub token: String,
 }
 

@@ -93,7 +93,7 @@ pub async fn set(asker: &Asker, bucket: &str, grants: Vec<Grant>) -> S3Result<()
     }
     // The new key comes first, so that what stays public is never unavailable.
     if !grants.is_empty() {
-        let key = NewKey { name: KEY_NAME.to_owned(), kind: KeyKind::Public, grants, expires_in_secs: None };
+        let key = NewKey { name: KEY_NAME.to_owned(), kind: KeyKind::Public, grants, ..NewKey::default() };
         asker.services.create_key(key).await.map_err(write_error)?;
     }
     for key in replaced {

@@ -35,6 +35,7 @@ async fn the_description_has_every_call_with_the_parameters_that_it_takes() {
                 .replace("{name}", if path.contains("folders") { "a/" } else { "a" })
                 .replace("{id}", &"0".repeat(32))
                 .replace("{part}", "1")
+                .replace("{folder}", "a/")
                 .replace("{node}", "a")
                 .replace("{version}", "a.0000000000000001.1")
                 .replace("{cid}", "bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku");

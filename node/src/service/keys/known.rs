@@ -98,10 +98,17 @@ impl KnownKeys {
         known.callers.insert(id.clone(), (now, caller));
     }
 
-    /// A key was made or revoked here.
+    /// A key was created here.
     pub fn forget(&self, id: &KeyId) {
         let mut known = self.0.lock();
         known.callers.remove(id);
+        known.public = None;
+    }
+
+    /// A key was revoked here, and with it those that it created.
+    pub fn forget_all(&self) {
+        let mut known = self.0.lock();
+        known.callers.clear();
         known.public = None;
     }
 

@@ -17,6 +17,15 @@ const NO_KEY: [u8; 32] = [0; 32];
 #[derive(Clone)]
 pub struct Secret([u8; 32]);
 
+/// What a secret is for that does not prove a key.
+#[derive(Clone, Copy, Debug)]
+pub enum Purpose {
+    /// Trying the passwords of a link.
+    Locked,
+    /// Fetching a new key once.
+    SignIn,
+}
+
 impl Secret {
     /// A new one.
     ///
@@ -29,6 +38,17 @@ impl Secret {
     /// The secret of a key: HMAC-SHA-256 of its id, in hexadecimal.
     pub fn of(&self, id: &KeyId) -> String {
         hex::encode(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &self.0), id.as_str().as_bytes()))
+    }
+
+    /// Another secret of a key, from which the one that proves it cannot be computed.
+    pub fn derive(&self, purpose: Purpose, id: &KeyId) -> String {
+        // A sign-in code is shorter, for the sake of its QR code.
+        let (label, bytes) = match purpose {
+            Purpose::Locked => ("locked", 32),
+            Purpose::SignIn => ("sign-in", 16),
+        };
+        let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &self.0), format!("{label}/{id}").as_bytes());
+        hex::encode(&tag.as_ref()[..bytes])
     }
 
     /// Sealed by the first of the cluster's keys.

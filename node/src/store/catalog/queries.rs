@@ -17,6 +17,9 @@ use crate::store::columns::{after_params, all, decode, dot_params, name_at, one,
 use crate::store::database::Database;
 use crate::store::error::DatabaseError;
 
+/// The size of a batch of [`CatalogTables::name_lines`].
+const LINES_BYTES: usize = 512 << 10;
+
 /// A live name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
@@ -128,6 +131,15 @@ impl CatalogTables {
             .await
     }
 
+    /// The next live names with `prefix` after `after`, each followed by a line break; about [`LINES_BYTES`] of them. Only
+    /// the index is read, which is many times faster than a listing.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn name_lines(&self, prefix: String, after: String) -> Result<String, DatabaseError> {
+        self.db.query(move |db| name_lines(db, &prefix, &after)).await
+    }
+
     /// A page of live names in the order of their bytes. With `delimiter`, names that hold it after
     /// `prefix` are folded into one entry that ends with it. Only entries after `after`; `limit` counts folded ones too.
     /// The store's own names are listed by a prefix of theirs alone.
@@ -210,6 +222,28 @@ fn list(
         }
     }
     Ok(page)
+}
+
+fn name_lines(db: &Connection, prefix: &str, after: &str) -> Result<String, DatabaseError> {
+    let mut statement =
+        db.prepare_cached("SELECT name FROM files WHERE deleted = 0 AND name >= ?1 ORDER BY name")?;
+    let mut rows = statement.query([after.max(prefix).max(name::FIRST)])?;
+    let (mut lines, mut previous) = (String::new(), after.to_owned());
+    while lines.len() < LINES_BYTES
+        && let Some(row) = rows.next()?
+    {
+        let name = row.get_ref(0)?.as_str().map_err(rusqlite::Error::from)?;
+        if !name.starts_with(prefix) {
+            break;
+        }
+        // A name with conflicts has several rows.
+        if name != previous {
+            name.clone_into(&mut previous);
+            lines.push_str(name);
+            lines.push('\n');
+        }
+    }
+    Ok(lines)
 }
 
 /// Where a listing begins. Nothing if all that could follow is folded into something that is not after `after`.
