@@ -8,6 +8,7 @@
 //! | `names` | reads and lists the versions of names |
 //! | `reader` | streams a file's bytes |
 //! | `writer` | stores chunks, and publishes, moves and deletes versions |
+//! | `past` | reads and ends past records |
 //! | `admission` | reserves quota for writes in progress |
 //! | `records`, `procedures` | typed records under system names; the calls of the state machines that use them |
 //! | `members`, `responder`, `recorder` | ask members about themselves; answer such questions; keep the last hour |
@@ -31,6 +32,7 @@ mod members;
 mod multipart;
 mod names;
 mod operations;
+mod past;
 mod procedures;
 mod quotas;
 mod random;
@@ -71,6 +73,7 @@ use self::multipart::Multipart;
 pub use self::multipart::{Upload, UploadPart, is_part};
 use self::names::Names;
 use self::operations::Operations;
+pub use self::past::Past;
 use self::procedures::Procedures;
 use self::quotas::Quotas;
 use self::reader::Reader;
@@ -89,7 +92,7 @@ use self::writer::Writer;
 use crate::replication::catalog::CatalogHandle;
 use crate::replication::chunks::Chunks;
 use crate::replication::{Handles, healer};
-pub use crate::store::{Listed, Page};
+pub use crate::store::{HistoryPage, Listed, NameHistory, Page, PastUsage, Select};
 
 /// How often abandoned folder jobs are looked for, and keys and quotas refreshed.
 const TIDY_EVERY: Duration = Duration::from_secs(5);
@@ -124,6 +127,8 @@ pub struct Services {
     pub recorder: Arc<Recorder>,
     /// Typed records under system names.
     pub records: Records,
+    /// Past records.
+    pub past: Arc<Past>,
     names: Arc<Names>,
     reader: Arc<Reader>,
     writer: Arc<Writer>,
@@ -164,6 +169,7 @@ impl Services {
         let recorder = Arc::new(Recorder::new(handles, healer.clone()));
         let responder = Arc::new(Responder::new(handles, healer.clone(), recorder.clone()));
         let members = Arc::new(Members::new(handles, responder.clone()));
+        let past = Arc::new(Past::new(handles.store.clone(), names.clone(), writer.clone(), members.clone()));
         let keys = Arc::new(Keys::new(handles, names.clone(), records.clone()));
         let invitations =
             Invitations::new(handles, names.clone(), records.clone(), keys.clone(), config.chunk_size);
@@ -182,7 +188,7 @@ impl Services {
             names.clone(),
             records.clone(),
             writer.clone(),
-            members.clone(),
+            past.clone(),
         ));
         let locks =
             Arc::new(Locks::new(handles, names.clone(), records.clone(), procedures.clone(), keys.clone()));
@@ -203,7 +209,7 @@ impl Services {
                 names.clone(),
                 reader.clone(),
                 writer.clone(),
-                members.clone(),
+                past.clone(),
             ),
             archives: Archives::new(handles, names.clone(), reader.clone()),
             search: Search::new(handles.store.clone(), names.clone()),
@@ -223,6 +229,7 @@ impl Services {
             responder,
             recorder,
             records,
+            past,
             names,
             reader,
             writer,

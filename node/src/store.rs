@@ -54,7 +54,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
 pub use self::blobs::ALIGNMENT;
-pub use self::catalog::{CatalogTables, Listed, Page};
+pub use self::catalog::{CatalogTables, HistoryPage, Listed, NameHistory, Page, PastUsage, Select};
 pub use self::chunks::{Entry, Held, Incoming, StoredChunks};
 pub use self::cluster::ClusterState;
 pub use self::database::Database;

@@ -22,18 +22,20 @@
 //! | [`seen`], [`storage`], [`memory`] | seen dots; what is durable; a database in memory |
 //! | `merge` | what becomes of a version that is learnt: the invariant of survivors |
 //! | `tombstones` | superseded tombstones, kept so that a move that surfaces late is still undone |
+//! | [`past`], `history` | past records; when they are made, adopted and ended |
 //! | `write` | takes commands, gives writes their dots, begins their operations |
 //! | `operation`, `drive` | operations of this node as a coordinator; taking them through their stages |
 //! | `read`, `reserve`, `publish` | the stages: what the coordinator asks, and what a replica answers |
 //! | `fence` | the reservations and votes of a replica |
 //! | `exchange`, `collect` | healing what a push missed; who has seen what, so that stubs can go |
-//! | `audit`, `census` | a slow pass by fingerprints that finds what rot hid |
+//! | `audit`, `review`, `census` | slow passes by fingerprints that find lost rows of versions and of past records |
 
 pub mod command;
 #[doc(hidden)]
 pub mod conformance;
 pub mod memory;
 pub mod message;
+pub mod past;
 pub mod seen;
 pub mod storage;
 
@@ -43,11 +45,13 @@ mod collect;
 mod drive;
 mod exchange;
 mod fence;
+mod history;
 mod merge;
 mod operation;
 mod publish;
 mod read;
 mod reserve;
+mod review;
 #[cfg(test)]
 mod tests;
 mod tombstones;
@@ -89,6 +93,7 @@ enum Purpose {
     Operation(u64),
     Exchange,
     Audit,
+    Review,
     Sync,
     Relay(publish::Piece),
     /// Nobody waits for the answer.
@@ -119,6 +124,7 @@ pub struct Catalog {
     rounds: exchange::Rounds,
     collect: collect::Collector,
     audit: audit::Auditor,
+    review: review::Reviewer,
     /// Members that the view does not rule out, where there is a view.
     reachable: Option<BTreeSet<NodeId>>,
     /// Members that a write does not wait for once it has its majority.
@@ -162,6 +168,7 @@ impl Catalog {
             rounds: exchange::Rounds::default(),
             collect: collect::Collector::new(now),
             audit: audit::Auditor::new(now + config.audit_interval),
+            review: review::Reviewer::new(now + config.audit_interval),
             reachable: None,
             lagging: BTreeSet::new(),
             standing: Ok(()),
@@ -203,6 +210,8 @@ impl Catalog {
             Request::Audit(audit) => self.audited(step, &audit)?,
             Request::Recall(recall) => Response::Recalled(self.recalled(step, recall)?),
             Request::Sync(sync) => self.answer_sync(step, &sync)?,
+            Request::CheckPast(check) => self.check_past(step, &check)?,
+            Request::Review(review) => self.answer_review(step, &review)?,
             Request::Testify(check) => Response::Testified(self.testify(step, &check.dots)?),
         })
     }
@@ -229,6 +238,7 @@ impl Catalog {
             Some(Purpose::Exchange) => self.exchange_answer(step, id, response)?,
             Some(Purpose::Sync) => self.sync_answer(step, id, response)?,
             Some(Purpose::Audit) => self.audit_answer(step, id, response)?,
+            Some(Purpose::Review) => self.review_answer(step, id, response)?,
             Some(Purpose::Relay(piece)) => self.relay_answer(step, piece, response.is_ok()),
             Some(Purpose::Nothing) | None => {}
         }
@@ -328,6 +338,7 @@ impl Catalog {
         self.exchange_timeout(step)?;
         self.sync_timeout(step)?;
         self.collect_timeout(step)?;
+        self.review_timeout(step)?;
         self.audit_timeout(step)
     }
 
@@ -337,7 +348,8 @@ impl Catalog {
         // It is due at any time.
         let undone = (!self.undone.is_empty()).then_some(Instant::ZERO);
         let passes = [self.exchange.poll_timeout(), self.collect.poll_timeout(), self.audit.poll_timeout()];
-        [alarm, undone, self.fence.poll_timeout(), self.rounds.poll_timeout()]
+        let review = self.review.poll_timeout().filter(|_| self.keeps_history());
+        [alarm, undone, review, self.fence.poll_timeout(), self.rounds.poll_timeout()]
             .into_iter()
             .chain(passes)
             .flatten()

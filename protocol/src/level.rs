@@ -14,9 +14,9 @@
 pub type Level = u16;
 
 /// What this program understands.
-pub const CURRENT: Level = RELAYS;
+pub const CURRENT: Level = HISTORY;
 
-/// What a newcomer must understand: the latest level that changed something all members read.
+/// What every newcomer must understand. A cluster that keeps history requires [`HISTORY`].
 pub const REQUIRED: Level = FOLDERS;
 
 /// Small chunks go many at a time.
@@ -36,3 +36,6 @@ pub const FORWARDING: Level = 4;
 
 /// A folder job can replace files in its target.
 pub const FOLDER_OVERWRITE: Level = 4;
+
+/// Superseded versions leave past records, which keep their chunks.
+pub const HISTORY: Level = 5;

@@ -14,6 +14,7 @@
 //! | [`version`], [`attributes`] | dots, contexts, stamps: who supersedes whom; what else a writer says of a file |
 //! | [`roster`] | the agreed list of members, and how they agree on the next one |
 //! | [`catalog`] | names to versions: merging, exchange, voting |
+//! | [`past`] | what stays of superseded versions |
 //! | [`replica`] | council and catalog on one storage: what a node's writer thread runs |
 //! | [`ring`], [`view`] | where chunks belong; who is here, and whom to ask for a chunk |
 //! | [`explain`] | why a chunk belongs where it belongs, for people |
@@ -89,3 +90,5 @@ pub mod upload;
 pub mod version;
 pub mod view;
 pub mod wire;
+
+pub use self::catalog::past;

@@ -131,6 +131,15 @@ pub enum Bug {
     FromMemory,
     /// A tombstone is forgotten when its name is written again, so a move that surfaces later is not undone.
     RewriteForgetsDelete,
+    // In history.
+    /// A page carries the stub of a superseded version without its past record.
+    RecordLeftBehind,
+    /// In the store: only a surviving version keeps its chunks.
+    HistoryCollected,
+    /// An ending that arrives before its record has no effect.
+    PurgedReturns,
+    /// A node that has missed endings keeps its records.
+    MissedEndingsIgnored,
     // In protocols on records.
     /// A folder job starts beside one that is announced and has not begun.
     JobIgnoresAnnounced,

@@ -361,6 +361,7 @@ mod tests {
             created_at: UnixMillis(7),
             moved: None,
             by: None,
+            history: None,
         }
     }
 

@@ -130,6 +130,7 @@ mod tests {
             created_at: UnixMillis(0),
             moved: None,
             by: None,
+            history: None,
         }
     }
 

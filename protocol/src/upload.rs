@@ -159,6 +159,7 @@ mod tests {
             created_at: crate::time::UnixMillis(1),
             moved: None,
             by: None,
+            history: None,
         };
         let published = Outcome::Published { version, acked: nodes(&["a"]), wanted: 1 };
         let unknown = Outcome::Refused(Refusal::Unknown { dot: dot(), answered: 1, needed: 2 });

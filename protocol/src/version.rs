@@ -2,7 +2,7 @@
 //!
 //! A version is named by its [`Dot`] and says in its context exactly which dots it supersedes.
 //! What nothing known supersedes survives; the surviving version with the greatest [`Version::stamp`] that
-//! is not a tombstone is the head. Wall-clock time is carried for people and decides nothing.
+//! is not a tombstone is the head. Wall-clock time never orders versions; it only dates history.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -200,6 +200,35 @@ impl Moved {
     }
 }
 
+/// The most past records that one write ends.
+pub const MAX_ENDED: usize = 512;
+
+/// What a version means for history. Every version has one once the cluster keeps history.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Note {
+    /// Only that history is kept.
+    #[n(0)]
+    Kept,
+    /// The tombstone is a delete marker with these attributes, and is a past record itself.
+    #[n(1)]
+    Marker(#[n(0)] Attributes),
+    /// The tombstone ends the past records with these dots; at most [`MAX_ENDED`].
+    #[n(2)]
+    Ends(#[n(0)] Vec<Dot>, #[n(1)] Fate),
+}
+
+/// How past records end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum Fate {
+    /// By a policy. The versions can still be read until their chunks are collected.
+    #[n(0)]
+    Expired,
+    /// On request. The versions cannot be read any more.
+    #[n(1)]
+    Purged,
+}
+
 /// One write of a name.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
@@ -228,9 +257,20 @@ pub struct Version {
     /// Who had it written; nobody where the store did so by itself. For display only.
     #[n(7)]
     pub by: Option<CallerId>,
+    /// Present since the cluster keeps history, which needs [`HISTORY`](crate::level::HISTORY).
+    #[n(8)]
+    pub history: Option<Box<Note>>,
 }
 
 impl Version {
+    /// The attributes of a delete marker.
+    pub fn marker(&self) -> Option<&Attributes> {
+        match self.history.as_deref()? {
+            Note::Marker(attributes) => Some(attributes),
+            Note::Kept | Note::Ends(..) => None,
+        }
+    }
+
     /// What orders concurrent versions: the count, then the dot.
     pub const fn stamp(&self) -> (u64, Dot) {
         (self.count, self.dot)

@@ -10,6 +10,7 @@ mod dav;
 mod node;
 mod openapi;
 mod operations;
+mod past;
 mod problems;
 mod proxies;
 mod records;

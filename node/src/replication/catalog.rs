@@ -105,7 +105,10 @@ impl CatalogHandle {
             // Deleting makes room.
             (Room::Low, command) => matches!(command, Command::Begin { .. }),
             // It would only stand in the way of what is to end.
-            (Room::Nothing, command) => harmless || matches!(command, Command::Delete { .. }),
+            (Room::Nothing, command) => {
+                harmless
+                    || matches!(command, Command::Delete { .. } | Command::Mark { .. } | Command::End { .. })
+            }
         };
         if refused {
             return Err(CommandError::Full);

@@ -215,6 +215,7 @@ mod tests {
             created_at: UnixMillis(0),
             moved: None,
             by: None,
+            history: None,
         };
         loop {
             if let Err(error) = plan.add(vec![version.clone(); PAGE]) {

@@ -13,8 +13,8 @@ use kepler_protocol::name::Name;
 use kepler_protocol::version::{Dot, Version};
 use tokio::sync::watch;
 
-use super::members::Members;
 use super::names::{Found, Names};
+use super::past::Past;
 use super::reader::Reader;
 use super::writer::{Options, Writer};
 use super::{ByteStream, ReadError, Receipt, WriteError, WriteRequest};
@@ -70,7 +70,7 @@ pub struct Files {
     names: Arc<Names>,
     reader: Arc<Reader>,
     writer: Arc<Writer>,
-    members: Arc<Members>,
+    past: Arc<Past>,
 }
 
 impl Files {
@@ -80,10 +80,10 @@ impl Files {
         names: Arc<Names>,
         reader: Arc<Reader>,
         writer: Arc<Writer>,
-        members: Arc<Members>,
+        past: Arc<Past>,
     ) -> Self {
         let Handles { store, roster_status, .. } = handles.clone();
-        Self { store, chunks, roster_status, names, reader, writer, members }
+        Self { store, chunks, roster_status, names, reader, writer, past }
     }
 
     /// Writes a file.
@@ -125,11 +125,15 @@ impl Files {
         self.writer.detached(rename).await
     }
 
-    /// Opens the head of a name, one of its surviving versions, or a replaced version that members still remember.
+    /// Opens the head of a name, one of its surviving or past versions, or a replaced version that members still remember.
     pub async fn open(&self, name: &Name, version: Option<Dot>) -> Result<OpenFile, ReadError> {
-        let (version, found) = match (self.names.survivor(name, version, Consistency::Local).await, version) {
+        let found = match version {
+            Some(dot) => self.names.version(name, dot, Consistency::Local).await,
+            None => self.names.survivor(name, None, Consistency::Local).await,
+        };
+        let (version, found) = match (found, version) {
             (Err(ReadError::NotFound(what)), Some(dot)) => {
-                let replaced = self.members.replaced(name).await.into_iter().find(|one| one.dot == dot);
+                let replaced = self.past.replaced(name).await?.into_iter().find(|one| one.dot == dot);
                 let version = replaced.ok_or(ReadError::NotFound(what))?.into_version(name);
                 let survivors = vec![version.clone()];
                 (version, Found { survivors, consistency: Consistency::Local, has_tombstone: false })
@@ -182,10 +186,10 @@ impl Files {
         Ok(api::Stat { name: name.clone(), versions, chunks, consistency })
     }
 
-    /// The replaced and deleted versions of a name that members still remember.
+    /// The replaced and deleted versions of a name that may still be readable.
     pub async fn earlier(&self, name: &Name) -> Result<api::Earlier, ReadError> {
         let survivors = self.store.catalog().survivors(name).await?;
-        let mut replaced = self.members.replaced(name).await;
+        let mut replaced = self.past.replaced(name).await?;
         // A member that is ahead of this node reports versions that still survive here.
         replaced.retain(|one| survivors.iter().all(|survivor| survivor.version.dot != one.dot));
         let roots: Vec<_> = replaced.iter().map(|one| one.content.root).collect();

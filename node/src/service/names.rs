@@ -1,6 +1,7 @@
 //! Reads the versions of names, from a majority or from this node's catalog.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use kepler_protocol::catalog::command::{Command, Consistency, Outcome, Refusal};
 use kepler_protocol::level::{self, Level};
@@ -22,6 +23,8 @@ pub struct Names {
     catalog: CatalogHandle,
     view: watch::Receiver<Arc<View>>,
     roster_status: watch::Receiver<RosterStatus>,
+    /// Set once history is known to be on, which is for good.
+    keeps_history: AtomicBool,
 }
 
 /// What a read of a name found.
@@ -30,14 +33,14 @@ pub struct Found {
     pub survivors: Vec<Version>,
     /// Whether a majority answered.
     pub consistency: Consistency,
-    /// Whether a tombstone survives beside them.
+    /// Whether a tombstone survives beside them, or they have been superseded.
     pub has_tombstone: bool,
 }
 
 impl Names {
     pub fn new(handles: &Handles, catalog: CatalogHandle) -> Self {
         let Handles { me, store, view, roster_status, .. } = handles.clone();
-        Self { me, store, catalog, view, roster_status }
+        Self { me, store, catalog, view, roster_status, keeps_history: AtomicBool::new(false) }
     }
 
     /// The surviving versions of a name. A read that a write builds on needs [`Consistency::Majority`].
@@ -88,6 +91,36 @@ impl Names {
         }
     }
 
+    /// The version `dot` of a name, surviving or past. A past version counts as the only survivor.
+    pub async fn version(
+        &self,
+        name: &Name,
+        dot: Dot,
+        least: Consistency,
+    ) -> Result<(Version, Found), ReadError> {
+        let not_found = match self.survivor(name, Some(dot), least).await {
+            Err(error @ ReadError::NotFound(_)) if !name.is_system() && self.keeps_history().await? => error,
+            found => return found,
+        };
+        // Reading the name brought neither the versions in between nor their endings.
+        let consistency = self.catch_up().await?;
+        if least == Consistency::Majority && consistency == Consistency::Local {
+            return Err(self.no_quorum());
+        }
+        let version = self.store.catalog().past(dot).await?.map(|record| record.version);
+        let version =
+            version.filter(|version| version.name == *name && !version.is_tombstone()).ok_or(not_found)?;
+        Ok((version.clone(), Found { survivors: vec![version], consistency, has_tombstone: true }))
+    }
+
+    /// Whether superseded versions leave past records.
+    pub async fn keeps_history(&self) -> Result<bool, ReadError> {
+        if !self.keeps_history.load(Ordering::Relaxed) && self.store.catalog().keeps_history().await? {
+            self.keeps_history.store(true, Ordering::Relaxed);
+        }
+        Ok(self.keeps_history.load(Ordering::Relaxed))
+    }
+
     /// The head of a name, read from a majority.
     pub async fn head(&self, name: &Name) -> Result<Version, ReadError> {
         Ok(self.survivor(name, None, Consistency::Majority).await?.0)
@@ -128,6 +161,15 @@ impl Names {
         let consistency = self.catch_up().await?;
         let ListQuery { prefix, delimiter, after, limit } = query;
         Ok((self.store.catalog().list(prefix, delimiter, after, limit).await?, consistency))
+    }
+
+    /// The error for a [`Names::sync`] that heard too few members. It can do without fewer than a majority of N.
+    pub fn no_quorum(&self) -> ReadError {
+        let roster_status = self.roster_status.borrow();
+        let Some(roster) = roster_status.roster() else { return ReadError::NotReady(roster_status.reason()) };
+        let needed = roster.members.len() + 1 - roster.majority();
+        let reachable = roster.members.keys().filter(|member| self.is_reachable(member)).count();
+        ReadError::NoQuorum { answered: reachable.min(needed - 1), needed }
     }
 
     /// Fails unless every member supports the format level `needed`.

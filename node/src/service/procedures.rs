@@ -9,8 +9,8 @@ use kepler_protocol::name::Name;
 use kepler_protocol::procedure::{Call, CallError, Composition, ErrorKind, Failure, Procedure, Reply, Step};
 use kepler_protocol::version::Version;
 
-use super::members::Members;
 use super::names::Names;
+use super::past::Past;
 use super::records::Records;
 use super::writer::{Options, Writer};
 use super::{Description, Piece, ReadError, Source, SumsLater, WriteError, WriteRequest};
@@ -22,7 +22,7 @@ pub struct Procedures {
     names: Arc<Names>,
     records: Records,
     writer: Arc<Writer>,
-    members: Arc<Members>,
+    past: Arc<Past>,
 }
 
 impl Procedures {
@@ -31,9 +31,9 @@ impl Procedures {
         names: Arc<Names>,
         records: Records,
         writer: Arc<Writer>,
-        members: Arc<Members>,
+        past: Arc<Past>,
     ) -> Self {
-        Self { store, names, records, writer, members }
+        Self { store, names, records, writer, past }
     }
 
     /// Runs a procedure to its end. `by` is recorded in the files that it writes and deletes.
@@ -68,7 +68,7 @@ impl Procedures {
             }
             Call::Read(name) => Reply::Versions(self.names.survivors(&name).await?),
             Call::ReadReplaced(name) => {
-                let replaced = self.members.replaced(&name).await;
+                let replaced = self.past.replaced(&name).await?;
                 Reply::Versions(replaced.into_iter().map(|one| one.into_version(&name)).collect())
             }
             Call::Get(name) => Reply::Records(self.records.read(&name).await?),

@@ -16,11 +16,12 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use kepler_protocol::access::CallerId;
 use kepler_protocol::api::{self, Durability};
+use kepler_protocol::attributes::Attributes;
 use kepler_protocol::catalog::command::{Command, Outcome, Precondition};
 use kepler_protocol::level;
 use kepler_protocol::name::Name;
 use kepler_protocol::relocation::{Refusal, Relocation, needs_two_steps};
-use kepler_protocol::version::{Dot, Moved, Version};
+use kepler_protocol::version::{Dot, Fate, Moved, Version};
 use tokio::sync::Notify;
 use tokio_util::task::TaskTracker;
 
@@ -149,6 +150,38 @@ impl Writer {
             Outcome::Published { .. } => Ok(()),
             other => Err(refused(other, name)),
         }
+    }
+
+    /// Deletes a name, even if it has no live version, with a delete marker that stays as a past record. Turns history on.
+    #[allow(dead_code, reason = "for S3 versioning")]
+    pub async fn mark_deleted(
+        &self,
+        name: &Name,
+        attributes: Attributes,
+        precondition: Precondition,
+        by: Option<CallerId>,
+    ) -> Result<Version, WriteError> {
+        self.requires_history().await?;
+        let command =
+            Command::Mark { name: name.clone(), attributes, precondition, created_at: wall_clock(), by };
+        match self.backend.catalog.command(command).await? {
+            Outcome::Published { version, .. } => Ok(version),
+            other => Err(refused(other, name)),
+        }
+    }
+
+    /// Ends at most [`MAX_ENDED`](kepler_protocol::version::MAX_ENDED) past records in one write. Turns history on.
+    pub async fn end_past(&self, dots: Vec<Dot>, fate: Fate, by: Option<CallerId>) -> Result<(), WriteError> {
+        self.requires_history().await?;
+        match self.backend.catalog.command(Command::End { dots, fate, created_at: wall_clock(), by }).await? {
+            Outcome::Published { .. } => Ok(()),
+            other => Err(refused(other, &"the history")),
+        }
+    }
+
+    /// Once history is on, every member supports it, also one whose level is unknown for now.
+    async fn requires_history(&self) -> Result<(), WriteError> {
+        if self.names.keeps_history().await? { Ok(()) } else { self.names.requires(level::HISTORY).await }
     }
 
     /// Deletes a name; it is no error if there is none.

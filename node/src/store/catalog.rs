@@ -3,6 +3,7 @@
 //! Rows keep the record of a survivor as its CBOR and, beside it, the columns that queries need.
 //! Nothing here decides: merging and voting are the machines'.
 
+mod past;
 mod queries;
 mod unseen;
 
@@ -11,8 +12,10 @@ use std::cell::RefCell;
 use kepler_protocol::catalog::seen::{Seen, SeenSet};
 use kepler_protocol::catalog::storage::{Result, Storage, StorageError, Stub, Survivor, Table};
 use kepler_protocol::name::Name;
+use kepler_protocol::past::{PastRecord, Why};
 use kepler_protocol::quota::folders_of;
-use kepler_protocol::version::{Dot, Origin};
+use kepler_protocol::time::UnixMillis;
+use kepler_protocol::version::{Dot, Origin, Version};
 use rusqlite::types::Value;
 use rusqlite::{Connection, Row, ToSql, params, params_from_iter};
 
@@ -23,30 +26,47 @@ use super::columns::{
 use super::error::DatabaseError;
 use super::quotas;
 
+pub use past::{HistoryPage, NameHistory, PastUsage, Select};
 pub use queries::{CatalogTables, Listed, Page};
 
 /// What the replica wrote in the present transaction, so that it can be written again.
 pub(super) type Journal = Vec<(&'static str, Vec<Value>)>;
 
-/// Versions that do not survive any more and are remembered, of all names together. It is for people and decides nothing:
+/// Superseded versions without a past record that are remembered, of all names together. It is for people and decides nothing:
 /// no chunk is kept for them, and no peer is told of them by an exchange.
 const KEPT_REPLACED: i64 = 16_384;
 
 /// Rows that may be damaged in a database that is kept.
 const MOST_DAMAGED: usize = 100;
 
-/// The columns of `files`, those first that [`is_as_written`] reads.
-pub(super) const COLUMNS: &str =
-    "owner_node, generation, sequence, name, deleted, published, record, id, size, chunk_ids, created_at";
+/// A table with one row for each dot, whose damaged rows the other members can bring again.
+pub(super) struct VersionTable {
+    pub name: &'static str,
+    /// All columns; the dot is first.
+    pub columns: &'static str,
+    /// Whether a row's record is the one that was written, and says what the columns say.
+    pub is_as_written: fn(&Row<'_>) -> bool,
+}
+
+/// The tables of survivors and of past records.
+pub(super) const VERSION_TABLES: [VersionTable; 2] = [
+    VersionTable {
+        name: "files",
+        columns: "owner_node, generation, sequence, name, deleted, published, record, id, size, chunk_ids, created_at",
+        is_as_written: is_survivor_as_written,
+    },
+    VersionTable {
+        name: "past",
+        columns: "owner_node, generation, sequence, name, record, created_at, ended_at, learned_at, size, moved_to",
+        is_as_written: is_past_as_written,
+    },
+];
 
 const PUT_SEEN: &str = "INSERT INTO seen (owner_node, generation, record) VALUES (?1, ?2, ?3)
      ON CONFLICT DO UPDATE SET record = excluded.record";
 
-/// Notes a version before its row goes. Tombstones, what was never published and the store's own names have nothing to bring
-/// back.
-const NOTE_REPLACED: &str = "INSERT INTO replaced (name, gone_at, record)
-     SELECT name, CAST(1000 * unixepoch('now', 'subsec') AS INTEGER), record FROM files
-     WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3 AND deleted = 0 AND published = 1 AND name >= ' '";
+const NOTE_REPLACED: &str = "INSERT INTO replaced (name, gone_at, dot, record)
+     VALUES (?1, coalesce(?2, CAST(1000 * unixepoch('now', 'subsec') AS INTEGER)), ?3, ?4)";
 
 /// Forgets what lies further back than so many.
 const FORGET_REPLACED: &str = "DELETE FROM replaced WHERE number <= (SELECT max(number) FROM replaced) - ?1";
@@ -156,8 +176,6 @@ impl Storage for SqlStorage<'_> {
 
     fn remove_survivor(&mut self, dot: &Dot) -> Result<()> {
         let (node, generation, sequence) = dot_params(dot);
-        self.write(NOTE_REPLACED, params![node, generation, sequence])?;
-        self.write(FORGET_REPLACED, params![KEPT_REPLACED])?;
         self.count_bytes(dot, None, 0)?;
         self.write(
             "DELETE FROM files WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3",
@@ -209,6 +227,73 @@ impl Storage for SqlStorage<'_> {
              ORDER BY owner_node, generation, sequence LIMIT ?4";
         let (node, generation, sequence) = after_params(after);
         self.read(|db| all(db, sql, params![node, generation, sequence, saturate(limit)], stub_of))
+    }
+
+    fn past(&self, dot: &Dot) -> Result<Option<PastRecord>> {
+        self.read(|db| past::by_dot(db, dot))
+    }
+
+    fn put_past(&mut self, record: &PastRecord) -> Result<()> {
+        let version = &record.version;
+        let (node, generation, sequence) = dot_params(&version.dot);
+        let moved_to = record.ends.iter().rev().find_map(|end| match &end.why {
+            Why::Moved { dot, .. } => Some(dot.to_string()),
+            Why::Replaced | Why::Deleted => None,
+        });
+        let size = version.content.as_ref().filter(|_| moved_to.is_none()).map_or(0, |content| content.size);
+        self.write(
+            "INSERT INTO past (owner_node, generation, sequence, name, created_at, ended_at, learned_at, size, moved_to, \
+                 record)
+             VALUES (?1, ?2, ?3, ?4, ?5, ?6, CAST(1000 * unixepoch('now', 'subsec') AS INTEGER), ?7, ?8, ?9)
+             ON CONFLICT DO UPDATE SET name = excluded.name, created_at = excluded.created_at, \
+                 ended_at = excluded.ended_at, size = excluded.size, moved_to = excluded.moved_to, record = excluded.record",
+            params![
+                node,
+                generation,
+                sequence,
+                version.name.as_str(),
+                saturate(version.created_at.0),
+                saturate(record.ended_at().0),
+                saturate(size),
+                moved_to,
+                encode(record),
+            ],
+        )
+    }
+
+    fn remove_past(&mut self, dot: &Dot) -> Result<()> {
+        let (node, generation, sequence) = dot_params(dot);
+        self.write(
+            "DELETE FROM past WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3",
+            params![node, generation, sequence],
+        )
+    }
+
+    fn past_after(&self, after: Option<&Dot>, limit: usize) -> Result<Vec<PastRecord>> {
+        self.read(|db| past::after(db, after, limit))
+    }
+
+    fn past_unseen_by(
+        &self,
+        theirs: &Seen,
+        name: &Name,
+        after: Option<&Dot>,
+        limit: usize,
+    ) -> Result<Vec<Dot>> {
+        self.read(|db| unseen::past(db, theirs, name, after, limit))
+    }
+
+    fn note_replaced(&mut self, version: &Version, gone_at: Option<UnixMillis>) -> Result<()> {
+        let (gone_at, dot) = (gone_at.map(|at| saturate(at.0)), version.dot.to_string());
+        let record = encode(&Survivor { version: version.clone(), published: true });
+        self.write(NOTE_REPLACED, params![version.name.as_str(), gone_at, dot, record])?;
+        self.write(FORGET_REPLACED, params![KEPT_REPLACED])
+    }
+
+    fn forget_replaced(&mut self, dots: &[Dot]) -> Result<()> {
+        let dots: Vec<String> = dots.iter().map(|dot| format!("\"{dot}\"")).collect();
+        let sql = "DELETE FROM replaced WHERE dot IN (SELECT value FROM json_each(?1))";
+        self.write(sql, params![format!("[{}]", dots.join(","))])
     }
 
     fn names(&self, after: Option<&Name>, limit: usize) -> Result<Vec<Name>> {
@@ -272,54 +357,59 @@ fn survivors(db: &Connection, name: &Name) -> Result<Vec<Survivor>, DatabaseErro
     Ok(found)
 }
 
-/// Forgets the versions whose rows are not what was written, and returns how many those are. They count as never seen, so
+/// Forgets the versions and past records whose rows are not what was written, and returns how many those are. They count as never seen, so
 /// that the other members bring them.
 ///
 /// # Errors
 /// The database failed, or so many are damaged that the rest cannot be relied on either.
 pub(super) fn forget_damaged(db: &mut Connection) -> Result<usize, DatabaseError> {
     let transaction = db.transaction()?;
-    let (mut keys, mut dots): (Vec<[Value; 3]>, Vec<Dot>) = Default::default();
-    each_damaged(&transaction, |row| {
-        keys.push([row.get(0)?, row.get(1)?, row.get(2)?]);
-        dots.extend(dot_at(row, 0).ok());
-        if keys.len() > MOST_DAMAGED { Err(damaged("hundreds of versions")) } else { Ok(()) }
-    })?;
+    let (mut keys, mut dots): (Vec<(&str, [Value; 3])>, Vec<Dot>) = Default::default();
+    for table in &VERSION_TABLES {
+        table.each_damaged(&transaction, |row| {
+            keys.push((table.name, [row.get(0)?, row.get(1)?, row.get(2)?]));
+            dots.extend(dot_at(row, 0).ok());
+            if keys.len() > MOST_DAMAGED { Err(damaged("hundreds of versions")) } else { Ok(()) }
+        })?;
+    }
     for dot in dots {
         if let Some(mut seen) = seen_of(&transaction, &dot.origin)? {
             seen.forget(dot.sequence, dot.sequence);
             put_seen(&transaction, &dot.origin, &seen)?;
         }
     }
-    for key in &keys {
-        let sql = "DELETE FROM files WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3";
-        transaction.execute(sql, params_from_iter(key))?;
+    for (table, key) in &keys {
+        let sql = format!("DELETE FROM {table} WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3");
+        transaction.execute(&sql, params_from_iter(key))?;
     }
     // What was used with them is counted anew.
     transaction.execute("DELETE FROM quotas", [])?;
     // The damaged column may be one that an index was made from.
-    transaction.execute_batch("REINDEX files")?;
+    transaction.execute_batch("REINDEX files; REINDEX past")?;
     transaction.commit()?;
     Ok(keys.len())
 }
 
-/// Whether all versions' rows are what was written.
-pub(super) fn check(db: &Connection) -> Result<(), DatabaseError> {
-    each_damaged(db, |_| Err(damaged("a version")))
-}
-
-fn each_damaged(
-    db: &Connection,
-    mut found: impl FnMut(&Row<'_>) -> Result<(), DatabaseError>,
-) -> Result<(), DatabaseError> {
-    let mut statement = db.prepare(&format!("SELECT {COLUMNS} FROM files"))?;
-    let mut rows = statement.query([])?;
-    while let Some(row) = rows.next()? {
-        if !is_as_written(row) {
-            found(row)?;
-        }
+impl VersionTable {
+    /// Whether all rows are what was written.
+    pub(super) fn check(&self, db: &Connection) -> Result<(), DatabaseError> {
+        self.each_damaged(db, |_| Err(damaged("a version")))
     }
-    Ok(())
+
+    fn each_damaged(
+        &self,
+        db: &Connection,
+        mut found: impl FnMut(&Row<'_>) -> Result<(), DatabaseError>,
+    ) -> Result<(), DatabaseError> {
+        let mut statement = db.prepare(&format!("SELECT {} FROM {}", self.columns, self.name))?;
+        let mut rows = statement.query([])?;
+        while let Some(row) = rows.next()? {
+            if !(self.is_as_written)(row) {
+                found(row)?;
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Whether a new database lacks few of the names of an old one.
@@ -328,8 +418,16 @@ pub(super) fn has_most(new: &Connection, old: &Connection) -> Result<bool, Datab
     Ok(names(old)?.saturating_sub(names(new)?) <= saturate(MOST_DAMAGED))
 }
 
-/// Whether a row's record is the one that was written, and says what the columns say.
-pub(super) fn is_as_written(row: &Row<'_>) -> bool {
+fn is_past_as_written(row: &Row<'_>) -> bool {
+    let Ok(record) = decode::<PastRecord>(row, 4) else { return false };
+    let name = row.get_ref(3).ok().and_then(|name| name.as_str().ok());
+    name == Some(record.version.name.as_str())
+        && dot_at(row, 0).is_ok_and(|dot| dot == record.dot())
+        && row.get(5) == Ok(saturate(record.version.created_at.0))
+        && row.get(6) == Ok(saturate(record.ended_at().0))
+}
+
+fn is_survivor_as_written(row: &Row<'_>) -> bool {
     let Ok(Survivor { version, published }) = decode(row, 6) else { return false };
     let name = row.get_ref(3).ok().and_then(|name| name.as_str().ok());
     name == Some(version.name.as_str())
@@ -338,9 +436,10 @@ pub(super) fn is_as_written(row: &Row<'_>) -> bool {
         && row.get(5) == Ok(published)
 }
 
-/// The dots of all survivors. They take hardly any memory while few are deleted, and at most 20 MiB a million.
+/// The dots of all survivors and past records. They take hardly any memory while few are deleted, and at most 20 MiB a million.
 pub(super) fn live(db: &Connection) -> Result<Seen, DatabaseError> {
-    let sql = "SELECT owner_node, generation, sequence FROM files ORDER BY owner_node, generation, sequence";
+    let sql = "SELECT owner_node, generation, sequence FROM files UNION ALL
+         SELECT owner_node, generation, sequence FROM past ORDER BY 1, 2, 3";
     let mut live = Seen::default();
     let mut statement = db.prepare_cached(sql)?;
     let mut rows = statement.query([])?;
@@ -350,9 +449,10 @@ pub(super) fn live(db: &Connection) -> Result<Seen, DatabaseError> {
     Ok(live)
 }
 
-/// Whether a surviving version has this dot, published or not.
-pub(super) fn survives(db: &Connection, dot: &Dot) -> Result<bool, DatabaseError> {
-    let sql = "SELECT 1 FROM files WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3";
+/// Whether a survivor, published or not, or a past record has this dot, so that its chunks are needed.
+pub(super) fn holds(db: &Connection, dot: &Dot) -> Result<bool, DatabaseError> {
+    let sql = "SELECT 1 FROM files WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3
+         UNION ALL SELECT 1 FROM past WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3";
     Ok(db.prepare_cached(sql)?.exists(dot_params(dot))?)
 }
 

@@ -49,13 +49,14 @@ pub(super) fn at_the_start(db: &Connection) -> Result<(), DatabaseError> {
 /// Checks a table and its indices.
 pub(super) fn table(db: &Connection, table: &str) -> Result<(), DatabaseError> {
     pages(db, &format!("PRAGMA integrity_check(\"{table}\")"))?;
-    if table == "files" { catalog::check(db) } else { Ok(()) }
+    let versions = catalog::VERSION_TABLES.iter().find(|versions| versions.name == table);
+    versions.map_or(Ok(()), |versions| versions.check(db))
 }
 
 /// Checks every page. That takes as long as reading them all.
 pub(super) fn all(db: &Connection) -> Result<(), DatabaseError> {
     pages(db, "PRAGMA integrity_check(1)")?;
-    catalog::check(db)
+    catalog::VERSION_TABLES.iter().try_for_each(|table| table.check(db))
 }
 
 fn pages(db: &Connection, sql: &str) -> Result<(), DatabaseError> {

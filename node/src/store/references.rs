@@ -5,7 +5,7 @@
 //! `protocol::replicator`.
 //!
 //! References can be lost with a database; then the chunk is in doubt, and is not collected for want of one. The healer
-//! walks all surviving versions and reports which chunks each needs. Then the references of every chunk that was in doubt
+//! walks all surviving versions and past records, and reports which chunks each needs. Then the references of every chunk that was in doubt
 //! are known again, unless more came into doubt meanwhile.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -66,7 +66,7 @@ impl<'a> Judge<'a> {
 
     /// What a reference under `dot` is worth.
     pub(super) fn judge(&mut self, dot: &Dot) -> Result<Reference, DatabaseError> {
-        if self.live.is_some_and(|live| live.contains(dot)) || catalog::survives(self.db, dot)? {
+        if self.live.is_some_and(|live| live.contains(dot)) || catalog::holds(self.db, dot)? {
             return Ok(Reference::Live);
         }
         let declared = match self.known.get(&dot.origin) {
@@ -256,7 +256,7 @@ impl References {
             .execute(move |db| {
                 let mut missed = BTreeSet::new();
                 for (chunk, dot) in &needs {
-                    if catalog::survives(db, dot)? {
+                    if catalog::holds(db, dot)? {
                         insert_references(db, chunk, &[*dot])?;
                         missed.insert(*chunk);
                     }

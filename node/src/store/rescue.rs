@@ -144,7 +144,7 @@ fn names(old: &Connection, new: &Connection) -> Result<(), DatabaseError> {
     cluster::forget_searched(new)
 }
 
-/// Copies all versions but those on damaged pages. Of these the node says from now on that it never saw them, and so it
+/// Copies all versions and past records but those on damaged pages. Of these the node says from now on that it never saw them, and so it
 /// learns them again. Else it would be believed that they had ended.
 fn versions(old: &Connection, new: &Connection) -> Result<(), DatabaseError> {
     let mut origins: BTreeMap<Origin, SeenSet> = catalog::origins(new)?.into_iter().collect();
@@ -160,20 +160,28 @@ fn versions(old: &Connection, new: &Connection) -> Result<(), DatabaseError> {
             let (node, generation, sequence) = dot_params(&dot);
             Ok([node.to_owned().into(), generation.into(), value_of(&sequence)?])
         };
-        let sql = format!(
-            "SELECT {} FROM files WHERE owner_node = ?1 AND generation = ?2 AND sequence > ?3 ORDER BY sequence",
-            catalog::COLUMNS
-        );
-        let lost = around_damage(old, &sql, key, |row| {
-            let sequence = dot_at(row, 0)?.sequence;
-            if catalog::is_as_written(row) {
-                insert(new, "files", row)?
-            } else {
-                seen.forget(sequence, sequence)
-            }
-            Ok(sequence)
-        })?;
-        lost.into_iter().for_each(|(first, last)| seen.forget(first, last));
+        let mut copied = SeenSet::default();
+        for catalog::VersionTable { name, columns, is_as_written } in &catalog::VERSION_TABLES {
+            let sql = format!(
+                "SELECT {columns} FROM {name} WHERE owner_node = ?1 AND generation = ?2 AND sequence > ?3
+                 ORDER BY sequence"
+            );
+            let lost = around_damage(old, &sql, key, |row| {
+                let sequence = dot_at(row, 0)?.sequence;
+                if !is_as_written(row) {
+                    seen.forget(sequence, sequence);
+                    return Ok(sequence);
+                }
+                insert(new, name, row)?;
+                if before.contains(sequence) {
+                    copied.insert(sequence);
+                }
+                Ok(sequence)
+            })?;
+            lost.into_iter().for_each(|(first, last)| seen.forget(first, last));
+        }
+        // A range that one table lost also spans rows of the other.
+        seen.union(&copied);
         if seen != before {
             catalog::put_seen(new, &origin, &seen)?;
         }

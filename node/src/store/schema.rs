@@ -188,6 +188,32 @@ const MIGRATIONS: &[&str] = &["
         UPDATE totals SET chunks = chunks - 1, bytes = bytes - old.size;
         INSERT OR IGNORE INTO chunk_references SELECT old.id, old.file_id WHERE old.file_id NOT NULL;
     END;
+", "
+    -- Past records: superseded versions that keep their chunks. `learned_at` is this node's wall clock when it stored one,
+    -- `moved_to` the dot of the version that a move made of it, and `size` 0 for a moved file or a delete marker.
+    CREATE TABLE past (
+        owner_node TEXT NOT NULL, generation TEXT NOT NULL, sequence NOT NULL, name TEXT NOT NULL,
+        created_at INTEGER NOT NULL, ended_at INTEGER NOT NULL, learned_at INTEGER NOT NULL, size INTEGER NOT NULL,
+        moved_to TEXT, record BLOB NOT NULL,
+        PRIMARY KEY (owner_node, generation, sequence)
+    ) WITHOUT ROWID;
+    CREATE INDEX past_by_name ON past (name);
+    CREATE INDEX past_by_time ON past (name, created_at, owner_node, generation, sequence, ended_at);
+    CREATE INDEX past_by_age ON past (ended_at);
+    CREATE INDEX past_moved ON past (moved_to) WHERE moved_to IS NOT NULL;
+    CREATE TABLE past_totals (records INTEGER NOT NULL, bytes INTEGER NOT NULL);
+    INSERT INTO past_totals VALUES (0, 0);
+    CREATE TRIGGER past_entered AFTER INSERT ON past BEGIN
+        UPDATE past_totals SET records = records + 1, bytes = bytes + new.size;
+    END;
+    CREATE TRIGGER past_dropped AFTER DELETE ON past BEGIN
+        UPDATE past_totals SET records = records - 1, bytes = bytes - old.size;
+    END;
+    CREATE TRIGGER past_changed AFTER UPDATE OF size ON past BEGIN
+        UPDATE past_totals SET bytes = bytes - old.size + new.size;
+    END;
+    -- A purge finds a replaced version by its dot. Rows of earlier releases have none.
+    ALTER TABLE replaced ADD COLUMN dot TEXT;
 "];
 
 /// The newest schema this version knows.
@@ -242,7 +268,7 @@ fn set_up(connection: &Connection) -> rusqlite::Result<()> {
     connection.busy_timeout(Duration::from_secs(10))?;
     // Plans do not depend on what is bound: else SQLite compiles many statements anew each time they are run.
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
-    connection.set_prepared_statement_cache_capacity(96);
+    connection.set_prepared_statement_cache_capacity(128);
     connection.execute_batch("PRAGMA temp_store = MEMORY; PRAGMA trusted_schema = OFF;")
 }
 
@@ -286,5 +312,18 @@ mod tests {
             Ok([row.get::<_, i64>(0)?, row.get(1)?, row.get(2)?])
         });
         assert_eq!(totals.unwrap(), [2, 12, 2]);
+    }
+
+    #[test]
+    fn a_database_from_before_history_keeps_its_replaced_versions_and_has_no_past() {
+        let mut db = open_writer(Path::new(":memory:")).unwrap();
+        MIGRATIONS[..12].iter().for_each(|sql| db.execute_batch(sql).unwrap());
+        db.execute_batch("PRAGMA user_version = 12; INSERT INTO replaced VALUES (1, 'a', 5, x'01');")
+            .unwrap();
+        migrate(&mut db).unwrap();
+        let sql = "SELECT (SELECT count(*) FROM replaced WHERE name = 'a' AND record = x'01'), records, bytes
+             FROM past_totals";
+        let found = db.query_row(sql, [], |row| Ok([row.get::<_, i64>(0)?, row.get(1)?, row.get(2)?]));
+        assert_eq!(found.unwrap(), [1, 0, 0]);
     }
 }

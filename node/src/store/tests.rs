@@ -103,6 +103,7 @@ fn survivor(name: &str, sequence: u64, count: u64, live: bool) -> Survivor {
         created_at: UnixMillis(1),
         moved: None,
         by: None,
+        history: None,
     };
     Survivor { version, published: true }
 }

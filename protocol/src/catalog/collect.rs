@@ -16,14 +16,14 @@ use super::command::Electorate;
 use super::merge::Knowledge;
 use super::operation::Goal;
 use super::seen::{Seen, SeenSet};
-use super::storage::{Result, Storage, Stub};
-use super::{Catalog, Step, tombstones};
+use super::storage::{Result, Storage, Stub, Survivor};
+use super::{Catalog, Step, history, tombstones};
 use crate::identity::DatabaseId;
 use crate::name::Name;
 use crate::node_id::NodeId;
 use crate::planted::Bug;
 use crate::time::Instant;
-use crate::version::Dot;
+use crate::version::{Dot, Version};
 
 /// How often stubs are looked through for what everybody has seen.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -33,6 +33,10 @@ const BATCH: usize = 1000;
 
 /// Names looked at for forgotten tombstones each time.
 const NAMES: usize = 250;
+
+/// Endings looked at in one step, and the pause before the next ones.
+const ENDINGS: usize = 16;
+const BETWEEN_ENDINGS: Duration = Duration::from_millis(250);
 
 const BETWEEN_BATCHES: Duration = Duration::from_millis(20);
 
@@ -53,6 +57,8 @@ pub(super) struct Collector {
     cursor: Option<Dot>,
     /// Where the pass over names for forgotten tombstones goes on.
     names: Option<Name>,
+    /// Where the pass over endings goes on.
+    endings: Option<Name>,
     next: Instant,
 }
 
@@ -64,6 +70,7 @@ impl Collector {
             heard: BTreeMap::new(),
             cursor: None,
             names: None,
+            endings: None,
             next: now + INTERVAL,
         }
     }
@@ -241,7 +248,44 @@ impl Catalog {
             }
             step.storage.remove_stub(&stub.dot)?;
         }
+        if self.keeps_history() && self.collect.cursor.is_none() {
+            self.collect_endings(step)?;
+        }
         self.collect_tombstones(step)
+    }
+
+    /// Removes the endings that can bar nothing any more: every member has seen them and their dots, and none of those
+    /// survives here.
+    fn collect_endings(&mut self, step: &mut Step<'_>) -> Result<()> {
+        let prefix = history::endings_prefix();
+        let mut names =
+            step.storage.names(Some(self.collect.endings.as_ref().unwrap_or(&prefix)), ENDINGS)?;
+        names.retain(|name| name.as_str().starts_with(prefix.as_str()));
+        self.collect.endings = names.last().filter(|_| names.len() == ENDINGS).cloned();
+        if self.collect.endings.is_some() {
+            self.collect.next = step.now + BETWEEN_ENDINGS;
+        }
+        for name in &names {
+            for Survivor { version, .. } in step.storage.survivors(name)? {
+                if self.is_ending_done(step, &version)? {
+                    step.storage.remove_survivor(&version.dot)?;
+                    history::forget_ending(step.storage, &version)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn is_ending_done(&self, step: &Step<'_>, version: &Version) -> Result<bool> {
+        let Some(dots) = history::ended_by(version).filter(|_| self.is_seen_by_all(&version.dot)) else {
+            return Ok(false);
+        };
+        for dot in dots {
+            if !self.is_seen_by_all(dot) || step.storage.survivor(dot)?.is_some() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// A stub names one version that supersedes its dot. Where two did, the stub of the one that
@@ -257,6 +301,7 @@ impl Catalog {
                 let version = &survivor.version;
                 if survivor.published
                     && version.is_tombstone()
+                    && history::ended_by(version).is_none()
                     && self.is_seen_by_all(&version.dot)
                     && version.context.iter().all(|dot| self.is_seen_by_all(dot))
                 {

@@ -8,13 +8,14 @@ use std::time::Duration;
 use super::message::Request;
 use crate::access::CallerId;
 use crate::api::Durability;
+use crate::attributes::Attributes;
 use crate::identity::DatabaseId;
 use crate::name::Name;
 use crate::node_id::NodeId;
 use crate::planted::Bug;
 use crate::ring::Ring;
 use crate::time::{Instant, UnixMillis};
-use crate::version::{Content, Dot, Moved, Version};
+use crate::version::{Content, Dot, Fate, Moved, Version};
 
 /// Settings of a catalog.
 #[derive(Clone, Debug)]
@@ -171,6 +172,32 @@ pub enum Command {
         /// The wall clock, for display.
         created_at: UnixMillis,
         /// Who has it done, for display.
+        by: Option<CallerId>,
+    },
+    /// Writes a delete marker: a tombstone that is a past record too, even where nothing is live. Turns history on.
+    /// Answered by [`Outcome::Published`] or [`Outcome::Refused`].
+    Mark {
+        /// The name to delete.
+        name: Name,
+        /// The attributes of the marker.
+        attributes: Attributes,
+        /// What must hold.
+        precondition: Precondition,
+        /// The wall clock.
+        created_at: UnixMillis,
+        /// The caller.
+        by: Option<CallerId>,
+    },
+    /// Ends past records, and turns history on; without dots it does only that. A version that is still live or unknown
+    /// leaves no record later. Answered by [`Outcome::Published`] or [`Outcome::Refused`].
+    End {
+        /// The records; at most [`MAX_ENDED`](crate::version::MAX_ENDED).
+        dots: Vec<Dot>,
+        /// How they end.
+        fate: Fate,
+        /// The wall clock.
+        created_at: UnixMillis,
+        /// The caller.
         by: Option<CallerId>,
     },
     /// Reads the survivors of a name from a majority. Answered by [`Outcome::Read`] or

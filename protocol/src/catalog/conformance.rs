@@ -8,6 +8,7 @@ use std::fmt::Debug;
 use fastrand::Rng;
 
 use super::memory::MemoryStorage;
+use super::past::{End, PastRecord};
 use super::seen::{Seen, SeenSet};
 use super::storage::{Result, Storage, Stub, Survivor, Table};
 use crate::attributes::Attributes;
@@ -17,7 +18,7 @@ use crate::node_id::NodeId;
 use crate::time::UnixMillis;
 use crate::version::{Content, Context, Dot, Origin, Version};
 
-const TABLES: [Table; 7] = [
+const TABLES: [Table; 8] = [
     Table::Catalog,
     Table::Council,
     Table::Open,
@@ -25,6 +26,7 @@ const TABLES: [Table; 7] = [
     Table::Vote,
     Table::Mark,
     Table::Tombstone,
+    Table::Barred,
 ];
 
 /// Runs `steps` random steps on an empty storage and on one in memory, comparing what they answer.
@@ -47,7 +49,7 @@ pub fn check(storage: &mut dyn Storage, rng: &mut Rng, steps: usize) {
 type Change = Box<dyn Fn(&mut dyn Storage) -> Result<()>>;
 
 fn change(memory: &MemoryStorage, rng: &mut Rng) -> Change {
-    match rng.u8(..10) {
+    match rng.u8(..14) {
         0..4 => {
             let survivor = survivor(rng);
             Box::new(move |storage| storage.put_survivor(&survivor))
@@ -68,6 +70,14 @@ fn change(memory: &MemoryStorage, rng: &mut Rng) -> Change {
             let (origin, set) = (origin(rng), seen_set(rng));
             Box::new(move |storage| storage.put_seen(&origin, &set))
         }
+        9..12 => {
+            let record = past(rng);
+            Box::new(move |storage| storage.put_past(&record))
+        }
+        12 => {
+            let dot = past_in(memory, rng);
+            Box::new(move |storage| storage.remove_past(&dot))
+        }
         _ => {
             let (table, key) = (TABLES[rng.usize(..TABLES.len())], bytes(rng, 3));
             let value = rng.bool().then(|| bytes(rng, 40));
@@ -85,7 +95,8 @@ pub fn compare(storage: &dyn Storage, memory: &MemoryStorage, rng: &mut Rng) {
     let name = name(rng);
     same(both, "survivors of a name", |s| s.survivors(&name));
     same(both, "stubs of a name", |s| s.stubs(&name));
-    for dot in [survivor_in(memory, rng), stub_in(memory, rng), dot(rng)] {
+    for dot in [survivor_in(memory, rng), stub_in(memory, rng), past_in(memory, rng), dot(rng)] {
+        same(both, "a past record", |s| s.past(&dot));
         same(both, "a survivor", |s| s.survivor(&dot));
         same(both, "a stub", |s| s.stub(&dot));
     }
@@ -93,6 +104,11 @@ pub fn compare(storage: &dyn Storage, memory: &MemoryStorage, rng: &mut Rng) {
     let (after, limit, theirs) = (rng.bool().then(|| dot(rng)), rng.usize(..12), seen(memory, rng));
     same(both, "unpublished", |s| s.unpublished(after.as_ref(), limit));
     same(both, "stubs", |s| s.stubs_after(after.as_ref(), limit));
+    same(both, "past records", |s| s.past_after(after.as_ref(), limit));
+    for record in memory.all_past().take(4) {
+        let name = &record.version.name;
+        same(both, "unseen past records", |s| s.past_unseen_by(&theirs, name, after.as_ref(), limit));
+    }
     same(both, "closed dots", |s| s.closed_unseen_by(&theirs, after.as_ref(), limit));
 
     let (after, page) = (rng.bool().then(|| self::name(rng)), limit.max(1));
@@ -138,6 +154,11 @@ fn survivor_in(memory: &MemoryStorage, rng: &mut Rng) -> Dot {
 
 fn stub_in(memory: &MemoryStorage, rng: &mut Rng) -> Dot {
     let dots: Vec<Dot> = memory.all_stubs().map(|stub| stub.dot).collect();
+    rng.choice(dots).unwrap_or_else(|| dot(rng))
+}
+
+fn past_in(memory: &MemoryStorage, rng: &mut Rng) -> Dot {
+    let dots: Vec<Dot> = memory.all_past().map(PastRecord::dot).collect();
     rng.choice(dots).unwrap_or_else(|| dot(rng))
 }
 
@@ -191,8 +212,15 @@ fn survivor(rng: &mut Rng) -> Survivor {
         created_at: UnixMillis(rng.u64(..)),
         moved: None,
         by: None,
+        history: None,
     };
     Survivor { version, published: rng.bool() }
+}
+
+fn past(rng: &mut Rng) -> PastRecord {
+    let version = survivor(rng).version;
+    let ends = (0..rng.u8(..3)).map(|_| End::of(&version, &survivor(rng).version)).collect();
+    PastRecord { version, ends }
 }
 
 fn stub(rng: &mut Rng) -> Stub {
@@ -218,7 +246,9 @@ fn seen(memory: &MemoryStorage, rng: &mut Rng) -> Seen {
     let mut seen = Seen::default();
     let share = rng.u8(..=4);
     let survivors = memory.all_survivors().map(|survivor| survivor.version.dot);
-    for dot in survivors.chain(memory.all_stubs().map(|stub| stub.dot)) {
+    for dot in
+        survivors.chain(memory.all_stubs().map(|stub| stub.dot)).chain(memory.all_past().map(PastRecord::dot))
+    {
         if rng.u8(..4) < share {
             seen.insert(dot);
         }

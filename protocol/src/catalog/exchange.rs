@@ -5,14 +5,14 @@
 //! does the same in turn. Rules of the receiver, page by page:
 //!
 //! - versions are merged;
-//! - where everything that the peer holds of the name is then known, its stubs are adopted, and
+//! - where everything that the peer holds of the name is then known, its stubs and past records are adopted, and
 //!   survivors that the peer has seen and does not hold are dropped: something supersedes them;
 //! - what the peer had seen when it was compared is merged after the last one.
 //!
 //! While a page is merged the peer looks for the next one already.
 //!
 //! Pages of a peer whose database cannot be relied on only bring versions. A node that is not ready itself checks
-//! its survivors against the peer before it merges the peer's `seen`: it may have missed stubs
+//! its survivors and past records against the peer before it merges the peer's `seen`: it may have missed stubs and endings
 //! that are deleted by now. What the pages told needs no check: the
 //! peer held it after it had seen all that is merged.
 
@@ -28,19 +28,23 @@ pub(super) use self::sync::Rounds;
 use super::collect::{EXCHANGE_INTERVAL, Peers};
 use super::command::Ends;
 use super::merge::is_lost_there;
-use super::message::{Check, Cursor, MAX_CHECKED, NamePart, Page, Pull, Request, Response};
+use super::message::{Check, CheckPast, Cursor, MAX_CHECKED, NamePart, Page, Pull, Request, Response};
 use super::seen::Seen;
 use super::storage::Result;
-use super::tombstones;
 use super::{Catalog, Event, Purpose, REQUEST_TIMEOUT, Step, Unreachable};
+use super::{history, tombstones};
 use crate::identity::DatabaseId;
 use crate::name::Name;
 use crate::node_id::NodeId;
+use crate::planted::Bug;
 use crate::time::Instant;
 use crate::version::{Dot, Version};
 
 /// How many names one page looks up.
 const PAGE_NAMES: usize = 1000;
+
+/// How many past records one request checks.
+const CHECKED_RECORDS: usize = if cfg!(test) { 4 } else { 1024 };
 
 /// A page is merged so much after it came: in another transaction, so that the request for the next one leaves first.
 const ASKED_FIRST: Duration = Duration::from_millis(1);
@@ -73,8 +77,10 @@ enum Phase {
     Pulling(Option<Cursor>),
     /// In a thorough exchange after the last page: the names up to this one are checked.
     Checking(Option<Name>),
-    /// All is checked, or asked about.
+    /// All survivors are checked, or asked about.
     Checked,
+    /// After the survivors: the past records up to this one are checked.
+    CheckingPast(Dot),
 }
 
 /// Whom to exchange with, and the exchange under way.
@@ -233,6 +239,16 @@ impl Catalog {
                 current.phase = phase;
                 return self.check_next(step, current);
             }
+            (Ok(Response::PastChecked(checked)), phase @ Phase::CheckingPast(_)) => {
+                for dot in checked.ended.iter().filter(|_| step.electorate.ends() == Ends::Missed) {
+                    step.storage.remove_past(dot)?;
+                }
+                for record in &checked.records {
+                    history::merge_ends(step.storage, record)?;
+                }
+                current.phase = phase;
+                return self.check_next(step, current);
+            }
             _ => {}
         }
         self.end_exchange(step, &current, false);
@@ -248,6 +264,10 @@ impl Catalog {
             let dots = self.unchecked(step, &mut current)?;
             if !dots.is_empty() {
                 self.send_exchange(step, current, Request::Check(Check { dots }));
+                return Ok(());
+            }
+            if let Some(check) = unchecked_past(step, &mut current)? {
+                self.send_exchange(step, current, Request::CheckPast(check));
                 return Ok(());
             }
         }
@@ -323,6 +343,9 @@ impl Catalog {
     /// Merges a page; whether it brought anything.
     fn merge_page(&mut self, step: &mut Step<'_>, current: &mut Current, page: Page) -> Result<bool> {
         let before = self.knowledge.changes();
+        if page.history == Some(true) {
+            self.knowledge.keep_history(step.storage)?;
+        }
         self.knowledge.gather();
         for part in &page.names {
             self.apply_name(step, current, part, page.ready)?;
@@ -360,34 +383,59 @@ impl Catalog {
     ) -> Result<()> {
         let survivors = self.learn_part(step.storage, part)?;
         let is_known = part.holds.iter().all(|dot| self.knowledge.contains(dot));
-        if !is_known && part.last {
+        // No later part brings these records again, so their dots must not count as seen.
+        if !is_known && (part.last || part.past.is_some()) {
             current.whole = false;
         }
         if !is_known || !ready {
             return Ok(());
         }
-        let stubs: BTreeSet<Dot> = part.stubs.iter().map(|stub| stub.dot).collect();
+        let records = part.past.as_deref().unwrap_or_default();
+        let stubs = part.stubs.iter().map(|stub| stub.dot);
+        let ended: BTreeSet<Dot> = stubs.chain(records.iter().map(|record| record.dot())).collect();
         // Unpublished ones too: that a peer has seen one says that it was published before this
         // database was set back to an older copy.
         for ours in survivors {
             let dot = ours.version.dot;
-            let superseded = current.theirs.contains(&dot) || stubs.contains(&dot);
+            let superseded = current.theirs.contains(&dot) || ended.contains(&dot);
             if superseded && !part.holds.contains(&dot) && !is_lost_there(step.electorate, &ours, &part.holds)
             {
                 self.knowledge.drop_superseded(step.storage, &part.name, dot)?;
                 current.learnt = true;
             }
         }
+        // Records are sent only of the origins that were asked for.
+        let keeps_history = self.keeps_history();
+        let brings_record = |dot: &Dot| !keeps_history || current.wanted.origin(&dot.origin).is_some();
+        let marks = |dot: &Dot| part.last && current.theirs.contains(dot) && brings_record(dot);
+        for record in records {
+            // A stub is adopted only while its dot is unseen, and marks it then.
+            let has_stub = part.stubs.binary_search_by_key(&record.dot(), |stub| stub.dot).is_ok();
+            self.knowledge.adopt_past(step.storage, record, !has_stub && marks(&record.dot()))?;
+        }
         for stub in part.stubs.iter().filter(|stub| stub.name.as_ref() == Some(&part.name)) {
-            let mark = part.last && current.theirs.contains(&stub.dot);
-            self.knowledge.adopt_stub(step.storage, stub, mark)?;
+            self.knowledge.adopt_stub(step.storage, stub, marks(&stub.dot))?;
         }
         if tombstones::adopt(step.storage, part.tombstones.iter().flatten())? {
             self.undone.extend(tombstones::undone_moves(&*step.storage, &part.name)?);
         }
-        for dot in part.holds.iter().copied().chain(stubs) {
+        for dot in part.holds.iter().copied().chain(ended) {
             current.told.insert(dot);
         }
         Ok(())
     }
+}
+
+/// The next past records that the peer is to be asked about; `None` once all are checked.
+fn unchecked_past(step: &Step<'_>, current: &mut Current) -> Result<Option<CheckPast>> {
+    let after = if let Phase::CheckingPast(dot) = &current.phase { Some(dot) } else { None };
+    let records = step.storage.past_after(after, CHECKED_RECORDS)?;
+    let Some(last) = records.last().filter(|_| !Bug::MissedEndingsIgnored.is_planted()) else {
+        return Ok(None);
+    };
+    current.phase = Phase::CheckingPast(last.dot());
+    let dots = records.iter().map(|record| record.dot()).collect();
+    let estimated =
+        records.iter().filter(|record| record.is_estimated()).map(|record| record.dot()).collect();
+    Ok(Some(CheckPast { dots, estimated }))
 }

@@ -7,16 +7,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
+use super::past::PastRecord;
 use super::seen::{Seen, SeenSet};
 use super::storage::{Result, Storage, StorageError, Stub, Survivor, Table};
 use crate::name::Name;
-use crate::version::{Dot, Origin};
+use crate::time::UnixMillis;
+use crate::version::{Dot, Origin, Version};
 
 /// What one row becomes; `None` removes it.
 #[derive(Clone, Debug)]
 enum Change {
     Survivor(Dot, Option<Survivor>),
     Stub(Dot, Option<Stub>),
+    Past(Dot, Option<PastRecord>),
     Seen(Origin, Option<SeenSet>),
     Record((Table, Vec<u8>), Option<Vec<u8>>),
 }
@@ -25,6 +28,7 @@ enum Change {
 struct Dots {
     survivors: BTreeSet<Dot>,
     stubs: BTreeSet<Dot>,
+    past: BTreeSet<Dot>,
 }
 
 /// A catalog database in memory.
@@ -34,6 +38,7 @@ pub struct MemoryStorage {
     unpublished: BTreeSet<Dot>,
     stubs: BTreeMap<Dot, Stub>,
     closed: BTreeSet<Dot>,
+    past: BTreeMap<Dot, PastRecord>,
     names: BTreeMap<Name, Dots>,
     seen: BTreeMap<Origin, SeenSet>,
     records: BTreeMap<(Table, Vec<u8>), Vec<u8>>,
@@ -85,6 +90,16 @@ impl MemoryStorage {
         self.survivors.contains_key(dot)
     }
 
+    /// Whether a survivor or a past record has this dot, so that its chunks are needed.
+    pub fn holds(&self, dot: &Dot) -> bool {
+        self.survives(dot) || self.past.contains_key(dot)
+    }
+
+    /// All past records, by dot: for checks.
+    pub fn all_past(&self) -> impl Iterator<Item = &PastRecord> {
+        self.past.values()
+    }
+
     /// All stubs, by dot: for checks.
     pub fn all_stubs(&self) -> impl Iterator<Item = &Stub> {
         self.stubs.values()
@@ -104,6 +119,7 @@ impl MemoryStorage {
         match change {
             Change::Survivor(dot, new) => Change::Survivor(dot, self.set_survivor(dot, new)),
             Change::Stub(dot, new) => Change::Stub(dot, self.set_stub(dot, new)),
+            Change::Past(dot, new) => Change::Past(dot, self.set_past(dot, new)),
             Change::Seen(origin, new) => Change::Seen(origin, set(&mut self.seen, origin, new)),
             Change::Record(key, new) => Change::Record(key.clone(), set(&mut self.records, key, new)),
         }
@@ -115,6 +131,7 @@ impl MemoryStorage {
             && remove(dots)
             && dots.survivors.is_empty()
             && dots.stubs.is_empty()
+            && dots.past.is_empty()
         {
             self.names.remove(name);
         }
@@ -132,6 +149,18 @@ impl MemoryStorage {
                 self.unpublished.insert(dot);
             }
             self.survivors.insert(dot, new);
+        }
+        old
+    }
+
+    fn set_past(&mut self, dot: Dot, new: Option<PastRecord>) -> Option<PastRecord> {
+        let old = self.past.remove(&dot);
+        if let Some(old) = &old {
+            self.forget(&old.version.name, |dots| dots.past.remove(&dot));
+        }
+        if let Some(new) = new {
+            self.names.entry(new.version.name.clone()).or_default().past.insert(dot);
+            self.past.insert(dot, new);
         }
         old
     }
@@ -212,12 +241,51 @@ impl Storage for MemoryStorage {
         Ok(self.stubs.range::<Dot, _>(after(cursor)).take(limit).map(|(_, s)| s.clone()).collect())
     }
 
+    fn past(&self, dot: &Dot) -> Result<Option<PastRecord>> {
+        Ok(self.past.get(dot).cloned())
+    }
+
+    fn put_past(&mut self, record: &PastRecord) -> Result<()> {
+        self.change(Change::Past(record.dot(), Some(record.clone())))
+    }
+
+    fn remove_past(&mut self, dot: &Dot) -> Result<()> {
+        self.change(Change::Past(*dot, None))
+    }
+
+    fn past_after(&self, cursor: Option<&Dot>, limit: usize) -> Result<Vec<PastRecord>> {
+        Ok(self.past.range::<Dot, _>(after(cursor)).take(limit).map(|(_, record)| record.clone()).collect())
+    }
+
+    fn past_unseen_by(
+        &self,
+        theirs: &Seen,
+        name: &Name,
+        cursor: Option<&Dot>,
+        limit: usize,
+    ) -> Result<Vec<Dot>> {
+        let dots = self.names.get(name).into_iter().flat_map(|dots| dots.past.range::<Dot, _>(after(cursor)));
+        Ok(dots.filter(|dot| !theirs.contains(dot)).take(limit).copied().collect())
+    }
+
+    fn note_replaced(&mut self, _: &Version, _: Option<UnixMillis>) -> Result<()> {
+        Ok(())
+    }
+
+    fn forget_replaced(&mut self, _: &[Dot]) -> Result<()> {
+        Ok(())
+    }
+
     fn names(&self, cursor: Option<&Name>, limit: usize) -> Result<Vec<Name>> {
-        Ok(self.names.range::<Name, _>(after(cursor)).take(limit).map(|(n, _)| n.clone()).collect())
+        let names = self.names.range::<Name, _>(after(cursor));
+        let current = names.filter(|(_, dots)| !dots.survivors.is_empty() || !dots.stubs.is_empty());
+        Ok(current.take(limit).map(|(name, _)| name.clone()).collect())
     }
 
     fn names_unseen_by(&self, theirs: &Seen, cursor: Option<&Name>, limit: usize) -> Result<Vec<Name>> {
-        let unseen = |dots: &Dots| dots.survivors.iter().chain(&dots.stubs).any(|dot| !theirs.contains(dot));
+        let unseen = |dots: &Dots| {
+            dots.survivors.iter().chain(&dots.stubs).chain(&dots.past).any(|dot| !theirs.contains(dot))
+        };
         let names = self.names.range::<Name, _>(after(cursor)).filter(|(_, dots)| unseen(dots));
         Ok(names.take(limit).map(|(name, _)| name.clone()).collect())
     }

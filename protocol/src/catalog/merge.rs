@@ -15,9 +15,10 @@ use std::sync::Arc;
 use super::census::Census;
 use super::command::{Electorate, Ends};
 use super::message::{NamePart, is_plausible};
+use super::past::PastRecord;
 use super::seen::{Seen, SeenSet};
-use super::storage::{Result, Storage, Stub, Survivor};
-use super::{Catalog, Event, tombstones};
+use super::storage::{HISTORY_KEY, Result, Storage, Stub, Survivor, Table, keeps_history};
+use super::{Catalog, Event, history, tombstones};
 use crate::name::Name;
 use crate::version::{Dot, Origin, Version};
 
@@ -41,6 +42,7 @@ pub struct Knowledge {
     changes: u64,
     /// While much is learnt at once: the origins of which more is seen than is written down.
     gathered: Option<BTreeSet<Origin>>,
+    keeps_history: bool,
 }
 
 impl Knowledge {
@@ -48,7 +50,26 @@ impl Knowledge {
     pub fn open(storage: &dyn Storage) -> Result<Self> {
         let seen = storage.seen()?;
         let census = Arc::new(Census::of(&seen));
-        Ok(Self { census, seen: Arc::new(seen), changes: 0, gathered: None })
+        Ok(Self {
+            census,
+            seen: Arc::new(seen),
+            changes: 0,
+            gathered: None,
+            keeps_history: keeps_history(storage)?,
+        })
+    }
+
+    /// Whether superseded versions leave past records.
+    pub const fn keeps_history(&self) -> bool {
+        self.keeps_history
+    }
+
+    /// Turns history on, for good.
+    pub fn keep_history(&mut self, storage: &mut dyn Storage) -> Result<()> {
+        if !std::mem::replace(&mut self.keeps_history, true) {
+            storage.put_record(Table::Catalog, HISTORY_KEY, Some(&[]))?;
+        }
+        Ok(())
     }
 
     /// What is seen; to be shared.
@@ -145,6 +166,11 @@ impl Knowledge {
             }
             superseded.push((*dot, survivor));
         }
+        if version.history.is_some() {
+            self.keep_history(storage)?;
+        }
+        // A page may have brought its record, and ended before the dot was marked.
+        let is_late = stub.is_some() || self.keeps_history && storage.past(&version.dot)?.is_some();
         for (dot, survivor) in superseded {
             // A tombstone is collected by way of the stubs it leaves, so it always leaves some.
             let leaves_stub = survivor.is_some() || !self.contains(&dot) || version.is_tombstone();
@@ -154,6 +180,9 @@ impl Knowledge {
                 if !survivor.published {
                     self.mark(storage, dot)?; // Nobody will ever meet it.
                 }
+                history::retire(storage, self.keeps_history, survivor, Some(version))?;
+            } else if self.keeps_history {
+                history::add_end(storage, &dot, version)?;
             }
             if leaves_stub {
                 let (name, by) = (Some(version.name.clone()), Some(version.dot));
@@ -161,8 +190,14 @@ impl Knowledge {
             }
         }
         self.mark(storage, version.dot)?;
-        if stub.is_some() {
-            tombstones::keep(storage, version)?;
+        history::apply_note(storage, version, |dot| self.contains(dot))?;
+        if is_late {
+            if let Some(stub) = &stub {
+                tombstones::keep(storage, version)?;
+                if self.keeps_history {
+                    history::keep_late(storage, version, stub)?;
+                }
+            }
             return Ok(Learned::Known); // It was superseded before it came.
         }
         storage.put_survivor(&Survivor { version: version.clone(), published: true })?;
@@ -206,13 +241,21 @@ impl Knowledge {
         Ok(())
     }
 
+    /// Takes over a past record of a peer. `mark`: as in [`Self::adopt_stub`].
+    pub fn adopt_past(&mut self, storage: &mut dyn Storage, record: &PastRecord, mark: bool) -> Result<()> {
+        history::adopt(storage, record, self.contains(&record.dot()))?;
+        if mark { self.mark(storage, record.dot()) } else { Ok(()) }
+    }
+
     /// Drops a survivor that a peer, all of whose survivors of the name are known here, knows to
     /// be superseded.
     pub fn drop_superseded(&mut self, storage: &mut dyn Storage, name: &Name, dot: Dot) -> Result<()> {
         if let Some(survivor) = storage.survivor(&dot)? {
+            storage.remove_survivor(&dot)?;
             tombstones::keep(storage, &survivor.version)?;
+            history::forget_ending(storage, &survivor.version)?;
+            history::retire(storage, self.keeps_history, survivor, None)?;
         }
-        storage.remove_survivor(&dot)?;
         if storage.stub(&dot)?.is_none() {
             storage.put_stub(&Stub { dot, name: Some(name.clone()), by: None })?;
         }
@@ -221,10 +264,12 @@ impl Knowledge {
 }
 
 /// Whether it is known here what became of a version that was seen: it is among `ours`, the survivors of its name, or they
-/// or a stub say why not. Else its row was lost, or it came back elsewhere.
+/// or a stub or a past record say why not. Else its row was lost, or it came back elsewhere.
 pub fn is_accounted_for(storage: &dyn Storage, ours: &[Survivor], version: &Version) -> Result<bool> {
     let is_known = |s: &Survivor| s.version.dot == version.dot || s.version.context.contains(&version.dot);
-    Ok(ours.iter().any(is_known) || storage.stub(&version.dot)?.is_some())
+    Ok(ours.iter().any(is_known)
+        || storage.stub(&version.dot)?.is_some()
+        || storage.past(&version.dot)?.is_some())
 }
 
 /// Whether a member that has seen this survivor, and `holds` these versions of its name, has lost it and not met its end.

@@ -8,14 +8,16 @@ use minicbor::{Decode, Encode};
 
 mod exchange;
 
+use super::past::{MAX_ENDS, PastRecord};
 use super::seen::{Seen, SeenSet};
 use crate::name::Name;
 use crate::planted::Bug;
-use crate::version::{Dot, MAX_CONTEXT, Moved, Version, is_content_type};
+use crate::version::{Dot, MAX_CONTEXT, MAX_ENDED, Moved, Note, Version, is_content_type};
 
 pub use exchange::{
-    Audit, Check, Claim, Compare, Compared, Cursor, Division, MAX_CHECKED, MAX_COMPARED, MAX_RANGES,
-    NamePart, Page, Pull, Range, Recall, Recalled, Sync, Synced, Testimony,
+    Audit, Check, CheckPast, Claim, Compare, Compared, Cursor, Division, MAX_CHECKED, MAX_COMPARED,
+    MAX_RANGES, NamePart, Page, PastChecked, Pull, Range, Recall, Recalled, Review, Reviewed, Sync, Synced,
+    Testimony,
 };
 
 /// The greatest sequence number that is accepted: what lies beyond was never drawn.
@@ -64,6 +66,12 @@ pub enum Request {
     /// [`FOLDERS`](crate::level::FOLDERS).
     #[n(12)]
     Sync(#[n(0)] Sync),
+    /// Which of my past records have ended? Since [`HISTORY`](crate::level::HISTORY).
+    #[n(13)]
+    CheckPast(#[n(0)] CheckPast),
+    /// Do you hold the same past records in this range? Since [`HISTORY`](crate::level::HISTORY).
+    #[n(14)]
+    Review(#[n(0)] Review),
 }
 
 /// Reads a name.
@@ -252,6 +260,12 @@ pub enum Response {
     /// Both names of a move are reserved for the attempt: the how many-th time this replica did so.
     #[n(19)]
     Ticket(#[n(0)] u64),
+    /// To [`Request::CheckPast`].
+    #[n(20)]
+    PastChecked(#[n(0)] PastChecked),
+    /// To [`Request::Review`], if the records differ.
+    #[n(21)]
+    Reviewed(#[n(0)] Reviewed),
 }
 
 /// What survives of a name at one replica.
@@ -286,10 +300,10 @@ pub(super) fn encoded_len(value: &impl Encode<()>) -> usize {
     minicbor::to_vec(value).expect("writing to memory cannot fail").len()
 }
 
-/// As many of `versions` as one message carries.
-pub(super) fn cut_versions(versions: impl IntoIterator<Item = Version>) -> Vec<Version> {
+/// As many of these versions or past records as one message carries.
+pub(super) fn cut_to_size<T: Encode<()>>(versions: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut room = VERSION_BYTES;
-    let fits = |version: &Version| {
+    let fits = |version: &T| {
         let left = room.checked_sub(encoded_len(version));
         room = left.unwrap_or(0);
         left.is_some()
@@ -308,6 +322,24 @@ pub(super) fn is_plausible(version: &Version) -> bool {
         && !version.context.contains(&version.dot)
         && version.context.iter().all(is_drawn)
         && content_type.is_none_or(|text| is_content_type(text))
+        && match version.history.as_deref() {
+            None | Some(Note::Kept) => true,
+            Some(Note::Marker(_)) => version.is_tombstone() && !version.name.is_system(),
+            Some(Note::Ends(dots, _)) => {
+                version.is_tombstone()
+                    && version.name.is_system()
+                    && dots.len() <= MAX_ENDED
+                    && dots.iter().all(is_drawn)
+            }
+        }
+}
+
+fn is_plausible_record(PastRecord { version, ends }: &PastRecord) -> bool {
+    let has_ends = match version.content {
+        Some(_) => (1..=MAX_ENDS).contains(&ends.len()),
+        None => ends.is_empty() && version.marker().is_some(),
+    };
+    has_ends && is_plausible(version) && !version.name.is_system()
 }
 
 fn is_drawn(dot: &Dot) -> bool {
@@ -354,6 +386,8 @@ impl Request {
             | Self::Compare(_)
             | Self::Audit(_)
             | Self::Recall(_)
+            | Self::CheckPast(_)
+            | Self::Review(_)
             | Self::Testify(_) => &[],
         };
         if versions.iter().all(is_plausible) { Ok(self) } else { Err("implausible version") }
@@ -375,6 +409,9 @@ impl Response {
                 page.is_plausible()
             }
             Self::Page(page) => page.is_plausible(),
+            Self::PastChecked(PastChecked { records, .. }) | Self::Reviewed(Reviewed { records, .. }) => {
+                records.iter().all(is_plausible_record)
+            }
             _ => true,
         };
         if plausible { Ok(self) } else { Err("implausible version") }

@@ -13,7 +13,7 @@ use crate::api::Durability;
 use crate::name::Name;
 use crate::node_id::NodeId;
 use crate::time::{Instant, UnixMillis};
-use crate::version::{Content, Dot, Moved, Version};
+use crate::version::{Content, Dot, Moved, Note, Version};
 
 /// The most operations under way; what comes beyond is refused.
 pub(super) const MAX_OPERATIONS: usize = 8192;
@@ -63,6 +63,8 @@ pub(super) struct Operation {
     pub precondition: Precondition,
     /// What is moved to the name.
     pub moved: Option<Moved>,
+    /// What the tombstone that is written means for history.
+    pub note: Option<Note>,
     pub durability: Durability,
     /// Of the version that is written. A delete draws it once it is known that there is something to delete.
     pub dot: Option<Dot>,
@@ -101,6 +103,7 @@ impl Operation {
             goal,
             precondition,
             moved: None,
+            note: None,
             durability,
             dot: None,
             number: None,

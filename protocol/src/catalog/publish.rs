@@ -24,7 +24,8 @@ use crate::api::Durability;
 use crate::name::Name;
 use crate::node_id::NodeId;
 use crate::planted::Bug;
-use crate::version::{Context, Dot, MAX_CONTEXT, Moved, Version, head};
+use crate::time::UnixMillis;
+use crate::version::{Context, Dot, MAX_CONTEXT, Moved, Note, Version, head};
 
 /// How many members one member passes a version to.
 const FAN_OUT: usize = 4;
@@ -34,6 +35,15 @@ const MAX_TRIES: u32 = 3;
 
 /// The most pieces that wait for an answer; more are sent without a second try.
 const MAX_PENDING: usize = 4096;
+
+/// A version that is further ahead of the writer's clock does not hold back the time of its successor.
+const MOST_AHEAD_MILLIS: u64 = 24 * 3_600_000;
+
+/// The time of a write at `now`, raised above that of the versions that it supersedes, so that history is in order.
+fn rising(now: UnixMillis, superseded: &[Survivor]) -> UnixMillis {
+    let times = superseded.iter().map(|survivor| survivor.version.created_at.0.saturating_add(1));
+    UnixMillis(times.filter(|time| time.saturating_sub(now.0) <= MOST_AHEAD_MILLIS).fold(now.0, u64::max))
+}
 
 #[derive(Debug)]
 pub(super) struct Piece {
@@ -151,7 +161,10 @@ impl Catalog {
             return Ok(None);
         };
         let (name, moved) = (op.name.clone(), None);
-        Ok(Some(Version { name, dot, context, count, content, created_at, moved, by }))
+        let history = op.note.clone().or_else(|| self.keeps_history().then_some(Note::Kept)).map(Box::new);
+        let has_history = history.is_some() && !name.is_system();
+        let created_at = if has_history { rising(created_at, &superseded) } else { created_at };
+        Ok(Some(Version { name, dot, context, count, content, created_at, moved, by, history }))
     }
 
     /// The tombstone that a move leaves behind.
@@ -174,6 +187,7 @@ impl Catalog {
             created_at: to.created_at,
             moved: Some(Moved { name: to.name.clone(), dot: to.dot, tickets }.into()),
             by: to.by.clone(),
+            history: to.history.as_ref().map(|_| Note::Kept.into()),
         })))
     }
 

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::command::{Consistency, Ends, HomeList, Outcome};
 use super::merge::{is_accounted_for, is_lost_there, only_published, published, visible};
-use super::message::{Read, Request, Response, Survivors, cut_versions};
+use super::message::{Read, Request, Response, Survivors, cut_to_size};
 use super::operation::{Answer, Goal, Operation, Progress, Stage, Tally};
 use super::storage::{Result, Survivor};
 use super::{Catalog, Event, Step};
@@ -42,7 +42,7 @@ impl Catalog {
             return Ok(None);
         }
         let lacking = |v: &Version| answer.is_some_and(|a| !a.holds.contains(&v.dot));
-        let offers = cut_versions(ours.into_iter().filter(lacking));
+        let offers = cut_to_size(ours.into_iter().filter(lacking));
         Ok(Some(Request::Read(Read { roster, name: op.name.clone(), known, offers })))
     }
 
@@ -243,7 +243,7 @@ impl Catalog {
                 superseded.push(*dot);
             }
         }
-        let versions = cut_versions(ours.into_iter().filter(|v| !known.contains(&v.dot)));
+        let versions = cut_to_size(ours.into_iter().filter(|v| !known.contains(&v.dot)));
         Ok(Survivors { holds, versions, superseded })
     }
 }

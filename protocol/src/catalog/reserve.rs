@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use super::command::{HomeList, Precondition, Refusal};
 use super::merge::{Learned, published};
-use super::message::{Base, Release, Request, Reserve, Response, Vote, cut_versions};
+use super::message::{Base, Release, Request, Reserve, Response, Vote, cut_to_size};
 use super::operation::{Operation, Progress, Reserving, Stage, Target, Verdict};
 use super::storage::Result;
 use super::{Catalog, Purpose, REQUEST_TIMEOUT, Step};
@@ -65,7 +65,7 @@ impl Catalog {
             let ours = published(&*step.storage, name)?;
             offers.extend(ours.into_iter().filter(|v| base == Base::Version(v.dot)));
         }
-        reserve.offers = cut_versions(offers);
+        reserve.offers = cut_to_size(offers);
         Ok(Some(reserve))
     }
 

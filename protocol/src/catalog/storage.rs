@@ -6,8 +6,10 @@
 
 use minicbor::{Decode, Encode};
 
+use super::past::PastRecord;
 use super::seen::{Seen, SeenSet};
 use crate::name::Name;
+use crate::time::UnixMillis;
 use crate::version::{Dot, Origin, Version};
 
 /// A version that nothing known supersedes.
@@ -56,6 +58,19 @@ pub enum Table {
     Mark = 5,
     /// Tombstones that were superseded, by dot, for as long as their stubs stay.
     Tombstone = 6,
+    /// Dots whose past records were ended before they existed here, by dot.
+    Barred = 7,
+}
+
+/// The key in [`Table::Catalog`] that exists once the cluster keeps history.
+pub const HISTORY_KEY: &[u8] = b"history";
+
+/// Whether superseded versions leave past records.
+///
+/// # Errors
+/// The storage failed.
+pub fn keeps_history(storage: &dyn Storage) -> Result<bool> {
+    Ok(storage.record(Table::Catalog, HISTORY_KEY)?.is_some())
 }
 
 /// The disk or the database failed; nothing of the step may be acknowledged.
@@ -90,10 +105,33 @@ pub trait Storage {
     /// All stubs, by dot, after `after`, at most `limit`.
     fn stubs_after(&self, after: Option<&Dot>, limit: usize) -> Result<Vec<Stub>>;
 
+    /// The past record with this dot.
+    fn past(&self, dot: &Dot) -> Result<Option<PastRecord>>;
+    /// Inserts a past record or replaces the one with its dot.
+    fn put_past(&mut self, record: &PastRecord) -> Result<()>;
+    /// Removes the past record with this dot, if there is one.
+    fn remove_past(&mut self, dot: &Dot) -> Result<()>;
+    /// All past records, by dot, after `after`, at most `limit`.
+    fn past_after(&self, after: Option<&Dot>, limit: usize) -> Result<Vec<PastRecord>>;
+    /// The dots of the past records of `name`, in order, after `after`, at most `limit`, not in `theirs`.
+    fn past_unseen_by(
+        &self,
+        theirs: &Seen,
+        name: &Name,
+        after: Option<&Dot>,
+        limit: usize,
+    ) -> Result<Vec<Dot>>;
+
+    /// Lets clients read a version that has no past record until its chunks are collected. It ended at `gone_at`, or now.
+    /// The catalog never reads this back.
+    fn note_replaced(&mut self, version: &Version, gone_at: Option<UnixMillis>) -> Result<()>;
+    /// Undoes [`Storage::note_replaced`] for these versions.
+    fn forget_replaced(&mut self, dots: &[Dot]) -> Result<()>;
+
     /// Names, in order, after `after`, at most `limit`, that have a survivor or a stub.
     fn names(&self, after: Option<&Name>, limit: usize) -> Result<Vec<Name>>;
-    /// Names, in order, after `after`, at most `limit`, that have a survivor (published or not) or
-    /// a stub whose dot is not in `theirs`.
+    /// Names, in order, after `after`, at most `limit`, that have a survivor (published or not),
+    /// a stub or a past record whose dot is not in `theirs`.
     fn names_unseen_by(&self, theirs: &Seen, after: Option<&Name>, limit: usize) -> Result<Vec<Name>>;
     /// Closed dots (stubs without a name), in order, after `after`, at most `limit`, not in `theirs`.
     fn closed_unseen_by(&self, theirs: &Seen, after: Option<&Dot>, limit: usize) -> Result<Vec<Dot>>;

@@ -3,6 +3,7 @@
 mod audit;
 mod cluster;
 mod exchange;
+mod history;
 mod merging;
 mod net;
 mod planted;

@@ -11,13 +11,13 @@ use super::command::{Command, CommandId, Outcome, Precondition, Refusal};
 use super::merge::Knowledge;
 use super::operation::{Goal, MAX_OPERATIONS, Operation, Progress, Stage};
 use super::storage::{Result, Storage, Survivor, Table, from_record, to_record};
-use super::{Catalog, Event, Step, tombstones};
+use super::{Catalog, Event, Step, history, tombstones};
 use crate::api::Durability;
 use crate::identity::DatabaseId;
 use crate::node_id::NodeId;
 use crate::planted::Bug;
 use crate::relocation::Undone;
-use crate::version::{Dot, Origin, Version, is_content_type};
+use crate::version::{Dot, Note, Origin, Version, is_content_type};
 
 /// How long a read of a name waits for a majority.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
@@ -108,6 +108,19 @@ impl Catalog {
                 };
                 self.start(step, op, progress)
             }
+            Command::Mark { name, attributes, precondition, created_at, by } => {
+                let goal = Goal::Write { content: None, created_at, by };
+                let op = Operation::new(Some(id), name, goal, precondition, Durability::Quorum);
+                let dot = self.next_dot(step.storage)?;
+                self.write_note(step, op, dot, Note::Marker(attributes))
+            }
+            Command::End { dots, fate, created_at, by } => {
+                let dot = self.next_dot(step.storage)?;
+                let (name, goal) =
+                    (history::ending_name(&dot), Goal::Write { content: None, created_at, by });
+                let op = Operation::new(Some(id), name, goal, Precondition::None, Durability::Quorum);
+                self.write_note(step, op, dot, Note::Ends(dots, fate))
+            }
             Command::Sync => self.sync(step, id),
             Command::Read { name, least } => {
                 let (goal, precondition) = (Goal::Read { least }, Precondition::None);
@@ -120,6 +133,13 @@ impl Catalog {
                 self.start(step, op, progress)
             }
         }
+    }
+
+    /// Starts the write of a tombstone with a note. It reads its name first, so without a majority it has no effect.
+    fn write_note(&mut self, step: &mut Step<'_>, mut op: Operation, dot: Dot, note: Note) -> Result<()> {
+        (op.dot, op.note, op.end) = (Some(dot), Some(note), Some(step.now + WRITE_TIMEOUT));
+        self.enter(step, &mut op, Stage::READING, Some(step.now + WRITE_TIMEOUT / 2));
+        self.start(step, op, Progress::Moved)
     }
 
     /// Deletes what moves brought to another name although it had ended under the old one: see [`undone`](
@@ -162,7 +182,9 @@ impl Catalog {
     fn unready(&self, step: &Step<'_>, command: &Command) -> Option<String> {
         let writes = match command {
             Command::Publish { .. } | Command::Abort { .. } | Command::Settle { .. } => return None,
-            Command::Begin { .. } | Command::Delete { .. } => true,
+            Command::Begin { .. } | Command::Delete { .. } | Command::Mark { .. } | Command::End { .. } => {
+                true
+            }
             Command::Read { .. } | Command::Sync => false,
         };
         if self.operations.len() >= MAX_OPERATIONS {

@@ -27,6 +27,7 @@ fn version(sequence: u64) -> Version {
         created_at: UnixMillis(5),
         moved: None,
         by: None,
+        history: None,
     }
 }
 
@@ -46,7 +47,8 @@ fn page(version: Version) -> Response {
     let (name, dot) = (version.name.clone(), version.dot);
     let part = NamePart::new(name, vec![dot], vec![version]);
     let database = Some(DatabaseId([5; 16]));
-    let page = Page { database, closed: vec![dot], names: vec![part], next: None, ready: true };
+    let page =
+        Page { database, closed: vec![dot], names: vec![part], next: None, ready: true, history: None };
     Response::Catalog(catalog::message::Response::Page(page))
 }
 

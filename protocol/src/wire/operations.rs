@@ -106,6 +106,7 @@ impl Replaced {
             created_at: self.created_at,
             moved: None,
             by: None,
+            history: None,
         }
     }
 }

@@ -83,6 +83,8 @@ pub struct Workload {
     pub moves: Option<Duration>,
     /// The protocol on records that further clients use, on names of their own.
     pub records: Option<Records>,
+    /// Whether history is kept, and purged now and then.
+    pub history: bool,
 }
 
 /// A protocol on records.
@@ -105,6 +107,7 @@ impl Default for Workload {
             conditional: 25,
             moves: None,
             records: None,
+            history: false,
         }
     }
 }

@@ -11,6 +11,7 @@ use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::identity::DatabaseId;
 use kepler_protocol::name::Name;
 use kepler_protocol::node_id::NodeId;
+use kepler_protocol::past::{Fate, PastRecord};
 use kepler_protocol::replicator::rules::Reference;
 use kepler_protocol::time::{Instant, UnixMillis};
 use kepler_protocol::version::{Dot, Moved, Version};
@@ -54,6 +55,15 @@ pub enum Ask {
         /// What must hold.
         precondition: Precondition,
     },
+    /// Ends past records, and turns history on.
+    End {
+        /// The name that the request is filed under; the records may be of any.
+        name: Name,
+        /// The records.
+        dots: Vec<Dot>,
+        /// How they end.
+        fate: Fate,
+    },
     /// Reads a name.
     Get {
         /// The name.
@@ -74,6 +84,7 @@ impl Ask {
         match self {
             Self::Put { name, .. }
             | Self::Delete { name, .. }
+            | Self::End { name, .. }
             | Self::Get { name, .. }
             | Self::List { name } => name,
         }
@@ -263,6 +274,10 @@ pub trait Durable {
     /// All survivors, by dot, those too that are not published.
     fn known(&self) -> Vec<Version> {
         self.survivors()
+    }
+    /// All past records, by dot.
+    fn past(&self) -> Vec<PastRecord> {
+        Vec::new()
     }
     /// The most that it sent in the background within a second, in percent of its cap.
     fn busiest(&self) -> u64 {

@@ -116,6 +116,9 @@ impl<P: Process> Run<P> {
             self.chaos();
             self.liveness()?;
             self.judge_procedures()?;
+            if self.plan.options.workload.history {
+                self.judge_history();
+            }
             if self.plan.options.heal {
                 self.placement()?;
             }

@@ -170,7 +170,7 @@ impl Machine {
                 return;
             }
             Ask::Put { value, .. } => Some(*value),
-            Ask::Delete { .. } => None,
+            Ask::Delete { .. } | Ask::End { .. } => None,
         };
         room.sequence += 1;
         let own = |v: &&Version| !self.config.local_context || v.dot.origin.node == self.seat.id;
@@ -190,6 +190,7 @@ impl Machine {
             created_at: kepler_protocol::time::UnixMillis(0),
             moved: None,
             by: None,
+            history: None,
         };
         room.store(&version);
         let kept = content.is_none_or(|chunk| room.keep(chunk, !self.config.no_folder_sync));

@@ -1,4 +1,4 @@
-//! What the files need: all surviving versions are walked, chunk by chunk. That finds what was lost with all disks that had it,
+//! What the files need: all surviving versions and past records are walked, chunk by chunk. That finds what was lost with all disks that had it,
 //! and the references that were lost with a database.
 
 use std::collections::VecDeque;
@@ -22,12 +22,20 @@ const VERSIONS: usize = 1_000;
 /// Chunks told at a time, or a few more.
 const CHUNKS: usize = 1_024;
 
+/// Survivors come first, so that a version that is superseded during the walk is met as a past record.
+#[derive(Clone, Copy)]
+enum Next {
+    Survivors(Option<Dot>),
+    Past(Option<Dot>),
+    Done,
+}
+
 /// A walk through all files.
 struct Needs<'a> {
     worker: &'a Worker,
     versions: VecDeque<Version>,
-    /// The last version that was read, until there are no more.
-    after: Option<Option<Dot>>,
+    /// Where the next page of versions begins.
+    next: Next,
     /// Of the present version, what is still to be looked at.
     below: Vec<ChunkId>,
     /// The present version.
@@ -39,7 +47,7 @@ struct Needs<'a> {
 impl<'a> Needs<'a> {
     fn new(worker: &'a Worker) -> Self {
         let (versions, below) = Default::default();
-        Self { worker, versions, after: Some(None), below, of: None, unreadable: None }
+        Self { worker, versions, next: Next::Survivors(None), below, of: None, unreadable: None }
     }
 
     /// Some more chunks, each with the version that needs it; none at the end.
@@ -57,24 +65,40 @@ impl<'a> Needs<'a> {
             } else if let Some(version) = self.versions.pop_front() {
                 self.below.extend(version.content.iter().map(|content| content.root));
                 self.of = Some((version.name, version.dot));
-            } else if let Some(after) = self.after {
-                let page = self.worker.handles.store.catalog().versions_after(after, VERSIONS);
-                let page = self.worker.handles.swarm.throttle().beside_clients(page).await?;
-                self.after =
-                    page.last().filter(|_| page.len() == VERSIONS).map(|last| Some(last.version.dot));
-                self.versions.extend(page.into_iter().map(|survivor| survivor.version));
-            } else {
+            } else if !self.read_page().await? {
                 break;
             }
         }
         Ok(found)
+    }
+
+    /// Reads the next page of versions; `false` at the end.
+    async fn read_page(&mut self) -> Result<bool, DatabaseError> {
+        let (catalog, throttle) = (self.worker.handles.store.catalog(), self.worker.handles.swarm.throttle());
+        let last = |versions: &VecDeque<Version>| versions.get(VERSIONS - 1).map(|version| version.dot);
+        match self.next {
+            Next::Survivors(after) => {
+                let page = throttle.beside_clients(catalog.versions_after(after, VERSIONS)).await?;
+                self.versions = page.into_iter().map(|survivor| survivor.version).collect();
+                self.next = last(&self.versions).map_or(Next::Past(None), |dot| Next::Survivors(Some(dot)));
+            }
+            Next::Past(after) => {
+                let page = throttle.beside_clients(catalog.past_after(after, VERSIONS)).await?;
+                self.versions = page.into_iter().map(|record| record.version).collect();
+                self.next = last(&self.versions).map_or(Next::Done, |dot| Next::Past(Some(dot)));
+            }
+            Next::Done => return Ok(false),
+        }
+        Ok(true)
     }
 }
 
 /// Why nothing can be said of references that were lost.
 #[derive(Debug, thiserror::Error)]
 enum Stopped {
-    #[error("cannot list chunks of {name}: manifest {node} is unavailable. If it is lost, delete the file")]
+    #[error(
+        "cannot list chunks of {name}: manifest {node} is unavailable. If it is lost, delete the file and purge its history"
+    )]
     Unreadable { name: Name, node: ChunkId },
     #[error(
         "garbage collection is disabled: the chunks found here may belong to another cluster. If they \

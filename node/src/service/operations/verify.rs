@@ -1,7 +1,7 @@
 //! Verification: hashes every copy on every node, and compares the copies of each chunk.
 //!
 //! Each node hashes its chunks in the order of their CIDs and answers in pages. The coordinator merges these streams, so all
-//! copies of a chunk meet while only a few pages per node are in memory. Then it walks all files, because only that shows
+//! copies of a chunk meet while only a few pages per node are in memory. Then it walks all files and past records, because only that shows
 //! whether a suspect chunk is needed: a holder may still count an aborted write or a deleted file. Each finding is checked
 //! once more, because chunks move during the scan.
 
@@ -312,14 +312,30 @@ impl<'a> Run<'a> {
                     }
                 };
                 for version in versions {
+                    self.total.files += 1;
                     self.file(Arc::new(version), &mut batch).await?;
                 }
                 self.progress().await?;
             }
             after = page.next;
             if after.is_none() {
+                self.past(&mut batch).await?;
                 self.look(&mut batch).await?;
                 return self.settle().await;
+            }
+        }
+    }
+
+    /// Walks every past record. They do not count as files.
+    async fn past(&mut self, batch: &mut Vec<(Arc<Version>, ChunkId)>) -> Result<(), Gone> {
+        let mut after = None;
+        loop {
+            let page = self.parts.handles.store.catalog().past_after(after, NAMES).await.map_err(|_| Gone)?;
+            let Some(last) = page.last() else { return Ok(()) };
+            after = Some(last.dot());
+            for record in page {
+                self.file(Arc::new(record.version), batch).await?;
+                self.progress().await?;
             }
         }
     }
@@ -330,7 +346,6 @@ impl<'a> Run<'a> {
         batch: &mut Vec<(Arc<Version>, ChunkId)>,
     ) -> Result<(), Gone> {
         let Some(content) = &version.content else { return Ok(()) };
-        self.total.files += 1;
         let Ok(mut walk) = Dag::new(content, Some(version.dot)) else {
             return self.damaged(&version, content.root).await;
         };
@@ -389,12 +404,10 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
+    /// Whether a version still survives or has a past record.
     async fn is_live(&self, version: &Version) -> bool {
-        let found = self.parts.names.find(&version.name, Consistency::Local).await;
-        found.map_or_else(
-            |error| !matches!(error, ReadError::NotFound(_)),
-            |found| found.survivors.iter().any(|survivor| survivor.dot == version.dot),
-        )
+        let found = self.parts.names.version(&version.name, version.dot, Consistency::Local).await;
+        !matches!(found, Err(ReadError::NotFound(_)))
     }
 
     async fn damaged(&mut self, version: &Version, cid: ChunkId) -> Result<(), Gone> {

@@ -64,9 +64,8 @@ impl Originals {
     /// Looks a source up.
     pub async fn find(&self, source: Source) -> Result<Original, WriteError> {
         let Version { name, dot, content, .. } = match source {
-            Source::Name(name, version) => {
-                self.names.survivor(&name, version, Consistency::Majority).await?.0
-            }
+            Source::Name(name, None) => self.names.head(&name).await?,
+            Source::Name(name, Some(dot)) => self.names.version(&name, dot, Consistency::Majority).await?.0,
             Source::Version(version) => *version,
             Source::Root(root) => {
                 return Ok(Original { content: self.content_of(root).await?, version: None });

@@ -42,7 +42,7 @@ pub struct Page {
 
 /// The catalog's tables, as last committed.
 pub struct CatalogTables {
-    db: Database,
+    pub(super) db: Database,
 }
 
 impl CatalogTables {
@@ -76,7 +76,7 @@ impl CatalogTables {
             .await
     }
 
-    /// What is remembered of versions of a name that do not survive, the last to go first; at most [`MAX_REPLACED`].
+    /// What is remembered of superseded versions of a name that have no past record, the last to go first; at most [`MAX_REPLACED`].
     ///
     /// # Errors
     /// The database failed.
@@ -247,7 +247,7 @@ fn name_lines(db: &Connection, prefix: &str, after: &str) -> Result<String, Data
 }
 
 /// Where a listing begins. Nothing if all that could follow is folded into something that is not after `after`.
-fn start(prefix: &str, delimiter: Option<&str>, after: Option<&str>) -> Option<String> {
+pub(super) fn start(prefix: &str, delimiter: Option<&str>, after: Option<&str>) -> Option<String> {
     let first = if prefix.is_empty() { name::FIRST } else { prefix };
     let begin = after.filter(|after| *after >= first).unwrap_or(first);
     match fold(begin, prefix, delimiter) {
@@ -257,7 +257,7 @@ fn start(prefix: &str, delimiter: Option<&str>, after: Option<&str>) -> Option<S
 }
 
 /// What `name` is folded into.
-fn fold<'a>(name: &'a str, prefix: &str, delimiter: Option<&str>) -> Option<&'a str> {
+pub(super) fn fold<'a>(name: &'a str, prefix: &str, delimiter: Option<&str>) -> Option<&'a str> {
     let delimiter = delimiter?;
     let rest = name.strip_prefix(prefix)?;
     let at = rest.find(delimiter)?;
@@ -265,7 +265,7 @@ fn fold<'a>(name: &'a str, prefix: &str, delimiter: Option<&str>) -> Option<&'a 
 }
 
 /// The least text that sorts after everything that begins with `prefix`.
-fn successor(prefix: &str) -> Option<String> {
+pub(super) fn successor(prefix: &str) -> Option<String> {
     let mut chars: Vec<char> = prefix.chars().collect();
     while let Some(last) = chars.pop() {
         // Surrogates are no characters, so the next one after U+D7FF is U+E000.

@@ -4,6 +4,7 @@
 use kepler_protocol::catalog::conformance;
 use kepler_protocol::catalog::memory::MemoryStorage;
 use kepler_protocol::chunk::{ChunkId, Codec};
+use kepler_protocol::past::End;
 use kepler_protocol::time::UnixMillis;
 use kepler_protocol::version::{Content, Context, Version};
 use proptest::prelude::*;
@@ -62,7 +63,15 @@ fn no_query_of_a_page_sorts_or_scans() {
         unseen::STUBS,
         unseen::CLOSED,
         unseen::BY_NAME,
-        NOTE_REPLACED,
+        unseen::PAST,
+        unseen::PAST_OF_NAME,
+        past::BY_DOT,
+        past::AFTER,
+        past::OF_NAME,
+        past::OLDEST,
+        past::MOVED_TO,
+        past::NEXT_PAST,
+        past::NEXT_LIVE,
         FORGET_REPLACED,
         queries::REPLACED_OF_NAME,
     ] {
@@ -91,6 +100,7 @@ fn survivor(name: &str, sequence: u64, file: bool, published: bool) -> Survivor 
         created_at: UnixMillis(sequence),
         moved: None,
         by: None,
+        history: None,
     };
     Survivor { version, published }
 }
@@ -125,18 +135,17 @@ fn what_a_version_had_is_remembered_when_it_goes_and_the_oldest_is_forgotten() {
     let mut journal = Journal::default();
     let mut storage = SqlStorage::new(&db, &mut journal);
     let go = |storage: &mut SqlStorage<'_>, survivor: Survivor| {
-        storage.put_survivor(&survivor).unwrap();
-        storage.remove_survivor(&survivor.version.dot).unwrap();
+        storage.note_replaced(&survivor.version, None).unwrap();
     };
     go(&mut storage, survivor("a", 1, true, true));
-    go(&mut storage, survivor("a", 2, false, true));
-    go(&mut storage, survivor("a", 3, true, false));
+    go(&mut storage, survivor("a", 2, true, true));
+    storage.forget_replaced(&[survivor("a", 2, true, true).version.dot]).unwrap();
     go(&mut storage, survivor("b", 4, true, true));
     go(&mut storage, survivor("a", 5, true, true));
     let of = |name: &str| -> Vec<u64> {
         replaced(&db, &name.parse().unwrap()).unwrap().iter().map(|r| r.dot.sequence).collect()
     };
-    assert_eq!(of("a"), [5, 1], "no tombstone, nothing unpublished");
+    assert_eq!(of("a"), [5, 1], "nothing that was purged");
     let found = replaced(&db, &"a".parse().unwrap()).unwrap();
     assert_eq!((found[0].content.size, found[0].created_at), (5, UnixMillis(5)));
     assert!(found[0].gone_at > UnixMillis(1_700_000_000_000), "milliseconds of the wall clock");
@@ -144,4 +153,94 @@ fn what_a_version_had_is_remembered_when_it_goes_and_the_oldest_is_forgotten() {
     go(&mut storage, survivor("c", 6, true, true));
     assert!(of("a").is_empty());
     assert_eq!((of("b"), of("c")), (vec![4], vec![6]));
+}
+
+/// A record of the version `sequence`, which was written at that time and deleted or replaced at `ended`.
+fn past_record(name: &str, sequence: u64, ended: u64, is_deleted: bool) -> PastRecord {
+    let version = survivor(name, sequence, true, true).version;
+    let ends = vec![End::of(&version, &survivor(name, ended, !is_deleted, true).version)];
+    PastRecord { version, ends }
+}
+
+/// All entries of a listing by pages of one: a folder, or a name with the sequence number of its head.
+fn history(db: &Connection, prefix: &str, delimiter: Option<&str>, select: &Select) -> Vec<String> {
+    let (mut entries, mut after) = (Vec::new(), None);
+    loop {
+        let (prefix, delimiter) = (prefix.to_owned(), delimiter.map(str::to_owned));
+        let listing = past::Listing::new(prefix, delimiter, after.as_deref(), 1, select.clone());
+        let HistoryPage { names, prefixes, next } = listing.step(db).unwrap().page;
+        entries
+            .extend(names.iter().map(|name| format!("{}@{}", name.name, name.head().unwrap().dot.sequence)));
+        entries.extend(prefixes);
+        after = next;
+        if after.is_none() {
+            return entries;
+        }
+    }
+}
+
+#[test]
+fn history_is_listed_as_trash_at_a_time_and_under_a_snapshot() {
+    let db = database();
+    let mut journal = Journal::default();
+    let mut storage = SqlStorage::new(&db, &mut journal);
+    for (name, sequence, ended, is_deleted) in
+        [("a", 1, 2, false), ("a", 2, 9, true), ("d/x", 3, 4, true), ("e/y", 5, 8, false), ("z", 6, 7, true)]
+    {
+        storage.put_past(&past_record(name, sequence, ended, is_deleted)).unwrap();
+    }
+    for (name, sequence) in [("e/y", 8), ("m", 10), ("z", 11)] {
+        storage.put_survivor(&survivor(name, sequence, true, true)).unwrap();
+    }
+    assert_eq!(history(&db, "", None, &Select::All), ["a@2", "d/x@3", "e/y@8", "m@10", "z@11"]);
+    assert_eq!(history(&db, "", Some("/"), &Select::WithPast), ["a@2", "d/", "e/", "z@11"]);
+    assert_eq!(history(&db, "", Some("/"), &Select::Deleted), ["a@2", "d/"]);
+    assert_eq!(history(&db, "d/", Some("/"), &Select::Deleted), ["d/x@3"]);
+    assert!(history(&db, "\u{1}", None, &Select::All).is_empty());
+    for (time, expected) in
+        [(1, &["a@1"][..]), (3, &["a@2", "d/x@3"]), (6, &["a@2", "e/y@5", "z@6"]), (10, &["e/y@8", "m@10"])]
+    {
+        assert_eq!(history(&db, "", None, &Select::At(UnixMillis(time))), expected, "at {time}");
+        let mut seen = Seen::default();
+        (1..=time).for_each(|sequence| assert!(seen.insert(survivor("a", sequence, true, true).version.dot)));
+        assert_eq!(history(&db, "", None, &Select::Under(seen.into())), expected, "under {time}");
+    }
+}
+
+#[test]
+fn the_records_of_a_name_come_in_pages_newest_first() {
+    let db = database();
+    let mut journal = Journal::default();
+    let mut storage = SqlStorage::new(&db, &mut journal);
+    (1..=10).for_each(|sequence| storage.put_past(&past_record("a", sequence, sequence + 1, false)).unwrap());
+    let (mut pages, mut before) = (Vec::new(), None);
+    loop {
+        let page = past::history_of(&db, "a".parse().unwrap(), &Select::All, before, 4).unwrap();
+        pages.push(page.past.iter().map(|record| record.dot().sequence).collect::<Vec<_>>());
+        before = page.past.last().map(PastRecord::position);
+        if !page.more {
+            break;
+        }
+    }
+    assert_eq!(pages, [vec![10, 9, 8, 7], vec![6, 5, 4, 3], vec![2, 1]]);
+}
+
+#[test]
+fn a_past_record_keeps_its_chunks_and_a_damaged_one_is_learned_again() {
+    let mut db = database();
+    let mut journal = Journal::default();
+    let mut storage = SqlStorage::new(&db, &mut journal);
+    let records = [past_record("a", 1, 2, false), past_record("a", 2, 3, true)];
+    let mut seen = SeenSet::default();
+    (1..=3).for_each(|sequence| assert!(seen.insert(sequence)));
+    storage.put_seen(&records[0].dot().origin, &seen).unwrap();
+    records.iter().for_each(|record| storage.put_past(record).unwrap());
+    let dots = records.map(|record| record.dot());
+    assert!(dots.iter().all(|dot| holds(&db, dot).unwrap() && live(&db).unwrap().contains(dot)));
+
+    db.execute("UPDATE past SET record = x'ff00' WHERE sequence = 2", []).unwrap();
+    assert_eq!(forget_damaged(&mut db).unwrap(), 1);
+    assert_eq!(dots.map(|dot| holds(&db, &dot).unwrap()), [true, false]);
+    let seen = seen_of(&db, &dots[0].origin).unwrap().unwrap();
+    assert_eq!([1, 2, 3].map(|sequence| seen.contains(sequence)), [true, false, true]);
 }

@@ -2,8 +2,8 @@
 //!
 //! A walk by dot seeks over each run of an origin that the peer has, so it costs what is unseen, plus
 //! a seek a run: there is one for each upload that is open while others end. Where very much is unseen, names are
-//! read in their order instead: then a page is full after a few rows. Whoever asks for a second page probably lacks
-//! much, so that is tried first for him.
+//! read in their order instead: then a page is full after a few rows. A peer that asks for a second page probably lacks
+//! much, so that is tried first.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -27,7 +27,7 @@ const SEEK_OVER: u64 = 32;
 /// Rows by name for each name of a page that are read before the walk by dot is tried.
 const DENSE: usize = 4;
 
-/// Names after `after`, in order, at most `limit`, with a survivor or a stub that `theirs` lacks.
+/// Names after `after`, in order, at most `limit`, with a survivor, a stub or a past record that `theirs` lacks.
 pub(super) fn names(db: &Connection, theirs: &Seen, after: Option<&Name>, limit: usize) -> Result<Vec<Name>> {
     if after.is_some()
         && let Some(found) = by_name(db, theirs, after, limit, DENSE * limit)?
@@ -46,8 +46,8 @@ fn names_within(
 ) -> Result<Vec<Name>> {
     let mut found = BTreeSet::new();
     let mut read = 0;
-    for sql in [FILES, STUBS] {
-        let done = walk(db, sql, theirs, None, |name, _| {
+    for sql in [FILES, STUBS, PAST] {
+        let done = walk(db, sql, None, theirs, None, |name, _| {
             read += 1;
             if let Some(name) = name
                 && after.is_none_or(|after| name > *after)
@@ -68,11 +68,33 @@ fn names_within(
 
 /// Closed dots after `after`, in order, at most `limit`, that `theirs` lacks.
 pub(super) fn closed(db: &Connection, theirs: &Seen, after: Option<&Dot>, limit: usize) -> Result<Vec<Dot>> {
+    dots(db, CLOSED, None, theirs, after, limit)
+}
+
+/// The dots of a name's past records after `after`, in order, at most `limit`, that `theirs` lacks.
+pub(super) fn past(
+    db: &Connection,
+    theirs: &Seen,
+    name: &Name,
+    after: Option<&Dot>,
+    limit: usize,
+) -> Result<Vec<Dot>> {
+    dots(db, PAST_OF_NAME, Some(name), theirs, after, limit)
+}
+
+fn dots(
+    db: &Connection,
+    sql: &str,
+    name: Option<&Name>,
+    theirs: &Seen,
+    after: Option<&Dot>,
+    limit: usize,
+) -> Result<Vec<Dot>> {
     let mut found = Vec::new();
     if limit == 0 {
         return Ok(found);
     }
-    let _full = walk(db, CLOSED, theirs, after, |_, dot| {
+    let _full = walk(db, sql, name, theirs, after, |_, dot| {
         found.push(dot);
         if found.len() == limit { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
@@ -83,6 +105,10 @@ pub(super) const FILES: &str = "SELECT owner_node, generation, sequence, name FR
     WHERE (owner_node, generation, sequence) > (?1, ?2, ?3) ORDER BY owner_node, generation, sequence";
 pub(super) const STUBS: &str = "SELECT owner_node, generation, sequence, name FROM stubs
     WHERE (owner_node, generation, sequence) > (?1, ?2, ?3) ORDER BY owner_node, generation, sequence";
+pub(super) const PAST: &str = "SELECT owner_node, generation, sequence, name FROM past
+    WHERE (owner_node, generation, sequence) > (?1, ?2, ?3) ORDER BY owner_node, generation, sequence";
+pub(super) const PAST_OF_NAME: &str = "SELECT owner_node, generation, sequence, NULL FROM past INDEXED BY past_by_name
+    WHERE name = ?4 AND (owner_node, generation, sequence) > (?1, ?2, ?3) ORDER BY owner_node, generation, sequence";
 pub(super) const CLOSED: &str = "SELECT owner_node, generation, sequence, NULL FROM stubs
     WHERE name IS NULL AND (owner_node, generation, sequence) > (?1, ?2, ?3)
     ORDER BY owner_node, generation, sequence";
@@ -91,12 +117,14 @@ pub(super) const BY_NAME: &str =
     "SELECT name, owner_node, generation, sequence FROM files WHERE deleted = 0 AND name > ?1
          UNION ALL SELECT name, owner_node, generation, sequence FROM files WHERE deleted = 1 AND name > ?1
          UNION ALL SELECT name, owner_node, generation, sequence FROM stubs WHERE name > ?1
+         UNION ALL SELECT name, owner_node, generation, sequence FROM past WHERE name > ?1
          ORDER BY 1";
 
-/// Visits what `theirs` lacks, by dot.
+/// Visits what `theirs` lacks, by dot. `name` is the fourth parameter of `sql`, if it has one.
 fn walk(
     db: &Connection,
     sql: &str,
+    name: Option<&Name>,
     theirs: &Seen,
     after: Option<&Dot>,
     mut visit: impl FnMut(Option<Name>, Dot) -> ControlFlow<()>,
@@ -105,7 +133,10 @@ fn walk(
     let mut cursor = after.copied();
     'seek: loop {
         let (node, generation, sequence) = after_params(cursor.as_ref());
-        let mut rows = statement.query(params![node, generation, sequence])?;
+        let mut rows = match name {
+            Some(name) => statement.query(params![node, generation, sequence, name.as_str()])?,
+            None => statement.query(params![node, generation, sequence])?,
+        };
         while let Some(row) = rows.next()? {
             let dot = dot_at(row, 0)?;
             match theirs.origin(&dot.origin).and_then(|set| set.end_of(dot.sequence)) {

@@ -6,9 +6,10 @@
 //! the peer has seen in it.
 //!
 //! A name of which the asker lacks anything then goes whole, with all its stubs: what the asker holds of it may have come
-//! here, and been superseded, since the two compared what they have seen.
+//! here, and been superseded, since the two compared what they have seen. Of its past records, which may be thousands, only
+//! those go whose dot or successor the asker has not seen.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::super::census::{Bucket, Census, Fingerprint, SPLIT};
@@ -18,7 +19,7 @@ use super::super::message::{
     encoded_len,
 };
 use super::super::seen::{Seen, SeenSet};
-use super::super::storage::Result;
+use super::super::storage::{Result, Stub};
 use super::super::{Catalog, Step, tombstones};
 use super::PAGE_NAMES;
 use crate::identity::DatabaseId;
@@ -49,6 +50,9 @@ const PAGE_BYTES: usize = 384 << 10;
 
 /// How many closed dots one page carries.
 const PAGE_CLOSED: usize = 2000;
+
+/// How many past records one part of a name looks up.
+const PART_RECORDS: usize = if cfg!(test) { 4 } else { 2048 };
 
 /// What this node had seen, what the peer has, and what is still to be compared.
 #[derive(Debug)]
@@ -252,6 +256,7 @@ impl Catalog {
             names: Vec::new(),
             next: None,
             ready: step.electorate.is_intact || Bug::AnswerBeforeReady.is_planted(),
+            history: self.keeps_history().then_some(true),
         };
         page.next = self.fill(step, &mut page, &asker, pull.after)?;
         Ok(page)
@@ -302,7 +307,7 @@ impl Catalog {
                 return Ok(Some(next));
             }
             last_name = Some(name);
-            if !(part.holds.is_empty() && part.stubs.is_empty()) {
+            if !(part.holds.is_empty() && part.stubs.is_empty() && part.past.is_none()) {
                 page.names.push(part);
             }
         }
@@ -310,7 +315,7 @@ impl Catalog {
     }
 
     /// What the asker may lack of a name. `went_on`: this is not the first part of it, and goes on
-    /// after this stub.
+    /// after this dot.
     fn part(
         &self,
         step: &Step<'_>,
@@ -333,27 +338,58 @@ impl Catalog {
             *room = room.saturating_sub(bytes);
             part.versions.push(version);
         }
-        for stub in step.storage.stubs(name)? {
-            if went_on.flatten().is_some_and(|after| stub.dot <= *after) {
-                continue;
-            }
-            let tombstone = tombstones::superseded(&*step.storage, &stub.dot)?;
-            let bytes = encoded_len(&stub) + tombstone.as_ref().map_or(0, encoded_len);
+        part.last = self.add_superseded(step, asker, &mut part, went_on.flatten(), room)?;
+        Ok(part)
+    }
+
+    /// Adds the stubs and past records of a name after a dot, in the order of their dots. Returns whether all fitted.
+    fn add_superseded(
+        &self,
+        step: &Step<'_>,
+        asker: &Asker,
+        part: &mut NamePart,
+        after: Option<&Dot>,
+        room: &mut usize,
+    ) -> Result<bool> {
+        let sends_past = self.keeps_history() && !Bug::RecordLeftBehind.is_planted();
+        let unseen = match sends_past {
+            true => step.storage.past_unseen_by(&asker.theirs, &part.name, after, PART_RECORDS)?,
+            false => Vec::new(),
+        };
+        let cut = unseen.last().copied().filter(|_| unseen.len() == PART_RECORDS);
+        let mut superseded: BTreeMap<Dot, Option<Stub>> = unseen.into_iter().map(|dot| (dot, None)).collect();
+        let stubs = step.storage.stubs(&part.name)?.into_iter();
+        let stubs =
+            stubs.filter(|s| after.is_none_or(|dot| s.dot > *dot) && cut.is_none_or(|dot| s.dot <= dot));
+        superseded.extend(stubs.map(|stub| (stub.dot, Some(stub))));
+        for (dot, stub) in superseded {
+            let successor = stub.as_ref().and_then(|stub| stub.by);
+            let is_known =
+                asker.theirs.contains(&dot) && successor.is_some_and(|by| asker.theirs.contains(&by));
+            let record = if sends_past && !is_known { step.storage.past(&dot)? } else { None };
+            let tombstone = if stub.is_some() { tombstones::superseded(&*step.storage, &dot)? } else { None };
+            let bytes = stub.as_ref().map_or(0, encoded_len)
+                + tombstone.as_ref().map_or(0, encoded_len)
+                + record.as_ref().map_or(0, encoded_len);
             if bytes > *room {
-                part.last = false;
-                return Ok(part);
+                return Ok(false);
             }
             *room -= bytes;
-            part.stubs.push(stub);
+            part.stubs.extend(stub);
             if let Some(tombstone) = tombstone {
                 part.tombstones.get_or_insert_default().push(tombstone);
             }
+            if let Some(record) = record {
+                part.past.get_or_insert_default().push(record);
+            }
         }
-        Ok(part)
+        Ok(cut.is_none())
     }
 }
 
 /// Where a name that did not fit goes on.
 fn within(part: &NamePart, before: Option<Dot>) -> Cursor {
-    Cursor::Within(part.name.clone(), part.stubs.last().map(|stub| stub.dot).or(before))
+    let stub = part.stubs.last().map(|stub| stub.dot);
+    let record = part.past.iter().flatten().last().map(|record| record.dot());
+    Cursor::Within(part.name.clone(), stub.max(record).or(before))
 }

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 
 use minicbor::{Decode, Encode};
 
-use super::{is_drawn, is_plausible};
+use super::{is_drawn, is_plausible, is_plausible_record};
 use crate::catalog::census::{Bucket, SPLIT};
+use crate::catalog::past::PastRecord;
 use crate::catalog::seen::Seen;
 use crate::catalog::storage::Stub;
 use crate::identity::DatabaseId;
@@ -96,7 +97,7 @@ pub enum Cursor {
     /// After this name; all closed dots were sent.
     #[n(1)]
     Name(#[n(0)] Name),
-    /// Within this name, after the stub with this dot, or at its first stub.
+    /// Within this name, after the stub or past record with this dot, or at the first one.
     #[n(2)]
     Within(#[n(0)] Name, #[n(1)] Option<Dot>),
 }
@@ -172,6 +173,9 @@ pub struct NamePart {
     /// The tombstones among the versions of `stubs`, if there are any. Older programs neither send nor read them.
     #[n(5)]
     pub tombstones: Option<Vec<Version>>,
+    /// The past records that the receiver may lack, or whose end it may not know, by dot.
+    #[n(6)]
+    pub past: Option<Vec<PastRecord>>,
 }
 
 /// A page of names.
@@ -193,6 +197,9 @@ pub struct Page {
     /// Whether the sender's database can be relied on: only then does the page drop anything.
     #[n(4)]
     pub ready: bool,
+    /// `Some(true)` if the sender keeps history.
+    #[n(5)]
+    pub history: Option<bool>,
 }
 
 impl Page {
@@ -204,7 +211,7 @@ impl Page {
 impl NamePart {
     /// A name's only part, without stubs.
     pub const fn new(name: Name, holds: Vec<Dot>, versions: Vec<Version>) -> Self {
-        Self { name, holds, versions, stubs: Vec::new(), last: true, tombstones: None }
+        Self { name, holds, versions, stubs: Vec::new(), last: true, tombstones: None, past: None }
     }
 
     pub(super) fn is_plausible(&self) -> bool {
@@ -214,6 +221,7 @@ impl NamePart {
                 .iter()
                 .flatten()
                 .all(|v| is_plausible(v) && v.name == self.name && v.is_tombstone())
+            && self.past.iter().flatten().all(|r| is_plausible_record(r) && r.version.name == self.name)
             && self.stubs.iter().all(|s| is_drawn(&s.dot) && s.name.as_ref() == Some(&self.name))
     }
 }
@@ -290,4 +298,58 @@ pub struct Testimony {
     /// They are seen there and do not survive.
     #[n(1)]
     pub gone: Vec<Dot>,
+}
+
+/// Asks about past records, for a node that may have missed their endings.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct CheckPast {
+    /// Records of the asker; at most [`MAX_CHECKED`].
+    #[n(0)]
+    pub dots: Vec<Dot>,
+    /// Those of them whose end is an estimate.
+    #[n(1)]
+    pub estimated: Vec<Dot>,
+}
+
+/// The answer to [`CheckPast`].
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct PastChecked {
+    /// The dots that the sender has seen and holds neither as a survivor nor as a record.
+    #[n(0)]
+    pub ended: Vec<Dot>,
+    /// The sender's records for the estimated ones, as many as fit.
+    #[n(1)]
+    pub records: Vec<PastRecord>,
+}
+
+/// Compares the past records in a range of dots.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct Review {
+    /// The digest of what the asker has seen. A member that has seen something else does not compare.
+    #[cbor(n(0), with = "minicbor::bytes")]
+    pub seen: [u8; 16],
+    /// The range begins after this dot, or with the first.
+    #[n(1)]
+    pub after: Option<Dot>,
+    /// Its last dot; absent if it is open.
+    #[n(2)]
+    pub until: Option<Dot>,
+    /// The fingerprint of the asker's records in it.
+    #[cbor(n(3), with = "minicbor::bytes")]
+    pub digest: [u8; 16],
+}
+
+/// The answer to [`Review`].
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct Reviewed {
+    /// The sender's records in the range, by dot.
+    #[n(0)]
+    pub records: Vec<PastRecord>,
+    /// If not all of them fitted, the dot up to which they are complete.
+    #[n(1)]
+    pub cut: Option<Dot>,
 }

@@ -20,6 +20,7 @@ pub(super) fn alone(number: u64, sequence: u64) -> Version {
         created_at: UnixMillis(1_700_000_000_000),
         moved: None,
         by: None,
+        history: None,
     }
 }
 

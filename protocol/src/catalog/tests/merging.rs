@@ -33,6 +33,7 @@ fn history(rng: &mut fastrand::Rng, length: usize, names: usize) -> Vec<Version>
             created_at: UnixMillis(number as u64),
             moved: None,
             by: None,
+            history: None,
         });
     }
     versions

@@ -3,14 +3,16 @@
 use super::net::content;
 use crate::catalog::census::{Bucket, SPLIT};
 use crate::catalog::message::{
-    Audit, Base, Check, Claim, Compare, Compared, Cursor, Division, NamePart, Page, Pull, Push, Pushed,
-    Range, Read, Recall, Recalled, Relay, Release, Request, Reserve, Response, Survivors, Sync, Synced,
-    Testimony, Vote,
+    Audit, Base, Check, CheckPast, Claim, Compare, Compared, Cursor, Division, NamePart, Page, PastChecked,
+    Pull, Push, Pushed, Range, Read, Recall, Recalled, Relay, Release, Request, Reserve, Response, Review,
+    Reviewed, Survivors, Sync, Synced, Testimony, Vote,
 };
+use crate::catalog::past::{End, Fate, MAX_ENDED, Note, PastRecord};
 use crate::catalog::seen::Seen;
 use crate::catalog::storage::Stub;
 use crate::fuzz::{self, encode};
 use crate::identity::DatabaseId;
+use crate::name::Name;
 use crate::recorded::{self, MESSAGES};
 use crate::time::UnixMillis;
 use crate::version::{Context, Dot, Moved, Origin, Version};
@@ -27,6 +29,7 @@ fn version(sequence: u64) -> Version {
         created_at: UnixMillis(5),
         moved: None,
         by: None,
+        history: None,
     }
 }
 
@@ -45,6 +48,14 @@ fn examples() -> (Vec<Request>, Vec<Response>) {
     let ended = Version { content: None, moved: Some(moved.clone().into()), ..version(2) };
     let ranges =
         vec![Range { until: until.clone(), digest: [1; 16] }, Range { until: None, digest: [2; 16] }];
+    let noted = |note: Note| Version { content: None, history: Some(note.into()), ..version(2) };
+    let kept = Version { history: Some(Note::Kept.into()), ..version(2) };
+    let marker = noted(Note::Marker(Default::default()));
+    let ending =
+        Version { name: Name::system("ended/a").unwrap(), ..noted(Note::Ends(vec![dot], Fate::Purged)) };
+    let ends = [&kept, &marker, &ended].map(|successor| End::of(&version(1), successor)).to_vec();
+    let records =
+        vec![PastRecord { version: version(1), ends }, PastRecord { version: marker.clone(), ends: vec![] }];
     let requests = vec![
         Request::Read(Read { roster: 2, name: name.clone(), known: vec![dot], offers: vec![version(2)] }),
         Request::Push(Push { roster: None, versions: versions.clone() }),
@@ -88,6 +99,9 @@ fn examples() -> (Vec<Request>, Vec<Response>) {
         Request::Recall(Recall { after: after.clone(), until, holds: dots.clone() }),
         Request::Testify(Check { dots: dots.clone() }),
         Request::Sync(Sync { known: seen.clone(), of: ["b".parse().unwrap()].into() }),
+        Request::CheckPast(CheckPast { dots: dots.clone(), estimated: vec![dot] }),
+        Request::Review(Review { seen: [3; 16], after: Some(dot), until: None, digest: [4; 16] }),
+        Request::Push(Push { roster: None, versions: vec![kept.clone(), marker.clone(), ending] }),
     ];
     let database = Some(DatabaseId([5; 16]));
     let stub = Stub { dot, name: Some(name.clone()), by: Some(version(2).dot) };
@@ -97,6 +111,7 @@ fn examples() -> (Vec<Request>, Vec<Response>) {
         versions: vec![Version { name: name.clone(), ..version(2) }],
         stubs: vec![stub],
         tombstones: None,
+        past: None,
         last: true,
     };
     let page = Page {
@@ -105,7 +120,10 @@ fn examples() -> (Vec<Request>, Vec<Response>) {
         names: vec![part.clone()],
         next: Some(Cursor::Name(name)),
         ready: true,
+        history: None,
     };
+    let names = vec![NamePart { past: Some(records.clone()), ..part.clone() }];
+    let history = Page { names, history: Some(true), ..page.clone() };
     let survivors =
         Survivors { holds: dots.clone(), versions: versions.clone(), superseded: vec![version(3).dot] };
     let responses = vec![
@@ -135,6 +153,9 @@ fn examples() -> (Vec<Request>, Vec<Response>) {
         Response::Testified(Testimony { held: dots.clone(), gone: dots }),
         Response::Synced(Synced { seen, page }),
         Response::Ticket(7),
+        Response::PastChecked(PastChecked { ended: vec![dot], records: records.clone() }),
+        Response::Reviewed(Reviewed { records, cut: Some(dot) }),
+        Response::Page(history),
     ];
     (requests, responses)
 }
@@ -157,16 +178,16 @@ pub(super) fn response(bytes: &[u8]) -> Option<Response> {
 #[test]
 fn there_is_an_example_of_every_kind() {
     let (requests, responses) = encoded();
-    for (messages, kinds) in [(&requests, 13), (&responses, 20)] {
+    for (messages, kinds) in [(&requests, 15), (&responses, 22)] {
         let of: std::collections::BTreeSet<u8> = messages.iter().map(|bytes| bytes[1]).collect();
         assert_eq!(of, (0..kinds).collect());
     }
     let unknown =
         |kind| minicbor::decode::<Request>(&[0x82, kind, 0x81, 0xa0]).unwrap_err().is_unknown_variant();
-    assert!(!unknown(12) && unknown(13));
+    assert!(!unknown(14) && unknown(15));
     let unknown =
         |kind| minicbor::decode::<Response>(&[0x82, kind, 0x81, 0xa0]).unwrap_err().is_unknown_variant();
-    assert!(!unknown(19) && unknown(20));
+    assert!(!unknown(21) && unknown(22));
 }
 
 #[test]
@@ -198,7 +219,11 @@ fn implausible_messages_are_refused() {
     huge.dot.sequence = u64::MAX;
     let mut typed = version(1);
     typed.content.as_mut().unwrap().content_type = Some("text/\u{7}".into());
-    for version in [own, zero, huge, typed] {
+    let marks_a_file = Version { history: Some(Note::Marker(Default::default()).into()), ..version(1) };
+    let too_many = Some(Note::Ends(vec![version(1).dot; MAX_ENDED + 1], Fate::Purged).into());
+    let ending =
+        Version { name: Name::system("ended/a").unwrap(), content: None, history: too_many, ..version(2) };
+    for version in [own, zero, huge, typed, marks_a_file, ending] {
         let push = Request::Push(Push { roster: Some(1), versions: vec![version.clone()] });
         assert!(request(&encode(&push)).is_none(), "{version:?}");
     }

@@ -7,7 +7,7 @@ use super::propose::JOIN_TRIES;
 use super::tell::{Flight, Kind};
 use super::{Council, Event, Peer};
 use crate::catalog::seen::Seen;
-use crate::catalog::storage::{Result, Storage, Table, to_record};
+use crate::catalog::storage::{Result, Storage, Table, keeps_history, to_record};
 use crate::identity::DatabaseId;
 use crate::level;
 use crate::node_id::NodeId;
@@ -51,7 +51,8 @@ impl Council {
                 Ok(Answer::Hello { nonce, remembered: self.remembered.get(&from.node).copied() })
             }
             Question::Join { entry, replication_factor, ring_version } => {
-                Ok(self.answer_join(from, entry, replication_factor, ring_version))
+                let required = if keeps_history(storage)? { level::HISTORY } else { level::REQUIRED };
+                Ok(self.answer_join(from, entry, replication_factor, ring_version, required))
             }
             Question::Learn => Ok(match &self.held {
                 Some(held) if held.phase() > Phase::from_wire(request.number) => learned(held),
@@ -89,7 +90,14 @@ impl Council {
         }
     }
 
-    fn answer_join(&mut self, from: Peer, entry: Entry, replication_factor: u8, ring_version: u32) -> Answer {
+    fn answer_join(
+        &mut self,
+        from: Peer,
+        entry: Entry,
+        replication_factor: u8,
+        ring_version: u32,
+        required: level::Level,
+    ) -> Answer {
         let Some(held) = &self.held else {
             return Answer::later("this node is not admitted itself");
         };
@@ -112,7 +120,7 @@ impl Council {
             return learned(held);
         }
         // What all members understand may have been written already: it must not become less.
-        if self.presence.level(&from.node, &from.key).is_some_and(|theirs| theirs < level::REQUIRED) {
+        if self.presence.level(&from.node, &from.key).is_some_and(|theirs| theirs < required) {
             return Answer::refused(
                 "its version is older than this member's: upgrade it to the same or a newer version",
             );

@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use super::wire;
+use crate::catalog::past::PastRecord;
 use crate::catalog::seen::{Seen, SeenSet};
 use crate::catalog::storage::{Result, Storage, Stub, Survivor, Table};
 use crate::fuzz::encode;
@@ -17,6 +18,8 @@ use crate::planted::Bugs;
 use crate::roster::Roster;
 use crate::roster::council::{Config, Council, Event, Founding, Peer};
 use crate::time::Instant;
+use crate::time::UnixMillis;
+use crate::version::Version;
 use crate::version::{Dot, Origin};
 use crate::view::{Member, Metadata, State, View};
 use crate::wire::Unreachable;
@@ -95,6 +98,27 @@ impl Storage for Disk {
     }
     fn stubs_after(&self, _: Option<&Dot>, _: usize) -> Result<Vec<Stub>> {
         Ok(Vec::new())
+    }
+    fn past(&self, _: &Dot) -> Result<Option<PastRecord>> {
+        Ok(None)
+    }
+    fn put_past(&mut self, _: &PastRecord) -> Result<()> {
+        Ok(())
+    }
+    fn remove_past(&mut self, _: &Dot) -> Result<()> {
+        Ok(())
+    }
+    fn past_after(&self, _: Option<&Dot>, _: usize) -> Result<Vec<PastRecord>> {
+        Ok(Vec::new())
+    }
+    fn past_unseen_by(&self, _: &Seen, _: &Name, _: Option<&Dot>, _: usize) -> Result<Vec<Dot>> {
+        Ok(Vec::new())
+    }
+    fn note_replaced(&mut self, _: &Version, _: Option<UnixMillis>) -> Result<()> {
+        Ok(())
+    }
+    fn forget_replaced(&mut self, _: &[Dot]) -> Result<()> {
+        Ok(())
     }
     fn names(&self, _: Option<&Name>, _: usize) -> Result<Vec<Name>> {
         Ok(Vec::new())

@@ -87,6 +87,9 @@ impl Node {
                     Command::Delete { name, version: only, precondition, durability, created_at, by: None };
                 (command, Issued::Last { operation })
             }
+            Ask::End { dots, fate, .. } => {
+                (Command::End { dots, fate, created_at: clocks.wall, by: None }, Issued::Last { operation })
+            }
             Ask::Put { name, value, precondition, durability, hit, moved } => (
                 Command::Begin { name, precondition, durability, moved: moved.map(|moved| *moved) },
                 Issued::Begin { operation, value, durability, hit },

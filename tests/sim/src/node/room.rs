@@ -12,6 +12,7 @@ use kepler_protocol::catalog::memory::MemoryStorage;
 use kepler_protocol::catalog::seen::Seen;
 use kepler_protocol::catalog::storage::Storage;
 use kepler_protocol::chunk::ChunkId;
+use kepler_protocol::past::PastRecord;
 use kepler_protocol::planted::Bug;
 use kepler_protocol::replicator::memory::ChunkRows;
 use kepler_protocol::replicator::rules::{Bound, Reference};
@@ -163,7 +164,9 @@ impl Room {
 
     /// What a reference is worth, by what this database knows and a catalog has seen.
     pub(super) fn worth(&self, seen: &Seen, dot: &Dot) -> Reference {
-        Reference::judge(dot, seen, self.db.survives(dot), self.bound.is_ended(&dot.origin))
+        let is_held =
+            if Bug::HistoryCollected.is_planted() { self.db.survives(dot) } else { self.db.holds(dot) };
+        Reference::judge(dot, seen, is_held, self.bound.is_ended(&dot.origin))
     }
 }
 
@@ -254,6 +257,10 @@ impl Durable for Room {
 
     fn known(&self) -> Vec<Version> {
         self.db.all_survivors().map(|s| s.version.clone()).collect()
+    }
+
+    fn past(&self) -> Vec<PastRecord> {
+        self.db.all_past().cloned().collect()
     }
 
     fn busiest(&self) -> u64 {

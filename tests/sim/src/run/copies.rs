@@ -21,10 +21,11 @@ impl<P: Process> Run<P> {
         process.map(|process| process.owners(chunk).into_iter().collect()).unwrap_or_default()
     }
 
-    /// A chunk of a live version that an owner lacks, if there is one.
+    /// A chunk of a live or past version that an owner lacks, if there is one.
     pub(super) fn lacking(&self) -> Option<String> {
         let nodes = &self.world.nodes;
-        let live = nodes[0].durable.survivors();
+        let mut live = nodes[0].durable.survivors();
+        live.extend(nodes[0].durable.past().into_iter().map(|record| record.version));
         let roots = live.iter().filter_map(|version| Some((version, version.content.as_ref()?.root)));
         for (version, root) in roots {
             for chunk in [root, shared_of(&root)] {

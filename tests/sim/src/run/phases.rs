@@ -49,7 +49,11 @@ impl<P: Process> Run<P> {
             self.world.start(place);
             self.advance(Duration::from_millis(300));
         }
-        self.until_ready("warm-up", first)
+        self.until_ready("warm-up", first)?;
+        if self.plan.options.workload.history {
+            self.start_history();
+        }
+        Ok(())
     }
 
     pub(super) fn chaos(&mut self) {

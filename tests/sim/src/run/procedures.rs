@@ -7,10 +7,12 @@
 //! | --- | --- |
 //! | [`calls`] | how a call is performed |
 //! | [`folders`], [`uploads`], [`locks`] | what clients ask for, and what must hold of the results |
+//! | [`past`] | purges, and what must hold of past records |
 
 mod calls;
 mod folders;
 mod locks;
+mod past;
 mod uploads;
 
 use std::collections::BTreeMap;
@@ -59,7 +61,8 @@ pub(super) struct Procedures<P: Process> {
     folders: folders::Observed,
     uploads: uploads::Observed,
     locks: locks::Observed,
-    /// Jobs that finished, uploads that were completed, and locks that were granted.
+    past: past::Observed,
+    /// Jobs that finished, uploads that were completed, locks that were granted, and purges.
     pub(super) succeeded: u64,
 }
 
@@ -74,6 +77,7 @@ impl<P: Process> Procedures<P> {
             folders: folders::Observed::default(),
             uploads: uploads::Observed::default(),
             locks: locks::Observed::default(),
+            past: past::Observed::default(),
             succeeded: 0,
         }
     }

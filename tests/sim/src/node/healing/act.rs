@@ -127,7 +127,9 @@ impl Node {
                 (id, Done::Collected { chunks: count, bytes: count * CHUNK_BYTES })
             }
             Action::Recount { id } => {
-                let live: Vec<_> = room.db.all_survivors().map(|survivor| survivor.version.clone()).collect();
+                let survivors = room.db.all_survivors().map(|survivor| &survivor.version);
+                let live: Vec<_> =
+                    survivors.chain(room.db.all_past().map(|record| &record.version)).cloned().collect();
                 let needs = |chunk: &ChunkId| -> Vec<Dot> {
                     let of = |root: ChunkId| root == *chunk || shared_of(&root) == *chunk;
                     let needs = live.iter().filter(|v| v.content.as_ref().is_some_and(|c| of(c.root)));
