@@ -26,6 +26,7 @@
 //! | [`key_records`] | the records behind access keys |
 //! | [`procedure`] | the calls that protocols on records make |
 //! | [`folder`], [`multipart`], [`lock`] | folder jobs, the end of a multipart upload, WebDAV locks |
+//! | [`object_version`] | S3's versions and delete markers, as a view of a name's history |
 //! | [`relocation`] | a file gets another name: when the old one ends |
 //! | [`hint`] | where an owed copy goes when owners change |
 //! | [`replicator`] | what to send, fetch, vouch for, delete and re-hash, so that copies are where they belong |
@@ -64,6 +65,7 @@ pub mod manifest;
 pub mod multipart;
 pub mod name;
 pub mod node_id;
+pub mod object_version;
 pub mod planted;
 pub mod procedure;
 pub mod quorum;
