@@ -27,6 +27,7 @@
 //! | [`procedure`] | the calls that protocols on records make |
 //! | [`folder`], [`multipart`], [`lock`] | folder jobs, the end of a multipart upload, WebDAV locks |
 //! | [`object_version`] | S3's versions and delete markers, as a view of a name's history |
+//! | [`history`], [`timeline`], [`refusal`] | which past versions are kept, and what may be destroyed |
 //! | [`relocation`] | a file gets another name: when the old one ends |
 //! | [`hint`] | where an owed copy goes when owners change |
 //! | [`replicator`] | what to send, fetch, vouch for, delete and re-hash, so that copies are where they belong |
@@ -55,6 +56,7 @@ pub mod forwarding;
 pub mod fuzz;
 pub mod health;
 pub mod hint;
+pub mod history;
 pub mod identity;
 pub mod invitation;
 pub mod key_records;
@@ -74,6 +76,7 @@ pub mod recent;
 pub mod record;
 #[doc(hidden)]
 pub mod recorded;
+pub mod refusal;
 pub mod relocation;
 pub mod replica;
 pub mod replicator;
@@ -87,6 +90,7 @@ pub mod swim;
 mod text;
 pub mod throttle;
 pub mod time;
+pub mod timeline;
 pub mod typed;
 pub mod upload;
 pub mod version;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Birth, Label, Protection, VersionId, Versioning};
 use crate::name::Name;
+use crate::past::{PastRecord, Why};
 use crate::time::UnixMillis;
 use crate::version::{Content, Dot, Version};
 
@@ -49,6 +50,19 @@ impl Write {
             label,
             ending: None,
         })
+    }
+
+    /// A past record.
+    pub fn past(record: &PastRecord) -> Self {
+        let Version { dot, count, created_at, content, .. } = record.version.clone();
+        let label =
+            content.as_ref().map(|content| &content.attributes).or(record.marker()).and_then(Label::read);
+        let ending = record.end().map(|end| Ending {
+            by: end.dot.unwrap_or(dot),
+            at: end.at,
+            is_deletion: end.why != Why::Replaced,
+        });
+        Self { dot, count, created_at, content, label, ending }
     }
 
     const fn is_live(&self) -> bool {

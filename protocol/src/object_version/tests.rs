@@ -88,7 +88,7 @@ impl History {
             match self.chain().repair().cloned() {
                 None => return,
                 Some(Repair::EndSurvivor(dot) | Repair::Delete(dot)) => {
-                    drop(self.supersede(true, |one| one == dot))
+                    self.supersede(true, |one| one == dot);
                 }
                 Some(Repair::Reinstate { entry, over }) => {
                     let dot = self.supersede(false, |one| Some(one) == over);
