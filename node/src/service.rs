@@ -10,11 +10,12 @@
 //! | `writer` | stores chunks, and publishes, moves and deletes versions |
 //! | `past` | reads and ends past records |
 //! | `admission` | reserves quota for writes in progress |
-//! | `records`, `procedures` | typed records under system names; the calls of the state machines that use them |
+//! | `records`, `procedures`, `timelines` | typed records under system names; the calls of the state machines that use them |
 //! | `members`, `responder`, `recorder` | ask members about themselves; answer such questions; keep the last hour |
 //! | `files`, `folders`, `multipart` | files, operations on whole folders, multipart uploads |
 //! | `archives`, `search`, `thumbnails` | folders as ZIP files, search by name, small versions of images |
 //! | `keys`, `quotas`, `locks` | access keys, quota settings, WebDAV locks |
+//! | `history` | policies, snapshots, bucket settings, object locks, purges, and the sweep |
 //! | `invitations` | makes invitations, and redeems them for new machines |
 //! | `cluster`, `operations` | status, health and membership; locate, scrub, repair and verify |
 
@@ -25,6 +26,7 @@ mod error;
 mod files;
 mod folders;
 mod guarded;
+mod history;
 mod invitations;
 mod keys;
 mod locks;
@@ -44,6 +46,7 @@ mod responder;
 mod scope;
 mod search;
 mod thumbnails;
+mod timelines;
 mod writer;
 
 use std::path::PathBuf;
@@ -64,6 +67,7 @@ use self::files::Files;
 pub use self::files::OpenFile;
 use self::folders::Folders;
 pub use self::guarded::Guarded;
+use self::history::{History, Sweeper};
 pub use self::invitations::{Invitations, InviteError};
 pub use self::keys::{Keys, SignInError, UnlockError, is_same};
 use self::locks::Locks;
@@ -111,6 +115,8 @@ pub struct Config {
     pub forget_after: Duration,
     /// `CHUNK_SIZE_MB`, in bytes.
     pub chunk_size: usize,
+    /// How long garbage collection takes at most to free a chunk.
+    pub frees_after: Duration,
 }
 
 /// All parts. The public ones have methods for the node itself; what a client may ask for is in [`Guarded`].
@@ -129,6 +135,9 @@ pub struct Services {
     pub records: Records,
     /// Past records.
     pub past: Arc<Past>,
+    /// Thins and expires history.
+    pub sweeper: Arc<Sweeper>,
+    history: Arc<History>,
     names: Arc<Names>,
     reader: Arc<Reader>,
     writer: Arc<Writer>,
@@ -189,7 +198,16 @@ impl Services {
             records.clone(),
             writer.clone(),
             past.clone(),
+            members.clone(),
         ));
+        let base = history::Base {
+            handles: handles.clone(),
+            names: names.clone(),
+            records: records.clone(),
+            procedures: procedures.clone(),
+            past: past.clone(),
+        };
+        let history = Arc::new(History::new(base.clone()));
         let locks =
             Arc::new(Locks::new(handles, names.clone(), records.clone(), procedures.clone(), keys.clone()));
         let folders = Folders::new(
@@ -202,6 +220,7 @@ impl Services {
         );
         let multipart =
             Multipart::new(handles, names.clone(), records.clone(), procedures, writer.clone(), admission);
+        let multipart = Arc::new(multipart);
         Self {
             files: Files::new(
                 handles,
@@ -219,7 +238,9 @@ impl Services {
                 config.thumbnail_cache_bytes,
             ),
             folders: Arc::new(folders),
-            multipart: Arc::new(multipart),
+            sweeper: Arc::new(Sweeper::new(base, history.clone(), multipart.clone(), config.frees_after)),
+            history,
+            multipart,
             quotas: Quotas::new(handles.store.clone(), names.clone(), records.clone()),
             locks,
             operations: Operations::new(handles, chunks, names.clone(), reader.clone(), members),

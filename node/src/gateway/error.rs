@@ -19,6 +19,10 @@ pub const PROBLEM_JSON: &str = "application/problem+json";
 /// The version that a write may have made, although it was not acknowledged.
 const KEPLER_VERSION: HeaderName = HeaderName::from_static("kepler-version");
 
+/// What to do about a full disk.
+pub(super) const MAKE_ROOM: &str =
+    "delete files with `kepler rm --purge`, which frees their history too, or add a node";
+
 /// Seconds after which a refused client may try again.
 const RETRY_SOON: u32 = 1;
 const RETRY_LATER: u32 = 5;
@@ -169,14 +173,16 @@ impl Failure {
 
     /// 507: nodes are full.
     fn disk_full(why: &str) -> Self {
-        let detail = format!("{why}: delete files, or add a node");
+        let detail = format!("{why}: {MAKE_ROOM}");
         Self::new(StatusCode::INSUFFICIENT_STORAGE, "disk-full", detail)
     }
 
     /// 507: a folder may hold no more.
     fn over_quota(quota: Option<Quota>) -> Self {
         let why = WriteError::OverQuota(quota.clone());
-        let detail = format!("{why}, so this write does not fit: delete files there, or raise the quota");
+        let detail = format!(
+            "{why}, so this write does not fit: delete files, snapshots or S3 versions there, or raise the quota"
+        );
         let mut failure = Self::new(StatusCode::INSUFFICIENT_STORAGE, "quota-exceeded", detail);
         failure.problem.quota = quota;
         failure
@@ -273,6 +279,7 @@ impl From<WriteError> for Failure {
             | WriteError::Busy(_)
             | WriteError::Taken(_)
             | WriteError::Locked(_)
+            | WriteError::History(_)
             | WriteError::MemberTooOld(_) => Self::new(StatusCode::CONFLICT, "conflict", error.to_string()),
             WriteError::TooManyConflicts(_) => {
                 let detail = format!(

@@ -14,6 +14,7 @@ mod past;
 mod problems;
 mod proxies;
 mod records;
+mod retention;
 mod search;
 mod security;
 mod signins;

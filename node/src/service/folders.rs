@@ -13,10 +13,12 @@ use kepler_protocol::folder::begin::{Begin, Begun};
 use kepler_protocol::folder::job::{Event, Job};
 use kepler_protocol::folder::takeover::{Abandoned, Surroundings, Takeover};
 use kepler_protocol::folder::{Existing, FolderWork, JobRecord, PartialMove};
+use kepler_protocol::history::Folder;
+use kepler_protocol::history::folders::prepare_move;
 use kepler_protocol::level;
 use kepler_protocol::name::Name;
 use kepler_protocol::node_id::NodeId;
-use kepler_protocol::procedure::{Call, Reply};
+use kepler_protocol::procedure::{Call, Failure, Reply};
 use kepler_protocol::record;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -184,11 +186,26 @@ impl Folders {
         if work.existing() != Existing::Keep {
             self.names.requires(level::FOLDER_OVERWRITE).await?;
         }
+        let mut consistency = Consistency::Local;
         for _ in 0..SYNC_ATTEMPTS {
-            if self.names.sync().await? == Consistency::Majority {
+            consistency = self.names.sync().await?;
+            if consistency == Consistency::Majority {
                 break;
             }
         }
+        self.admit_size(work).await?;
+        if let FolderWork::Move { from, to, .. } = work
+            && self.names.keeps_history().await?
+        {
+            if consistency != Consistency::Majority {
+                return Err(Failure::NotSynced.into());
+            }
+            self.procedures.run(&mut prepare_move(Folder::of(from), Folder::of(to)), None).await?;
+        }
+        Ok(())
+    }
+
+    async fn admit_size(&self, work: &FolderWork) -> Result<(), WriteError> {
         match work.to() {
             // Replaced files make room, which shows only name by name.
             Some(to)

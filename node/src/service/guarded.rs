@@ -5,6 +5,7 @@
 
 mod browsing;
 mod listing;
+mod retention;
 mod signins;
 
 use std::collections::BTreeSet;
@@ -557,7 +558,12 @@ impl Guarded {
 
     /// The cluster's health, from what its members answer within a few seconds.
     pub async fn health(&self) -> api::Health {
-        self.services.cluster.health().await
+        let mut health = self.services.cluster.health().await;
+        // An undecodable policy is among the reasons.
+        if self.caller.may_all(Right::Read, "") {
+            health.history = self.services.history.status().await.unwrap_or_default();
+        }
+        health
     }
 
     /// Measurements and events of at most the last hour, of this node or of `all` members.

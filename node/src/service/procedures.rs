@@ -9,11 +9,13 @@ use kepler_protocol::name::Name;
 use kepler_protocol::procedure::{Call, CallError, Composition, ErrorKind, Failure, Procedure, Reply, Step};
 use kepler_protocol::version::Version;
 
+use super::members::Members;
 use super::names::Names;
 use super::past::Past;
 use super::records::Records;
 use super::writer::{Options, Writer};
-use super::{Description, Piece, ReadError, Source, SumsLater, WriteError, WriteRequest};
+use super::{Description, Piece, ReadError, Source, SumsLater, WriteError, WriteRequest, timelines};
+use crate::clock::wall_clock;
 use crate::store::Store;
 
 /// Runs procedures on this node.
@@ -23,6 +25,7 @@ pub struct Procedures {
     records: Records,
     writer: Arc<Writer>,
     past: Arc<Past>,
+    members: Arc<Members>,
 }
 
 impl Procedures {
@@ -32,8 +35,9 @@ impl Procedures {
         records: Records,
         writer: Arc<Writer>,
         past: Arc<Past>,
+        members: Arc<Members>,
     ) -> Self {
-        Self { store, names, records, writer, past }
+        Self { store, names, records, writer, past, members }
     }
 
     /// Runs a procedure to its end. `by` is recorded in the files that it writes and deletes.
@@ -88,6 +92,25 @@ impl Procedures {
             Call::Move { relocation, to, precondition } => {
                 let options = Options { moved: relocation.moved, by, chunk_size: None };
                 self.writer.write(copy(relocation.version, to, precondition), options).await?;
+                Reply::Done
+            }
+            Call::Seen => Reply::Seen(self.store.catalog().seen().await?),
+            Call::Clocks => {
+                let members = self.members.clocks(self.names.voters()).await;
+                Reply::Clocks { own: wall_clock(), members }
+            }
+            Call::DefaultHistory => Reply::DefaultHistory(self.names.default_history()),
+            Call::Scan { prefix, suffix, after, limit } => {
+                let (heads, next) = self.records.page(prefix, suffix, after, limit).await?;
+                Reply::Scanned(heads, next)
+            }
+            Call::Timelines(query) => {
+                let (timelines, next) = timelines::timelines(&self.past, query).await?;
+                Reply::Timelines(timelines, next)
+            }
+            Call::Past(query) => Reply::Past(timelines::records(&self.past, query).await?),
+            Call::End { dots, fate } => {
+                self.past.end(dots, fate, by).await?;
                 Reply::Done
             }
             Call::Compose(composition) => {
@@ -145,7 +168,8 @@ impl From<Failure> for WriteError {
             Failure::TooLarge(error) => error.into(),
             Failure::InvalidName(error) => error.into(),
             Failure::Busy(folder) => Self::Busy(folder),
-            Failure::NotSynced => Self::NotReady(failure.to_string()),
+            Failure::History(refused) => refused.into(),
+            Failure::NotSynced | Failure::NoMajority => Self::NotReady(failure.to_string()),
             Failure::Exists(name) => Self::Taken(name),
             Failure::Conflicted(name) => Self::Conflicted(name.to_string()),
             Failure::NoSuchUpload(id) => Self::NotFound(format!("upload {id}")),
