@@ -179,7 +179,7 @@ fn data(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth], findings: &mut
         } else {
             "no intact copy left on any node: `kepler verify --all` lists the affected files. Bring \
              back a forgotten or decommissioned node that may have a copy; otherwise upload those \
-             files again or delete them"
+             files again, or remove them and their history with `kepler rm --purge`"
         };
         findings.unavailable(format!("{chunks_have} {what}"));
     }

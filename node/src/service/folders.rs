@@ -117,8 +117,9 @@ impl Folders {
         work: FolderWork,
         submitted: Option<Submitted>,
         by: Option<CallerId>,
+        is_admin_of_target: bool,
     ) -> Result<FolderStream, WriteError> {
-        self.admit(&work).await?;
+        self.admit(&work, is_admin_of_target).await?;
         let from = work.from().clone();
         let mut begin = Begin::new(random::id()?, self.me, work, self.store.catalog().seen().await?);
         let running = self.mark_running(begin.name());
@@ -177,7 +178,7 @@ impl Folders {
     }
 
     /// Refuses work that cannot succeed, and brings this node up to date so that the job covers every acknowledged file.
-    async fn admit(&self, work: &FolderWork) -> Result<(), WriteError> {
+    async fn admit(&self, work: &FolderWork, is_admin_of_target: bool) -> Result<(), WriteError> {
         if let Some(to) = work.to()
             && to.as_str().starts_with(work.from().as_str())
         {
@@ -200,7 +201,9 @@ impl Folders {
             if consistency != Consistency::Majority {
                 return Err(Failure::NotSynced.into());
             }
-            self.procedures.run(&mut prepare_move(Folder::of(from), Folder::of(to)), None).await?;
+            self.procedures
+                .run(&mut prepare_move(Folder::of(from), Folder::of(to), is_admin_of_target), None)
+                .await?;
         }
         Ok(())
     }

@@ -347,7 +347,8 @@ impl Guarded {
         if !matches!(work, FolderWork::Copy { .. }) {
             self.check_write_below(work.from())?;
         }
-        let started = self.services.folders.change_folder(work, submitted, self.by.clone());
+        let is_admin = work.to().is_some_and(|to| self.caller.may_all(Right::Admin, to.as_str()));
+        let started = self.services.folders.change_folder(work, submitted, self.by.clone(), is_admin);
         started.await.map_err(|error| self.redact_error(error))
     }
 }

@@ -21,8 +21,9 @@ use crate::version::Dot;
 /// Refuses to move a folder that has snapshots or locked objects, which would stay behind under its old name. Otherwise
 /// copies its policies to the new one. The caller has synced the local catalog.
 ///
-/// A move takes only the permission to write, so it never shortens the history of a folder that has files or history.
-pub fn prepare_move(from: Folder, to: Folder) -> Sequential<()> {
+/// A move takes only the permission to write. So a policy that keeps less than the one at its target is copied only if the
+/// caller `is_admin` there, and the target has neither files nor history.
+pub fn prepare_move(from: Folder, to: Folder, is_admin: bool) -> Sequential<()> {
     Sequential::new(async move |calls| {
         let rules = Rules::read(&calls).await?;
         rules.check_decodable_below(from.as_str())?;
@@ -45,7 +46,7 @@ pub fn prepare_move(from: Folder, to: Folder) -> Sequential<()> {
             let there = rules.policies.effective(target.as_str(), now)?.keep;
             let query = Query::Page { prefix: target.as_str().to_owned(), after: None, with_live: true };
             if keep.keep >= there.keep && keep.minimum >= there.minimum
-                || timelines(&calls, query).await?.0.is_empty()
+                || is_admin && timelines(&calls, query).await?.0.is_empty()
             {
                 policy::write(&calls, &rules.policies, target, Some(keep), now).await?;
             }

@@ -118,7 +118,8 @@ impl Schedule {
         match pass {
             Pass::Full => (self.full.not_before, self.recent.not_before) = (resume_at, now + SHORTEST_PAUSE),
             Pass::Since(_) => self.recent.not_before = resume_at,
-            Pass::Evict(_) => self.evict_at = resume_at.max(now + RETRY_AFTER),
+            // A disk can stay full for months with nothing to evict.
+            Pass::Evict(_) => self.evict_at = resume_at.max(now + MINUTE),
         }
         let Some(report) = report else { return };
         if let Pass::Evict(_) = pass {

@@ -290,7 +290,7 @@ fn a_locked_version_outlasts_everything_until_its_retention_ends() {
     let locked = Refused::Locked { name: name("b/f"), protection };
     assert_eq!(world.purge("b/f"), Err(locked.clone().into()));
     assert!(world.is_live("b/f"), "a refused purge changes nothing");
-    assert_eq!(refusal(world.run(prepare_move(folder("b/"), folder("c/")))), locked);
+    assert_eq!(refusal(world.run(prepare_move(folder("b/"), folder("c/"), true))), locked);
     assert_eq!(refusal(world.run(forget_bucket(name("b/")))), Refused::HasVersions(name("b/f")));
     let changes: [fn(&mut bucket::Bucket); 2] =
         [|bucket| bucket.lock = None, |bucket| bucket.versioning = None];
@@ -450,13 +450,15 @@ fn a_folder_move_copies_policies_but_shortens_no_history() {
     world.keep("a/docs/", Some(Duration::ZERO));
     world.put("b/docs/precious");
     world.snapshot("whole").unwrap();
-    world.run(prepare_move(folder("a/"), folder("b/"))).unwrap();
+    world.run(prepare_move(folder("a/"), folder("b/"), true)).unwrap();
     let days =
         ["b/", "b/cache/", "b/docs/"].map(|path| world.policy(path).keep.keep.as_secs() / DAY.as_secs());
     assert_eq!(days, [30, 0, 30]);
+    world.run(prepare_move(folder("a/cache/"), folder("inbox/"), false)).unwrap();
+    assert_eq!(world.policy("inbox/").keep.keep, DAY * 7, "a write key shortens nothing");
     world.snapshot("a/docs/one").unwrap();
     assert_eq!(
-        refusal(world.run(prepare_move(folder("a/"), folder("c/")))),
+        refusal(world.run(prepare_move(folder("a/"), folder("c/"), true))),
         Refused::HasSnapshots("one of a/docs/".into())
     );
 }

@@ -132,7 +132,7 @@ impl<P: Process> Run<P> {
         let request =
             Request { target: Target::Version(name.clone(), identity), scope: Scope::All, bypass: true };
         self.drive(host, purge(request, vec![name.clone()], Caller::root()), move |run, results| {
-            if results.is_ok_and(|results| results[&name].is_ok()) {
+            if results.is_ok_and(|results| matches!(results[&name], Ok(1..))) {
                 run.procedures.retention.purged.insert(identity);
             }
         });
