@@ -14,6 +14,7 @@
 //! | `members`, `responder`, `recorder` | ask members about themselves; answer such questions; keep the last hour |
 //! | `files`, `folders`, `multipart` | files, operations on whole folders, multipart uploads |
 //! | `archives`, `search`, `thumbnails` | folders as ZIP files, search by name, small versions of images |
+//! | `object_versions`, `local_buckets` | S3 versions and delete markers; the cached settings of buckets |
 //! | `keys`, `quotas`, `locks` | access keys, quota settings, WebDAV locks |
 //! | `history` | policies, snapshots, bucket settings, object locks, purges, and the sweep |
 //! | `invitations` | makes invitations, and redeems them for new machines |
@@ -29,10 +30,12 @@ mod guarded;
 mod history;
 mod invitations;
 mod keys;
+mod local_buckets;
 mod locks;
 mod members;
 mod multipart;
 mod names;
+mod object_versions;
 mod operations;
 mod past;
 mod procedures;
@@ -76,6 +79,8 @@ use self::members::Members;
 use self::multipart::Multipart;
 pub use self::multipart::{Upload, UploadPart, is_part};
 use self::names::Names;
+use self::object_versions::ObjectVersions;
+pub use self::object_versions::{Removal, VersionPage, VersionQuery, VersionRow};
 use self::operations::Operations;
 pub use self::past::Past;
 use self::procedures::Procedures;
@@ -147,6 +152,7 @@ pub struct Services {
     thumbnails: Thumbnails,
     folders: Arc<Folders>,
     multipart: Arc<Multipart>,
+    object_versions: Arc<ObjectVersions>,
     quotas: Quotas,
     locks: Arc<Locks>,
     operations: Operations,
@@ -239,6 +245,7 @@ impl Services {
             ),
             folders: Arc::new(folders),
             sweeper: Arc::new(Sweeper::new(base, history.clone(), multipart.clone(), config.frees_after)),
+            object_versions: Arc::new(ObjectVersions::new(past.clone(), history.clone(), writer.clone())),
             history,
             multipart,
             quotas: Quotas::new(handles.store.clone(), names.clone(), records.clone()),

@@ -193,3 +193,8 @@ pub fn is_same_content(one: &Content, other: &Content) -> bool {
         |content: &Content| Content { attributes: without_label(&content.attributes), ..content.clone() };
     bare(one) == bare(other)
 }
+
+/// Whether both versions are files with [the same content](is_same_content).
+pub fn is_copy(one: &Version, other: &Version) -> bool {
+    one.content.as_ref().zip(other.content.as_ref()).is_some_and(|(one, other)| is_same_content(one, other))
+}

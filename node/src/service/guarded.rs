@@ -5,6 +5,7 @@
 
 mod browsing;
 mod listing;
+mod object_versions;
 mod retention;
 mod signins;
 
@@ -23,6 +24,7 @@ use kepler_protocol::lock::{Lock, is_within};
 use kepler_protocol::multipart::CompleteRequest;
 use kepler_protocol::name::Name;
 use kepler_protocol::node_id::NodeId;
+use kepler_protocol::object_version::Protection;
 use kepler_protocol::quota::Quota;
 use kepler_protocol::sums::Sums;
 use kepler_protocol::time::UnixMillis;
@@ -212,7 +214,16 @@ impl Guarded {
 /// Files.
 impl Guarded {
     /// Writes a file.
-    pub async fn write(&self, mut request: WriteRequest) -> Result<Receipt, WriteError> {
+    pub async fn write(&self, request: WriteRequest) -> Result<Receipt, WriteError> {
+        self.write_object(request, None).await
+    }
+
+    /// Writes a file for an S3 client. In a versioned bucket, `protection` is the lock that it asks for.
+    pub async fn write_object(
+        &self,
+        mut request: WriteRequest,
+        protection: Option<Protection>,
+    ) -> Result<Receipt, WriteError> {
         // A request with a body is checked after its last byte.
         if !request.pieces.iter().any(|piece| matches!(piece, Piece::Bytes(_) | Piece::Announced(..))) {
             self.check_not_revoked().await?;
@@ -220,7 +231,7 @@ impl Guarded {
         request.name = self.name_for_new_file(request.name)?;
         request.pieces.iter().try_for_each(|piece| self.check_read_piece(piece))?;
         request.pieces = request.pieces.into_iter().map(|piece| self.recheck_at_end(piece)).collect();
-        let written = self.services.files.write(request, self.by.clone()).await;
+        let written = self.services.files.write(request, protection, self.by.clone()).await;
         written.map(|receipt| self.redact_receipt(receipt)).map_err(|error| self.redact_error(error))
     }
 
@@ -327,7 +338,7 @@ impl Guarded {
         let (description, durability) =
             (Some(Description { content_type: None, attributes }), Durability::Quorum);
         let marker = WriteRequest { name, pieces: vec![], description, precondition, durability, sums: None };
-        self.services.files.write(marker, self.by.clone()).await
+        self.services.files.write(marker, None, self.by.clone()).await
     }
 
     /// Moves, copies or deletes a folder, and reports progress. The work continues if the client or this node goes away.
@@ -356,10 +367,19 @@ impl Guarded {
 /// Multipart uploads.
 impl Guarded {
     /// Starts an upload.
-    pub async fn begin_upload(&self, mut new: api::NewUpload) -> Result<Upload, WriteError> {
+    pub async fn begin_upload(&self, new: api::NewUpload) -> Result<Upload, WriteError> {
+        self.begin_object_upload(new, None).await
+    }
+
+    /// Starts an upload for an S3 client; see [`Guarded::write_object`].
+    pub async fn begin_object_upload(
+        &self,
+        mut new: api::NewUpload,
+        protection: Option<Protection>,
+    ) -> Result<Upload, WriteError> {
         self.check_not_revoked().await?;
         new.name = self.name_for_new_file(new.name)?;
-        self.services.multipart.begin_upload(new).await.map_err(|error| self.redact_error(error))
+        self.services.multipart.begin_upload(new, protection).await.map_err(|error| self.redact_error(error))
     }
 
     /// Stores or replaces a part. `number` must satisfy [`super::is_part`].

@@ -6,6 +6,7 @@ use kepler_protocol::access::CallerId;
 use kepler_protocol::api::Durability;
 use kepler_protocol::catalog::command::Precondition;
 use kepler_protocol::name::Name;
+use kepler_protocol::object_version::Label;
 use kepler_protocol::procedure::{Call, CallError, Composition, ErrorKind, Failure, Procedure, Reply, Step};
 use kepler_protocol::version::Version;
 
@@ -13,7 +14,7 @@ use super::members::Members;
 use super::names::Names;
 use super::past::Past;
 use super::records::Records;
-use super::writer::{Options, Writer};
+use super::writer::{Options, Role, Writer};
 use super::{Description, Piece, ReadError, Source, SumsLater, WriteError, WriteRequest, timelines};
 use crate::clock::wall_clock;
 use crate::store::Store;
@@ -90,7 +91,7 @@ impl Procedures {
                 Reply::Done
             }
             Call::Move { relocation, to, precondition } => {
-                let options = Options { moved: relocation.moved, by, chunk_size: None };
+                let options = Options { moved: relocation.moved, by, ..Options::default() };
                 self.writer.write(copy(relocation.version, to, precondition), options).await?;
                 Reply::Done
             }
@@ -125,6 +126,8 @@ impl Procedures {
                     durability,
                     moved,
                 } = *composition;
+                // An upload's label is that of its S3 client, since `begin_upload` removes any other.
+                let role = Role::New(Label::read(&attributes).map(|label| label.protection));
                 let request = WriteRequest {
                     name,
                     pieces: parts
@@ -136,8 +139,10 @@ impl Procedures {
                     durability,
                     sums: sums.map(|sums| Box::pin(std::future::ready(Some(sums))) as SumsLater),
                 };
-                let receipt =
-                    self.writer.write(request, Options { chunk_size: Some(chunk_size), moved, by }).await?;
+                let receipt = self
+                    .writer
+                    .write(request, Options { chunk_size: Some(chunk_size), moved, by, role })
+                    .await?;
                 Reply::Written(Box::new(receipt.into()))
             }
         })

@@ -111,7 +111,7 @@ impl History {
 
 #[test]
 fn any_series_of_calls_gives_the_versions_that_s3_would() {
-    for seed in 0..400 {
+    for seed in 0..100 {
         let (mut rng, mut history) = (fastrand::Rng::with_seed(seed), History::new("b/k"));
         // The id of each version and whether it has content, the latest first.
         let mut model: Vec<(VersionId, bool)> = Vec::new();

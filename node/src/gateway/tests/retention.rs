@@ -44,7 +44,7 @@ async fn has_record(gateway: &Gateway, file: &str, dot: Dot) -> bool {
     gateway.node.services.past.get(&name(file), dot).await.unwrap().is_some()
 }
 
-async fn until(what: &str, holds: impl AsyncFn() -> bool) {
+pub async fn until(what: &str, holds: impl AsyncFn() -> bool) {
     let waiting = async {
         while !holds().await {
             tokio::time::sleep(Duration::from_millis(50)).await;

@@ -12,11 +12,6 @@ use crate::service::{ReadError, WriteError};
 pub struct Buckets(pub(super) Base);
 
 impl Buckets {
-    /// The settings in this node's catalog.
-    pub async fn local(&self, bucket: &Name) -> Result<Bucket, ReadError> {
-        Ok(self.0.records.get_local(bucket).await?.map(|stored| stored.value).unwrap_or_default())
-    }
-
     /// The settings, read from a majority.
     pub async fn get(&self, bucket: &Name) -> Result<Bucket, ReadError> {
         Ok(self.0.records.get(bucket).await?.map(|stored| stored.value).unwrap_or_default())
