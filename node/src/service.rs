@@ -17,6 +17,7 @@
 //! | `object_versions`, `local_buckets` | S3 versions and delete markers; the cached settings of buckets |
 //! | `keys`, `quotas`, `locks` | access keys, quota settings, WebDAV locks |
 //! | `history` | policies, snapshots, bucket settings, object locks, purges, and the sweep |
+//! | `history_reader`, `restorer` | versions, the trash and the past of a folder; restores |
 //! | `invitations` | makes invitations, and redeems them for new machines |
 //! | `cluster`, `operations` | status, health and membership; locate, scrub, repair and verify |
 
@@ -28,6 +29,7 @@ mod files;
 mod folders;
 mod guarded;
 mod history;
+mod history_reader;
 mod invitations;
 mod keys;
 mod local_buckets;
@@ -46,6 +48,7 @@ mod recorder;
 mod records;
 mod requests;
 mod responder;
+mod restorer;
 mod scope;
 mod search;
 mod thumbnails;
@@ -71,6 +74,8 @@ pub use self::files::OpenFile;
 use self::folders::Folders;
 pub use self::guarded::Guarded;
 use self::history::{History, Sweeper};
+pub use self::history_reader::HistoryError;
+use self::history_reader::HistoryReader;
 pub use self::invitations::{Invitations, InviteError};
 pub use self::keys::{Keys, SignInError, UnlockError, is_same};
 use self::locks::Locks;
@@ -93,6 +98,8 @@ pub use self::requests::{
     SumsLater, VerifyStream, WriteRequest,
 };
 pub use self::responder::Responder;
+use self::restorer::Restorer;
+pub use self::restorer::{Restore, RestoreStream, Subject};
 use self::search::Search;
 pub use self::search::{Matcher, SearchQuery};
 use self::thumbnails::Thumbnails;
@@ -143,6 +150,8 @@ pub struct Services {
     /// Thins and expires history.
     pub sweeper: Arc<Sweeper>,
     history: Arc<History>,
+    history_reader: Arc<HistoryReader>,
+    restorer: Arc<Restorer>,
     names: Arc<Names>,
     reader: Arc<Reader>,
     writer: Arc<Writer>,
@@ -214,6 +223,15 @@ impl Services {
             past: past.clone(),
         };
         let history = Arc::new(History::new(base.clone()));
+        let history_reader = Arc::new(HistoryReader::new(past.clone(), history.clone()));
+        let restorer = Restorer::new(
+            handles,
+            past.clone(),
+            history.clone(),
+            history_reader.clone(),
+            procedures.clone(),
+            writer.clone(),
+        );
         let locks =
             Arc::new(Locks::new(handles, names.clone(), records.clone(), procedures.clone(), keys.clone()));
         let folders = Folders::new(
@@ -247,6 +265,8 @@ impl Services {
             sweeper: Arc::new(Sweeper::new(base, history.clone(), multipart.clone(), config.frees_after)),
             object_versions: Arc::new(ObjectVersions::new(past.clone(), history.clone(), writer.clone())),
             history,
+            history_reader,
+            restorer: Arc::new(restorer),
             multipart,
             quotas: Quotas::new(handles.store.clone(), names.clone(), records.clone()),
             locks,

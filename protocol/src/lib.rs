@@ -29,6 +29,7 @@
 //! | [`object_version`] | S3's versions and delete markers, as a view of a name's history |
 //! | [`history`], [`timeline`], [`refusal`] | which past versions are kept, and what may be destroyed |
 //! | [`relocation`] | a file gets another name: when the old one ends |
+//! | [`as_of`], [`restore`] | the version that a name had at a time or in a snapshot; bringing it back |
 //! | [`hint`] | where an owed copy goes when owners change |
 //! | [`replicator`] | what to send, fetch, vouch for, delete and re-hash, so that copies are where they belong |
 //! | [`recent`] | what a node remembers of the last hour, for people |
@@ -45,6 +46,7 @@
 
 pub mod access;
 pub mod api;
+pub mod as_of;
 pub mod attributes;
 pub mod catalog;
 pub mod chunk;
@@ -80,6 +82,7 @@ pub mod refusal;
 pub mod relocation;
 pub mod replica;
 pub mod replicator;
+pub mod restore;
 pub mod ring;
 pub mod roster;
 pub mod space;

@@ -312,6 +312,9 @@ pub enum Failure {
     /// A different file has the target name.
     #[error("file {0} already exists")]
     Exists(Name),
+    /// A name was written or deleted after a restore had read it.
+    #[error("{0} changed during the restore")]
+    Changed(Name),
     /// A name with conflicts is neither copied nor moved.
     #[error("{0} has conflicts")]
     Conflicted(Name),

@@ -127,6 +127,10 @@ impl Store {
 
     /// Whether a majority says that this is still the head of its name. It costs less than a listing, which asks all members.
     async fn is_head(&self, entry: &FileEntry) -> bool {
+        // The past does not change.
+        if self.client.as_of.is_some() {
+            return true;
+        }
         let head = self.client.request(Method::HEAD, &Client::file_path(&entry.name));
         deadline::limit(Duration::ZERO, self.client.send(head)).await.is_ok_and(|answer| {
             let says = |header, text: &str| answer.headers().get(header).is_some_and(|said| said == text);
@@ -136,7 +140,7 @@ impl Store {
         })
     }
 
-    /// Whether the store still has a version: as a live one, or as one that was replaced less than `GC_GRACE_SECS` ago.
+    /// Whether the store still has a version: as a live one, or in history.
     ///
     /// # Errors
     /// No node answers.

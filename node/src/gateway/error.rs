@@ -11,7 +11,7 @@ use warp::http::header::{self, HeaderName, HeaderValue};
 use warp::http::{HeaderMap, StatusCode};
 use warp::reply::Response;
 
-use crate::service::{BodyError, InviteError, OperatorError, ReadError, WriteError};
+use crate::service::{BodyError, HistoryError, InviteError, OperatorError, ReadError, WriteError};
 
 /// The media type of a problem.
 pub const PROBLEM_JSON: &str = "application/problem+json";
@@ -333,6 +333,24 @@ impl From<ReadError> for Failure {
             ),
             ReadError::Manifest(_) => Self::internal(error),
             ReadError::Store(cause) => Self::internal(cause),
+        }
+    }
+}
+
+/// Reading history, and restoring from it.
+impl From<HistoryError> for Failure {
+    fn from(error: HistoryError) -> Self {
+        match error {
+            HistoryError::Off => Self::new(StatusCode::CONFLICT, "history-off", error.to_string()),
+            HistoryError::NoSuchPoint { .. } | HistoryError::Future { .. } | HistoryError::TooManyFolders => {
+                Self::bad_parameter(error.to_string())
+            }
+            HistoryError::TooEarly { .. } => {
+                Self::new(StatusCode::BAD_REQUEST, "before-history", error.to_string())
+            }
+            HistoryError::Nothing(what) => Self::not_found(what),
+            HistoryError::Read(error) => error.into(),
+            HistoryError::Write(error) => error.into(),
         }
     }
 }

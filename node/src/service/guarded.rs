@@ -4,6 +4,7 @@
 //! cluster are open to every authenticated caller, except for the names in them.
 
 mod browsing;
+mod history;
 mod listing;
 mod object_versions;
 mod retention;
@@ -230,6 +231,7 @@ impl Guarded {
         }
         request.name = self.name_for_new_file(request.name)?;
         request.pieces.iter().try_for_each(|piece| self.check_read_piece(piece))?;
+        self.check_current(self.named_versions(&request.pieces)).await?;
         request.pieces = request.pieces.into_iter().map(|piece| self.recheck_at_end(piece)).collect();
         let written = self.services.files.write(request, protection, self.by.clone()).await;
         written.map(|receipt| self.redact_receipt(receipt)).map_err(|error| self.redact_error(error))
@@ -311,10 +313,8 @@ impl Guarded {
 
     /// A page of names. It has every acknowledged write unless the consistency is [`Consistency::Local`].
     pub async fn list(&self, query: ListQuery) -> Result<(Page, Consistency), ReadError> {
-        if self.caller.may_all(Right::Read, &query.prefix) {
-            return self.services.names.list(query).await;
-        }
-        listing::list(&self.services.names, &self.caller, query).await
+        let list = |part| self.services.names.list(part);
+        listing::list(&self.caller, query, list, |listed| &listed.head.name).await
     }
 
     /// Opens a chunk, on whichever node it is.
@@ -392,6 +392,7 @@ impl Guarded {
     ) -> Result<UploadPart, WriteError> {
         self.check_upload(id).await?;
         self.check_read_piece(&piece)?;
+        self.check_current(self.named_versions([&piece])).await?;
         self.services.multipart.put_part(id, number, self.recheck_at_end(piece), sums).await
     }
 

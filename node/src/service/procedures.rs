@@ -176,6 +176,7 @@ impl From<Failure> for WriteError {
             Failure::History(refused) => refused.into(),
             Failure::NotSynced | Failure::NoMajority => Self::NotReady(failure.to_string()),
             Failure::Exists(name) => Self::Taken(name),
+            Failure::Changed(_) => Self::PreconditionFailed { head: None },
             Failure::Conflicted(name) => Self::Conflicted(name.to_string()),
             Failure::NoSuchUpload(id) => Self::NotFound(format!("upload {id}")),
         }

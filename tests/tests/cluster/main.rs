@@ -42,4 +42,5 @@ mod slow_links;
 mod strangers;
 mod syncs;
 mod trees;
+mod undo;
 mod vectors;
