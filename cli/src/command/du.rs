@@ -9,8 +9,8 @@ use kepler_protocol::api::FolderUsage;
 use serde::Serialize;
 
 use super::history::policy;
+use super::target::status;
 use crate::client::Client;
-use crate::exit::Failure;
 use crate::given::{in_folder, no_such};
 use crate::output::{Output, size};
 
@@ -86,7 +86,7 @@ pub async fn run(client: &Client, output: &Output, folder: &str, depth: usize) -
     let prefix = in_folder(folder);
     let mut open = Open::new(&prefix, depth);
     let mut names = pin!(client.files(&prefix));
-    let mut history = history(client, &prefix, depth).await?;
+    let mut history = history(client, output, &prefix, depth).await?;
     let mut found = prefix.is_empty() || !history.is_empty();
     while let Some(file) = names.try_next().await? {
         found = true;
@@ -104,10 +104,19 @@ pub async fn run(client: &Client, output: &Output, folder: &str, depth: usize) -
 }
 
 /// The folders whose history takes space, by name. There are none if the node predates history or the key may not see it.
-async fn history(client: &Client, prefix: &str, depth: usize) -> Result<BTreeMap<String, FolderUsage>> {
-    let is_refused = |error: &anyhow::Error| matches!(error.downcast_ref(), Some(Failure::Problem(problem)) if matches!(problem.status, 401 | 403 | 404));
+async fn history(
+    client: &Client,
+    output: &Output,
+    prefix: &str,
+    depth: usize,
+) -> Result<BTreeMap<String, FolderUsage>> {
     let folders = match policy::usage(client, prefix, depth).await {
-        Err(error) if is_refused(&error) => Vec::new(),
+        Err(error) if matches!(status(&error), Some(401 | 403 | 404)) => Vec::new(),
+        // Too many folders have history, which is no reason to withhold the sizes of live data.
+        Err(error) if status(&error) == Some(400) => {
+            output.note(&format!("history is not shown: {error}"));
+            Vec::new()
+        }
         folders => folders?,
     };
     let folders = folders.into_iter().filter(|usage| usage.bytes > 0);

@@ -145,7 +145,8 @@ impl HistoryReader {
             return Err(HistoryError::Future { time, now });
         }
         let reach = self.history.policies.effective(&folder).await?.reach;
-        if time < reach {
+        // A restore can be undone also where the policy keeps less.
+        if time < reach && !self.history.policies.is_restore_point(prefix, time).await? {
             return Err(HistoryError::TooEarly { folder, reach, time });
         }
         Ok(Moment { point: Point::Time(time), as_of: AsOf { token: time.to_string(), time, snapshot: None } })

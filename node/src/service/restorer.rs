@@ -89,7 +89,8 @@ struct FolderRestore {
     dry_run: bool,
     /// The writes that were known at the start. Later ones are not undone.
     seen: Seen,
-    policies: Policies,
+    /// `None` at a restore point, which keeps every file whatever its policy is.
+    policies: Option<Policies>,
     by: Option<CallerId>,
 }
 
@@ -172,7 +173,15 @@ impl Restorer {
         if moment.is_some() && to.is_none() && !dry_run {
             self.history.policies.mark_restore_point(folder.as_str(), at).await?;
         }
-        let (point, policies) = (moment.map(|moment| moment.point), self.history.policies.all().await?);
+        let point = moment.map(|moment| moment.point);
+        let policies = match &point {
+            Some(Point::Time(time))
+                if self.history.policies.is_restore_point(folder.as_str(), *time).await? =>
+            {
+                None
+            }
+            _ => Some(self.history.policies.all().await?),
+        };
         let restore = Arc::new(FolderRestore { folder, point, to, dry_run, seen, policies, by });
         let (sender, mut receiver) = mpsc::channel(BUFFERED_LINES);
         let this = self.clone();
@@ -344,10 +353,11 @@ impl Restorer {
         };
         change.check_seen(&restore.seen).map_err(WriteError::from)?;
         // In a subfolder with a shorter history, a file without a version at that time may be older than it seems.
-        if let (RestoreAction::Delete, Some(Point::Time(time))) = (change.action(), &restore.point) {
+        if let (Some(Point::Time(time)), Some(policies)) = (&restore.point, &restore.policies)
+            && change.action() == RestoreAction::Delete
+        {
             let folder = Folder::of(change.name());
-            let reach =
-                restore.policies.effective(folder.as_str(), wall_clock()).map_err(ReadError::from)?.reach;
+            let reach = policies.effective(folder.as_str(), wall_clock()).map_err(ReadError::from)?.reach;
             if *time < reach {
                 return Err(HistoryError::TooEarly { folder, reach, time: *time });
             }

@@ -304,6 +304,23 @@ async fn a_subfolder_with_a_shorter_history_loses_no_file_to_a_restore() {
 }
 
 #[tokio::test]
+async fn the_restore_of_a_snapshot_can_be_undone_in_a_folder_without_history() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    api.send("PUT /v1/history?folder=d/", r#"{"keep_secs": 0}"#).await;
+    api.put("d/a", "old").await;
+    api.post("/v1/snapshots", json!({ "folder": "d/", "name": "first" })).await;
+    api.delete("d/a").await;
+    api.put("d/b", "new").await;
+    let newer = api.state("d/").await;
+    instant().await;
+    let started = api.lines("/v1/restore", json!({ "name": "d/", "as_of": "first" })).await.remove(0);
+    assert_eq!(gateway.node.names().await, ["d/a"]);
+    assert_eq!(api.restore(json!({ "name": "d/", "as_of": started["at"] })).await, [1, 0, 1, 0, 0]);
+    assert_eq!(api.state("d/").await, newer);
+}
+
+#[tokio::test]
 async fn the_name_of_a_snapshot_works_wherever_a_time_does() {
     let gateway = gateway(Anonymous::None).await;
     let api = Api::root(&gateway);

@@ -1,9 +1,11 @@
 //! Reads and sets the policies of folders.
 
+use std::time::Duration;
+
 use kepler_protocol::api::Durability;
 use kepler_protocol::history::Folder;
 use kepler_protocol::history::policy::{self, Effective, Keep, Policies};
-use kepler_protocol::history::thinning::{RestorePoint, RestorePointKey};
+use kepler_protocol::history::thinning::{RestorePoint, RestorePointKey, restore_point_lifetime};
 use kepler_protocol::time::UnixMillis;
 use tracing::info;
 
@@ -36,6 +38,18 @@ impl PolicyStore {
         self.0.procedures.run(&mut policy::set(folder.clone(), keep), None).await?;
         info!(%folder, keep_secs = keep.map(|keep| keep.keep.as_secs()), "the history policy was changed");
         Ok(())
+    }
+
+    /// Whether a restore point still keeps everything with this prefix that was current at `at`.
+    pub async fn is_restore_point(&self, prefix: &str, at: UnixMillis) -> Result<bool, ReadError> {
+        let age = Duration::from_millis(wall_clock().0.saturating_sub(at.0));
+        let covers = |target: &str| {
+            let is_folder = target.is_empty() || target.ends_with('/');
+            is_folder && prefix.starts_with(target) || prefix.trim_end_matches('/') == target
+        };
+        let points = self.0.records.scan::<RestorePoint>().await?.records;
+        let is_marked = points.iter().any(|point| point.key.at == at && covers(&point.key.target));
+        Ok(is_marked && age < restore_point_lifetime(Duration::ZERO))
     }
 
     /// Makes thinning keep the versions of a name, or in a folder, that were current at `at`.
