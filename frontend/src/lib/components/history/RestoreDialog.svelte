@@ -76,7 +76,7 @@
 		{#if isDestructive}
 			<p class="muted">
 				{#if isFile}The replaced version is listed on the file's page.
-				{:else}To undo it, restore <a href={pastHref(name, restored.startedAt)} onclick={onclose}>the folder as it was just before</a>, at {dateTime(restored.startedAt)}.{/if}
+				{:else}To undo it, restore <a href={pastHref(name, restored.startedAt)}>the folder as it was just before</a>, at {dateTime(restored.startedAt)}.{/if}
 			</p>
 		{/if}
 	{:else if progress}
