@@ -30,7 +30,8 @@ async function visit(path, token = API_TOKEN, allow = []) {
 
 test('the trash holds what any client has deleted; a family member restores from it, and an admin empties it', async () => {
 	const grants = ['read', 'write'].map((right) => ({ right, on: 'home/' }));
-	const { token } = await (await node.fetch('/v1/keys', { method: 'POST', body: JSON.stringify({ name: 'Tablet', grants }) })).json();
+	const { id, secret } = await (await node.fetch('/v1/keys', { method: 'POST', body: JSON.stringify({ name: 'Tablet', grants }) })).json();
+	const token = `${id}.${secret}`;
 	for (const name of ['list.txt', 'trip/day1.txt', 'trip/day2.txt', 'secret.txt', 'junk.txt']) {
 		await node.put(`home/${name}`, `text of ${name}`, 'text/plain');
 		await remove(`home/${name}`, token);
