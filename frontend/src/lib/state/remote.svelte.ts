@@ -11,7 +11,7 @@ export class Remote<T> {
 	}
 
 	/** Reads the value, and cancels a read that is still running. `read` replaces the usual request, for example to append a page. */
-	async load(read = this.#read): Promise<void> {
+	async load(read: (signal: AbortSignal) => Promise<T> = this.#read): Promise<void> {
 		this.stop();
 		const { signal } = (this.#abort = new AbortController());
 		this.loading = true;
