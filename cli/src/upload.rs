@@ -199,7 +199,7 @@ async fn send(
         }
         Source::File(path) if !upload.append => {
             let length = path.metadata().ok().filter(|file| file.is_file()).map_or(0, |file| file.len());
-            if length >= parts::LARGE {
+            if length >= LARGE {
                 return parts::store_file(client, upload, path, length, snapshot, bar).await;
             }
         }

@@ -5,8 +5,10 @@ demand npm curl ip
 
 if [ -z "${INSTALLED:-}" ]; then
   snapshot "$work/source"
-  cargo install --quiet --locked --git "file://$work/source" --profile quick --root "$work" \
-    --target-dir "${CARGO_TARGET_DIR:-$root/target}" kepler-node kepler
+  export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$root/target}
+  # Cargo takes its Git checkouts for immutable, and would install whatever this folder has from an earlier build.
+  cargo clean --quiet --manifest-path "$work/source/Cargo.toml" --profile "${PROFILE:-quick}" --workspace
+  cargo install --quiet --locked --git "file://$work/source" --profile "${PROFILE:-quick}" --root "$work" kepler-node kepler
   for program in kepler kepler-node; do
     version=$("$work/bin/$program" --version)
     [[ $version == *"+$(git -C "$work/source" rev-parse HEAD | cut -c -7)" ]] || fail "$version does not name its commit"
