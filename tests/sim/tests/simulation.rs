@@ -118,13 +118,25 @@ fn every_promise_holds_where_members_are_removed_and_return() {
     let setup = Setup { forget_after: Duration::from_secs(6), zones: 2, ..Setup::default() };
     let sum = sweep_with("changing members", seeds(60), setup, |seed| {
         let mut options = Options::new(seed);
-        // Who is given up counts as lost: nobody else may lose anything meanwhile.
+        // A member that is given up counts as lost, so no other may lose anything meanwhile.
         (options.budget.losses, options.budget.operators) = (0, true);
         // Three members lose one only by an operator's command, so most seeds have more.
         options.nodes = [3, 4, 5, 5, 4, 5][(seed % 6) as usize];
         options
     });
     assert!(sum.rosters > 10 * seeds(60), "hardly any roster was decided: {sum}");
+}
+
+/// In these seeds a member restarts in another zone, and copies are made before the roster has its new zone.
+#[test]
+fn repair_follows_a_zone_that_the_roster_has_not_learned() {
+    for (seed, nodes, forget_after) in [(30, 4, 6), (19, 6, 3)] {
+        let setup = Setup { forget_after: Duration::from_secs(forget_after), zones: 2, ..Setup::default() };
+        let mut options = Options { nodes, ..Options::new(seed) };
+        (options.budget.losses, options.budget.operators) = (0, true);
+        let report = run(&Plan::new(options), setup);
+        assert!(report.violations.is_empty(), "seed {seed}: {}", report.violations[0]);
+    }
 }
 
 /// With two copies, automatic removal goes on below three members.

@@ -33,10 +33,10 @@ impl Node {
         }
         let owns = |on: &dyn Fn(&NodeId) -> bool| {
             let nodes = roster.members.iter().filter(|(id, _)| on(id));
-            let nodes = nodes.map(|(id, entry)| Weighted {
-                id: *id,
-                zone: entry.zone.as_deref(),
-                capacity: entry.capacity,
+            // A member that is on the ring stands in the zone that it announces, which the roster learns later.
+            let nodes = nodes.map(|(id, entry)| match view.member(id).filter(|_| view.ring().contains(id)) {
+                Some(member) => Weighted { zone: member.metadata.zone.as_deref(), ..entry.weighted(*id) },
+                None => entry.weighted(*id),
             });
             let ring = view.ring().rebuild(roster.constants.reference_capacity, nodes);
             ring.owners(chunk.key(), roster.replicas()).contains(&to)
