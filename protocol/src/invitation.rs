@@ -104,11 +104,13 @@ impl From<&Member> for Contact {
 
 /// The members that a new machine is most likely to reach, best first. Those that need a relay and announce a private
 /// address are left out unless there are no others. A public member that is down counts, since the invitation may outlast that.
+/// So does a joining one: every member is joining for a moment after the roster has changed.
 pub fn contacts(view: &View, me: NodeId) -> Vec<&Member> {
     let can_redeem = |member: &&Member| {
         let may_return =
             matches!(member.state, State::Suspect | State::Dead) && !is_private(member.metadata.addr);
-        (member.state == State::Alive || may_return) && member.metadata.level >= level::RELAYS
+        (matches!(member.state, State::Alive | State::Joining) || may_return)
+            && member.metadata.level >= level::RELAYS
     };
     let obstacles = |member: &Member| (is_private(member.metadata.addr), !member.metadata.relays.is_empty());
     let is_open = |member: &&Member| obstacles(member) != (true, true);
@@ -274,6 +276,12 @@ mod tests {
         assert_eq!(chosen(vec![member("me", "10.0.0.2", true)]), ["me"]);
         let just_joined = vec![member("me", "10.0.0.2", false), member("forwarded", "192.0.2.1", true)];
         assert_eq!(chosen(just_joined), ["forwarded", "me"]);
+    }
+
+    #[test]
+    fn a_member_that_is_catching_up_with_a_new_roster_is_named() {
+        let server = Member { state: State::Joining, ..member("server", "192.0.2.1", false) };
+        assert_eq!(chosen(vec![member("me", "10.0.0.2", true), server]), ["server"]);
     }
 
     #[test]

@@ -94,9 +94,18 @@ fn reported(survey: &Survey, kind: HostFindingKind, severity: Severity) -> Vec<F
     found.map(|found| finding(severity, &found.nodes, found.problem.clone(), &found.fix)).collect()
 }
 
-/// A firewall may keep this machine out on purpose, so these are notes. [`peers`] checks what the members need.
+/// A node that has heard from no member. Only members can probe a gossip port, so this is the one sign of a closed one.
+fn unanswered_seeds(survey: &Survey) -> Option<Finding> {
+    let [Member { info, .. }] = &survey.members[..] else { return None };
+    let problem = format!("no seed has answered {} by UDP", info.id);
+    let fix =
+        "check its SEEDS, open GOSSIP_PORT (UDP) on the seeds, and check that they share one CLUSTER_KEY";
+    (info.status == Status::Joining).then(|| finding(Severity::Problem, &[info.id], problem, fix))
+}
+
+/// A firewall may keep this machine out on purpose, so closed TCP ports are notes. [`peers`] checks what the members need.
 fn ports(survey: &Survey) -> Vec<Finding> {
-    let mut findings = Vec::new();
+    let mut findings = Vec::from_iter(unanswered_seeds(survey));
     for Member { info, closed_ports, answer } in running(survey) {
         let (id, addr) = (info.id, &info.addr);
         for (setting, port) in closed_ports {
@@ -370,6 +379,21 @@ mod tests {
         let noted: Vec<_> =
             checks.iter().filter(|check| check.status == Severity::Note).map(|check| check.name).collect();
         assert_eq!(noted, ["clocks", "file-system", "limits", "zones"]);
+    }
+
+    #[test]
+    fn a_node_that_no_seed_answers_fails_the_ports_check() {
+        let ports_of = |status| {
+            let info = serde_json::json!({
+                "id": "a", "status": status, "incarnation": 0, "addr": "192.0.2.1", "gossip_port": 4000, "transfer_port": 5000,
+                "http_port": 3000, "capacity": 1, "used": 0, "version": "0.2.0", "share": 0.0,
+            });
+            let info = serde_json::from_value(info).expect("a member");
+            let members = vec![Member { info, closed_ports: Vec::new(), answer: Answer::Unauthorized }];
+            let (now, health) = (UnixMillis(NOW), Health::default());
+            ports(&Survey { now, health, members, certificates: Vec::new() }).len()
+        };
+        assert_eq!([ports_of("joining"), ports_of("alive")], [1, 0]);
     }
 
     #[test]
