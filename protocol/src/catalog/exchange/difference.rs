@@ -52,7 +52,7 @@ const PAGE_BYTES: usize = 384 << 10;
 const PAGE_CLOSED: usize = 2000;
 
 /// How many past records one part of a name looks up.
-const PART_RECORDS: usize = if cfg!(test) { 4 } else { 2048 };
+const PART_RECORDS: usize = if cfg!(test) { 64 } else { 2048 };
 
 /// What this node had seen, what the peer has, and what is still to be compared.
 #[derive(Debug)]

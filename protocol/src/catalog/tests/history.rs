@@ -3,16 +3,17 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::exchange::{alone, merge};
 use super::net::{Net, Workload, seeds};
 use crate::api::Durability;
 use crate::attributes::Attributes;
 use crate::catalog::command::{Command, Outcome, Precondition, Refusal};
-use crate::catalog::past::{End, Fate, PastRecord, Position, Why};
+use crate::catalog::past::{End, Fate, Note, PastRecord, Position, Why};
 use crate::catalog::storage::{Storage, Table};
 use crate::name::Name;
 use crate::planted::{Bug, Bugs};
 use crate::time::UnixMillis;
-use crate::version::{Dot, Version};
+use crate::version::{Context, Dot, Version};
 
 /// Long enough for exchanges and for stubs to be collected.
 const SETTLED: Duration = Duration::from_secs(40);
@@ -119,10 +120,37 @@ fn records_reach_everybody(seed: u64) -> bool {
 }
 
 #[test]
-fn records_reach_a_member_that_was_away_and_a_new_database_in_several_pages() {
+fn records_reach_a_member_that_was_away_and_a_new_database() {
     seeds(3).for_each(|seed| assert!(records_reach_everybody(seed), "seed {seed}"));
     let _planted = Bugs::from([Bug::RecordLeftBehind]).plant();
     assert!(!records_reach_everybody(0));
+}
+
+#[test]
+fn a_name_with_more_history_than_a_message_holds_arrives_whole() {
+    let mut net = trio(1);
+    let version = |sequence: u64| {
+        let mut version = Version { name: name("x"), count: sequence, ..alone(1, sequence) };
+        version.context = Context::new((sequence > 1).then(|| alone(1, sequence - 1).dot)).unwrap();
+        version.history = Some(Note::Kept.into());
+        // The first parts are cut by bytes, the others by the number of records.
+        let bytes = if sequence <= 160 { 8_000 } else { 0 };
+        version.content.as_mut().unwrap().attributes.insert("a", vec![0; bytes]).unwrap();
+        version
+    };
+    merge(&mut net, 0, (1..=600).map(version));
+    net.run_for(SETTLED);
+    assert_eq!((dots(&net, 1).len(), net.nodes[1].storage.all_stubs().count()), (599, 0));
+    net.wipe(2);
+    net.heal(SETTLED);
+    assert!(records(&net, 2) == records(&net, 0) && net.longest > 300 << 10);
+
+    // A member that missed one more write is not sent the others again.
+    let before = net.bytes;
+    merge(&mut net, 0, [version(601)]);
+    net.run_for(Duration::from_secs(5));
+    assert_eq!(dots(&net, 2).len(), 600);
+    assert!(net.bytes - before < 8_000, "{} bytes", net.bytes - before);
 }
 
 #[test]
