@@ -118,8 +118,8 @@
 		</div>
 		{#if head && !draft}
 			<div class="row wrap">
-				{#if editable}<button class="button" onclick={edit}><Icon name="rename" />Edit</button>{/if}
-				{#if session.may('admin', name)}<button class="button" onclick={() => (sharing = true)}><Icon name="share" />Share…</button>{/if}
+				{#if editable}<button class="button compact" onclick={edit}><Icon name="rename" /><span>Edit</span></button>{/if}
+				{#if session.may('admin', name)}<button class="button compact" onclick={() => (sharing = true)}><Icon name="share" /><span>Share…</span></button>{/if}
 				<button class="button primary" onclick={() => void download(name)}><Icon name="download" />Download</button>
 				{#if session.writes}<Menu label="More actions for this file" items={more} small={false} />{/if}
 			</div>

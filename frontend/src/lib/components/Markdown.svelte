@@ -60,6 +60,13 @@
 		li > :is(ul, ol):not(:first-child) {
 			margin-top: 0;
 		}
+		[data-task] {
+			list-style: none;
+			text-indent: -1.2em;
+		}
+		[data-task] * {
+			text-indent: 0;
+		}
 		a {
 			text-decoration: underline;
 		}

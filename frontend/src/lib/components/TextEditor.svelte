@@ -59,9 +59,7 @@
 		if (draft.isChanged && !draft.conflict) void save(() => draft.save());
 	}
 
-	function focusStart(area: HTMLTextAreaElement): void {
-		area.focus({ preventScroll: true });
-	}
+	const focus = (area: HTMLElement): void => area.focus({ preventScroll: true });
 </script>
 
 <svelte:window onkeydown={saveOnShortcut} />
@@ -102,7 +100,7 @@
 		<div class="sides" class:two={!!draft.conflict?.head}>
 			<label>
 				<span class={draft.conflict ? 'label' : 'hidden'}>Your version</span>
-				<textarea {@attach focusStart} class="mono" bind:value={draft.text} spellcheck="false" autocapitalize="off"></textarea>
+				<textarea {@attach focus} class="mono" bind:value={draft.text} spellcheck="false" autocapitalize="off"></textarea>
 			</label>
 			{#if draft.conflict?.head}
 				<label>

@@ -37,7 +37,7 @@ function append(root: MarkdownElement, tokens: Token[], depth: number): void {
 			if (child) parent.children.push(child);
 			open.push(child ?? parent);
 		} else if (token.type === 'inline') {
-			if (parent.tag === 'li') markTask(token);
+			if (parent.tag === 'li') markTask(parent, token);
 			append(parent, token.children ?? [], depth + open.length);
 		} else parent.children.push(leaf(token));
 	}
@@ -79,9 +79,11 @@ function link(href: string): MarkdownElement | null {
 }
 
 /** Shows the `[ ]` or `[x]` at the start of a list item as a box. */
-function markTask({ children }: Token): void {
+function markTask(item: MarkdownElement, { children }: Token): void {
 	const first = children?.[0];
-	if (first?.type === 'text') first.content = first.content.replace(/^\[ \] /, '☐ ').replace(/^\[x\] /i, '☑ ');
+	if (first?.type !== 'text' || !/^\[[ x]\] /i.test(first.content)) return;
+	first.content = (first.content[1] === ' ' ? '☐' : '☑') + first.content.slice(3);
+	item.attributes['data-task'] = '';
 }
 
 const attribute = (token: Token, name: string): string => String(token.attrGet(name) ?? '');
