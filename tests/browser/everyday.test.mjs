@@ -170,6 +170,15 @@ test('a key for one folder opens on it, searches all of it, and sorts uploads by
 	await page.getByRole('button', { name: 'Modified' }).click();
 	assert.deepEqual(await shown(), ['family/Summer/', 'family/b.txt', 'family/c.txt', 'family/a.txt']);
 	await row(page, 'family/a.txt').getByRole('cell', { name: /^2011-07-1[45]$/ }).waitFor();
+
+	// A move keeps the date.
+	await row(page, 'family/a.txt').dragTo(row(page, 'family/Summer/'));
+	await row(page, 'family/a.txt').waitFor({ state: 'detached' });
+	await row(page, 'family/Summer/').getByRole('link').click();
+	await page.getByLabel('Order').selectOption('Oldest first');
+	await eventually('it is the oldest file', async () => (await shown())[1] === 'family/Summer/a.txt');
+	await row(page, 'family/Summer/a.txt').dragTo(page.getByRole('navigation', { name: 'Folders' }).getByRole('link', { name: 'family' }));
+	await row(page, 'family/Summer/a.txt').waitFor({ state: 'detached' });
 	await close(page);
 });
 

@@ -52,7 +52,8 @@ test('what is picked moves by being dragged onto a folder or onto the path, or b
 	await page.getByLabel('Select the folder sub').check();
 	await row(page, 'moved/here/a.txt').dragTo(row(page, 'moved/here/to/'));
 	await eventually('both went', async () => (await names('moved/')).join() === 'moved/here/b.txt,moved/here/to/a.txt,moved/here/to/d.txt,moved/here/to/sub/c.txt');
-	await row(page, 'moved/here/a.txt').waitFor({ state: 'detached' });
+	// Each row that goes shifts the one that is dragged next.
+	for (const name of ['a.txt', 'sub/']) await row(page, `moved/here/${name}`).waitFor({ state: 'detached' });
 
 	await row(page, 'moved/here/b.txt').dragTo(page.getByRole('navigation', { name: 'Folders' }).getByRole('link', { name: 'moved' }));
 	await eventually('it went up', async () => (await names('moved/')).includes('moved/b.txt'));

@@ -1,7 +1,7 @@
 /** Keys and links, and the rights that they give. */
 import { post, query } from './client';
 import { ApiError, json, request } from './http';
-import type { CreatedInvitation, CreatedKey, CreatedSignIn, Grant, HandedOver, Keys, Me, NewKey } from './types';
+import type { CreatedInvitation, CreatedKey, CreatedSignIn, Grant, Keys, Me, NewKey, Token } from './types';
 
 /** The caller's identity and rights. @throws {ApiError} with status 401 if the node needs a key, or another one. */
 export const me = (): Promise<Me> => json('/v1/me');
@@ -25,14 +25,14 @@ export async function exists(id: string): Promise<boolean> {
 
 /** Exchanges a link's key and password for the token that opens it. @throws {ApiError} of kind `wrong-password`. */
 export const unlock = async (token: string, password: string): Promise<string> =>
-	(await post<HandedOver>('/v1/unlock', { token, password }, { anonymous: true })).token;
+	(await post<Token>('/v1/unlock', { token, password }, { anonymous: true })).token;
 
 /** Makes a one-time code that gives another device a key of its own. */
 export const createSignIn = (name: string, grants: Grant[]): Promise<CreatedSignIn> => post('/v1/signins', { name, grants });
 
 /** Spends a code, and returns the new key. @throws {ApiError} with status 401 if the code is used or has expired. */
 export const redeemSignIn = async (code: string): Promise<string> =>
-	(await post<HandedOver>('/v1/signins/redeem', { code }, { anonymous: true })).token;
+	(await post<Token>('/v1/signins/redeem', { code }, { anonymous: true })).token;
 
 /** Ends a code. If it has just been spent, this revokes the key that it gave. */
 export async function cancelSignIn(id: string): Promise<void> {

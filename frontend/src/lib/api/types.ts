@@ -4,11 +4,13 @@ import type { components } from '../../../generated/api';
 type Schemas = components['schemas'];
 
 export type Accepted = Schemas['Accepted'];
+export type ArchiveLink = Schemas['ArchiveLink'];
 export type ChunkInfo = Schemas['ChunkInfo'];
 export type Cluster = Schemas['Cluster'];
 export type ClusterEvent = Schemas['Event'] | Schemas['Lagged'];
 export type CreatedInvitation = Schemas['CreatedInvitation'];
 export type CreatedKey = Schemas['CreatedKey'];
+export type CreatedSignIn = Schemas['CreatedSignIn'];
 export type Durability = Schemas['Durability'];
 export type Earlier = Schemas['Earlier'];
 export type EarlierVersion = Schemas['EarlierVersion'];
@@ -19,7 +21,7 @@ export type HandedOver = Schemas['HandedOver'];
 export type Handover = Schemas['Handover'];
 export type Health = Schemas['Health'];
 export type HealthWord = Schemas['HealthStatus'];
-export type KeyInfo = Schemas['KeyInfo'] & { has_password?: boolean };
+export type KeyInfo = Schemas['KeyInfo'];
 export type KeyKind = Schemas['KeyKind'];
 export type Keys = Schemas['Keys'];
 export type Link = Schemas['Link'];
@@ -41,10 +43,8 @@ export type Ring = Schemas['RingDump'];
 export type StagedUpload = Schemas['Upload'];
 export type StagedUploads = Schemas['Uploads'];
 export type Stat = Schemas['Stat'];
+export type Token = Schemas['Token'];
 export type UploadPart = Schemas['UploadPart'];
 export type VersionInfo = Schemas['VersionInfo'];
 
 export type EventKind = ClusterEvent['type'];
-
-export type ArchiveLink = { url: string; files: number; bytes: number };
-export type CreatedSignIn = { id: string; code: string; expires: string };
