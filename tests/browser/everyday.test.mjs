@@ -7,7 +7,7 @@ import { API_TOKEN, CLUSTER_KEY } from './lib/cluster.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { act, row, stored } from './lib/files.mjs';
 import { inspect } from './lib/inspect.mjs';
-import { wav } from './lib/media.mjs';
+import { film, wav } from './lib/media.mjs';
 import { photo } from './lib/photos.mjs';
 import { close, suite } from './lib/suite.mjs';
 
@@ -27,7 +27,7 @@ suite({ nodes: 1, env: { CLUSTER_KEY, API_TOKEN } }, async (begun) => {
 	}
 	await page.context().close();
 	await node.put('family/Summer/broken.jpg', 'not a photo', 'image/jpeg');
-	await node.put('family/Summer/waves.wav', wav(10, 8_000), 'audio/wav');
+	await node.put('family/Summer/gulls.wav', wav(10, 8_000), 'audio/wav');
 	await node.put('family/Summer/Tickets/Fähre nach Åland.txt', 'deck 5', 'text/plain');
 	await node.put('private/Fähre.txt', 'not for the family', 'text/plain');
 });
@@ -52,6 +52,16 @@ const hasThumbnail = (page, name) => eventually(`${name} has a thumbnail`, () =>
 /** Waits until the viewer shows this picture at this width. */
 const views = (page, name, width = 640) =>
 	eventually(`the viewer shows ${name}`, () => page.getByTestId('viewer').getByAltText(name).evaluate((img, width) => img.complete && img.naturalWidth === width, width));
+
+/** Waits until a player has loaded, and moves it to this second. */
+async function seek(player, second) {
+	await eventually('its length is known', () => player.evaluate((media) => media.duration > 0));
+	await player.evaluate((media, second) => {
+		media.pause();
+		media.currentTime = second;
+	}, second);
+	await eventually('it is at that second', () => player.evaluate((media, second) => !media.seeking && media.readyState >= 2 && Math.round(media.currentTime) === second, second));
+}
 
 async function swipe(page, from, to) {
 	const devtools = await page.context().newCDPSession(page);
@@ -90,13 +100,31 @@ test('photos are a grid with a viewer, and a selection downloads as a ZIP file',
 	await page.getByRole('button', { name: 'List' }).click();
 	await page.reload();
 	await page.getByRole('table', { name: 'Files' }).waitFor();
-	await row(page, 'family/Summer/waves.wav').getByRole('link').click();
-	await eventually('its length is known', () => page.locator('audio').evaluate((audio) => audio.duration > 9));
-	await page.locator('audio').evaluate((audio) => {
-		audio.pause();
-		audio.currentTime = 7;
-	});
-	await eventually('it has sought', () => page.locator('audio').evaluate((audio) => !audio.seeking && Math.round(audio.currentTime) === 7));
+	await row(page, 'family/Summer/gulls.wav').getByRole('link').click();
+	await seek(page.locator('audio'), 7);
+	await page.getByRole('button', { name: 'Close' }).click();
+	await page.getByTestId('viewer').waitFor({ state: 'detached' });
+	await node.put('films/clip.webm', await film(page, 4), 'video/webm');
+	await page.goto(`${node.url}/files/films`);
+	await row(page, 'films/clip.webm').getByRole('link').click();
+	await seek(page.locator('video'), 2);
+	await inspect(page, 'video');
+	await close(page);
+});
+
+test('a grid of ten thousand photos asks only for the thumbnails in sight', async () => {
+	const page = await visit('/settings');
+	const nameOf = (index) => `many/${String(index).padStart(5, '0')}.jpg`;
+	const files = Array.from({ length: 10_000 }, (_, index) => ({ name: nameOf(index), cid: `c${index}`, size: 1, created_at: '2026-03-01T12:00:00.000Z', etag: '"a.0.1"', conflicts: 0 }));
+	const thumbnail = await stored(node, 'family/Summer/IMG_1.jpg');
+	await page.route('**/v1/files?**', (route) => route.fulfill({ json: { files, prefixes: [] } }));
+	await page.route('**/v1/thumbnails/**', (route) => route.fulfill({ body: thumbnail, contentType: 'image/jpeg' }));
+	await page.goto(`${node.url}/files/many`);
+	await hasThumbnail(page, nameOf(0));
+	await page.evaluate(() => scrollTo(0, document.documentElement.scrollHeight));
+	await hasThumbnail(page, nameOf(9_999));
+	assert.ok((await page.locator('[data-row]').count()) < 60);
+	assert.ok(page.requests.filter((url) => url.includes('/v1/thumbnails/')).length < 120);
 	await close(page);
 });
 

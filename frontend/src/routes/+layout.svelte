@@ -29,13 +29,15 @@
 		also?: string;
 		/** The access that it needs, if any. */
 		for?: 'cluster' | 'keys';
+		/** Others reach it from the overview. */
+		operatorsOnly?: boolean;
 	}
 	const FILES: Place = { href: '/files/', label: 'Files', icon: 'files', also: '/file/' };
 	const PLACES: Place[] = [
 		{ href: '/', label: 'Overview', icon: 'overview', for: 'cluster' },
 		FILES,
-		{ href: '/cluster', label: 'Cluster', icon: 'cluster', also: '/nodes/', for: 'cluster' },
-		{ href: '/activity', label: 'Activity', icon: 'activity', for: 'cluster' },
+		{ href: '/cluster', label: 'Cluster', icon: 'cluster', also: '/nodes/', for: 'cluster', operatorsOnly: true },
+		{ href: '/activity', label: 'Activity', icon: 'activity', for: 'cluster', operatorsOnly: true },
 		{ href: '/access', label: 'Access', icon: 'key', for: 'keys' },
 		{ href: '/connect', label: 'Connect', icon: 'connect', for: 'cluster' },
 		{ href: '/settings', label: 'Settings', icon: 'settings' }
@@ -44,7 +46,7 @@
 	const home = $derived(folderHref(session.home));
 	const places = $derived.by(() => {
 		const offered = PLACES.filter((place) => (place.for === 'cluster' ? !barred : place.for !== 'keys' || session.managesKeys || session.signsInDevices));
-		return session.operates ? offered : offered.sort((a, b) => Number(b === FILES) - Number(a === FILES));
+		return session.operates ? offered : [FILES, ...offered.filter((place) => place !== FILES && !place.operatorsOnly)];
 	});
 	const signInCode = $derived(readSignInCode(page.url.hash));
 	/** The holder of a link sees what was shared, without this app around it. */

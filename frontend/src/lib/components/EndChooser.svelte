@@ -25,7 +25,8 @@
 		display: grid;
 		place-items: center;
 		min-height: 36px;
-		padding: 0 6px;
+		padding: 0 2px;
+		white-space: nowrap;
 		border: 1px solid var(--line-strong);
 		margin-left: -1px;
 		text-align: center;

@@ -172,10 +172,14 @@
 	.selecting input {
 		opacity: 1;
 	}
-	.selected a,
-	.tile:global(.drop-here) a {
-		outline: 3px solid var(--accent);
-		outline-offset: -1px;
+	.selected a::after,
+	.tile:global(.drop-here) a::after {
+		content: '';
+		position: absolute;
+		inset: 0;
+		border: 3px solid var(--accent);
+		border-radius: inherit;
+		box-shadow: inset 0 0 0 2px var(--surface);
 	}
 	@media (hover: none) {
 		input,

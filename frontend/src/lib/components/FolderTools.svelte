@@ -78,9 +78,12 @@
 				{:else}{plural(folder.rows.length, 'entry', 'entries')}{folder.files.length ? `, ${bytes(totalBytes, settings.units)}` : ''}{/if}
 			</p>
 			{@render children?.()}
-			<select class="select" class:narrow-only={folder.layout === 'list'} aria-label="Order" value={order} onchange={(event) => setOrder(Number(event.currentTarget.value))}>
-				{#each ORDERS as [, , label], index (label)}<option value={index}>{label}</option>{/each}
-			</select>
+			<span class="order" class:narrow-only={folder.layout === 'list'}>
+				<span class="button bare square"><Icon name="sort" /></span>
+				<select class="select" aria-label="Order" value={order} onchange={(event) => setOrder(Number(event.currentTarget.value))}>
+					{#each ORDERS as [, , label], index (label)}<option value={index}>{label}</option>{/each}
+				</select>
+			</span>
 			<div class="layouts" role="group" aria-label="Layout">
 				{#each [['list', 'List'], ['grid', 'Grid']] as const as [layout, label] (layout)}
 					<button class="button bare square" aria-label={label} title={label} aria-pressed={folder.layout === layout} onclick={() => settings.setLayout(folder.prefix, layout)}><Icon name={layout} /></button>
@@ -145,7 +148,8 @@
 	}
 	/* A wide list is sorted by its column headers. */
 	@media (min-width: 761px) {
-		.narrow-only {
+		.narrow-only,
+		.order > .button {
 			display: none;
 		}
 	}
@@ -162,6 +166,21 @@
 		.search {
 			flex: 1;
 			width: auto;
+		}
+		/* The icon stands in for the list of orders, which lies invisibly on top of it. */
+		.order {
+			position: relative;
+			display: flex;
+			border-radius: var(--radius-small);
+		}
+		.order:has(:focus-visible) {
+			outline: 2px solid var(--accent);
+		}
+		.select {
+			position: absolute;
+			inset: 0;
+			width: 100%;
+			opacity: 0;
 		}
 		.selecting .rest > :global(.button) {
 			flex: 1;

@@ -58,15 +58,14 @@
 		const before = document.activeElement;
 		element.showModal();
 		element.focus();
+		// Browsers also close a dialog by themselves, on Esc and on Android's back gesture.
+		const closed = (): void => onclose();
+		element.addEventListener('close', closed);
 		return () => {
+			element.removeEventListener('close', closed);
 			element.close();
 			if (before instanceof HTMLElement && before.isConnected) before.focus({ preventScroll: true });
 		};
-	}
-
-	function oncancel(event: Event): void {
-		event.preventDefault();
-		onclose();
 	}
 
 	const onswipe = swipe((step) => show(index + step));
@@ -74,16 +73,16 @@
 
 <svelte:window {onkeydown} />
 
-<dialog bind:this={dialog} {@attach modal} class="dark-surface" tabindex="-1" aria-labelledby="{id}-name" {oncancel} data-testid="viewer">
+<dialog bind:this={dialog} {@attach modal} class="dark-surface" tabindex="-1" aria-labelledby="{id}-name" data-testid="viewer">
 	{#if file}
 		<header>
-			<button class="button bare square" aria-label="Close" title="Close" onclick={onclose}><Icon name="cross" size={20} /></button>
+			<button class="button bare square" aria-label="Close" title="Close" onclick={() => dialog?.close()}><Icon name="cross" size={20} /></button>
 			<div class="title" aria-live="polite">
 				<h2 id="{id}-name" class="cut">{shortName(file.name)}</h2>
 				<p class="hint cut number">{count(index + 1)} of {count(files.length)} · {day(modified(file))} · {bytes(file.size, settings.units)}</p>
 			</div>
 			{#if isImage}
-				<button class="button bare square zoom" aria-label="Original size" title="Original size" aria-pressed={zoomed} onclick={() => (zoomed = !zoomed)}><Icon name="zoom" size={20} /></button>
+				<button class="button bare square" aria-label="Original size" title="Original size" aria-pressed={zoomed} onclick={() => (zoomed = !zoomed)}><Icon name="zoom" size={20} /></button>
 			{/if}
 			<button class="button bare square" aria-label="Download" title="Download" onclick={() => void download(file.name)}><Icon name="download" size={20} /></button>
 			{#if actions}<Menu label="More actions" small={false} items={() => actions(file)} />{/if}
@@ -171,6 +170,12 @@
 	@media (max-width: 760px) and (orientation: portrait) {
 		.stage {
 			margin: 0 0 74px;
+		}
+		.hint {
+			position: absolute;
+			inset: auto 66px calc(28px + env(safe-area-inset-bottom));
+			font-size: 0.86rem;
+			text-align: center;
 		}
 		.step {
 			top: auto;
