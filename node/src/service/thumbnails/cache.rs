@@ -52,11 +52,11 @@ impl Cache {
     /// Stores a value, and evicts others to make room. `key` must be a plain file name.
     pub fn put(&self, key: &str, value: &[u8]) -> io::Result<()> {
         let content = [value, &checksum(key, value)].concat();
-        // Held while writing, so that no file is evicted before it exists.
+        let created = DirBuilder::new().recursive(true).mode(0o700).create(&self.folder);
+        let written = created.and_then(|()| fs::write(self.folder.join(key), &content));
+        // A write that failed may have left a part of the file, so it is counted too.
         let mut index = self.index();
         index.insert(key.to_owned(), content.len() as u64, SystemTime::now());
-        let created = DirBuilder::new().recursive(true).mode(0o700).create(&self.folder);
-        let written = created.and_then(|()| fs::write(self.folder.join(key), content));
         self.evict(&mut index, self.max_bytes, SystemTime::UNIX_EPOCH);
         written
     }
