@@ -23,6 +23,7 @@
 //! | `merge` | what becomes of a version that is learnt: the invariant of survivors |
 //! | `tombstones` | superseded tombstones, kept so that a move that surfaces late is still undone |
 //! | [`past`], `history` | past records; when they are made, adopted and ended |
+//! | [`identity`] | which versions of a name belong to the same file |
 //! | `write` | takes commands, gives writes their dots, begins their operations |
 //! | `operation`, `drive` | operations of this node as a coordinator; taking them through their stages |
 //! | `read`, `reserve`, `publish` | the stages: what the coordinator asks, and what a replica answers |
@@ -33,6 +34,7 @@
 pub mod command;
 #[doc(hidden)]
 pub mod conformance;
+pub mod identity;
 pub mod memory;
 pub mod message;
 pub mod past;

@@ -54,6 +54,17 @@ impl Record for LastUse {
 
 record::marker_encoding!(LastUse);
 
+/// Says that versions carry their file's identity from now on. It is written before the first link is bound.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FileTracking;
+
+impl Record for FileTracking {
+    const PREFIX: &'static str = "access/tracking";
+    type Key = Singleton;
+}
+
+record::marker_encoding!(FileTracking);
+
 /// The master secret from which the secrets of all keys are derived, encrypted with a cluster key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SealedSecret(pub Vec<u8>);

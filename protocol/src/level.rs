@@ -16,7 +16,7 @@ pub type Level = u16;
 /// What this program understands.
 pub const CURRENT: Level = HISTORY;
 
-/// What every newcomer must understand. A cluster that keeps history requires [`HISTORY`].
+/// What every newcomer must understand. A cluster that keeps history or has bound a share link requires level 5.
 pub const REQUIRED: Level = FOLDERS;
 
 /// Small chunks go many at a time.
@@ -39,3 +39,6 @@ pub const FOLDER_OVERWRITE: Level = 4;
 
 /// Superseded versions leave past records, which keep their chunks.
 pub const HISTORY: Level = 5;
+
+/// A version names the first version of its file, to which share links are bound.
+pub const FILE_IDENTITY: Level = 5;

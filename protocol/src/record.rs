@@ -362,6 +362,7 @@ mod tests {
             moved: None,
             by: None,
             history: None,
+            first: None,
         }
     }
 

@@ -131,6 +131,7 @@ mod tests {
             moved: None,
             by: None,
             history: None,
+            first: None,
         }
     }
 

@@ -160,6 +160,7 @@ mod tests {
             moved: None,
             by: None,
             history: None,
+            first: None,
         };
         let published = Outcome::Published { version, acked: nodes(&["a"]), wanted: 1 };
         let unknown = Outcome::Refused(Refusal::Unknown { dot: dot(), answered: 1, needed: 2 });

@@ -260,6 +260,9 @@ pub struct Version {
     /// Present since the cluster keeps history, which needs [`HISTORY`](crate::level::HISTORY).
     #[n(8)]
     pub history: Option<Box<Note>>,
+    /// The first version of the file that this one continues; see [`Version::file`].
+    #[n(9)]
+    pub first: Option<Box<Dot>>,
 }
 
 impl Version {
@@ -269,6 +272,11 @@ impl Version {
             Note::Marker(attributes) => Some(attributes),
             Note::Kept | Note::Ends(..) => None,
         }
+    }
+
+    /// The file's identity. It stays when the file is saved, and a file that is created later under its name has another.
+    pub fn file(&self) -> Dot {
+        self.first.as_deref().copied().unwrap_or(self.dot)
     }
 
     /// What orders concurrent versions: the count, then the dot.

@@ -7,19 +7,19 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use kepler_protocol::access::{Caller, CallerId, Grant, KeyId, ROOT, Right};
+use kepler_protocol::access::{Caller, CallerId, Grant, KeyId, KeyKind, ROOT, Right};
 use kepler_protocol::version::Dot;
 use parking_lot::{MappedRwLockReadGuard, RwLock, RwLockReadGuard};
 use tokio_util::sync::CancellationToken;
 use warp::http::request::Parts;
 use warp::http::{Method, StatusCode, header};
 
+use super::Shared;
 use super::error::Failure;
 use super::guard::Arrival;
 use super::routes::{Route, is_drive};
 use super::ticket::{Subject, Tickets};
 use super::url::{self, Query};
-use super::{Shared, archives, thumbnails};
 use crate::clock::wall_clock;
 use crate::config::{Anonymous, ApiTokens, ClusterKey};
 use crate::service::{Keys, is_same};
@@ -29,6 +29,15 @@ pub const TICKET: &str = "ticket";
 
 /// What reading a file takes in its query.
 pub const FILE_PARAMETERS: [&str; 3] = ["version", "download", TICKET];
+
+/// The same for a thumbnail.
+pub const THUMBNAIL_PARAMETERS: [&str; 4] = ["size", "cid", "version", TICKET];
+
+/// The parameter that carries the selection of an archive.
+pub const SELECTION: &str = "selection";
+
+/// What an archive takes in its query.
+pub const ARCHIVE_PARAMETERS: [&str; 2] = [SELECTION, TICKET];
 
 /// The access settings. All other permissions come from keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -194,7 +203,12 @@ async fn by_key(keys: &Keys, id: &KeyId, secret: &str) -> Result<Caller, Failure
         return Err(invalid(detail).of_kind("password-required"));
     }
     let caller = if proved { keys.caller(id).await? } else { None };
-    caller.ok_or_else(|| invalid("the key is wrong, was revoked or has expired"))
+    caller.ok_or_else(|| match id.kind() {
+        KeyKind::Link => {
+            invalid("the link is wrong, was revoked or has expired, or its file was moved or deleted")
+        }
+        KeyKind::Key | KeyKind::Public => invalid("the key is wrong, was revoked or has expired"),
+    })
 }
 
 fn classify(head: &Parts, arrival: Arrival, state: &State) -> Result<Presented, Failure> {
@@ -303,13 +317,13 @@ fn presented_ticket(head: &Parts) -> Option<(String, Subject)> {
     let (route, rest) = Route::of(head.uri.path())?;
     let parameters: &[&str] = match route {
         Route::File => &FILE_PARAMETERS,
-        Route::Thumbnail => &thumbnails::PARAMETERS,
-        Route::Archive => &archives::PARAMETERS,
+        Route::Thumbnail => &THUMBNAIL_PARAMETERS,
+        Route::Archive => &ARCHIVE_PARAMETERS,
         _ => return None,
     };
     let query = Query::parse(head.uri.query()?, parameters).ok()?;
     let subject = if route == Route::Archive {
-        let selection = query.get(archives::SELECTION).map(str::to_owned);
+        let selection = query.get(SELECTION).map(str::to_owned);
         Subject::Archive { folder: url::decode_folder(rest).ok()?, selection }
     } else {
         Subject::File { name: url::decode(rest).ok()?, version: query.parsed::<Dot>("version", "").ok()? }

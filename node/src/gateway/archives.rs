@@ -14,19 +14,13 @@ use kepler_protocol::name::Name;
 use warp::http::{Method, StatusCode, header};
 use warp::reply::{Reply as _, Response};
 
-use super::access::TICKET;
+use super::access::{ARCHIVE_PARAMETERS, SELECTION, TICKET};
 use super::error::Failure;
 use super::files::KEPLER_CONSISTENCY;
 use super::ticket::{Subject, TICKET_LIFETIME};
 use super::{Call, body, fresh, headers, json, set, url};
 use crate::clock::wall_clock;
 use crate::service::ArchiveError;
-
-/// The parameter that carries a selection.
-pub const SELECTION: &str = "selection";
-
-/// What a download takes in its query.
-pub const PARAMETERS: [&str; 2] = [SELECTION, TICKET];
 
 /// The most characters of a selection in an address. Proxies commonly refuse a request line over 8 KiB.
 const MAX_SELECTION_CHARS: usize = 6_000;
@@ -39,7 +33,7 @@ const MAX_SELECTION_BYTES: usize = 1 << 20;
 
 /// `GET` and `HEAD /v1/archive/{folder}`
 pub(super) async fn get(call: Call) -> Result<Response, Failure> {
-    let query = call.query(&PARAMETERS)?;
+    let query = call.query(&ARCHIVE_PARAMETERS)?;
     let folder = url::decode_folder(&call.rest)?;
     let selection = query.get(SELECTION).map(|text| resolve(&folder, &unpack(text)?)).transpose()?;
     let archive = call.services.archive(&folder, selection.as_deref()).await?;

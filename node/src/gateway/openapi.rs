@@ -7,12 +7,13 @@ use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 use warp::reply::Response;
 
+use super::access::{ARCHIVE_PARAMETERS, THUMBNAIL_PARAMETERS};
 use super::cluster::Lagged;
 use super::error::{Failure, PROBLEM_JSON};
 use super::files::RawLink;
 use super::multipart::Uploaded;
 use super::routes::Route;
-use super::{Call, archives, json as answer, thumbnails};
+use super::{Call, json as answer};
 
 /// What a body is.
 enum Content {
@@ -232,7 +233,7 @@ fn operations(s: &mut SchemaGenerator) -> Vec<Operation> {
             Route::Archive,
             "get",
             "",
-            &archives::PARAMETERS,
+            &ARCHIVE_PARAMETERS,
             Nothing,
             Content::Typed("application/zip", json!({})),
         ),
@@ -241,7 +242,7 @@ fn operations(s: &mut SchemaGenerator) -> Vec<Operation> {
             Route::Thumbnail,
             "get",
             "",
-            &thumbnails::PARAMETERS,
+            &THUMBNAIL_PARAMETERS,
             Nothing,
             Content::Typed("image/jpeg", json!({})),
         ),

@@ -7,6 +7,7 @@ mod calls;
 mod client;
 mod connections;
 mod dav;
+mod links;
 mod node;
 mod openapi;
 mod operations;

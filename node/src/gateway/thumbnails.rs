@@ -6,19 +6,16 @@ use kepler_protocol::version::Dot;
 use warp::http::{StatusCode, header};
 use warp::reply::Response;
 
-use super::access::TICKET;
+use super::access::THUMBNAIL_PARAMETERS;
 use super::conditions::{self, Verdict, etag};
 use super::error::Failure;
 use super::url::{self, VERSION};
 use super::{Call, set};
 use crate::service::{ThumbnailError, ThumbnailSize};
 
-/// What the call takes in its query.
-pub const PARAMETERS: [&str; 4] = ["size", "cid", "version", TICKET];
-
 pub(super) async fn get(call: Call) -> Result<Response, Failure> {
     let name = url::decode(&call.rest)?;
-    let query = call.query(&PARAMETERS)?;
+    let query = call.query(&THUMBNAIL_PARAMETERS)?;
     let size = match query.get("size") {
         None | Some("small") => ThumbnailSize::Small,
         Some("large") => ThumbnailSize::Large,

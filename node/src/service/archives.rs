@@ -216,6 +216,7 @@ mod tests {
             moved: None,
             by: None,
             history: None,
+            first: None,
         };
         loop {
             if let Err(error) = plan.add(vec![version.clone(); PAGE]) {

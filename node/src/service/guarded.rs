@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
-use kepler_protocol::access::{Caller, CallerId, Grant, Key, KeyId, Right};
+use kepler_protocol::access::{Caller, CallerId, Grant, Key, KeyId, KeyKind, Right};
 use kepler_protocol::api::{self, Durability};
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::catalog::command::{Consistency, Precondition};
@@ -66,6 +66,17 @@ impl Guarded {
             None => self.granted.is_cancelled(),
         };
         if is_revoked { Err(Revoked) } else { Ok(()) }
+    }
+
+    /// Fails if the caller is a link whose file or folder has ended. Call it after a read, with the `version` if one was
+    /// read: a check beforehand would race with a move and a write.
+    async fn confirm_link(&self, version: Option<&Version>) -> Result<(), ReadError> {
+        match self.caller.id.key().filter(|id| id.kind() == KeyKind::Link) {
+            Some(id) if !self.services.keys.confirm_read(id, version).await? => {
+                Err(ReadError::NotFound("behind this link any more".to_owned()))
+            }
+            _ => Ok(()),
+        }
     }
 
     fn check_read(&self, name: &Name) -> Result<(), ReadError> {
@@ -234,6 +245,7 @@ impl Guarded {
         {
             return Err(ReadError::NotFound(name.to_string()));
         }
+        self.confirm_link(Some(&file.version)).await?;
         Ok(file)
     }
 
@@ -243,7 +255,9 @@ impl Guarded {
         if !self.caller.may(Right::Write, name) {
             self.check_read(name)?;
         }
-        self.services.names.head(name).await
+        let head = self.services.names.head(name).await?;
+        self.confirm_link(Some(&head)).await?;
+        Ok(head)
     }
 
     /// Deletes a name, or one of its surviving versions.
@@ -280,6 +294,7 @@ impl Guarded {
     pub async fn stat(&self, name: &Name) -> Result<api::Stat, ReadError> {
         self.check_read(name)?;
         let mut stat = self.services.files.stat(name).await?;
+        self.confirm_link(None).await?;
         if !self.caller.knows_cluster {
             for chunk in &mut stat.chunks {
                 (chunk.owners, chunk.holders) = (Vec::new(), Vec::new());
@@ -299,10 +314,12 @@ impl Guarded {
 
     /// A page of names. It has every acknowledged write unless the consistency is [`Consistency::Local`].
     pub async fn list(&self, query: ListQuery) -> Result<(Page, Consistency), ReadError> {
-        if self.caller.may_all(Right::Read, &query.prefix) {
-            return self.services.names.list(query).await;
-        }
-        listing::list(&self.services.names, &self.caller, query).await
+        let listed = match self.caller.may_all(Right::Read, &query.prefix) {
+            true => self.services.names.list(query).await?,
+            false => listing::list(&self.services.names, &self.caller, query).await?,
+        };
+        self.confirm_link(None).await?;
+        Ok(listed)
     }
 
     /// Opens a chunk, on whichever node it is.

@@ -5,11 +5,13 @@
 //! reaching it.
 
 mod known;
+mod links;
 mod passwords;
 mod secret;
 mod signins;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use kepler_protocol::access::{Caller, CallerId, Grant, Key, KeyId, KeyKind};
@@ -57,12 +59,22 @@ pub struct Keys {
     records: Records,
     known: KnownKeys,
     passwords: Passwords,
+    /// Whether the links were swept since they can be bound.
+    has_swept_links: AtomicBool,
 }
 
 impl Keys {
     pub(super) fn new(handles: &Handles, names: Arc<Names>, records: Records) -> Self {
         let Handles { store, tasks, .. } = handles.clone();
-        Self { store, tasks, names, records, known: KnownKeys::default(), passwords: Passwords::default() }
+        Self {
+            store,
+            tasks,
+            names,
+            records,
+            known: KnownKeys::default(),
+            passwords: Passwords::default(),
+            has_swept_links: AtomicBool::new(false),
+        }
     }
 
     /// Sets the cluster keys. The first encrypts the master secret, and any may decrypt it.
@@ -80,6 +92,9 @@ impl Keys {
         let now = self.store.now();
         if let Some(known) = self.known.caller(id, now) {
             return Ok(known);
+        }
+        if id.kind() == KeyKind::Link {
+            self.bind_stored(id).await;
         }
         let caller = self.key(id).await?.map(|key| key.caller());
         self.known.learn(id, caller.clone(), now);
@@ -109,7 +124,8 @@ impl Keys {
         new: api::NewKey,
         by: Option<CallerId>,
     ) -> Result<api::CreatedKey, WriteError> {
-        let key = self.draft(new, by.unwrap_or(CallerId::Root)).await?;
+        let mut key = self.draft(new, by.unwrap_or(CallerId::Root)).await?;
+        self.bind(&mut key).await?;
         let secret = match (key.id.kind(), key.password) {
             (KeyKind::Public, _) => None,
             (_, None) => Some(self.create_master_secret().await?.of(&key.id)),
@@ -129,7 +145,7 @@ impl Keys {
             let is_revoked = match key.has_ended(wall_clock()) {
                 true => self.records.get_local::<Revocation>(&key.id).await?.is_some(),
                 false => match self.key(&key.id).await {
-                    Err(ReadError::Undecodable(_)) => false,
+                    Err(ReadError::Undecodable(_) | ReadError::NoQuorum { .. }) => false,
                     found => found?.is_none(),
                 },
             };
@@ -142,10 +158,11 @@ impl Keys {
         Ok(api::Keys { keys, next })
     }
 
-    /// A key, unless it or one of its creators is revoked or expired. So a stolen key leaves no others behind.
+    /// A key, unless it or one of its creators is revoked or expired. So a stolen key leaves no others behind. A link also
+    /// ends with its file or folder.
     pub(super) async fn key(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
         let Some(key) = self.valid_key(id).await? else { return Ok(None) };
-        Ok(self.is_valid_creator(&key.made_by).await?.then_some(key))
+        Ok((self.is_valid_creator(&key.made_by).await? && self.has_targets(&key).await?).then_some(key))
     }
 
     pub(super) async fn revoke_key(&self, id: &KeyId, by: Option<CallerId>) -> Result<(), WriteError> {
@@ -169,8 +186,9 @@ impl Keys {
         Ok(())
     }
 
-    /// Records which keys were used, and re-encrypts the master secret if the first cluster key has changed.
+    /// Binds old links, records which keys were used, and re-encrypts the master secret if the first cluster key has changed.
     pub(super) async fn tidy(&self) {
+        self.tidy_links().await;
         for id in self.known.unwritten(self.store.now()) {
             if let Err(error) = self.records.put(&id, &LastUse, Durability::Fast).await {
                 debug!(%error, key = %id, "could not record the last use of a key");
@@ -182,8 +200,9 @@ impl Keys {
         }
     }
 
-    /// Deletes expired sign-in codes, and keys that expired long ago.
-    pub(super) async fn sweep(&self) {
+    /// Deletes links whose targets are gone, expired sign-in codes, and keys that expired long ago.
+    pub async fn sweep(&self) {
+        self.sweep_links().await;
         self.sweep_sign_ins().await;
         let long_ago = UnixMillis(wall_clock().0.saturating_sub(LISTED_FOR.as_millis() as u64));
         for stored in self.records.scan::<Key>().await.unwrap_or_default().records {
@@ -214,7 +233,7 @@ impl Keys {
             None => None,
         };
         let id = KeyId::new(kind, random::bytes()?);
-        let key = Key { id, name, grants, created_at, expires, made_by, password };
+        let key = Key { id, name, grants, created_at, expires, made_by, password, targets: None };
         key.check()?;
         Ok(key)
     }

@@ -104,6 +104,7 @@ fn survivor(name: &str, sequence: u64, count: u64, live: bool) -> Survivor {
         moved: None,
         by: None,
         history: None,
+        first: None,
     };
     Survivor { version, published: true }
 }

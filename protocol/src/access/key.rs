@@ -1,8 +1,9 @@
 //! Keys: who may be let in, as the store keeps it.
 //!
-//! A key is made once and never changed. That it was revoked is a record of its own, so a member that comes back with an
+//! A key's permissions never change; only a link's targets may be bound later. A revocation is a record of its own, so a member that comes back with an
 //! old catalog brings no key back.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
@@ -140,6 +141,10 @@ pub struct Key {
     /// The password of a link that has one.
     #[n(6)]
     pub password: Option<PasswordHash>,
+    /// The files and folders that a link is bound to, each with the token of its first version; `None` until it is first
+    /// bound.
+    #[n(7)]
+    pub targets: Option<BTreeMap<Name, String>>,
 }
 
 /// An Argon2id hash of a password, with one lane.
@@ -213,7 +218,23 @@ impl Key {
         self.expires.is_some_and(|end| end <= now)
     }
 
-    /// Whoever presents it.
+    /// The targets that a link is bound to, with their identities.
+    pub fn bound(&self) -> BTreeMap<Name, String> {
+        self.targets.clone().unwrap_or_default()
+    }
+
+    /// The targets of its grants that it is not bound to. The whole store is not a target.
+    pub fn unbound(&self) -> impl Iterator<Item = Name> {
+        let names = self.grants.iter().filter_map(|grant| grant.on.parse().ok());
+        names.filter(|name| !self.targets.as_ref().is_some_and(|targets| targets.contains_key(name)))
+    }
+
+    /// Whether it is a link with a target that it is not bound to.
+    pub fn needs_binding(&self) -> bool {
+        self.id.kind() == KeyKind::Link && self.unbound().next().is_some()
+    }
+
+    /// The caller that presents it.
     pub fn caller(&self) -> Caller {
         Caller {
             id: CallerId::Key(self.id.clone()),
@@ -236,6 +257,7 @@ mod tests {
             expires: Some(UnixMillis(9)),
             made_by: CallerId::Root,
             password: None,
+            targets: None,
         }
     }
 

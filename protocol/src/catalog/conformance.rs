@@ -213,6 +213,7 @@ fn survivor(rng: &mut Rng) -> Survivor {
         moved: None,
         by: None,
         history: None,
+        first: None,
     };
     Survivor { version, published: rng.bool() }
 }

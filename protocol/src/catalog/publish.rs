@@ -19,7 +19,7 @@ use super::operation::{Goal, Operation, Progress, Publishing, Reserving, Stage, 
 use super::reserve::verdict_of;
 use super::storage::{Result, Survivor};
 use super::write::forget_open;
-use super::{Catalog, Purpose, REQUEST_TIMEOUT, Step};
+use super::{Catalog, Purpose, REQUEST_TIMEOUT, Step, identity};
 use crate::api::Durability;
 use crate::name::Name;
 use crate::node_id::NodeId;
@@ -161,10 +161,11 @@ impl Catalog {
             return Ok(None);
         };
         let (name, moved) = (op.name.clone(), None);
+        let first = if content.is_some() { identity::inherited(&*step.storage, &superseded)? } else { None };
         let history = op.note.clone().or_else(|| self.keeps_history().then_some(Note::Kept)).map(Box::new);
         let has_history = history.is_some() && !name.is_system();
         let created_at = if has_history { rising(created_at, &superseded) } else { created_at };
-        Ok(Some(Version { name, dot, context, count, content, created_at, moved, by, history }))
+        Ok(Some(Version { name, dot, context, count, content, created_at, moved, by, history, first }))
     }
 
     /// The tombstone that a move leaves behind.
@@ -188,6 +189,7 @@ impl Catalog {
             moved: Some(Moved { name: to.name.clone(), dot: to.dot, tickets }.into()),
             by: to.by.clone(),
             history: to.history.as_ref().map(|_| Note::Kept.into()),
+            first: None,
         })))
     }
 

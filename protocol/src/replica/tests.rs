@@ -28,6 +28,7 @@ fn version(sequence: u64) -> Version {
         moved: None,
         by: None,
         history: None,
+        first: None,
     }
 }
 

@@ -107,6 +107,7 @@ impl Replaced {
             moved: None,
             by: None,
             history: None,
+            first: None,
         }
     }
 }

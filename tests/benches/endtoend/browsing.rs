@@ -44,8 +44,9 @@ async fn thumbnails(cluster: &Cluster) -> Result<()> {
         let comment = [&[0xff, 0xfe, 0, 10][..], &(number as u64).to_be_bytes()].concat();
         node.put(&name(number), [&photo[..2], &comment[..], &photo[2..]].concat()).await?;
     }
-    let copy =
-        |number| post(node, "copy", json!({ "from": name(number % DISTINCT_PHOTOS), "to": name(number) }));
+    let copy = |number: usize| {
+        post(node, "copy", json!({ "from": name(number % DISTINCT_PHOTOS), "to": name(number) }))
+    };
     stream::iter(DISTINCT_PHOTOS..PHOTOS).map(copy).buffer_unordered(CLIENTS).try_collect::<()>().await?;
 
     let fetch = async |numbers: std::ops::Range<usize>| {

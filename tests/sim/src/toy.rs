@@ -191,6 +191,7 @@ impl Machine {
             moved: None,
             by: None,
             history: None,
+            first: None,
         };
         room.store(&version);
         let kept = content.is_none_or(|chunk| room.keep(chunk, !self.config.no_folder_sync));

@@ -38,6 +38,7 @@ mod reachability;
 mod readme;
 mod records;
 mod setup;
+mod sharing;
 mod slow_links;
 mod strangers;
 mod syncs;

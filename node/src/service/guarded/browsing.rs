@@ -13,7 +13,9 @@ impl Guarded {
     /// A page of the files and folders that match a search.
     pub async fn search(&self, query: SearchQuery) -> Result<(Page, Consistency), ReadError> {
         let scopes = Scope::readable(&self.caller, &query.folder);
-        self.services.search.find(query, &scopes).await
+        let found = self.services.search.find(query, &scopes).await?;
+        self.confirm_link(None).await?;
+        Ok(found)
     }
 
     /// The thumbnail of a file that [`Guarded::open`] has returned.
@@ -27,7 +29,9 @@ impl Guarded {
             None => vec![(folder, Scope::readable(&self.caller, folder))],
             Some(names) => outermost(names).map(|name| (name.as_str(), self.readable(name))).collect(),
         };
-        self.services.archives.plan(folder, &parts).await
+        let archive = self.services.archives.plan(folder, &parts).await?;
+        self.confirm_link(None).await?;
+        Ok(archive)
     }
 
     fn readable(&self, name: &Name) -> Vec<Scope> {

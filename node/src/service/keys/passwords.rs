@@ -122,7 +122,7 @@ impl Passwords {
         if !wait.is_zero() {
             return Err(wait);
         }
-        *forgotten = *forgotten + ATTEMPT_EVERY;
+        *forgotten += ATTEMPT_EVERY;
         Ok(())
     }
 

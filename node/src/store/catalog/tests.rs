@@ -101,6 +101,7 @@ fn survivor(name: &str, sequence: u64, file: bool, published: bool) -> Survivor 
         moved: None,
         by: None,
         history: None,
+        first: None,
     };
     Survivor { version, published }
 }

@@ -21,6 +21,7 @@ pub(super) fn alone(number: u64, sequence: u64) -> Version {
         moved: None,
         by: None,
         history: None,
+        first: None,
     }
 }
 

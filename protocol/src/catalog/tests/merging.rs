@@ -34,6 +34,7 @@ fn history(rng: &mut fastrand::Rng, length: usize, names: usize) -> Vec<Version>
             moved: None,
             by: None,
             history: None,
+            first: None,
         });
     }
     versions

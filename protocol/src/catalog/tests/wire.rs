@@ -30,6 +30,7 @@ fn version(sequence: u64) -> Version {
         moved: None,
         by: None,
         history: None,
+        first: None,
     }
 }
 

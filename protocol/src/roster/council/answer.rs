@@ -6,8 +6,9 @@ use super::held::{ACCEPTOR, Held};
 use super::propose::JOIN_TRIES;
 use super::tell::{Flight, Kind};
 use super::{Council, Event, Peer};
+use crate::catalog::identity::tracks_files;
 use crate::catalog::seen::Seen;
-use crate::catalog::storage::{Result, Storage, Table, keeps_history, to_record};
+use crate::catalog::storage::{Result, Storage, Table, to_record};
 use crate::identity::DatabaseId;
 use crate::level;
 use crate::node_id::NodeId;
@@ -51,7 +52,7 @@ impl Council {
                 Ok(Answer::Hello { nonce, remembered: self.remembered.get(&from.node).copied() })
             }
             Question::Join { entry, replication_factor, ring_version } => {
-                let required = if keeps_history(storage)? { level::HISTORY } else { level::REQUIRED };
+                let required = if tracks_files(storage)? { level::FILE_IDENTITY } else { level::REQUIRED };
                 Ok(self.answer_join(from, entry, replication_factor, ring_version, required))
             }
             Question::Learn => Ok(match &self.held {
