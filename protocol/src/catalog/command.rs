@@ -324,6 +324,7 @@ pub struct Transmit {
 
 /// What the services and the council should know.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(clippy::large_enum_variant, reason = "it carries an `Outcome`, which is not boxed either")]
 pub enum Event {
     /// A command is answered.
     Completed(CommandId, Outcome),
