@@ -8,6 +8,7 @@ mod client;
 mod connections;
 mod dav;
 mod history;
+mod links;
 mod node;
 mod openapi;
 mod operations;

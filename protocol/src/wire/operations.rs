@@ -113,6 +113,7 @@ impl Replaced {
             moved: None,
             by: None,
             history: None,
+            first: None,
         }
     }
 }

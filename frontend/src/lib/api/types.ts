@@ -4,12 +4,14 @@ import type { components } from '../../../generated/api';
 type Schemas = components['schemas'];
 
 export type Accepted = Schemas['Accepted'];
+export type ArchiveLink = Schemas['ArchiveLink'];
 export type AsOf = Schemas['AsOf'];
 export type ChunkInfo = Schemas['ChunkInfo'];
 export type Cluster = Schemas['Cluster'];
 export type ClusterEvent = Schemas['Event'] | Schemas['Lagged'];
 export type CreatedInvitation = Schemas['CreatedInvitation'];
 export type CreatedKey = Schemas['CreatedKey'];
+export type CreatedSignIn = Schemas['CreatedSignIn'];
 export type Durability = Schemas['Durability'];
 export type FileEntry = Schemas['FileEntry'];
 export type FolderHistory = Schemas['FolderHistory'];
@@ -22,7 +24,7 @@ export type Health = Schemas['Health'];
 export type HealthWord = Schemas['HealthStatus'];
 export type HistoryUsages = Schemas['HistoryUsages'];
 export type HistoryVersion = Schemas['HistoryVersion'];
-export type KeyInfo = Schemas['KeyInfo'] & { has_password?: boolean };
+export type KeyInfo = Schemas['KeyInfo'];
 export type KeyKind = Schemas['KeyKind'];
 export type Keys = Schemas['Keys'];
 export type Link = Schemas['Link'];
@@ -51,12 +53,10 @@ export type Snapshots = Schemas['Snapshots'];
 export type StagedUpload = Schemas['Upload'];
 export type StagedUploads = Schemas['Uploads'];
 export type Stat = Schemas['Stat'];
+export type Token = Schemas['Token'];
 export type Trash = Schemas['Trash'];
 export type UploadPart = Schemas['UploadPart'];
 export type VersionInfo = Schemas['VersionInfo'];
 export type Versions = Schemas['Versions'];
 
 export type EventKind = ClusterEvent['type'];
-
-export type ArchiveLink = { url: string; files: number; bytes: number };
-export type CreatedSignIn = { id: string; code: string; expires: string };
