@@ -134,6 +134,7 @@ pub(crate) mod tests {
             moved: None,
             by: None,
             history: None,
+            first: None,
         }
     }
 
