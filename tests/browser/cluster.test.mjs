@@ -41,7 +41,7 @@ test('a node that is killed is seen within two seconds of its suspicion, without
 	// Until its copies are made elsewhere it stays their owner: every chunk and the manifest lack one, and the map says why.
 	const lacking = file.getByTitle(/^node-c owns it and (is dead|is suspect|does not have it yet)/);
 	await c.kill();
-	const [suspected, word] = await Promise.all([suspicion.time(), lacking.nth(3).waitFor().then(() => lacking.first().textContent({ timeout: 1_000 }))]);
+	const [suspected, word] = await Promise.all([suspicion.time(), lacking.nth(3).textContent()]);
 	assert.match(word, /away|missing/);
 	await seen(page, 'node-c', 'suspect', 'dead');
 	const shown = await page.evaluate(() => globalThis.changes.find(([status]) => status !== 'alive')[1]);
