@@ -15,7 +15,10 @@ import { Network } from './network.mjs';
 const ROOT = new URL('../../../', import.meta.url).pathname;
 export const BIN = join(process.env.KEPLER_BIN_DIR ?? join(process.env.CARGO_TARGET_DIR ?? join(ROOT, 'target'), 'debug'), 'kepler-node');
 
-/** A port that is free now, for TCP and UDP. */
+/** The system may offer a port again until a node has bound it. */
+const givenPorts = new Set();
+
+/** A port that is free now, for TCP and UDP, and that no earlier call returned. */
 export async function freePort() {
 	for (;;) {
 		const port = await new Promise((resolve, reject) => {
@@ -30,7 +33,10 @@ export async function freePort() {
 			socket.bind(port, '127.0.0.1', () => socket.close(() => resolve(true)));
 		});
 		// Below the ports that the system gives to outgoing connections would be safer still; a clash shows at once.
-		if (free) return port;
+		if (free && !givenPorts.has(port)) {
+			givenPorts.add(port);
+			return port;
+		}
 	}
 }
 

@@ -11,8 +11,6 @@ import { Sums, type Sum } from './sums.svelte';
 export type Row = { name: string; label: string; parent: string } & ({ kind: 'folder'; sum: Sum | undefined } | { kind: 'file'; file: FileEntry });
 
 const PAGE = 1_000;
-/** Pages are shown as they come, but not sorted anew for each. */
-const SHOW_MS = 250;
 /** The layout is chosen from the first files, so that it does not change while further pages load. */
 const SAMPLE = 200;
 const MIN_PHOTOS_FOR_GRID = 4;
@@ -109,8 +107,9 @@ export class Folder {
 				for (const file of page.files) if (!isFolder(file.name)) files.push(file);
 				for (const prefix of page.prefixes ?? []) prefixes.push(prefix);
 				after = page.next ?? null;
-				if (first && after !== null && Date.now() - shown > SHOW_MS) {
-					shown = Date.now();
+				// Showing sorts all rows. Doing so only when they have doubled costs no more than sorting twice.
+				if (first && after !== null && files.length + prefixes.length >= 2 * shown) {
+					shown = files.length + prefixes.length;
 					this.files = files.slice();
 					this.prefixes = prefixes.slice();
 				}
