@@ -63,6 +63,7 @@ fn every_flag_of_the_command_line_is_used_by_a_test() -> Result<()> {
         include_str!("readme.rs"),
         include_str!("setup.rs"),
         include_str!("setup/homes.rs"),
+        include_str!("sharing.rs"),
         include_str!("trees.rs"),
         include_str!("healing.rs"),
         include_str!("healing/leaving.rs"),
