@@ -4,6 +4,7 @@ mod access;
 mod cluster;
 mod files;
 mod groups;
+mod history;
 mod mount;
 mod prefix;
 mod setup;
@@ -21,6 +22,7 @@ pub use self::access::{Create, Key, Share};
 pub use self::cluster::{Cluster, Dev, Steer};
 pub use self::files::{Append, Copy, Durability, Find, Get, Most, Put, Replace};
 pub use self::groups::parse;
+pub use self::history::{History, Log, Purge, Restore, Snapshot};
 pub use self::mount::{Mount, from_fstab};
 pub use self::prefix::in_store;
 pub use self::setup::{Invite, Join, Scope, Setup};
@@ -88,7 +90,8 @@ pub enum Command {
   kepler get docs/a.txt                into ./a.txt
   kepler get docs/a.txt -              to standard output
   kepler get docs/a.txt ./-            into a file called -
-  kepler get -r photos ./backup        a whole folder")]
+  kepler get -r photos ./backup        a whole folder
+  kepler get docs/a.txt --at yesterday")]
     Get(Get),
     /// Synchronize a local folder with one in the store.
     ///
@@ -109,6 +112,7 @@ pub enum Command {
     #[command(after_help = "Examples:
   kepler mount ~/kepler
   kepler mount ~/photos photos --read-only
+  kepler mount ~/old photos --at '3d ago'
   kepler mount --status ~/kepler       show changes not uploaded yet
   umount ~/kepler
 
@@ -143,6 +147,8 @@ In /etc/fstab:
     #[command(after_help = "Examples:
   kepler ls                            files and folders at the top
   kepler ls -l photos                  those in photos, with sizes and times
+  kepler ls -r --deleted photos        the trash
+  kepler ls photos --at '2h ago'       the folder as it was
   kepler ls -r --json | jq -r '.files[].name'")]
     Ls {
         /// Only names in this folder.
@@ -154,8 +160,16 @@ In /etc/fstab:
         /// Show sizes, times and types.
         #[arg(short, long)]
         long: bool,
+        /// List deleted files that can be restored.
+        #[arg(long, conflicts_with = "at")]
+        deleted: bool,
+        /// List the folder as it was at this time ("2h ago", yesterday, 2026-03-01) or snapshot.
+        #[arg(long, value_name = "TIME")]
+        at: Option<String>,
     },
     /// Show the size and file count of a folder.
+    ///
+    /// Earlier versions and deleted files are not included; their size follows the folder's name.
     #[command(after_help = "Examples:
   kepler du                            everything
   kepler du photos --depth 1           each subfolder, then the total")]
@@ -174,10 +188,14 @@ In /etc/fstab:
   kepler find --newer 2d               written in the last two days")]
     Find(Find),
     /// Delete files.
+    ///
+    /// Deleted files can be restored for as long as the folder keeps history, unless they are purged.
     #[command(after_help = "Examples:
   kepler rm docs/a.txt
   kepler rm -r photos/2019
-  kepler rm docs/a.txt --version node-b.8311d712c8213e9a.1     one side of a conflict")]
+  kepler rm docs/a.txt --version node-b.8311d712c8213e9a.1     one side of a conflict
+  kepler rm --purge docs/secret.txt                            with all its versions, for good
+  kepler rm --purge --deleted -r photos                        empty the trash")]
     Rm {
         /// The files, or with -r the folders.
         #[arg(required = true, value_parser = prefix::path)]
@@ -185,7 +203,7 @@ In /etc/fstab:
         /// Delete folders and their contents.
         #[arg(short, long)]
         recursive: bool,
-        /// Do not ask before deleting a folder.
+        /// Do not ask before deleting a folder or purging.
         #[arg(short, long)]
         force: bool,
         /// List what would be deleted, without deleting it.
@@ -197,7 +215,45 @@ In /etc/fstab:
         /// Durability level of the write.
         #[arg(long, value_enum, default_value_t)]
         durability: Durability,
+        #[command(flatten)]
+        purge: Purge,
     },
+    /// List the versions of a file, newest first.
+    ///
+    /// With --json, each line is one version.
+    #[command(after_help = "Examples:
+  kepler log docs/a.txt
+  kepler log docs/a.txt -n 1 --json | jq -r .version")]
+    Log(Log),
+    /// Bring back an earlier version, a deleted file, or a folder as it was.
+    ///
+    /// Without --version or --at, a file gets its last version before the delete or overwrite, and a folder
+    /// gets its deleted files back. With -r and --at, the folder becomes what it was, so files created since
+    /// are deleted. Times, modes, links and empty folders are restored, and no file data is transferred.
+    /// Whatever a restore replaces or deletes goes into history, and a file that is written meanwhile is left
+    /// alone. If the node fails, the restore continues on another.
+    #[command(after_help = "Examples:
+  kepler restore docs/a.txt
+  kepler restore docs/a.txt --version node-a.00f3a1b2c3d4e5f6.12
+  kepler restore -r photos                             undelete
+  kepler restore -r photos --at '2h ago' --dry-run
+  kepler restore -r photos --at before-cleanup --to old-photos")]
+    Restore(Restore),
+    /// Create, list and delete snapshots of a folder.
+    ///
+    /// A snapshot copies no data. Its name can be given to --at instead of a time.
+    #[command(subcommand)]
+    Snapshot(Snapshot),
+    /// Show or set how long a folder keeps earlier versions.
+    ///
+    /// A policy applies to the folder and to all subfolders that have none of their own. Changing it needs admin
+    /// permission.
+    #[command(after_help = "Examples:
+  kepler history photos
+  kepler history photos --keep 30d
+  kepler history scratch --keep 0          no history
+  kepler history scratch --inherit")]
+    History(History),
     /// Show a file's metadata, versions and conflicts.
     #[command(after_help = "Example:
   kepler stat docs/a.txt")]
@@ -244,7 +300,7 @@ In /etc/fstab:
   kepler append today.log logs/all.log
   date | kepler append - notes.txt")]
     Append(Append),
-    /// Copy files within the store, or restore an earlier version.
+    /// Copy files within the store.
     #[command(after_help = "Examples:
   kepler cp docs/a.txt docs/b.txt
   kepler cp -r docs archive/               docs/a.txt becomes archive/docs/a.txt too

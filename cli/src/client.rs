@@ -78,6 +78,8 @@ pub struct Client {
     is_watchful: bool,
     /// See [`Client::limited`].
     pub limiter: Option<Arc<Limiter>>,
+    /// See [`Client::reading_as_of`].
+    pub as_of: Option<String>,
 }
 
 impl Client {
@@ -107,7 +109,7 @@ impl Client {
         #[cfg(target_os = "linux")]
         let upload = upload.tcp_user_timeout(None);
         let upload = upload.build().context(trust.advice())?;
-        Ok(Self { http, upload, nodes, login: login.clone(), is_watchful: false, limiter: None })
+        Ok(Self { http, upload, nodes, login: login.clone(), is_watchful: false, limiter: None, as_of: None })
     }
 
     /// A client for addresses that may have been copied from a page of the web UI. A path such as `/files` can also be the
@@ -156,7 +158,15 @@ impl Client {
         let others =
             members.iter().filter(|member| has_open_gateway(member)).map(url).filter(|url| *url != own);
         let urls: Vec<String> = std::iter::once(own.clone()).chain(others).collect();
-        Self::new(&Login { url: urls.join(","), ..self.login.clone() }).unwrap_or(self)
+        match Self::new(&Login { url: urls.join(","), ..self.login.clone() }) {
+            Ok(client) => Self { as_of: self.as_of, ..client },
+            Err(_) => self,
+        }
+    }
+
+    /// The same client, whose listings and lookups show the store at this time or snapshot.
+    pub fn reading_as_of(&self, as_of: String) -> Self {
+        Self { as_of: Some(as_of), ..self.clone() }
     }
 
     /// The same client, with all its uploads and downloads together limited to `rate`.
@@ -330,7 +340,15 @@ impl Client {
     /// # Errors
     /// As [`Client::send`].
     pub async fn json<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
-        self.shape(&self.read(self.request(Method::GET, path), MAX_JSON).await?.1)
+        self.fetch(self.request(Method::GET, path)).await
+    }
+
+    /// The JSON answer to a request that changes nothing.
+    ///
+    /// # Errors
+    /// As [`Client::send`].
+    pub async fn fetch<T: DeserializeOwned>(&self, request: RequestBuilder) -> Result<T> {
+        self.shape(&self.read(request, MAX_JSON).await?.1)
     }
 
     /// A chunk, checked against its id: a gateway that lies is caught here.
@@ -361,6 +379,7 @@ impl Client {
         let mut query = vec![("prefix", prefix), ("limit", &limit)];
         query.extend(delimiter.map(|delimiter| ("delimiter", delimiter)));
         query.extend(after.map(|after| ("after", after)));
+        query.extend(self.as_of.as_deref().map(|as_of| ("as_of", as_of)));
         let (headers, json) =
             self.read(self.request(Method::GET, "/v1/files").query(&query), MAX_JSON).await?;
         let is_whole = headers.get("kepler-consistency").is_some_and(|word| word == "majority");

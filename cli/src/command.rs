@@ -10,6 +10,7 @@ mod find;
 mod folders;
 mod get;
 mod health;
+mod history;
 mod invite;
 mod keys;
 mod locate;
@@ -69,11 +70,23 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
     let client = client.await?;
     match args.command {
         Command::Put(put) => put::run(&client, output, put).await,
-        Command::Get(get) => get::run(&client, output, get).await,
-        Command::Cat { names } => get::cat(&client, &names).await,
-        Command::Ls { prefix, recursive, long } => {
-            names::ls(&client, output, prefix.as_deref().unwrap_or(""), recursive, long).await
+        Command::Get(get) => {
+            let client = history::client_at(&client, output, &get.name, get.at.as_deref()).await?;
+            get::run(&client, output, get).await
         }
+        Command::Cat { names } => get::cat(&client, &names).await,
+        Command::Ls { prefix, recursive, long, deleted: true, .. } => {
+            history::trash::ls(&client, output, &prefix.unwrap_or_default(), recursive, long).await
+        }
+        Command::Ls { prefix, recursive, long, at, .. } => {
+            let folder = prefix.unwrap_or_default();
+            let client = history::client_at(&client, output, &folder, at.as_deref()).await?;
+            names::ls(&client, output, &folder, recursive, long).await
+        }
+        Command::Log(log) => history::log::run(&client, output, log).await,
+        Command::Restore(restore) => history::restore::run(&client, output, restore).await,
+        Command::Snapshot(snapshot) => history::snapshot::run(&client, output, snapshot).await,
+        Command::History(flags) => history::policy::run(&client, output, flags).await,
         Command::Du { prefix, depth } => {
             du::run(&client, output, prefix.as_deref().unwrap_or_default(), depth).await
         }
@@ -84,6 +97,10 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Mount(_) => anyhow::bail!("this kepler was built without the feature `mount`"),
         Command::Watch { folder } => watch::run(client, output, &folder.unwrap_or_default()).await,
         Command::Sync(sync) => sync::run(&client, output, sync).await,
+        Command::Rm { names, recursive, version, force, purge, .. } if purge.purge => {
+            let flags = history::purge::Flags { purge, recursive, force, version };
+            history::purge::run(&client, output, &names, flags).await
+        }
         Command::Rm { names, recursive, version, dry_run: true, .. } => {
             remove::dry_run(&client, output, &names, recursive, version.as_deref()).await
         }

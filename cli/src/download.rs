@@ -101,7 +101,7 @@ pub async fn look_up(client: &Client, name: &Name, version: Option<&str>) -> Res
         let request = client.request(method, &Client::file_path(name));
         match version {
             Some(version) => request.query(&[("version", version)]),
-            None => request,
+            None => request.query(&[("as_of", &client.as_of)]),
         }
     };
     let mut response = client.send(request(Method::HEAD)).await;

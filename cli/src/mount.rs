@@ -136,12 +136,14 @@ async fn open(client: Client, options: &Options) -> Result<Drive> {
     let client = client.watchful()?;
     let (noted, nodes) = (state.join("source.json"), client.nodes.to_string());
     if let Some((folder, before)) = state::load::<(String, String)>(&noted)?
-        && (folder != *top || before.split(", ").all(|url| nodes.split(", ").all(|ours| ours != url)))
+        && (folder != *top
+            || client.as_of.is_some()
+            || before.split(", ").all(|url| nodes.split(", ").all(|ours| ours != url)))
     {
         ensure!(
             options.discard || Spool::kept(state)?.is_empty(),
             "this mount point has pending files for /{folder} at {before}: mount that folder here \
-             again, or add --discard"
+             again as it is now, or add --discard"
         );
     }
     make_private(cache)?;

@@ -126,6 +126,8 @@ pub struct StorageConfig {
     pub min_free: u64,
     /// `THUMBNAIL_CACHE_MB` in bytes.
     pub thumbnail_cache: u64,
+    /// `HISTORY_DAYS`.
+    pub history_days: u16,
 }
 
 /// Who may talk to the node.

@@ -10,7 +10,7 @@
 //! | [`s3`], [`dav`] | the same services for clients of S3, and as a drive for file managers |
 //! | [`access`], [`ticket`], [`handover`] | authentication: tokens, keys and tickets |
 //! | [`routes`], [`url`] | which path is what; names and parameters |
-//! | [`files`], [`recipes`], [`folders`], [`multipart`], [`chunks`], [`cluster`], [`keys`], [`invitations`], [`quotas`] | the calls |
+//! | [`files`], [`recipes`], [`folders`], [`history`], [`multipart`], [`chunks`], [`cluster`], [`keys`], [`invitations`], [`quotas`] | the calls |
 //! | [`archives`], [`search`], [`thumbnails`], [`signins`] | the calls for people in a browser |
 //! | [`openapi`] | the calls, described for machines |
 //! | [`assets`] | the browser UI, or a plain page where it was not built |
@@ -33,6 +33,7 @@ mod forwarded;
 mod guard;
 mod handover;
 mod headers;
+mod history;
 mod invitations;
 mod json_body;
 mod keys;
@@ -59,8 +60,8 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use futures::{FutureExt as _, Stream, StreamExt as _};
 use hyper::body::{Body, Incoming};
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
@@ -76,7 +77,7 @@ use warp::Filter as _;
 use warp::http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use warp::http::request::Parts;
 use warp::http::{Method, Request, StatusCode};
-use warp::reply::Response;
+use warp::reply::{Reply as _, Response};
 
 pub use self::access::{Access, AccessControl};
 use self::body::Upload;
@@ -342,6 +343,13 @@ async fn handle(route: Option<Route>, call: Call) -> Result<Response, Failure> {
         Route::Unlock => signins::unlock(call).boxed(),
         Route::Stat => files::stat(call).boxed(),
         Route::Earlier => files::earlier(call).boxed(),
+        Route::Versions => history::versions(call).boxed(),
+        Route::Trash => history::trash(call).boxed(),
+        Route::Restore => history::restore(call).boxed(),
+        Route::History => history::policy(call).boxed(),
+        Route::HistoryUsage => history::usage(call).boxed(),
+        Route::Snapshots => history::snapshots(call).boxed(),
+        Route::Purge => history::purge(call).boxed(),
         Route::Chunk => chunks::get(call).boxed(),
         Route::Ipfs => chunks::ipfs(call).boxed(),
         Route::Cluster => cluster::cluster(call).boxed(),
@@ -382,6 +390,16 @@ fn slot(slots: &Arc<Semaphore>, why: &str) -> Result<OwnedSemaphorePermit, Failu
 fn json(value: &impl Serialize) -> Result<Response, Failure> {
     let body = serde_json::to_vec(value).map_err(Failure::internal)?;
     Ok(fresh("application/json", Response::new(body.into())))
+}
+
+/// An uncacheable response with one JSON document on each line.
+fn json_lines<T: Serialize>(lines: impl Stream<Item = T> + Send + Sync + 'static) -> Response {
+    let lines = lines.map(|line| {
+        let mut text = serde_json::to_string(&line).expect("a line is text and numbers");
+        text.push('\n');
+        Ok::<_, Infallible>(text)
+    });
+    fresh("application/jsonl", warp::reply::stream(lines).into_response())
 }
 
 /// An uncacheable text response.

@@ -121,6 +121,7 @@ impl Node {
             thumbnail_cache_bytes: config.storage.thumbnail_cache,
             forget_after: config.timing.forget_after,
             chunk_size: config.storage.chunk_size,
+            frees_after: config.timing.gc_grace + config.timing.inventory_interval * 2,
         };
         let services = Services::new(
             settings,
@@ -149,6 +150,7 @@ impl Node {
         tasks.spawn_vital("joins", services.invitations.clone().serve(connected.joins, tasks.stop().clone()));
         tasks.spawn_vital("recorder", recorder.clone().run());
         tasks.spawn_vital("tidy", services.clone().tidy(tasks.stop().clone()));
+        tasks.spawn_vital("history", services.sweeper.clone().run());
         tasks.spawn_vital("health", cluster.clone().watch_health());
         tasks.spawn_vital("loads", measure::loads(handles.clone(), cluster.clone()));
         tasks.spawn_vital("addresses", addresses::follow(handles.clone(), config.network.clone()));

@@ -10,11 +10,14 @@
 //! | `writer` | stores chunks, and publishes, moves and deletes versions |
 //! | `past` | reads and ends past records |
 //! | `admission` | reserves quota for writes in progress |
-//! | `records`, `procedures` | typed records under system names; the calls of the state machines that use them |
+//! | `records`, `procedures`, `timelines` | typed records under system names; the calls of the state machines that use them |
 //! | `members`, `responder`, `recorder` | ask members about themselves; answer such questions; keep the last hour |
 //! | `files`, `folders`, `multipart` | files, operations on whole folders, multipart uploads |
 //! | `archives`, `search`, `thumbnails` | folders as ZIP files, search by name, small versions of images |
+//! | `object_versions`, `local_buckets` | S3 versions and delete markers; the cached settings of buckets |
 //! | `keys`, `quotas`, `locks` | access keys, quota settings, WebDAV locks |
+//! | `history` | policies, snapshots, bucket settings, object locks, purges, and the sweep |
+//! | `history_reader`, `restorer` | versions, the trash and the past of a folder; restores |
 //! | `invitations` | makes invitations, and redeems them for new machines |
 //! | `cluster`, `operations` | status, health and membership; locate, scrub, repair and verify |
 
@@ -25,12 +28,16 @@ mod error;
 mod files;
 mod folders;
 mod guarded;
+mod history;
+mod history_reader;
 mod invitations;
 mod keys;
+mod local_buckets;
 mod locks;
 mod members;
 mod multipart;
 mod names;
+mod object_versions;
 mod operations;
 mod past;
 mod procedures;
@@ -41,9 +48,11 @@ mod recorder;
 mod records;
 mod requests;
 mod responder;
+mod restorer;
 mod scope;
 mod search;
 mod thumbnails;
+mod timelines;
 mod writer;
 
 use std::path::PathBuf;
@@ -64,6 +73,9 @@ use self::files::Files;
 pub use self::files::OpenFile;
 use self::folders::Folders;
 pub use self::guarded::Guarded;
+use self::history::{History, Sweeper};
+pub use self::history_reader::HistoryError;
+use self::history_reader::HistoryReader;
 pub use self::invitations::{Invitations, InviteError};
 pub use self::keys::{Keys, SignInError, UnlockError, is_same};
 use self::locks::Locks;
@@ -72,6 +84,8 @@ use self::members::Members;
 use self::multipart::Multipart;
 pub use self::multipart::{Upload, UploadPart, is_part};
 use self::names::Names;
+use self::object_versions::ObjectVersions;
+pub use self::object_versions::{Removal, VersionPage, VersionQuery, VersionRow};
 use self::operations::Operations;
 pub use self::past::Past;
 use self::procedures::Procedures;
@@ -84,6 +98,8 @@ pub use self::requests::{
     SumsLater, VerifyStream, WriteRequest,
 };
 pub use self::responder::Responder;
+use self::restorer::Restorer;
+pub use self::restorer::{Restore, RestoreStream, Subject};
 use self::search::Search;
 pub use self::search::{Matcher, SearchQuery};
 use self::thumbnails::Thumbnails;
@@ -111,6 +127,8 @@ pub struct Config {
     pub forget_after: Duration,
     /// `CHUNK_SIZE_MB`, in bytes.
     pub chunk_size: usize,
+    /// How long garbage collection takes at most to free a chunk.
+    pub frees_after: Duration,
 }
 
 /// All parts. The public ones have methods for the node itself; what a client may ask for is in [`Guarded`].
@@ -129,6 +147,11 @@ pub struct Services {
     pub records: Records,
     /// Past records.
     pub past: Arc<Past>,
+    /// Thins and expires history.
+    pub sweeper: Arc<Sweeper>,
+    history: Arc<History>,
+    history_reader: Arc<HistoryReader>,
+    restorer: Arc<Restorer>,
     names: Arc<Names>,
     reader: Arc<Reader>,
     writer: Arc<Writer>,
@@ -138,6 +161,7 @@ pub struct Services {
     thumbnails: Thumbnails,
     folders: Arc<Folders>,
     multipart: Arc<Multipart>,
+    object_versions: Arc<ObjectVersions>,
     quotas: Quotas,
     locks: Arc<Locks>,
     operations: Operations,
@@ -189,7 +213,25 @@ impl Services {
             records.clone(),
             writer.clone(),
             past.clone(),
+            members.clone(),
         ));
+        let base = history::Base {
+            handles: handles.clone(),
+            names: names.clone(),
+            records: records.clone(),
+            procedures: procedures.clone(),
+            past: past.clone(),
+        };
+        let history = Arc::new(History::new(base.clone()));
+        let history_reader = Arc::new(HistoryReader::new(past.clone(), history.clone()));
+        let restorer = Restorer::new(
+            handles,
+            past.clone(),
+            history.clone(),
+            history_reader.clone(),
+            procedures.clone(),
+            writer.clone(),
+        );
         let locks =
             Arc::new(Locks::new(handles, names.clone(), records.clone(), procedures.clone(), keys.clone()));
         let folders = Folders::new(
@@ -202,6 +244,7 @@ impl Services {
         );
         let multipart =
             Multipart::new(handles, names.clone(), records.clone(), procedures, writer.clone(), admission);
+        let multipart = Arc::new(multipart);
         Self {
             files: Files::new(
                 handles,
@@ -219,7 +262,12 @@ impl Services {
                 config.thumbnail_cache_bytes,
             ),
             folders: Arc::new(folders),
-            multipart: Arc::new(multipart),
+            sweeper: Arc::new(Sweeper::new(base, history.clone(), multipart.clone(), config.frees_after)),
+            object_versions: Arc::new(ObjectVersions::new(past.clone(), history.clone(), writer.clone())),
+            history,
+            history_reader,
+            restorer: Arc::new(restorer),
+            multipart,
             quotas: Quotas::new(handles.store.clone(), names.clone(), records.clone()),
             locks,
             operations: Operations::new(handles, chunks, names.clone(), reader.clone(), members),

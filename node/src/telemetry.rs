@@ -34,6 +34,8 @@ pub struct Metrics {
     pub membership: MembershipMetrics,
     /// The data directory.
     pub disk: DiskMetrics,
+    /// Past versions.
+    pub history: HistoryMetrics,
 }
 
 impl Metrics {
@@ -46,6 +48,7 @@ impl Metrics {
             transfers: TransferMetrics::new(&mut registry),
             membership: MembershipMetrics::new(&mut registry),
             disk: DiskMetrics::new(&mut registry),
+            history: HistoryMetrics::new(&mut registry),
             registry: Mutex::new(registry),
         }
     }
@@ -343,6 +346,44 @@ impl DiskMetrics {
         self.chunks.set(gauge(chunks));
         self.bytes.set(gauge(bytes));
         self.free_bytes.set(gauge(free));
+    }
+}
+
+/// History apart from live data. The gauges describe the whole cluster, the counters this node's sweeps.
+#[derive(Clone, Debug)]
+pub struct HistoryMetrics {
+    versions: Gauge,
+    bytes: Gauge,
+    reach_seconds: Gauge,
+    /// Past versions that were thinned out or reached their policy's age.
+    pub expired: Counter,
+    /// Past versions that were ended early for lack of space.
+    pub evicted: Counter,
+    /// Passes of the sweep that failed.
+    pub failed_sweeps: Counter,
+}
+
+impl HistoryMetrics {
+    fn new(registry: &mut Registry) -> Self {
+        Self {
+            versions: zero(registry, "history_versions", "Past versions in the cluster"),
+            bytes: zero(registry, "history_bytes", "Sum of the sizes of past versions in the cluster"),
+            reach_seconds: zero(registry, "history_reach_seconds", "How far back the store can be restored"),
+            expired: zero(registry, "history_expired", "Past versions that this node ended by their policy"),
+            evicted: zero(
+                registry,
+                "history_evicted",
+                "Past versions that this node ended for lack of space",
+            ),
+            failed_sweeps: zero(registry, "history_failed_sweeps", "Passes of the history sweep that failed"),
+        }
+    }
+
+    /// Sets how much history there is.
+    pub fn set(&self, versions: u64, bytes: u64, reach_seconds: u64) {
+        self.versions.set(gauge(versions));
+        self.bytes.set(gauge(bytes));
+        self.reach_seconds.set(gauge(reach_seconds));
     }
 }
 

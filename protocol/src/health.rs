@@ -179,7 +179,7 @@ fn data(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth], findings: &mut
         } else {
             "no intact copy left on any node: `kepler verify --all` lists the affected files. Bring \
              back a forgotten or decommissioned node that may have a copy; otherwise upload those \
-             files again or delete them"
+             files again, or remove them and their history with `kepler rm --purge`"
         };
         findings.unavailable(format!("{chunks_have} {what}"));
     }
@@ -321,7 +321,8 @@ fn work(nodes: &[NodeHealth], health: &Health, findings: &mut Findings) {
         ": no chunk is deleted there until they are back or forgotten",
     );
     degraded_on(|n| n.paused, "repair is paused on", ": kepler repair --resume --all");
-    let full = " is full: files and copies are refused there. Delete files, or add nodes";
+    let full =
+        " is full: files and copies are refused there. Free space with `kepler rm --purge`, or add nodes";
     degraded_on(|n| n.room_left.is_some(), "the disk of", full);
     degraded_on(|n| n.scrub.paused, "scrubbing is paused on", ": kepler scrub --resume --all");
     for (id, millis) in nodes.iter().filter_map(|n| Some((n.node, n.slow_commit_ms?))) {

@@ -104,8 +104,12 @@ mod tests {
             zone: None,
             capacity: CAPACITY,
         };
-        let constants =
-            Constants { cluster: ClusterId([1; 16]), reference_capacity: CAPACITY, replication_factor: 3 };
+        let constants = Constants {
+            cluster: ClusterId([1; 16]),
+            reference_capacity: CAPACITY,
+            replication_factor: 3,
+            history: None,
+        };
         let members = (0..states.len()).map(|at| (id(at), entry(at))).collect();
         let seen = states.iter().enumerate();
         let seen = seen.map(|(at, state)| Member::sample(id(at).as_str(), *state));

@@ -26,7 +26,10 @@
 //! | [`key_records`] | the records behind access keys |
 //! | [`procedure`] | the calls that protocols on records make |
 //! | [`folder`], [`multipart`], [`lock`] | folder jobs, the end of a multipart upload, WebDAV locks |
+//! | [`object_version`] | S3's versions and delete markers, as a view of a name's history |
+//! | [`history`], [`timeline`], [`refusal`] | which past versions are kept, and what may be destroyed |
 //! | [`relocation`] | a file gets another name: when the old one ends |
+//! | [`as_of`], [`restore`] | the version that a name had at a time or in a snapshot; bringing it back |
 //! | [`hint`] | where an owed copy goes when owners change |
 //! | [`replicator`] | what to send, fetch, vouch for, delete and re-hash, so that copies are where they belong |
 //! | [`recent`] | what a node remembers of the last hour, for people |
@@ -43,6 +46,7 @@
 
 pub mod access;
 pub mod api;
+pub mod as_of;
 pub mod attributes;
 pub mod catalog;
 pub mod chunk;
@@ -54,6 +58,7 @@ pub mod forwarding;
 pub mod fuzz;
 pub mod health;
 pub mod hint;
+pub mod history;
 pub mod identity;
 pub mod invitation;
 pub mod key_records;
@@ -64,6 +69,7 @@ pub mod manifest;
 pub mod multipart;
 pub mod name;
 pub mod node_id;
+pub mod object_version;
 pub mod planted;
 pub mod procedure;
 pub mod quorum;
@@ -72,9 +78,11 @@ pub mod recent;
 pub mod record;
 #[doc(hidden)]
 pub mod recorded;
+pub mod refusal;
 pub mod relocation;
 pub mod replica;
 pub mod replicator;
+pub mod restore;
 pub mod ring;
 pub mod roster;
 pub mod space;
@@ -85,6 +93,7 @@ pub mod swim;
 mod text;
 pub mod throttle;
 pub mod time;
+pub mod timeline;
 pub mod typed;
 pub mod upload;
 pub mod version;

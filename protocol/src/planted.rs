@@ -147,6 +147,19 @@ pub enum Bug {
     CompletionLeavesMarker,
     /// Only the head of a lock table is read.
     LocksOfHeadOnly,
+    // In the rules of history.
+    /// The sweep and a purge take the rules from the local catalog without asking a majority.
+    StalePolicy,
+    /// The clock that is furthest ahead decides what has expired.
+    OneClockExpires,
+    /// A snapshot is written only once it is complete.
+    SnapshotUnannounced,
+    /// A purge checks the lock of a version and ends it without marking it.
+    PurgeUnmarked,
+    /// A version that is marked as removed can be locked.
+    HoldOverridesMark,
+    /// A change of a record is written once, so a write that failed earlier can replace it.
+    CommitsOnce,
 }
 
 impl Bug {

@@ -4,17 +4,24 @@
 //! that names its next [`Call`] and is given the [`Reply`]. The node performs calls with its services and the simulator with
 //! its virtual cluster, so both run the same decisions.
 
+pub mod sequential;
+
 use std::fmt::Display;
 use std::time::Duration;
 
 use crate::api::{Durability, Receipt};
 use crate::attributes::Attributes;
 use crate::catalog::command::{Consistency, Precondition};
+use crate::catalog::seen::Seen;
 use crate::name::{InvalidName, Name};
+use crate::past::{Fate, PastRecord};
 use crate::record::{self, Encoded, Record, Stored, TooLarge, Undecodable};
+use crate::refusal::Refused;
 use crate::relocation::Relocation;
+use crate::roster::DefaultHistory;
 use crate::sums::Sums;
-use crate::time::Instant;
+use crate::time::{Instant, UnixMillis};
+use crate::timeline::{Query, RecordQuery, Timeline};
 use crate::version::{Dot, Moved, Version};
 
 /// A protocol that has one call outstanding at a time.
@@ -107,6 +114,34 @@ pub enum Call {
     },
     /// Writes a file that consists of other files. Replied to with [`Reply::Written`].
     Compose(Box<Composition>),
+    /// Reads the dots that the local catalog has seen. Replied to with [`Reply::Seen`].
+    Seen,
+    /// Asks the members of the roster for their wall clocks. Replied to with [`Reply::Clocks`].
+    Clocks,
+    /// Reads the founder's policy from the roster. Replied to with [`Reply::DefaultHistory`].
+    DefaultHistory,
+    /// Like [`Call::List`] for records, with their bodies. Replied to with [`Reply::Scanned`].
+    Scan {
+        /// What the system names begin with.
+        prefix: String,
+        /// What they end with. Other names are skipped, so a page can be empty and still have a next one.
+        suffix: &'static str,
+        /// Only names after this one.
+        after: Option<String>,
+        /// The most names.
+        limit: usize,
+    },
+    /// Reads the live and past versions of names from the local catalog. Replied to with [`Reply::Timelines`].
+    Timelines(Query),
+    /// Reads past records from the local catalog. Replied to with [`Reply::Past`].
+    Past(RecordQuery),
+    /// Ends past records, whatever protects them. Replied to with [`Reply::Done`].
+    End {
+        /// At most [`MAX_ENDED`](crate::past::MAX_ENDED).
+        dots: Vec<Dot>,
+        /// How they end.
+        fate: Fate,
+    },
 }
 
 impl Call {
@@ -178,6 +213,24 @@ pub enum Reply {
     Stored(Dot),
     /// The receipt of a file that was written.
     Written(Box<Receipt>),
+    /// The dots that the local catalog has seen.
+    Seen(Seen),
+    /// Wall clocks.
+    Clocks {
+        /// This node's.
+        own: UnixMillis,
+        /// That of each member of the roster, this node included; `None` if it did not answer.
+        members: Vec<Option<UnixMillis>>,
+    },
+    /// The founder's policy.
+    DefaultHistory(Option<DefaultHistory>),
+    /// The heads of records with their bodies, and the `after` of the next page. A body that is unavailable is empty, which
+    /// makes its record undecodable.
+    Scanned(Vec<(Version, Vec<u8>)>, Option<String>),
+    /// Timelines in the order of their names, and the `after` of the next page.
+    Timelines(Vec<Timeline>, Option<String>),
+    /// Past records.
+    Past(Vec<PastRecord>),
 }
 
 impl Reply {
@@ -259,10 +312,19 @@ pub enum Failure {
     /// A different file has the target name.
     #[error("file {0} already exists")]
     Exists(Name),
+    /// A name was written or deleted after a restore had read it.
+    #[error("{0} changed during the restore")]
+    Changed(Name),
     /// A name with conflicts is neither copied nor moved.
     #[error("{0} has conflicts")]
     Conflicted(Name),
     /// The upload with this id was aborted or never existed.
     #[error("there is no upload {0}")]
     NoSuchUpload(String),
+    /// No majority confirmed the time, or that the local rules of history are complete.
+    #[error("too few members are reachable to check the policies, snapshots and locks")]
+    NoMajority,
+    /// The rules of history forbid it.
+    #[error(transparent)]
+    History(#[from] Refused),
 }

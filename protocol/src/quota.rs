@@ -1,6 +1,7 @@
 //! Quotas: how many bytes the files in a folder may have together.
 //!
-//! A file counts in each folder above it that has a quota, with all its surviving versions. Each node decides by the names that
+//! A file counts in each folder above it that has a quota, with all its surviving versions and the past ones that
+//! snapshots, S3 versioning or object lock keep. Each node decides by the names that
 //! it knows and by what it has admitted itself ([`UnderWay`]), so no quota is exceeded through one node. Where several admit
 //! writes before they hear of one another's, each may give away what was left: with *n* nodes at most *n* times that.
 

@@ -16,6 +16,7 @@ use crate::identity::{ClusterId, DatabaseId};
 use crate::level::Level;
 use crate::node_id::NodeId;
 use crate::ring::{Ring, Weighted};
+use crate::time::UnixMillis;
 use crate::view::View;
 
 /// The most members a roster may have.
@@ -40,6 +41,21 @@ pub struct Constants {
     /// N, where the roster has as many members.
     #[n(2)]
     pub replication_factor: u8,
+    /// The history that is kept where no policy is set. A cluster that was founded without it keeps none.
+    #[n(3)]
+    pub history: Option<DefaultHistory>,
+}
+
+/// The founder's `HISTORY_DAYS`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct DefaultHistory {
+    /// For how long history is kept.
+    #[n(0)]
+    pub days: u16,
+    /// When the cluster was founded.
+    #[n(1)]
+    pub since: UnixMillis,
 }
 
 /// A member as the roster binds it.

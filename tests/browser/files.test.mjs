@@ -79,18 +79,14 @@ test('a file is renamed, copied, deleted, and comes back', async () => {
 	assert.equal(sha(await stored(node, 'verbs/b.bin')), sha(bytes));
 	assert.equal((await node.fetch('/v1/files/verbs/b.bin', { method: 'HEAD' })).headers.get('content-type'), 'application/x-thing');
 
-	// Later too, from the list of what was deleted; and never over a new file of the name.
+	// Undo never replaces a new file of the same name.
 	await page.getByLabel('Select b.bin').check();
 	await page.getByLabel('Select c.bin').check();
 	await page.getByRole('button', { name: 'Delete' }).click();
 	await page.getByTestId('empty').waitFor();
 	await node.put('verbs/c.bin', 'new');
-	await page.reload();
-	await page.getByRole('button', { name: 'Recently deleted or replaced' }).click();
-	const bin = page.getByRole('dialog');
-	await bin.getByRole('listitem').filter({ hasText: 'verbs/c.bin' }).getByRole('button', { name: 'Restore' }).click();
+	await page.locator('.toast', { hasText: 'Deleted 2 files' }).getByRole('button', { name: 'Undo' }).click();
 	await page.getByText('there is a new file of that name already').waitFor();
-	await bin.getByRole('listitem').filter({ hasText: 'verbs/b.bin' }).getByRole('button', { name: 'Restore' }).click();
 	await eventually('it is back', async () => sha(await stored(node, 'verbs/b.bin')) === sha(bytes));
 	assert.equal(String(await stored(node, 'verbs/c.bin')), 'new');
 	await close(page);

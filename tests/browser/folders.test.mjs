@@ -82,8 +82,8 @@ test('nothing is replaced without a question, and what is replaced comes back', 
 	await dialog(page).getByRole('button', { name: 'Replace' }).click();
 	await eventually('it is replaced', async () => String(await stored(node, 'taken/there/a.txt')) === 'comes');
 	await eventually('its old name is gone', async () => (await names('taken/')).join() === 'taken/there/a.txt');
-	await page.getByRole('button', { name: 'Recently deleted or replaced' }).click();
-	await dialog(page).getByRole('button', { name: 'Restore' }).click();
+	await page.goto(`${node.url}/file/taken/there/a.txt`);
+	await page.getByRole('button', { name: /^Restore the version/ }).click();
 	await eventually('what was there is back', async () => String(await stored(node, 'taken/there/a.txt')) === 'was there');
 	await close(page);
 });

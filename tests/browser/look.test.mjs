@@ -110,10 +110,6 @@ test('dialogs, menus and uploads are accessible in both themes', async () => {
 	await page.getByRole('button', { name: 'Delete' }).click();
 	await page.getByRole('button', { name: 'Undo' }).waitFor();
 	await fine('toast');
-	await page.getByRole('button', { name: 'Recently deleted or replaced' }).click();
-	await page.getByRole('dialog').getByRole('button', { name: 'Restore' }).first().waitFor();
-	await fine('trash');
-	await page.keyboard.press('Escape');
 	await page.getByTestId('file-input').setInputFiles({ name: 'planets.csv', mimeType: 'text/csv', buffer: Buffer.from('x') });
 	await page.getByRole('dialog').getByRole('button', { name: 'Replace' }).waitFor();
 	await fine('replace');

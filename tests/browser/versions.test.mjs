@@ -3,9 +3,10 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { ALLOW, open, violationsInBoth } from './lib/browser.mjs';
+import { open, violationsInBoth } from './lib/browser.mjs';
 import { eventually } from './lib/eventually.mjs';
-import { row, sha, stored } from './lib/files.mjs';
+import { sha, stored } from './lib/files.mjs';
+import { inspect } from './lib/inspect.mjs';
 import { close, suite } from './lib/suite.mjs';
 
 let browser, cluster, node;
@@ -14,7 +15,7 @@ suite({}, (begun) => ({ browser, cluster, node } = begun));
 const versions = (page) => page.getByRole('region', { name: 'Versions' });
 const of = (page, version) => versions(page).locator(`[data-version="${version}"]`);
 
-test('every version is listed with when, how large, of what type and by which node, and each can be read', async () => {
+test('every version is listed with its size and how it ended, and each can be read', async () => {
 	const [a, b, c] = cluster.nodes;
 	const texts = ['the first text', 'the second text, written elsewhere', '{"third": true}'];
 	const receipts = [
@@ -26,16 +27,11 @@ test('every version is listed with when, how large, of what type and by which no
 	await eventually('all three are listed', async () => (await versions(page).getByRole('listitem').count()) === 3);
 	const states = await versions(page).getByRole('listitem').evaluateAll((all) => all.map((li) => [li.dataset.version, li.dataset.state]));
 	assert.deepEqual(states, [[receipts[2].version, 'head'], [receipts[1].version, 'earlier'], [receipts[0].version, 'earlier']]);
-	for (const [i, [by, type]] of [['node-a', 'text/plain'], ['node-b', 'text/markdown'], ['node-c', 'application/json']].entries()) {
+	for (const [i, state] of ['replaced', 'replaced', 'current'].entries()) {
 		const text = await of(page, receipts[i].version).textContent();
-		for (const part of [`by ${by}`, type, `${texts[i].length} B`, receipts[i].cid.slice(0, 9)]) assert.ok(text.includes(part), `${part} is not in ${text}`);
+		for (const part of [state, `${texts[i].length} B`]) assert.ok(text.includes(part), `${part} is not in ${text}`);
 	}
-	assert.deepEqual(await violationsInBoth(page), []);
-	const { width, height } = page.viewportSize();
-	await page.setViewportSize({ width: 390, height: 800 });
-	const lines = await versions(page).locator('.kind .break').evaluateAll((all) => all.map((type) => Math.round(type.getBoundingClientRect().height / parseFloat(getComputedStyle(type).lineHeight))));
-	assert.deepEqual(lines, [1, 1, 1], 'a type is a line on a phone');
-	await page.setViewportSize({ width, height });
+	await inspect(page, 'versions');
 
 	await of(page, receipts[0].version).getByRole('button', { name: /^Preview/ }).click();
 	const dialog = page.getByRole('dialog');
@@ -61,7 +57,7 @@ test('an earlier version comes back without a byte sent, and what was current be
 	await of(page, first.version).getByRole('button', { name: 'Restore' }).click();
 	await page.getByText(/^The version of .* is back$/).waitFor();
 	await eventually('what was current is an earlier one', async () => (await of(page, second.version).getAttribute('data-state')) === 'earlier');
-	assert.deepEqual(sent, ['POST /v1/copy']);
+	assert.deepEqual(sent, ['POST /v1/restore']);
 	assert.equal(sha(await stored(node, 'again/a.bin')), sha(old));
 	const [head] = (await node.json('/v1/stat/again/a.bin')).versions;
 	assert.deepEqual([head.content_type, head.supersedes], ['application/x-old', [second.version]]);
@@ -69,20 +65,19 @@ test('an earlier version comes back without a byte sent, and what was current be
 	await close(page);
 });
 
-test('an earlier version does not come back over what was written meanwhile', async () => {
+test('a restore keeps what was written meanwhile as an earlier version', async () => {
 	const first = await node.put('meanwhile/a.txt', 'one', 'text/plain');
 	await node.put('meanwhile/a.txt', 'two', 'text/plain');
-	const page = await open(browser, `${node.url}/file/meanwhile/a.txt`, { allow: [ALLOW.changed] });
-	const back = of(page, first.version).getByRole('button', { name: 'Restore' });
-	await back.waitFor();
-	// Written when the page cannot know it yet.
-	await page.route('**/v1/copy', async (route) => {
-		await node.put('meanwhile/a.txt', 'three', 'text/plain');
+	const page = await open(browser, `${node.url}/file/meanwhile/a.txt`);
+	let third;
+	await page.route('**/v1/restore', async (route) => {
+		third = await node.put('meanwhile/a.txt', 'three', 'text/plain');
 		return route.continue();
 	});
-	await back.click();
-	await page.getByText('it was changed or deleted in the meantime').waitFor();
-	assert.equal(String(await stored(node, 'meanwhile/a.txt')), 'three');
+	await of(page, first.version).getByRole('button', { name: 'Restore' }).click();
+	await page.getByText(/^The version of .* is back$/).waitFor();
+	assert.equal(String(await stored(node, 'meanwhile/a.txt')), 'one');
+	await of(page, third.version).getByRole('button', { name: 'Restore' }).waitFor();
 	await close(page);
 });
 
@@ -92,7 +87,7 @@ test('a file that is deleted says what it was, and comes back from its own page'
 	await cluster.nodes[1].fetch('/v1/files/gone/a.bin', { method: 'DELETE' });
 	const page = await open(browser, `${node.url}/file/gone/a.bin`);
 	await page.getByText('File not found').waitFor();
-	await of(page, version).getByText(/by node-a, deleted/).waitFor();
+	await of(page, version).getByText(/, deleted/).waitFor();
 	assert.deepEqual(await violationsInBoth(page), []);
 	await of(page, version).getByRole('button', { name: 'Restore' }).click();
 	await page.getByText('Technical details').waitFor();
@@ -101,54 +96,5 @@ test('a file that is deleted says what it was, and comes back from its own page'
 	await page.goto(`${node.url}/file/never/was`);
 	await page.getByText('File not found').waitFor();
 	assert.equal(await versions(page).count(), 0);
-	await close(page);
-});
-
-test('what no member remembers is said to be forgotten, and what was collected cannot be read', async () => {
-	const first = await node.put('lost/a.txt', 'one', 'text/plain');
-	await node.put('lost/a.txt', 'two', 'text/plain');
-	const page = await open(browser, `${node.url}/`);
-	let known = true;
-	await page.route('**/v1/earlier/**', async (route) => {
-		const answer = await (await route.fetch()).json();
-		return route.fulfill({ json: { ...answer, versions: known ? answer.versions.map((v) => ({ ...v, held: false })) : [] } });
-	});
-	await page.goto(`${node.url}/file/lost/a.txt`);
-	await of(page, first.version).getByText('its chunks are gone').waitFor();
-	assert.equal(await of(page, first.version).getByRole('button', { name: /Bring|Preview|Download/ }).count(), 0);
-	assert.deepEqual(await violationsInBoth(page), []);
-	known = false;
-	await page.reload();
-	await page.getByText('This version replaced 1 other that no member remembers any more.').waitFor();
-	await page.unrouteAll({ behavior: 'wait' });
-	await close(page);
-});
-
-test('a version that was replaced from this tab comes back over its successor and over nothing newer', async () => {
-	const old = randomBytes(5 << 20);
-	await node.put('tab/a.bin', old, 'application/x-old');
-	const page = await open(browser, `${node.url}/files/tab`, { allow: [ALLOW.changed] });
-	await row(page, 'tab/a.bin').waitFor();
-	const replaced = randomBytes(300);
-	await page.getByTestId('file-input').setInputFiles({ name: 'a.bin', mimeType: 'application/x-new', buffer: replaced });
-	await page.getByRole('dialog').getByRole('button', { name: 'Replace' }).click();
-	await eventually('it is replaced', async () => sha(await stored(node, 'tab/a.bin')) === sha(replaced));
-	const bringBack = async () => {
-		await page.getByRole('button', { name: 'Recently deleted or replaced' }).click();
-		await page.getByRole('dialog').getByRole('button', { name: 'Restore' }).click();
-	};
-	await bringBack();
-	await page.getByText('a.bin is back').waitFor();
-	assert.equal(sha(await stored(node, 'tab/a.bin')), sha(old));
-	await page.keyboard.press('Escape');
-
-	await page.getByTestId('file-input').setInputFiles({ name: 'a.bin', mimeType: 'application/x-new', buffer: replaced });
-	await page.getByRole('dialog').getByRole('button', { name: 'Replace' }).click();
-	await eventually('it is replaced', async () => sha(await stored(node, 'tab/a.bin')) === sha(replaced));
-	await page.getByRole('button', { name: 'Recently deleted or replaced' }).waitFor();
-	await node.put('tab/a.bin', 'newer');
-	await bringBack();
-	await page.getByText('it was changed or deleted in the meantime').waitFor();
-	assert.equal(String(await stored(node, 'tab/a.bin')), 'newer');
 	await close(page);
 });

@@ -56,7 +56,6 @@ def buckets():
     assert code(ONE.get_object, Bucket="never", Key="a") == "NoSuchBucket"
     assert code(ONE.put_object, Bucket="never", Key="a", Body=b"") == "NoSuchBucket"
     assert "Status" not in ONE.get_bucket_versioning(Bucket="basket")
-    assert code(ONE.put_bucket_versioning, Bucket="basket", VersioningConfiguration={"Status": "Enabled"}) == "NotImplemented"
 
 
 def objects():

@@ -126,13 +126,13 @@ def copies():
 def refusals():
     """What is not implemented or not as announced stores nothing."""
     at = {"Bucket": "one", "Key": "refused"}
-    for asked in ({"ObjectLockLegalHoldStatus": "ON"}, {"GrantRead": 'id="a"'}, {"ACL": "public-read"}, {"SSEKMSKeyId": "a"}):
+    for asked in ({"GrantRead": 'id="a"'}, {"ACL": "public-read"}, {"SSEKMSKeyId": "a"}):
         assert code(S3.put_object, **at, **asked) == "NotImplemented", asked
-    assert code(S3.create_bucket, Bucket="locked", ObjectLockEnabledForBucket=True) == "NotImplemented"
+    assert code(S3.put_object, **at, ObjectLockLegalHoldStatus="ON") == "InvalidRequest"
     assert code(S3.put_object, **at, ContentMD5="c2hvcnQ=") == "InvalidDigest"
     assert signed("PUT", "/one/refused", b"x", {"x-amz-checksum-sha512": "AAAA"})[0] == 501
     assert signed("PUT", "/one/refused", b"signed", sent=b"forged")[0] == 400
-    assert code(S3.head_object, **at) == code(S3.head_bucket, Bucket="locked") == "404"
+    assert code(S3.head_object, **at) == "404"
     for size, expected in ((60_000, 200), (70_000, 400)):
         rule = "<CORSRule><AllowedOrigin>*</AllowedOrigin><AllowedMethod>GET</AllowedMethod></CORSRule>"
         xml = f"<CORSConfiguration>{rule}{' ' * size}</CORSConfiguration>".encode()

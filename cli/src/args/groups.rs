@@ -10,9 +10,10 @@ use clap::{Command, CommandFactory as _, FromArgMatches as _};
 use super::Args;
 
 /// Headings and their commands, in the order shown. Any other command is listed under [`OTHER`].
-const GROUPS: [(&str, &[&str]); 5] = [
+const GROUPS: [(&str, &[&str]); 6] = [
     ("Transfer commands", &["put", "get", "cat", "append", "sync", "mount"]),
     ("File commands", &["ls", "find", "stat", "du", "mkdir", "cp", "mv", "rm", "watch"]),
+    ("History commands", &["log", "restore", "snapshot", "history"]),
     ("Access commands", &["login", "logout", "share", "key", "quota"]),
     ("Setup commands", &["init", "invite", "join", "start", "stop", "node", "dev"]),
     ("Operator commands", &["health", "doctor", "cluster", "verify", "scrub", "repair", "locate", "events"]),

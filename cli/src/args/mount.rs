@@ -16,6 +16,9 @@ pub struct Mount {
     /// Mount read-only.
     #[arg(long)]
     pub read_only: bool,
+    /// Show the folder as it was at this time ("2h ago", yesterday, 2026-03-01) or snapshot, read-only.
+    #[arg(long, value_name = "TIME")]
+    pub at: Option<String>,
     /// Allow access by other users of this machine.
     #[arg(long)]
     pub allow_other: bool,
@@ -41,7 +44,7 @@ pub struct Mount {
     #[arg(long)]
     pub discard: bool,
     /// Show the changes that are not uploaded yet, and why.
-    #[arg(long, conflicts_with_all = ["folder", "read_only", "allow_other", "foreground", "discard"])]
+    #[arg(long, conflicts_with_all = ["folder", "read_only", "at", "allow_other", "foreground", "discard"])]
     pub status: bool,
 }
 

@@ -28,7 +28,8 @@ impl Client {
     /// # Errors
     /// As [`Client::new`].
     pub fn watchful(&self) -> Result<Self> {
-        Ok(Self { is_watchful: self.nodes.count() > 1, nodes: self.nodes.clone(), ..Self::new(&self.login)? })
+        let (nodes, as_of) = (self.nodes.clone(), self.as_of.clone());
+        Ok(Self { is_watchful: nodes.count() > 1, nodes, as_of, ..Self::new(&self.login)? })
     }
 
     /// Ends once `silence` has ended and the node has no transfer under way. A node behind a slow link can take minutes for

@@ -1,11 +1,15 @@
 //! `kepler du`: bytes and files by folder, without keeping names: they come sorted, so a folder is over when another begins.
 
+use std::collections::BTreeMap;
 use std::pin::pin;
 
 use anyhow::Result;
 use futures::TryStreamExt as _;
+use kepler_protocol::api::FolderUsage;
 use serde::Serialize;
 
+use super::history::policy;
+use super::target::status;
 use crate::client::Client;
 use crate::given::{in_folder, no_such};
 use crate::output::{Output, size};
@@ -17,6 +21,17 @@ struct Usage {
     folder: String,
     bytes: u64,
     files: u64,
+}
+
+/// A line of the output.
+#[derive(Serialize)]
+struct Line<'a> {
+    #[serde(flatten)]
+    live: &'a Usage,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    history_bytes: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    history_versions: Option<u64>,
 }
 
 /// Folders whose names are still coming, the outermost first.
@@ -71,24 +86,60 @@ pub async fn run(client: &Client, output: &Output, folder: &str, depth: usize) -
     let prefix = in_folder(folder);
     let mut open = Open::new(&prefix, depth);
     let mut names = pin!(client.files(&prefix));
-    let print = |usage: &Usage| {
-        output.print(usage, |usage| {
-            let folder = if usage.folder.is_empty() { "(all)" } else { &usage.folder };
-            format!("{:>10} {:>10}  {folder}", size(usage.bytes), usage.files)
-        })
-    };
-    let mut found = prefix.is_empty();
+    let mut history = history(client, output, &prefix, depth).await?;
+    let mut found = prefix.is_empty() || !history.is_empty();
     while let Some(file) = names.try_next().await? {
         found = true;
-        open.add(file.name.as_str(), file.size).iter().try_for_each(print)?;
+        for usage in open.add(file.name.as_str(), file.size) {
+            print(output, &usage, &mut history)?;
+        }
     }
     if !found {
         return Err(no_such(folder));
     }
     while let Some(usage) = open.close() {
-        print(&usage)?;
+        print(output, &usage, &mut history)?;
     }
     Ok(())
+}
+
+/// The folders whose history takes space, by name. There are none if the node predates history or the key may not see it.
+async fn history(
+    client: &Client,
+    output: &Output,
+    prefix: &str,
+    depth: usize,
+) -> Result<BTreeMap<String, FolderUsage>> {
+    let folders = match policy::usage(client, prefix, depth).await {
+        Err(error) if matches!(status(&error), Some(401 | 403 | 404)) => Vec::new(),
+        // Too many folders have history, which is no reason to withhold the sizes of live data.
+        Err(error) if status(&error) == Some(400) => {
+            output.note(&format!("history is not shown: {error}"));
+            Vec::new()
+        }
+        folders => folders?,
+    };
+    let folders = folders.into_iter().filter(|usage| usage.bytes > 0);
+    Ok(folders.map(|usage| (in_folder(&usage.folder), usage)).collect())
+}
+
+/// Prints a folder and takes it out of `history`. Its subfolders that are left there hold only history, and come first.
+fn print(output: &Output, live: &Usage, history: &mut BTreeMap<String, FolderUsage>) -> Result<()> {
+    let own = history.remove(&live.folder);
+    let below = history.range(live.folder.clone()..).map(|(folder, _)| folder);
+    let below: Vec<String> = below.take_while(|folder| folder.starts_with(&live.folder)).cloned().collect();
+    for folder in below {
+        if history.contains_key(&folder) {
+            print(output, &Usage { folder, ..Usage::default() }, history)?;
+        }
+    }
+    let (history_bytes, history_versions) = own.map(|usage| (usage.bytes, usage.versions)).unzip();
+    output.print(&Line { live, history_bytes, history_versions }, |_| {
+        let folder = if live.folder.is_empty() { "(all)" } else { &live.folder };
+        let history =
+            history_bytes.map(|bytes| format!("  (+ {} of history)", size(bytes))).unwrap_or_default();
+        format!("{:>10} {:>10}  {folder}{history}", size(live.bytes), live.files)
+    })
 }
 
 #[cfg(test)]

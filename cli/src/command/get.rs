@@ -161,15 +161,15 @@ async fn folder(client: &Client, output: &Output, get: &Get) -> Result<()> {
             if place != relative {
                 note(&format!("{} becomes {place}, because a disk cannot hold its name", file.name));
             }
-            Ok((plan(&file, &place, &mut target.borrow_mut(), note), file.name))
+            Ok((plan(&file, &place, &mut target.borrow_mut(), note), file))
         });
         async move {
-            let (planned, name) = planned?;
+            let (planned, file) = planned?;
             let got = match planned {
-                Ok(Some((path, part))) => fetcher.one_of_many(&name, path, part).await,
+                Ok(Some((path, part))) => fetcher.one_of_many(&file, path, part).await,
                 other => other.map(|_| Got::NoFile),
             };
-            anyhow::Ok(got.with_context(|| format!("get {name}")))
+            anyhow::Ok(got.with_context(|| format!("get {}", file.name)))
         }
     });
     let mut running = Box::pin(jobs.buffer_unordered(TRANSFERS));
@@ -265,8 +265,10 @@ struct Fetcher<'a> {
 }
 
 impl Fetcher<'_> {
-    async fn one_of_many(&self, name: &Name, target: PathBuf, part: Part) -> Result<Got> {
-        let remote = look_up_file(self.client, name, None).await?;
+    async fn one_of_many(&self, file: &FileEntry, target: PathBuf, part: Part) -> Result<Got> {
+        // A listing of the past has found the version already; a current file may have changed since.
+        let (name, version) = (&file.name, self.client.as_of.is_some().then(|| file.etag.trim_matches('"')));
+        let remote = look_up_file(self.client, name, version).await?;
         let Some(resumed) = self.to_disk(&remote, &target, part).await? else { return Ok(Got::Kept) };
         Ok(Got::File(Done { name: name.clone(), cid: remote.root, size: remote.size, file: target, resumed }))
     }

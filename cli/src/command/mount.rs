@@ -10,6 +10,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use rustix::process::{getgid, getuid};
 use tokio::signal::unix::{SignalKind, signal};
 
+use super::history::client_at;
 use crate::args::Mount;
 use crate::client::Client;
 use crate::exit::Failure;
@@ -59,7 +60,7 @@ pub async fn run(client: Client, output: &Output, mount: Mount) -> Result<()> {
     let options = Options {
         top: in_folder(folder.trim_start_matches('/')),
         source: format!("kepler:{folder}"),
-        read_only: mount.read_only,
+        read_only: mount.read_only || mount.at.is_some(),
         allow_other: mount.allow_other,
         no_exec: mount.no_exec,
         sync: mount.sync,
@@ -72,6 +73,7 @@ pub async fn run(client: Client, output: &Output, mount: Mount) -> Result<()> {
         cache: user_folder("XDG_CACHE_HOME", ".cache")?.join("chunks"),
         cache_size: mount.cache_size.as_u64(),
     };
+    let client = client_at(&client, output, &options.top, mount.at.as_deref()).await?;
     check(&client, &dir, &options).await?;
     make_private(&options.state)?;
     if std::env::var_os(DETACHED).is_some() {

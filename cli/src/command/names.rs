@@ -34,8 +34,7 @@ pub async fn ls(client: &Client, output: &Output, folder: &str, recursive: bool,
         return Ok(());
     }
     // Perhaps it is a file: of all names that begin so it comes first.
-    let request = client.request(Method::GET, "/v1/files").query(&[("prefix", folder), ("limit", "1")]);
-    let mut page: api::Listing = client.parse(client.send(request).await?).await?;
+    let (mut page, _) = client.page(folder, None, None, 1).await?;
     page.files.retain(|file| file.name.as_str() == folder);
     page.next = None;
     if page.files.is_empty() {

@@ -48,7 +48,8 @@ pub fn last_segment(name: &str) -> &str {
     name.rsplit('/').next().unwrap_or(name)
 }
 
-fn status(error: &anyhow::Error) -> Option<u16> {
+/// The HTTP status with which a node refused a request.
+pub fn status(error: &anyhow::Error) -> Option<u16> {
     match error.downcast_ref() {
         Some(Failure::Problem(problem)) => Some(problem.status),
         _ => None,

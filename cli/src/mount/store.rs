@@ -11,6 +11,7 @@ use anyhow::Result;
 use fuser::Errno;
 use kepler_protocol::api::{Cluster, FileEntry, Listing, Quotas, Stat, VersionInfo};
 use kepler_protocol::name::Name;
+use kepler_protocol::object_version::without_label;
 use parking_lot::Mutex;
 use reqwest::Method;
 
@@ -47,7 +48,7 @@ pub enum Found {
 
 /// Whether two versions are the same file, which may have been moved in between.
 pub fn is_same(one: &FileEntry, other: &FileEntry) -> bool {
-    one.cid == other.cid && one.attributes == other.attributes
+    one.cid == other.cid && without_label(&one.attributes) == without_label(&other.attributes)
 }
 
 /// Whether they differ at most in mode and time.
@@ -126,6 +127,10 @@ impl Store {
 
     /// Whether a majority says that this is still the head of its name. It costs less than a listing, which asks all members.
     async fn is_head(&self, entry: &FileEntry) -> bool {
+        // The past does not change.
+        if self.client.as_of.is_some() {
+            return true;
+        }
         let head = self.client.request(Method::HEAD, &Client::file_path(&entry.name));
         deadline::limit(Duration::ZERO, self.client.send(head)).await.is_ok_and(|answer| {
             let says = |header, text: &str| answer.headers().get(header).is_some_and(|said| said == text);
@@ -135,7 +140,7 @@ impl Store {
         })
     }
 
-    /// Whether the store still has a version: as a live one, or as one that was replaced less than `GC_GRACE_SECS` ago.
+    /// Whether the store still has a version: as a live one, or in history.
     ///
     /// # Errors
     /// No node answers.

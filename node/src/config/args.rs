@@ -138,6 +138,11 @@ pub struct StorageArgs {
     /// Disk space for cached thumbnails, in MiB; 0 makes each thumbnail again when it is requested.
     #[arg(long, env = "THUMBNAIL_CACHE_MB", hide_env_values = true, default_value = "512")]
     pub thumbnail_cache_mb: String,
+
+    /// Days for which replaced and deleted files can be restored; read only when the cluster is founded, and changed
+    /// later with `kepler history` [default: 7, or 0 if GC_GRACE_SECS is set].
+    #[arg(long, env = "HISTORY_DAYS", hide_env_values = true)]
+    pub history_days: Option<String>,
 }
 
 #[derive(Args, Clone, Debug)]

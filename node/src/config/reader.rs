@@ -11,8 +11,8 @@ use std::time::Duration;
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches};
 use kepler_protocol::node_id::NodeId;
-use kepler_protocol::typed;
 use kepler_protocol::wire::seal::MAX_KEYS;
+use kepler_protocol::{history, typed};
 
 use super::args::{Arguments, LogArgs, NetworkArgs, NodeArgs, SecurityArgs, StorageArgs, TimingArgs};
 use super::{
@@ -262,7 +262,17 @@ impl Reader {
                 * self.number("REBALANCE_BANDWIDTH_MBPS", bandwidth, 1..=1_000_000),
             min_free: self.number("MIN_FREE_MB", &args.min_free_mb, 0..=1 << 40) << 20,
             thumbnail_cache: self.number("THUMBNAIL_CACHE_MB", &args.thumbnail_cache_mb, 0..=4096) << 20,
+            history_days: self.history_days(args.history_days.as_deref()),
         }
+    }
+
+    /// A founder that sets `GC_GRACE_SECS` expects deleted data to be gone after that time.
+    fn history_days(&mut self, text: Option<&str>) -> u16 {
+        let default = if self.sources.contains_key("GC_GRACE_SECS") { "0" } else { "7" };
+        let days = self.read("HISTORY_DAYS", text.or(Some(default)), |text| {
+            parse::duration(text, history::DAY, 0..=history::policy::MAX_DAYS.into())
+        });
+        days.unwrap_or_default() as u16
     }
 
     fn security(&mut self, args: &SecurityArgs, bind: IpAddr) -> SecurityConfig {

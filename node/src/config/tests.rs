@@ -115,6 +115,7 @@ fn each_variable_refuses_what_it_cannot_be() {
         ("REPLICATION_FACTOR", &["0", "33", "x"]),
         ("CHUNK_SIZE_MB", &["0", "65", "4MiB"]),
         ("REBALANCE_BANDWIDTH_MBPS", &["0", "x", "1000001"]),
+        ("HISTORY_DAYS", &["x", "-1", "40000"]),
         ("MIN_FREE_MB", &["x", "-1", "99999999999999"]),
         ("THUMBNAIL_CACHE_MB", &["x", "-1", "4097"]),
         ("S3_DOMAIN", &["10.0.0.1", "https://s3.example.com", "a..b"]),
@@ -252,6 +253,19 @@ fn every_setting_is_cleaned_of_what_environment_files_leave_in_it() {
     let config = parse(&[], &env).unwrap();
     assert_eq!(config.network.s3_port, None);
     assert_eq!((config.timing.gc_grace.as_secs(), config.timing.ack_grace.as_millis()), (7200, 1500));
+}
+
+#[test]
+fn history_is_kept_for_a_week_unless_a_grace_is_set() {
+    let days = |env: &[(&str, &str)]| {
+        parse(&[], &[&[("NODE_ID", "n")], env].concat()).ok().map(|config| config.storage.history_days)
+    };
+    assert_eq!((days(&[]), days(&[("GC_GRACE_SECS", "3600")])), (Some(7), Some(0)));
+    for (text, expected) in
+        [("30", Some(30)), ("2 weeks", Some(14)), ("0", Some(0)), ("12h", None), ("40000", None)]
+    {
+        assert_eq!(days(&[("GC_GRACE_SECS", "60"), ("HISTORY_DAYS", text)]), expected, "{text}");
+    }
 }
 
 #[test]

@@ -28,7 +28,7 @@ use crate::service::{Keys, is_same};
 pub const TICKET: &str = "ticket";
 
 /// What reading a file takes in its query.
-pub const FILE_PARAMETERS: [&str; 3] = ["version", "download", TICKET];
+pub const FILE_PARAMETERS: [&str; 4] = ["version", "as_of", "download", TICKET];
 
 /// The same for a thumbnail.
 pub const THUMBNAIL_PARAMETERS: [&str; 4] = ["size", "cid", "version", TICKET];
@@ -328,7 +328,8 @@ fn presented_ticket(head: &Parts) -> Option<(String, Subject)> {
     } else {
         Subject::File { name: url::decode(rest).ok()?, version: query.parsed::<Dot>("version", "").ok()? }
     };
-    Some((query.get(TICKET)?.to_owned(), subject))
+    // A ticket is for one version or for the current file, not for the file's history.
+    Some((query.get(TICKET).filter(|_| query.get("as_of").is_none())?.to_owned(), subject))
 }
 
 fn expired() -> Failure {

@@ -224,6 +224,7 @@ impl Trouble {
             | WriteError::InvalidRange(_)
             | WriteError::IntoItself { .. }
             | WriteError::NoSuchPart(_)
+            | WriteError::History(_)
             | WriteError::Conflicted(_) => FsError::Forbidden,
             WriteError::PreconditionFailed { .. } | WriteError::Taken(_) => {
                 self.note(StatusCode::PRECONDITION_FAILED);

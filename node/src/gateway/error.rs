@@ -11,13 +11,17 @@ use warp::http::header::{self, HeaderName, HeaderValue};
 use warp::http::{HeaderMap, StatusCode};
 use warp::reply::Response;
 
-use crate::service::{BodyError, InviteError, OperatorError, ReadError, WriteError};
+use crate::service::{BodyError, HistoryError, InviteError, OperatorError, ReadError, WriteError};
 
 /// The media type of a problem.
 pub const PROBLEM_JSON: &str = "application/problem+json";
 
 /// The version that a write may have made, although it was not acknowledged.
 const KEPLER_VERSION: HeaderName = HeaderName::from_static("kepler-version");
+
+/// What to do about a full disk.
+pub(super) const MAKE_ROOM: &str =
+    "delete files with `kepler rm --purge`, which frees their history too, or add a node";
 
 /// Seconds after which a refused client may try again.
 const RETRY_SOON: u32 = 1;
@@ -169,14 +173,16 @@ impl Failure {
 
     /// 507: nodes are full.
     fn disk_full(why: &str) -> Self {
-        let detail = format!("{why}: delete files, or add a node");
+        let detail = format!("{why}: {MAKE_ROOM}");
         Self::new(StatusCode::INSUFFICIENT_STORAGE, "disk-full", detail)
     }
 
     /// 507: a folder may hold no more.
     fn over_quota(quota: Option<Quota>) -> Self {
         let why = WriteError::OverQuota(quota.clone());
-        let detail = format!("{why}, so this write does not fit: delete files there, or raise the quota");
+        let detail = format!(
+            "{why}, so this write does not fit: delete files, snapshots or S3 versions there, or raise the quota"
+        );
         let mut failure = Self::new(StatusCode::INSUFFICIENT_STORAGE, "quota-exceeded", detail);
         failure.problem.quota = quota;
         failure
@@ -273,6 +279,7 @@ impl From<WriteError> for Failure {
             | WriteError::Busy(_)
             | WriteError::Taken(_)
             | WriteError::Locked(_)
+            | WriteError::History(_)
             | WriteError::MemberTooOld(_) => Self::new(StatusCode::CONFLICT, "conflict", error.to_string()),
             WriteError::TooManyConflicts(_) => {
                 let detail = format!(
@@ -326,6 +333,24 @@ impl From<ReadError> for Failure {
             ),
             ReadError::Manifest(_) => Self::internal(error),
             ReadError::Store(cause) => Self::internal(cause),
+        }
+    }
+}
+
+/// Reading history, and restoring from it.
+impl From<HistoryError> for Failure {
+    fn from(error: HistoryError) -> Self {
+        match error {
+            HistoryError::Off => Self::new(StatusCode::CONFLICT, "history-off", error.to_string()),
+            HistoryError::NoSuchPoint { .. } | HistoryError::Future { .. } | HistoryError::TooManyFolders => {
+                Self::bad_parameter(error.to_string())
+            }
+            HistoryError::TooEarly { .. } => {
+                Self::new(StatusCode::BAD_REQUEST, "before-history", error.to_string())
+            }
+            HistoryError::Nothing(what) => Self::not_found(what),
+            HistoryError::Read(error) => error.into(),
+            HistoryError::Write(error) => error.into(),
         }
     }
 }

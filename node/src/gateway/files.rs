@@ -32,7 +32,7 @@ pub(super) const KEPLER_CONSISTENCY: HeaderName = HeaderName::from_static("keple
 const KEPLER_CONFLICTS: HeaderName = HeaderName::from_static("kepler-conflicts");
 
 /// The most entries of a page.
-const MAX_PAGE: usize = 1000;
+pub(super) const MAX_PAGE: usize = 1000;
 /// The most bytes of a call for a link.
 const MAX_LINK_JSON: usize = 16 << 10;
 
@@ -122,7 +122,11 @@ pub(super) async fn get(call: Call) -> Result<Response, Failure> {
     let query = call.query(&FILE_PARAMETERS)?;
     let version = query.parsed::<Dot>("version", VERSION)?;
     let download = query.flag("download")?;
-    let file = call.services.open(&name, version).await?;
+    let file = match (version, query.get("as_of")) {
+        (version, None) => call.services.open(&name, version).await?,
+        (None, Some(as_of)) => call.services.open_as_of(&name, as_of).await?,
+        (Some(_), Some(_)) => return Err(Failure::bad_parameter("give either version or as_of, not both")),
+    };
     let Some(content) = file.version.content.clone() else {
         return Err(Failure::not_found(format!("there is no file {name}")));
     };
@@ -200,16 +204,11 @@ pub(super) async fn delete(call: Call) -> Result<Response, Failure> {
 
 /// `GET /v1/files`
 pub(super) async fn list(call: Call) -> Result<Response, Failure> {
-    let query = call.query(&["prefix", "delimiter", "after", "limit"])?;
-    let limit = page_limit(&query, MAX_PAGE)?;
-    let text = |key: &str| query.get(key).filter(|text| !text.is_empty()).map(str::to_owned);
-    let query = ListQuery {
-        prefix: text("prefix").unwrap_or_default(),
-        delimiter: text("delimiter"),
-        after: text("after"),
-        limit,
+    let query = call.query(&["prefix", "delimiter", "after", "limit", "as_of"])?;
+    let (page, consistency) = match query.get("as_of") {
+        None => call.services.list(list_query(&query)?).await?,
+        Some(as_of) => call.services.list_as_of(list_query(&query)?, as_of).await?,
     };
-    let (page, consistency) = call.services.list(query).await?;
     listing_response(page, consistency)
 }
 
@@ -241,6 +240,17 @@ pub(super) fn listing_response(page: Page, consistency: Consistency) -> Result<R
     let mut response = json(&listing)?;
     set(&mut response, KEPLER_CONSISTENCY, consistency.as_str());
     Ok(response)
+}
+
+/// The parameters `prefix`, `delimiter`, `after` and `limit`.
+pub(super) fn list_query(query: &url::Query) -> Result<ListQuery, Failure> {
+    let text = |key: &str| query.get(key).filter(|text| !text.is_empty()).map(str::to_owned);
+    Ok(ListQuery {
+        prefix: text("prefix").unwrap_or_default(),
+        delimiter: text("delimiter"),
+        after: text("after"),
+        limit: page_limit(query, MAX_PAGE)?,
+    })
 }
 
 /// `GET /v1/stat/{name}`

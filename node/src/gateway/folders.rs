@@ -1,19 +1,16 @@
 //! Folders and uploads in parts.
 
-use std::convert::Infallible;
-
-use futures::StreamExt as _;
 use kepler_protocol::api::{self, CompleteRequest, FolderRequest, NewFolder, NewUpload};
 use kepler_protocol::folder::{Existing, FolderWork};
 use kepler_protocol::name::Name;
 use warp::http::{Method, StatusCode};
-use warp::reply::{Reply, Response};
+use warp::reply::Response;
 
 use super::conditions;
 use super::error::Failure;
 use super::files::{durability, receipt_response, upload_slot};
 use super::headers::is_media_type;
-use super::{Call, fresh, json, url};
+use super::{Call, json, json_lines, url};
 use crate::service::{Piece, Upload, UploadId, UploadPart, is_part};
 
 /// The most bytes of a call's JSON: two names, or one and its attributes.
@@ -66,13 +63,7 @@ pub(super) fn folder(name: Name) -> Result<Name, Failure> {
 
 /// JSON, a line each.
 async fn change(call: Call, work: FolderWork) -> Result<Response, Failure> {
-    let lines = call.services.change_folder(work, None).await?;
-    let lines = lines.map(|line| {
-        let mut text = serde_json::to_string(&line).expect("a line is text and numbers");
-        text.push('\n');
-        Ok::<_, Infallible>(text)
-    });
-    Ok(fresh("application/jsonl", warp::reply::stream(lines).into_response()))
+    Ok(json_lines(call.services.change_folder(work, None).await?))
 }
 
 /// `GET` and `POST /v1/uploads`

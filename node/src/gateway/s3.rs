@@ -19,14 +19,18 @@ mod calls;
 mod completion;
 mod conditions;
 mod cors;
+mod deleting;
 mod document;
 mod error;
 mod form;
 mod hosts;
+mod lifecycle;
 mod listing;
 mod metadata;
 mod multipart;
 mod names;
+mod object;
+mod object_lock;
 mod operations;
 mod policy;
 mod query;
@@ -39,6 +43,7 @@ mod tags;
 #[cfg(test)]
 mod tests;
 mod uploads;
+mod versioning;
 mod writing;
 
 use std::sync::Arc;

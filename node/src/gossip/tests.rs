@@ -38,6 +38,7 @@ fn config(name: &str, key: u8, seeds: Vec<SocketAddr>) -> Config {
                 cluster: ClusterId([1; 16]),
                 reference_capacity: 1 << 30,
                 replication_factor: 3,
+                history: None,
             }),
         },
         cluster: None,

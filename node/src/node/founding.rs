@@ -6,11 +6,13 @@
 use anyhow::{Context as _, Result, bail};
 use kepler_protocol::identity::ClusterId;
 use kepler_protocol::node_id::NodeId;
+use kepler_protocol::roster::DefaultHistory;
 use kepler_protocol::roster::council::Founding;
 use tokio::sync::watch;
 use tracing::{error, warn};
 
 use super::{Disk, random};
+use crate::clock::wall_clock;
 use crate::config::Config;
 use crate::replication::RosterStatus;
 use crate::replication::catalog::CatalogHandle;
@@ -22,7 +24,13 @@ use crate::replication::catalog::CatalogHandle;
 pub(super) async fn decide(config: &Config, disk: &Disk) -> Result<Founding> {
     let Some(expected) = config.node.cluster else {
         let founds = disk.is_new && config.network.seeds.is_empty();
-        return Ok(if founds { Founding::Found { cluster: ClusterId(random()?) } } else { Founding::Join });
+        let days = config.storage.history_days;
+        let history = (days > 0).then(|| DefaultHistory { days, since: wall_clock() });
+        return Ok(if founds {
+            Founding::Found { cluster: ClusterId(random()?), history }
+        } else {
+            Founding::Join
+        });
     };
     let path = config.node.data_dir.display();
     match disk.store.cluster().id().await.context("read the roster")? {

@@ -83,6 +83,7 @@ struct Waiting {
     /// further input is taken while they are too many.
     backlog: AtomicUsize,
     is_halted: AtomicBool,
+    system_writes: AtomicU64,
 }
 
 impl CatalogHandle {
@@ -168,6 +169,12 @@ impl CatalogHandle {
     /// Whether [`CatalogHandle::halt`] was called.
     pub fn is_halted(&self) -> bool {
         self.waiting.is_halted.load(Ordering::Relaxed)
+    }
+
+    /// Counts the versions of system names that this node has written or learned. A record that was read from the local
+    /// catalog is current until the count changes.
+    pub fn system_writes(&self) -> u64 {
+        self.waiting.system_writes.load(Ordering::Acquire)
     }
 
     fn is_busy(&self) -> bool {
@@ -364,8 +371,10 @@ impl Driver {
             }
             Output::Announce(announcement) => gossip.set_announcement(announcement),
             Output::Refused(reason) => warn!(reason, "the cluster refused this node"),
-            // The store's own names are nobody's business.
-            Output::Written { name, .. } | Output::Conflict { name } if name.is_system() => {}
+            // Clients get no events about system names.
+            Output::Written { name, .. } | Output::Conflict { name } if name.is_system() => {
+                self.catalog.waiting.system_writes.fetch_add(1, Ordering::Release);
+            }
             Output::Written { name, dot, created_at, deleted, by } => {
                 debug!(%name, version = %dot, deleted, by = by.as_ref().map(CallerId::as_str), "written");
                 let (version, created_at) = (dot.to_string(), Some(created_at));

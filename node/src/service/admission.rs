@@ -33,13 +33,18 @@ impl Admission {
         moved: Option<&Name>,
         bytes: u64,
     ) -> Result<Admitted, WriteError> {
-        let (admission, name, moved) = (self.clone(), name.clone(), moved.cloned());
-        let mut admitted =
-            Admitted { admission, name, moved, bytes: 0, room: u64::MAX, freed: None, number: None };
+        let mut admitted = self.exempt(name);
+        admitted.moved = moved.cloned();
         if self.store.quotas().any() && !admitted.name.is_system() {
             admitted.announce(bytes).await?;
         }
         Ok(admitted)
+    }
+
+    /// Admits a write whose bytes the quotas already count.
+    pub fn exempt(self: &Arc<Self>, name: &Name) -> Admitted {
+        let (admission, name) = (self.clone(), name.clone());
+        Admitted { admission, name, moved: None, bytes: 0, room: u64::MAX, freed: None, number: None }
     }
 
     /// Refuses to copy or move a folder that does not fit. Each of its files is still admitted on its own.

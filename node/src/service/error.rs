@@ -6,6 +6,7 @@ use kepler_protocol::access::InvalidKey;
 use kepler_protocol::attributes::InvalidAttribute;
 use kepler_protocol::catalog::command::{Outcome, Refusal};
 use kepler_protocol::chunk::ChunkId;
+use kepler_protocol::history::Refused;
 use kepler_protocol::manifest::WalkError;
 use kepler_protocol::name::{InvalidName, Name};
 use kepler_protocol::node_id::NodeId;
@@ -141,6 +142,9 @@ pub enum WriteError {
     /// A WebDAV client's folder job met another client's lock.
     #[error("{0} is locked")]
     Locked(Name),
+    /// A snapshot, an object lock or another rule of history forbids it.
+    #[error(transparent)]
+    History(#[from] Refused),
     /// A member runs a release that would refuse this write.
     #[error("member {0} runs an older version that does not support this operation: upgrade it first")]
     MemberTooOld(NodeId),

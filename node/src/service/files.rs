@@ -10,13 +10,14 @@ use kepler_protocol::api::{self, Durability};
 use kepler_protocol::catalog::command::{Consistency, Precondition};
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::name::Name;
+use kepler_protocol::object_version::Protection;
 use kepler_protocol::version::{Dot, Version};
 use tokio::sync::watch;
 
 use super::names::{Found, Names};
 use super::past::Past;
 use super::reader::Reader;
-use super::writer::{Options, Writer};
+use super::writer::{Options, Role, Writer};
 use super::{ByteStream, ReadError, Receipt, WriteError, WriteRequest};
 use crate::replication::chunks::Chunks;
 use crate::replication::{Handles, RosterStatus};
@@ -86,9 +87,15 @@ impl Files {
         Self { store, chunks, roster_status, names, reader, writer, past }
     }
 
-    /// Writes a file.
-    pub async fn write(&self, request: WriteRequest, by: Option<CallerId>) -> Result<Receipt, WriteError> {
-        let (writer, options) = (self.writer.clone(), Options { by, ..Options::default() });
+    /// Writes a file. `protection` is the lock that an S3 client asks for in a versioned bucket.
+    pub async fn write(
+        &self,
+        request: WriteRequest,
+        protection: Option<Protection>,
+        by: Option<CallerId>,
+    ) -> Result<Receipt, WriteError> {
+        let (writer, options) =
+            (self.writer.clone(), Options { by, role: Role::New(protection), ..Options::default() });
         self.writer.detached(async move { writer.write(request, options).await }).await
     }
 

@@ -13,10 +13,12 @@ use kepler_protocol::folder::begin::{Begin, Begun};
 use kepler_protocol::folder::job::{Event, Job};
 use kepler_protocol::folder::takeover::{Abandoned, Surroundings, Takeover};
 use kepler_protocol::folder::{Existing, FolderWork, JobRecord, PartialMove};
+use kepler_protocol::history::Folder;
+use kepler_protocol::history::folders::prepare_move;
 use kepler_protocol::level;
 use kepler_protocol::name::Name;
 use kepler_protocol::node_id::NodeId;
-use kepler_protocol::procedure::{Call, Reply};
+use kepler_protocol::procedure::{Call, Failure, Reply};
 use kepler_protocol::record;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -115,8 +117,9 @@ impl Folders {
         work: FolderWork,
         submitted: Option<Submitted>,
         by: Option<CallerId>,
+        is_admin_of_target: bool,
     ) -> Result<FolderStream, WriteError> {
-        self.admit(&work).await?;
+        self.admit(&work, is_admin_of_target).await?;
         let from = work.from().clone();
         let mut begin = Begin::new(random::id()?, self.me, work, self.store.catalog().seen().await?);
         let running = self.mark_running(begin.name());
@@ -175,7 +178,7 @@ impl Folders {
     }
 
     /// Refuses work that cannot succeed, and brings this node up to date so that the job covers every acknowledged file.
-    async fn admit(&self, work: &FolderWork) -> Result<(), WriteError> {
+    async fn admit(&self, work: &FolderWork, is_admin_of_target: bool) -> Result<(), WriteError> {
         if let Some(to) = work.to()
             && to.as_str().starts_with(work.from().as_str())
         {
@@ -184,11 +187,28 @@ impl Folders {
         if work.existing() != Existing::Keep {
             self.names.requires(level::FOLDER_OVERWRITE).await?;
         }
+        let mut consistency = Consistency::Local;
         for _ in 0..SYNC_ATTEMPTS {
-            if self.names.sync().await? == Consistency::Majority {
+            consistency = self.names.sync().await?;
+            if consistency == Consistency::Majority {
                 break;
             }
         }
+        self.admit_size(work).await?;
+        if let FolderWork::Move { from, to, .. } = work
+            && self.names.keeps_history().await?
+        {
+            if consistency != Consistency::Majority {
+                return Err(Failure::NotSynced.into());
+            }
+            self.procedures
+                .run(&mut prepare_move(Folder::of(from), Folder::of(to), is_admin_of_target), None)
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn admit_size(&self, work: &FolderWork) -> Result<(), WriteError> {
         match work.to() {
             // Replaced files make room, which shows only name by name.
             Some(to)

@@ -4,7 +4,10 @@
 //! cluster are open to every authenticated caller, except for the names in them.
 
 mod browsing;
+mod history;
 mod listing;
+mod object_versions;
+mod retention;
 mod signins;
 
 use std::collections::BTreeSet;
@@ -22,6 +25,7 @@ use kepler_protocol::lock::{Lock, is_within};
 use kepler_protocol::multipart::CompleteRequest;
 use kepler_protocol::name::Name;
 use kepler_protocol::node_id::NodeId;
+use kepler_protocol::object_version::Protection;
 use kepler_protocol::quota::Quota;
 use kepler_protocol::sums::Sums;
 use kepler_protocol::time::UnixMillis;
@@ -222,15 +226,25 @@ impl Guarded {
 /// Files.
 impl Guarded {
     /// Writes a file.
-    pub async fn write(&self, mut request: WriteRequest) -> Result<Receipt, WriteError> {
+    pub async fn write(&self, request: WriteRequest) -> Result<Receipt, WriteError> {
+        self.write_object(request, None).await
+    }
+
+    /// Writes a file for an S3 client. In a versioned bucket, `protection` is the lock that it asks for.
+    pub async fn write_object(
+        &self,
+        mut request: WriteRequest,
+        protection: Option<Protection>,
+    ) -> Result<Receipt, WriteError> {
         // A request with a body is checked after its last byte.
         if !request.pieces.iter().any(|piece| matches!(piece, Piece::Bytes(_) | Piece::Announced(..))) {
             self.check_not_revoked().await?;
         }
         request.name = self.name_for_new_file(request.name)?;
         request.pieces.iter().try_for_each(|piece| self.check_read_piece(piece))?;
+        self.check_current(self.named_versions(&request.pieces)).await?;
         request.pieces = request.pieces.into_iter().map(|piece| self.recheck_at_end(piece)).collect();
-        let written = self.services.files.write(request, self.by.clone()).await;
+        let written = self.services.files.write(request, protection, self.by.clone()).await;
         written.map(|receipt| self.redact_receipt(receipt)).map_err(|error| self.redact_error(error))
     }
 
@@ -314,10 +328,8 @@ impl Guarded {
 
     /// A page of names. It has every acknowledged write unless the consistency is [`Consistency::Local`].
     pub async fn list(&self, query: ListQuery) -> Result<(Page, Consistency), ReadError> {
-        let listed = match self.caller.may_all(Right::Read, &query.prefix) {
-            true => self.services.names.list(query).await?,
-            false => listing::list(&self.services.names, &self.caller, query).await?,
-        };
+        let list = |part| self.services.names.list(part);
+        let listed = listing::list(&self.caller, query, list, |listed| &listed.head.name).await?;
         self.confirm_link(None).await?;
         Ok(listed)
     }
@@ -343,7 +355,7 @@ impl Guarded {
         let (description, durability) =
             (Some(Description { content_type: None, attributes }), Durability::Quorum);
         let marker = WriteRequest { name, pieces: vec![], description, precondition, durability, sums: None };
-        self.services.files.write(marker, self.by.clone()).await
+        self.services.files.write(marker, None, self.by.clone()).await
     }
 
     /// Moves, copies or deletes a folder, and reports progress. The work continues if the client or this node goes away.
@@ -363,7 +375,8 @@ impl Guarded {
         if !matches!(work, FolderWork::Copy { .. }) {
             self.check_write_below(work.from())?;
         }
-        let started = self.services.folders.change_folder(work, submitted, self.by.clone());
+        let is_admin = work.to().is_some_and(|to| self.caller.may_all(Right::Admin, to.as_str()));
+        let started = self.services.folders.change_folder(work, submitted, self.by.clone(), is_admin);
         started.await.map_err(|error| self.redact_error(error))
     }
 }
@@ -371,10 +384,19 @@ impl Guarded {
 /// Multipart uploads.
 impl Guarded {
     /// Starts an upload.
-    pub async fn begin_upload(&self, mut new: api::NewUpload) -> Result<Upload, WriteError> {
+    pub async fn begin_upload(&self, new: api::NewUpload) -> Result<Upload, WriteError> {
+        self.begin_object_upload(new, None).await
+    }
+
+    /// Starts an upload for an S3 client; see [`Guarded::write_object`].
+    pub async fn begin_object_upload(
+        &self,
+        mut new: api::NewUpload,
+        protection: Option<Protection>,
+    ) -> Result<Upload, WriteError> {
         self.check_not_revoked().await?;
         new.name = self.name_for_new_file(new.name)?;
-        self.services.multipart.begin_upload(new).await.map_err(|error| self.redact_error(error))
+        self.services.multipart.begin_upload(new, protection).await.map_err(|error| self.redact_error(error))
     }
 
     /// Stores or replaces a part. `number` must satisfy [`super::is_part`].
@@ -387,6 +409,7 @@ impl Guarded {
     ) -> Result<UploadPart, WriteError> {
         self.check_upload(id).await?;
         self.check_read_piece(&piece)?;
+        self.check_current(self.named_versions([&piece])).await?;
         self.services.multipart.put_part(id, number, self.recheck_at_end(piece), sums).await
     }
 
@@ -574,7 +597,12 @@ impl Guarded {
 
     /// The cluster's health, from what its members answer within a few seconds.
     pub async fn health(&self) -> api::Health {
-        self.services.cluster.health().await
+        let mut health = self.services.cluster.health().await;
+        // An undecodable policy is among the reasons.
+        if self.caller.may_all(Right::Read, "") {
+            health.history = self.services.history.status().await.unwrap_or_default();
+        }
+        health
     }
 
     /// Measurements and events of at most the last hour, of this node or of `all` members.

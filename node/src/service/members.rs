@@ -12,6 +12,7 @@ use kepler_protocol::api::{self, NodeHealth};
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::name::Name;
 use kepler_protocol::node_id::NodeId;
+use kepler_protocol::time::UnixMillis;
 use kepler_protocol::version::Dot;
 use kepler_protocol::view::{Member, State, View};
 use kepler_protocol::wire::operations::{Answer, Copied, MAX_REPLACED, Question, Replaced};
@@ -125,6 +126,16 @@ impl Members {
         found.sort_by_key(|one| std::cmp::Reverse((one.gone_at, one.created_at, one.dot)));
         found.truncate(MAX_REPLACED);
         found
+    }
+
+    /// The wall clock of each of `nodes`; `None` for those that are unreachable or silent.
+    pub async fn clocks(&self, nodes: BTreeSet<NodeId>) -> Vec<Option<UnixMillis>> {
+        let answers = self.ask(&nodes & &self.reachable(), &Question::Clock).await;
+        let clock = |node| match answers.get(node) {
+            Some(Some(Answer::Clock(time))) => Some(*time),
+            _ => None,
+        };
+        nodes.iter().map(clock).collect()
     }
 
     /// The health of each of `nodes`, by id, completed by what gossip knows of them.

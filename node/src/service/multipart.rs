@@ -14,6 +14,7 @@ use kepler_protocol::multipart::{
     Abort, Complete, CompleteRequest, Completed, OpenUpload, UPLOAD_ATTRIBUTE, UploadId, UploadRecord,
 };
 use kepler_protocol::name::Name;
+use kepler_protocol::object_version::{Label, Protection};
 use kepler_protocol::procedure::Failure;
 use kepler_protocol::record::Stored;
 use kepler_protocol::sums::Sums;
@@ -115,12 +116,18 @@ impl Multipart {
         Self { store, tasks, names, records, procedures, writer, admission }
     }
 
-    pub async fn begin_upload(&self, new: NewUpload) -> Result<Upload, WriteError> {
+    pub async fn begin_upload(
+        &self,
+        new: NewUpload,
+        protection: Option<Protection>,
+    ) -> Result<Upload, WriteError> {
         let id = UploadId(random::id()?);
         let NewUpload { name, content_type, mut attributes, size } = new;
         self.admission.admit(&name, None, size.unwrap_or(0)).await?;
         // Attributes that were copied from another file may name its upload.
         attributes.remove(UPLOAD_ATTRIBUTE);
+        let label = protection.map(|protection| Label { protection, ..Label::default() });
+        Label::write(label.as_ref(), &mut attributes)?;
         let upload = UploadRecord {
             name,
             content_type,

@@ -1,5 +1,6 @@
 //! Reads the versions of names, from a majority or from this node's catalog.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -7,6 +8,7 @@ use kepler_protocol::catalog::command::{Command, Consistency, Outcome, Refusal};
 use kepler_protocol::level::{self, Level};
 use kepler_protocol::name::{self, Name};
 use kepler_protocol::node_id::NodeId;
+use kepler_protocol::roster::DefaultHistory;
 use kepler_protocol::version::{Dot, Version, head};
 use kepler_protocol::view::View;
 use tokio::sync::watch;
@@ -191,6 +193,22 @@ impl Names {
             }
             _ => Ok(()),
         }
+    }
+
+    /// The members of the roster.
+    pub fn voters(&self) -> BTreeSet<NodeId> {
+        self.roster_status
+            .borrow()
+            .roster()
+            .into_iter()
+            .flat_map(|roster| roster.members.keys())
+            .copied()
+            .collect()
+    }
+
+    /// The history that the cluster keeps where no policy is set.
+    pub fn default_history(&self) -> Option<DefaultHistory> {
+        self.roster_status.borrow().roster()?.constants.history
     }
 
     /// The format level of each member, or `None` while its process has not announced one.

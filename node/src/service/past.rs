@@ -107,24 +107,34 @@ impl Past {
         Ok(self.store.catalog().past(dot).await?.filter(|record| record.version.name == *name))
     }
 
-    /// The records of all names after `after`, by when they ended.
+    /// The records of all names that ended from `since` on, by when they ended. Of those that ended at that time, only the
+    /// ones whose dots follow `after`.
     ///
     /// # Errors
     /// The database failed.
     pub async fn oldest(
         &self,
-        after: Option<(UnixMillis, Dot)>,
+        since: UnixMillis,
+        after: Option<Dot>,
         limit: usize,
     ) -> Result<Vec<PastRecord>, ReadError> {
-        Ok(self.store.catalog().oldest_past(after, limit).await?)
+        Ok(self.store.catalog().oldest_past(since, after, limit).await?)
     }
 
-    /// The record whose move wrote the version `dot`.
+    /// The records of the files that were moved to a name.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn moved_to(&self, dot: Dot) -> Result<Option<PastRecord>, ReadError> {
-        Ok(self.store.catalog().past_moved_to(dot).await?)
+    pub async fn moved_to(&self, name: &Name) -> Result<Vec<PastRecord>, ReadError> {
+        Ok(self.store.catalog().past_moved_to(name).await?)
+    }
+
+    /// How many names with a prefix have a live version or a past record; with `only_gone`, a record and no live version.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn count_names(&self, prefix: &str, only_gone: bool) -> Result<u64, ReadError> {
+        Ok(self.store.catalog().count_with_history(prefix, only_gone).await?)
     }
 
     /// How much history the names with a prefix have.

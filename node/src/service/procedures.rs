@@ -6,14 +6,17 @@ use kepler_protocol::access::CallerId;
 use kepler_protocol::api::Durability;
 use kepler_protocol::catalog::command::Precondition;
 use kepler_protocol::name::Name;
+use kepler_protocol::object_version::Label;
 use kepler_protocol::procedure::{Call, CallError, Composition, ErrorKind, Failure, Procedure, Reply, Step};
 use kepler_protocol::version::Version;
 
+use super::members::Members;
 use super::names::Names;
 use super::past::Past;
 use super::records::Records;
-use super::writer::{Options, Writer};
-use super::{Description, Piece, ReadError, Source, SumsLater, WriteError, WriteRequest};
+use super::writer::{Options, Role, Writer};
+use super::{Description, Piece, ReadError, Source, SumsLater, WriteError, WriteRequest, timelines};
+use crate::clock::wall_clock;
 use crate::store::Store;
 
 /// Runs procedures on this node.
@@ -23,6 +26,7 @@ pub struct Procedures {
     records: Records,
     writer: Arc<Writer>,
     past: Arc<Past>,
+    members: Arc<Members>,
 }
 
 impl Procedures {
@@ -32,8 +36,9 @@ impl Procedures {
         records: Records,
         writer: Arc<Writer>,
         past: Arc<Past>,
+        members: Arc<Members>,
     ) -> Self {
-        Self { store, names, records, writer, past }
+        Self { store, names, records, writer, past, members }
     }
 
     /// Runs a procedure to its end. `by` is recorded in the files that it writes and deletes.
@@ -86,8 +91,27 @@ impl Procedures {
                 Reply::Done
             }
             Call::Move { relocation, to, precondition } => {
-                let options = Options { moved: relocation.moved, by, chunk_size: None };
+                let options = Options { moved: relocation.moved, by, ..Options::default() };
                 self.writer.write(copy(relocation.version, to, precondition), options).await?;
+                Reply::Done
+            }
+            Call::Seen => Reply::Seen(self.store.catalog().seen().await?),
+            Call::Clocks => {
+                let members = self.members.clocks(self.names.voters()).await;
+                Reply::Clocks { own: wall_clock(), members }
+            }
+            Call::DefaultHistory => Reply::DefaultHistory(self.names.default_history()),
+            Call::Scan { prefix, suffix, after, limit } => {
+                let (heads, next) = self.records.page(prefix, suffix, after, limit).await?;
+                Reply::Scanned(heads, next)
+            }
+            Call::Timelines(query) => {
+                let (timelines, next) = timelines::timelines(&self.past, query).await?;
+                Reply::Timelines(timelines, next)
+            }
+            Call::Past(query) => Reply::Past(timelines::records(&self.past, query).await?),
+            Call::End { dots, fate } => {
+                self.past.end(dots, fate, by).await?;
                 Reply::Done
             }
             Call::Compose(composition) => {
@@ -102,6 +126,8 @@ impl Procedures {
                     durability,
                     moved,
                 } = *composition;
+                // An upload's label is that of its S3 client, since `begin_upload` removes any other.
+                let role = Role::New(Label::read(&attributes).map(|label| label.protection));
                 let request = WriteRequest {
                     name,
                     pieces: parts
@@ -113,8 +139,10 @@ impl Procedures {
                     durability,
                     sums: sums.map(|sums| Box::pin(std::future::ready(Some(sums))) as SumsLater),
                 };
-                let receipt =
-                    self.writer.write(request, Options { chunk_size: Some(chunk_size), moved, by }).await?;
+                let receipt = self
+                    .writer
+                    .write(request, Options { chunk_size: Some(chunk_size), moved, by, role })
+                    .await?;
                 Reply::Written(Box::new(receipt.into()))
             }
         })
@@ -145,8 +173,10 @@ impl From<Failure> for WriteError {
             Failure::TooLarge(error) => error.into(),
             Failure::InvalidName(error) => error.into(),
             Failure::Busy(folder) => Self::Busy(folder),
-            Failure::NotSynced => Self::NotReady(failure.to_string()),
+            Failure::History(refused) => refused.into(),
+            Failure::NotSynced | Failure::NoMajority => Self::NotReady(failure.to_string()),
             Failure::Exists(name) => Self::Taken(name),
+            Failure::Changed(_) => Self::PreconditionFailed { head: None },
             Failure::Conflicted(name) => Self::Conflicted(name.to_string()),
             Failure::NoSuchUpload(id) => Self::NotFound(format!("upload {id}")),
         }

@@ -188,8 +188,26 @@ impl Records {
         Ok(self.writer.write(request, Options::default()).await?.version)
     }
 
+    /// A page of the heads of the system names with a prefix and a suffix, with their bodies, and the `after` of the next page. A body that is
+    /// unavailable is left empty.
+    pub(super) async fn page(
+        &self,
+        prefix: String,
+        suffix: &str,
+        after: Option<String>,
+        limit: usize,
+    ) -> Result<(Vec<(Version, Vec<u8>)>, Option<String>), ReadError> {
+        let page = self.store.catalog().list(prefix, None, after, limit).await?;
+        let mut heads = Vec::with_capacity(page.files.len());
+        for listed in page.files.into_iter().filter(|listed| listed.head.name.as_str().ends_with(suffix)) {
+            let body = self.body(&listed.head).await.unwrap_or_default();
+            heads.push((listed.head, body));
+        }
+        Ok((heads, page.next))
+    }
+
     /// Remembers an undecodable record for health.
-    fn note(&self, record: &Undecodable) {
+    pub(super) fn note(&self, record: &Undecodable) {
         let mut noted = self.undecodable.lock();
         if noted.len() < MAX_UNDECODABLE && noted.insert(record.version, record.clone()).is_none() {
             warn!(record = record.path(), version = %record.version, error = record.reason, "a record cannot be decoded");

@@ -10,6 +10,7 @@ use kepler_protocol::attributes::Attributes;
 use kepler_protocol::catalog::command::Precondition;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::name::Name;
+use kepler_protocol::object_version::{Label, VersionId};
 use kepler_protocol::sums::Sums;
 use kepler_protocol::time::UnixMillis;
 use kepler_protocol::version::{Dot, InvalidDot, Version};
@@ -60,6 +61,8 @@ pub struct Receipt {
     pub chunks: u64,
     /// The new version.
     pub version: Dot,
+    /// What S3 calls it, if it has a label.
+    pub version_id: Option<VersionId>,
     /// When it was published.
     pub created_at: UnixMillis,
     /// The durability that was reached.
@@ -73,12 +76,16 @@ impl Receipt {
         let content = version.content.as_ref().expect("a write publishes a file");
         let (name, created_at) = (version.name.clone(), version.created_at);
         let (cid, size, chunks) = (content.root, content.size, content.chunks);
-        Self { name, cid, size, chunks, version: version.dot, created_at, durability, replicas }
+        let version_id =
+            Label::read(&content.attributes).map(|label| VersionId::new(version.dot, label.is_null));
+        Self { name, cid, size, chunks, version: version.dot, version_id, created_at, durability, replicas }
     }
 }
 
 impl From<Receipt> for api::Receipt {
-    fn from(Receipt { name, cid, size, chunks, version, created_at, durability, replicas }: Receipt) -> Self {
+    fn from(
+        Receipt { name, cid, size, chunks, version, created_at, durability, replicas, .. }: Receipt,
+    ) -> Self {
         Self { name, cid, size, chunks, version: version.to_string(), created_at, durability, replicas }
     }
 }
@@ -89,7 +96,17 @@ impl TryFrom<api::Receipt> for Receipt {
 
     fn try_from(stored: api::Receipt) -> Result<Self, InvalidDot> {
         let api::Receipt { name, cid, size, chunks, version, created_at, durability, replicas } = stored;
-        Ok(Self { name, cid, size, chunks, version: version.parse()?, created_at, durability, replicas })
+        Ok(Self {
+            name,
+            cid,
+            size,
+            chunks,
+            version: version.parse()?,
+            version_id: None,
+            created_at,
+            durability,
+            replicas,
+        })
     }
 }
 

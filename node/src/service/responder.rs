@@ -84,6 +84,7 @@ impl Responder {
                 Some(Answer::Replaced(self.store.catalog().replaced(&name).await.ok()?))
             }
             Question::Recent(millis) => Some(Answer::Recent(self.recorder.last(millis))),
+            Question::Clock => Some(Answer::Clock(wall_clock())),
             Question::Verify(after) => {
                 let _turn = self.hashing.acquire().await.ok()?;
                 self.hash_page(after).await.map(Answer::Page)

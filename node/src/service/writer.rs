@@ -4,8 +4,10 @@
 //! | --- | --- |
 //! | `pieces` | cuts a request's pieces into leaves |
 //! | `originals` | finds stored files that a write copies from, and adds references to their chunks |
+//! | `labels` | what a write is to S3: its version id and its lock |
 //! | `open_write` | one write from its dot to its publication |
 
+mod labels;
 mod open_write;
 mod originals;
 mod pieces;
@@ -20,16 +22,19 @@ use kepler_protocol::attributes::Attributes;
 use kepler_protocol::catalog::command::{Command, Outcome, Precondition};
 use kepler_protocol::level;
 use kepler_protocol::name::Name;
+use kepler_protocol::object_version::Label;
 use kepler_protocol::relocation::{Refusal, Relocation, needs_two_steps};
 use kepler_protocol::version::{Dot, Fate, Moved, Version};
 use tokio::sync::Notify;
 use tokio_util::task::TaskTracker;
 
+pub use self::labels::Role;
 use self::open_write::{Backend, OpenWrite};
 use self::originals::Originals;
 use self::pieces::Pieces;
 use super::admission::Admission;
 use super::error::refused;
+use super::local_buckets::LocalBuckets;
 use super::names::Names;
 use super::{Piece, Receipt, Source, WriteError, WriteRequest};
 use crate::clock::wall_clock;
@@ -42,6 +47,7 @@ pub struct Writer {
     backend: Arc<Backend>,
     names: Arc<Names>,
     admission: Arc<Admission>,
+    buckets: LocalBuckets,
     chunk_size: usize,
     /// Writes that clients have started; shutdown waits for them.
     in_progress: TaskTracker,
@@ -56,6 +62,8 @@ pub struct Options {
     pub moved: Option<Moved>,
     /// The caller to record in the version; `None` for the store's own bookkeeping.
     pub by: Option<CallerId>,
+    /// What the write is to S3.
+    pub role: Role,
 }
 
 impl Writer {
@@ -69,13 +77,26 @@ impl Writer {
         queue_grew: Arc<Notify>,
     ) -> Self {
         let originals = Originals::new(names.clone(), chunks.clone());
+        let buckets = LocalBuckets::new(names.clone(), catalog.clone());
         let backend = Backend { handles: handles.clone(), catalog, chunks, originals, queue_grew };
-        Self { backend: Arc::new(backend), names, admission, chunk_size, in_progress: TaskTracker::new() }
+        Self {
+            backend: Arc::new(backend),
+            names,
+            admission,
+            buckets,
+            chunk_size,
+            in_progress: TaskTracker::new(),
+        }
     }
 
     /// The size into which this node cuts new files.
     pub const fn chunk_size(&self) -> usize {
         self.chunk_size
+    }
+
+    /// The settings of buckets that this node's writes follow.
+    pub const fn buckets(&self) -> &LocalBuckets {
+        &self.buckets
     }
 
     /// Runs `write` in a task of its own, so that a client that disconnects cannot interrupt it between two steps.
@@ -105,14 +126,15 @@ impl Writer {
 
     async fn write_unboxed(&self, request: WriteRequest, options: Options) -> Result<Receipt, WriteError> {
         let WriteRequest { name, pieces, description, precondition, durability, sums } = request;
-        let Options { chunk_size, moved, by } = options;
+        let Options { chunk_size, moved, by, role } = options;
         let due = self.backend.answer_due();
         let is_edit = pieces.iter().any(
             |piece| matches!(piece, Piece::Part { from: Source::Name(from, None), .. } if *from == name),
         );
         let chunk_size = chunk_size.unwrap_or(self.chunk_size);
         let pieces = Pieces::find(&self.backend.originals, pieces, chunk_size).await?;
-        let description = description.unwrap_or_else(|| pieces.description());
+        let mut description = description.unwrap_or_else(|| pieces.description());
+        Label::write(role.label(&name, &self.buckets).await?.as_ref(), &mut description.attributes)?;
         if name.is_folder() || name.is_system() || !description.attributes.is_empty() || moved.is_some() {
             self.names.requires(level::FOLDERS).await?;
         }
@@ -122,7 +144,11 @@ impl Writer {
             _ => precondition,
         };
         let ends = moved.as_ref().map(|moved| &moved.name);
-        let mut admitted = self.admission.admit(&name, ends, pieces.size()).await?;
+        let mut admitted = match role {
+            // Otherwise a bucket at its quota could not delete a current version.
+            Role::Reinstated(_) => self.admission.exempt(&name),
+            Role::New(_) => self.admission.admit(&name, ends, pieces.size()).await?,
+        };
         // The deadline of an upload starts with its last byte.
         let due = pieces.are_stored().then_some(due);
         let mut write = OpenWrite::begin(&self.backend, &name, precondition, durability, due, moved).await?;
@@ -153,7 +179,6 @@ impl Writer {
     }
 
     /// Deletes a name, even if it has no live version, with a delete marker that stays as a past record. Turns history on.
-    #[allow(dead_code, reason = "for S3 versioning")]
     pub async fn mark_deleted(
         &self,
         name: &Name,
@@ -216,7 +241,7 @@ impl Writer {
             Some(moved) if needs_two_steps(self.names.announced_levels()) => {
                 self.copy_then_delete(request, moved, by).await
             }
-            moved => self.write(request, Options { moved, by, chunk_size: None }).await,
+            moved => self.write(request, Options { moved, by, ..Options::default() }).await,
         };
         written.map_err(|error| match error {
             WriteError::NotFound(_) => not_found(),

@@ -237,7 +237,7 @@ impl Storage for SqlStorage<'_> {
         let version = &record.version;
         let (node, generation, sequence) = dot_params(&version.dot);
         let moved_to = record.ends.iter().rev().find_map(|end| match &end.why {
-            Why::Moved { dot, .. } => Some(dot.to_string()),
+            Why::Moved { name, .. } => Some(name.as_str()),
             Why::Replaced | Why::Deleted => None,
         });
         let size = version.content.as_ref().filter(|_| moved_to.is_none()).map_or(0, |content| content.size);

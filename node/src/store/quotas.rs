@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use kepler_protocol::name::Name;
 use kepler_protocol::quota::{Quota, folders_of};
 use kepler_protocol::version::Dot;
+use parking_lot::Mutex;
 use rusqlite::{Connection, Row, params};
 
 use super::columns::{all, dot_params, name_at, one, saturate, unsigned_at};
@@ -85,11 +86,25 @@ fn count_on(db: &Connection, folder: &str, from: &str) -> Result<(), DatabaseErr
 pub struct Quotas {
     db: Database,
     any: AtomicBool,
+    /// The bytes of snapshots, S3 versions and locked objects in each folder that can have any, as last counted.
+    pinned: Mutex<BTreeMap<Name, u64>>,
 }
 
 impl Quotas {
     pub(super) const fn new(db: Database, any: bool) -> Self {
-        Self { db, any: AtomicBool::new(any) }
+        Self { db, any: AtomicBool::new(any), pinned: Mutex::new(BTreeMap::new()) }
+    }
+
+    /// Sets the history that counts against quotas. In these folders a write frees nothing by replacing a file.
+    pub fn set_pinned(&self, pinned: BTreeMap<Name, u64>) {
+        *self.pinned.lock() = pinned;
+    }
+
+    /// Adds the folder's pinned history to its usage, and returns whether it can have any.
+    fn add_pinned(&self, quota: &mut Quota) -> bool {
+        let pinned = self.pinned.lock().get(&quota.folder).copied();
+        quota.used = quota.used.saturating_add(pinned.unwrap_or(0));
+        pinned.is_some()
     }
 
     /// Whether there are quotas: without one nothing has to be looked up.
@@ -102,7 +117,9 @@ impl Quotas {
     /// # Errors
     /// The database failed.
     pub async fn all(&self) -> Result<Vec<Quota>, DatabaseError> {
-        self.db.query(quotas).await
+        let mut all = self.db.query(quotas).await?;
+        all.iter_mut().for_each(|quota| _ = self.add_pinned(quota));
+        Ok(all)
     }
 
     /// The quotas of the folders that a name is in, each with the bytes that a write of the name frees there: those that it
@@ -111,8 +128,14 @@ impl Quotas {
     /// # Errors
     /// The database failed.
     pub async fn of(&self, name: &Name, moved: Option<&Name>) -> Result<Vec<(Quota, u64)>, DatabaseError> {
-        let names: Vec<Name> = [Some(name), moved].into_iter().flatten().cloned().collect();
-        self.db.query(move |db| in_snapshot(db, |db| quotas_of(db, &names))).await
+        let (name, moved) = (name.clone(), moved.cloned());
+        let found =
+            self.db.query(move |db| in_snapshot(db, |db| quotas_of(db, &name, moved.as_ref()))).await?;
+        let with_freed = found.into_iter().map(|Freed { mut quota, replaced, moved }| {
+            let replaced = if self.add_pinned(&mut quota) { 0 } else { replaced };
+            (quota, replaced.saturating_add(moved))
+        });
+        Ok(with_freed.collect())
     }
 
     /// Bytes of all files in a folder. Takes a second for some hundred thousand.
@@ -156,8 +179,14 @@ impl Quotas {
     }
 }
 
-fn quotas_of(db: &Connection, names: &[Name]) -> Result<Vec<(Quota, u64)>, DatabaseError> {
-    let Some(name) = names.first() else { return Ok(Vec::new()) };
+/// The bytes that a write takes out of a quota's folder.
+struct Freed {
+    quota: Quota,
+    replaced: u64,
+    moved: u64,
+}
+
+fn quotas_of(db: &Connection, name: &Name, moved: Option<&Name>) -> Result<Vec<Freed>, DatabaseError> {
     let mut found = Vec::new();
     for folder in folders_of(name.as_str()) {
         let sql = "SELECT folder, bytes, used FROM quotas WHERE folder = ?1";
@@ -166,14 +195,11 @@ fn quotas_of(db: &Connection, names: &[Name]) -> Result<Vec<(Quota, u64)>, Datab
     if found.is_empty() {
         return Ok(Vec::new());
     }
-    let mut sizes = Vec::with_capacity(names.len());
-    for name in names {
-        sizes.push((name, sum_of(db, name.as_str(), &after(name.as_str()))?));
-    }
-    let with_freed = found.into_iter().map(|quota| {
-        let freed = sizes.iter().filter(|(name, _)| name.as_str().starts_with(quota.folder.as_str()));
-        let freed = freed.fold(0, |sum: u64, (_, size)| sum.saturating_add(*size));
-        (quota, freed)
+    let size_of = |name: &Name| sum_of(db, name.as_str(), &after(name.as_str()));
+    let (replaced, moved_bytes) = (size_of(name)?, moved.map_or(Ok(0), size_of)?);
+    let freed = found.into_iter().map(|quota| {
+        let is_inside = moved.is_some_and(|moved| moved.as_str().starts_with(quota.folder.as_str()));
+        Freed { quota, replaced, moved: if is_inside { moved_bytes } else { 0 } }
     });
-    Ok(with_freed.collect())
+    Ok(freed.collect())
 }

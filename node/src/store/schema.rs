@@ -190,7 +190,7 @@ const MIGRATIONS: &[&str] = &["
     END;
 ", "
     -- Past records: superseded versions that keep their chunks. `learned_at` is this node's wall clock when it stored one,
-    -- `moved_to` the dot of the version that a move made of it, and `size` 0 for a moved file or a delete marker.
+    -- `moved_to` the new name of a moved file, and `size` 0 for a moved file or a delete marker.
     CREATE TABLE past (
         owner_node TEXT NOT NULL, generation TEXT NOT NULL, sequence NOT NULL, name TEXT NOT NULL,
         created_at INTEGER NOT NULL, ended_at INTEGER NOT NULL, learned_at INTEGER NOT NULL, size INTEGER NOT NULL,

@@ -162,7 +162,8 @@ impl Space {
         db: &Connection,
         bytes: u64,
     ) -> rusqlite::Result<Result<(), WriteError>> {
-        let refused = self.check_reserve(bytes);
+        // Records refer to the one empty chunk, and a full disk must not refuse a policy or a purge.
+        let refused = if bytes == 0 { Ok(()) } else { self.check_reserve(bytes) };
         if refused.is_err() && bytes <= IN_DATABASE as u64 && spare_bytes(db)? >= bytes + ROWS_OF_A_CHUNK {
             return Ok(Ok(()));
         }

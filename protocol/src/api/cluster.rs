@@ -235,6 +235,22 @@ pub struct Health {
     pub repair: RepairProgress,
     /// Seconds until all are made, if it goes on like this; none where nothing is lacking or nothing moves.
     pub repair_secs_left: Option<u64>,
+    /// History apart from live data. Absent while the cluster keeps none, and for a caller that may not read everything.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub history: Option<HistoryStatus>,
+}
+
+/// The history of the whole store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct HistoryStatus {
+    /// Replaced, deleted and moved versions that are kept.
+    pub versions: u64,
+    /// The sum of their sizes, without moved files. Versions that share chunks take less space.
+    pub bytes: u64,
+    /// For how long history is kept in folders without a policy of their own.
+    pub keep_secs: u64,
+    /// The earliest time to which those folders can be restored.
+    pub reaches_back_to: UnixMillis,
 }
 
 /// Copies that are to be made, and how fast they are.

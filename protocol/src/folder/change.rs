@@ -11,6 +11,7 @@ use crate::api::Durability;
 use crate::catalog::command::Precondition;
 use crate::catalog::seen::Seen;
 use crate::name::Name;
+use crate::object_version::is_copy;
 use crate::procedure::{Call, CallError, ErrorKind, Failure, Procedure, Reply, Step, error_kind};
 use crate::relocation::{Relocation, is_to_copy};
 use crate::time::Instant;
@@ -116,9 +117,7 @@ impl Change {
                 return Ok(Step::Done(()));
             }
             None => Some(Precondition::Absent),
-            Some(there)
-                if transfer.to.is_folder() || there.content == transfer.relocation.version.content =>
-            {
+            Some(there) if transfer.to.is_folder() || is_copy(there, &transfer.relocation.version) => {
                 if self.copies() {
                     return Ok(Step::Done(()));
                 }

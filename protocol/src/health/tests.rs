@@ -21,6 +21,7 @@ fn roster(members: usize, factor: u8) -> Roster {
             cluster: ClusterId([1; 16]),
             reference_capacity: 1 << 30,
             replication_factor: factor,
+            history: None,
         },
         members: (0..members).map(|n| (id(&format!("n{n}")), entry(n))).collect(),
     }

@@ -261,8 +261,12 @@ mod tests {
     fn cluster(states: &[Member]) -> (View, Roster) {
         let ids = ["a", "b", "c", "d"];
         let entry = Entry { key: [0; 32], database: DatabaseId([0; 16]), zone: None, capacity: 1 };
-        let constants =
-            Constants { cluster: ClusterId([1; 16]), reference_capacity: 1, replication_factor: 3 };
+        let constants = Constants {
+            cluster: ClusterId([1; 16]),
+            reference_capacity: 1,
+            replication_factor: 3,
+            history: None,
+        };
         let members: BTreeMap<NodeId, Entry> =
             ids[..states.len()].iter().map(|id| (id.parse().expect("an id"), entry.clone())).collect();
         let seen = ids.iter().zip(states).map(|(id, state)| view::Member::sample(id, *state));

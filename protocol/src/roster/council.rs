@@ -38,7 +38,7 @@ use std::time::Duration;
 use super::admission::Presence;
 use super::message::{Mark, Request, Response};
 use super::paxos::Acceptor;
-use super::{Change, Constants, Decided, Entry, Reason, Roster};
+use super::{Change, Constants, Decided, DefaultHistory, Entry, Reason, Roster};
 use crate::catalog::command::Electorate;
 use crate::catalog::storage::{Result, Storage, Table};
 use crate::identity::{ClusterId, DatabaseId};
@@ -62,6 +62,8 @@ pub enum Founding {
     Found {
         /// The new cluster's name.
         cluster: ClusterId,
+        /// The history that it keeps by default.
+        history: Option<DefaultHistory>,
     },
     /// It asks the members that gossip shows it.
     Join,
@@ -202,19 +204,25 @@ impl Council {
             held.floor_kept = true;
         }
         if council.held.is_none()
-            && let Founding::Found { cluster } = council.config.founding
+            && let Founding::Found { cluster, history } = council.config.founding
         {
-            council.found(storage, cluster)?;
+            council.found(storage, cluster, history)?;
         }
         council.drive(storage)?;
         Ok(council)
     }
 
-    fn found(&mut self, storage: &mut dyn Storage, cluster: ClusterId) -> Result<()> {
+    fn found(
+        &mut self,
+        storage: &mut dyn Storage,
+        cluster: ClusterId,
+        history: Option<DefaultHistory>,
+    ) -> Result<()> {
         let constants = Constants {
             cluster,
             reference_capacity: self.config.capacity,
             replication_factor: self.config.replication_factor,
+            history,
         };
         let empty = Roster { number: 0, constants, members: BTreeMap::new() };
         let change = Change { node: self.config.node, entry: Some(self.entry()), reason: Reason::Founded };

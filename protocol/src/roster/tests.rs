@@ -380,7 +380,12 @@ fn a_node_with_an_older_program_is_told_so_and_admitted_once_it_has_a_newer_one(
 #[test]
 fn the_level_of_a_roster_is_the_least_that_its_members_announced_last() {
     let entry = |key| Entry { key: [key; 32], database: DatabaseId([key; 16]), zone: None, capacity: 1 };
-    let constants = Constants { cluster: ClusterId([0; 16]), reference_capacity: 1, replication_factor: 3 };
+    let constants = Constants {
+        cluster: ClusterId([0; 16]),
+        reference_capacity: 1,
+        replication_factor: 3,
+        history: None,
+    };
     let members = BTreeMap::from([(id(0), entry(0)), (id(1), entry(1))]);
     let roster = Roster { number: 2, constants, members };
     let member = |index: usize, key: u8, state, level| Member {
@@ -401,15 +406,15 @@ fn the_level_of_a_roster_is_the_least_that_its_members_announced_last() {
 #[test]
 fn a_founder_alone_joins_the_larger_cluster_of_the_same_key() {
     let mut world = cluster(9, 3);
-    let lone = world.add(Founding::Found { cluster: ClusterId([1; 16]) });
+    let lone = world.add(Founding::Found { cluster: ClusterId([1; 16]), history: None });
     world.start(lone);
     assert!(world.is_ready(lone));
     world.run_until("there is one cluster", MINUTE, |w| w.settled(&all(4)));
     assert_eq!(world.council(lone).constants().unwrap().cluster, ClusterId([7; 16]));
     // Two founders: the one with the greater id joins the other.
     let mut world = World::new(10);
-    world.add(Founding::Found { cluster: ClusterId([2; 16]) });
-    world.add(Founding::Found { cluster: ClusterId([1; 16]) });
+    world.add(Founding::Found { cluster: ClusterId([2; 16]), history: None });
+    world.add(Founding::Found { cluster: ClusterId([1; 16]), history: None });
     world.start_all();
     world.run_until("there is one cluster", MINUTE, |w| w.settled(&all(2)));
     assert_eq!(world.council(0).constants().unwrap().cluster, ClusterId([1; 16]));

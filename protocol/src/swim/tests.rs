@@ -19,7 +19,12 @@ fn addr(port: u16) -> SocketAddr {
 }
 
 fn constants(cluster: u8) -> Constants {
-    Constants { cluster: ClusterId([cluster; 16]), reference_capacity: 1 << 30, replication_factor: 3 }
+    Constants {
+        cluster: ClusterId([cluster; 16]),
+        reference_capacity: 1 << 30,
+        replication_factor: 3,
+        history: None,
+    }
 }
 
 /// A roster with these members; each has the key of [`config`].

@@ -48,6 +48,9 @@ pub enum Question {
     /// What it measured and what happened in the last so many milliseconds.
     #[n(6)]
     Recent(#[n(0)] u64),
+    /// What its wall clock shows; from [`level::HISTORY`](crate::level::HISTORY) on.
+    #[n(7)]
+    Clock,
 }
 
 /// What is answered.
@@ -74,6 +77,9 @@ pub enum Answer {
     /// To [`Question::Recent`].
     #[n(6)]
     Recent(#[n(0)] Recent),
+    /// To [`Question::Clock`].
+    #[n(7)]
+    Clock(#[n(0)] UnixMillis),
 }
 
 /// What a version had that does not survive.
@@ -226,6 +232,7 @@ mod tests {
             Question::Verify(Some(id)),
             Question::Replaced("a/b".parse().unwrap()),
             Question::Recent(3_600_000),
+            Question::Clock,
         ];
         let mut health = NodeHealth::idle("a".parse().unwrap());
         health.scrub.progress = 0.5;
@@ -252,6 +259,7 @@ mod tests {
             Answer::Health(Box::new(comparing)),
             Answer::Health(Box::new(full)),
             Answer::Page(Page { chunks: vec![in_doubt], last: true, total: 1 }),
+            Answer::Clock(UnixMillis(9)),
         ];
         (questions, answers)
     }

@@ -18,7 +18,7 @@ export const ALLOW = {
 	/** The node, or the way to it, is gone for a while. */
 	away: /net::ERR_/,
 	/** A page asks whether a name is there before it writes to it, and it is not. */
-	absent: /status of 404 .*\/v1\/(files|stat|locate)\//,
+	absent: /status of 404 .*\/v1\/(files|stat|locate|versions)\//,
 	/** A token is asked for. */
 	token: /status of 401 /,
 	/** What was collected is not copied. */

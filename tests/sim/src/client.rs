@@ -96,6 +96,12 @@ pub enum Records {
     Uploads,
     /// Locks.
     Locks,
+    /// Policies and the sweep. This and the next two need [`Setup::history`](crate::node::Setup::history).
+    Policies,
+    /// Snapshots and the sweep.
+    Snapshots,
+    /// Object lock, purges and the sweep.
+    ObjectLock,
 }
 
 impl Default for Workload {

@@ -127,6 +127,7 @@ impl World {
             cluster: ClusterId([1; 16]),
             reference_capacity: 1 << 30,
             replication_factor: NODES as u8,
+            history: None,
         };
         Roster { number: 1, constants, members: self.ids.iter().copied().zip((0..).map(entry)).collect() }
     }

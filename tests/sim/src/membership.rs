@@ -159,7 +159,12 @@ pub struct Net {
 
 /// The constants of every simulated cluster.
 pub fn constants() -> Constants {
-    Constants { cluster: ClusterId([7; 16]), reference_capacity: 1 << 30, replication_factor: 3 }
+    Constants {
+        cluster: ClusterId([7; 16]),
+        reference_capacity: 1 << 30,
+        replication_factor: 3,
+        history: None,
+    }
 }
 
 /// The address of a host.

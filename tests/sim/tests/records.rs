@@ -1,4 +1,4 @@
-//! Folder jobs, upload completion and locks under the simulator's faults. `SEEDS=1000` runs more than CI does.
+//! Folder jobs, upload completion, locks and the rules of history under the simulator's faults. `SEEDS=1000` runs more than CI does.
 
 use std::time::Duration;
 
@@ -16,7 +16,8 @@ fn run(records: Records, seed: u64) -> Report {
     options.workload.every = Duration::from_secs(10);
     options.workload.records = Some(records);
     options.budget.clocks = records != Records::Locks;
-    kepler_sim::run(&Plan::new(options), Setup::default())
+    let history = matches!(records, Records::Policies | Records::Snapshots | Records::ObjectLock);
+    kepler_sim::run(&Plan::new(options), Setup { history, ..Setup::default() })
 }
 
 fn number(variable: &str) -> Option<u64> {
@@ -83,4 +84,41 @@ fn an_upload_that_stays_open_is_found() {
 #[test]
 fn a_lock_that_a_late_write_hides_is_found() {
     found(Records::Locks, Bug::LocksOfHeadOnly, &["L1", "L2"]);
+}
+
+#[test]
+fn history_keeps_what_a_policy_protects() {
+    holds(Records::Policies);
+}
+
+#[test]
+fn history_keeps_what_a_snapshot_holds() {
+    holds(Records::Snapshots);
+}
+
+#[test]
+fn history_keeps_a_locked_version_from_every_purge() {
+    holds(Records::ObjectLock);
+}
+
+#[test]
+fn history_dropped_by_a_stale_policy_is_found() {
+    found(Records::Policies, Bug::StalePolicy, &["R1"]);
+}
+
+#[test]
+fn history_dropped_while_its_snapshot_is_taken_is_found() {
+    found(Records::Snapshots, Bug::SnapshotUnannounced, &["R2"]);
+}
+
+#[test]
+fn history_purged_in_a_race_with_its_hold_is_found() {
+    for bug in [Bug::PurgeUnmarked, Bug::HoldOverridesMark, Bug::CommitsOnce] {
+        found(Records::ObjectLock, bug, &["R3"]);
+    }
+}
+
+#[test]
+fn history_unlocked_by_one_clock_is_found() {
+    found(Records::ObjectLock, Bug::OneClockExpires, &["R3"]);
 }

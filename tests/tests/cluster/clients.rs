@@ -126,6 +126,11 @@ async fn an_independent_suite_finds_nothing_new() -> Result<()> {
 }
 
 #[tokio::test]
+async fn boto3_finds_the_same_versions_and_locks_at_all_nodes() -> Result<()> {
+    run("versions.py", "aws").await
+}
+
+#[tokio::test]
 async fn default_settings_never_get_the_wrong_object_or_a_false_success() -> Result<()> {
     run("defaults.py", "aws").await
 }
@@ -140,6 +145,12 @@ async fn the_javascript_sdk_works_by_host_name() -> Result<()> {
 #[ignore = "part of `make conformance`"]
 async fn the_minio_client_works_by_host_name() -> Result<()> {
     run("mc.sh", "mc").await
+}
+
+#[tokio::test]
+#[ignore = "part of `make conformance`"]
+async fn the_minio_client_manages_versions_locks_and_lifecycle_rules() -> Result<()> {
+    run("mc_versions.sh", "mc").await
 }
 
 #[tokio::test]

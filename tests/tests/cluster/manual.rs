@@ -42,7 +42,7 @@ async fn run_pages(names: &[&str]) -> Result<()> {
 #[tokio::test]
 async fn the_commands_for_users_work() -> Result<()> {
     demand("jq")?;
-    run_pages(&["USAGE.md", "ACCESS.md", "API.md"]).await
+    run_pages(&["USAGE.md", "HISTORY.md", "ACCESS.md", "API.md"]).await
 }
 
 #[tokio::test]

@@ -16,7 +16,7 @@ use crate::cli::{User, text, user};
 type Tree = BTreeMap<String, (u32, i64, i64, Vec<u8>)>;
 
 /// What a tree is made of.
-fn tree(root: &Path) -> Result<Tree> {
+pub fn tree(root: &Path) -> Result<Tree> {
     let mut found = BTreeMap::new();
     let mut folders = vec![root.to_owned()];
     while let Some(folder) = folders.pop() {

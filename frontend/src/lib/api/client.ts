@@ -1,7 +1,7 @@
 /** Every call of the HTTP API that this app makes, by name. */
 import { encodeName } from '$lib/format/names';
 import { ApiError, currentToken, json, request } from './http';
-import type { Accepted, Cluster, Earlier, Health, Link, Listing, Located, NodeStatus, Receipt, Recent, Ring, Stat, Durability } from './types';
+import type { Accepted, Cluster, Health, Link, Listing, Located, NodeStatus, Receipt, Recent, Ring, Stat, Durability } from './types';
 
 export { encodeName };
 
@@ -39,10 +39,6 @@ export const list = (
 
 export const stat = (name: string, signal?: AbortSignal): Promise<Stat> =>
 	json(`/v1/stat/${encodeName(name)}`, { signal });
-
-/** Versions that were replaced or deleted, as far as members remember them. */
-export const earlier = (name: string, signal?: AbortSignal): Promise<Earlier> =>
-	json(`/v1/earlier/${encodeName(name)}`, { signal });
 
 /** What all members measured and saw happen in the last `secs` seconds. */
 export const recent = (secs: number, signal?: AbortSignal): Promise<Recent> => json(`/v1/recent${query({ all: true, secs })}`, { signal });

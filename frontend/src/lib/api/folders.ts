@@ -5,6 +5,7 @@
  */
 import { encodeName } from '$lib/format/names';
 import { request, Unreachable, type RequestOptions } from './http';
+import { lines, parseLine } from './lines';
 import type { FolderLine } from './types';
 
 export interface Progress {
@@ -20,59 +21,22 @@ export interface Outcome {
 	failed: number;
 }
 
-/** No line for this long, and the answer is taken for broken off: one large file is as long as that without any. */
-const SILENCE_MS = 600_000;
-const MAX_LINE = 1 << 16;
 const MOST_PROBLEMS = 100_000;
 /** How often it is asked for again without any progress. */
 const ATTEMPTS = 5;
 const PAUSE_MS = 1_000;
 
 /** A line, or null where it is of a kind that this app does not know. */
-export function readLine(line: string): FolderLine | null {
-	try {
-		const read: FolderLine = JSON.parse(line);
-		return ['progress', 'failed', 'total'].includes(read.type) ? read : null;
-	} catch {
-		return null;
-	}
-}
+export const readLine = (line: string): FolderLine | null => parseLine<FolderLine>(line, ['progress', 'failed', 'total']);
 
-/** Cuts an answer into its lines. @throws {Unreachable} where it breaks off or falls silent. */
-async function* lines(response: Response): AsyncGenerator<FolderLine> {
-	const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
-	if (!reader) return;
-	let rest = '';
-	try {
-		for (;;) {
-			let timer: ReturnType<typeof setTimeout> | undefined;
-			const silence = new Promise<never>((_, reject) => (timer = setTimeout(() => reject(new Unreachable('the node stopped responding')), SILENCE_MS)));
-			const { done, value } = await Promise.race([reader.read(), silence])
-				.catch((error: unknown) => {
-					throw error instanceof Unreachable ? error : new Unreachable('the response was interrupted');
-				})
-				.finally(() => clearTimeout(timer));
-			if (done) return;
-			const parts = (rest + value).split('\n');
-			rest = (parts.pop() ?? '').slice(-MAX_LINE);
-			for (const part of parts) {
-				const line = readLine(part);
-				if (line) yield line;
-			}
-		}
-	} finally {
-		reader.cancel().catch(() => {});
-	}
-}
-
-/** Has a folder done with, whatever breaks off on the way. @throws {ApiError}, {@link Unreachable} */
-async function whole(path: string, options: RequestOptions, onProgress: (progress: Progress) => void): Promise<Outcome> {
+/** Runs an operation on a folder to its end, and repeats it after an interruption. @throws {ApiError}, {@link Unreachable} */
+export async function whole(path: string, options: RequestOptions, onProgress: (progress: Progress) => void): Promise<Outcome> {
 	const problems = new Map<string, string>();
 	let before = 0;
 	for (let vain = 0; ; vain += 1) {
 		let done = 0;
 		try {
-			for await (const line of lines(await request(path, options))) {
+			for await (const line of lines(await request(path, options), readLine)) {
 				if (line.type === 'total') return { done: before + line.done, problems, failed: line.failed };
 				if (line.type === 'failed') {
 					if (problems.size < MOST_PROBLEMS) problems.set(line.name, line.problem);
@@ -91,19 +55,19 @@ async function whole(path: string, options: RequestOptions, onProgress: (progres
 	}
 }
 
-const post = (body: unknown): RequestOptions => ({ method: 'POST', body: JSON.stringify(body), headers: { 'Content-Type': 'application/json' } });
+export const jsonBody = (body: unknown, method: 'POST' | 'PUT' = 'POST'): RequestOptions => ({ method, body: JSON.stringify(body), headers: { 'Content-Type': 'application/json' } });
 
 /** Makes an empty folder, unless there is its marker already: then it is an ApiError of status 412. */
 export async function make(name: string, attributes: Record<string, string> = {}): Promise<void> {
-	const { headers, ...options } = post({ name, attributes });
+	const { headers, ...options } = jsonBody({ name, attributes });
 	await request('/v1/folders', { ...options, headers: { ...headers, 'If-None-Match': '*' } });
 }
 
 export const move = (from: string, to: string, onProgress: (progress: Progress) => void): Promise<Outcome> =>
-	whole('/v1/folders/move', post({ from, to }), onProgress);
+	whole('/v1/folders/move', jsonBody({ from, to }), onProgress);
 
 export const copy = (from: string, to: string, onProgress: (progress: Progress) => void): Promise<Outcome> =>
-	whole('/v1/folders/copy', post({ from, to }), onProgress);
+	whole('/v1/folders/copy', jsonBody({ from, to }), onProgress);
 
 export const remove = (name: string, onProgress: (progress: Progress) => void): Promise<Outcome> =>
 	whole(`/v1/folders/${encodeName(name)}`, { method: 'DELETE' }, onProgress);

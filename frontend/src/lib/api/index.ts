@@ -3,10 +3,13 @@ import * as browse from './browse';
 import * as client from './client';
 import * as folders from './folders';
 import * as handover from './handover';
+import * as history from './history';
 import * as quotas from './quotas';
+import * as restore from './restore';
 
-export const api = { ...client, access, browse, folders, handover, quotas };
+export const api = { ...client, access, browse, folders, handover, history, quotas, restore };
 export { ApiError, Unreachable } from './http';
 export type { Head } from './client';
 export type { Outcome, Progress } from './folders';
+export type { RestoreChange, Restored } from './restore';
 export type * from './types';

@@ -1,10 +1,13 @@
 <!-- Asks whether folders are to be deleted, with the files picked beside them, and says how much that is. -->
 <script lang="ts">
 	import { onMount } from 'svelte';
-	import type { FileEntry } from '$lib/api';
+	import { api, type FileEntry } from '$lib/api';
 	import { bytes, count, plural } from '$lib/format/format';
+	import { isKept, period } from '$lib/format/history';
 	import { shortName } from '$lib/format/names';
 	import { Below, MOST_LISTED } from '$lib/state/below.svelte';
+	import { Remote } from '$lib/state/remote.svelte';
+	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import Dialog from './Dialog.svelte';
 	import Icon from './Icon.svelte';
@@ -23,6 +26,10 @@
 	const size = $derived(below.bytes + files.reduce((sum, f) => sum + f.size, 0));
 	const title = $derived(folders.length === 1 && files.length === 0 ? `the folder ${shortName(folders[0] ?? '')}` : plural(folders.length + files.length, 'entry', 'entries'));
 
+	/** Asked only for a single folder, since several may differ. */
+	const policy = new Remote(async (signal) => (folders.length === 1 ? api.history.policy(folders[0] ?? '', undefined, signal) : null));
+
+	onMount(() => (session.seesHistory ? policy.start() : undefined));
 	onMount(() => {
 		void below.read();
 		return () => below.stop();
@@ -37,8 +44,11 @@
 		{:else}{folders.length + files.length === 1 ? 'It holds' : 'There are'} {plural(total, 'file')} with {bytes(size, settings.units)}.{/if}
 	</p>
 	<p class="muted">
-		{#if below.state === 'more' || below.state === 'failed'}You can still delete them, but not restore them from here.
-		{:else}All of them will be deleted. You can restore them for about an hour.{/if}
+		{#if policy.value && isKept(policy.value)}You can restore them from the trash for {period(policy.value.keep_secs)}.
+		{:else}
+			{policy.value ? 'History is off, so they will not be in the trash.' : 'They go to the trash only where history is on.'}
+			{below.state === 'more' || below.state === 'failed' ? 'There will be no “Undo” button.' : 'You can choose “Undo” right afterwards.'}
+		{/if}
 	</p>
 	{#snippet actions()}
 		<button class="button" onclick={onclose}>Cancel</button>

@@ -14,11 +14,11 @@
 	import { settings } from '$lib/state/settings.svelte';
 	import { session } from '$lib/state/session.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
-	import { trash } from '$lib/state/trash.svelte';
 	import { undo } from '$lib/state/undo';
 	import Conflicts from './Conflicts.svelte';
 	import Crumbs from './Crumbs.svelte';
 	import FileDetails from './FileDetails.svelte';
+	import Versions from './history/Versions.svelte';
 	import Icon from './Icon.svelte';
 	import Menu, { type MenuItem } from './Menu.svelte';
 	import NameDialog from './NameDialog.svelte';
@@ -26,7 +26,6 @@
 	import ReplaceDialog from './ReplaceDialog.svelte';
 	import ShareDialog from './ShareDialog.svelte';
 	import TextEditor from './TextEditor.svelte';
-	import Versions from './Versions.svelte';
 
 	const { name }: { name: string } = $props();
 
@@ -78,14 +77,8 @@
 	async function remove() {
 		if (!head) return;
 		try {
-			const item = await trash.remove({
-				name,
-				cid: head.cid,
-				size: head.size,
-				contentType: head.content_type ?? null,
-				attributes: head.attributes,
-				etag: `"${head.version}"`
-			});
+			const item = { ...head, name };
+			await api.remove(name, { etag: `"${head.version}"` });
 			await goto(folderHref(folder(name)));
 			toasts.show(`Deleted ${visible(base(name))}`, 'plain', { label: 'Undo', run: () => void undo([item]) });
 		} catch (e) {
@@ -130,7 +123,7 @@
 
 	{#if error instanceof ApiError && error.status === 404}
 		{#if !draft}<div class="card empty"><Icon name="search" size={32} /><strong>File not found</strong><p>It may have been deleted or renamed.</p></div>{/if}
-		<Versions {name} versions={[]} onchange={reload} />
+		{#if session.seesHistory}<Versions {name} versions={[]} onchange={reload} />{/if}
 	{:else if error && !stat}
 		<div class="card empty">
 			<Icon name="warn" size={32} /><strong>This file is unavailable</strong>
@@ -153,7 +146,7 @@
 			</section>
 		{/if}
 
-		<Versions {name} versions={stat.versions} onchange={reload} />
+		{#if session.seesHistory}<Versions {name} versions={stat.versions} onchange={reload} />{/if}
 
 		<details bind:open={settings.showsDetails}>
 			<summary><Icon name="chevron" size={16} />Technical details</summary>

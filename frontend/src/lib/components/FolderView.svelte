@@ -3,6 +3,7 @@
 	import { onMount } from 'svelte';
 	import { api, ApiError, type FileEntry } from '$lib/api';
 	import { unlisted } from '$lib/format/grants';
+	import { historyHref, trashHref } from '$lib/format/history';
 	import { base, fileHref, folder as parentOf, folderHref, isFolder, shortName, visible } from '$lib/format/names';
 	import { copyText } from '$lib/state/clipboard';
 	import { download, downloadArchive } from '$lib/state/download';
@@ -14,8 +15,6 @@
 	import { Selection } from '$lib/state/selection.svelte';
 	import { session } from '$lib/state/session.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
-	import { trash } from '$lib/state/trash.svelte';
-	import { undo } from '$lib/state/undo';
 	import { uploads } from '$lib/state/uploads.svelte';
 	import ClearDialog from './ClearDialog.svelte';
 	import Conflicts from './Conflicts.svelte';
@@ -31,7 +30,6 @@
 	import QuotaMeter from './QuotaMeter.svelte';
 	import ReplaceDialog from './ReplaceDialog.svelte';
 	import ShareDialog from './ShareDialog.svelte';
-	import TrashDialog from './TrashDialog.svelte';
 	import UploadZone from './UploadZone.svelte';
 
 	const { prefix }: { prefix: string } = $props();
@@ -57,7 +55,6 @@
 	let resolving = $state<string | null>(null);
 	/** Folders, and the files picked with them, which are to be deleted once that is confirmed. */
 	let clearing = $state.raw<{ folders: string[]; files: FileEntry[] } | null>(null);
-	let bin = $state(false);
 	/** A file or folder that others are to see. */
 	let sharing = $state<string | null>(null);
 	/** A folder that is to hold so much and no more. */
@@ -179,6 +176,7 @@
 			<h1 class="cut">{prefix === '' ? 'Files' : shortName(prefix)}</h1>
 		</div>
 		<div class="row wrap actions">
+			{#if session.seesHistory}<a class="button compact" href={historyHref(prefix)}><Icon name="history" /><span>History</span></a>{/if}
 			{#if prefix !== '' && !folder.isEmpty}
 				<button class="button compact" title="Download this folder as a ZIP file" onclick={() => void downloadArchive(prefix)}><Icon name="download" /><span>Download all</span></button>
 			{/if}
@@ -190,9 +188,7 @@
 
 	<section class="card">
 		<FolderTools {selection}>
-			{#if trash.items.length > 0}
-				<button class="button bare compact" onclick={() => (bin = true)}><Icon name="trash" size={16} /><span>Recently deleted or replaced</span></button>
-			{/if}
+			{#if session.seesHistory}<a class="button bare compact" href={trashHref(prefix)}><Icon name="trash" size={16} /><span>Trash</span></a>{/if}
 			{#snippet selectionActions()}
 				{#if writable}
 					<button class="button small" onclick={() => (moving = selection.names)}><Icon name="folder" size={16} />Move…</button>
@@ -271,8 +267,6 @@
 {#if sharing !== null}<ShareDialog name={sharing} onclose={() => (sharing = null)} />{/if}
 
 {#if limiting !== null}<QuotaDialog folder={limiting} onclose={() => (limiting = null)} />{/if}
-
-{#if bin}<TrashDialog onrestore={(item) => undo([item]).then(changed)} onclose={() => (bin = false)} />{/if}
 
 <style>
 	.where {

@@ -23,7 +23,7 @@
 		{#if names.length > 8}<li class="muted">and {count(names.length - 8)} more</li>{/if}
 	</ul>
 	{#if folders > 0}<p class="muted">The folders are merged. Files whose name already exists in the target are skipped.</p>{/if}
-	{#if folders < names.length}<p class="muted">Replacing writes a new version over each file. You can restore the old version for about an hour.</p>{/if}
+	{#if folders < names.length}<p class="muted">Replacing writes a new version over each file. The old version is listed on the file's page for as long as it is kept.</p>{/if}
 	{#snippet actions()}
 		<button class="button" onclick={onclose}>{keep}</button>
 		<button class="button primary" onclick={onreplace}>{folders === names.length ? 'Merge' : 'Replace'}</button>

@@ -1,9 +1,9 @@
 /** What is in folders that are to be deleted: read while the question is asked, so that it says how much, and can be undone. */
 import { api } from '$lib/api';
 import { isFolder } from '$lib/format/names';
-import type { Earlier } from './trash.svelte';
+import type { Deleted } from './undo';
 
-/** So many files can be brought back at most. */
+/** The most files that "Undo" brings back. */
 export const MOST_LISTED = 100_000;
 const PAGE = 1_000;
 
@@ -13,7 +13,7 @@ export class Below {
 	bytes = $state(0);
 	/** `more`: there are more than can be brought back. */
 	state = $state<'reading' | 'whole' | 'more' | 'failed'>('reading');
-	readonly lists = new Map<string, Earlier[]>();
+	readonly lists = new Map<string, Deleted[]>();
 	#abort = new AbortController();
 
 	constructor(readonly folders: string[]) {}
@@ -21,13 +21,13 @@ export class Below {
 	async read(): Promise<void> {
 		try {
 			for (const prefix of this.folders) {
-				const list: Earlier[] = [];
+				const list: Deleted[] = [];
 				this.lists.set(prefix, list);
 				let after: string | null = null;
 				do {
 					const page: Awaited<ReturnType<typeof api.list>> = await api.list({ prefix, after, limit: PAGE }, this.#abort.signal);
 					for (const { name, cid, size, content_type, attributes } of page.files) {
-						list.push({ name, cid, size, contentType: content_type ?? null, attributes });
+						list.push({ name, cid, content_type, attributes });
 						if (isFolder(name)) continue;
 						this.count += 1;
 						this.bytes += size;

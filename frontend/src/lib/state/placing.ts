@@ -4,7 +4,6 @@ import { count, plural } from '$lib/format/format';
 import { base, folder, isFolder, shortName } from '$lib/format/names';
 import { settings } from './settings.svelte';
 import { toasts, type Failure } from './toasts.svelte';
-import { trash } from './trash.svelte';
 import { inTurns } from './turns';
 
 export type How = 'move' | 'copy';
@@ -69,9 +68,8 @@ const isThere = async (prefix: string): Promise<boolean> => {
 const write = (how: How, { from, to }: Step, over: string | null, durability: Durability = settings.durability) =>
 	how === 'move' ? api.move(from, to, durability, over) : api.copy({ from }, to, durability, over ?? undefined);
 
-/** Writes over what is there now, and no other; it can come back. */
+/** Replaces the version that is there now, and no other. */
 async function replace(how: How, step: Step): Promise<void> {
 	const there = await api.head(step.to);
-	const receipt = await write(how, step, there ? api.versionOf(there) : null);
-	if (there) trash.replaced({ ...there, name: step.to }, receipt.version);
+	await write(how, step, there ? api.versionOf(there) : null);
 }

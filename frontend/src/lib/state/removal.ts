@@ -4,9 +4,8 @@ import { count, plural } from '$lib/format/format';
 import { isFolder, shortName } from '$lib/format/names';
 import type { Below } from './below.svelte';
 import { toasts, type Failure } from './toasts.svelte';
-import { trash, type Gone } from './trash.svelte';
 import { inTurns } from './turns';
-import { undo } from './undo';
+import { undo, type Deleted } from './undo';
 
 /**
  * Deletes files, and the folders of `below`, which the nodes go through by themselves. `changed` is called once
@@ -14,14 +13,15 @@ import { undo } from './undo';
  */
 export async function remove(files: FileEntry[], below: Below | null, changed: () => Promise<void>): Promise<void> {
 	const folders = below?.folders ?? [];
-	const gone: Gone[] = [];
+	const gone: Deleted[] = [];
 	const failed: Failure[] = [];
 	const one = files.length + folders.length === 1 ? shortName(files[0]?.name ?? folders[0] ?? '') : null;
 	let deleted = 0;
 	await toasts.during(`Deleting ${one ?? plural(files.length + folders.length, 'entry', 'entries')}…`, async (tell) => {
 		await inTurns(files, async (file) => {
 			try {
-				gone.push(await trash.remove({ ...file, contentType: file.content_type ?? null }));
+				await api.remove(file.name, { etag: file.etag });
+				gone.push(file);
 				deleted += 1;
 				tell(`Deleting ${count(deleted)} of ${plural(files.length, 'file')}…`, deleted / files.length);
 			} catch (error) {
@@ -40,7 +40,7 @@ export async function remove(files: FileEntry[], below: Below | null, changed: (
 				}
 				const list = below.lists.get(folder)?.filter(({ name }) => !outcome.problems.has(name)) ?? [];
 				deleted += list.filter(({ name }) => !isFolder(name)).length;
-				gone.push(trash.emptied(folder, list));
+				for (const file of list) gone.push(file);
 			} catch (error) {
 				failed.push({ name: folder, error });
 			}

@@ -35,6 +35,8 @@ export class Session {
 	readonly operates = $derived(this.may('admin', ''));
 	/** The folder that contains everything that the user may use. */
 	readonly home = $derived(homeFolder(this.me?.grants ?? []));
+	/** Whether the user may see the trash and earlier versions. Anonymous users and links may not. */
+	readonly seesHistory = $derived(this.me !== null && this.me.knows_cluster && this.me.id !== 'anyone');
 	/** Whether anything at all may be written. */
 	readonly writes = $derived(this.me === null || this.me.grants.some(({ right }) => right !== 'read'));
 	/** The origin for links that others will open: the node's `PUBLIC_URL`, or else this page's. */

@@ -1,34 +1,47 @@
-/** Bringing back what was deleted or replaced, with what the reader sees of it meanwhile. */
+/**
+ * "Undo" after a delete. It copies each file from its CID, so it also works while history is off, restores exactly what this
+ * delete removed, and never overwrites a newer file.
+ */
+import { api, ApiError, type FileEntry } from '$lib/api';
 import { count, plural } from '$lib/format/format';
 import { isFolder, shortName } from '$lib/format/names';
+import { settings } from './settings.svelte';
 import { toasts, type Failure } from './toasts.svelte';
-import { bringBack, trash, type Gone } from './trash.svelte';
 import { inTurns } from './turns';
 
-/** Brings files and folders back, and says at once that it does: of a large file the nodes look at every chunk. */
-export async function undo(items: Gone[]): Promise<void> {
-	const files = items.flatMap((item) => (item.below ? item.below.map((file) => ({ ...file, item })) : [{ ...item, item }]));
+/** A deleted file, or the marker of a deleted folder. */
+export type Deleted = Pick<FileEntry, 'name' | 'cid' | 'content_type' | 'attributes'>;
+
+/** Brings files and folders back. It shows progress at once, because the nodes check every chunk of a large file. */
+export async function undo(files: Deleted[]): Promise<void> {
 	const number = files.filter(({ name }) => !isFolder(name)).length;
 	const one = files.length === 1 ? shortName(files[0]?.name ?? '') : null;
 	const what = one ?? plural(number, 'file');
 	const failed: Failure[] = [];
-	const broken = new Set<Gone>();
 	let done = 0;
 	await toasts.during(`Restoring ${what}…`, async (tell) => {
 		await inTurns(files, async (file) => {
-			try {
-				await bringBack(file, file.item.by);
-			} catch (error) {
-				failed.push({ name: file.name, error });
-				if (!trash.lost(error)) broken.add(file.item);
-			}
+			await bringBack(file).catch((error: unknown) => failed.push({ name: file.name, error }));
 			done += 1;
 			if (files.length > 1) tell(`Restoring ${count(done)} of ${what}…`, done / files.length);
 		});
 	});
-	// What could not come back now may later.
-	trash.forget(items.filter((item) => !broken.has(item)));
 	toasts.failAll('Restore', failed);
-	const back = number - failed.length;
+	const back = number - failed.filter(({ name }) => !isFolder(name)).length;
 	if (failed.length < files.length) toasts.show(one || back === 1 ? `${one ?? '1 file'} is back` : `${plural(back, 'file')} are back`, 'good');
+}
+
+async function bringBack({ name, cid, content_type, attributes }: Deleted): Promise<void> {
+	try {
+		if (isFolder(name)) await api.folders.make(name, attributes ?? {});
+		else await api.copy({ cid, content_type, attributes: attributes ?? undefined }, name, settings.durability);
+	} catch (error) {
+		if (!(error instanceof ApiError)) throw error;
+		if (error.status === 412) {
+			if (isFolder(name)) return;
+			throw new Error('there is a new file of that name already', { cause: error });
+		}
+		if (error.status === 404) throw new Error('its chunks were garbage collected, so it cannot be restored', { cause: error });
+		throw error;
+	}
 }

@@ -10,7 +10,6 @@ import { cidOf } from '$lib/content/cid';
 import { dateAttributes } from '$lib/format/dates';
 import { typeOf } from '$lib/format/kind';
 import { settings } from './settings.svelte';
-import { trash } from './trash.svelte';
 
 /** `taken`: there is a file of that name, and a person is asked; `kept`: it stays as it is. */
 export type UploadState = 'waiting' | 'checking' | 'sending' | 'finishing' | 'taken' | 'kept' | 'done' | 'failed' | 'cancelled';
@@ -285,8 +284,6 @@ class Uploads {
 			}
 			item.sent = item.file.size;
 			item.state = 'done';
-			const { there: earlier } = item;
-			if (earlier && earlier.cid !== receipt.cid) trash.replaced({ ...earlier, name: item.name }, receipt.version);
 			for (const listener of this.#listeners) listener(receipt);
 		} catch (error) {
 			if (signal.aborted) {

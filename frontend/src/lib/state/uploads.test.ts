@@ -3,7 +3,6 @@ import { ApiError, Unreachable, type Receipt } from '$lib/api';
 import { upload } from '$lib/api/upload';
 import { cidOf } from '$lib/content/cid';
 import { settings } from './settings.svelte';
-import { trash } from './trash.svelte';
 import { uploads } from './uploads.svelte';
 
 vi.mock('$lib/api/upload', () => ({ upload: vi.fn() }));
@@ -122,6 +121,5 @@ describe('thousands of uploads', () => {
 		late();
 		await until(() => expect(uploads.sums).toMatchObject({ done: 3, unfinished: 0 }));
 		expect(uploads.taken).toEqual([]);
-		expect(trash.items.map((item) => [item.name, item.cid])).toEqual([['t/c', 'old'], ['t/a', 'old']]);
 	});
 });

@@ -14,6 +14,7 @@ use kepler_protocol::catalog::command::{Consistency, Precondition};
 use kepler_protocol::folder::{Existing, FolderWork};
 use kepler_protocol::lock::{self, Scope};
 use kepler_protocol::name::Name;
+use kepler_protocol::object_version::is_copy;
 use kepler_protocol::version::{Dot, Version};
 use parking_lot::Mutex;
 use warp::http::StatusCode;
@@ -207,7 +208,7 @@ impl Tree {
                     return Ok(false);
                 };
                 match self.services.head(&name).await {
-                    Ok(same) if *conflicts == 0 && (name.is_folder() || same.content == head.content) => {}
+                    Ok(same) if *conflicts == 0 && (name.is_folder() || is_copy(&same, head)) => {}
                     Ok(_) | Err(ReadError::NotFound(_)) => return Ok(false),
                     Err(error) => return Err(error),
                 }

@@ -29,10 +29,17 @@ impl fmt::Display for RequestId {
     }
 }
 
+/// XML that replaces the body which `s3s` has written.
+#[derive(Clone)]
+pub struct Document(pub Vec<u8>);
+
 /// Corrects the answers in which `s3s` differs from AWS.
 pub fn correct(operation: &Operation, mut answer: HttpResponse) -> HttpResponse {
     if answer.status() != StatusCode::OK {
         return answer;
+    }
+    if let Some(Document(xml)) = answer.extensions_mut().remove() {
+        *answer.body_mut() = xml.into();
     }
     match (operation.name, answer.body().bytes()) {
         ("HeadObject", _) if answer.headers().contains_key(header::CONTENT_RANGE) => {

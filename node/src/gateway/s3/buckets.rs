@@ -7,13 +7,17 @@ use kepler_protocol::access::Right;
 use kepler_protocol::api::Durability;
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::catalog::command::{Consistency, Precondition};
+use kepler_protocol::history::bucket::{Bucket as Settings, LockSettings};
 use kepler_protocol::name::Name;
+use kepler_protocol::object_version::Versioning;
 use s3s::dto::{Bucket, CreateBucketOutput, ListBucketsInput, ListBucketsOutput};
 use s3s::{S3Error, S3Result, s3_error};
 
 use super::access::Asker;
 use super::error::{read_error, write_error};
 use super::names::{self, date, owner};
+use super::versioning;
+use crate::clock::wall_clock;
 use crate::service::{Guarded, ListQuery, Listed, Page, ReadError, WriteError};
 
 /// Buckets whose creation dates are looked up concurrently.
@@ -54,6 +58,12 @@ fn missing() -> S3Error {
     s3_error!(NoSuchBucket, "The bucket does not exist.")
 }
 
+/// Whether a bucket has a live name or may have versions. Another interface can delete its marker and leave the versions.
+async fn has_contents(asker: &Asker, bucket: &str) -> S3Result<bool> {
+    Ok(!begin(asker.unchecked(), &names::folder(bucket)?, 1).await?.is_empty()
+        || versioning::local_settings(asker, bucket).await?.versioning.is_some())
+}
+
 /// Whether a bucket exists and the caller has any permission in it.
 pub async fn exists(asker: &Asker, bucket: &str) -> S3Result<bool> {
     let folder = names::folder(bucket)?;
@@ -62,7 +72,7 @@ pub async fn exists(asker: &Asker, bucket: &str) -> S3Result<bool> {
     }
     let is_there = match asker.unchecked().head(&folder).await {
         Ok(_) => true,
-        Err(ReadError::NotFound(_)) => !begin(asker.unchecked(), &folder, 1).await?.is_empty(),
+        Err(ReadError::NotFound(_)) => has_contents(asker, bucket).await?,
         Err(error) => return Err(read_error(error)),
     };
     if is_there {
@@ -77,7 +87,8 @@ pub async fn demand_for_write(asker: &Asker, bucket: &str) -> S3Result<()> {
     if asker.caller.touches(folder.as_str()) && asker.shared.seen.has(&folder) {
         Ok(())
     } else {
-        demand(asker, bucket).await
+        // This node may not have heard of the bucket's settings yet.
+        futures::try_join!(demand(asker, bucket), versioning::settings(asker, bucket)).map(drop)
     }
 }
 
@@ -89,8 +100,7 @@ pub async fn demand(asker: &Asker, bucket: &str) -> S3Result<()> {
 /// Like [`demand`]. Afterwards this node also knows every key that another one has acknowledged.
 pub async fn demand_synced(asker: &Asker, bucket: &str) -> S3Result<()> {
     let folder = names::folder(bucket)?;
-    let exists =
-        asker.caller.touches(folder.as_str()) && !begin(asker.unchecked(), &folder, 1).await?.is_empty();
+    let exists = asker.caller.touches(folder.as_str()) && has_contents(asker, bucket).await?;
     if exists { Ok(()) } else { Err(missing()) }
 }
 
@@ -131,6 +141,21 @@ pub async fn change(
     Err(s3_error!(OperationAborted, "Other requests kept changing the bucket's settings. Try again."))
 }
 
+/// The versioning and lock settings of a bucket, read from a majority.
+pub async fn settings(asker: &Asker, bucket: &str) -> S3Result<Settings> {
+    Ok(futures::try_join!(demand(asker, bucket), versioning::settings(asker, bucket))?.1)
+}
+
+/// Changes the versioning and lock settings of a bucket.
+pub async fn change_settings(
+    asker: &Asker,
+    bucket: &str,
+    edit: impl Fn(&mut Settings) + Send + Sync + 'static,
+) -> S3Result<()> {
+    demand(asker, bucket).await?;
+    asker.services.change_bucket_settings(&names::folder(bucket)?, edit).await.map_err(write_error)
+}
+
 pub async fn list(asker: &Asker, input: ListBucketsInput) -> S3Result<ListBucketsOutput> {
     let ListBucketsInput { continuation_token, max_buckets, prefix, .. } = input;
     let limit = max_buckets.map_or(MOST, |most| usize::try_from(most).unwrap_or(1).clamp(1, MOST));
@@ -140,8 +165,21 @@ pub async fn list(asker: &Asker, input: ListBucketsInput) -> S3Result<ListBucket
         after: continuation_token.map(|token| format!("{token}/")),
         limit,
     };
-    let page = page(&asker.services, query).await?;
-    let looking = page.prefixes.into_iter().map(async |folder| {
+    let Page { prefixes: mut folders, mut next, .. } = page(&asker.services, query.clone()).await?;
+    let is_on_page = |folder: &String| {
+        folder.starts_with(&query.prefix)
+            && query.after.as_ref().is_none_or(|after| folder > after)
+            && next.as_ref().is_none_or(|next| folder <= next)
+    };
+    let versioned = asker.services.versioned_buckets().await.map_err(read_error)?;
+    folders.extend(versioned.iter().map(Name::to_string).filter(is_on_page));
+    folders.sort();
+    folders.dedup();
+    if folders.len() > limit {
+        folders.truncate(limit);
+        next = folders.last().cloned();
+    }
+    let looking = folders.into_iter().map(async |folder| {
         let name: Name = folder.parse().map_err(|_| s3_error!(InternalError))?;
         let first = begin(&asker.services, &name, 1).await?;
         Ok::<_, S3Error>(Bucket {
@@ -152,14 +190,34 @@ pub async fn list(asker: &Asker, input: ListBucketsInput) -> S3Result<ListBucket
         })
     });
     let buckets = stream::iter(looking).buffered(AT_ONCE).try_collect().await?;
-    let next = page.next.map(|next| next.trim_end_matches('/').to_owned());
+    let next = next.map(|next| next.trim_end_matches('/').to_owned());
     Ok(ListBucketsOutput { buckets: Some(buckets), owner: Some(owner()), continuation_token: next, prefix })
 }
 
 /// Creates a bucket. As in AWS's default region, it is no error if it exists.
 pub async fn create(asker: &Asker, bucket: &str) -> S3Result<CreateBucketOutput> {
     let folder = names::folder(bucket)?;
-    if !exists(asker, bucket).await? {
+    let wants_lock =
+        match asker.header("x-amz-bucket-object-lock-enabled").map(str::to_ascii_lowercase).as_deref() {
+            None | Some("false") => false,
+            Some("true") => true,
+            Some(_) => {
+                return Err(s3_error!(InvalidArgument, "x-amz-bucket-object-lock-enabled is true or false."));
+            }
+        };
+    let exists = exists(asker, bucket).await?;
+    if wants_lock && !exists {
+        // The settings come first, so that the bucket never exists without its lock.
+        let versioning = Versioning { since: wall_clock(), is_suspended: false };
+        let enable = move |settings: &mut Settings| {
+            settings.versioning.get_or_insert(versioning);
+            settings.lock.get_or_insert(LockSettings { default: None });
+        };
+        asker.services.change_bucket_settings(&folder, enable).await.map_err(write_error)?;
+    } else if wants_lock && versioning::settings(asker, bucket).await?.lock.is_none() {
+        return Err(s3_error!(BucketAlreadyOwnedByYou, "The bucket already exists, without object lock."));
+    }
+    if !exists {
         match asker.services.make_folder(folder.clone(), Attributes::default(), Precondition::Absent).await {
             Ok(_) | Err(WriteError::PreconditionFailed { .. }) => asker.shared.seen.forget(&folder),
             Err(error) => return Err(write_error(error)),
@@ -168,8 +226,8 @@ pub async fn create(asker: &Asker, bucket: &str) -> S3Result<CreateBucketOutput>
     Ok(CreateBucketOutput { location: Some(names::url("/", bucket)) })
 }
 
-/// The folder of a bucket that is empty and that the caller may delete.
-pub async fn demand_deletable(asker: &Asker, bucket: &str) -> S3Result<Name> {
+/// Checks that a bucket is empty and that the caller may delete it, resets its settings, and returns its folder.
+pub async fn prepare_deletion(asker: &Asker, bucket: &str) -> S3Result<Name> {
     let folder = names::folder(bucket)?;
     demand(asker, bucket).await?;
     if !asker.caller.may(Right::Write, &folder) {
@@ -178,13 +236,16 @@ pub async fn demand_deletable(asker: &Asker, bucket: &str) -> S3Result<Name> {
     if begin(asker.unchecked(), &folder, 2).await?.iter().any(|listed| listed.head.name != folder) {
         return Err(s3_error!(BucketNotEmpty, "The bucket is not empty. Delete its objects first."));
     }
+    // It refuses while the bucket has versions or delete markers.
+    asker.services.forget_bucket(&folder).await.map_err(write_error)?;
     Ok(folder)
 }
 
+/// Deletes the marker of a bucket. One that only its versions kept in existence has none.
 pub async fn delete(asker: &Asker, folder: &Name) -> S3Result<()> {
     asker.shared.seen.forget(folder);
     match asker.services.delete(folder, None, Precondition::None, Durability::Quorum).await {
-        Err(WriteError::NotFound(_)) => Err(missing()),
+        Err(WriteError::NotFound(_)) => Ok(()),
         done => done.map_err(write_error),
     }
 }

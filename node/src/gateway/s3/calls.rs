@@ -7,11 +7,12 @@ use s3s::{S3, S3Request, S3Response, S3Result, s3_error};
 
 use super::access::Asker;
 use super::acl::{self, Subject};
-use super::conditions::Tags;
 use super::names::{self, owner};
-use super::tagging;
 use super::tags::TagSet;
-use super::{buckets, completion, cors, listing, multipart, policy, reading, uploads, writing};
+use super::{
+    buckets, completion, cors, deleting, lifecycle, listing, multipart, object, object_lock, policy, reading,
+    tagging, uploads, versioning, writing,
+};
 
 /// The region that is reported where one is asked for.
 const REGION: &str = "us-east-1";
@@ -38,6 +39,12 @@ macro_rules! calls {
             }
             async fn head_object(&self, request: S3Request<HeadObjectInput>) -> S3Result<S3Response<HeadObjectOutput>> {
                 reading::head(&*asker(&request)?, request.input).await
+            }
+            async fn list_object_versions(
+                &self,
+                request: S3Request<ListObjectVersionsInput>,
+            ) -> S3Result<S3Response<ListObjectVersionsOutput>> {
+                listing::versions::list(&*asker(&request)?, request.input).await
             }
             $(async fn $name(&self, request: S3Request<$in>) -> S3Result<S3Response<$out>> {
                 let ($asker, $input) = (&asker(&request)?, request.input);
@@ -82,22 +89,44 @@ calls! {
         get_bucket_tagging(GetBucketTaggingInput) -> GetBucketTaggingOutput:
             GetBucketTaggingOutput { tag_set: tagging::of_bucket(asker, &input.bucket).await? };
         get_object_acl(GetObjectAclInput) -> GetObjectAclOutput: {
-            let (file, _) = reading::open(asker, &input.bucket, &input.key).await?;
+            let file = object::open(asker, &input.bucket, &input.key).await?.file;
             let grants = acl::grants(asker, Subject::Object(&file.version.name)).await?;
             GetObjectAclOutput { grants: Some(grants), owner: Some(owner()), ..GetObjectAclOutput::default() }
         };
         get_object_attributes(GetObjectAttributesInput) -> GetObjectAttributesOutput:
             reading::attributes(asker, input).await?;
         get_object_tagging(GetObjectTaggingInput) -> GetObjectTaggingOutput: {
-            let (_, content) = reading::open(asker, &input.bucket, &input.key).await?;
-            GetObjectTaggingOutput { tag_set: TagSet::read(&content.attributes).into_xml(), version_id: None }
+            let object = object::open(asker, &input.bucket, &input.key).await?;
+            GetObjectTaggingOutput { version_id: object.version_id(), tag_set: object.tags.into_xml() }
         };
+        put_object_tagging(PutObjectTaggingInput) -> PutObjectTaggingOutput: {
+            let tags = TagSet::of_object(input.tagging.tag_set)?;
+            PutObjectTaggingOutput { version_id: tagging::set_on_object(asker, &input.bucket, &input.key, &tags).await? }
+        };
+        delete_object_tagging(DeleteObjectTaggingInput) -> DeleteObjectTaggingOutput: DeleteObjectTaggingOutput {
+            version_id: tagging::set_on_object(asker, &input.bucket, &input.key, &TagSet::default()).await?,
+        };
+        get_bucket_versioning(GetBucketVersioningInput) -> GetBucketVersioningOutput:
+            versioning::get(asker, &input.bucket).await?;
+        get_bucket_lifecycle_configuration(GetBucketLifecycleConfigurationInput) -> GetBucketLifecycleConfigurationOutput:
+            GetBucketLifecycleConfigurationOutput {
+                rules: Some(lifecycle::get(asker, &input.bucket).await?),
+                transition_default_minimum_object_size: None,
+            };
+        get_object_lock_configuration(GetObjectLockConfigurationInput) -> GetObjectLockConfigurationOutput:
+            GetObjectLockConfigurationOutput {
+                object_lock_configuration: Some(object_lock::configuration(asker, &input.bucket).await?),
+            };
+        get_object_retention(GetObjectRetentionInput) -> GetObjectRetentionOutput:
+            GetObjectRetentionOutput { retention: Some(object_lock::get_retention(asker, &input.bucket, &input.key).await?) };
+        get_object_legal_hold(GetObjectLegalHoldInput) -> GetObjectLegalHoldOutput:
+            GetObjectLegalHoldOutput { legal_hold: Some(object_lock::get_legal_hold(asker, &input.bucket, &input.key).await?) };
         put_object(PutObjectInput) -> PutObjectOutput: writing::put(asker, input).await?;
         copy_object(CopyObjectInput) -> CopyObjectOutput: writing::copy(asker, input).await?;
-        delete_objects(DeleteObjectsInput) -> DeleteObjectsOutput: writing::delete_many(asker, input).await?;
+        delete_object(DeleteObjectInput) -> DeleteObjectOutput: deleting::one(asker, input).await?;
+        delete_objects(DeleteObjectsInput) -> DeleteObjectsOutput: deleting::many(asker, input).await?;
         list_objects(ListObjectsInput) -> ListObjectsOutput: listing::first(asker, input).await?;
         list_objects_v2(ListObjectsV2Input) -> ListObjectsV2Output: listing::second(asker, input).await?;
-        list_object_versions(ListObjectVersionsInput) -> ListObjectVersionsOutput: listing::versions(asker, input).await?;
         create_multipart_upload(CreateMultipartUploadInput) -> CreateMultipartUploadOutput:
             multipart::create(asker, input).await?;
         upload_part(UploadPartInput) -> UploadPartOutput: multipart::put(asker, input).await?;
@@ -109,10 +138,8 @@ calls! {
     }
     done {
         get_bucket_location(GetBucketLocationInput) -> GetBucketLocationOutput: buckets::demand(asker, &input.bucket).await?;
-        get_bucket_versioning(GetBucketVersioningInput) -> GetBucketVersioningOutput:
-            buckets::demand(asker, &input.bucket).await?;
         delete_bucket(DeleteBucketInput) -> DeleteBucketOutput: {
-            let folder = buckets::demand_deletable(asker, &input.bucket).await?;
+            let folder = buckets::prepare_deletion(asker, &input.bucket).await?;
             policy::end(asker, &folder).await?;
             buckets::delete(asker, &folder).await?
         };
@@ -136,27 +163,27 @@ calls! {
         delete_bucket_tagging(DeleteBucketTaggingInput) -> DeleteBucketTaggingOutput:
             tagging::set_on_bucket(asker, &input.bucket, Vec::new()).await?;
         put_object_acl(PutObjectAclInput) -> PutObjectAclOutput: {
-            let (file, _) = reading::open(asker, &input.bucket, &input.key).await?;
+            let file = object::open(asker, &input.bucket, &input.key).await?.file;
             acl::check(asker, Subject::Object(&file.version.name), input.access_control_policy).await?
         };
-        put_object_tagging(PutObjectTaggingInput) -> PutObjectTaggingOutput:
-            tagging::set_on_object(asker, &input.bucket, &input.key, &TagSet::of_object(input.tagging.tag_set)?).await?;
-        delete_object_tagging(DeleteObjectTaggingInput) -> DeleteObjectTaggingOutput:
-            tagging::set_on_object(asker, &input.bucket, &input.key, &TagSet::default()).await?;
-        delete_object(DeleteObjectInput) -> DeleteObjectOutput: {
-            buckets::demand(asker, &input.bucket).await?;
-            writing::delete(asker, &input.bucket, &input.key, Tags::read(&asker.headers, "if-match")).await?
-        };
+        put_bucket_versioning(PutBucketVersioningInput) -> PutBucketVersioningOutput:
+            versioning::set(asker, &input.bucket, input.versioning_configuration).await?;
+        put_bucket_lifecycle_configuration(PutBucketLifecycleConfigurationInput) -> PutBucketLifecycleConfigurationOutput:
+            lifecycle::set(asker, &input.bucket, input.lifecycle_configuration).await?;
+        delete_bucket_lifecycle(DeleteBucketLifecycleInput) -> DeleteBucketLifecycleOutput:
+            lifecycle::delete(asker, &input.bucket).await?;
+        put_object_lock_configuration(PutObjectLockConfigurationInput) -> PutObjectLockConfigurationOutput:
+            object_lock::configure(asker, &input.bucket, input.object_lock_configuration).await?;
+        put_object_retention(PutObjectRetentionInput) -> PutObjectRetentionOutput:
+            object_lock::set_retention(asker, &input.bucket, &input.key, input.retention).await?;
+        put_object_legal_hold(PutObjectLegalHoldInput) -> PutObjectLegalHoldOutput:
+            object_lock::set_legal_hold(asker, &input.bucket, &input.key, input.legal_hold).await?;
         abort_multipart_upload(AbortMultipartUploadInput) -> AbortMultipartUploadOutput: multipart::abort(asker, input).await?;
     }
     absent {
         get_bucket_encryption(GetBucketEncryptionInput) -> GetBucketEncryptionOutput:
             ServerSideEncryptionConfigurationNotFoundError;
-        get_bucket_lifecycle_configuration(GetBucketLifecycleConfigurationInput) -> GetBucketLifecycleConfigurationOutput:
-            NoSuchLifecycleConfiguration;
         get_bucket_replication(GetBucketReplicationInput) -> GetBucketReplicationOutput: ReplicationConfigurationNotFoundError;
         get_bucket_website(GetBucketWebsiteInput) -> GetBucketWebsiteOutput: NoSuchWebsiteConfiguration;
-        get_object_lock_configuration(GetObjectLockConfigurationInput) -> GetObjectLockConfigurationOutput:
-            ObjectLockConfigurationNotFoundError;
     }
 }

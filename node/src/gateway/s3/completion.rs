@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use kepler_protocol::api::Durability;
 use kepler_protocol::catalog::command::Precondition;
+use kepler_protocol::object_version::{Entry, VersionId, Versioning, Write};
 use kepler_protocol::sums::{PartSizes, Sums};
 use md5::{Digest as _, Md5};
 use s3s::dto::{CompleteMultipartUploadInput, CompleteMultipartUploadOutput, CompletedPart};
@@ -20,6 +21,7 @@ use super::conditions;
 use super::multipart::{Chosen, find, no_upload, number, tag};
 use super::names::{self, etag};
 use super::sums::{self, ALGORITHMS, base64, checksum_type, with_sums};
+use super::versioning::settings_for_write;
 use crate::service::{ChosenPart, Upload, UploadId, UploadPart, WriteError};
 
 /// The least bytes of every part but the last.
@@ -51,6 +53,7 @@ pub async fn complete(
     let (first, now) = (Chosen::of(&upload), Chosen::parse(asked, asker.header("x-amz-checksum-type"))?);
     let chosen =
         Chosen { algorithm: now.algorithm.or(first.algorithm), is_full: now.is_full.or(first.is_full) };
+    let versioning = settings_for_write(asker, &input.bucket).await?.versioning;
     let completion = Completion {
         asker: Arc::clone(asker),
         id,
@@ -62,13 +65,14 @@ pub async fn complete(
     };
     let (location, bucket, key) = (names::url(&asker.bucket_url, &input.key), input.bucket, input.key);
     let mut completing = async move {
-        let sums = completion.run().await?;
+        let (sums, version_id) = completion.run(versioning).await?;
         let output = CompleteMultipartUploadOutput {
             location: Some(location),
             bucket: Some(bucket),
             key: Some(key),
             checksum_type: checksum_type(&sums),
             e_tag: Some(etag(sums.etag.clone())),
+            version_id: version_id.map(|id| id.to_string()),
             ..CompleteMultipartUploadOutput::default()
         };
         Ok(with_sums!(output, &sums))
@@ -93,7 +97,8 @@ struct Completion {
 }
 
 impl Completion {
-    async fn run(self) -> S3Result<Sums> {
+    /// Returns the sums of the object and its version id.
+    async fn run(self, versioning: Option<Versioning>) -> S3Result<(Sums, Option<VersionId>)> {
         let (asker, name) = (&self.asker, &self.upload.name);
         let tags = self.listed.iter().map(|(_, part)| part.e_tag.as_ref().map_or("", |tag| tag.value()));
         let mut sums = Sums { etag: whole_tag(tags), ..Sums::default() };
@@ -124,14 +129,16 @@ impl Completion {
         })?;
         // Another request may have completed the upload first.
         let written = asker.unchecked().open(name, Some(receipt.version)).await.ok();
-        let Some(content) = written.and_then(|file| file.version.content) else { return Ok(sums) };
-        let kept = Sums::read(&content).filter(|kept| kept.etag == sums.etag);
+        let Some(written) = written.and_then(|file| Write::live(&file.version)) else {
+            return Ok((sums, receipt.version_id));
+        };
+        let kept = written.content.as_ref().and_then(Sums::read).filter(|kept| kept.etag == sums.etag);
         let kept = kept.ok_or_else(|| {
             s3_error!(InvalidPart, "The upload was already completed with different parts.")
         })?;
         match (self.chosen.algorithm.and_then(|name| kept.others.get(name)), &self.announced) {
             (Some(sum), Some(announced)) if !is_same_sum(sum, announced) => Err(bad_digest()),
-            _ => Ok(kept),
+            _ => Ok((kept, versioning.map(|versioning| Entry::new(name, &versioning, written).id))),
         }
     }
 

@@ -40,7 +40,7 @@ impl Tags {
         (!tags.is_empty()).then_some(Self(tags))
     }
 
-    fn matches(&self, etag: &str) -> bool {
+    pub fn matches(&self, etag: &str) -> bool {
         self.0.iter().any(|tag| tag == "*" || tag == etag)
     }
 }

@@ -1,10 +1,12 @@
 //! What went wrong, in the codes of S3. Clients try again on 503, and on nothing else.
 
 use kepler_protocol::attributes::InvalidAttribute;
+use kepler_protocol::history::Refused;
 use s3s::{HttpResponse, S3Error, S3ErrorCode, s3_error};
 use tracing::error;
 use warp::http::StatusCode;
 
+use crate::gateway::error::MAKE_ROOM;
 use crate::service::{BodyError, ReadError, WriteError};
 
 /// An error as an HTTP answer. `s3s` returns its own errors in this form.
@@ -98,11 +100,11 @@ pub fn write_error(error: WriteError) -> S3Error {
         | WriteError::MemberTooOld(_)
         | WriteError::Conflicted(_)
         | WriteError::TooManyConflicts(_) => s3_error!(OperationAborted, "{error}"),
-        WriteError::DiskFull { .. }
-        | WriteError::AtCapacity { .. }
-        | WriteError::NoRoom
-        | WriteError::TooManyLocks
-        | WriteError::OverQuota(_) => full(error),
+        WriteError::History(refused) => refusal(&refused),
+        WriteError::DiskFull { .. } | WriteError::AtCapacity { .. } | WriteError::NoRoom => {
+            full(format_args!("{error}: {MAKE_ROOM}"))
+        }
+        WriteError::TooManyLocks | WriteError::OverQuota(_) => full(error),
         WriteError::Body(BodyError::Mismatch(_)) => s3_error!(BadDigest, "{error}"),
         WriteError::Body(BodyError::TooLarge(_)) => s3_error!(EntityTooLarge, "{error}"),
         WriteError::Body(BodyError::Idle(_) | BodyError::Slow { .. }) => s3_error!(RequestTimeout, "{error}"),
@@ -111,6 +113,21 @@ pub fn write_error(error: WriteError) -> S3Error {
         WriteError::Read(error) => read_error(error),
         WriteError::Store(cause) => internal(&cause),
     }
+}
+
+fn refusal(refused: &Refused) -> S3Error {
+    let code = match refused {
+        Refused::Locked { .. } | Refused::InSnapshot { .. } => S3ErrorCode::AccessDenied,
+        Refused::Removed(_) => S3ErrorCode::NoSuchVersion,
+        Refused::NoObjectLock(_) => S3ErrorCode::InvalidRequest,
+        Refused::LockNeedsVersioning(_) => S3ErrorCode::InvalidBucketState,
+        Refused::HasVersions(_) => S3ErrorCode::BucketNotEmpty,
+        Refused::SnapshotExists(_)
+        | Refused::TooManySnapshots(_)
+        | Refused::HasSnapshots(_)
+        | Refused::Contended => S3ErrorCode::OperationAborted,
+    };
+    S3Error::with_message(code, refused.to_string())
 }
 
 pub fn too_much(error: InvalidAttribute) -> S3Error {

@@ -22,6 +22,7 @@ use super::hosts::Target;
 use super::operations::{POST_OBJECT, TAGGING_XML};
 use super::query::Query;
 use super::tags::TagSet;
+use super::versioning::VERSION_ID;
 use super::{document, names, writing};
 use crate::service::{Body, BodyError};
 
@@ -60,7 +61,13 @@ pub async fn post(
     let payload =
         Payload { body: sized(file, min, max, Arc::clone(&is_short)), length: None, trailers: None };
     match writing::store(&asker, bucket, key, Some(metadata), &tags, payload).await {
-        Ok(sums) => answer(&fields, bucket, key, &names::url(&asker.bucket_url, key), &sums.etag),
+        Ok((sums, version_id)) => {
+            let mut answer = answer(&fields, bucket, key, &names::url(&asker.bucket_url, key), &sums.etag)?;
+            if let Some(id) = version_id {
+                names::set_header(answer.headers_mut(), VERSION_ID, id);
+            }
+            Ok(answer)
+        }
         Err(_) if is_short.load(Ordering::Relaxed) => {
             Err(s3_error!(EntityTooSmall, "The form's policy requires at least {min} bytes."))
         }

@@ -1,11 +1,13 @@
-//! ListObjects, ListObjectsV2 and ListObjectVersions: one page of names, in three formats.
+//! ListObjects and ListObjectsV2: one page of names, in two formats.
+
+pub mod versions;
 
 use kepler_protocol::access::{CallerId, Right};
+use kepler_protocol::object_version;
 use kepler_protocol::sums::Sums;
 use s3s::dto::{
-    CommonPrefix, EncodingType, ListObjectVersionsInput, ListObjectVersionsOutput, ListObjectsInput,
-    ListObjectsOutput, ListObjectsV2Input, ListObjectsV2Output, Object, ObjectStorageClass, ObjectVersion,
-    ObjectVersionStorageClass,
+    CommonPrefix, EncodingType, ListObjectsInput, ListObjectsOutput, ListObjectsV2Input, ListObjectsV2Output,
+    Object, ObjectStorageClass,
 };
 use s3s::{S3Result, s3_error};
 
@@ -59,6 +61,16 @@ impl Asked {
         })
     }
 
+    fn query(&self, folder: &str) -> ListQuery {
+        ListQuery {
+            prefix: format!("{folder}{}", self.prefix),
+            delimiter: self.delimiter.clone(),
+            // The folder's own marker is no object in it.
+            after: Some(format!("{folder}{}", self.after.as_deref().unwrap_or_default())),
+            limit: self.most as usize,
+        }
+    }
+
     async fn page(&self, asker: &Asker) -> S3Result<Page> {
         let folder = names::folder(&self.bucket)?.to_string();
         let caller = &asker.caller;
@@ -68,14 +80,7 @@ impl Asked {
         }
         let mut page = Page { objects: Vec::new(), prefixes: Vec::new(), next: None };
         if self.most > 0 {
-            let query = ListQuery {
-                prefix: format!("{folder}{}", self.prefix),
-                delimiter: self.delimiter.clone(),
-                // The folder's own marker is no object in it.
-                after: Some(format!("{folder}{}", self.after.as_deref().unwrap_or_default())),
-                limit: self.most as usize,
-            };
-            let found = buckets::page(&asker.services, query).await?;
+            let found = buckets::page(&asker.services, self.query(&folder)).await?;
             let key = |name: &str| name[folder.len()..].to_owned();
             page.objects =
                 found.files.into_iter().map(|listed| (key(listed.head.name.as_str()), listed)).collect();
@@ -95,12 +100,12 @@ impl Asked {
 
     fn objects(&self, page: Page, with_owner: bool) -> Option<Vec<Object>> {
         let object = |(key, Listed { head, .. }): (String, Listed)| {
-            let content = head.content?;
+            let (created_at, content) = (object_version::created_at(&head), head.content?);
             Some(Object {
                 key: Some(self.encoding.write(&key)),
                 size: Some(content.size as i64),
                 e_tag: Some(etag(Sums::etag(&content))),
-                last_modified: Some(date(head.created_at)),
+                last_modified: Some(date(created_at)),
                 storage_class: Some(ObjectStorageClass::from_static(ObjectStorageClass::STANDARD)),
                 owner: with_owner.then(owner),
                 ..Object::default()
@@ -167,39 +172,5 @@ pub async fn first(asker: &Asker, input: ListObjectsInput) -> S3Result<ListObjec
         common_prefixes: asked.common(&page),
         contents: asked.objects(page, true),
         ..ListObjectsOutput::default()
-    })
-}
-
-/// There is one version of each key, called `null`.
-pub async fn versions(asker: &Asker, input: ListObjectVersionsInput) -> S3Result<ListObjectVersionsOutput> {
-    let ListObjectVersionsInput { bucket, prefix, delimiter, key_marker, max_keys, encoding_type, .. } =
-        input;
-    let asked = Asked::new(bucket, prefix, delimiter, key_marker.clone(), max_keys, encoding_type.as_ref())?;
-    let page = asked.page(asker).await?;
-    let (common_prefixes, next) = (asked.common(&page), page.next.clone());
-    let versions = asked.objects(page, true).into_iter().flatten().map(|object| ObjectVersion {
-        key: object.key,
-        size: object.size,
-        e_tag: object.e_tag,
-        last_modified: object.last_modified,
-        storage_class: Some(ObjectVersionStorageClass::from_static(ObjectVersionStorageClass::STANDARD)),
-        owner: object.owner,
-        is_latest: Some(true),
-        version_id: Some("null".to_owned()),
-        ..ObjectVersion::default()
-    });
-    Ok(ListObjectVersionsOutput {
-        name: Some(asked.bucket.clone()),
-        prefix: Some(asked.encoding.write(&asked.prefix)),
-        key_marker: Some(asked.encoding.write(&key_marker.unwrap_or_default())),
-        delimiter: asked.delimiter.as_deref().map(|delimiter| asked.encoding.write(delimiter)),
-        encoding_type: asked.encoding.kind(),
-        max_keys: Some(asked.most),
-        is_truncated: Some(next.is_some()),
-        next_version_id_marker: next.is_some().then(|| "null".to_owned()),
-        next_key_marker: next.map(|next| asked.encoding.write(&next)),
-        versions: Some(versions.collect()),
-        common_prefixes,
-        ..ListObjectVersionsOutput::default()
     })
 }

@@ -12,10 +12,12 @@ use s3s::{S3Error, S3Result, s3_error};
 
 use super::access::Asker;
 use super::error::{too_much, write_error};
+use super::metadata;
 use super::names::{self, date, etag};
+use super::object::Object;
 use super::sums::{self, later, with_sums};
 use super::tags::TagSet;
-use super::{metadata, writing};
+use super::writing::{self, Destination};
 use crate::service::{Piece, Source, Upload, UploadId, UploadPart, WriteError, is_part};
 
 fn unknown_upload() -> S3Error {
@@ -92,7 +94,7 @@ pub async fn create(
 ) -> S3Result<CreateMultipartUploadOutput> {
     let kind = asker.header("x-amz-checksum-type");
     let algorithm = Chosen::parse(asker.header("x-amz-checksum-algorithm"), kind)?.check()?.algorithm;
-    let name = writing::destination(asker, &input.bucket, &input.key).await?;
+    let Destination { name, protection } = writing::destination(asker, &input.bucket, &input.key).await?;
     let description = metadata::describe(&asker.headers, input.metadata)?;
     let mut attributes = description.attributes;
     TagSet::from_header(asker.header("x-amz-tagging"))?.write(&mut attributes)?;
@@ -102,7 +104,7 @@ pub async fn create(
             .map_err(too_much)?;
     }
     let new = NewUpload { name, content_type: description.content_type, attributes, size: None };
-    let upload = asker.services.begin_upload(new).await.map_err(write_error)?;
+    let upload = asker.services.begin_object_upload(new, protection).await.map_err(write_error)?;
     Ok(CreateMultipartUploadOutput {
         bucket: Some(input.bucket),
         key: Some(input.key),
@@ -125,7 +127,8 @@ pub async fn put(asker: &Asker, input: UploadPartInput) -> S3Result<UploadPartOu
 
 pub async fn copy(asker: &Asker, input: UploadPartCopyInput) -> S3Result<UploadPartCopyOutput> {
     let (id, _) = find(asker, &input.upload_id, &input.bucket, &input.key).await?;
-    let (file, content) = writing::open_source(asker).await?;
+    let source = writing::open_source(asker).await?;
+    let (copy_source_version_id, Object { file, content, .. }) = (source.version_id(), source);
     let range = asker.header("x-amz-copy-source-range").map(|text| match s3s::dto::Range::parse(text) {
         Ok(s3s::dto::Range::Int { first, last: Some(last) }) if first <= last && last < content.size => {
             Ok(first..last + 1)
@@ -151,7 +154,11 @@ pub async fn copy(asker: &Asker, input: UploadPartCopyInput) -> S3Result<UploadP
         last_modified: Some(date(part.created_at)),
         ..CopyPartResult::default()
     };
-    Ok(UploadPartCopyOutput { copy_part_result: Some(result), ..UploadPartCopyOutput::default() })
+    Ok(UploadPartCopyOutput {
+        copy_part_result: Some(result),
+        copy_source_version_id,
+        ..UploadPartCopyOutput::default()
+    })
 }
 
 /// The ETag of a part. A part that was copied by reference has no MD5.

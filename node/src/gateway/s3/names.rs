@@ -5,9 +5,10 @@ use std::time::SystemTime;
 use kepler_protocol::name::{InvalidName, Name};
 use kepler_protocol::time::UnixMillis;
 use percent_encoding::{AsciiSet, percent_decode_str, utf8_percent_encode};
-use s3s::dto::{ETag, EncodingType, Owner, Timestamp};
+use s3s::dto::{ETag, EncodingType, Owner, Timestamp, TimestampFormat};
 use s3s::validation::NameValidation;
 use s3s::{S3Error, S3Result, s3_error};
+use warp::http::{HeaderMap, HeaderName, HeaderValue};
 
 use super::super::url::all_but;
 
@@ -100,5 +101,26 @@ pub fn etag(text: String) -> ETag {
 
 /// A date: S3 knows whole seconds.
 pub fn date(time: UnixMillis) -> Timestamp {
-    SystemTime::from(UnixMillis(time.0 / 1000 * 1000)).into()
+    timestamp(UnixMillis(time.0 / 1000 * 1000))
+}
+
+/// A date with its milliseconds.
+pub fn timestamp(time: UnixMillis) -> Timestamp {
+    SystemTime::from(time).into()
+}
+
+/// A date that a client has sent.
+pub fn millis(date: &Timestamp) -> S3Result<UnixMillis> {
+    let mut text = Vec::new();
+    date.format(TimestampFormat::DateTime, &mut text).map_err(S3Error::internal_error)?;
+    String::from_utf8_lossy(&text)
+        .parse()
+        .map_err(|error| s3_error!(InvalidArgument, "Invalid date: {error}."))
+}
+
+/// Sets a header of an answer, unless its name or value is invalid.
+pub fn set_header(headers: &mut HeaderMap, name: &str, value: impl ToString) {
+    if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), HeaderValue::try_from(value.to_string())) {
+        headers.insert(name, value);
+    }
 }

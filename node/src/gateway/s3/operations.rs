@@ -31,8 +31,9 @@ const HARMLESS_HEADERS: &[&str] = &[
     "x-amz-request-payer",
     "x-amz-source-expected-bucket-owner",
     "x-amz-storage-class",
-    // These lift protections that do not exist.
+    // It applies wherever a retention would be in the way, and clients send it with other requests too.
     "x-amz-bypass-governance-retention",
+    // These lift protections that do not exist.
     "x-amz-confirm-remove-self-bucket-access",
     "x-amz-mfa",
     // These ask for optional output.
@@ -70,6 +71,8 @@ const CHECKSUMS: &[&str] = &[
 ];
 const ACL: &[&str] = &["x-amz-acl"];
 const TAGS: &[&str] = &["x-amz-tagging"];
+const LOCK: &[&str] =
+    &["x-amz-object-lock-legal-hold", "x-amz-object-lock-mode", "x-amz-object-lock-retain-until-date"];
 const IF_TAG: &[&str] = &["if-match", "if-none-match"];
 const IF_ANY: &[&str] = &["if-match", "if-none-match", "if-unmodified-since"];
 const DIRECTIVES: &[&str] = &["x-amz-metadata-directive", "x-amz-tagging-directive"];
@@ -107,7 +110,7 @@ const PARSED_HEADERS: &[&str] = &[
     "x-amz-part-number-marker",
 ];
 
-/// The most bytes of a list of 10,000 parts or 1,000 keys.
+/// The most bytes of a list of 10,000 parts, 1,000 keys or 1,000 lifecycle rules.
 const MAX_LIST: usize = 4 << 20;
 /// The most bytes of any other XML body.
 const MAX_SETTING: usize = 64 << 10;
@@ -142,6 +145,34 @@ const CORS_XML: &[&str] = &[
     "CORSRule/MaxAgeSeconds",
 ];
 const DELETE_XML: &[&str] = &["Object/ETag", "Object/Key", "Object/VersionId", "Quiet"];
+const VERSIONING_XML: &[&str] = &["MfaDelete", "Status"];
+const OBJECT_LOCK_XML: &[&str] = &[
+    "ObjectLockEnabled",
+    "Rule/DefaultRetention/Days",
+    "Rule/DefaultRetention/Mode",
+    "Rule/DefaultRetention/Years",
+];
+const LIFECYCLE_XML: &[&str] = &[
+    "Rule/AbortIncompleteMultipartUpload/DaysAfterInitiation",
+    "Rule/Expiration/Date",
+    "Rule/Expiration/Days",
+    "Rule/Expiration/ExpiredObjectDeleteMarker",
+    "Rule/Filter/And/ObjectSizeGreaterThan",
+    "Rule/Filter/And/ObjectSizeLessThan",
+    "Rule/Filter/And/Prefix",
+    "Rule/Filter/And/Tag/Key",
+    "Rule/Filter/And/Tag/Value",
+    "Rule/Filter/ObjectSizeGreaterThan",
+    "Rule/Filter/ObjectSizeLessThan",
+    "Rule/Filter/Prefix",
+    "Rule/Filter/Tag/Key",
+    "Rule/Filter/Tag/Value",
+    "Rule/ID",
+    "Rule/NoncurrentVersionExpiration/NewerNoncurrentVersions",
+    "Rule/NoncurrentVersionExpiration/NoncurrentDays",
+    "Rule/Prefix",
+    "Rule/Status",
+];
 const PARTS_XML: &[&str] = &[
     "Part/ChecksumCRC32",
     "Part/ChecksumCRC32C",
@@ -212,9 +243,16 @@ pub static OPERATIONS: &[Operation] = {
         op("PutBucketCors", "PUT", Bucket, &["cors"]).headers(&[CHECKSUMS]).body(Xml(MAX_SETTING, CORS_XML)),
         op("PutBucketPolicy", "PUT", Bucket, &["policy"]).headers(&[CHECKSUMS]).body(Policy),
         op("PutBucketTagging", "PUT", Bucket, &["tagging"]).headers(&[CHECKSUMS]).body(Xml(MAX_SETTING, TAGGING_XML)),
-        op("CreateBucket", "PUT", Bucket, &[]).headers(&[ACL, CHECKSUMS]).body(Xml(MAX_SETTING, &["LocationConstraint"])),
+        op("PutBucketVersioning", "PUT", Bucket, &["versioning"]).headers(&[CHECKSUMS]).body(Xml(MAX_SETTING, VERSIONING_XML)),
+        op("PutBucketLifecycleConfiguration", "PUT", Bucket, &["lifecycle"])
+            .headers(&[CHECKSUMS, &["x-amz-transition-default-minimum-object-size"]]).body(Xml(MAX_LIST, LIFECYCLE_XML)),
+        op("PutObjectLockConfiguration", "PUT", Bucket, &["object-lock"])
+            .headers(&[CHECKSUMS, &["x-amz-bucket-object-lock-token"]]).body(Xml(MAX_SETTING, OBJECT_LOCK_XML)),
+        op("CreateBucket", "PUT", Bucket, &[]).headers(&[ACL, CHECKSUMS, &["x-amz-bucket-object-lock-enabled"]])
+            .body(Xml(MAX_SETTING, &["LocationConstraint"])),
         op("DeleteObjects", "POST", Bucket, &["delete"]).headers(&[CHECKSUMS]).body(Xml(MAX_LIST, DELETE_XML)),
         op("DeleteBucketCors", "DELETE", Bucket, &["cors"]),
+        op("DeleteBucketLifecycle", "DELETE", Bucket, &["lifecycle"]),
         op("DeleteBucketPolicy", "DELETE", Bucket, &["policy"]),
         op("DeleteBucketTagging", "DELETE", Bucket, &["tagging"]),
         op("DeleteBucket", "DELETE", Bucket, &[]),
@@ -223,20 +261,26 @@ pub static OPERATIONS: &[Operation] = {
         op("GetObjectAcl", "GET", Object, &["acl"]).parameters(VERSION),
         op("GetObjectAttributes", "GET", Object, &["attributes"]).parameters(VERSION)
             .headers(&[IF_ANY, &["x-amz-max-parts", "x-amz-object-attributes", "x-amz-part-number-marker"]]),
+        op("GetObjectLegalHold", "GET", Object, &["legal-hold"]).parameters(VERSION),
+        op("GetObjectRetention", "GET", Object, &["retention"]).parameters(VERSION),
         op("GetObjectTagging", "GET", Object, &["tagging"]).parameters(VERSION),
         op("ListParts", "GET", Object, &["uploadId"]).parameters(&["encoding-type", "max-parts", "part-number-marker"]),
         op("GetObject", "GET", Object, &[]).parameters(READ).headers(&[IF_ANY]),
         op("PutObjectAcl", "PUT", Object, &["acl"]).parameters(VERSION).headers(&[ACL, CHECKSUMS]).body(Xml(MAX_SETTING, ACL_XML)),
+        op("PutObjectLegalHold", "PUT", Object, &["legal-hold"]).parameters(VERSION).headers(&[CHECKSUMS])
+            .body(Xml(MAX_SETTING, &["Status"])),
+        op("PutObjectRetention", "PUT", Object, &["retention"]).parameters(VERSION).headers(&[CHECKSUMS])
+            .body(Xml(MAX_SETTING, &["Mode", "RetainUntilDate"])),
         op("PutObjectTagging", "PUT", Object, &["tagging"]).parameters(VERSION).headers(&[CHECKSUMS])
             .body(Xml(MAX_SETTING, TAGGING_XML)),
         op("UploadPartCopy", "PUT", Object, &["partNumber", "uploadId", COPY_SOURCE])
             .headers(&[SOURCE, REPEATED, &["x-amz-copy-source-range"]]),
         op("UploadPart", "PUT", Object, &["partNumber", "uploadId"]).headers(&[CHECKSUMS, REPEATED]).body(Data),
         op("CopyObject", "PUT", Object, &[COPY_SOURCE])
-            .headers(&[SOURCE, ACL, TAGS, DIRECTIVES, IF_TAG, &["x-amz-checksum-algorithm"]]),
-        op("PutObject", "PUT", Object, &[]).headers(&[CHECKSUMS, ACL, TAGS, DIRECTIVES, IF_TAG]).body(Data),
+            .headers(&[SOURCE, ACL, TAGS, LOCK, DIRECTIVES, IF_TAG, &["x-amz-checksum-algorithm"]]),
+        op("PutObject", "PUT", Object, &[]).headers(&[CHECKSUMS, ACL, TAGS, LOCK, DIRECTIVES, IF_TAG]).body(Data),
         op("CreateMultipartUpload", "POST", Object, &["uploads"])
-            .headers(&[ACL, TAGS, DIRECTIVES, &["x-amz-checksum-algorithm", "x-amz-checksum-type"]]),
+            .headers(&[ACL, TAGS, LOCK, DIRECTIVES, &["x-amz-checksum-algorithm", "x-amz-checksum-type"]]),
         op("CompleteMultipartUpload", "POST", Object, &["uploadId"])
             .headers(&[CHECKSUMS, IF_TAG, REPEATED, &["x-amz-mp-object-size"]]).body(Xml(MAX_LIST, PARTS_XML)),
         op("DeleteObjectTagging", "DELETE", Object, &["tagging"]).parameters(VERSION),
@@ -247,7 +291,7 @@ pub static OPERATIONS: &[Operation] = {
 
 /// The upload of a browser form, whose fields stand for headers.
 pub static POST_OBJECT: Operation =
-    op("PostObject", "POST", Level::Bucket, &[]).headers(&[CHECKSUMS, ACL, TAGS]).body(BodyKind::Data);
+    op("PostObject", "POST", Level::Bucket, &[]).headers(&[CHECKSUMS, ACL, TAGS, LOCK]).body(BodyKind::Data);
 
 /// Whether a list has a name, or a prefix of it that ends in `-`.
 fn lists(list: &[&str], name: &str) -> bool {
@@ -304,11 +348,11 @@ impl Operation {
     }
 
     /// # Errors
-    /// A parameter is not implemented or is repeated, or names a version that does not exist.
+    /// A parameter is not implemented or is repeated.
     pub fn check_query(&self, query: &Query) -> S3Result<()> {
         let reads_object = matches!(self.name, "GetObject" | "HeadObject");
         let mut seen = Vec::new();
-        for (name, value) in query.iter() {
+        for name in query.names() {
             if !self.has_parameter(name) {
                 if HARMLESS_PARAMETERS.contains(&name) || reads_object && !OBJECT_SUBRESOURCES.contains(&name)
                 {
@@ -324,9 +368,6 @@ impl Operation {
                 return Err(s3_error!(InvalidArgument, "The parameter {name} is given twice."));
             }
             seen.push(name);
-            if name == "versionId" {
-                check_version(value)?;
-            }
         }
         Ok(())
     }
@@ -378,12 +419,4 @@ pub fn headers_to_parse(headers: &HeaderMap) -> HeaderMap {
         parsed.insert(COPY_SOURCE, HeaderValue::from_static("bucket/key"));
     }
     parsed
-}
-
-/// Refuses every version id but `null`.
-pub fn check_version(id: &str) -> S3Result<()> {
-    match id {
-        "null" => Ok(()),
-        _ => Err(s3_error!(NoSuchVersion, "Versioning is not enabled: the only version id is null.")),
-    }
 }

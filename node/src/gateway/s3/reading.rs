@@ -11,53 +11,42 @@ use s3s::dto::{
     StreamingBlob,
 };
 use s3s::{S3Response, S3Result, s3_error};
-use warp::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+use warp::http::{HeaderMap, HeaderValue, StatusCode, header};
 
 use super::super::files::KEPLER_CONSISTENCY;
 use super::super::headers::http_date;
 use super::access::Asker;
 use super::error::{custom, read_error};
-use super::names::{self, date, etag};
+use super::names::{date, etag, set_header};
+use super::object::{self, Object};
 use super::sums::{ALGORITHMS, checksum_type, with_sums};
-use super::tags::TagSet;
-use super::{buckets, conditions, metadata};
-use crate::service::{OpenFile, ReadError};
+use super::versioning::VERSION_ID;
+use super::{conditions, metadata, object_lock};
+use crate::service::OpenFile;
 
 /// The most parts in one answer.
 const MAX_LISTED_PARTS: i32 = 1000;
-
-/// Opens an object. The error tells a missing key from a missing bucket.
-pub async fn open(asker: &Asker, bucket: &str, key: &str) -> S3Result<(OpenFile, Content)> {
-    let missing = || s3_error!(NoSuchKey, "The object does not exist.");
-    match asker.services.open(&names::object(bucket, key)?, None).await {
-        Ok(file) => file.version.content.clone().map(|content| (file, content)).ok_or_else(missing),
-        Err(ReadError::NotFound(_)) => buckets::demand(asker, bucket).await.and_then(|()| Err(missing())),
-        Err(error) => Err(read_error(error)),
-    }
-}
-
-fn set(headers: &mut HeaderMap, name: &str, value: impl ToString) {
-    if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), HeaderValue::try_from(value.to_string())) {
-        headers.insert(name, value);
-    }
-}
 
 /// The headers that describe an object.
 ///
 /// # Errors
 /// A condition of the request fails, or the client's copy is current (304).
-fn describe(asker: &Asker, file: &OpenFile, content: &Content, etag: &str) -> S3Result<HeaderMap> {
+fn describe(asker: &Asker, object: &Object, etag: &str) -> S3Result<HeaderMap> {
+    let Object { file, content, id, .. } = object;
     let mut headers = metadata::headers(content);
+    if let Some(id) = id {
+        set_header(&mut headers, VERSION_ID, id);
+    }
     for (parameter, value) in asker.query.iter() {
         let Some(name) = parameter.strip_prefix("response-") else { continue };
         if name == "content-type" || metadata::STORED.contains(&name) {
             HeaderValue::try_from(value)
                 .map_err(|_| s3_error!(InvalidArgument, "{parameter} is not a valid header."))?;
-            set(&mut headers, name, value);
+            set_header(&mut headers, name, value);
         }
     }
-    set(&mut headers, "etag", format_args!("\"{etag}\""));
-    set(&mut headers, "last-modified", http_date(file.version.created_at));
+    set_header(&mut headers, "etag", format_args!("\"{etag}\""));
+    set_header(&mut headers, "last-modified", http_date(file.version.created_at));
     // Stored content is data: no browser may run it.
     headers.insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static("sandbox; default-src 'none'"));
     headers.insert(KEPLER_CONSISTENCY, HeaderValue::from_static(file.consistency.as_str()));
@@ -105,10 +94,12 @@ async fn select(
     range: Option<s3s::dto::Range>,
     part_number: Option<i32>,
 ) -> S3Result<Selection> {
-    let (file, content) = open(asker, bucket, key).await?;
-    let sums = Sums::read(&content)
-        .unwrap_or_else(|| Sums { etag: Sums::of_root(&content.root), ..Sums::default() });
-    let mut headers = describe(asker, &file, &content, &sums.etag)?;
+    let object = object::open(asker, bucket, key).await?;
+    let sums = Sums::read(&object.content)
+        .unwrap_or_else(|| Sums { etag: Sums::of_root(&object.content.root), ..Sums::default() });
+    let mut headers = describe(asker, &object, &sums.etag)?;
+    let Object { file, content, tags, protection, .. } = object;
+    object_lock::describe(protection, &mut headers);
     let selected = match (range, part_number) {
         (Some(_), Some(_)) => {
             return Err(s3_error!(InvalidRequest, "Give a Range or a partNumber, not both."));
@@ -120,19 +111,19 @@ async fn select(
         (None, Some(number)) => part(&sums, number)?,
         _ => None,
     };
-    set(&mut headers, "accept-ranges", "bytes");
+    set_header(&mut headers, "accept-ranges", "bytes");
     if let (Some(parts), Some(_)) = (&sums.parts, part_number) {
-        set(&mut headers, "x-amz-mp-parts-count", parts.count());
+        set_header(&mut headers, "x-amz-mp-parts-count", parts.count());
     }
-    if let tags @ 1.. = TagSet::read(&content.attributes).count() {
-        set(&mut headers, "x-amz-tagging-count", tags);
+    if let tags @ 1.. = tags.count() {
+        set_header(&mut headers, "x-amz-tagging-count", tags);
     }
     if let (Some(kind), None, Some(_)) =
         (checksum_type(&sums), &selected, asker.header("x-amz-checksum-mode"))
     {
-        set(&mut headers, "x-amz-checksum-type", kind.as_str());
+        set_header(&mut headers, "x-amz-checksum-type", kind.as_str());
         for (name, sum) in sums.others.iter().filter(|(name, _)| ALGORITHMS.contains(&name.as_str())) {
-            set(&mut headers, &format!("x-amz-checksum-{name}"), sum);
+            set_header(&mut headers, &format!("x-amz-checksum-{name}"), sum);
         }
     }
     let content_range = selected.as_ref().filter(|bytes| !bytes.is_empty());
@@ -175,8 +166,9 @@ pub async fn attributes(
     asker: &Asker,
     input: GetObjectAttributesInput,
 ) -> S3Result<GetObjectAttributesOutput> {
-    let (file, content) = open(asker, &input.bucket, &input.key).await?;
-    describe(asker, &file, &content, &Sums::etag(&content))?;
+    let object = object::open(asker, &input.bucket, &input.key).await?;
+    describe(asker, &object, &Sums::etag(&object.content))?;
+    let (version_id, Object { file, content, .. }) = (object.version_id(), object);
     let wanted = || input.object_attributes.iter().flat_map(|list| list.as_str().split(','));
     let wants = |attribute: &str| wanted().any(|word| word.trim() == attribute);
     let sums = Sums::read(&content).unwrap_or_default();
@@ -207,6 +199,7 @@ pub async fn attributes(
         storage_class: wants(ObjectAttributes::STORAGE_CLASS)
             .then(|| StorageClass::from_static(StorageClass::STANDARD)),
         object_parts,
+        version_id,
         last_modified: Some(date(file.version.created_at)),
         ..GetObjectAttributesOutput::default()
     })

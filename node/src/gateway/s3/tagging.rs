@@ -3,28 +3,46 @@
 use kepler_protocol::access::Right;
 use kepler_protocol::api::Durability;
 use kepler_protocol::catalog::command::Precondition;
+use kepler_protocol::history::object_lock::Edit;
 use s3s::dto::Tag;
 use s3s::{S3Result, s3_error};
 
 use super::access::Asker;
 use super::error::write_error;
+use super::object::{self, Object};
 use super::tags::TagSet;
-use super::{buckets, names, reading};
+use super::versioning::Wanted;
+use super::{buckets, names};
 use crate::service::{Description, Piece, Source, WriteError, WriteRequest};
 
 /// How often tagging is tried while other clients change the object.
 const ATTEMPTS: usize = 5;
 
-/// Replaces the tags of an object, by a new version that refers to the same chunks.
-pub async fn set_on_object(asker: &Asker, bucket: &str, key: &str, tags: &TagSet) -> S3Result<()> {
+/// Replaces the tags of an object or version, and returns its version id.
+pub async fn set_on_object(
+    asker: &Asker,
+    bucket: &str,
+    key: &str,
+    tags: &TagSet,
+) -> S3Result<Option<String>> {
+    match Wanted::new(asker, bucket, asker.query.get("versionId")).await? {
+        Wanted::Only => rewrite(asker, bucket, key, tags).await.map(|()| None),
+        wanted => {
+            Ok(Some(object::edit(asker, bucket, key, wanted, Edit::Tags(tags.to_json())).await?.to_string()))
+        }
+    }
+}
+
+/// Writes the file again with other tags and the same chunks.
+async fn rewrite(asker: &Asker, bucket: &str, key: &str, tags: &TagSet) -> S3Result<()> {
     let name = names::object(bucket, key)?;
     // A key that may only add files would get a copy under another name.
     if !asker.caller.may(Right::Write, &name) {
         return Err(s3_error!(AccessDenied, "This key may not write {name}."));
     }
     for _ in 0..ATTEMPTS {
-        let (file, content) = reading::open(asker, bucket, key).await?;
-        if TagSet::read(&content.attributes) == *tags {
+        let Object { file, content, tags: before, .. } = object::open(asker, bucket, key).await?;
+        if before == *tags {
             return Ok(());
         }
         let mut description =

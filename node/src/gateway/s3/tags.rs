@@ -1,15 +1,14 @@
-//! Tags of objects and buckets: one attribute of the file or of the bucket's folder marker.
+//! Tags of objects and buckets: one attribute of the file or of the bucket's folder marker. In a versioned bucket, the
+//! record of a version overrides the tags that it was written with.
 
 use std::collections::BTreeMap;
 
 use kepler_protocol::attributes::Attributes;
+use kepler_protocol::history::lifecycle::TAGS_ATTRIBUTE;
 use s3s::dto::Tag;
 use s3s::{S3Result, s3_error};
 
 use super::error::too_much;
-
-/// Holds the tags as a JSON object. The prefix keeps it out of the user metadata.
-const ATTRIBUTE: &str = "kepler.tags";
 
 // The limits of AWS.
 const MAX_OBJECT_TAGS: usize = 10;
@@ -65,21 +64,32 @@ impl TagSet {
     }
 
     pub fn read(attributes: &Attributes) -> Self {
-        Self(attributes.get(ATTRIBUTE).and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default())
+        attributes.get(TAGS_ATTRIBUTE).map(Self::from_json).unwrap_or_default()
+    }
+
+    pub fn from_json(json: &[u8]) -> Self {
+        Self(serde_json::from_slice(json).unwrap_or_default())
+    }
+
+    pub fn to_json(&self) -> Vec<u8> {
+        serde_json::to_vec(&self.0).expect("a map of strings is valid JSON")
     }
 
     /// Replaces the tags in `attributes`.
     pub fn write(&self, attributes: &mut Attributes) -> S3Result<()> {
-        attributes.remove(ATTRIBUTE);
+        attributes.remove(TAGS_ATTRIBUTE);
         if self.0.is_empty() {
             return Ok(());
         }
-        let json = serde_json::to_vec(&self.0).expect("a map of strings is valid JSON");
-        attributes.insert(ATTRIBUTE, json).map_err(too_much)
+        attributes.insert(TAGS_ATTRIBUTE, self.to_json()).map_err(too_much)
     }
 
     pub fn count(&self) -> usize {
         self.0.len()
+    }
+
+    pub fn into_pairs(self) -> Vec<(String, String)> {
+        self.0.into_iter().collect()
     }
 
     pub fn into_xml(self) -> Vec<Tag> {

@@ -22,14 +22,13 @@ macro_rules! fields {
 }
 
 /// Fields that every operation refuses, by the beginning of their names. All others are implemented or harmless.
-const REFUSED: [&str; 12] = [
+const REFUSED: [&str; 11] = [
     "bucket_key_enabled",
     "copy_source_sse",
     "grant_",
     "if_match_initiated_time",
     "if_match_last_modified_time",
     "if_match_size",
-    "object_lock_",
     "server_side_encryption",
     "sse_",
     "ssekms_",
@@ -39,7 +38,7 @@ const REFUSED: [&str; 12] = [
 
 /// Fields that are the path or the body.
 const ELSEWHERE: &str = "access_control_policy body bucket cors_configuration create_bucket_configuration delete key \
-    multipart_upload policy";
+    legal_hold lifecycle_configuration multipart_upload object_lock_configuration policy retention versioning_configuration";
 
 /// Where a field is in a request: a header, or a parameter after `?`.
 fn wire_name(operation: &str, field: &str) -> String {
@@ -49,6 +48,7 @@ fn wire_name(operation: &str, field: &str) -> String {
         "part_number" => "?partNumber".to_owned(),
         "upload_id" => "?uploadId".to_owned(),
         "version_id" => "?versionId".to_owned(),
+        "token" => "x-amz-bucket-object-lock-token".to_owned(),
         "metadata" => "x-amz-meta-a".to_owned(),
         "mpu_object_size" => "x-amz-mp-object-size".to_owned(),
         "expected_source_bucket_owner" => "x-amz-source-expected-bucket-owner".to_owned(),
@@ -100,6 +100,19 @@ fn every_input_field_is_accepted_or_refused_on_purpose() {
         PutBucketPolicyInput { bucket checksum_algorithm confirm_remove_self_bucket_access content_md5
             expected_bucket_owner policy }
         PutBucketTaggingInput { bucket checksum_algorithm content_md5 expected_bucket_owner tagging }
+        PutBucketVersioningInput { bucket checksum_algorithm content_md5 expected_bucket_owner mfa
+            versioning_configuration }
+        PutBucketLifecycleConfigurationInput { bucket checksum_algorithm expected_bucket_owner lifecycle_configuration
+            transition_default_minimum_object_size }
+        PutObjectLockConfigurationInput { bucket checksum_algorithm content_md5 expected_bucket_owner
+            object_lock_configuration request_payer token }
+        DeleteBucketLifecycleInput { bucket expected_bucket_owner }
+        GetObjectLegalHoldInput { bucket expected_bucket_owner key request_payer version_id }
+        GetObjectRetentionInput { bucket expected_bucket_owner key request_payer version_id }
+        PutObjectLegalHoldInput { bucket checksum_algorithm content_md5 expected_bucket_owner key legal_hold
+            request_payer version_id }
+        PutObjectRetentionInput { bucket bypass_governance_retention checksum_algorithm content_md5
+            expected_bucket_owner key request_payer retention version_id }
         CreateBucketInput { acl bucket create_bucket_configuration grant_full_control grant_read grant_read_acp
             grant_write grant_write_acp object_lock_enabled_for_bucket object_ownership }
         DeleteObjectsInput { bucket bypass_governance_retention checksum_algorithm delete expected_bucket_owner mfa
@@ -186,7 +199,9 @@ fn every_input_field_is_accepted_or_refused_on_purpose() {
 
 #[test]
 fn every_xml_field_is_accepted_or_refused_on_purpose() {
-    let refused = ["bucket", "email_address", "last_modified_time", "location", "size"];
+    let transitions = ["noncurrent_version_transitions", "transitions"];
+    let refused =
+        [&["bucket", "email_address", "last_modified_time", "location", "size"][..], &transitions].concat();
     let documents = [
         ("CreateBucket", "", fields! { CreateBucketConfiguration { bucket location location_constraint } }),
         ("DeleteObjects", "", fields! { Delete { objects quiet } }),
@@ -204,6 +219,28 @@ fn every_xml_field_is_accepted_or_refused_on_purpose() {
             "PutBucketCors",
             "CORSRule/",
             fields! { CORSRule { allowed_headers allowed_methods allowed_origins expose_headers id max_age_seconds } },
+        ),
+        ("PutBucketVersioning", "", fields! { VersioningConfiguration { mfa_delete status } }),
+        (
+            "PutObjectLockConfiguration",
+            "Rule/DefaultRetention/",
+            fields! { DefaultRetention { days mode years } },
+        ),
+        ("PutObjectRetention", "", fields! { ObjectLockRetention { mode retain_until_date } }),
+        (
+            "PutBucketLifecycleConfiguration",
+            "Rule/",
+            fields! { LifecycleRule { abort_incomplete_multipart_upload expiration filter id noncurrent_version_expiration noncurrent_version_transitions prefix status transitions } },
+        ),
+        (
+            "PutBucketLifecycleConfiguration",
+            "Rule/Expiration/",
+            fields! { LifecycleExpiration { date days expired_object_delete_marker } },
+        ),
+        (
+            "PutBucketLifecycleConfiguration",
+            "Rule/Filter/",
+            fields! { LifecycleRuleFilter { and object_size_greater_than object_size_less_than prefix tag } },
         ),
         ("PutObjectTagging", "TagSet/Tag/", fields! { Tag { key value } }),
         ("PutObjectAcl", "Owner/", fields! { Owner { display_name id } }),

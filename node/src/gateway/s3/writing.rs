@@ -1,34 +1,25 @@
-//! Writing, copying and deleting objects.
+//! Writing and copying objects.
 
 use std::collections::BTreeMap;
 
-use futures::{StreamExt as _, stream};
 use kepler_protocol::api::Durability;
 use kepler_protocol::name::Name;
+use kepler_protocol::object_version::Protection;
 use kepler_protocol::sums::Sums;
-use kepler_protocol::version::Content;
 use s3s::dto::{
-    CopyObjectInput, CopyObjectOutput, CopyObjectResult, DeleteObjectsInput, DeleteObjectsOutput,
-    DeletedObject, Error as Failed, Metadata, PutObjectInput, PutObjectOutput,
+    CopyObjectInput, CopyObjectOutput, CopyObjectResult, Metadata, PutObjectInput, PutObjectOutput,
 };
-use s3s::{S3Result, s3_error};
+use s3s::{S3ErrorCode, S3Result, s3_error};
 
 use super::access::{Asker, Payload};
 use super::acl::{self, Subject};
-use super::conditions::{self, Tags};
 use super::error::write_error;
 use super::names::{self, date, etag};
-use super::operations::check_version;
+use super::object::{self, Object};
 use super::sums::{self, Announced, Known, checksum_type, later, summed, with_sums};
 use super::tags::TagSet;
-use super::{buckets, metadata, reading};
-use crate::service::{Description, OpenFile, Piece, Source, WriteError, WriteRequest};
-
-/// The most keys of one DeleteObjects.
-const MAX_DELETED: usize = 1000;
-
-/// Keys that are deleted concurrently.
-const DELETED_AT_ONCE: usize = 16;
+use super::{buckets, conditions, metadata, object_lock, versioning};
+use crate::service::{Description, Piece, Source, WriteRequest};
 
 /// A body as the services take it, and its sums once it has been read. `algorithm` is computed even if the client sent
 /// no checksum.
@@ -42,15 +33,27 @@ pub fn piece(asker: &Asker, payload: Payload, algorithm: Option<&'static str>) -
     Ok((piece, sums))
 }
 
-/// The name of an object that is about to be created, once its bucket and its ACL are checked.
-pub async fn destination(asker: &Asker, bucket: &str, key: &str) -> S3Result<Name> {
+/// An object that is about to be created.
+pub struct Destination {
+    pub name: Name,
+    /// The lock that the request asks for; `None` in a bucket without versioning.
+    pub protection: Option<Protection>,
+}
+
+/// Checks the bucket, the ACL and the lock of a new object.
+pub async fn destination(asker: &Asker, bucket: &str, key: &str) -> S3Result<Destination> {
     let name = names::new_object(bucket, key)?;
     buckets::demand_for_write(asker, bucket).await?;
     acl::check(asker, Subject::Object(&name), None).await?;
-    Ok(name)
+    let protection = object_lock::requested(asker, bucket).await?;
+    let is_versioned = versioning::settings_for_write(asker, bucket).await?.versioning.is_some();
+    Ok(Destination {
+        name,
+        protection: (is_versioned || protection != Protection::default()).then_some(protection),
+    })
 }
 
-/// Stores the body of a PUT or the file of a form.
+/// Stores the body of a PUT or the file of a form. Returns its sums and its version id.
 pub async fn store(
     asker: &Asker,
     bucket: &str,
@@ -58,8 +61,8 @@ pub async fn store(
     metadata: Option<Metadata>,
     tags: &TagSet,
     payload: Payload,
-) -> S3Result<Sums> {
-    let name = destination(asker, bucket, key).await?;
+) -> S3Result<(Sums, Option<String>)> {
+    let Destination { name, protection } = destination(asker, bucket, key).await?;
     let precondition = conditions::of_write(asker, &name).await?;
     let mut description = metadata::describe(&asker.headers, metadata)?;
     tags.write(&mut description.attributes)?;
@@ -72,33 +75,40 @@ pub async fn store(
         durability: Durability::Quorum,
         sums: later(sums.clone()),
     };
-    asker.services.write(write).await.map_err(write_error)?;
-    Ok(sums.await.unwrap_or_default())
+    let receipt = asker.services.write_object(write, protection).await.map_err(write_error)?;
+    Ok((sums.await.unwrap_or_default(), receipt.version_id.map(|id| id.to_string())))
 }
 
 pub async fn put(asker: &Asker, input: PutObjectInput) -> S3Result<PutObjectOutput> {
     let tags = TagSet::from_header(asker.header("x-amz-tagging"))?;
-    let sums = store(asker, &input.bucket, &input.key, input.metadata, &tags, asker.take_payload()?).await?;
+    let (sums, version_id) =
+        store(asker, &input.bucket, &input.key, input.metadata, &tags, asker.take_payload()?).await?;
     let output = PutObjectOutput {
         checksum_type: checksum_type(&sums),
         e_tag: Some(etag(sums.etag.clone())),
+        version_id,
         ..PutObjectOutput::default()
     };
     Ok(with_sums!(output, &sums))
 }
 
 /// Opens the source of a copy, and checks the conditions on it.
-pub async fn open_source(asker: &Asker) -> S3Result<(OpenFile, Content)> {
+pub async fn open_source(asker: &Asker) -> S3Result<Object> {
     let (bucket, key, version) = names::copy_source(asker.header("x-amz-copy-source").unwrap_or_default())?;
-    version.map(check_version).transpose()?;
-    let (file, content) = reading::open(asker, &bucket, &key).await?;
+    let source =
+        object::open_version(asker, &bucket, &key, version).await.map_err(|error| match error.code() {
+            S3ErrorCode::MethodNotAllowed => {
+                s3_error!(InvalidRequest, "The source of a copy cannot be a delete marker.")
+            }
+            _ => error,
+        })?;
     let holds = conditions::is_modified(
         &asker.headers,
         conditions::SOURCE,
-        &Sums::etag(&content),
-        file.version.created_at,
+        &Sums::etag(&source.content),
+        source.file.version.created_at,
     )?;
-    if holds { Ok((file, content)) } else { Err(conditions::failed()) }
+    if holds { Ok(source) } else { Err(conditions::failed()) }
 }
 
 /// Whether a directive says REPLACE rather than COPY.
@@ -115,9 +125,16 @@ pub async fn copy(asker: &Asker, input: CopyObjectInput) -> S3Result<CopyObjectO
     let replaces_metadata = replaces(asker, "x-amz-metadata-directive")?;
     let replaces_tags = replaces(asker, "x-amz-tagging-directive")?;
     let algorithm = asker.header("x-amz-checksum-algorithm").map(sums::algorithm).transpose()?;
-    let (file, content) = open_source(asker).await?;
-    let name = destination(asker, &input.bucket, &input.key).await?;
-    if file.version.name == name && !replaces_metadata && !replaces_tags && algorithm.is_none() {
+    let source = open_source(asker).await?;
+    let (copy_source_version_id, Object { file, content, tags, .. }) = (source.version_id(), source);
+    let Destination { name, protection } = destination(asker, &input.bucket, &input.key).await?;
+    // In a versioned bucket such a copy restores an older version, or renews the lock.
+    if file.version.name == name
+        && protection.is_none()
+        && !replaces_metadata
+        && !replaces_tags
+        && algorithm.is_none()
+    {
         return Err(s3_error!(
             InvalidRequest,
             "A copy onto itself must replace the metadata, the tags or the checksum."
@@ -132,7 +149,7 @@ pub async fn copy(asker: &Asker, input: CopyObjectInput) -> S3Result<CopyObjectO
     };
     let tags = match replaces_tags {
         true => TagSet::from_header(asker.header("x-amz-tagging"))?,
-        false => TagSet::read(&content.attributes),
+        false => tags,
     };
     tags.write(&mut description.attributes)?;
     let mut sums = Sums::read(&content);
@@ -151,7 +168,7 @@ pub async fn copy(asker: &Asker, input: CopyObjectInput) -> S3Result<CopyObjectO
         durability: Durability::Quorum,
         sums: Some(Box::pin(std::future::ready(sums.clone()))),
     };
-    let receipt = asker.services.write(write).await.map_err(write_error)?;
+    let receipt = asker.services.write_object(write, protection).await.map_err(write_error)?;
     let sums = sums.unwrap_or_default();
     let result = CopyObjectResult {
         e_tag: Some(etag(Sums::etag(&content))),
@@ -161,49 +178,8 @@ pub async fn copy(asker: &Asker, input: CopyObjectInput) -> S3Result<CopyObjectO
     };
     Ok(CopyObjectOutput {
         copy_object_result: Some(with_sums!(result, &sums)),
+        version_id: receipt.version_id.map(|id| id.to_string()),
+        copy_source_version_id,
         ..CopyObjectOutput::default()
     })
-}
-
-/// Deletes an object. Without a condition, a missing one is no error.
-pub async fn delete(asker: &Asker, bucket: &str, key: &str, if_match: Option<Tags>) -> S3Result<()> {
-    let name = names::object(bucket, key)?;
-    let precondition = conditions::precondition(asker, &name, if_match, None).await?;
-    match asker.services.delete(&name, None, precondition, Durability::Quorum).await {
-        Err(WriteError::NotFound(_)) => Ok(()),
-        done => done.map_err(write_error),
-    }
-}
-
-pub async fn delete_many(asker: &Asker, input: DeleteObjectsInput) -> S3Result<DeleteObjectsOutput> {
-    buckets::demand_for_write(asker, &input.bucket).await?;
-    if input.delete.objects.len() > MAX_DELETED {
-        return Err(s3_error!(MalformedXML, "One request deletes at most {MAX_DELETED} objects."));
-    }
-    let bucket = &input.bucket;
-    let deleting = input.delete.objects.into_iter().map(async |object| {
-        let done = async {
-            object.version_id.as_deref().filter(|id| !id.is_empty()).map(check_version).transpose()?;
-            delete(asker, bucket, &object.key, object.e_tag.map(|tag| Tags::one(tag.value()))).await
-        };
-        let done = done.await;
-        (object.key, done)
-    });
-    let done: Vec<_> = stream::iter(deleting).buffered(DELETED_AT_ONCE).collect().await;
-    let (mut deleted, mut errors) = (Vec::new(), Vec::new());
-    for (key, done) in done {
-        match done {
-            Ok(()) => deleted.push(DeletedObject { key: Some(key), ..DeletedObject::default() }),
-            Err(error) => errors.push(Failed {
-                code: Some(error.code().as_str().to_owned()),
-                message: error.message().map(str::to_owned),
-                key: Some(key),
-                version_id: None,
-            }),
-        }
-    }
-    if input.delete.quiet == Some(true) {
-        deleted.clear();
-    }
-    Ok(DeleteObjectsOutput { deleted: Some(deleted), errors: Some(errors), ..DeleteObjectsOutput::default() })
 }

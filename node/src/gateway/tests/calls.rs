@@ -261,7 +261,10 @@ async fn a_copy_reads_a_version_or_a_cid_and_is_conditional() {
     let same = copy("", format!(r#"{{"from":"a","version":"{version}","to":"a"}}"#)).await;
     assert_eq!(same.status, 200, "a version may become the head of its own name: {same:?}");
     let stale = copy("", format!(r#"{{"from":"a","version":"{version}","to":"b"}}"#)).await;
-    assert_eq!(stale.problem(), p(404, "not-found"));
+    assert_eq!(stale.status, 200, "history has the replaced version: {stale:?}");
+    assert_eq!(gateway.send("DELETE /v1/files/b HTTP/1.1", "").await.status, 204);
+    let unknown = copy("", r#"{"from":"a","version":"x.0000000000000001.1","to":"b"}"#.to_owned()).await;
+    assert_eq!(unknown.problem(), p(404, "not-found"));
 
     let by_cid =
         format!(r#"{{"cid":"{cid}","content_type":"image/png","attributes":{{"mode":"644"}},"to":"b"}}"#);

@@ -28,7 +28,12 @@ pub struct TestNode {
 impl TestNode {
     /// A node that has founded its cluster and is ready.
     pub async fn ready() -> Self {
-        let node = Self::start(&[]).await;
+        Self::ready_with(&[]).await
+    }
+
+    /// The same with further settings.
+    pub async fn ready_with(settings: &[(&str, &str)]) -> Self {
+        let node = Self::start(settings).await;
         eventually("the node is ready", || node.root.readiness().is_ok()).await;
         node
     }

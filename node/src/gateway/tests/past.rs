@@ -1,6 +1,7 @@
 //! Past records behind the routes that read earlier versions.
 
 use kepler_protocol::catalog::command::Precondition;
+use kepler_protocol::history::snapshot::{Snapshot, SnapshotId};
 use kepler_protocol::past::{Fate, Why};
 use kepler_protocol::version::Dot;
 
@@ -29,6 +30,9 @@ async fn past_versions_are_readable_until_they_are_purged() {
     let gateway = Gateway::start(Config::default()).await;
     let past = &gateway.node.services.past;
     past.enable().await.unwrap();
+    // An announced snapshot keeps the sweep from thinning them.
+    let announced = Snapshot { created_at: crate::clock::wall_clock(), by: None, seen: None };
+    gateway.node.services.records.create(&"all".parse::<SnapshotId>().unwrap(), &announced).await.unwrap();
     let mut versions = Vec::new();
     for number in 0..70 {
         versions.push(put(&gateway, "a", &format!("{number:02}")).await);
@@ -61,7 +65,7 @@ async fn a_moved_file_is_not_trash_and_is_found_from_its_new_version() {
     let (a, b) = ("a".parse().unwrap(), "b".parse().unwrap());
     root.delete(&b, None, Precondition::None, Default::default()).await.unwrap();
 
-    let record = past.moved_to(new).await.unwrap().unwrap();
+    let record = past.moved_to(&b).await.unwrap().remove(0);
     assert_eq!((record.dot(), &record.ends[0].why), (old, &Why::Moved { name: b.clone(), dot: new }));
     assert_eq!(past.of_name(&a, Select::Deleted, None, 1).await.unwrap().head(), None);
     assert_eq!(past.of_name(&b, Select::Deleted, None, 1).await.unwrap().head().unwrap().dot, new);

@@ -2,18 +2,25 @@
 //!
 //! A page is assembled from one listing per grant, so that neither its entries nor its end reveal any other name.
 
-use kepler_protocol::access::Caller;
+use kepler_protocol::access::{Caller, Right};
 use kepler_protocol::catalog::command::Consistency;
+use kepler_protocol::name::Name;
 
-use crate::service::names::Names;
 use crate::service::{ListQuery, Page, ReadError};
 
-/// A page of what `caller` may read.
-pub async fn list(
-    names: &Names,
+/// A page of what `caller` may read. `list` gives pages without regard to permissions, and `name_of` an entry's name.
+pub async fn list<T, F>(
     caller: &Caller,
     query: ListQuery,
-) -> Result<(Page, Consistency), ReadError> {
+    list: impl Fn(ListQuery) -> F,
+    name_of: fn(&T) -> &Name,
+) -> Result<(Page<T>, Consistency), ReadError>
+where
+    F: Future<Output = Result<(Page<T>, Consistency), ReadError>>,
+{
+    if caller.may_all(Right::Read, &query.prefix) {
+        return list(query).await;
+    }
     let (mut page, mut consistency) = (Page::default(), Consistency::Majority);
     let mut last = query.after.clone();
     for on in caller.reads_below(&query.prefix) {
@@ -34,12 +41,12 @@ pub async fn list(
             after: query.after.clone().filter(|after| one && after.as_str() >= on),
             limit: if one { room } else { 1 },
         };
-        let (mut found, heard) = names.list(part).await?;
+        let (mut found, heard) = list(part).await?;
         if heard == Consistency::Local {
             consistency = Consistency::Local;
         }
         if !is_folder {
-            found.files.retain(|listed| listed.head.name.as_str() == on);
+            found.files.retain(|listed| name_of(listed).as_str() == on);
         }
         if let Some(folded) = folded {
             if !found.files.is_empty() {
@@ -51,7 +58,7 @@ pub async fn list(
         if !is_folder && query.after.as_deref().is_some_and(|after| after >= on) {
             continue;
         }
-        let ends = found.files.last().map(|listed| listed.head.name.to_string());
+        let ends = found.files.last().map(|listed| name_of(listed).to_string());
         last = ends.into_iter().chain(found.prefixes.last().cloned()).max().or(last);
         page.files.append(&mut found.files);
         page.prefixes.append(&mut found.prefixes);

@@ -153,30 +153,49 @@ impl CatalogTables {
         self.db.query(move |db| after(db, cursor.as_ref(), limit)).await
     }
 
-    /// Past records after `cursor`, by when they ended and their dot, at most `limit`.
+    /// Past records after the time `since` and the dot `after`, by when they ended and their dot, at most `limit`.
     ///
     /// # Errors
     /// The database failed.
     pub async fn oldest_past(
         &self,
-        cursor: Option<(UnixMillis, Dot)>,
+        since: UnixMillis,
+        after: Option<Dot>,
         limit: usize,
     ) -> Result<Vec<PastRecord>, DatabaseError> {
         self.db
             .query(move |db| {
-                let ended_at = cursor.map_or(0, |(at, _)| saturate(at.0));
-                let (node, generation, sequence) = after_params(cursor.as_ref().map(|(_, dot)| dot));
+                let ended_at = saturate(since.0);
+                let (node, generation, sequence) = after_params(after.as_ref());
                 all(db, OLDEST, params![ended_at, node, generation, sequence, saturate(limit)], record_of)
             })
             .await
     }
 
-    /// The past record whose move wrote the version with this dot.
+    /// The past records of the files that were moved to this name.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn past_moved_to(&self, dot: Dot) -> Result<Option<PastRecord>, DatabaseError> {
-        self.db.query(move |db| one(db, MOVED_TO, [dot.to_string()], record_of)).await
+    pub async fn past_moved_to(&self, name: &Name) -> Result<Vec<PastRecord>, DatabaseError> {
+        let name = name.clone();
+        self.db.query(move |db| all(db, MOVED_TO, [name.as_str()], record_of)).await
+    }
+
+    /// How many names with a prefix have a live version or a past record; with `only_gone`, a record and no live version.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn count_with_history(&self, prefix: &str, only_gone: bool) -> Result<u64, DatabaseError> {
+        let (first, last) = (prefix.max(name::FIRST).to_owned(), successor(prefix));
+        let combine = if only_gone { "EXCEPT" } else { "UNION" };
+        // A blob sorts after every text.
+        let sql = format!(
+            "SELECT count(*) FROM (SELECT name FROM past WHERE name >= ?1 AND name < coalesce(?2, x'') {combine}
+             SELECT name FROM files WHERE deleted = 0 AND name >= ?1 AND name < coalesce(?2, x'') ORDER BY name)"
+        );
+        let count =
+            self.db.query(move |db| one(db, &sql, params![first, last], |row| Ok(unsigned_at(row, 0)?)));
+        Ok(count.await?.unwrap_or_default())
     }
 
     /// The history of the names with a prefix. For the empty prefix it reads one row, else all of their records.

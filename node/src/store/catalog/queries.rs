@@ -29,15 +29,21 @@ pub struct Listed {
     pub conflicts: usize,
 }
 
-/// A page of live names.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Page {
+/// A page of names, by default of live ones.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Page<T = Listed> {
     /// Names, in order.
-    pub files: Vec<Listed>,
+    pub files: Vec<T>,
     /// What names were folded into, in order.
     pub prefixes: Vec<String>,
     /// Pass as `after` to go on; absent on the last page.
     pub next: Option<String>,
+}
+
+impl<T> Default for Page<T> {
+    fn default() -> Self {
+        Self { files: Vec::new(), prefixes: Vec::new(), next: None }
+    }
 }
 
 /// The catalog's tables, as last committed.

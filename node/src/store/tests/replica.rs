@@ -24,7 +24,7 @@ pub(crate) fn founder() -> Config {
         capacity: 1 << 30,
         replication_factor: 1,
         forget_after: Duration::from_secs(3_600),
-        founding: Founding::Found { cluster: ClusterId([2; 16]) },
+        founding: Founding::Found { cluster: ClusterId([2; 16]), history: None },
         fresh_database: DatabaseId([3; 16]),
         seed: 4,
     };

@@ -115,8 +115,11 @@ impl World {
         let this = &mut self.nodes[node];
         this.starts += 1;
         let is_first = node == 0 && this.starts == 1;
-        let founding =
-            if is_first { Founding::Found { cluster: ClusterId([7; 16]) } } else { Founding::Join };
+        let founding = if is_first {
+            Founding::Found { cluster: ClusterId([7; 16]), history: None }
+        } else {
+            Founding::Join
+        };
         let config = Config {
             council: council::Config {
                 node: this.id,

@@ -78,7 +78,12 @@ fn a_roster_is_noted_once_this_node_has_seen_what_ends_with_it() {
     let entry = |database| Entry { key: [1; 32], database, zone: None, capacity: 1 };
     let roster = |number, databases: [DatabaseId; 2]| Roster {
         number,
-        constants: Constants { cluster: ClusterId([1; 16]), reference_capacity: 1, replication_factor: 3 },
+        constants: Constants {
+            cluster: ClusterId([1; 16]),
+            reference_capacity: 1,
+            replication_factor: 3,
+            history: None,
+        },
         members: [a, b].into_iter().zip(databases.map(entry)).collect(),
     };
     let [one, two, three] = [1, 2, 3].map(|id| DatabaseId([id; 16]));

@@ -120,8 +120,12 @@ impl World {
             zone: None,
             capacity: 1 << 30,
         };
-        let constants =
-            Constants { cluster: ClusterId([1; 16]), reference_capacity: 1 << 30, replication_factor: 3 };
+        let constants = Constants {
+            cluster: ClusterId([1; 16]),
+            reference_capacity: 1 << 30,
+            replication_factor: 3,
+            history: None,
+        };
         let members = ids.iter().enumerate().map(|(i, id)| (*id, entry(i))).collect();
         let ring = Ring::build(1 << 30, ids.iter().copied().map(weighted));
         let nodes = ids.iter().map(|id| Node {

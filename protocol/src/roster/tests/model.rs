@@ -130,7 +130,8 @@ fn subsets(of: u8, size: usize) -> impl Iterator<Item = u8> {
 
 /// All cases of a change; `slack` lets so many more be missing than the floor allows.
 fn cases(members: usize, replication_factor: u8, kind: usize, slack: usize) -> Vec<Case> {
-    let constants = Constants { cluster: ClusterId([0; 16]), reference_capacity: 1, replication_factor };
+    let constants =
+        Constants { cluster: ClusterId([0; 16]), reference_capacity: 1, replication_factor, history: None };
     let list: BTreeMap<_, _> = (0..members).map(|i| (id(i), entry(i))).collect();
     let roster = Roster { number: 1, constants, members: list };
     let old = (1u8 << members) - 1;

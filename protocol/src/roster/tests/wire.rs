@@ -62,8 +62,12 @@ fn examples(roster: Roster) -> (Vec<Request>, Vec<Response>) {
 
 /// The examples of a roster that nobody is on but its founder.
 fn small() -> (Vec<Request>, Vec<Response>) {
-    let constants =
-        Constants { cluster: ClusterId([1; 16]), reference_capacity: 1 << 40, replication_factor: 3 };
+    let constants = Constants {
+        cluster: ClusterId([1; 16]),
+        reference_capacity: 1 << 40,
+        replication_factor: 3,
+        history: None,
+    };
     examples(Roster { number: 3, constants, members: BTreeMap::from([(id(0), entry())]) })
 }
 

@@ -275,7 +275,7 @@ impl World {
         let mut world = Self::new(seed);
         for index in 0..count {
             let founding = match index {
-                0 => Founding::Found { cluster: ClusterId([7; 16]) },
+                0 => Founding::Found { cluster: ClusterId([7; 16]), history: None },
                 _ => Founding::Join,
             };
             world.add(founding);

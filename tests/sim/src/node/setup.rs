@@ -15,6 +15,8 @@ pub struct Setup {
     pub repair_delay: Duration,
     /// `HANDOFF_GRACE_SECS`.
     pub handoff_grace: Duration,
+    /// Whether the cluster is founded with history on.
+    pub history: bool,
     /// `GC_GRACE_SECS`.
     pub gc_grace: Duration,
     /// The grace of what a member may bring back that was given up.
@@ -42,6 +44,7 @@ impl Default for Setup {
             zones: 0,
             repair_delay: Duration::from_secs(8),
             handoff_grace: Duration::from_secs(20),
+            history: false,
             gc_grace: Duration::from_secs(15),
             lost_grace: Duration::from_secs(3600),
             inventory_interval: Duration::from_secs(20),

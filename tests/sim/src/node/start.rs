@@ -10,8 +10,10 @@ use kepler_protocol::identity::{ClusterId, DatabaseId};
 use kepler_protocol::replica::{self, Replica};
 use kepler_protocol::replicator::departure::Departure;
 use kepler_protocol::ring::Ring;
+use kepler_protocol::roster::DefaultHistory;
 use kepler_protocol::roster::council::{self, Founding};
 use kepler_protocol::swim::{self, Swim};
+use kepler_protocol::time::UnixMillis;
 use kepler_protocol::view::{Metadata, View};
 use kepler_protocol::wire::seal::KeyRing;
 
@@ -52,7 +54,8 @@ impl Node {
         let key = identity.verifying_key().to_bytes();
         room.db.begin();
         let founding = if seat.place == 0 && seat.run == 1 {
-            Founding::Found { cluster: ClusterId(id16(seat.seed, "cluster", 0)) }
+            let history = setup.history.then_some(DefaultHistory { days: 0, since: UnixMillis(0) });
+            Founding::Found { cluster: ClusterId(id16(seat.seed, "cluster", 0)), history }
         } else {
             Founding::Join
         };

@@ -46,7 +46,9 @@ impl<P: Process> Run<P> {
         let id = nodes[place].id;
         let needs = |version: &&Version| {
             version.content.as_ref().is_some_and(|c| c.root == *chunk || shared_of(&c.root) == *chunk)
-                && (!self.ledger.superseded.contains(&version.dot) || self.is_history(version))
+                && (!self.ledger.superseded.contains(&version.dot)
+                    || self.is_history(version)
+                    || self.is_retained(&version.dot))
         };
         let mut broken = Vec::new();
         if !collected && others.len() < *replicas {

@@ -5,24 +5,27 @@
 //!
 //! | module | decides |
 //! | --- | --- |
-//! | [`calls`] | how a call is performed |
+//! | [`calls`], [`history_calls`] | how a call is performed |
 //! | [`folders`], [`uploads`], [`locks`] | what clients ask for, and what must hold of the results |
 //! | [`past`] | purges, and what must hold of past records |
+//! | [`retention`] | policies, snapshots and object lock beside sweeps and purges |
 
 mod calls;
 mod folders;
+mod history_calls;
 mod locks;
 mod past;
+mod retention;
 mod uploads;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::procedure::{Call, Procedure, Reply, Step};
 use kepler_protocol::record::Encoded;
-use kepler_protocol::time::Instant;
-use kepler_protocol::version::Version;
+use kepler_protocol::time::{Instant, UnixMillis};
+use kepler_protocol::version::{Dot, Version};
 
 use self::calls::Error;
 use super::{RESTART, Run};
@@ -62,7 +65,12 @@ pub(super) struct Procedures<P: Process> {
     uploads: uploads::Observed,
     locks: locks::Observed,
     past: past::Observed,
-    /// Jobs that finished, uploads that were completed, locks that were granted, and purges.
+    retention: retention::Observed,
+    /// The past records that procedures have tried to end.
+    ended: BTreeSet<Dot>,
+    /// The latest time that a majority of the clocks has shown when they were read.
+    time_of_majority: UnixMillis,
+    /// Jobs that finished, uploads that were completed, locks that were granted, purges, and protections.
     pub(super) succeeded: u64,
 }
 
@@ -78,6 +86,9 @@ impl<P: Process> Procedures<P> {
             uploads: uploads::Observed::default(),
             locks: locks::Observed::default(),
             past: past::Observed::default(),
+            retention: retention::Observed::default(),
+            ended: BTreeSet::new(),
+            time_of_majority: UnixMillis(0),
             succeeded: 0,
         }
     }
@@ -91,6 +102,9 @@ impl<P: Process> Run<P> {
             Some(Records::Folders) => self.start_folder_clients(),
             Some(Records::Uploads) => self.repeat(Duration::from_secs(2), Self::begin_upload),
             Some(Records::Locks) => self.repeat(Duration::from_secs(2), Self::use_new_lock_table),
+            Some(Records::Policies) => self.start_retention(Self::use_policy),
+            Some(Records::Snapshots) => self.start_retention(Self::use_snapshot),
+            Some(Records::ObjectLock) => self.start_retention(Self::use_object_lock),
         }
     }
 
@@ -106,6 +120,7 @@ impl<P: Process> Run<P> {
         files.retain(|version| !version.is_tombstone());
         self.judge_folders(&files);
         self.judge_uploads(&files);
+        self.judge_retention();
         Ok(())
     }
 

@@ -1,11 +1,21 @@
+<!-- A folder. With `?trash`, `?history` or `?at=` it is that folder's trash, its history, or the folder as it was. -->
 <script lang="ts">
 	import { page } from '$app/state';
 	import FolderView from '$lib/components/FolderView.svelte';
+	import HistoryView from '$lib/components/history/HistoryView.svelte';
+	import PastFolder from '$lib/components/history/PastFolder.svelte';
+	import TrashView from '$lib/components/history/TrashView.svelte';
 
 	const prefix = $derived.by(() => {
 		const path = (page.params.path ?? '').replace(/\/+$/, '');
 		return path === '' ? '' : `${path}/`;
 	});
+	const at = $derived(page.url.searchParams.get('at'));
 </script>
 
-{#key prefix}<FolderView {prefix} />{/key}
+{#key prefix}
+	{#if at}{#key at}<PastFolder {prefix} {at} />{/key}
+	{:else if page.url.searchParams.has('trash')}<TrashView {prefix} />
+	{:else if page.url.searchParams.has('history')}<HistoryView {prefix} />
+	{:else}<FolderView {prefix} />{/if}
+{/key}

@@ -20,6 +20,9 @@ use crate::run::Run;
 /// How often a frozen process is looked at while something waits for it.
 const THAW_CHECK: Duration = Duration::from_millis(100);
 
+/// How long a busy process may take to go on after a local query.
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+
 /// Why a call or a procedure failed.
 #[derive(Clone, Debug)]
 pub(super) enum Error {
@@ -74,6 +77,38 @@ impl<P: Process> Run<P> {
                 let versions =
                     self.ledger.stored.values().filter(replaced).map(|v| self.described(v)).collect();
                 return then(self, Ok(Reply::Versions(versions)));
+            }
+            Call::Seen => {
+                let process = self.world.nodes[host.place].process.as_ref();
+                let seen = process.map(|process| process.seen()).unwrap_or_default();
+                return self.reply_after_pause(host, Reply::Seen(seen), then);
+            }
+            Call::Clocks => {
+                let clocks = Reply::Clocks { own: self.world.wall(host.place), members: self.wall_clocks() };
+                return self.reply_after_pause(host, clocks, then);
+            }
+            Call::DefaultHistory => return then(self, Ok(Reply::DefaultHistory(None))),
+            Call::Scan { prefix, suffix, after, .. } => {
+                let Reply::Page(heads, next) = self.list(host, &prefix, after.as_deref(), usize::MAX) else {
+                    unreachable!("a listing gives a page")
+                };
+                let heads = heads.into_iter().filter(|head| head.name.as_str().ends_with(suffix));
+                let records = heads.map(|head| (head.clone(), self.body(&head))).collect();
+                return self.after(Duration::ZERO, move |run| {
+                    run.when_thawed(host, |run| then(run, Ok(Reply::Scanned(records, next))));
+                });
+            }
+            Call::Timelines(query) => {
+                let timelines = Reply::Timelines(self.timelines(host, &query), None);
+                return self.reply_after_pause(host, timelines, then);
+            }
+            Call::Past(query) => {
+                let records = Reply::Past(self.past_records(host, &query));
+                return self.reply_after_pause(host, records, then);
+            }
+            Call::End { dots, fate } => {
+                self.procedures.ended.extend(&dots);
+                Ask::End { name: name_of(0), dots, fate }
             }
             Call::Sync => Ask::List { name: name_of(0) },
             Call::Read(name) | Call::Get(name) => Ask::Get { name, copied: true },
@@ -133,6 +168,18 @@ impl<P: Process> Run<P> {
         let next = (heads.len() > limit).then(|| heads[limit - 1].name.to_string());
         heads.truncate(limit);
         Reply::Page(heads, next)
+    }
+
+    /// Passes on the result of a local query, now and then so late that other nodes have acted since.
+    fn reply_after_pause(
+        &mut self,
+        host: Host,
+        reply: Reply,
+        then: impl FnOnce(&mut Self, Result<Reply, Error>) + 'static,
+    ) {
+        let pause =
+            if self.procedures.random.u8(..8) == 0 { self.up_to(LONGEST_PAUSE) } else { Duration::ZERO };
+        self.after(pause, move |run| run.when_thawed(host, |run| then(run, Ok(reply))));
     }
 
     fn when_thawed(&mut self, host: Host, action: impl FnOnce(&mut Self) + 'static) {

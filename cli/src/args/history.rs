@@ -1,0 +1,109 @@
+//! History commands: flags and help texts.
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use kepler_protocol::name::Name;
+use kepler_protocol::typed;
+
+use super::prefix;
+
+#[derive(Args, Debug)]
+pub struct Log {
+    /// The file.
+    #[arg(value_parser = prefix::name)]
+    pub name: Name,
+    /// Show only the newest N versions.
+    #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub limit: Option<u32>,
+}
+
+#[derive(Args, Debug)]
+pub struct Restore {
+    /// The file, or with -r the folder.
+    #[arg(value_parser = prefix::path)]
+    pub name: String,
+    /// Restore a folder and its contents.
+    #[arg(short, long)]
+    pub recursive: bool,
+    /// Restore this version; `kepler log` lists them.
+    #[arg(long, conflicts_with_all = ["recursive", "at"])]
+    pub version: Option<String>,
+    /// Restore the state at this time ("2h ago", yesterday, 2026-03-01T12:00+01:00) or snapshot.
+    #[arg(long, value_name = "TIME")]
+    pub at: Option<String>,
+    /// Restore under this name instead. Nothing there is replaced or deleted.
+    #[arg(long, value_name = "OTHER", value_parser = prefix::target)]
+    pub to: Option<String>,
+    /// List what would change, without changing it.
+    #[arg(short = 'n', long)]
+    pub dry_run: bool,
+}
+
+#[derive(Subcommand, Debug)]
+pub enum Snapshot {
+    /// Keep a folder's current state until the snapshot is deleted.
+    #[command(after_help = "Example:
+  kepler snapshot create photos before-cleanup")]
+    Create {
+        /// The folder; / is the whole store.
+        #[arg(value_parser = prefix::path)]
+        folder: String,
+        /// The snapshot's name [default: made from the time].
+        name: Option<String>,
+    },
+    /// List the snapshots of a folder, of its subfolders and of the folders that contain it.
+    #[command(
+        alias = "ls",
+        after_help = "Example:
+  kepler snapshot list photos"
+    )]
+    List {
+        /// The folder [default: everything].
+        #[arg(value_parser = prefix::path)]
+        folder: Option<String>,
+    },
+    /// Delete a snapshot. Versions that only it kept expire by the folder's policy.
+    #[command(
+        alias = "rm",
+        after_help = "Example:
+  kepler snapshot delete photos before-cleanup"
+    )]
+    Delete {
+        /// The folder; / is the whole store.
+        #[arg(value_parser = prefix::path)]
+        folder: String,
+        /// The snapshot's name.
+        name: String,
+    },
+}
+
+#[derive(Args, Debug)]
+pub struct History {
+    /// The folder [default: everything].
+    #[arg(value_parser = prefix::path)]
+    pub folder: Option<String>,
+    /// Keep earlier versions for this long, such as 30d; 0 turns history off.
+    #[arg(long, value_name = "DURATION", value_parser = typed::duration)]
+    pub keep: Option<Duration>,
+    /// Keep them for at least this long even if disks are full [default: 2d, or --keep if that is less].
+    #[arg(long, value_name = "DURATION", value_parser = typed::duration, requires = "keep")]
+    pub min: Option<Duration>,
+    /// Remove the folder's own policy, so that its parent's applies.
+    #[arg(long, conflicts_with = "keep")]
+    pub inherit: bool,
+}
+
+/// The flags of `kepler rm` that destroy history.
+#[derive(Args, Clone, Copy, Debug)]
+pub struct Purge {
+    /// Also destroy all earlier versions. This cannot be undone, and needs admin permission.
+    #[arg(long, conflicts_with_all = ["dry_run", "durability"])]
+    pub purge: bool,
+    /// With --purge: destroy only files that are already deleted, which empties the trash.
+    #[arg(long, requires = "purge", conflicts_with_all = ["version", "keep_current"])]
+    pub deleted: bool,
+    /// With --purge: destroy only earlier versions, and keep the current files.
+    #[arg(long, requires = "purge", conflicts_with = "version")]
+    pub keep_current: bool,
+}

@@ -1,0 +1,69 @@
+//! `kepler log`: the versions of a file.
+
+use anyhow::Result;
+use kepler_protocol::api::{EndReason, HistoryVersion, Versions};
+use reqwest::Method;
+
+use super::caller;
+use crate::args::Log;
+use crate::client::Client;
+use crate::command::target::explain_folder;
+use crate::exit::Failure;
+use crate::output::{Output, size, table};
+
+/// The most versions in one request.
+const PAGE: u32 = 1000;
+
+/// Prints the versions of a name, newest first.
+///
+/// # Errors
+/// The name has no versions, or the node fails.
+pub async fn run(client: &Client, output: &Output, Log { name, limit }: Log) -> Result<()> {
+    let path = Client::file_path(&name).replacen("/v1/files/", "/v1/versions/", 1);
+    let (mut left, mut after) = (limit.unwrap_or(u32::MAX), None::<String>);
+    while left > 0 {
+        let request = client.request(Method::GET, &path).query(&[("limit", left.min(PAGE))]);
+        let page: Versions = match client.fetch(request.query(&[("after", &after)])).await {
+            Ok(page) => page,
+            Err(error) => {
+                let advice = "`kepler ls --deleted` and `kepler ls --at` show its history";
+                return Err(explain_folder(client, error, &name, advice).await);
+            }
+        };
+        for version in &page.versions {
+            output.print(version, |_| String::new())?;
+        }
+        if !output.is_json() {
+            let header = ["WRITTEN", "BY", "SIZE", "VERSION", "STATE"];
+            output.print(&page, |page| table(header, page.versions.iter().map(row)))?;
+        }
+        match page.next {
+            None => break,
+            next if next == after => {
+                return Err(Failure::Untrusted("its listing repeats a page".to_owned()).into());
+            }
+            next => (left, after) = (left.saturating_sub(page.versions.len() as u32), next),
+        }
+    }
+    Ok(())
+}
+
+fn row(version: &HistoryVersion) -> [String; 5] {
+    let state = match &version.ended {
+        None if version.head => "current".to_owned(),
+        None => "conflict".to_owned(),
+        Some(end) => {
+            let what = match (end.reason, &end.moved_to) {
+                (EndReason::Replaced, _) => "replaced".to_owned(),
+                (EndReason::Deleted, _) => "deleted".to_owned(),
+                (EndReason::Moved, None) => "moved".to_owned(),
+                (EndReason::Moved, Some(to)) => format!("moved to {to}"),
+            };
+            let by = end.by.as_ref().map(|by| format!(" by {by}")).unwrap_or_default();
+            format!("{what} {}{by}", end.at.to_seconds_string())
+        }
+    };
+    // With milliseconds, so that the time can be given to `--at` and finds this version.
+    let written = version.created_at.to_string();
+    [written, caller(version.by.as_ref()), size(version.size), version.version.clone(), state]
+}

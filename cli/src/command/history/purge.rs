@@ -1,0 +1,106 @@
+//! `kepler rm --purge`: destroys versions for good.
+
+use anyhow::Result;
+use kepler_protocol::api::{FolderLine, PurgeRequest, PurgeScope};
+use reqwest::Method;
+use serde_json::json;
+
+use super::folder_parameter;
+use crate::args::Purge;
+use crate::client::{Client, read_json};
+use crate::command::target::explain_folder;
+use crate::confirm::{is_interactive, require_yes};
+use crate::exit::{Cause, Failure};
+use crate::given::{no_such, parse};
+use crate::output::{Output, count};
+
+/// What `kepler rm` was given beside the names.
+pub struct Flags {
+    /// Which versions are destroyed.
+    pub purge: Purge,
+    /// The names may be folders.
+    pub recursive: bool,
+    /// Do not ask.
+    pub force: bool,
+    /// Only this version.
+    pub version: Option<String>,
+}
+
+/// Purges files, and with `recursive` folders. At a terminal it asks first.
+///
+/// # Errors
+/// The answer is no, a name has nothing to purge, or some versions are protected.
+pub async fn run(client: &Client, output: &Output, names: &[String], flags: Flags) -> Result<()> {
+    let Flags { purge, recursive, force, version } = flags;
+    let (scope, what) = match (purge, &version) {
+        (_, Some(version)) => (PurgeScope::All, format!("version {version} of")),
+        (Purge { deleted: true, .. }, _) => (PurgeScope::Trash, "the deleted files in".to_owned()),
+        (Purge { keep_current: true, .. }, _) => (PurgeScope::History, "all earlier versions in".to_owned()),
+        _ => (PurgeScope::All, "all current and earlier versions in".to_owned()),
+    };
+    // An unset shell variable must not stand for everything.
+    if names.iter().any(String::is_empty) {
+        return Err(Failure::Usage("the name is empty: write / to purge the whole store".to_owned()).into());
+    }
+    if !force && is_interactive(output.is_json()) {
+        require_yes(&format!("destroy {what} {}? This cannot be undone.", names.join(", "))).await?;
+    }
+    for given in names {
+        let request = |name: String| PurgeRequest { name, version: version.clone(), scope };
+        let is_folder = given.ends_with('/');
+        if is_folder && !recursive {
+            return Err(Failure::Usage(format!("{given} is a folder: add -r to purge its contents")).into());
+        }
+        if recursive && purge_one(client, output, &request(folder_parameter(given)?)).await? > 0 {
+            continue;
+        }
+        let purged = match is_folder {
+            true => Err(no_such(given)),
+            false => purge_one(client, output, &request(parse(given)?.to_string())).await,
+        };
+        match purged {
+            // An empty trash is no failure.
+            Err(error) if recursive && scope != PurgeScope::All && Cause::of(&error) == Cause::NotFound => {
+                let line = json!({ "purged": given, "done": 0, "failed": 0 });
+                output.print(&line, |_| format!("{given}: nothing to purge"))?;
+            }
+            Err(error) if is_folder => return Err(error),
+            Err(error) => {
+                return Err(explain_folder(client, error, &parse(given)?, "add -r to purge it").await);
+            }
+            Ok(_) => {}
+        }
+    }
+    Ok(())
+}
+
+/// Sends one request, and returns the number of names that it purged.
+async fn purge_one(client: &Client, output: &Output, request: &PurgeRequest) -> Result<u64> {
+    let response = client.send(client.request(Method::POST, "/v1/purge").json(request)).await?;
+    let (bar, mut total) = (output.counter("names"), None);
+    let read = client.lines(response, |line| {
+        match read_json(line.as_bytes())? {
+            FolderLine::Progress { done, total } => {
+                bar.set_length(total);
+                bar.set_position(done);
+            }
+            FolderLine::Failed { name, problem } => {
+                bar.suspend(|| output.error(&anyhow::anyhow!("{name}: {problem}")));
+            }
+            FolderLine::Total { done, failed } => total = Some((done, failed)),
+        }
+        Ok(())
+    });
+    let read = read.await;
+    bar.finish_and_clear();
+    let name = &request.name;
+    let Some((done, failed)) = total else {
+        let error = read.err().unwrap_or_else(|| client.silent("the response was truncated").into());
+        return Err(error.context(format!("{name} was only partly purged: run the same command again")));
+    };
+    if done + failed > 0 {
+        let line = json!({ "purged": name, "done": done, "failed": failed });
+        output.print(&line, |_| format!("{name} purged: {}", count(done, "name")))?;
+    }
+    if failed == 0 { Ok(done) } else { Err(Failure::Told(1).into()) }
+}

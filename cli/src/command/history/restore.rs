@@ -1,0 +1,218 @@
+//! `kepler restore`.
+//!
+//! A node restores for as long as the request is open, and its progress lines say how far it has come. If it fails, the
+//! request is repeated from there on the next node. That is safe because a restore skips names that are already as wanted.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result};
+use indicatif::ProgressBar;
+use kepler_protocol::api::{RestoreAction, RestoreCounts, RestoreLine, RestoreRequest};
+use kepler_protocol::time::UnixMillis;
+use reqwest::Method;
+use serde_json::json;
+
+use super::folder_parameter;
+use crate::args::Restore;
+use crate::client::{Client, read_json};
+use crate::command::target::{explain_folder, last_segment};
+use crate::exit::{Cause, Failure};
+use crate::given::{as_folder, in_folder, parse};
+use crate::output::{Output, count, size};
+
+/// A restore that has started is given up after this long without progress.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// The pause before the next node is asked.
+const RETRY_AFTER: Duration = Duration::from_millis(500);
+
+/// Restores a file or a folder, or lists what that would change.
+///
+/// # Errors
+/// There is nothing to restore, some names failed, or no node could finish.
+pub async fn run(client: &Client, output: &Output, flags: Restore) -> Result<()> {
+    let Restore { name, recursive, version, at, to, dry_run } = flags;
+    let mut request = RestoreRequest { version, as_of: at, dry_run, ..RestoreRequest::default() };
+    let client = &client.clone().with_members().await.watchful()?;
+    if recursive {
+        request.name = folder_parameter(&name)?;
+        request.to = to.as_deref().map(as_folder).transpose()?;
+        return Run::new(client, output, request).finish().await;
+    }
+    if name.is_empty() || name.ends_with('/') {
+        return Err(Failure::Usage(format!("{name:?} is a folder: add -r to restore its contents")).into());
+    }
+    let file = parse(&name)?;
+    let target = |to: String| match to.ends_with('/') {
+        true => parse(&format!("{}{}", in_folder(&to), last_segment(&name))),
+        false => parse(&to),
+    };
+    (request.name, request.to) = (file.to_string(), to.map(target).transpose()?);
+    let restored = async {
+        if request.version.is_none() && request.as_of.is_none() && !dry_run {
+            request.version = previous_version(client, &request).await?;
+        }
+        Run::new(client, output, request).finish().await
+    };
+    match restored.await {
+        Err(error) => Err(explain_folder(client, error, &file, "add -r to restore its contents").await),
+        done => done,
+    }
+}
+
+/// The version that a request without a version or time means. It is looked up first, because after a lost answer the
+/// same request would mean the version that the first attempt replaced.
+async fn previous_version(client: &Client, request: &RestoreRequest) -> Result<Option<String>> {
+    let preview = RestoreRequest { dry_run: true, ..request.clone() };
+    let response = client.send(client.request(Method::POST, "/v1/restore").json(&preview)).await?;
+    let mut previous = None;
+    let each = |line: &str| {
+        if let RestoreLine::Change { version, .. } = read_json(line.as_bytes())? {
+            previous = Some(version);
+        }
+        Ok(())
+    };
+    client.lines(response, each).await?;
+    Ok(previous)
+}
+
+/// One restore, over all the requests that it takes.
+struct Run<'a> {
+    client: &'a Client,
+    output: &'a Output,
+    bar: ProgressBar,
+    /// What to ask next: the time is pinned and `after` advances.
+    request: RestoreRequest,
+    /// When the first node began, by its clock.
+    started_at: Option<UnixMillis>,
+    progressed_at: Instant,
+    /// What happened to the names up to `request.after`.
+    counts: RestoreCounts,
+}
+
+impl<'a> Run<'a> {
+    fn new(client: &'a Client, output: &'a Output, request: RestoreRequest) -> Self {
+        let (bar, counts) = (output.counter("names"), RestoreCounts::default());
+        Self { client, output, bar, request, started_at: None, progressed_at: Instant::now(), counts }
+    }
+
+    async fn finish(mut self) -> Result<()> {
+        let ended = self.repeat_until_done().await;
+        self.bar.finish_and_clear();
+        if self.started_at.is_none() || self.request.dry_run && ended.is_err() {
+            return ended;
+        }
+        let Self { output, request, counts, started_at, .. } = self;
+        let name = &request.name;
+        ended.with_context(|| format!("{name} was only partly restored: {}", how_to_resume(&request)))?;
+        let total = json!({
+            "type": "total", "name": name, "as_of": request.as_of, "dry_run": request.dry_run,
+            "started_at": started_at, "counts": counts,
+        });
+        let has_changes = counts.created + counts.replaced + counts.deleted > 0;
+        let is_folder = name.ends_with('/');
+        output.print(&total, |_| match is_folder || !has_changes && counts.failed == 0 {
+            true => summary(&request, counts),
+            false => String::new(),
+        })?;
+        if let Some(at) =
+            started_at.filter(|_| is_folder && counts.replaced + counts.deleted > 0 && !request.dry_run)
+        {
+            output.note(&format!("to undo this, restore the folder with --at {at}"));
+        }
+        if counts.failed == 0 { Ok(()) } else { Err(Failure::Told(1).into()) }
+    }
+
+    async fn repeat_until_done(&mut self) -> Result<()> {
+        loop {
+            let node = self.client.nodes.current();
+            let Err(error) = self.attempt().await else { return Ok(()) };
+            let may_have_begun =
+                self.started_at.is_some() || error.downcast_ref().is_some_and(Failure::is_unknown);
+            // A repeated dry run would print some names twice.
+            if Cause::of(&error) != Cause::Unavailable
+                || !may_have_begun
+                || self.request.dry_run
+                || self.progressed_at.elapsed() > PATIENCE
+            {
+                return Err(error);
+            }
+            self.client.nodes.pass_over(node);
+            tokio::time::sleep(RETRY_AFTER).await;
+        }
+    }
+
+    /// Sends the request once and reads the answer to its last line.
+    async fn attempt(&mut self) -> Result<()> {
+        let client = self.client;
+        let response = client.send(client.request(Method::POST, "/v1/restore").json(&self.request)).await?;
+        let (before, examined, mut is_finished) = (self.counts, self.bar.position(), false);
+        let each = |line: &str| {
+            let line: RestoreLine = read_json(line.as_bytes())?;
+            match &line {
+                RestoreLine::Started { at, as_of } => {
+                    self.started_at.get_or_insert(*at);
+                    self.request.as_of.clone_from(as_of);
+                }
+                RestoreLine::Change { action, name, version, size: bytes } => {
+                    let verb = verb(*action, self.request.dry_run);
+                    let text = |_: &_| format!("{verb} {name} ({}, version {version})", size(*bytes));
+                    self.bar.suspend(|| self.output.print(&line, text))?;
+                }
+                RestoreLine::Progress { done, total, after, counts } => {
+                    if *after > self.request.after {
+                        self.request.after.clone_from(after);
+                        (self.counts, self.progressed_at) = (before + *counts, Instant::now());
+                    }
+                    self.bar.set_length(*total);
+                    self.bar.set_position(examined.saturating_add(*done).min(*total));
+                }
+                RestoreLine::Failed { name, problem } => {
+                    self.bar.suspend(|| self.output.error(&anyhow::anyhow!("{name}: {problem}")));
+                }
+                RestoreLine::Stopped { problem } => return Err(Failure::Unavailable(problem.clone()).into()),
+                RestoreLine::Total { counts } => (self.counts, is_finished) = (before + *counts, true),
+            }
+            Ok(())
+        };
+        let read = client.lines(response, each).await;
+        if is_finished {
+            return Ok(());
+        }
+        Err(read.err().unwrap_or_else(|| client.silent("it stopped before the end").into()))
+    }
+}
+
+const fn verb(action: RestoreAction, dry_run: bool) -> &'static str {
+    match (action, dry_run) {
+        (RestoreAction::Create, true) => "would create",
+        (RestoreAction::Replace, true) => "would replace",
+        (RestoreAction::Delete, true) => "would delete",
+        (RestoreAction::Create | RestoreAction::Replace, false) => "restored",
+        (RestoreAction::Delete, false) => "deleted",
+    }
+}
+
+fn summary(request: &RestoreRequest, counts: RestoreCounts) -> String {
+    let RestoreCounts { created, replaced, deleted, unchanged, failed, bytes } = counts;
+    let name = request.to.as_ref().map_or(request.name.as_str(), |to| to.as_str());
+    let as_of = request.as_of.as_ref().map(|as_of| format!(" as of {as_of}")).unwrap_or_default();
+    if created + replaced + deleted + failed == 0 {
+        return format!("{name}{as_of}: nothing to change");
+    }
+    let dry_run = if request.dry_run { " (dry run)" } else { "" };
+    let failed = if failed == 0 { String::new() } else { format!(", {failed} failed") };
+    format!(
+        "{name}{as_of}{dry_run}: {} restored ({}), {deleted} deleted, {unchanged} unchanged{failed}",
+        count(created + replaced, "name"),
+        size(bytes),
+    )
+}
+
+fn how_to_resume(request: &RestoreRequest) -> String {
+    match (&request.as_of, &request.version) {
+        (Some(as_of), _) => format!("repeat the command with --at {as_of}"),
+        (_, Some(version)) => format!("repeat the command with --version {version}"),
+        _ => "repeat the command".to_owned(),
+    }
+}

@@ -1,0 +1,49 @@
+//! `kepler snapshot`.
+
+use anyhow::Result;
+use kepler_protocol::api::{NewSnapshot, SnapshotInfo, Snapshots};
+use reqwest::Method;
+use serde_json::json;
+
+use super::{caller, folder_parameter};
+use crate::args::Snapshot;
+use crate::client::Client;
+use crate::output::{Output, table};
+
+const PATH: &str = "/v1/snapshots";
+
+/// Creates, lists or deletes snapshots.
+///
+/// # Errors
+/// As [`Client::send`].
+pub async fn run(client: &Client, output: &Output, command: Snapshot) -> Result<()> {
+    match command {
+        Snapshot::Create { folder, name } => {
+            let new = NewSnapshot { folder: folder_parameter(&folder)?, name };
+            let response = client.send(client.request(Method::POST, PATH).json(&new)).await?;
+            let created: SnapshotInfo = client.parse(response).await?;
+            output
+                .print(&created, |created| format!("created snapshot {} of {}", created.name, created.folder))
+        }
+        Snapshot::List { folder } => {
+            let query = [("folder", folder_parameter(&folder.unwrap_or_default())?)];
+            let all: Snapshots = client.fetch(client.request(Method::GET, PATH).query(&query)).await?;
+            output.print(&all, |all| match &*all.snapshots {
+                [] => "no snapshots: take one with `kepler snapshot create FOLDER`".to_owned(),
+                snapshots => table(["TAKEN", "BY", "FOLDER", "NAME"], snapshots.iter().map(row)),
+            })
+        }
+        Snapshot::Delete { folder, name } => {
+            let folder = folder_parameter(&folder)?;
+            let query = [("folder", &folder), ("name", &name)];
+            client.send(client.request(Method::DELETE, PATH).query(&query)).await?;
+            let deleted = json!({ "folder": folder, "deleted": name });
+            output.print(&deleted, |_| format!("deleted snapshot {name} of {folder}"))
+        }
+    }
+}
+
+fn row(snapshot: &SnapshotInfo) -> [String; 4] {
+    let SnapshotInfo { folder, name, created_at, by } = snapshot;
+    [created_at.to_seconds_string(), caller(by.as_ref()), folder.clone(), name.clone()]
+}

@@ -1,0 +1,69 @@
+//! `kepler ls --deleted`: the files that can be undeleted.
+
+use anyhow::Result;
+use kepler_protocol::api::Trash;
+use reqwest::Method;
+
+use super::caller;
+use crate::client::Client;
+use crate::exit::Failure;
+use crate::given::in_folder;
+use crate::output::{Output, size, table};
+
+/// Lists the deleted files in a folder, or the deleted file of that name.
+///
+/// # Errors
+/// The node fails.
+pub async fn ls(client: &Client, output: &Output, folder: &str, recursive: bool, long: bool) -> Result<()> {
+    let prefix = in_folder(folder);
+    let print =
+        |page: &Trash| output.print(page, |page| if long { long_page(page) } else { short_page(page) });
+    let get = |prefix: &str| client.request(Method::GET, "/v1/trash").query(&[("prefix", prefix)]);
+    let (mut found, mut after) = (false, None::<String>);
+    loop {
+        let query = [("delimiter", (!recursive).then_some("/")), ("after", after.as_deref())];
+        let page: Trash = client.fetch(get(&prefix).query(&query)).await?;
+        if !page.files.is_empty() || !page.prefixes.is_empty() {
+            found = true;
+            print(&page)?;
+        }
+        match page.next {
+            None => break,
+            next if next <= after => {
+                return Err(Failure::Untrusted("its listing repeats a page".to_owned()).into());
+            }
+            next => after = next,
+        }
+    }
+    if found {
+        return Ok(());
+    }
+    let mut page = Trash::default();
+    if !prefix.is_empty() {
+        // A file sorts first among the names that begin with its own.
+        page.files = client.fetch::<Trash>(get(folder).query(&[("limit", "1")])).await?.files;
+        page.files.retain(|file| file.name.as_str() == folder);
+    }
+    if page.files.is_empty() {
+        output.note("no deleted files");
+        return output.print(&page, |_| String::new());
+    }
+    print(&page)
+}
+
+fn short_page(page: &Trash) -> String {
+    let mut names: Vec<&str> = page.prefixes.iter().map(String::as_str).collect();
+    names.extend(page.files.iter().map(|file| file.name.as_str()));
+    names.sort_unstable();
+    names.join("\n")
+}
+
+fn long_page(page: &Trash) -> String {
+    let folders = page.prefixes.iter().map(|p| [String::new(), String::new(), String::new(), p.clone()]);
+    let files = page.files.iter().map(|file| {
+        let deleted = file.ended.as_ref().map(|end| end.at.to_string()).unwrap_or_default();
+        let by = caller(file.ended.as_ref().and_then(|end| end.by.as_ref()));
+        [size(file.size), deleted, by, file.name.to_string()]
+    });
+    table(["SIZE", "DELETED", "BY", "NAME"], folders.chain(files))
+}

@@ -1,0 +1,18 @@
+<!-- The names that a restore or purge left as they were, with the reasons. -->
+<script lang="ts">
+	import { count, plural } from '$lib/format/format';
+	import { visible } from '$lib/format/names';
+
+	const { problems, failed, verb }: { problems: Map<string, string>; failed: number; verb: string } = $props();
+	const first = $derived([...problems].slice(0, 5));
+</script>
+
+<div class="notice tone-bad" role="alert">
+	<div class="break">
+		<strong>{plural(failed, 'item')} could not be {verb}.</strong>
+		<ul>
+			{#each first as [name, problem] (name)}<li>{visible(name)}: {visible(problem)}</li>{/each}
+			{#if failed > first.length}<li>and {count(failed - first.length)} more</li>{/if}
+		</ul>
+	</div>
+</div>

@@ -1,0 +1,158 @@
+<!-- Shows what a restore would change, and then runs it. -->
+<script lang="ts">
+	import { onDestroy } from 'svelte';
+	import { api, type AsOf, type Progress, type RestoreAction, type Restored } from '$lib/api';
+	import { count, dateTime, plural } from '$lib/format/format';
+	import { copyName, filesAndFolders, folderTitle, minute, pastHref } from '$lib/format/history';
+	import { fileHref, folderHref, isFolder, shortName, visible } from '$lib/format/names';
+	import { Remote } from '$lib/state/remote.svelte';
+	import { MOST_EXAMPLES, plan } from '$lib/state/restoring';
+	import { session } from '$lib/state/session.svelte';
+	import { toasts } from '$lib/state/toasts.svelte';
+	import Dialog from '../Dialog.svelte';
+	import Icon, { type IconName } from '../Icon.svelte';
+	import Problems from './Problems.svelte';
+
+	interface Props {
+		/** A file, or a folder's prefix. */
+		name: string;
+		/** The point to go back to. Without it, the folder's trash is restored. */
+		asOf?: AsOf;
+		onclose: () => void;
+	}
+	const { name, asOf, onclose }: Props = $props();
+	const id = $props.id();
+
+	const KINDS: { action: RestoreAction; tone: string; icon: IconName; words: string }[] = [
+		{ action: 'create', tone: 'good', icon: 'plus', words: 'will come back' },
+		{ action: 'replace', tone: 'info', icon: 'restore', words: 'will change back' },
+		{ action: 'delete', tone: 'bad', icon: 'trash', words: 'added since will be deleted' }
+	];
+
+	const isFile = $derived(name !== '' && !isFolder(name));
+	const copy = $derived(asOf && name !== '' ? copyName(name, asOf.time) : null);
+	let asCopy = $state(false);
+	const to = $derived(asCopy && copy !== null ? copy : undefined);
+	const request = $derived({ name: api.history.folderName(name), as_of: asOf?.token, to });
+
+	let examined = $state(0);
+	/** Each choice has its own preview, so that a stale one is never confirmed. */
+	const preview = $derived.by(() => {
+		const asked = request;
+		return new Remote((signal) => plan(asked, (share) => (examined = share), signal));
+	});
+	$effect(() => {
+		examined = 0;
+		return preview.start();
+	});
+	const kinds = $derived(KINDS.filter(({ action }) => preview.value?.examples[action].length));
+	const isDestructive = $derived(kinds.some(({ action }) => action !== 'create'));
+
+	let progress = $state.raw<Progress | null>(null);
+	let restored = $state.raw<Restored | null>(null);
+	let error = $state<string | null>(null);
+	const abort = new AbortController();
+	onDestroy(() => abort.abort());
+
+	async function restore() {
+		[progress, error] = [{ done: 0, total: 0 }, null];
+		try {
+			restored = await api.restore.run(request, (now) => (progress = now), abort.signal);
+		} catch (e) {
+			if (abort.signal.aborted) toasts.show('The restore was stopped. Files that were already restored stay so.');
+			else error = e instanceof Error ? e.message : String(e);
+		}
+		progress = null;
+	}
+</script>
+
+<svelte:window onbeforeunload={(event) => progress && event.preventDefault()} />
+
+<!-- Only "Stop" ends a running restore: a stray click beside the dialog must not. -->
+<Dialog title={asOf ? `Restore ${folderTitle(name)} to ${minute(asOf.time)}` : `Restore ${folderTitle(name)} from the trash`} onclose={() => progress === null && onclose()}>
+	{#if restored}
+		{#if restored.failed > 0}<Problems problems={restored.problems} failed={restored.failed} verb="restored" />
+		{:else}<p class="notice tone-good" role="status"><Icon name="check" />The restore is finished.</p>{/if}
+		{#if isDestructive}
+			<p class="muted">
+				{#if isFile}The replaced version is listed on the file's page.
+				{:else}To undo it, restore <a href={pastHref(name, restored.startedAt)}>the folder as it was just before</a>, at {dateTime(restored.startedAt)}.{/if}
+			</p>
+		{/if}
+	{:else if progress}
+		<div>
+			<p class="number" role="status">Restoring…{progress.total > 0 ? ` ${count(progress.done)} of ${count(progress.total)}` : ''}</p>
+			<progress aria-label="Restoring" max={progress.total || 1} value={progress.done}></progress>
+		</div>
+		<p class="muted">Keep this page open until it has finished.</p>
+	{:else}
+		{#if copy !== null && session.may('write', copy)}
+			<fieldset>
+				<legend class="hidden">Where to restore</legend>
+				<label class="choice"><input type="radio" name="{id}-where" value={false} bind:group={asCopy} />Restore in place</label>
+				<label class="choice break"><input type="radio" name="{id}-where" value={true} bind:group={asCopy} />Restore as a copy: {shortName(copy)}</label>
+			</fieldset>
+		{/if}
+		{#if preview.error}
+			<p class="error break" role="alert">{preview.error.message} <button class="link" onclick={() => void preview.load()}>Try again</button></p>
+		{:else if !preview.value}
+			<div>
+				<p role="status">Checking what will change…</p>
+				<progress aria-label="Checking" value={examined}></progress>
+			</div>
+		{:else}
+			{@const { totals, examples, failure } = preview.value}
+			{#each kinds as { action, tone, icon, words } (action)}
+				{@const { files, folders } = totals[action]}
+				<details class="tone-{tone}" open={files + folders <= 5}>
+					<summary><Icon name={icon} size={16} /><strong>{filesAndFolders(files, folders)} {words}</strong><Icon name="down" size={16} /></summary>
+					<ul class="break">
+						{#each examples[action] as change (change.name)}<li>{(isFile ? '' : visible(change.name.slice((to ?? name).length))) || shortName(change.name)}</li>{/each}
+						{#if files + folders > MOST_EXAMPLES}<li class="muted">and {count(files + folders - MOST_EXAMPLES)} more</li>{/if}
+					</ul>
+				</details>
+			{:else}
+				{#if !failure}<p role="status">Nothing would change.</p>{/if}
+			{/each}
+			{#if failure}<p class="notice tone-warn break">{plural(failure.count, 'item')} cannot be restored. {visible(`${failure.name}: ${failure.problem}`)}</p>{/if}
+			{#if isDestructive}<p class="muted">You can undo this: everything that is replaced or deleted stays in the history.</p>{/if}
+		{/if}
+		{#if error}<p class="error break" role="alert">The restore did not finish: {error}. It is safe to start it again.</p>{/if}
+	{/if}
+	{#snippet actions()}
+		{#if restored}
+			<button class="button" onclick={onclose}>Close</button>
+			<a class="button primary" href={isFile ? fileHref(to ?? name) : folderHref(to ?? name)} {@attach (link) => link.focus()}>Open the {isFile ? 'file' : 'folder'}</a>
+		{:else}
+			<button class="button" onclick={onclose}>{progress ? 'Stop' : 'Cancel'}</button>
+			<button class="button primary" disabled={progress !== null || kinds.length === 0} onclick={() => void restore()}>Restore</button>
+		{/if}
+	{/snippet}
+</Dialog>
+
+<style>
+	summary {
+		display: flex;
+		align-items: center;
+		gap: 8px;
+		min-height: 36px;
+		padding: 4px 10px;
+		border-radius: var(--radius-small);
+		background: var(--tone-soft);
+		color: var(--tone);
+		cursor: pointer;
+	}
+	summary::-webkit-details-marker {
+		display: none;
+	}
+	strong {
+		flex: 1;
+		font-weight: 560;
+	}
+	[open] summary > :global(svg:last-child) {
+		rotate: 180deg;
+	}
+	ul {
+		padding: 6px 10px 0 34px;
+	}
+</style>

@@ -1,0 +1,40 @@
+/** The addresses of the history pages, and history in plain words. */
+import type { FolderHistory } from '$lib/api';
+import { dateTime, plural } from './format';
+import { base, folder, folderHref, isFolder, shortName } from './names';
+
+export const DAY_SECS = 86_400;
+
+export const trashHref = (prefix: string): string => `${folderHref(prefix)}?trash`;
+export const historyHref = (prefix: string): string => `${folderHref(prefix)}?history`;
+/** The page of a folder at a time or in a snapshot. */
+export const pastHref = (prefix: string, asOf: string): string => `${folderHref(prefix)}?at=${encodeURIComponent(asOf)}`;
+
+/** What a folder is called in a sentence. */
+export const folderTitle = (prefix: string): string => (prefix === '' ? 'all files' : shortName(prefix));
+
+/** A time to the minute, in the reader's zone. */
+export const minute = (time: string | number): string => dateTime(time).slice(0, -3);
+
+/** Whether deleted and replaced files of a folder are kept. */
+export const isKept = (policy: FolderHistory): boolean => !!policy.reaches_back_to && policy.keep_secs > 0;
+
+/** A period in the largest unit that states it exactly: `7 days`, `36 hours`. */
+export function period(seconds: number): string {
+	const [size, unit] = ([[DAY_SECS, 'day'], [3_600, 'hour'], [60, 'minute']] as const).find(([size]) => seconds % size === 0) ?? [1, 'second'];
+	return plural(seconds / size, unit);
+}
+
+/** `3 files and 1 folder`, without a part that is zero. */
+export function filesAndFolders(files: number, folders: number): string {
+	if (folders === 0) return plural(files, 'file');
+	return files === 0 ? plural(folders, 'folder') : `${plural(files, 'file')} and ${plural(folders, 'folder')}`;
+}
+
+/** The name for a restored copy beside the original: `a/b (2026-03-01 14.30).txt`. Windows allows no colon in a name. */
+export function copyName(name: string, time: string | number): string {
+	const last = base(name);
+	const dot = last.lastIndexOf('.');
+	const end = isFolder(name) ? last.length - 1 : dot > 0 ? dot : last.length;
+	return `${folder(name)}${last.slice(0, end)} (${minute(time).replace(':', '.')})${last.slice(end)}`;
+}

@@ -1,0 +1,56 @@
+/** The rows of the trash and of a folder at an earlier time. */
+import { api, type HistoryVersion } from '$lib/api';
+import { isFolder } from '$lib/format/names';
+
+/** A version that can be previewed and downloaded. */
+export type PastFile = Pick<HistoryVersion, 'name' | 'version' | 'size' | 'content_type' | 'created_at' | 'attributes'>;
+
+export interface Entry {
+	name: string;
+	/** Absent for a folder. */
+	file?: PastFile;
+	/** When and by which caller it was deleted, if it is in the trash. */
+	ended?: HistoryVersion['ended'];
+}
+
+export interface Entries {
+	entries: Entry[];
+	/** Where the next page begins; null after the last. */
+	next: string | null;
+}
+
+export interface TrashEntries extends Entries {
+	/** The trash is too large for one list, so it is browsed one folder at a time. */
+	byFolder: boolean;
+}
+
+export const PAGE = 1_000;
+
+const deleted = (version: HistoryVersion): Entry => ({ name: version.name, ended: version.ended, ...(isFolder(version.name) ? {} : { file: version }) });
+const deletedAt = ({ ended }: Entry): number => Date.parse(ended?.at ?? '');
+
+/** Adds a page of one folder's listing. Folders come first, and the folder's own marker is no entry. */
+function append(before: Entries | undefined, prefixes: string[] | undefined, files: Entry[], next: string | null | undefined): Entries {
+	const all = [...(before?.entries ?? []), ...(prefixes ?? []).map((name) => ({ name })), ...files.filter(({ name }) => !isFolder(name))];
+	return { entries: [...all.filter(({ name }) => isFolder(name)), ...all.filter(({ name }) => !isFolder(name))], next: next ?? null };
+}
+
+/** A folder's trash, or `before` with its next page. A trash that fits one page includes subfolders and starts with the latest delete. */
+export async function readTrash(prefix: string, signal: AbortSignal, before?: Entries): Promise<TrashEntries> {
+	if (!before) {
+		const { files, next } = await api.history.trash({ prefix, limit: PAGE }, signal);
+		if (!next) {
+			const entries = files.filter(({ name }) => name !== prefix).map(deleted);
+			return { entries: entries.sort((a, b) => deletedAt(b) - deletedAt(a)), next: null, byFolder: false };
+		}
+	}
+	const page = await api.history.trash({ prefix, delimiter: '/', after: before?.next, limit: PAGE }, signal);
+	return { ...append(before, page.prefixes, page.files.map(deleted), page.next), byFolder: true };
+}
+
+/** A folder at a time or in a snapshot, or `before` with its next page. */
+export async function readPast(prefix: string, asOf: string, signal: AbortSignal, before?: Entries): Promise<Entries> {
+	const page = await api.history.listAsOf({ prefix, delimiter: '/', after: before?.next, limit: PAGE }, asOf, signal);
+	const files = page.files.map((file) => ({ name: file.name, file: { ...file, version: file.etag.replaceAll('"', '') } }));
+	return append(before, page.prefixes, files, page.next);
+}

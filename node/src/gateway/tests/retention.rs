@@ -1,0 +1,187 @@
+//! What history keeps on a running node, and the permissions that destroy it.
+
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use kepler_protocol::access::{Caller, CallerId, Right};
+use kepler_protocol::api::FolderLine;
+use kepler_protocol::history::bucket::LockSettings;
+use kepler_protocol::history::lifecycle::{Expiration, Lifecycle, Rule};
+use kepler_protocol::history::object_lock::{Edit, VersionKey};
+use kepler_protocol::history::policy::Keep;
+use kepler_protocol::history::purge::{Request, Scope, Target};
+use kepler_protocol::history::{DAY, Folder, Refused};
+use kepler_protocol::name::Name;
+use kepler_protocol::object_version::{Mode, Protection, Retention, Versioning};
+use kepler_protocol::time::UnixMillis;
+use kepler_protocol::version::Dot;
+use tokio_util::sync::CancellationToken;
+
+use super::client::{Gateway, p};
+use super::node::{PATIENCE, TestNode};
+use crate::clock::wall_clock;
+use crate::gateway::Config;
+use crate::service::{Guarded, WriteError};
+
+fn name(text: &str) -> Name {
+    text.parse().unwrap()
+}
+
+fn folder(text: &str) -> Folder {
+    text.parse().unwrap()
+}
+
+fn purge_of(target: Target) -> Request {
+    Request { target, scope: Scope::All, bypass: true }
+}
+
+async fn put(gateway: &Gateway, name: &str, text: &str) -> Dot {
+    let answer = gateway.put(&format!("/v1/files/{name}"), text).await;
+    answer.json()["version"].as_str().unwrap_or_else(|| panic!("{:?}", answer.json())).parse().unwrap()
+}
+
+async fn has_record(gateway: &Gateway, file: &str, dot: Dot) -> bool {
+    gateway.node.services.past.get(&name(file), dot).await.unwrap().is_some()
+}
+
+pub async fn until(what: &str, holds: impl AsyncFn() -> bool) {
+    let waiting = async {
+        while !holds().await {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, waiting).await.unwrap_or_else(|_| panic!("never happened: {what}"));
+}
+
+#[tokio::test]
+async fn a_new_cluster_keeps_a_week_and_health_and_metrics_show_it() {
+    let gateway = Gateway::start(Config::default()).await;
+    put(&gateway, "a", "first").await;
+    put(&gateway, "a", "second").await;
+    let history = gateway.node.root.health().await.history.unwrap();
+    assert_eq!((history.versions, history.bytes, history.keep_secs), (1, 5, 7 * DAY.as_secs()));
+    assert!(
+        wall_clock().0 - history.reaches_back_to.0 < DAY.as_millis() as u64,
+        "it begins with the cluster"
+    );
+    until("the metrics count it", async || {
+        gateway.node.handles.metrics.encode().contains("kepler_history_bytes 5\n")
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_cluster_without_a_default_keeps_history_only_where_a_policy_is_set() {
+    let gateway =
+        Gateway::on(TestNode::ready_with(&[("GC_GRACE_SECS", "600")]).await, Config::default()).await;
+    let root = &gateway.node.root;
+    let before = put(&gateway, "kept/a", "1").await;
+    let kept = put(&gateway, "kept/a", "2").await;
+    assert!(!has_record(&gateway, "kept/a", before).await && root.health().await.history.is_none());
+
+    root.set_history_policy(folder("kept/"), Some(Keep::new(DAY, None).unwrap())).await.unwrap();
+    let other = put(&gateway, "other", "1").await;
+    put(&gateway, "kept/a", "3").await;
+    put(&gateway, "other", "2").await;
+    until("the sweep ends the other record", async || !has_record(&gateway, "other", other).await).await;
+    assert!(has_record(&gateway, "kept/a", kept).await);
+    assert_eq!(gateway.get(&format!("/v1/files/other?version={other}")).await.body, b"1", "within the grace");
+
+    assert_eq!(gateway.send("MOVE /dav/kept/ HTTP/1.1\r\nDestination: /dav/moved/", "").await.status, 201);
+    assert_eq!(root.history_policy(&folder("moved/sub/")).await.unwrap().set_on, Some(folder("moved/")));
+}
+
+#[tokio::test]
+async fn a_write_key_can_neither_destroy_history_nor_lift_its_protection() {
+    let gateway = Gateway::start(Config::default()).await;
+    let identity = put(&gateway, "b/a", "1").await;
+    let with = |right, on| {
+        let caller = Caller::new(CallerId::Anyone, right, on);
+        Guarded::new(gateway.node.services.clone(), caller, CancellationToken::new())
+    };
+    let (snapshot, _) = with(Right::Write, "b/").create_snapshot(folder("b/"), None).await.unwrap();
+    let edit = async |caller: &Guarded, edit| {
+        caller.edit_version(VersionKey { name: name("b/a"), identity }, Protection::default(), edit).await
+    };
+    for caller in [with(Right::Write, ""), with(Right::Admin, "b/other/")] {
+        let results = [
+            caller.purge(purge_of(Target::Name(name("b/a")))).await.map(drop),
+            caller.purge(purge_of(Target::Folder(folder("b/")))).await.map(drop),
+            caller.set_history_policy(folder("b/"), Some(Keep::default())).await,
+            caller.delete_snapshot(&snapshot).await,
+            caller.change_bucket_settings(&name("b/"), |_| {}).await,
+            caller.set_lifecycle(&name("b/"), Lifecycle::default()).await,
+            edit(&caller, Edit::LegalHold(false)).await,
+            edit(&caller, Edit::Remove { bypass: true }).await,
+            edit(&caller, Edit::Retention { to: None, bypass: true }).await,
+        ];
+        assert!(results.iter().all(|result| matches!(result, Err(WriteError::Denied(_)))), "{results:?}");
+    }
+    with(Right::Admin, "b/").delete_snapshot(&snapshot).await.unwrap();
+    assert!(with(Right::Admin, "b/").purge(purge_of(Target::Name(name("b/a")))).await.is_ok());
+    assert_eq!(gateway.get(&format!("/v1/files/b/a?version={identity}")).await.status, 404);
+}
+
+#[tokio::test]
+async fn a_version_in_compliance_mode_survives_root_through_every_interface() {
+    let gateway = Gateway::start(Config::default()).await;
+    let (root, bucket) = (&gateway.node.root, name("b/"));
+    let versioning = Some(Versioning { since: UnixMillis(0), is_suspended: false });
+    let lock = Some(LockSettings::default());
+    root.change_bucket_settings(&bucket, move |settings| {
+        (settings.versioning, settings.lock) = (versioning, lock)
+    })
+    .await
+    .unwrap();
+    let identity = put(&gateway, "b/sub/locked", "precious").await;
+    for file in ["b/sub/plain", "b/expiring"] {
+        put(&gateway, file, "plain").await;
+    }
+    let to = Some(Retention { mode: Mode::Compliance, until: UnixMillis(wall_clock().0 + 86_400_000) });
+    let key = VersionKey { name: name("b/sub/locked"), identity };
+    root.edit_version(key, Protection::default(), Edit::Retention { to, bypass: false }).await.unwrap();
+
+    root.set_history_policy(Folder::ROOT, Some(Keep::default())).await.unwrap();
+    assert_eq!(gateway.send("MOVE /dav/b/sub/ HTTP/1.1\r\nDestination: /dav/c/", "").await.status, 403);
+    for target in [Target::Name(name("b/sub/locked")), Target::Version(name("b/sub/locked"), identity)] {
+        assert!(matches!(
+            root.purge(purge_of(target)).await,
+            Err(WriteError::History(Refused::Locked { .. }))
+        ));
+    }
+    let lines: Vec<FolderLine> =
+        root.purge(purge_of(Target::Folder(folder("b/sub/")))).await.unwrap().collect().await;
+    assert_eq!(lines.last(), Some(&FolderLine::Total { done: 1, failed: 1 }), "{lines:?}");
+    put(&gateway, "b/sub/locked", "overwritten").await;
+    assert_eq!(gateway.send("DELETE /dav/b/sub/ HTTP/1.1", "").await.status, 204);
+    assert!(matches!(root.forget_bucket(&bucket).await, Err(WriteError::History(_))));
+
+    let rule = Rule { enabled: true, expiration: Some(Expiration::Date(UnixMillis(0))), ..Rule::default() };
+    root.set_lifecycle(&bucket, Lifecycle { rules: vec![rule] }).await.unwrap();
+    until("the rule expires the other object", async || {
+        gateway.get("/v1/files/b/expiring").await.status == 404
+    })
+    .await;
+    let unprotected = put(&gateway, "outside", "1").await;
+    put(&gateway, "outside", "2").await;
+    until("a sweep has run", async || !has_record(&gateway, "outside", unprotected).await).await;
+    assert!(has_record(&gateway, "b/sub/locked", identity).await);
+    assert_eq!(gateway.get(&format!("/v1/files/b/sub/locked?version={identity}")).await.body, b"precious");
+}
+
+#[tokio::test]
+async fn a_snapshot_counts_against_a_quota_and_ordinary_history_does_not() {
+    let gateway = Gateway::start(Config::default()).await;
+    let (root, text) = (&gateway.node.root, "x".repeat(400));
+    root.set_quota(name("q/"), Some(1_000)).await.unwrap();
+    for _ in 0..4 {
+        put(&gateway, "q/a", &text).await;
+    }
+    let (snapshot, _) = root.create_snapshot(folder("q/"), None).await.unwrap();
+    put(&gateway, "q/a", &text).await;
+    let used = async || root.quotas().await.unwrap()[0].used;
+    until("the snapshot is counted", async || used().await == 800).await;
+    assert_eq!(gateway.put("/v1/files/q/b", &text).await.problem(), p(507, "quota-exceeded"));
+    root.delete_snapshot(&snapshot).await.unwrap();
+    until("the snapshot no longer counts", async || used().await == 400).await;
+}

@@ -1,0 +1,425 @@
+//! Reads history: the versions of a name, a folder at a time or in a snapshot, the trash, and the space that it takes.
+//!
+//! Reads are local. A request calls [`HistoryReader::sync`] once before them.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{Stream, TryStreamExt as _, stream};
+use kepler_protocol::api::{self, AsOf};
+use kepler_protocol::as_of::{self, Point, Usage};
+use kepler_protocol::catalog::command::Consistency;
+use kepler_protocol::history::Folder;
+use kepler_protocol::name::Name;
+use kepler_protocol::past::{End, PastRecord, Position, Why};
+use kepler_protocol::time::UnixMillis;
+use kepler_protocol::typed;
+use kepler_protocol::version::{Version, head};
+
+use super::history::History;
+use super::past::Past;
+use super::{ListQuery, Listed, Page, ReadError, WriteError};
+use crate::clock::wall_clock;
+use crate::store::{NameHistory, Select};
+
+/// How far a client's clock may be ahead when it means the present.
+const CLOCK_SKEW: Duration = Duration::from_secs(60);
+
+/// A scan reads few names first, because a lookup needs only one, and more with each step.
+const FIRST_BATCH: usize = 4;
+const MAX_BATCH: usize = 512;
+
+/// The most folders in one answer about usage.
+const MAX_FOLDERS: usize = 100_000;
+
+/// Why a request on history was refused.
+#[derive(Debug, thiserror::Error)]
+pub enum HistoryError {
+    /// No policy was ever set, so no past records are kept.
+    #[error("this cluster keeps no history: an admin can turn it on with `kepler history --keep 7d`")]
+    Off,
+    /// The text names no point in history.
+    #[error("{text:?} is neither a snapshot of {folder} nor a time: {}", typed::InvalidTime)]
+    NoSuchPoint {
+        /// The beginning of the text.
+        text: String,
+        /// The folder whose snapshots were searched.
+        folder: Folder,
+    },
+    /// The time has not come yet.
+    #[error("{time} is in the future: it is {now} now, and a time without an offset is in UTC")]
+    Future {
+        /// The time that was asked for.
+        time: UnixMillis,
+        /// This node's time.
+        now: UnixMillis,
+    },
+    /// The time is before the oldest history.
+    #[error("the history of {folder} reaches back to {reach}, not to {time}")]
+    TooEarly {
+        /// The folder.
+        folder: Folder,
+        /// The earliest time that can be asked for.
+        reach: UnixMillis,
+        /// The time that was asked for.
+        time: UnixMillis,
+    },
+    /// History has nothing that matches; the text says what was looked for.
+    #[error("{0}")]
+    Nothing(String),
+    /// The answer would be too large.
+    #[error("more than {MAX_FOLDERS} folders have history: ask for a smaller depth")]
+    TooManyFolders,
+    /// Reading failed.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    /// Writing failed, or the caller lacks a permission.
+    #[error(transparent)]
+    Write(#[from] WriteError),
+}
+
+/// A time or snapshot that a client has named.
+#[derive(Clone, Debug)]
+pub struct Moment {
+    /// What it selects.
+    pub point: Point,
+    /// How it is shown.
+    pub as_of: AsOf,
+}
+
+/// An item of a scan.
+enum Entry {
+    Name(NameHistory),
+    /// A common prefix of names.
+    Folded(String),
+}
+
+impl Entry {
+    fn key(&self) -> &str {
+        match self {
+            Self::Name(history) => history.name.as_str(),
+            Self::Folded(prefix) => prefix,
+        }
+    }
+}
+
+/// The read side of history.
+pub struct HistoryReader {
+    past: Arc<Past>,
+    history: Arc<History>,
+}
+
+impl HistoryReader {
+    pub const fn new(past: Arc<Past>, history: Arc<History>) -> Self {
+        Self { past, history }
+    }
+
+    /// Catches up with the other members.
+    pub async fn sync(&self) -> Result<Consistency, ReadError> {
+        self.past.sync().await
+    }
+
+    /// Whether the cluster keeps past records.
+    pub async fn is_on(&self) -> Result<bool, ReadError> {
+        self.past.is_on().await
+    }
+
+    /// What `text` means for the names that begin with `prefix`: the nearest snapshot of that name, or else a time.
+    pub async fn resolve(&self, prefix: &str, text: &str) -> Result<Moment, HistoryError> {
+        if !self.is_on().await? {
+            return Err(HistoryError::Off);
+        }
+        let folder = prefix[..prefix.rfind('/').map_or(0, |at| at + 1)].parse().unwrap_or(Folder::ROOT);
+        // A mount sends the token of a time with every lookup, which is worth sparing the search.
+        let is_time_token = text.parse::<UnixMillis>().is_ok_and(|time| time.to_string() == text);
+        if !is_time_token && let Some(snapshot) = self.snapshot(&folder, text).await? {
+            return Ok(snapshot);
+        }
+        let now = wall_clock();
+        let Ok(time) = typed::time(text, now.into()).map(UnixMillis::from) else {
+            return Err(HistoryError::NoSuchPoint { text: text.chars().take(100).collect(), folder });
+        };
+        if Duration::from_millis(time.0.saturating_sub(now.0)) > CLOCK_SKEW {
+            return Err(HistoryError::Future { time, now });
+        }
+        let reach = self.history.policies.effective(&folder).await?.reach;
+        // A restore can be undone also where the policy keeps less.
+        if time < reach && !self.history.policies.is_restore_point(prefix, time).await? {
+            return Err(HistoryError::TooEarly { folder, reach, time });
+        }
+        Ok(Moment { point: Point::Time(time), as_of: AsOf { token: time.to_string(), time, snapshot: None } })
+    }
+
+    /// The nearest snapshot on or above `folder` with the name `text`. Its token, which may be given too, includes its
+    /// folder, so that a subfolder's snapshot of the same name does not take its place.
+    async fn snapshot(&self, folder: &Folder, text: &str) -> Result<Option<Moment>, ReadError> {
+        let around = self.history.snapshots.around(folder).await?.into_iter();
+        let named = around.filter_map(|(id, snapshot)| {
+            let (label, token) = (id.label.to_string(), format!("{}{}", id.folder, id.label));
+            let is_meant = id.folder.contains(folder.as_str()) && (label == text || token == text);
+            let point = Point::Snapshot(Arc::new(snapshot.seen.filter(|_| is_meant)?));
+            Some(Moment { point, as_of: AsOf { token, time: snapshot.created_at, snapshot: Some(label) } })
+        });
+        Ok(named.max_by_key(|moment| moment.as_of.token.len()))
+    }
+
+    /// The live versions of a name and at most `limit` of its past records before `before`.
+    pub async fn of_name(
+        &self,
+        name: &Name,
+        before: Option<Position>,
+        limit: usize,
+    ) -> Result<NameHistory, ReadError> {
+        let mut history = self.past.of_name(name, Select::All, before, limit).await?;
+        if before.is_none() && history.past.is_empty() {
+            history.past = self.recently_replaced(&history).await?;
+        }
+        Ok(history)
+    }
+
+    /// The versions that members remember without past records, as in a folder without history.
+    async fn recently_replaced(&self, history: &NameHistory) -> Result<Vec<PastRecord>, ReadError> {
+        let mut replaced = self.past.replaced(&history.name).await?;
+        replaced.retain(|one| history.live.iter().all(|live| live.dot != one.dot));
+        let records = replaced.into_iter().enumerate().map(|(index, one)| {
+            let why = if index == 0 && history.live.is_empty() { Why::Deleted } else { Why::Replaced };
+            let ends = vec![End { at: one.gone_at, dot: None, by: None, why }];
+            PastRecord { version: one.into_version(&history.name), ends }
+        });
+        Ok(records.collect())
+    }
+
+    /// A page of the versions of a name, newest first.
+    pub async fn versions(
+        &self,
+        name: &Name,
+        after: Option<Position>,
+        limit: usize,
+    ) -> Result<api::Versions, ReadError> {
+        let NameHistory { live, past, more, .. } = self.of_name(name, after, limit).await?;
+        if after.is_none() && live.is_empty() && past.is_empty() {
+            return Err(ReadError::NotFound(name.to_string()));
+        }
+        let head = head(&live).map(|head| head.dot);
+        // A conflict that is older than all records of this page belongs to a later one.
+        let oldest = past.last().filter(|_| more).map(PastRecord::position);
+        let live =
+            live.into_iter().map(|version| PastRecord { version, ends: Vec::new() }).filter(|record| {
+                Some(record.position()) > oldest && after.is_none_or(|after| record.position() < after)
+            });
+        let mut records: Vec<PastRecord> = live.chain(past).collect();
+        records.sort_by_key(|record| std::cmp::Reverse(record.position()));
+        let more = more || records.len() > limit;
+        records.truncate(limit);
+        let next = records.last().filter(|_| more).map(|last| last.position().to_string());
+        let versions = records.into_iter().filter_map(|record| {
+            let is_head = Some(record.dot()) == head;
+            describe(record, is_head)
+        });
+        Ok(api::Versions { name: name.clone(), versions: versions.collect(), next })
+    }
+
+    /// The version that a name had at `point`.
+    pub async fn version_at(&self, name: &Name, point: &Point) -> Result<Option<Version>, ReadError> {
+        self.select(&self.past.of_name(name, Select::All, None, MAX_BATCH).await?, point).await
+    }
+
+    /// The version that a name had at `point`, given its live versions and newest records.
+    pub async fn select(&self, newest: &NameHistory, point: &Point) -> Result<Option<Version>, ReadError> {
+        let NameHistory { name, live, past, more, .. } = newest;
+        if !more {
+            return Ok(as_of::version_at(live, past, point).cloned());
+        }
+        let past = match point {
+            Point::Snapshot(seen) => {
+                self.past.of_name(name, Select::Under(seen.clone()), None, MAX_BATCH).await?.past
+            }
+            Point::Time(time) => {
+                let (mut past, mut more) = (past.clone(), true);
+                while more && let Some(last) = past.pop_if(|last| last.version.created_at > *time) {
+                    let older =
+                        self.past.of_name(name, Select::All, Some(last.position()), MAX_BATCH).await?;
+                    // Of the later records, it matters only that there is one.
+                    (past, more) = (std::iter::once(last).chain(older.past).collect(), older.more);
+                }
+                past
+            }
+        };
+        Ok(as_of::version_at(live, &past, point).cloned())
+    }
+
+    /// A page of the names that existed at `point`.
+    pub async fn list(&self, query: ListQuery, point: &Point) -> Result<Page, ReadError> {
+        let ListQuery { prefix, delimiter, after, limit } = query;
+        let mut entries = pin!(self.entries(prefix, delimiter, after, Select::All));
+        let mut page = Page::default();
+        while let Some(entry) = entries.try_next().await? {
+            match &entry {
+                Entry::Name(history) => {
+                    let version = self.select(history, point).await?;
+                    page.files.extend(version.map(|head| Listed { head, conflicts: 0 }));
+                }
+                Entry::Folded(prefix) if self.had_names(prefix, point).await? => {
+                    page.prefixes.push(prefix.clone())
+                }
+                Entry::Folded(_) => {}
+            }
+            if page.files.len() + page.prefixes.len() >= limit {
+                page.next = entries.try_next().await?.map(|_| entry.key().to_owned());
+                break;
+            }
+        }
+        Ok(page)
+    }
+
+    /// Whether a name with this prefix existed at `point`.
+    pub async fn had_names(&self, prefix: &str, point: &Point) -> Result<bool, ReadError> {
+        let mut names = pin!(self.names(prefix, None, Select::All));
+        while let Some(history) = names.try_next().await? {
+            if self.select(&history, point).await?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// A page of deleted names with their last versions.
+    pub async fn trash(&self, query: ListQuery) -> Result<Page<api::HistoryVersion>, ReadError> {
+        let ListQuery { prefix, delimiter, after, limit } = query;
+        let mut entries = pin!(self.entries(prefix, delimiter, after, Select::Deleted));
+        let mut page = Page::default();
+        while let Some(entry) = entries.try_next().await? {
+            let key = entry.key().to_owned();
+            match entry {
+                Entry::Name(history) => {
+                    page.files.extend(history.past.into_iter().next().and_then(|last| describe(last, false)));
+                }
+                Entry::Folded(prefix) => page.prefixes.push(prefix),
+            }
+            if page.files.len() + page.prefixes.len() >= limit {
+                page.next = entries.try_next().await?.map(|_| key);
+                break;
+            }
+        }
+        Ok(page)
+    }
+
+    /// The history of the names that begin with one of `scopes` and pass `is_visible`, summed for `folder` and for its
+    /// subfolders down to `depth`.
+    pub async fn usage(
+        &self,
+        folder: &Folder,
+        depth: usize,
+        scopes: &[&str],
+        is_visible: impl Fn(&Name) -> bool,
+    ) -> Result<Vec<api::FolderUsage>, HistoryError> {
+        let top = folder.as_str().len();
+        let mut sums = BTreeMap::from([(folder.as_str().to_owned(), (0, 0))]);
+        for scope in scopes {
+            let mut names = pin!(self.names(scope, None, Select::WithPast));
+            while let Some(history) = names.try_next().await? {
+                let name = history.name.clone();
+                if !is_visible(&name) {
+                    continue;
+                }
+                let usage = self.usage_of(history).await?;
+                let slashes = name.as_str()[top..].match_indices('/').map(|(at, _)| top + at + 1);
+                for end in std::iter::once(top).chain(slashes.take(depth)) {
+                    let (versions, bytes) = sums.entry(name.as_str()[..end].to_owned()).or_insert((0, 0));
+                    (*versions, *bytes) = (*versions + usage.versions, usage.bytes.saturating_add(*bytes));
+                }
+                if sums.len() > MAX_FOLDERS {
+                    return Err(HistoryError::TooManyFolders);
+                }
+            }
+        }
+        let folders = sums.into_iter().map(|(folder, (versions, bytes))| api::FolderUsage {
+            folder: if folder.is_empty() { Folder::ROOT.to_string() } else { folder },
+            versions,
+            bytes,
+        });
+        Ok(folders.collect())
+    }
+
+    async fn usage_of(&self, mut history: NameHistory) -> Result<Usage, ReadError> {
+        let mut usage = Usage::beside(&history.live);
+        loop {
+            history.past.iter().for_each(|record| usage.add(record));
+            let Some(last) = history.past.last().filter(|_| history.more) else { return Ok(usage) };
+            history = self.past.of_name(&history.name, Select::All, Some(last.position()), MAX_BATCH).await?;
+        }
+    }
+
+    /// The selected names that begin with `prefix`, in order.
+    pub fn names(
+        &self,
+        prefix: &str,
+        after: Option<String>,
+        select: Select,
+    ) -> impl Stream<Item = Result<NameHistory, ReadError>> + Send + use<> {
+        self.entries(prefix.to_owned(), None, after, select).try_filter_map(|entry| {
+            std::future::ready(Ok(if let Entry::Name(history) = entry { Some(history) } else { None }))
+        })
+    }
+
+    /// The selected names and common prefixes, in order. Only one batch is in memory.
+    fn entries(
+        &self,
+        prefix: String,
+        delimiter: Option<String>,
+        after: Option<String>,
+        select: Select,
+    ) -> impl Stream<Item = Result<Entry, ReadError>> + Send + use<> {
+        let past = self.past.clone();
+        // The store's own names have no history for clients.
+        let first = (!prefix.starts_with(char::is_control)).then_some(ListQuery {
+            prefix,
+            delimiter,
+            after,
+            limit: FIRST_BATCH,
+        });
+        let batches = stream::try_unfold(first, move |query| {
+            let (past, select) = (past.clone(), select.clone());
+            async move {
+                let Some(query) = query else { return Ok::<_, ReadError>(None) };
+                let page = past.list(query.clone(), select).await?;
+                let names = page.names.into_iter().map(Entry::Name);
+                let mut entries: Vec<Entry> =
+                    names.chain(page.prefixes.into_iter().map(Entry::Folded)).collect();
+                entries.sort_by(|one, other| one.key().cmp(other.key()));
+                let limit = (query.limit * 4).min(MAX_BATCH);
+                let next = page.next.map(|after| ListQuery { after: Some(after), limit, ..query });
+                Ok(Some((stream::iter(entries.into_iter().map(Ok)), next)))
+            }
+        });
+        batches.try_flatten()
+    }
+}
+
+/// A version for clients; `None` for an S3 delete marker.
+fn describe(record: PastRecord, head: bool) -> Option<api::HistoryVersion> {
+    let ended = record.end().map(|end| {
+        let (reason, moved_to) = match &end.why {
+            Why::Replaced => (api::EndReason::Replaced, None),
+            Why::Deleted => (api::EndReason::Deleted, None),
+            Why::Moved { name, .. } => (api::EndReason::Moved, Some(name.clone())),
+        };
+        api::VersionEnd { at: record.ended_at(), by: end.by.clone(), reason, moved_to }
+    });
+    let Version { name, dot, content, created_at, by, .. } = record.version;
+    let content = content?;
+    Some(api::HistoryVersion {
+        name,
+        version: dot.to_string(),
+        cid: content.root,
+        size: content.size,
+        content_type: content.content_type,
+        attributes: content.attributes,
+        created_at,
+        by,
+        head,
+        ended,
+    })
+}

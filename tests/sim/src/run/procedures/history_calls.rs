@@ -1,0 +1,66 @@
+//! Answers the local queries of the procedures of history from a simulated node's database.
+
+use std::collections::BTreeMap;
+
+use kepler_protocol::name::Name;
+use kepler_protocol::past::{PastRecord, Why};
+use kepler_protocol::time::UnixMillis;
+use kepler_protocol::timeline::{Query, RecordQuery, Timeline};
+
+use super::Host;
+use crate::process::{Durable as _, Process};
+use crate::run::Run;
+
+impl<P: Process> Run<P> {
+    /// All timelines for a query in one page.
+    pub(super) fn timelines(&self, host: Host, query: &Query) -> Vec<Timeline> {
+        let is_meant = |name: &Name| match query {
+            Query::Name(wanted) => name == wanted,
+            Query::Page { prefix, after, .. } => {
+                !name.is_system()
+                    && name.as_str().starts_with(prefix)
+                    && after.as_deref() < Some(name.as_str())
+            }
+        };
+        let (durable, mut found) = (&self.world.nodes[host.place].durable, BTreeMap::new());
+        for version in durable.known().into_iter().filter(|v| !v.is_tombstone() && is_meant(&v.name)) {
+            let name = version.name.clone();
+            found.entry(name.clone()).or_insert(Timeline::empty(name)).live.push(version);
+        }
+        let mut past = durable.past();
+        past.sort_by_key(|record| std::cmp::Reverse(record.position()));
+        for record in past.into_iter().filter(|record| is_meant(&record.version.name)) {
+            let name = record.version.name.clone();
+            let timeline = found.entry(name.clone()).or_insert(Timeline::empty(name));
+            // A run lasts minutes, so each record was stored about now.
+            timeline.learned_at.insert(record.dot(), self.world.wall(host.place));
+            timeline.past.push(record);
+        }
+        let needs_past = matches!(query, Query::Page { with_live: false, .. });
+        found.into_values().filter(|timeline| !needs_past || !timeline.past.is_empty()).collect()
+    }
+
+    /// All past records for a query in one page.
+    pub(super) fn past_records(&self, host: Host, query: &RecordQuery) -> Vec<PastRecord> {
+        let mut records = self.world.nodes[host.place].durable.past();
+        records.retain(|record| match query {
+            RecordQuery::EndedSince(time) => record.ended_at() >= *time,
+            RecordQuery::EndedAfter(time, dot) => (record.ended_at(), record.dot()) > (*time, *dot),
+            RecordQuery::MovedTo(to) => {
+                record.ends.iter().any(|end| matches!(&end.why, Why::Moved { name, .. } if name == to))
+            }
+        });
+        records.sort_by_key(|record| (record.ended_at(), record.dot()));
+        records
+    }
+
+    /// The clock of every running node, also across a partition, so that the answer vouches for nothing else.
+    pub(super) fn wall_clocks(&mut self) -> Vec<Option<UnixMillis>> {
+        let places = 0..self.world.nodes.len();
+        let mut all: Vec<UnixMillis> = places.clone().map(|place| self.world.wall(place)).collect();
+        all.sort_unstable();
+        let reached = &mut self.procedures.time_of_majority;
+        *reached = all[(all.len() - 1) / 2].max(*reached);
+        places.map(|place| self.world.is_responsive(place).then(|| self.world.wall(place))).collect()
+    }
+}

@@ -1,0 +1,211 @@
+//! Clients that protect versions by policies, snapshots and object lock, while every node sweeps and others purge. Whatever is
+//! not protected ends at once.
+//!
+//! | invariant | holds |
+//! | --- | --- |
+//! | R1 | a version that is superseded after its folder got a policy is kept |
+//! | R2 | a snapshot has the writes that were acknowledged before it, and its versions are kept |
+//! | R3 | a version is kept once its hold or retention is acknowledged, until a majority of the clocks says that it has ended |
+//! | R4 | a version whose purge was acknowledged is gone in the end |
+//!
+//! A version is kept if no procedure tries to end it and all nodes have it in the end. Its chunks are judged by I5 and I7.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use kepler_protocol::access::Caller;
+use kepler_protocol::catalog::command::Precondition;
+use kepler_protocol::catalog::seen::Seen;
+use kepler_protocol::history::bucket::{self, LockSettings};
+use kepler_protocol::history::object_lock::{self, Edit, VersionKey};
+use kepler_protocol::history::policy::{self, Keep};
+use kepler_protocol::history::purge::{Request, Scope, Target, purge};
+use kepler_protocol::history::snapshot::{self, Label, SnapshotId};
+use kepler_protocol::history::sweep::{Pass, sweep};
+use kepler_protocol::history::{DAY, Folder};
+use kepler_protocol::name::Name;
+use kepler_protocol::object_version::{Mode, Protection, Retention, Versioning};
+use kepler_protocol::procedure::{Call, Reply};
+use kepler_protocol::record::Encoded;
+use kepler_protocol::time::UnixMillis;
+use kepler_protocol::version::{Dot, Version};
+
+use super::Host;
+use crate::process::{Durable as _, Process};
+use crate::run::Run;
+
+const FOREVER: UnixMillis = UnixMillis(u64::MAX);
+
+/// What clients were promised.
+#[derive(Default)]
+pub(super) struct Observed {
+    /// The versions that must be kept: by which invariant, and until when.
+    kept: BTreeMap<Dot, (&'static str, UnixMillis)>,
+    purged: BTreeSet<Dot>,
+}
+
+impl<P: Process> Run<P> {
+    /// Starts an episode of `client` on a new file every two seconds, and lets all nodes sweep.
+    pub(super) fn start_retention(&mut self, client: fn(&mut Self)) {
+        self.repeat(Duration::from_secs(2), client);
+        self.repeat(Duration::from_secs(2), |run| run.on_any_node(Duration::ZERO, Self::sweep));
+    }
+
+    /// Sets a policy, and later overwrites a file under it.
+    pub(super) fn use_policy(&mut self) {
+        self.with_new_file(|run, host, name, first| {
+            let keep = Keep::new(DAY, None).expect("a day is a valid policy");
+            run.drive(host, policy::set(Folder::of(&name), Some(keep)), move |run, result| {
+                if result.is_ok() {
+                    run.promise(first, "R1", FOREVER);
+                    run.overwrite(&name, Duration::from_secs(4));
+                }
+            });
+        });
+    }
+
+    /// Takes a snapshot while other clients overwrite its file.
+    pub(super) fn use_snapshot(&mut self) {
+        self.with_new_file(|run, host, name, first| {
+            for millis in [100, 500, 8_000] {
+                run.overwrite(&name, Duration::from_millis(millis));
+            }
+            let id = SnapshotId { folder: Folder::of(&name), label: Label::at(UnixMillis(0)) };
+            run.drive(host, snapshot::create(id, None), move |run, result| {
+                let Some(seen) = result.ok().and_then(|snapshot| snapshot.seen) else { return };
+                if !seen.contains(&first) {
+                    run.violated("R2", format!("the snapshot of {name} lacks {first}"));
+                }
+                run.current_under(&name, &seen).into_iter().for_each(|dot| run.promise(dot, "R2", FOREVER));
+            });
+        });
+    }
+
+    /// Two clients lock and destroy one version at nearly the same time, and others try later.
+    pub(super) fn use_object_lock(&mut self) {
+        self.with_new_file(|run, host, name, first| {
+            let enable =
+                bucket::change(bucket::bucket_of(name.as_str()).expect("it is in a folder"), |bucket| {
+                    bucket.versioning = Some(Versioning { since: UnixMillis(0), is_suspended: false });
+                    bucket.lock = Some(LockSettings::default());
+                });
+            run.drive(host, enable, move |run, result| {
+                if result.is_err() {
+                    return;
+                }
+                if run.procedures.random.bool() {
+                    run.overwrite(&name, Duration::from_millis(100));
+                }
+                let key = VersionKey { name, identity: first };
+                for within in [Duration::from_millis(300), Duration::from_secs(15)] {
+                    let (locked, destroyed) = (key.clone(), key.clone());
+                    run.on_any_node(within, move |run, host| run.lock_version(host, locked));
+                    run.on_any_node(within, move |run, host| run.destroy_version(host, destroyed));
+                }
+            });
+        });
+    }
+
+    fn lock_version(&mut self, host: Host, key: VersionKey) {
+        self.wall_clocks();
+        let tomorrow = UnixMillis(self.procedures.time_of_majority.0 + DAY.as_millis() as u64);
+        let to = Some(Retention { mode: Mode::Compliance, until: tomorrow });
+        let (edit, until) = match self.procedures.random.bool() {
+            true => (Edit::LegalHold(true), FOREVER),
+            false => (Edit::Retention { to, bypass: false }, tomorrow),
+        };
+        let identity = key.identity;
+        self.drive(host, object_lock::edit(key, Protection::default(), edit), move |run, result| {
+            if result.is_ok() {
+                run.promise(identity, "R3", until);
+            }
+        });
+    }
+
+    /// Purges a version as root, or deletes it as S3 does.
+    fn destroy_version(&mut self, host: Host, key: VersionKey) {
+        if self.procedures.random.bool() {
+            let remove = object_lock::edit(key, Protection::default(), Edit::Remove { bypass: true });
+            return self.drive(host, remove, move |run, _| run.sweep(host));
+        }
+        let VersionKey { name, identity } = key;
+        let request =
+            Request { target: Target::Version(name.clone(), identity), scope: Scope::All, bypass: true };
+        self.drive(host, purge(request, vec![name.clone()], Caller::root()), move |run, results| {
+            if results.is_ok_and(|results| matches!(results[&name], Ok(1..))) {
+                run.procedures.retention.purged.insert(identity);
+            }
+        });
+    }
+
+    /// Writes a file in a new folder, and goes on through a random node.
+    fn with_new_file(&mut self, then: impl FnOnce(&mut Self, Host, Name, Dot) + 'static) {
+        self.procedures.last += 1;
+        let name: Name = format!("{}/file", self.procedures.last).parse().expect("digits make a name");
+        self.on_any_node(Duration::ZERO, move |run, host| {
+            run.perform(host, write(&name), move |run, written| {
+                if let Ok(Reply::Stored(first)) = written {
+                    run.on_any_node(Duration::ZERO, move |run, host| then(run, host, name, first));
+                }
+            });
+        });
+    }
+
+    /// Overwrites a file through a random node, which then sweeps at once.
+    fn overwrite(&mut self, name: &Name, within: Duration) {
+        let call = write(name);
+        self.on_any_node(within, move |run, host| run.perform(host, call, move |run, _| run.sweep(host)));
+    }
+
+    fn sweep(&mut self, host: Host) {
+        let pass = if self.procedures.random.u8(..4) == 0 { Pass::Evict(u64::MAX) } else { Pass::Full };
+        self.drive(host, sweep(pass), |_, _| {});
+    }
+
+    /// The versions of a name that were live for a node that had seen exactly `seen`.
+    fn current_under(&self, name: &Name, seen: &Seen) -> Vec<Dot> {
+        let versions = || self.ledger.stored.values().filter(|v| v.name == *name && seen.contains(&v.dot));
+        let is_current = |v: &&Version| !versions().any(|other| other.context.contains(&v.dot));
+        versions().filter(is_current).map(|v| v.dot).collect()
+    }
+
+    fn promise(&mut self, dot: Dot, invariant: &'static str, until: UnixMillis) {
+        self.procedures.succeeded += 1;
+        let promise = self.procedures.retention.kept.entry(dot).or_insert((invariant, until));
+        promise.1 = promise.1.max(until);
+    }
+
+    /// Whether a client was promised that a version is kept.
+    pub(in crate::run) fn is_retained(&self, dot: &Dot) -> bool {
+        self.procedures
+            .retention
+            .kept
+            .get(dot)
+            .is_some_and(|(_, until)| *until > self.procedures.time_of_majority)
+    }
+
+    pub(super) fn judge_retention(&mut self) {
+        let mut broken = Vec::new();
+        for node in &self.world.nodes {
+            let past = node.durable.past().into_iter().map(|record| record.version);
+            let held: BTreeSet<Dot> =
+                past.chain(node.durable.survivors()).map(|version| version.dot).collect();
+            for (dot, (invariant, _)) in
+                self.procedures.retention.kept.iter().filter(|(dot, _)| self.is_retained(dot))
+            {
+                if self.procedures.ended.contains(dot) {
+                    broken.push((*invariant, format!("{dot} is protected, and a procedure ended it")));
+                } else if !held.contains(dot) {
+                    broken.push((*invariant, format!("{dot} is protected, and {} lacks it", node.id)));
+                }
+            }
+            let returned = self.procedures.retention.purged.intersection(&held);
+            broken.extend(returned.map(|dot| ("R4", format!("{dot} was purged, and {} has it", node.id))));
+        }
+        broken.into_iter().for_each(|(invariant, detail)| self.violated(invariant, detail));
+    }
+}
+
+fn write(name: &Name) -> Call {
+    Call::Put { name: name.clone(), encoded: Encoded::default(), precondition: Precondition::None }
+}
