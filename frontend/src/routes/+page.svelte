@@ -4,9 +4,11 @@
 	import LogLine from '$lib/components/LogLine.svelte';
 	import Ring from '$lib/components/Ring.svelte';
 	import { bytes, count, duration, inUnits, percent, plural, rate } from '$lib/format/format';
+	import { historyHref } from '$lib/format/history';
 	import { activity } from '$lib/state/activity.svelte';
 	import { live } from '$lib/state/live.svelte';
 	import { room } from '$lib/state/room';
+	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import { GLYPHS, inCalm, MEANINGS, onlyAway, TITLES } from '$lib/state/verdict';
 
@@ -104,7 +106,12 @@
 			</div>
 			<div class="card tile">
 				<dt>Files</dt>
-				<dd>{count(live.status?.files ?? 0)}</dd>
+				<dd>
+					{count(live.status?.files ?? 0)}
+					{#if live.health?.history && session.seesHistory}
+						<a class="history" href={historyHref('')}>History: {bytes(live.health.history.bytes, unit)}</a>
+					{/if}
+				</dd>
 			</div>
 			<div class="card tile">
 				<dt>Stored, all copies</dt>
@@ -226,6 +233,12 @@
 		letter-spacing: -0.015em;
 		font-variant-numeric: tabular-nums;
 	}
+	.history {
+		display: block;
+		width: fit-content;
+		line-height: 24px;
+	}
+	.history,
 	.tile dd .muted {
 		white-space: nowrap;
 		font-size: 0.93rem;

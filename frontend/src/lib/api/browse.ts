@@ -6,6 +6,9 @@ import type { ArchiveLink, FileEntry, Listing } from './types';
 
 export type ThumbnailSize = 'small' | 'large';
 
+/** A current file, or with `version` an earlier one. */
+export type Picture = Pick<FileEntry, 'name' | 'cid'> & { version?: string | undefined };
+
 /** A busy node queues thumbnails, and may first have to fetch the photo from another member. */
 const THUMBNAIL_DEADLINE_MS = 60_000;
 
@@ -14,8 +17,8 @@ export const search = (parameters: { q: string; prefix: string; after: string | 
 	json(`/v1/search${query(parameters)}`, { signal });
 
 /** A thumbnail. Its URL contains the CID, so the browser caches it for good. @throws {ApiError} with status 422 if there is none. */
-export async function thumbnail({ name, cid }: Pick<FileEntry, 'name' | 'cid'>, size: ThumbnailSize, signal?: AbortSignal): Promise<Blob> {
-	const path = `/v1/thumbnails/${encodeName(name)}${query({ size, cid })}`;
+export async function thumbnail({ name, cid, version }: Picture, size: ThumbnailSize, signal?: AbortSignal): Promise<Blob> {
+	const path = `/v1/thumbnails/${encodeName(name)}${query({ size, cid, version })}`;
 	return (await request(path, { signal, cache: 'default', deadlineMs: THUMBNAIL_DEADLINE_MS })).blob();
 }
 

@@ -9,6 +9,7 @@ import * as restore from './restore';
 
 export const api = { ...client, access, browse, folders, handover, history, quotas, restore };
 export { ApiError, Unreachable } from './http';
+export type { Picture } from './browse';
 export type { Head } from './client';
 export type { Outcome, Progress } from './folders';
 export type { RestoreChange, Restored } from './restore';

@@ -57,7 +57,7 @@ export async function run(restore: RestoreRequest, onProgress: (progress: Progre
 				} else if (line.type === 'failed') pending.push([line.name, line.problem]);
 				else if (line.type === 'progress') {
 					confirm();
-					next.after = line.after;
+					next.after = line.after ?? next.after;
 					examined = before + line.done;
 					onProgress({ done: examined, total: Math.max(line.total, examined) });
 				}

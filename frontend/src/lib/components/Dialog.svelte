@@ -1,4 +1,4 @@
-<!-- A modal question. The browser's own dialog keeps the focus inside and closes on Escape. -->
+<!-- A modal dialog. The browser keeps the focus inside it. Escape, the cross and a click beside it call `onclose`. -->
 <script lang="ts">
 	import type { Snippet } from 'svelte';
 	import Icon from './Icon.svelte';
@@ -7,18 +7,28 @@
 		title: string;
 		onclose: () => void;
 		wide?: boolean;
+		/** Work is running that only this dialog reports on, so only its own buttons close it. */
+		busy?: boolean;
 		children: Snippet;
 		actions?: Snippet;
 	}
-	const { title, onclose, wide = false, children, actions }: Props = $props();
+	const { title, onclose, wide = false, busy = false, children, actions }: Props = $props();
 	const id = $props.id();
 
-	const shown = (dialog: HTMLDialogElement) => {
+	const dismiss = () => {
+		if (!busy) onclose();
+	};
+
+	const modal = (dialog: HTMLDialogElement) => {
 		const before = document.activeElement;
 		dialog.showModal();
-		// The browser takes the first button, which closes; what is to be filled in comes before it.
+		// The browser would focus the cross.
 		dialog.querySelector<HTMLElement>('[data-first]')?.focus();
+		// Chromium closes a dialog on a second Escape even if the first was prevented.
+		const reopen = () => dialog.showModal();
+		dialog.addEventListener('close', reopen);
 		return () => {
+			dialog.removeEventListener('close', reopen);
 			dialog.close();
 			if (before instanceof HTMLElement && before.isConnected) before.focus();
 		};
@@ -26,21 +36,21 @@
 </script>
 
 <dialog
-	{@attach shown}
+	{@attach modal}
 	class:wide
 	aria-labelledby="{id}-title"
 	oncancel={(e) => {
 		e.preventDefault();
-		onclose();
+		dismiss();
 	}}
 	onclick={(e) => {
-		if (e.target === e.currentTarget) onclose();
+		if (e.target === e.currentTarget) dismiss();
 	}}
 >
 	<div class="inner">
 		<header>
 			<h2 id="{id}-title">{title}</h2>
-			<button class="button bare square small" onclick={onclose} aria-label="Close"><Icon name="cross" /></button>
+			<button class="button bare square small" disabled={busy} onclick={onclose} aria-label="Close"><Icon name="cross" /></button>
 		</header>
 		<div class="content">{@render children()}</div>
 		{#if actions}<footer>{@render actions()}</footer>{/if}

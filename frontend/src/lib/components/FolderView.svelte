@@ -137,7 +137,7 @@
 	}
 
 	const actions = (file: FileEntry): MenuItem[] => [
-		{ label: 'Details', icon: 'info', href: fileHref(file.name) },
+		{ label: session.seesHistory ? 'Details and versions' : 'Details', icon: 'info', href: fileHref(file.name) },
 		{ label: 'Preview', icon: 'eye', run: () => contents?.view(file) },
 		{ label: 'Download', icon: 'download', run: () => void download(file.name) },
 		{ label: 'Share…', icon: 'share', may: session.may('admin', file.name), run: () => (sharing = file.name) },

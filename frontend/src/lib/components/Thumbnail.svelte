@@ -1,13 +1,13 @@
 <!-- A picture's small thumbnail, which covers its parent. Until it has loaded, or if there is none, nothing is shown. -->
 <script lang="ts">
-	import type { FileEntry } from '$lib/api';
-	import { loadThumbnail, mayHaveThumbnail } from '$lib/state/thumbnails';
+	import { loadThumbnail, mayHaveThumbnail, type Candidate } from '$lib/state/thumbnails';
 
-	const { file, fit = 'cover' }: { file: FileEntry; fit?: 'cover' | 'contain' } = $props();
+	const { file, fit = 'cover' }: { file: Candidate; fit?: 'cover' | 'contain' } = $props();
 
 	// A reloaded listing has new objects for the same files, which must not reload their thumbnails.
 	const name = $derived(file.name);
 	const cid = $derived(file.cid);
+	const version = $derived(file.version);
 	const isWanted = $derived(mayHaveThumbnail(file));
 	let url = $state<string | null>(null);
 
@@ -15,7 +15,7 @@
 		if (!isWanted) return;
 		const abort = new AbortController();
 		let made: string | null = null;
-		void loadThumbnail({ name, cid }, abort.signal).then((blob) => {
+		void loadThumbnail({ name, cid, version }, abort.signal).then((blob) => {
 			if (blob && !abort.signal.aborted) url = made = URL.createObjectURL(blob);
 		});
 		return () => {

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { api, type RestoreLine } from '$lib/api';
 import { copyName, filesAndFolders, pastHref, period } from '$lib/format/history';
-import { readPast, readTrash } from './history';
+import { grouped, readPast, readTrash } from './history';
 import { Remote } from './remote.svelte';
 import { MOST_EXAMPLES, plan, restoreFile } from './restoring';
 import { toasts } from './toasts.svelte';
@@ -54,9 +54,15 @@ describe('a restore', () => {
 		expect(requests).toHaveLength(6);
 	});
 
+	it('of one file reports its failure', async () => {
+		node([started('now'), failed('a.txt'), TOTAL]);
+		await restoreFile({ name: 'a.txt', version: 'v', cid: 'c', size: 1, created_at: '' }, 'back');
+		expect(toasts.items.at(-1)?.text).toBe('Restore a.txt: it changed');
+	});
+
 	it('from the trash leaves a new file of the same name alone', async () => {
 		const requests = node({});
-		await restoreFile({ name: 'a.txt', version: 'v', size: 1, created_at: '' }, 'back', true);
+		await restoreFile({ name: 'a.txt', version: 'v', cid: 'c', size: 1, created_at: '' }, 'back', true);
 		expect(requests.map(({ path }) => path)).toEqual(['/v1/files/a.txt']);
 		expect(toasts.items.at(-1)?.text).toBe('Restore a.txt: there is a new file of that name already');
 	});
@@ -85,6 +91,14 @@ describe('listings', () => {
 	it('of a small trash start with the latest delete', async () => {
 		node({ files: [deleted('a/', 3), deleted('a/1', 1), deleted('a/b/2', 2)] });
 		expect(names(await readTrash('a/', signal))).toEqual(['a/b/2', 'a/1']);
+	});
+
+	it('of the trash show a deleted folder as one row', async () => {
+		const many = (prefix: string, length: number) => Array.from({ length }, (_, i) => deleted(`${prefix}${i}`, 2));
+		node({ files: [...many('a/', 11), deleted('a/b/c/', 1), ...many('a/b/c/d/', 6), ...many('a/b/c/e/', 5), deleted('a/f/1', 3)] });
+		const rows = grouped('a/', (await readTrash('a/', signal)).entries);
+		expect([rows.length, rows[0]?.name]).toEqual([13, 'a/f/1']);
+		expect(rows.at(-1)).toMatchObject({ name: 'a/b/c/', files: 11, ended: { at: '2026-03-02T00:00:00Z' } });
 	});
 
 	it('of a large trash go by folder, a page at a time', async () => {

@@ -34,7 +34,8 @@ export async function restoreFile({ name, version }: PastFile, success: string, 
 	try {
 		await toasts.during(`Restoring ${shortName(name)}…`, async () => {
 			if (ifAbsent && (await api.head(name))) throw new Error('there is a new file of that name already');
-			await api.restore.run({ name, version });
+			const problem = (await api.restore.run({ name, version })).problems.get(name);
+			if (problem !== undefined) throw new Error(problem);
 		});
 		toasts.show(success, 'good');
 	} catch (error) {

@@ -3,10 +3,11 @@
  *
  * A tile that scrolls out of sight leaves the queue, so the queue never holds much more than one screen.
  */
-import { api, ApiError, type FileEntry } from '$lib/api';
+import { api, ApiError, type FileEntry, type Picture } from '$lib/api';
 import { typeOfStored } from '$lib/format/kind';
 
-type Picture = Pick<FileEntry, 'name' | 'cid'>;
+/** A file that may be a picture. */
+export type Candidate = Picture & Pick<FileEntry, 'size' | 'content_type'>;
 
 /** A browser has six connections to a host. Events and listings need the others. */
 const AT_ONCE = 4;
@@ -21,7 +22,7 @@ const waiting = new Set<() => void>();
 let running = 0;
 
 /** Whether it is worth asking the node for a thumbnail. */
-export const mayHaveThumbnail = (file: FileEntry): boolean =>
+export const mayHaveThumbnail = (file: Candidate): boolean =>
 	file.size <= MAX_SOURCE_BYTES && /^image\/(jpe?g|png|gif|webp)$/.test(typeOfStored(file.name, file.content_type)) && !refused.has(file.cid);
 
 /** The small thumbnail of a picture; null if there is none, it cannot be loaded now, or `signal` has aborted. */

@@ -32,8 +32,7 @@
 	}
 </script>
 
-<!-- It stays open while it works, because it is the only place that reports a failure. -->
-<Dialog {title} onclose={() => progress === null && onclose()}>
+<Dialog {title} busy={progress !== null} {onclose}>
 	<p class="break">{@render children()} <strong>This cannot be undone.</strong></p>
 	{#if progress}<progress aria-label="Deleting" max={progress.total || 1} value={progress.done}></progress>{/if}
 	{#if outcome?.failed}<Problems problems={outcome.problems} failed={outcome.failed} verb="deleted" />{/if}

@@ -9,12 +9,15 @@
 	import { session } from '$lib/state/session.svelte';
 	import Icon from '../Icon.svelte';
 	import Menu, { type MenuItem } from '../Menu.svelte';
+	import Thumbnail from '../Thumbnail.svelte';
 	import VirtualList from '../VirtualList.svelte';
 	import VersionDialog from './VersionDialog.svelte';
 
 	interface Props {
 		prefix: string;
 		list: Entries;
+		/** The rows to show while the filter is empty, if not all entries. */
+		summary?: Entry[];
 		label: string;
 		/** The same page for a subfolder. */
 		href: (prefix: string) => string;
@@ -27,12 +30,13 @@
 		onmore: () => void;
 		empty: Snippet;
 	}
-	const { prefix, list, label, href, describe, onrestore, onpurge, onmore, empty }: Props = $props();
+	const { prefix, list, summary, label, href, describe, onrestore, onpurge, onmore, empty }: Props = $props();
 
 	let filter = $state('');
 	let showing = $state.raw<Entry | null>(null);
 	const rows = $derived.by(() => {
 		const words = folded(filter).split(/[\s/]+/).filter((word) => word !== '');
+		if (words.length === 0) return summary ?? list.entries;
 		return list.entries.filter(({ name }) => words.every((word) => folded(name.slice(prefix.length)).includes(word)));
 	});
 	const mayRestore = ({ name }: Entry): boolean => session.may('write', name);
@@ -64,7 +68,10 @@
 			{@const parent = visible(folder(name).slice(prefix.length, -1))}
 			{@const details = [describe(entry), parent && `in ${parent}`].filter((part) => part !== '').join(', ')}
 			<div role="listitem" class="row line" data-row={name}>
-				<span class="muted" class:folder={!file}><Icon name={file ? iconOf(kindOf(name, file.content_type)) : 'folder'} /></span>
+				<span class="muted icon" class:folder={!file}>
+					<Icon name={file ? iconOf(kindOf(name, file.content_type)) : 'folder'} />
+					{#if file}<Thumbnail {file} />{/if}
+				</span>
 				<span class="two">
 					{#if file}<button class="link cut name" title={visible(name)} onclick={() => (showing = entry)}>{shortName(name)}</button>
 					{:else}<a class="cut name" title={visible(name)} href={href(name)}>{shortName(name)}</a>{/if}
@@ -99,11 +106,21 @@
 	}
 	.line {
 		height: 56px;
-		padding: 0 10px 0 16px;
+		padding: 0 10px 0 12px;
 		border-bottom: 1px solid var(--line);
 	}
 	.line:hover {
 		background: var(--hover);
+	}
+	.icon {
+		position: relative;
+		display: grid;
+		flex: none;
+		place-items: center;
+		width: 40px;
+		height: 40px;
+		border-radius: var(--radius-small);
+		overflow: hidden;
 	}
 	.folder {
 		color: var(--accent);
@@ -123,7 +140,7 @@
 	@media (max-width: 760px) {
 		.line {
 			gap: 8px;
-			padding: 0 4px 0 12px;
+			padding: 0 4px 0 8px;
 		}
 	}
 </style>

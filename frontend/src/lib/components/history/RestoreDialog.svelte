@@ -59,7 +59,7 @@
 		try {
 			restored = await api.restore.run(request, (now) => (progress = now), abort.signal);
 		} catch (e) {
-			if (abort.signal.aborted) toasts.show('The restore was stopped. Files that were already restored stay so.');
+			if (abort.signal.aborted) toasts.show('The restore was stopped. The files that were restored so far stay restored.');
 			else error = e instanceof Error ? e.message : String(e);
 		}
 		progress = null;
@@ -68,8 +68,7 @@
 
 <svelte:window onbeforeunload={(event) => progress && event.preventDefault()} />
 
-<!-- Only "Stop" ends a running restore: a stray click beside the dialog must not. -->
-<Dialog title={asOf ? `Restore ${folderTitle(name)} to ${minute(asOf.time)}` : `Restore ${folderTitle(name)} from the trash`} onclose={() => progress === null && onclose()}>
+<Dialog title={asOf ? `Restore ${folderTitle(name)} to ${minute(asOf.time)}` : `Restore ${folderTitle(name)} from the trash`} busy={progress !== null} {onclose}>
 	{#if restored}
 		{#if restored.failed > 0}<Problems problems={restored.problems} failed={restored.failed} verb="restored" />
 		{:else}<p class="notice tone-good" role="status"><Icon name="check" />The restore is finished.</p>{/if}

@@ -3,11 +3,11 @@
 	import { onMount } from 'svelte';
 	import { goto } from '$app/navigation';
 	import { api } from '$lib/api';
-	import { ago, bytes, count } from '$lib/format/format';
+	import { ago, bytes, count, plural } from '$lib/format/format';
 	import { folderTitle, historyHref, isKept, period, trashHref } from '$lib/format/history';
 	import { fileHref, shortName } from '$lib/format/names';
 	import { authors } from '$lib/state/authors.svelte';
-	import { PAGE, readTrash, type Entry, type TrashEntries } from '$lib/state/history';
+	import { grouped, PAGE, readTrash, type Entry, type TrashEntries } from '$lib/state/history';
 	import { live } from '$lib/state/live.svelte';
 	import { Remote } from '$lib/state/remote.svelte';
 	import { restoreFile } from '$lib/state/restoring';
@@ -56,8 +56,9 @@
 		};
 	});
 
-	function describe({ file, ended }: Entry): string {
+	function describe({ file, ended, files }: Entry): string {
 		if (!ended) return 'Contains deleted files';
+		if (files) return `${plural(files, 'file')} deleted, the last ${ago(ended.at, live.now)}${authors.by(ended.by)}`;
 		return `Deleted ${ago(ended.at, live.now)}${authors.by(ended.by)}${file ? `, ${bytes(file.size, settings.units)}` : ''}`;
 	}
 
@@ -99,6 +100,7 @@
 					<EntryList
 						{prefix}
 						{list}
+						summary={grouped(prefix, list.entries)}
 						label="Deleted files"
 						href={trashHref}
 						{describe}
