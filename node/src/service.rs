@@ -14,9 +14,9 @@
 //! | `members`, `responder`, `recorder` | ask members about themselves; answer such questions; keep the last hour |
 //! | `files`, `folders`, `multipart` | files, operations on whole folders, multipart uploads |
 //! | `archives`, `search`, `thumbnails` | folders as ZIP files, search by name, small versions of images |
-//! | `object_versions`, `local_buckets` | S3 versions and delete markers; the cached settings of buckets |
+//! | `object_versions`, `local_buckets` | S3 versions, delete markers and object locks; the cached settings of buckets |
 //! | `keys`, `quotas`, `locks` | access keys, quota settings, WebDAV locks |
-//! | `history` | policies, snapshots, bucket settings, object locks, purges, and the sweep |
+//! | `history` | policies, snapshots, bucket settings, purges, and the sweep |
 //! | `history_reader`, `restorer` | versions, the trash and the past of a folder; restores |
 //! | `invitations` | makes invitations, and redeems them for new machines |
 //! | `cluster`, `operations` | status, health and membership; locate, scrub, repair and verify |
@@ -180,19 +180,20 @@ impl Services {
         let names = Arc::new(Names::new(handles, catalog.clone()));
         let reader = Arc::new(Reader::new(handles, chunks.clone(), config.chunk_size));
         let admission = Arc::new(Admission::new(handles.store.clone()));
+        let recorder = Arc::new(Recorder::new(handles, healer.clone()));
+        let responder = Arc::new(Responder::new(handles, healer.clone(), recorder.clone()));
+        let members = Arc::new(Members::new(handles, responder.clone()));
         let writer = Arc::new(Writer::new(
             handles,
             catalog.clone(),
             chunks.clone(),
             names.clone(),
+            members.clone(),
             admission.clone(),
             config.chunk_size,
             queue_grew,
         ));
         let records = Records::new(handles.store.clone(), names.clone(), reader.clone(), writer.clone());
-        let recorder = Arc::new(Recorder::new(handles, healer.clone()));
-        let responder = Arc::new(Responder::new(handles, healer.clone(), recorder.clone()));
-        let members = Arc::new(Members::new(handles, responder.clone()));
         let past = Arc::new(Past::new(handles.store.clone(), names.clone(), writer.clone(), members.clone()));
         let keys = Arc::new(Keys::new(handles, names.clone(), records.clone()));
         let invitations =
@@ -242,6 +243,8 @@ impl Services {
             locks.clone(),
             admission.clone(),
         );
+        let object_versions =
+            Arc::new(ObjectVersions::new(past.clone(), records.clone(), procedures.clone(), writer.clone()));
         let multipart =
             Multipart::new(handles, names.clone(), records.clone(), procedures, writer.clone(), admission);
         let multipart = Arc::new(multipart);
@@ -262,8 +265,14 @@ impl Services {
                 config.thumbnail_cache_bytes,
             ),
             folders: Arc::new(folders),
-            sweeper: Arc::new(Sweeper::new(base, history.clone(), multipart.clone(), config.frees_after)),
-            object_versions: Arc::new(ObjectVersions::new(past.clone(), history.clone(), writer.clone())),
+            sweeper: Arc::new(Sweeper::new(
+                base,
+                history.clone(),
+                multipart.clone(),
+                object_versions.clone(),
+                config.frees_after,
+            )),
+            object_versions,
             history,
             history_reader,
             restorer: Arc::new(restorer),

@@ -15,7 +15,7 @@ use std::str::FromStr;
 
 use minicbor::{Decode, Encode};
 
-pub use self::chain::{Chain, Ending, Entry, Repair, Write};
+pub use self::chain::{Chain, Ending, Entry, Part, Repair, Write};
 use crate::attributes::{Attributes, InvalidAttribute};
 use crate::record::to_cbor;
 use crate::time::UnixMillis;
@@ -117,10 +117,11 @@ pub struct Birth {
     pub created_at: UnixMillis,
 }
 
-/// What an S3 write into a versioned bucket says about itself, so that its id depends on no clock and its lock holds from
+/// What a write into a versioned bucket says about itself, so that its id depends on no clock and its lock holds from
 /// the moment that it exists.
 ///
-/// Invariant: a label is never inherited. The writer removes [`ATTRIBUTE`] from whatever a client sends or a copy brings.
+/// Invariant: a label is never inherited. The writer removes [`ATTRIBUTE`] from whatever a client sends or a copy brings,
+/// and the native API does not show it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Label {
@@ -141,17 +142,10 @@ impl Label {
         minicbor::decode(attributes.get(ATTRIBUTE)?).ok()
     }
 
-    /// The label of a new version in a versioned bucket. `asked` is the lock that an S3 client has asked for, and `None` for
-    /// other interfaces, whose writes get a label only if it says something.
-    pub fn new(
-        versioning: &Versioning,
-        asked: Option<Protection>,
-        default: Option<Retention>,
-    ) -> Option<Self> {
-        let Protection { retention, legal_hold } = asked.unwrap_or_default();
-        let protection = Protection { retention: retention.or(default), legal_hold };
-        let label = Self { first: None, is_null: versioning.is_suspended, protection };
-        (asked.is_some() || label != Self::default()).then_some(label)
+    /// The label of a new version. `asked` is the lock that its client has asked for, and `default` the bucket's retention.
+    pub fn new(versioning: &Versioning, asked: Protection, default: Option<Retention>) -> Self {
+        let protection = Protection { retention: asked.retention.or(default), ..asked };
+        Self { first: None, is_null: versioning.is_suspended, protection }
     }
 
     /// Replaces the label in `attributes`, or removes it.
@@ -180,18 +174,16 @@ pub fn created_at(version: &Version) -> UnixMillis {
     label.and_then(|label| label.first).map_or(version.created_at, |first| first.created_at)
 }
 
-/// Attributes as a copy of their file gets them.
-pub fn without_label(attributes: &Attributes) -> Attributes {
-    let mut bare = attributes.clone();
-    bare.remove(ATTRIBUTE);
-    bare
+/// Attributes as clients see them and as a copy of their file gets them.
+pub fn without_label(mut attributes: Attributes) -> Attributes {
+    attributes.remove(ATTRIBUTE);
+    attributes
 }
 
 /// Whether two files are equal apart from their labels, as a copy and its source are.
 pub fn is_same_content(one: &Content, other: &Content) -> bool {
-    let bare =
-        |content: &Content| Content { attributes: without_label(&content.attributes), ..content.clone() };
-    bare(one) == bare(other)
+    let bare = |content: Content| Content { attributes: without_label(content.attributes), ..content };
+    bare(one.clone()) == bare(other.clone())
 }
 
 /// Whether both versions are files with [the same content](is_same_content).

@@ -36,8 +36,21 @@ pub fn request(
     query: &str,
     key: &Key,
 ) -> RequestBuilder {
+    request_at(SystemTime::now(), client, method, url, path, query, key)
+}
+
+/// The same for a node whose clock shows `now`.
+pub fn request_at(
+    now: SystemTime,
+    client: &reqwest::Client,
+    method: Method,
+    url: &str,
+    path: &str,
+    query: &str,
+    key: &Key,
+) -> RequestBuilder {
     // 2026-03-01T12:00:00.000Z
-    let now = kepler_protocol::time::UnixMillis::from(SystemTime::now()).to_string();
+    let now = kepler_protocol::time::UnixMillis::from(now).to_string();
     let time = now[..19].replace(['-', ':'], "") + "Z";
     let (day, host) = (&time[..8], url.split("//").last().unwrap_or_default());
     let signed = "host;x-amz-content-sha256;x-amz-date";

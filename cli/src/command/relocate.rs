@@ -9,7 +9,6 @@ use futures::stream::FuturesUnordered;
 use indicatif::ProgressBar;
 use kepler_protocol::api::{CopyRequest, FileEntry, FolderRequest, Receipt};
 use kepler_protocol::name::Name;
-use kepler_protocol::object_version::without_label;
 use reqwest::Method;
 
 use super::TRANSFERS;
@@ -228,8 +227,7 @@ fn below<'a>(file: &'a FileEntry, folder: &Name) -> Option<&'a str> {
 
 /// Whether nothing is lost where one replaces the other.
 fn is_same(a: &FileEntry, b: &FileEntry) -> bool {
-    (a.cid, &a.content_type, without_label(&a.attributes))
-        == (b.cid, &b.content_type, without_label(&b.attributes))
+    (a.cid, &a.content_type, &a.attributes) == (b.cid, &b.content_type, &b.attributes)
 }
 
 #[cfg(test)]

@@ -11,7 +11,6 @@ use anyhow::Result;
 use fuser::Errno;
 use kepler_protocol::api::{Cluster, FileEntry, Listing, Quotas, Stat, VersionInfo};
 use kepler_protocol::name::Name;
-use kepler_protocol::object_version::without_label;
 use parking_lot::Mutex;
 use reqwest::Method;
 
@@ -48,7 +47,7 @@ pub enum Found {
 
 /// Whether two versions are the same file, which may have been moved in between.
 pub fn is_same(one: &FileEntry, other: &FileEntry) -> bool {
-    one.cid == other.cid && without_label(&one.attributes) == without_label(&other.attributes)
+    one.cid == other.cid && one.attributes == other.attributes
 }
 
 /// Whether they differ at most in mode and time.

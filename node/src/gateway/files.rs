@@ -5,6 +5,7 @@ use futures::StreamExt as _;
 use kepler_protocol::api;
 use kepler_protocol::catalog::command::{Consistency, Precondition};
 use kepler_protocol::name::Name;
+use kepler_protocol::object_version::without_label;
 use kepler_protocol::version::Dot;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -179,8 +180,9 @@ fn describe(response: &mut Response, file: &OpenFile, public: bool) {
     set(response, header::CACHE_CONTROL, if public { "no-cache" } else { "private, no-cache" });
     if let Some(content) = &file.version.content {
         set(response, KEPLER_CID, &content.root.to_string());
-        if !content.attributes.is_empty() {
-            set(response, headers::KEPLER_ATTRIBUTES, &headers::attributes_text(&content.attributes));
+        let attributes = without_label(content.attributes.clone());
+        if !attributes.is_empty() {
+            set(response, headers::KEPLER_ATTRIBUTES, &headers::attributes_text(&attributes));
         }
     }
     set(response, KEPLER_CONSISTENCY, file.consistency.as_str());
@@ -233,7 +235,7 @@ pub(super) fn listing_response(page: Page, consistency: Consistency) -> Result<R
             created_at: head.created_at,
             etag: format!("\"{}\"", head.dot),
             conflicts,
-            attributes: content.attributes,
+            attributes: without_label(content.attributes),
         })
     });
     let listing = api::Listing { files: files.collect(), prefixes: page.prefixes, next: page.next };

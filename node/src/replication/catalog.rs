@@ -83,7 +83,6 @@ struct Waiting {
     /// further input is taken while they are too many.
     backlog: AtomicUsize,
     is_halted: AtomicBool,
-    system_writes: AtomicU64,
 }
 
 impl CatalogHandle {
@@ -169,12 +168,6 @@ impl CatalogHandle {
     /// Whether [`CatalogHandle::halt`] was called.
     pub fn is_halted(&self) -> bool {
         self.waiting.is_halted.load(Ordering::Relaxed)
-    }
-
-    /// Counts the versions of system names that this node has written or learned. A record that was read from the local
-    /// catalog is current until the count changes.
-    pub fn system_writes(&self) -> u64 {
-        self.waiting.system_writes.load(Ordering::Acquire)
     }
 
     fn is_busy(&self) -> bool {
@@ -372,9 +365,7 @@ impl Driver {
             Output::Announce(announcement) => gossip.set_announcement(announcement),
             Output::Refused(reason) => warn!(reason, "the cluster refused this node"),
             // Clients get no events about system names.
-            Output::Written { name, .. } | Output::Conflict { name } if name.is_system() => {
-                self.catalog.waiting.system_writes.fetch_add(1, Ordering::Release);
-            }
+            Output::Written { name, .. } | Output::Conflict { name } if name.is_system() => {}
             Output::Written { name, dot, created_at, deleted, by } => {
                 debug!(%name, version = %dot, deleted, by = by.as_ref().map(CallerId::as_str), "written");
                 let (version, created_at) = (dot.to_string(), Some(created_at));

@@ -10,7 +10,7 @@ use kepler_protocol::api::{self, Durability};
 use kepler_protocol::catalog::command::{Consistency, Precondition};
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::name::Name;
-use kepler_protocol::object_version::Protection;
+use kepler_protocol::object_version::{Protection, without_label};
 use kepler_protocol::version::{Dot, Version};
 use tokio::sync::watch;
 
@@ -227,6 +227,6 @@ fn version_info(version: &Version, head: bool) -> Option<api::VersionInfo> {
         content_type: content.content_type.clone(),
         created_at: version.created_at,
         supersedes: version.context.iter().map(Dot::to_string).collect(),
-        attributes: content.attributes.clone(),
+        attributes: without_label(content.attributes.clone()),
     })
 }

@@ -7,7 +7,6 @@ mod policies;
 mod purges;
 mod snapshots;
 mod sweeper;
-mod versions;
 
 use std::sync::Arc;
 
@@ -19,7 +18,6 @@ use self::policies::PolicyStore;
 use self::purges::Purges;
 use self::snapshots::Snapshots;
 pub use self::sweeper::Sweeper;
-use self::versions::Versions;
 use super::ReadError;
 use super::names::Names;
 use super::past::Past;
@@ -45,8 +43,6 @@ pub struct History {
     pub snapshots: Snapshots,
     /// The versioning, object lock and lifecycle settings of buckets.
     pub buckets: Buckets,
-    /// The retention, legal hold and tags of S3 versions.
-    pub versions: Versions,
     /// Purges.
     pub purges: Purges,
     past: Arc<Past>,
@@ -57,8 +53,7 @@ impl History {
         Self {
             policies: PolicyStore(base.clone()),
             snapshots: Snapshots(base.clone()),
-            buckets: Buckets(base.clone()),
-            versions: Versions(base.clone()),
+            buckets: Buckets::new(base.clone()),
             past: base.past.clone(),
             purges: Purges(base),
         }

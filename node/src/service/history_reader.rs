@@ -13,6 +13,7 @@ use kepler_protocol::as_of::{self, Point, Usage};
 use kepler_protocol::catalog::command::Consistency;
 use kepler_protocol::history::Folder;
 use kepler_protocol::name::Name;
+use kepler_protocol::object_version::without_label;
 use kepler_protocol::past::{End, PastRecord, Position, Why};
 use kepler_protocol::time::UnixMillis;
 use kepler_protocol::typed;
@@ -416,7 +417,7 @@ fn describe(record: PastRecord, head: bool) -> Option<api::HistoryVersion> {
         cid: content.root,
         size: content.size,
         content_type: content.content_type,
-        attributes: content.attributes,
+        attributes: without_label(content.attributes),
         created_at,
         by,
         head,

@@ -14,7 +14,7 @@ use kepler_protocol::multipart::{
     Abort, Complete, CompleteRequest, Completed, OpenUpload, UPLOAD_ATTRIBUTE, UploadId, UploadRecord,
 };
 use kepler_protocol::name::Name;
-use kepler_protocol::object_version::{Label, Protection};
+use kepler_protocol::object_version::{Label, Protection, without_label};
 use kepler_protocol::procedure::Failure;
 use kepler_protocol::record::Stored;
 use kepler_protocol::sums::Sums;
@@ -83,7 +83,7 @@ impl From<Stored<UploadRecord>> for Upload {
             id: key,
             name: value.name,
             content_type: value.content_type,
-            attributes: value.attributes,
+            attributes: without_label(value.attributes),
             created_at: written_at,
             part_bytes: value.chunk_size as u64,
             parts: Vec::new(),

@@ -1,4 +1,4 @@
-//! S3's versions and delete markers ([`kepler_protocol::object_version`]): finds, lists and deletes them.
+//! S3's versions and delete markers ([`kepler_protocol::object_version`]): finds, lists, locks and deletes them.
 
 mod listing;
 
@@ -10,21 +10,24 @@ use kepler_protocol::access::CallerId;
 use kepler_protocol::api::Durability;
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::catalog::command::{Consistency, Precondition};
-use kepler_protocol::history::object_lock::{Edit, States, VersionKey, VersionState};
+use kepler_protocol::history::object_lock::{self, Edit, States, VersionKey, VersionState};
 use kepler_protocol::name::Name;
-use kepler_protocol::object_version::{Chain, Entry, Label, Repair, VersionId, Versioning, Write};
+use kepler_protocol::object_version::{
+    Chain, Entry, Label, Part, Protection, Repair, VersionId, Versioning, Write,
+};
 use kepler_protocol::version::Dot;
 use tokio::time::Instant;
 
 pub use self::listing::{VersionPage, VersionQuery, VersionRow};
-use super::history::History;
 use super::past::Past;
+use super::procedures::Procedures;
+use super::records::Records;
 use super::writer::{Options, Role, Writer};
 use super::{Piece, ReadError, Source, WriteError, WriteRequest};
 use crate::store::{NameHistory, Select};
 
 /// Past records that are read from the database at a time.
-const RECORDS_AT_ONCE: usize = 1_000;
+const RECORDS_AT_ONCE: usize = if cfg!(test) { 2 } else { 256 };
 
 /// Versions of one name that are marked as removed concurrently.
 const REMOVED_AT_ONCE: usize = 16;
@@ -41,27 +44,43 @@ pub type Removal = Result<Option<Entry>, WriteError>;
 /// The versions of objects in versioned buckets.
 pub struct ObjectVersions {
     past: Arc<Past>,
-    history: Arc<History>,
+    records: Records,
+    procedures: Arc<Procedures>,
     writer: Arc<Writer>,
 }
 
 impl ObjectVersions {
-    pub const fn new(past: Arc<Past>, history: Arc<History>, writer: Arc<Writer>) -> Self {
-        Self { past, history, writer }
+    pub const fn new(
+        past: Arc<Past>,
+        records: Records,
+        procedures: Arc<Procedures>,
+        writer: Arc<Writer>,
+    ) -> Self {
+        Self { past, records, procedures, writer }
     }
 
-    /// The versions of a name, with every change that was acknowledged.
-    pub async fn chain(&self, name: &Name, versioning: &Versioning) -> Result<Chain, ReadError> {
+    /// A part of the versions of a name, with every change that was acknowledged.
+    pub async fn chain(
+        &self,
+        name: &Name,
+        versioning: &Versioning,
+        part: Part<'_>,
+    ) -> Result<Chain, ReadError> {
         self.sync().await?;
-        self.local_chain(name, versioning).await
+        self.local_chain(name, versioning, part).await
     }
 
-    /// The versions of a name in this node's catalog.
-    pub async fn local_chain(&self, name: &Name, versioning: &Versioning) -> Result<Chain, ReadError> {
+    /// The same from this node's catalog.
+    pub async fn local_chain(
+        &self,
+        name: &Name,
+        versioning: &Versioning,
+        part: Part<'_>,
+    ) -> Result<Chain, ReadError> {
         // The sweep deletes a mark after its records, so the marks are read first.
-        let states = self.history.versions.local_of(name).await?;
+        let states = self.local_states(name).await?;
         let history = self.past.of_name(name, Select::All, None, RECORDS_AT_ONCE).await?;
-        self.chain_of(history, &states, versioning).await
+        self.chain_of(history, &states, versioning, part).await
     }
 
     /// The lock and tags of a version, if they were changed since it was written.
@@ -70,10 +89,17 @@ impl ObjectVersions {
         key: &VersionKey,
         least: Consistency,
     ) -> Result<Option<VersionState>, ReadError> {
-        match least {
-            Consistency::Majority => self.history.versions.get(key).await,
-            Consistency::Local => Ok(self.history.versions.local_of(&key.name).await?.remove(&key.identity)),
-        }
+        let stored = match least {
+            Consistency::Majority => self.records.get::<VersionState>(key).await?,
+            Consistency::Local => self.records.get_local::<VersionState>(key).await?,
+        };
+        Ok(stored.map(|stored| stored.value))
+    }
+
+    /// Changes the state of a version that was created with the lock `initial`.
+    pub async fn edit(&self, key: VersionKey, initial: Protection, edit: Edit) -> Result<(), WriteError> {
+        self.past.enable().await?;
+        self.procedures.run(&mut object_lock::edit(key, initial, edit), None).await
     }
 
     /// Writes a delete marker, and returns its id.
@@ -89,8 +115,8 @@ impl ObjectVersions {
         Ok(VersionId::new(self.writer.detached(marking).await?, label.is_null))
     }
 
-    /// Deletes versions and markers of one name, and makes the latest of the others current. Repeating it is safe, and
-    /// finishes what an earlier call left undone.
+    /// Deletes versions and markers of one name, and makes the latest of the others current. If it is interrupted, a
+    /// retry or the sweep finishes it.
     pub async fn remove(
         self: &Arc<Self>,
         name: Name,
@@ -101,7 +127,7 @@ impl ObjectVersions {
     ) -> Result<Vec<Removal>, WriteError> {
         let this = self.clone();
         let removing = async move {
-            let chain = this.chain(&name, &versioning).await?;
+            let chain = this.chain(&name, &versioning, Part { ids: &ids, length: 0 }).await?;
             let found: Vec<Option<Entry>> = ids.iter().map(|id| chain.find(*id).cloned()).collect();
             if let Some(marker) = chain.implied_marker().filter(|marker| !ids.contains(&marker.id)) {
                 match this.write_marker(&name, marker.label(), Precondition::Absent, by.clone()).await {
@@ -120,20 +146,20 @@ impl ObjectVersions {
     async fn mark_removed(&self, name: &Name, entry: Option<Entry>, bypass: bool) -> Removal {
         let Some(entry) = entry else { return Ok(None) };
         let key = VersionKey { name: name.clone(), identity: entry.identity };
-        self.history.versions.edit(key, entry.protection, Edit::Remove { bypass }).await?;
+        self.edit(key, entry.protection, Edit::Remove { bypass }).await?;
         Ok(Some(entry))
     }
 
     /// Writes until reads return the latest version. The name is read again after each write, so of several concurrent
     /// deletions the last one sees the marks of all.
-    async fn repair(
+    pub async fn repair(
         &self,
         name: &Name,
         versioning: &Versioning,
         by: Option<CallerId>,
     ) -> Result<(), WriteError> {
         let mut lost = 0;
-        while let Some(repair) = self.chain(name, versioning).await?.repair().cloned() {
+        while let Some(repair) = self.chain(name, versioning, Part::default()).await?.repair().cloned() {
             match self.perform(name, repair, by.clone()).await {
                 Err(WriteError::PreconditionFailed { .. } | WriteError::NotFound(_))
                     if lost < MAX_LOST_REPAIRS =>
@@ -199,20 +225,31 @@ impl ObjectVersions {
         Ok(())
     }
 
+    async fn local_states(&self, name: &Name) -> Result<States, ReadError> {
+        Ok(object_lock::states_of(name, self.records.scan_prefix(&VersionKey::prefix(name)).await?)?)
+    }
+
+    /// Reads on from the first page of a name's history, as far as `part` needs.
     async fn chain_of(
         &self,
         mut history: NameHistory,
         states: &States,
         versioning: &Versioning,
+        part: Part<'_>,
     ) -> Result<Chain, ReadError> {
         let name = history.name.clone();
+        let is_removed = |identity: Dot| states.get(&identity).is_some_and(|state| state.removed.is_some());
         let mut writes: Vec<Write> = history.live.iter().filter_map(Write::live).collect();
         loop {
             writes.extend(history.past.iter().map(Write::past));
-            let Some(last) = history.past.last().filter(|_| history.more) else { break };
-            history = self.past.of_name(&name, Select::All, Some(last.position()), RECORDS_AT_ONCE).await?;
+            let Some(read_to) = history.past.last().filter(|_| history.more).map(|last| last.position())
+            else {
+                return Ok(Chain::new(&name, versioning, writes, is_removed));
+            };
+            if let Some(chain) = Chain::of_part(&name, versioning, &mut writes, is_removed, part, read_to) {
+                return Ok(chain);
+            }
+            history = self.past.of_name(&name, Select::All, Some(read_to), RECORDS_AT_ONCE).await?;
         }
-        let is_removed = |identity| states.get(&identity).is_some_and(|state| state.removed.is_some());
-        Ok(Chain::new(&name, versioning, writes, is_removed))
     }
 }

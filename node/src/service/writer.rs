@@ -35,6 +35,7 @@ use self::pieces::Pieces;
 use super::admission::Admission;
 use super::error::refused;
 use super::local_buckets::LocalBuckets;
+use super::members::Members;
 use super::names::Names;
 use super::{Piece, Receipt, Source, WriteError, WriteRequest};
 use crate::clock::wall_clock;
@@ -67,17 +68,19 @@ pub struct Options {
 }
 
 impl Writer {
+    #[allow(clippy::too_many_arguments)]
     pub fn new(
         handles: &Handles,
         catalog: CatalogHandle,
         chunks: Chunks,
         names: Arc<Names>,
+        members: Arc<Members>,
         admission: Arc<Admission>,
         chunk_size: usize,
         queue_grew: Arc<Notify>,
     ) -> Self {
         let originals = Originals::new(names.clone(), chunks.clone());
-        let buckets = LocalBuckets::new(names.clone(), catalog.clone());
+        let buckets = LocalBuckets::new(names.clone(), members);
         let backend = Backend { handles: handles.clone(), catalog, chunks, originals, queue_grew };
         Self {
             backend: Arc::new(backend),
@@ -134,7 +137,8 @@ impl Writer {
         let chunk_size = chunk_size.unwrap_or(self.chunk_size);
         let pieces = Pieces::find(&self.backend.originals, pieces, chunk_size).await?;
         let mut description = description.unwrap_or_else(|| pieces.description());
-        Label::write(role.label(&name, &self.buckets).await?.as_ref(), &mut description.attributes)?;
+        let (label, durability) = role.label(&name, durability, &self.buckets).await?;
+        Label::write(label.as_ref(), &mut description.attributes)?;
         if name.is_folder() || name.is_system() || !description.attributes.is_empty() || moved.is_some() {
             self.names.requires(level::FOLDERS).await?;
         }

@@ -137,17 +137,20 @@ impl Lifecycle {
         self.rules.iter().any(|rule| rule.enabled)
     }
 
-    /// When a current version with this key expires. `tags` replaces those in its attributes.
-    pub fn expires_at(
+    /// When a current version with this key expires, and the id of the rule. `tags` replaces those in its attributes.
+    pub fn expiry(
         &self,
         key: &str,
         content: &Content,
         tags: Option<&[u8]>,
         created_at: UnixMillis,
-    ) -> Option<UnixMillis> {
-        self.earliest(key, Some(content), tags, |rule| match rule.expiration? {
-            Expiration::Days(days) => Some(midnight_after(created_at, days)),
-            Expiration::Date(date) => Some(date),
+    ) -> Option<(UnixMillis, &str)> {
+        self.earliest(key, Some(content), tags, |rule| {
+            let due = match rule.expiration? {
+                Expiration::Days(days) => midnight_after(created_at, days),
+                Expiration::Date(date) => date,
+            };
+            Some((due, rule.id.as_str()))
         })
     }
 
@@ -158,7 +161,8 @@ impl Lifecycle {
 
     /// What happens to the head of a name in a bucket without versioning, and when.
     pub(super) fn unversioned_action(&self, key: &str, head: &Version) -> Option<(UnixMillis, Action)> {
-        Some((self.expires_at(key, head.content.as_ref()?, None, head.created_at)?, Action::Delete(head.dot)))
+        let (due, _) = self.expiry(key, head.content.as_ref()?, None, head.created_at)?;
+        Some((due, Action::Delete(head.dot)))
     }
 
     /// What happens to the versions of a name and when, the oldest version first.
@@ -189,8 +193,8 @@ impl Lifecycle {
             actions.extend(due.map(|due| (due, Action::Remove(entry.identity, entry.protection))));
         }
         if let Some(content) = &latest.content {
-            let due = self.expires_at(key, content, tags(latest), latest.created_at);
-            actions.extend(due.map(|due| (due, Action::Delete(latest.dot))));
+            let due = self.expiry(key, content, tags(latest), latest.created_at);
+            actions.extend(due.map(|(due, _)| (due, Action::Delete(latest.dot))));
         } else if noncurrent.is_empty() {
             let due = self.earliest(key, None, None, |rule| match rule.expiration {
                 _ if rule.expired_delete_markers => Some(UnixMillis(0)),
@@ -203,13 +207,13 @@ impl Lifecycle {
     }
 
     /// The earliest time that an enabled rule gives for an object.
-    fn earliest(
-        &self,
+    fn earliest<'a, T: Ord>(
+        &'a self,
         key: &str,
         content: Option<&Content>,
         tags: Option<&[u8]>,
-        due: impl Fn(&Rule) -> Option<UnixMillis>,
-    ) -> Option<UnixMillis> {
+        due: impl Fn(&'a Rule) -> Option<T>,
+    ) -> Option<T> {
         self.rules
             .iter()
             .filter(|rule| rule.enabled && rule.filter.matches(key, content, tags))

@@ -19,7 +19,7 @@ use super::{HOUR, MINUTE, earlier, later};
 use crate::catalog::command::Precondition;
 use crate::multipart::{UploadId, UploadRecord};
 use crate::name::Name;
-use crate::object_version::Protection;
+use crate::object_version::{Protection, Versioning};
 use crate::past::{Fate, MAX_ENDED, PastRecord, Why};
 use crate::procedure::sequential::{Calls, Sequential, Stop};
 use crate::procedure::{Call, ErrorKind, Failure};
@@ -36,6 +36,12 @@ const LEFTOVER_AFTER: Duration = HOUR;
 
 /// A query for one name costs as much as reading this many versions in a page.
 const COST_OF_QUERY: u64 = 8;
+
+/// After this time the request that marked a version is no longer expected to make the name's latest version current.
+const INTERRUPTED_AFTER: Duration = MINUTE;
+
+/// The most interrupted deletions in a report. Finishing them causes another pass.
+const MAX_INTERRUPTED: usize = 1_000;
 
 /// The most undecodable records in a report.
 const MAX_REPORTED: usize = 20;
@@ -68,6 +74,8 @@ pub struct Report {
     pub next_due: Option<UnixMillis>,
     /// The uploads that lifecycle rules abort; the caller does that.
     pub expired_uploads: Vec<UploadId>,
+    /// The names whose survivors do not match their S3 versions after a deletion; the caller repairs them.
+    pub interrupted: Vec<(Name, Versioning)>,
     /// Records that could not be decoded.
     pub undecodable: Vec<Undecodable>,
 }
@@ -100,6 +108,18 @@ impl Report {
             self.next_due = Some(self.next_due.map_or(time, |next| next.min(time)));
         }
         time <= now
+    }
+
+    fn note_if_interrupted(&mut self, case: &Case<'_>, now: UnixMillis) {
+        let marked_at = case.states.values().filter_map(|state| state.removed).max();
+        if let (Some(chain), Some(versioning), Some(marked_at)) =
+            (&case.chain, case.bucket.versioning, marked_at)
+            && chain.repair().is_some()
+            && self.is_due(later(marked_at, INTERRUPTED_AFTER), now)
+            && self.interrupted.len() < MAX_INTERRUPTED
+        {
+            self.interrupted.push((case.timeline.name.clone(), versioning));
+        }
     }
 
     fn note(&mut self, record: Undecodable) {
@@ -407,6 +427,9 @@ impl Sweep {
                 if needed.as_ref().is_none_or(|(last, _)| last != name) {
                     let timeline = timeline(calls, name).await?;
                     report.examined += COST_OF_QUERY + timeline.versions().count() as u64;
+                    if let Ok(case) = rules.case(calls, &timeline).await? {
+                        report.note_if_interrupted(&case, now);
+                    }
                     // An implied delete marker has the dot of an end as its identity.
                     let ends = timeline.past.iter().flat_map(|record| &record.ends).filter_map(|end| end.dot);
                     let dots =

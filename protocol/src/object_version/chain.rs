@@ -1,8 +1,11 @@
 //! The S3 versions of one name, in order.
 
+mod part;
+
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use self::part::Part;
 use super::{Birth, Label, Protection, VersionId, Versioning};
 use crate::name::Name;
 use crate::past::{PastRecord, Why};
@@ -20,7 +23,7 @@ pub struct Write {
     pub created_at: UnixMillis,
     /// The file, or `None` in a delete marker.
     pub content: Option<Content>,
-    /// Its label, if S3 wrote it into a versioned bucket.
+    /// Its label, if its writer knew that the bucket is versioned.
     pub label: Option<Label>,
     /// How a file ended; `None` while it survives, and in a delete marker.
     pub ending: Option<Ending>,
@@ -29,8 +32,8 @@ pub struct Write {
 /// How a write was superseded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ending {
-    /// The version or tombstone that superseded it.
-    pub by: Dot,
+    /// The version or tombstone that superseded it; `None` while the ending is only an estimate.
+    pub by: Option<Dot>,
     /// When.
     pub at: UnixMillis,
     /// Whether it was deleted or moved away, and not replaced.
@@ -57,11 +60,8 @@ impl Write {
         let Version { dot, count, created_at, content, .. } = record.version.clone();
         let label =
             content.as_ref().map(|content| &content.attributes).or(record.marker()).and_then(Label::read);
-        let ending = record.end().map(|end| Ending {
-            by: end.dot.unwrap_or(dot),
-            at: end.at,
-            is_deletion: end.why != Why::Replaced,
-        });
+        let ending =
+            record.end().map(|end| Ending { by: end.dot, at: end.at, is_deletion: end.why != Why::Replaced });
         Self { dot, count, created_at, content, label, ending }
     }
 
@@ -69,7 +69,7 @@ impl Write {
         self.content.is_some() && self.ending.is_none()
     }
 
-    fn birth(&self) -> Birth {
+    pub(super) fn birth(&self) -> Birth {
         self.label
             .and_then(|label| label.first)
             .unwrap_or(Birth { dot: self.dot, created_at: self.created_at })
@@ -145,8 +145,8 @@ impl Entry {
 
     /// The marker that stands for a deletion through another interface.
     fn implied_marker(&self, is_written: impl Fn(&Dot) -> bool) -> Option<Self> {
-        let Ending { by, at, .. } =
-            self.ending.filter(|ending| ending.is_deletion && !is_written(&ending.by))?;
+        let Ending { by, at, .. } = self.ending.filter(|ending| ending.is_deletion)?;
+        let by = by.filter(|by| !is_written(by))?;
         Some(Self {
             identity: by,
             id: VersionId::Of(by),
@@ -182,7 +182,7 @@ pub enum Repair {
 #[derive(Clone, Debug, Default)]
 pub struct Chain {
     entries: Vec<Entry>,
-    /// The ids of removed versions whose records still exist, with their places.
+    /// The ids of removed versions whose records still exist, with their places; the newest first.
     removed: Vec<(VersionId, Place)>,
     has_implied_marker: bool,
     kept: BTreeSet<Dot>,
@@ -211,21 +211,26 @@ impl Chain {
         kept.extend(nulls.next().and(newest_null));
         entries.retain(|entry| entry.id != VersionId::Null || Some(entry.dot) == newest_null);
         let removed = entries.extract_if(.., |entry| !entry.is_live() && is_removed(entry.identity));
-        let removed = removed.map(|entry| (entry.id, entry.place())).collect();
+        let removed: Vec<Entry> = removed.collect();
 
         kept.extend(entries.iter().map(|entry| entry.dot));
         // Without its record, a removed marker would look like a deletion through another interface.
-        kept.extend(
-            entries
-                .iter()
-                .filter_map(|entry| entry.ending)
-                .map(|end| end.by)
-                .filter(|by| markers.contains(by)),
-        );
+        kept.extend(entries.iter().filter_map(|entry| entry.ending?.by).filter(|by| markers.contains(by)));
 
         let is_written = |dot: &Dot| written.contains(dot) || is_removed(*dot);
-        let repair = repair(&entries, head, &is_removed, &is_written);
+        let mut repair = repair(&entries, head, &is_removed, &is_written);
         let implied = entries.first().and_then(|latest| latest.implied_marker(is_written));
+        if let Some(Repair::Reinstate { entry, over: None }) = &repair {
+            // A deleted name returns only because S3 removed what hid it, not after a purge or on an estimate. The removed
+            // records are the evidence for that, so they stay until the repair is made.
+            let above = || removed.iter().filter(|removed| removed.place() > entry.place());
+            kept.extend(above().map(|removed| removed.dot));
+            let was_uncovered = entry.ending.is_some_and(|Ending { by, is_deletion, .. }| {
+                by.is_some_and(|by| above().next().is_some() || is_deletion && is_removed(by))
+            });
+            repair = repair.filter(|_| was_uncovered);
+        }
+        let removed = removed.iter().map(|entry| (entry.id, entry.place())).collect();
         let has_implied_marker = implied.is_some();
         entries.splice(..0, implied);
         for at in 1..entries.len() {
@@ -250,8 +255,8 @@ impl Chain {
     pub fn after(&self, id: VersionId) -> &[Entry] {
         let listed = self.entries.iter().position(|entry| entry.id == id).map(|at| at + 1);
         let removed = || {
-            let (_, place) = self.removed.iter().find(|(removed, _)| *removed == id)?;
-            Some(self.entries.iter().take_while(|entry| entry.place() > *place).count())
+            let place = self.place_of(id)?;
+            Some(self.entries.iter().take_while(|entry| entry.place() > place).count())
         };
         &self.entries[listed.or_else(removed).unwrap_or(0)..]
     }
@@ -284,7 +289,8 @@ fn versions_of(
         writes.iter().filter(|write| write.label.is_some()).map(|write| write.dot).collect();
     writes.retain(|write| {
         let is_covered = |ending: Ending| {
-            labelled.contains(&ending.by) || ending.at > versioning.since && !name.is_folder()
+            ending.by.is_some_and(|by| labelled.contains(&by))
+                || ending.at > versioning.since && !name.is_folder()
         };
         write.label.is_some() || write.ending.is_none_or(is_covered)
     });

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::*;
 use crate::chunk::{ChunkId, Codec};
 use crate::name::Name;
+use crate::past::Position;
 use crate::version::Origin;
 
 /// The writes of one name, as a catalog keeps them.
@@ -39,6 +40,38 @@ impl History {
         })
     }
 
+    /// Reads a part of the chain in pages, and returns the most writes that were held between two of them.
+    fn part(&self, part: Part<'_>, page: usize) -> (Chain, usize) {
+        let is_removed = |identity| self.removed.contains(&identity);
+        let (mut writes, past): (Vec<Write>, Vec<Write>) = (self.writes.iter().rev().cloned())
+            .partition(|write| write.content.is_some() && write.ending.is_none());
+        let mut held = 0;
+        for page in past.chunks(page) {
+            writes.extend_from_slice(page);
+            let Write { created_at, dot, .. } = page[page.len() - 1];
+            let read_to = Position { created_at, dot };
+            match Chain::of_part(&self.name, &self.versioning, &mut writes, is_removed, part, read_to) {
+                Some(chain) => return (chain, held),
+                None => held = held.max(writes.len()),
+            }
+        }
+        (Chain::new(&self.name, &self.versioning, writes, is_removed), held)
+    }
+
+    /// Checks that a random part has what the whole chain has there.
+    fn check_part(&self, rng: &mut fastrand::Rng) {
+        let any = rng.choice(&self.writes).map(|write| VersionId::Of(write.birth().dot));
+        let id = any.filter(|_| rng.u8(..4) > 0).unwrap_or(VersionId::Null);
+        let length = rng.usize(..5);
+        let view = |chain: &Chain| {
+            let row = |entry: &Entry| (entry.id, entry.dot, entry.is_latest());
+            let run = |entries: &[Entry]| entries.iter().take(length).map(row).collect::<Vec<_>>();
+            (run(chain.entries()), chain.find(id).map(row), run(chain.after(id)), chain.repair().cloned())
+        };
+        let (part, _) = self.part(Part { ids: &[id], length }, rng.usize(1..4));
+        assert_eq!(view(&part), view(&self.chain()), "{length} after {id} in {:?}", self.writes);
+    }
+
     fn ids(&self) -> Vec<VersionId> {
         self.chain().entries().iter().map(|entry| entry.id).collect()
     }
@@ -52,7 +85,7 @@ impl History {
         self.clock += 1;
         let by = Dot { origin: Origin { node: "a".parse().unwrap(), generation: 1 }, sequence: self.clock };
         for write in self.writes.iter_mut().filter(|write| write.content.is_some() && ends(write.dot)) {
-            write.ending.get_or_insert(Ending { by, at: UnixMillis(self.clock), is_deletion });
+            write.ending.get_or_insert(Ending { by: Some(by), at: UnixMillis(self.clock), is_deletion });
         }
         by
     }
@@ -75,12 +108,16 @@ impl History {
 
     /// What the service does to delete a version.
     fn remove(&mut self, id: VersionId) {
+        self.mark(id);
+        self.repair();
+    }
+
+    fn mark(&mut self, id: VersionId) {
         let chain = self.chain();
         if let Some(marker) = chain.implied_marker().filter(|marker| marker.id != id) {
             self.write(false, Some(marker.label()));
         }
         self.removed.insert(chain.find(id).unwrap().identity);
-        self.repair();
     }
 
     fn repair(&mut self) {
@@ -133,9 +170,16 @@ fn any_series_of_calls_gives_the_versions_that_s3_would() {
                     model.retain(|(other, _)| *other != id);
                     model.insert(0, (id, has_content));
                 }
-                4..7 if !model.is_empty() => history.remove(model.remove(rng.usize(..model.len())).0),
+                4..7 if !model.is_empty() => {
+                    history.mark(model.remove(rng.usize(..model.len())).0);
+                    history.check_part(&mut rng);
+                    // The node may die here, and the sweep run before the repair.
+                    history.sweep(|| rng.u8(..4) == 0);
+                    history.repair();
+                }
                 _ => history.sweep(|| rng.bool()),
             }
+            history.check_part(&mut rng);
             let chain = history.chain();
             let listed: Vec<_> = chain.entries().iter().map(|entry| (entry.id, !entry.is_marker())).collect();
             assert_eq!(listed, model, "seed {seed}, step {step}");
@@ -224,6 +268,35 @@ fn a_listing_continues_after_a_version_that_was_deleted_meanwhile() {
     let [first, second, _] = [(); 3].map(|()| history.put());
     history.remove(second);
     assert!(history.chain().after(second).iter().map(|entry| entry.id).eq([first]));
+}
+
+#[test]
+fn the_oldest_of_many_versions_is_found_without_holding_the_others() {
+    let mut history = History::new("b/k");
+    let ids: Vec<VersionId> = (0..500).map(|_| history.put()).collect();
+    let (chain, held) = history.part(Part { ids: &ids[2..3], length: 5 }, 20);
+    assert!(chain.after(ids[2]).iter().map(|entry| entry.id).eq([ids[1], ids[0]]));
+    assert!(held <= 10, "{held}");
+    let (latest, _) = history.part(Part::default(), 20);
+    assert_eq!(latest.entries().len(), 21, "one page is read");
+}
+
+#[test]
+fn a_deleted_name_does_not_return_after_a_purge_or_on_an_estimate() {
+    let mut history = History::new("b/k");
+    history.put();
+    let purged = history.write(true, None);
+    history.supersede(true, |_| true);
+    history.removed.insert(purged);
+    history.writes.pop();
+    assert_eq!(history.chain().repair(), None);
+
+    let mut history = History::new("b/k");
+    let [_, second] = [(); 2].map(|()| history.put());
+    history.remove(second);
+    history.supersede(true, |_| true);
+    history.writes.last_mut().unwrap().ending.as_mut().unwrap().by = None;
+    assert_eq!(history.chain().repair(), None);
 }
 
 #[test]

@@ -37,6 +37,7 @@ mod quotas;
 mod reachability;
 mod readme;
 mod records;
+mod s3_clocks;
 mod setup;
 mod sharing;
 mod slow_links;

@@ -81,15 +81,14 @@ pub async fn exists(asker: &Asker, bucket: &str) -> S3Result<bool> {
     Ok(is_there)
 }
 
-/// Like [`demand`], but relies on a recent answer.
-pub async fn demand_for_write(asker: &Asker, bucket: &str) -> S3Result<()> {
+/// Like [`demand`], but relies on a recent answer. Returns the bucket's settings.
+pub async fn demand_for_write(asker: &Asker, bucket: &str) -> S3Result<Settings> {
     let folder = names::folder(bucket)?;
+    let settings = versioning::recent_settings(asker, bucket);
     if asker.caller.touches(folder.as_str()) && asker.shared.seen.has(&folder) {
-        Ok(())
-    } else {
-        // This node may not have heard of the bucket's settings yet.
-        futures::try_join!(demand(asker, bucket), versioning::settings(asker, bucket)).map(drop)
+        return settings.await;
     }
+    Ok(futures::try_join!(demand(asker, bucket), settings)?.1)
 }
 
 /// Fails unless the bucket exists for the caller.

@@ -10,18 +10,20 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use kepler_protocol::api::Durability;
 use kepler_protocol::catalog::command::Precondition;
-use kepler_protocol::object_version::{Entry, VersionId, Versioning, Write};
+use kepler_protocol::object_version::{Entry, Versioning, Write};
 use kepler_protocol::sums::{PartSizes, Sums};
 use md5::{Digest as _, Md5};
 use s3s::dto::{CompleteMultipartUploadInput, CompleteMultipartUploadOutput, CompletedPart};
 use s3s::{S3Error, S3Result, s3_error};
 
 use super::access::Asker;
-use super::conditions;
 use super::multipart::{Chosen, find, no_upload, number, tag};
 use super::names::{self, etag};
 use super::sums::{self, ALGORITHMS, base64, checksum_type, with_sums};
-use super::versioning::settings_for_write;
+use super::tags::TagSet;
+use super::versioning::recent_settings;
+use super::writing::Written;
+use super::{conditions, lifecycle};
 use crate::service::{ChosenPart, Upload, UploadId, UploadPart, WriteError};
 
 /// The least bytes of every part but the last.
@@ -53,7 +55,7 @@ pub async fn complete(
     let (first, now) = (Chosen::of(&upload), Chosen::parse(asked, asker.header("x-amz-checksum-type"))?);
     let chosen =
         Chosen { algorithm: now.algorithm.or(first.algorithm), is_full: now.is_full.or(first.is_full) };
-    let versioning = settings_for_write(asker, &input.bucket).await?.versioning;
+    let versioning = recent_settings(asker, &input.bucket).await?.versioning;
     let completion = Completion {
         asker: Arc::clone(asker),
         id,
@@ -65,14 +67,15 @@ pub async fn complete(
     };
     let (location, bucket, key) = (names::url(&asker.bucket_url, &input.key), input.bucket, input.key);
     let mut completing = async move {
-        let (sums, version_id) = completion.run(versioning).await?;
+        let Written { sums, version_id, expiration } = completion.run(&bucket, &key, versioning).await?;
         let output = CompleteMultipartUploadOutput {
             location: Some(location),
             bucket: Some(bucket),
             key: Some(key),
             checksum_type: checksum_type(&sums),
             e_tag: Some(etag(sums.etag.clone())),
-            version_id: version_id.map(|id| id.to_string()),
+            version_id,
+            expiration,
             ..CompleteMultipartUploadOutput::default()
         };
         Ok(with_sums!(output, &sums))
@@ -97,8 +100,7 @@ struct Completion {
 }
 
 impl Completion {
-    /// Returns the sums of the object and its version id.
-    async fn run(self, versioning: Option<Versioning>) -> S3Result<(Sums, Option<VersionId>)> {
+    async fn run(self, bucket: &str, key: &str, versioning: Option<Versioning>) -> S3Result<Written> {
         let (asker, name) = (&self.asker, &self.upload.name);
         let tags = self.listed.iter().map(|(_, part)| part.e_tag.as_ref().map_or("", |tag| tag.value()));
         let mut sums = Sums { etag: whole_tag(tags), ..Sums::default() };
@@ -129,17 +131,26 @@ impl Completion {
         })?;
         // Another request may have completed the upload first.
         let written = asker.unchecked().open(name, Some(receipt.version)).await.ok();
-        let Some(written) = written.and_then(|file| Write::live(&file.version)) else {
-            return Ok((sums, receipt.version_id));
+        let written = written.and_then(|file| Write::live(&file.version).zip(file.version.content));
+        let Some((written, content)) = written else {
+            return Ok(Written {
+                sums,
+                version_id: receipt.version_id.map(|id| id.to_string()),
+                expiration: None,
+            });
         };
-        let kept = written.content.as_ref().and_then(Sums::read).filter(|kept| kept.etag == sums.etag);
+        let kept = Sums::read(&content).filter(|kept| kept.etag == sums.etag);
         let kept = kept.ok_or_else(|| {
             s3_error!(InvalidPart, "The upload was already completed with different parts.")
         })?;
-        match (self.chosen.algorithm.and_then(|name| kept.others.get(name)), &self.announced) {
-            (Some(sum), Some(announced)) if !is_same_sum(sum, announced) => Err(bad_digest()),
-            _ => Ok((kept, versioning.map(|versioning| Entry::new(name, &versioning, written).id))),
+        let sum = self.chosen.algorithm.and_then(|name| kept.others.get(name));
+        if sum.zip(self.announced.as_ref()).is_some_and(|(sum, announced)| !is_same_sum(sum, announced)) {
+            return Err(bad_digest());
         }
+        let tags = TagSet::read(&content.attributes);
+        let expiration = lifecycle::expiry(asker, bucket, key, &content, &tags, written.created_at).await;
+        let version_id = versioning.map(|versioning| Entry::new(name, &versioning, written).id.to_string());
+        Ok(Written { sums: kept, version_id, expiration })
     }
 
     /// The stored parts that the request lists, checked against what it says about them.

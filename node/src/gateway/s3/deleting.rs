@@ -41,18 +41,6 @@ impl Deleted {
     }
 }
 
-/// The bucket's versioning state. An id that only a versioned bucket has is not refused on this node's word alone.
-async fn versioning_of<'a>(
-    asker: &Asker,
-    bucket: &str,
-    mut ids: impl Iterator<Item = &'a str>,
-) -> S3Result<Option<Versioning>> {
-    match versioning::settings_for_write(asker, bucket).await?.versioning {
-        None if ids.any(|id| id != "null") => Ok(versioning::settings(asker, bucket).await?.versioning),
-        versioning => Ok(versioning),
-    }
-}
-
 /// Without a condition, a missing object is no error.
 async fn delete(asker: &Asker, name: Name, wanted: Wanted, if_match: Option<Tags>) -> S3Result<Deleted> {
     match wanted {
@@ -105,9 +93,10 @@ async fn remove(
 }
 
 pub async fn one(asker: &Asker, input: DeleteObjectInput) -> S3Result<DeleteObjectOutput> {
-    let (bucket, id) = (&input.bucket, input.version_id.as_deref());
-    buckets::demand(asker, bucket).await?;
-    let wanted = Wanted::under(versioning_of(asker, bucket, id.into_iter()).await?, id)?;
+    let bucket = &input.bucket;
+    let ((), settings) =
+        futures::try_join!(buckets::demand(asker, bucket), versioning::recent_settings(asker, bucket))?;
+    let wanted = Wanted::under(settings.versioning, input.version_id.as_deref())?;
     let if_match = Tags::read(&asker.headers, "if-match");
     let Deleted { id, is_marker } =
         delete(asker, names::object(bucket, &input.key)?, wanted, if_match).await?;
@@ -149,12 +138,10 @@ async fn delete_key(
 
 pub async fn many(asker: &Asker, input: DeleteObjectsInput) -> S3Result<DeleteObjectsOutput> {
     let (bucket, objects) = (&input.bucket, input.delete.objects);
-    buckets::demand_for_write(asker, bucket).await?;
+    let versioning = buckets::demand_for_write(asker, bucket).await?.versioning;
     if objects.len() > MAX_DELETED {
         return Err(s3_error!(MalformedXML, "One request deletes at most {MAX_DELETED} objects."));
     }
-    let ids: Vec<&str> = objects.iter().filter_map(id_of).collect();
-    let versioning = versioning_of(asker, bucket, ids.into_iter()).await?;
     let mut by_key = BTreeMap::<String, Vec<_>>::new();
     for (at, object) in objects.iter().enumerate() {
         by_key.entry(object.key.clone()).or_default().push((at, object.clone()));

@@ -61,10 +61,12 @@ pub async fn post(
     let payload =
         Payload { body: sized(file, min, max, Arc::clone(&is_short)), length: None, trailers: None };
     match writing::store(&asker, bucket, key, Some(metadata), &tags, payload).await {
-        Ok((sums, version_id)) => {
+        Ok(writing::Written { sums, version_id, expiration }) => {
             let mut answer = answer(&fields, bucket, key, &names::url(&asker.bucket_url, key), &sums.etag)?;
-            if let Some(id) = version_id {
-                names::set_header(answer.headers_mut(), VERSION_ID, id);
+            for (header, value) in [(VERSION_ID, version_id), ("x-amz-expiration", expiration)] {
+                if let Some(value) = value {
+                    names::set_header(answer.headers_mut(), header, value);
+                }
             }
             Ok(answer)
         }

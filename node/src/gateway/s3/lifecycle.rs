@@ -5,12 +5,15 @@
 use std::collections::BTreeSet;
 
 use kepler_protocol::history::lifecycle::{Expiration, Filter, Lifecycle, MAX_RULES, Noncurrent, Rule};
+use kepler_protocol::time::UnixMillis;
+use kepler_protocol::version::Content;
 use s3s::dto::{
     AbortIncompleteMultipartUpload, BucketLifecycleConfiguration, ExpirationStatus, LifecycleExpiration,
     LifecycleRule, LifecycleRuleAndOperator, LifecycleRuleFilter, NoncurrentVersionExpiration, Tag,
 };
 use s3s::{S3Result, s3_error};
 
+use super::super::headers::http_date;
 use super::access::Asker;
 use super::error::{read_error, write_error};
 use super::tags::TagSet;
@@ -21,6 +24,22 @@ const MAX_ID_CHARS: usize = 255;
 const MAX_KEPT_VERSIONS: u32 = 100;
 
 const DAY_MILLIS: u64 = 86_400_000;
+
+/// The `x-amz-expiration` of a current object, if a rule expires it. The header is only a notice, so rules that cannot be read
+/// fail no request; health reports them.
+pub async fn expiry(
+    asker: &Asker,
+    bucket: &str,
+    key: &str,
+    content: &Content,
+    tags: &TagSet,
+    created_at: UnixMillis,
+) -> Option<String> {
+    let rules = asker.unchecked().local_lifecycle(&names::folder(bucket).ok()?).await.ok();
+    let rules = rules.filter(|rules| rules.is_active())?;
+    let (due, id) = rules.expiry(key, content, Some(&tags.to_json()), created_at)?;
+    Some(format!("expiry-date=\"{}\", rule-id=\"{}\"", http_date(due), names::url("", id)))
+}
 
 pub async fn get(asker: &Asker, bucket: &str) -> S3Result<Vec<LifecycleRule>> {
     buckets::demand(asker, bucket).await?;

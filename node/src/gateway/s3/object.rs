@@ -20,6 +20,8 @@ pub struct Object {
     pub content: Content,
     /// `None` in a bucket without versioning.
     pub id: Option<VersionId>,
+    /// Whether it is the object that a read without a version id returns.
+    pub is_current: bool,
     pub tags: TagSet,
     pub protection: Protection,
 }
@@ -39,7 +41,7 @@ pub async fn open(asker: &Asker, bucket: &str, key: &str) -> S3Result<Object> {
 /// Opens a version by its id, or the current one. The error tells a missing key from a missing bucket.
 pub async fn open_version(asker: &Asker, bucket: &str, key: &str, id: Option<&str>) -> S3Result<Object> {
     let name = names::object(bucket, key)?;
-    let wanted = Wanted::new(asker, bucket, id).await?;
+    let wanted = Wanted::for_read(asker, bucket, id).await?;
     let named = match wanted {
         Wanted::Version(versioning, id) => Some(versioning::find(asker, &name, &versioning, id).await?),
         Wanted::Only | Wanted::Current(_) => None,
@@ -51,14 +53,21 @@ pub async fn open_version(asker: &Asker, bucket: &str, key: &str, id: Option<&st
     let content = file.version.content.clone().ok_or_else(no_such_key)?;
     let tags = TagSet::read(&content.attributes);
     let Some(entry) = named.or_else(|| entry_of(&file.version, wanted)) else {
-        return Ok(Object { file, content, id: None, tags, protection: Protection::default() });
+        return Ok(Object {
+            file,
+            content,
+            id: None,
+            is_current: true,
+            tags,
+            protection: Protection::default(),
+        });
     };
     file.version.created_at = entry.created_at;
     let key = VersionKey { name, identity: entry.identity };
     let state = asker.services.changes_to_version(&key, file.consistency).await.map_err(read_error)?;
     let protection = state.as_ref().map_or(entry.protection, |state| state.protection);
     let tags = state.and_then(|state| state.tags).map_or(tags, |json| TagSet::from_json(&json));
-    Ok(Object { file, content, id: Some(entry.id), tags, protection })
+    Ok(Object { file, content, id: Some(entry.id), is_current: entry.is_latest(), tags, protection })
 }
 
 /// Changes the lock or the tags of the version that `wanted` names, and returns its id.

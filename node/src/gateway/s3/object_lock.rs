@@ -160,7 +160,7 @@ async fn protection(asker: &Asker, bucket: &str, key: &str) -> S3Result<Protecti
 
 async fn edit(asker: &Asker, bucket: &str, key: &str, edit: Edit) -> S3Result<()> {
     demand_enabled(asker, bucket).await?;
-    let wanted = Wanted::new(asker, bucket, asker.query.get("versionId")).await?;
+    let wanted = Wanted::for_change(asker, bucket).await?;
     object::edit(asker, bucket, key, wanted, edit).await.map(drop)
 }
 

@@ -21,7 +21,7 @@ use super::names::{date, etag, set_header};
 use super::object::{self, Object};
 use super::sums::{ALGORITHMS, checksum_type, with_sums};
 use super::versioning::VERSION_ID;
-use super::{conditions, metadata, object_lock};
+use super::{conditions, lifecycle, metadata, object_lock};
 use crate::service::OpenFile;
 
 /// The most parts in one answer.
@@ -98,8 +98,14 @@ async fn select(
     let sums = Sums::read(&object.content)
         .unwrap_or_else(|| Sums { etag: Sums::of_root(&object.content.root), ..Sums::default() });
     let mut headers = describe(asker, &object, &sums.etag)?;
-    let Object { file, content, tags, protection, .. } = object;
+    let Object { file, content, tags, protection, is_current, .. } = object;
     object_lock::describe(protection, &mut headers);
+    if is_current
+        && let Some(expiry) =
+            lifecycle::expiry(asker, bucket, key, &content, &tags, file.version.created_at).await
+    {
+        set_header(&mut headers, "x-amz-expiration", expiry);
+    }
     let selected = match (range, part_number) {
         (Some(_), Some(_)) => {
             return Err(s3_error!(InvalidRequest, "Give a Range or a partNumber, not both."));

@@ -2,6 +2,7 @@
 
 use kepler_protocol::access::Right;
 use kepler_protocol::api::Durability;
+use kepler_protocol::attributes::Attributes;
 use kepler_protocol::catalog::command::Precondition;
 use kepler_protocol::history::object_lock::Edit;
 use s3s::dto::Tag;
@@ -25,9 +26,11 @@ pub async fn set_on_object(
     key: &str,
     tags: &TagSet,
 ) -> S3Result<Option<String>> {
-    match Wanted::new(asker, bucket, asker.query.get("versionId")).await? {
+    match Wanted::for_change(asker, bucket).await? {
         Wanted::Only => rewrite(asker, bucket, key, tags).await.map(|()| None),
         wanted => {
+            // The limit of the tags that a write carries also applies to those in a version's record.
+            tags.write(&mut Attributes::default())?;
             Ok(Some(object::edit(asker, bucket, key, wanted, Edit::Tags(tags.to_json())).await?.to_string()))
         }
     }

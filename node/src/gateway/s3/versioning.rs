@@ -20,17 +20,14 @@ pub async fn local_settings(asker: &Asker, bucket: &str) -> S3Result<Bucket> {
     asker.unchecked().local_bucket_settings(&names::folder(bucket)?).await.map_err(read_error)
 }
 
-/// The settings of a bucket, read from a majority. This node's copy is up to date afterwards.
-pub async fn settings(asker: &Asker, bucket: &str) -> S3Result<Bucket> {
-    asker.unchecked().bucket_settings(&names::folder(bucket)?).await.map_err(read_error)
+/// The settings of a bucket with every acknowledged change, which costs a round trip about once a second.
+pub async fn recent_settings(asker: &Asker, bucket: &str) -> S3Result<Bucket> {
+    asker.unchecked().recent_bucket_settings(&names::folder(bucket)?).await.map_err(read_error)
 }
 
-/// The settings for a write. Outdated ones do no harm, unless the write would replace the `null` version or miss a default
-/// retention.
-pub async fn settings_for_write(asker: &Asker, bucket: &str) -> S3Result<Bucket> {
-    let local = local_settings(asker, bucket).await?;
-    let is_suspended = local.versioning.is_some_and(|versioning| versioning.is_suspended);
-    if is_suspended || local.lock.is_some() { settings(asker, bucket).await } else { Ok(local) }
+/// The settings of a bucket, read from a majority.
+pub async fn settings(asker: &Asker, bucket: &str) -> S3Result<Bucket> {
+    asker.unchecked().bucket_settings(&names::folder(bucket)?).await.map_err(read_error)
 }
 
 /// Which version a request means.
@@ -45,8 +42,8 @@ pub enum Wanted {
 }
 
 impl Wanted {
-    /// Interprets the version id of a request, if it has one.
-    pub async fn new(asker: &Asker, bucket: &str, id: Option<&str>) -> S3Result<Self> {
+    /// Interprets the version id of a read, if it has one.
+    pub async fn for_read(asker: &Asker, bucket: &str, id: Option<&str>) -> S3Result<Self> {
         let mut versioning = local_settings(asker, bucket).await?.versioning;
         if versioning.is_none() && id.is_some_and(|id| id != "null") {
             versioning = settings(asker, bucket).await?.versioning;
@@ -54,7 +51,12 @@ impl Wanted {
         Self::under(versioning, id)
     }
 
-    /// The same, if the bucket's state is known.
+    /// Interprets the `?versionId` of a request that changes an object.
+    pub async fn for_change(asker: &Asker, bucket: &str) -> S3Result<Self> {
+        Self::under(recent_settings(asker, bucket).await?.versioning, asker.query.get("versionId"))
+    }
+
+    /// Interprets a version id under the bucket's state.
     pub fn under(versioning: Option<Versioning>, id: Option<&str>) -> S3Result<Self> {
         match (versioning, id) {
             (None, None | Some("null")) => Ok(Self::Only),

@@ -6,6 +6,7 @@ use kepler_protocol::api::Durability;
 use kepler_protocol::name::Name;
 use kepler_protocol::object_version::Protection;
 use kepler_protocol::sums::Sums;
+use kepler_protocol::version::Content;
 use s3s::dto::{
     CopyObjectInput, CopyObjectOutput, CopyObjectResult, Metadata, PutObjectInput, PutObjectOutput,
 };
@@ -18,7 +19,7 @@ use super::names::{self, date, etag};
 use super::object::{self, Object};
 use super::sums::{self, Announced, Known, checksum_type, later, summed, with_sums};
 use super::tags::TagSet;
-use super::{buckets, conditions, metadata, object_lock, versioning};
+use super::{buckets, conditions, lifecycle, metadata, object_lock};
 use crate::service::{Description, Piece, Source, WriteRequest};
 
 /// A body as the services take it, and its sums once it has been read. `algorithm` is computed even if the client sent
@@ -43,17 +44,24 @@ pub struct Destination {
 /// Checks the bucket, the ACL and the lock of a new object.
 pub async fn destination(asker: &Asker, bucket: &str, key: &str) -> S3Result<Destination> {
     let name = names::new_object(bucket, key)?;
-    buckets::demand_for_write(asker, bucket).await?;
+    let is_versioned = buckets::demand_for_write(asker, bucket).await?.versioning.is_some();
     acl::check(asker, Subject::Object(&name), None).await?;
     let protection = object_lock::requested(asker, bucket).await?;
-    let is_versioned = versioning::settings_for_write(asker, bucket).await?.versioning.is_some();
     Ok(Destination {
         name,
         protection: (is_versioned || protection != Protection::default()).then_some(protection),
     })
 }
 
-/// Stores the body of a PUT or the file of a form. Returns its sums and its version id.
+/// What the answer to a write says about the new object.
+pub struct Written {
+    pub sums: Sums,
+    pub version_id: Option<String>,
+    /// The value of `x-amz-expiration`.
+    pub expiration: Option<String>,
+}
+
+/// Stores the body of a PUT or the file of a form.
 pub async fn store(
     asker: &Asker,
     bucket: &str,
@@ -61,7 +69,7 @@ pub async fn store(
     metadata: Option<Metadata>,
     tags: &TagSet,
     payload: Payload,
-) -> S3Result<(Sums, Option<String>)> {
+) -> S3Result<Written> {
     let Destination { name, protection } = destination(asker, bucket, key).await?;
     let precondition = conditions::of_write(asker, &name).await?;
     let mut description = metadata::describe(&asker.headers, metadata)?;
@@ -76,17 +84,21 @@ pub async fn store(
         sums: later(sums.clone()),
     };
     let receipt = asker.services.write_object(write, protection).await.map_err(write_error)?;
-    Ok((sums.await.unwrap_or_default(), receipt.version_id.map(|id| id.to_string())))
+    let content = Content::new(receipt.cid, receipt.size, receipt.chunks);
+    let expiration = lifecycle::expiry(asker, bucket, key, &content, tags, receipt.created_at).await;
+    let version_id = receipt.version_id.map(|id| id.to_string());
+    Ok(Written { sums: sums.await.unwrap_or_default(), version_id, expiration })
 }
 
 pub async fn put(asker: &Asker, input: PutObjectInput) -> S3Result<PutObjectOutput> {
     let tags = TagSet::from_header(asker.header("x-amz-tagging"))?;
-    let (sums, version_id) =
+    let Written { sums, version_id, expiration } =
         store(asker, &input.bucket, &input.key, input.metadata, &tags, asker.take_payload()?).await?;
     let output = PutObjectOutput {
         checksum_type: checksum_type(&sums),
         e_tag: Some(etag(sums.etag.clone())),
         version_id,
+        expiration,
         ..PutObjectOutput::default()
     };
     Ok(with_sums!(output, &sums))
@@ -169,6 +181,8 @@ pub async fn copy(asker: &Asker, input: CopyObjectInput) -> S3Result<CopyObjectO
         sums: Some(Box::pin(std::future::ready(sums.clone()))),
     };
     let receipt = asker.services.write_object(write, protection).await.map_err(write_error)?;
+    let expiration =
+        lifecycle::expiry(asker, &input.bucket, &input.key, &content, &tags, receipt.created_at).await;
     let sums = sums.unwrap_or_default();
     let result = CopyObjectResult {
         e_tag: Some(etag(Sums::etag(&content))),
@@ -180,6 +194,7 @@ pub async fn copy(asker: &Asker, input: CopyObjectInput) -> S3Result<CopyObjectO
         copy_object_result: Some(with_sums!(result, &sums)),
         version_id: receipt.version_id.map(|id| id.to_string()),
         copy_source_version_id,
+        expiration,
         ..CopyObjectOutput::default()
     })
 }

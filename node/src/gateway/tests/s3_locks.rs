@@ -2,20 +2,17 @@
 
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use kepler_protocol::access::Right;
 use kepler_protocol::history::Folder;
 use kepler_protocol::history::policy::Keep;
-use kepler_protocol::history::purge::{Request, Scope, Target};
-use kepler_protocol::name::Name;
 use kepler_protocol::time::UnixMillis;
+use serde_json::json;
 
 use super::client::Gateway;
 use super::retention::until;
 use super::s3_client::{S3, text, values, version_id, versioning};
 use crate::clock::wall_clock;
 use crate::gateway::Config;
-use crate::service::WriteError;
 
 const BYPASS: &str = "x-amz-bypass-governance-retention: true";
 const WITH_LOCK: &str = "x-amz-bucket-object-lock-enabled: true";
@@ -72,33 +69,30 @@ async fn a_locked_version_survives_root_through_s3_the_native_api_and_webdav() {
     assert_eq!(s3.code("PUT /b?object-lock", &[], "<ObjectLockConfiguration/>").await, "MalformedXML");
     assert_intact("S3").await;
 
-    let (root, name, dot) = (&gateway.node.root, "b/k".parse::<Name>().unwrap(), id.parse().unwrap());
     let purge = async || {
-        for target in
-            [Target::Name(name.clone()), Target::Version(name.clone(), dot), Target::Folder(Folder::ROOT)]
-        {
-            match root.purge(Request { target, scope: Scope::All, bypass: true }).await {
-                Ok(lines) => lines.for_each(async |_| ()).await,
-                Err(error) => assert!(matches!(error, WriteError::History(_)), "{error}"),
-            }
+        // The purge of a folder reports each refused name in its body.
+        for (request, status) in [
+            (json!({ "name": "b/k" }), 409),
+            (json!({ "name": "b/k", "version": id }), 409),
+            (json!({ "name": "/" }), 200),
+        ] {
+            let answer = gateway.post("/v1/purge", &request.to_string()).await;
+            assert_eq!(answer.status, status, "{request}: {}", text(&answer));
             assert_intact("a purge").await;
         }
     };
     purge().await;
+    let folder_move = gateway.send("MOVE /dav/b/ HTTP/1.1\r\nDestination: /dav/elsewhere/", "").await;
+    assert_eq!(folder_move.status, 403);
     for (head, body) in [
-        ("MOVE /dav/b/ HTTP/1.1\r\nDestination: /dav/elsewhere/", ""),
-        (&format!("DELETE /v1/files/b/k?version={id} HTTP/1.1"), ""),
+        (&*format!("DELETE /v1/files/b/k?version={id} HTTP/1.1"), ""),
         ("PUT /v1/files/b/k HTTP/1.1", "forged"),
         ("PUT /dav/b/k HTTP/1.1", "forged"),
         ("MOVE /dav/b/k HTTP/1.1\r\nDestination: /dav/moved", ""),
+        ("DELETE /dav/b/ HTTP/1.1", ""),
     ] {
         let answer = gateway.send(head, body).await;
-        assert!(
-            matches!(answer.status, 200..300 | 403 | 409 | 423),
-            "{head}: {} {}",
-            answer.status,
-            text(&answer)
-        );
+        assert!(answer.status < 300, "{head}: {} {}", answer.status, text(&answer));
         assert_intact(head).await;
     }
     purge().await;
@@ -106,7 +100,8 @@ async fn a_locked_version_survives_root_through_s3_the_native_api_and_webdav() {
     // A version that was deleted shows when the sweep has applied a policy that keeps nothing.
     let control = s3.put("/b/z", "").await;
     s3.delete(&format!("/b/z?versionId={control}")).await;
-    root.set_history_policy(Folder::ROOT, Some(Keep::new(Duration::ZERO, None).unwrap())).await.unwrap();
+    let nothing = Keep::new(Duration::ZERO, None).unwrap();
+    gateway.node.root.set_history_policy(Folder::ROOT, Some(nothing)).await.unwrap();
     let past = &gateway.node.services.past;
     let (z, control) = ("b/z".parse().unwrap(), control.parse().unwrap());
     until("the sweep has run", async || past.get(&z, control).await.unwrap().is_none()).await;
@@ -184,7 +179,8 @@ async fn every_kind_of_write_gets_the_lock_that_it_asks_for_or_the_default() {
     let earliest = in_two_days();
     s3.put("/b/put", "").await;
     upload("parts", &[]).await;
-    gateway.put("/v1/files/b/native", "").await;
+    let fast = gateway.put("/v1/files/b/native?durability=fast", "").await;
+    assert_eq!(fast.json()["durability"], "quorum", "an unpublished version would leave no record");
     gateway.put("/dav/b/dav", "").await;
     for key in ["put", "parts", "native", "dav"] {
         let (mode, until) = lock_of(key).await.expect(key);

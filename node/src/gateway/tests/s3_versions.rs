@@ -1,6 +1,8 @@
 //! S3 versioning and lifecycle configuration.
 
 use kepler_protocol::access::Right;
+use kepler_protocol::history::object_lock::{VersionKey, VersionState};
+use kepler_protocol::time::UnixMillis;
 
 use super::client::Gateway;
 use super::retention::until;
@@ -223,6 +225,41 @@ async fn concurrent_deletions_of_versions_leave_the_one_that_none_named() {
 }
 
 #[tokio::test]
+async fn the_sweep_finishes_a_deletion_whose_node_died_after_the_mark() {
+    let gateway = versioned().await;
+    let s3 = S3::root(&gateway);
+    for key in ["overwritten", "hidden"] {
+        s3.put(&format!("/b/{key}"), "first").await;
+    }
+    for (key, id) in [
+        ("overwritten", s3.put("/b/overwritten", "second").await),
+        ("hidden", s3.delete("/b/hidden").await),
+        ("only", s3.put("/b/only", "").await),
+    ] {
+        let key = VersionKey { name: format!("b/{key}").parse().unwrap(), identity: id.parse().unwrap() };
+        let mark = VersionState { removed: Some(UnixMillis(1)), ..VersionState::default() };
+        gateway.node.services.records.create(&key, &mark).await.unwrap();
+    }
+    until("reads return the latest versions", async || {
+        gateway.node.names().await == ["b/", "b/hidden", "b/overwritten"]
+            && s3.get("/b/overwritten").await == "first"
+    })
+    .await;
+    assert_eq!(s3.get("/b/hidden").await, "first");
+}
+
+#[tokio::test]
+async fn the_native_api_shows_no_version_label() {
+    let gateway = versioned().await;
+    S3::root(&gateway).put("/b/k", "").await;
+    for path in ["/v1/files/b/k", "/v1/files?prefix=b/", "/v1/stat/b/k", "/v1/versions/b/k"] {
+        let answer = gateway.get(path).await;
+        let shown = format!("{} {}", answer.header("kepler-attributes").unwrap_or_default(), text(&answer));
+        assert!(answer.status == 200 && !shown.contains("kepler.version"), "{path}: {shown}");
+    }
+}
+
+#[tokio::test]
 async fn other_interfaces_make_versions_and_markers_but_inherit_no_id() {
     let gateway = versioned().await;
     let s3 = S3::root(&gateway);
@@ -323,6 +360,35 @@ async fn lifecycle_rules_come_back_as_they_were_set_or_are_refused() {
     assert_eq!(values(&s3.ok("GET /b?lifecycle", &[], "").await, "ID").last().unwrap(), "rule-1000");
     s3.delete("/b?lifecycle").await;
     assert_eq!(s3.code("GET /b?lifecycle", &[], "").await, "NoSuchLifecycleConfiguration");
+}
+
+#[tokio::test]
+async fn answers_about_a_current_object_name_the_rule_that_expires_it_first() {
+    let gateway = versioned().await;
+    let s3 = S3::root(&gateway);
+    let rule = |id: &str, year: u32, filter: &str| {
+        format!(
+            "<Rule><ID>{id}</ID><Status>Enabled</Status><Filter>{filter}</Filter>\
+             <Expiration><Date>{year}-01-01T00:00:00Z</Date></Expiration></Rule>"
+        )
+    };
+    let rules = rule("late", 2101, "<Prefix>k</Prefix>")
+        + &rule("\"red\" ones", 2100, "<Tag><Key>colour</Key><Value>red</Value></Tag>");
+    s3.ok("PUT /b?lifecycle", &[], &format!("<LifecycleConfiguration>{rules}</LifecycleConfiguration>"))
+        .await;
+    let late = Some(r#"expiry-date="Sat, 01 Jan 2101 00:00:00 GMT", rule-id="late""#);
+    let red = Some(r#"expiry-date="Fri, 01 Jan 2100 00:00:00 GMT", rule-id="%22red%22%20ones""#);
+    let noncurrent = format!("GET /b/k?versionId={}", s3.put("/b/k", "").await);
+    for (request, headers, expected) in [
+        ("HEAD /b/k", &[][..], late),
+        ("PUT /b/other", &[], None),
+        ("PUT /b/k", &["x-amz-tagging: colour=red"], red),
+        ("GET /b/k", &[], red),
+        ("PUT /b/copy", &["x-amz-copy-source: b/k"], red),
+        (&noncurrent, &[], None),
+    ] {
+        assert_eq!(s3.ok(request, headers, "").await.header("x-amz-expiration"), expected, "{request}");
+    }
 }
 
 #[tokio::test]

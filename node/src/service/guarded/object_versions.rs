@@ -1,11 +1,14 @@
 //! Permissions for S3's versions. Share links and visitors of public folders get the current version only.
 
+use std::sync::Arc;
+
 use kepler_protocol::access::Right;
 use kepler_protocol::catalog::command::{Consistency, Precondition};
 use kepler_protocol::history::bucket::Bucket;
+use kepler_protocol::history::lifecycle::Lifecycle;
 use kepler_protocol::history::object_lock::{VersionKey, VersionState};
 use kepler_protocol::name::Name;
-use kepler_protocol::object_version::{Entry, VersionId, Versioning};
+use kepler_protocol::object_version::{Entry, Part, VersionId, Versioning};
 
 use super::Guarded;
 use crate::service::{ReadError, Removal, VersionPage, VersionQuery, WriteError};
@@ -13,7 +16,17 @@ use crate::service::{ReadError, Removal, VersionPage, VersionQuery, WriteError};
 impl Guarded {
     /// The settings of the bucket that `name` is in, without asking other members.
     pub async fn local_bucket_settings(&self, name: &Name) -> Result<Bucket, ReadError> {
-        self.services.writer.buckets().of(name).await
+        self.services.writer.buckets().local(name).await
+    }
+
+    /// The same with every acknowledged change.
+    pub async fn recent_bucket_settings(&self, name: &Name) -> Result<Bucket, ReadError> {
+        self.services.writer.buckets().recent(name).await
+    }
+
+    /// The lifecycle rules of a bucket, without asking other members.
+    pub async fn local_lifecycle(&self, bucket: &Name) -> Result<Arc<Lifecycle>, ReadError> {
+        self.services.history.buckets.local_lifecycle(bucket).await
     }
 
     /// The folders of the buckets in which versioning was ever enabled. They exist even if they have no live name.
@@ -34,7 +47,8 @@ impl Guarded {
         if !self.caller.may(Right::Read, name) && !self.caller.may(Right::Write, name) {
             return Ok(None);
         }
-        let chain = self.services.object_versions.chain(name, versioning).await?;
+        let chain =
+            self.services.object_versions.chain(name, versioning, Part { ids: &[id], length: 0 }).await?;
         let is_current = |entry: &&Entry| entry.is_latest() && !entry.is_marker();
         Ok(chain.find(id).filter(|entry| self.caller.knows_cluster || is_current(entry)).cloned())
     }
@@ -48,7 +62,7 @@ impl Guarded {
         if !self.caller.may(Right::Read, name) || !self.caller.knows_cluster {
             return Ok(None);
         }
-        let chain = self.services.object_versions.local_chain(name, versioning).await?;
+        let chain = self.services.object_versions.local_chain(name, versioning, Part::default()).await?;
         Ok(chain.entries().first().filter(|entry| entry.is_marker()).cloned())
     }
 

@@ -4,7 +4,7 @@ use kepler_protocol::access::Right;
 use kepler_protocol::history::Folder;
 use kepler_protocol::history::bucket::Bucket;
 use kepler_protocol::history::lifecycle::Lifecycle;
-use kepler_protocol::history::object_lock::{Edit, VersionKey, VersionState};
+use kepler_protocol::history::object_lock::{Edit, VersionKey};
 use kepler_protocol::history::policy::{Effective, Keep};
 use kepler_protocol::history::purge::{Request, Target};
 use kepler_protocol::history::snapshot::{Label, Snapshot, SnapshotId};
@@ -106,12 +106,6 @@ impl Guarded {
         self.services.history.buckets.forget(bucket).await
     }
 
-    /// The state of an S3 version; `None` if nothing has changed since it was written.
-    pub async fn version_state(&self, key: &VersionKey) -> Result<Option<VersionState>, ReadError> {
-        self.check_read(&key.name)?;
-        self.services.history.versions.get(key).await
-    }
-
     /// Changes the state of an S3 version that was created with the lock `initial`.
     pub async fn edit_version(
         &self,
@@ -128,7 +122,7 @@ impl Guarded {
             }
             Edit::LegalHold(true) | Edit::Retention { .. } | Edit::Remove { .. } | Edit::Tags(_) => {}
         }
-        self.services.history.versions.edit(key, initial, edit).await
+        self.services.object_versions.edit(key, initial, edit).await
     }
 
     fn check_touches(&self, folder: &str) -> Result<(), ReadError> {

@@ -15,6 +15,7 @@ use super::{Base, History};
 use crate::clock::wall_clock;
 use crate::service::WriteError;
 use crate::service::multipart::Multipart;
+use crate::service::object_versions::ObjectVersions;
 
 /// How often a node checks whether a pass is due.
 const CHECK_EVERY: Duration = Duration::from_secs(2);
@@ -28,6 +29,7 @@ pub struct Sweeper {
     base: Base,
     history: Arc<History>,
     multipart: Arc<Multipart>,
+    object_versions: Arc<ObjectVersions>,
     /// How long the chunks of an ended record take to be collected.
     frees_after: Duration,
 }
@@ -46,9 +48,10 @@ impl Sweeper {
         base: Base,
         history: Arc<History>,
         multipart: Arc<Multipart>,
+        object_versions: Arc<ObjectVersions>,
         frees_after: Duration,
     ) -> Self {
-        Self { base, history, multipart, frees_after }
+        Self { base, history, multipart, object_versions, frees_after }
     }
 
     /// Works until the node stops.
@@ -109,7 +112,9 @@ impl Sweeper {
     }
 
     async fn follow_up(&self, pass: Pass, report: Report) {
-        let Report { examined, ended, bytes, expired_objects, expired_uploads, undecodable, .. } = report;
+        let Report {
+            examined, ended, bytes, expired_objects, expired_uploads, interrupted, undecodable, ..
+        } = report;
         let metrics = &self.base.handles.metrics.history;
         if matches!(pass, Pass::Evict(_)) && ended > 0 {
             warn!(versions = ended, bytes, "the disk is nearly full, so the oldest history was evicted");
@@ -122,6 +127,11 @@ impl Sweeper {
             info!(objects = expired_objects, "lifecycle rules expired objects");
         }
         undecodable.iter().for_each(|record| self.base.records.note(record));
+        for (name, versioning) in interrupted {
+            if let Err(error) = self.object_versions.repair(&name, &versioning, None).await {
+                warn!(%error, %name, "deferred the rest of an interrupted deletion of an S3 version");
+            }
+        }
         for upload in expired_uploads {
             if let Err(error) = self.multipart.abort_upload(&upload).await {
                 warn!(%error, %upload, "deferred the abort of an upload that a lifecycle rule expires");

@@ -4,7 +4,7 @@
 //! without a delimiter, and the rest of a prefix is skipped once it is listed.
 
 use kepler_protocol::name::Name;
-use kepler_protocol::object_version::{Entry, VersionId, Versioning};
+use kepler_protocol::object_version::{Entry, Part, VersionId, Versioning};
 
 use super::ObjectVersions;
 use crate::service::{ListQuery, ReadError};
@@ -92,7 +92,7 @@ impl ObjectVersions {
             && !query.fold(&listed).1
             && may_list(&name)
         {
-            let chain = self.local_chain(&name, versioning).await?;
+            let chain = self.local_chain(&name, versioning, Part { ids: &[id], length: limit + 1 }).await?;
             page.extend(&name, chain.after(id), limit);
         }
         let (mut cursor, mut examined, mut previous) = (listed.clone(), 0, (String::new(), None));
@@ -120,8 +120,9 @@ impl ObjectVersions {
                         return Ok(page);
                     }
                     examined += 1;
-                    let states = self.history.versions.local_of(&name).await?;
-                    let chain = self.chain_of(history, &states, versioning).await?;
+                    let states = self.local_states(&name).await?;
+                    let part = Part { ids: &[], length: if is_folded { 1 } else { limit + 1 } };
+                    let chain = self.chain_of(history, &states, versioning, part).await?;
                     previous = (row.to_owned(), chain.entries().last().map(|entry| entry.id));
                     if !is_folded {
                         page.extend(&name, chain.entries(), limit);

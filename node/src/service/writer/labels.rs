@@ -1,10 +1,10 @@
 //! Gives a write its S3 [`Label`], whichever interface it came through.
 
+use kepler_protocol::api::Durability;
 use kepler_protocol::history::Refused;
 use kepler_protocol::name::Name;
 use kepler_protocol::object_version::{Label, Protection};
 
-use crate::clock::wall_clock;
 use crate::service::WriteError;
 use crate::service::local_buckets::LocalBuckets;
 
@@ -24,22 +24,35 @@ impl Default for Role {
 }
 
 impl Role {
-    /// The label of a write of `name`, with the default retention of its bucket.
+    /// The label of a write of `name`, with the default retention of its bucket, and the durability that it needs.
     pub(super) async fn label(
         self,
         name: &Name,
+        durability: Durability,
         buckets: &LocalBuckets,
-    ) -> Result<Option<Label>, WriteError> {
+    ) -> Result<(Option<Label>, Durability), WriteError> {
         let asked = match self {
-            Self::Reinstated(label) => return Ok(Some(label)),
-            Self::New(None) if name.is_folder() => return Ok(None),
+            Self::Reinstated(label) => return Ok((Some(label), durability)),
+            Self::New(None) if name.is_folder() => return Ok((None, durability)),
             Self::New(asked) => asked,
         };
-        let bucket = buckets.of(name).await?;
-        if bucket.lock.is_none() && asked.is_some_and(|asked| asked != Protection::default()) {
+        let mut bucket = buckets.local(name).await?;
+        let is_fast = durability == Durability::Fast;
+        if asked.is_some() || bucket.lock.is_some() || bucket.versioning.is_some() && !is_fast {
+            bucket = buckets.recent(name).await?;
+        }
+        let asked = asked.unwrap_or_default();
+        if bucket.lock.is_none() && asked != Protection::default() {
             return Err(Refused::NoObjectLock(name.clone()).into());
         }
-        let default = bucket.lock.and_then(|lock| lock.default).map(|default| default.from(wall_clock()));
-        Ok(bucket.versioning.and_then(|versioning| Label::new(&versioning, asked, default)))
+        let default = match bucket.lock.and_then(|lock| lock.default) {
+            Some(default) if asked.retention.is_none() => {
+                Some(default.from(buckets.start_of_retention().await?))
+            }
+            _ => None,
+        };
+        // A `fast` version that is replaced before it is published leaves no record, so no lock could hold it.
+        let durability = if is_fast && bucket.lock.is_some() { Durability::Quorum } else { durability };
+        Ok((bucket.versioning.map(|versioning| Label::new(&versioning, asked, default)), durability))
     }
 }

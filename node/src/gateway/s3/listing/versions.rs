@@ -37,7 +37,7 @@ pub async fn list(
     } = input;
     let asked = Asked::new(bucket, prefix, delimiter, key_marker.clone(), max_keys, encoding_type.as_ref())?;
     let folder = names::folder(&asked.bucket)?;
-    let versioning = versioning::local_settings(asker, &asked.bucket).await?.versioning;
+    let versioning = versioning::recent_settings(asker, &asked.bucket).await?.versioning;
     let page = match versioning {
         Some(versioning) if asker.caller.knows_cluster => {
             all_versions(asker, &asked, &folder, &versioning, version_id_marker.as_deref()).await?

@@ -1,0 +1,118 @@
+//! Object lock and lifecycle rules on nodes whose clocks libfaketime sets.
+
+use std::fs;
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Context as _, Result, ensure};
+use kepler_tests::cluster::{Cluster, Node, eventually};
+use kepler_tests::signed::{self, Key};
+use reqwest::{Method, Response, StatusCode};
+
+const PATIENCE: Duration = Duration::from_secs(60);
+const DAY: Duration = Duration::from_secs(86_400);
+
+const VERSIONING: &str = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
+const LOCK: &str = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>\
+                    <Mode>COMPLIANCE</Mode><Days>30</Days></DefaultRetention></Rule></ObjectLockConfiguration>";
+const LIFECYCLE: &str = "<LifecycleConfiguration><Rule><Status>Enabled</Status>\
+    <NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>\
+    <AbortIncompleteMultipartUpload><DaysAfterInitiation>1</DaysAfterInitiation></AbortIncompleteMultipartUpload>\
+    </Rule></LifecycleConfiguration>";
+
+/// An S3 client of one node, whose clock it sets and shares.
+struct Clocked<'a> {
+    node: &'a Node,
+    days_ahead: i32,
+}
+
+fn clock_file(node: &Node) -> PathBuf {
+    node.data.with_extension("clock")
+}
+
+impl<'a> Clocked<'a> {
+    fn set(node: &'a Node, days_ahead: i32) -> Result<Self> {
+        let new = node.data.with_extension("new-clock");
+        fs::write(&new, format!("{days_ahead:+}d"))?;
+        fs::rename(new, clock_file(node))?;
+        Ok(Self { node, days_ahead })
+    }
+
+    /// `target` is a path below the bucket `b`, with at most one parameter.
+    async fn send(&self, method: Method, target: &str, body: &'static str) -> Result<Response> {
+        let offset = DAY * self.days_ahead.unsigned_abs();
+        let now = if self.days_ahead < 0 { SystemTime::now() - offset } else { SystemTime::now() + offset };
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        let (url, path) = (self.node.url(), format!("/b{path}"));
+        let root = Key { id: "root".to_owned(), secret: "kepler".to_owned() };
+        let request = signed::request_at(now, self.node.client(), method, &url, &path, query, &root);
+        Ok(request.body(body).send().await?)
+    }
+
+    async fn ok(&self, method: Method, target: &str, body: &'static str) -> Result<String> {
+        let answer = self.send(method, target, body).await?;
+        let (status, text) = (answer.status(), answer.text().await?);
+        ensure!(status.is_success(), "{target}: {status} {text}");
+        Ok(text)
+    }
+
+    /// Writes an object, and returns the target of the new version.
+    async fn put(&self, key: &str, body: &'static str) -> Result<String> {
+        let answer = self.send(Method::PUT, key, body).await?.error_for_status()?;
+        let id = answer.headers().get("x-amz-version-id").context("no version id")?.to_str()?;
+        Ok(format!("{key}?versionId={id}"))
+    }
+}
+
+#[tokio::test]
+async fn one_wrong_clock_ends_no_lock_and_lifecycle_rules_follow_the_majority() -> Result<()> {
+    let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
+    ensure!(fs::exists(&library)?, "{}", kepler_tests::not_here("libfaketime"));
+    let faked = [
+        ("LD_PRELOAD", library.as_str()),
+        ("FAKETIME_CACHE_DURATION", "0"),
+        ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
+    ];
+    let mut cluster = Cluster::start_with(0, &faked).await?;
+    for _ in 0..3 {
+        let node = cluster.prepare()?;
+        Clocked::set(node, 0)?;
+        let file = clock_file(node).display().to_string();
+        node.set("FAKETIME_TIMESTAMP_FILE", &file);
+        node.start()?;
+    }
+    cluster.settle().await?;
+    let s3 = Clocked::set(&cluster.nodes[0], 0)?;
+    s3.ok(Method::PUT, "", "").await?;
+    s3.ok(Method::PUT, "?versioning=", VERSIONING).await?;
+    let unlocked = s3.put("/plain", "old").await?;
+    s3.put("/plain", "new").await?;
+    s3.ok(Method::POST, "/unfinished?uploads=", "").await?;
+    s3.ok(Method::PUT, "?lifecycle=", LIFECYCLE).await?;
+
+    // The other node has just used the settings without a lock, and its clock would give a retention that has ended.
+    let behind = Clocked::set(&cluster.nodes[2], -100)?;
+    behind.put("/early", "").await?;
+    s3.ok(Method::PUT, "?object-lock=", LOCK).await?;
+    let locked = format!("/locked?versionId={}", behind.node.put("b/locked", "evidence").await?.version);
+    s3.put("/locked", "newer").await?;
+    let ahead = Clocked::set(&cluster.nodes[2], 100)?;
+    for client in [&s3, &ahead] {
+        ensure!(client.send(Method::DELETE, &locked, "").await?.status() == StatusCode::FORBIDDEN);
+    }
+    ensure!(s3.ok(Method::GET, &unlocked, "").await? == "old");
+
+    let later: Vec<Clocked<'_>> =
+        cluster.nodes.iter().map(|node| Clocked::set(node, 3)).collect::<Result<_>>()?;
+    let s3 = &later[1];
+    let is_aborted =
+        async || s3.ok(Method::GET, "?uploads=", "").await.is_ok_and(|xml| !xml.contains("unfinished"));
+    eventually("the upload is aborted", PATIENCE, is_aborted).await.inspect_err(|_| cluster.print_logs())?;
+    let has_expired = async || {
+        s3.send(Method::GET, &unlocked, "").await.is_ok_and(|read| read.status() == StatusCode::NOT_FOUND)
+    };
+    eventually("the noncurrent version has expired", PATIENCE, has_expired).await?;
+    ensure!(s3.ok(Method::GET, "/plain", "").await? == "new");
+    ensure!(s3.ok(Method::GET, &locked, "").await? == "evidence");
+    Ok(())
+}
