@@ -40,5 +40,8 @@ pub const FOLDER_OVERWRITE: Level = 4;
 /// Superseded versions leave past records, which keep their chunks.
 pub const HISTORY: Level = 5;
 
+/// References to a few chunks are added over the shared stream, instead of a stream of their own.
+pub const REFER_BY_LINE: Level = 5;
+
 /// A version names the first version of its file, to which share links are bound.
 pub const FILE_IDENTITY: Level = 5;

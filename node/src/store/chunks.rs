@@ -276,19 +276,20 @@ impl StoredChunks {
     /// # Errors
     /// The database failed; no reference is recorded.
     pub async fn refer_known(&self, ids: Vec<ChunkId>, dot: Dot) -> Result<Vec<bool>, DatabaseError> {
-        let held = self.held(ids.clone()).await?;
         let since = UnixMillis(wall_clock().0.saturating_sub(TRUSTED_FOR.as_millis() as u64));
-        let blobs = self.blobs.clone();
-        let look = move || {
+        let (db, blobs) = (self.db.clone(), self.blobs.clone());
+        let look = move || -> Result<_, DatabaseError> {
+            let held: Vec<Option<Held>> =
+                db.read_now(|db| in_snapshot(db, |db| ids.iter().map(|id| find(db, id)).collect()))?;
             let is_known = |(id, held): (&ChunkId, &Option<Held>)| {
                 held.is_some_and(|held| {
                     held.verified_at.is_some_and(|at| at > since) && blobs.exists(id, held.packed, held.size)
                 })
             };
             let known = ids.iter().zip(&held).map(is_known).collect::<Vec<bool>>();
-            (ids, known)
+            Ok((ids, known))
         };
-        let (ids, mut known) = self.blobs.run(look).await;
+        let (ids, mut known) = self.blobs.run(look).await?;
         self.db
             .execute(move |db| {
                 for (id, known) in ids.iter().zip(&mut known).filter(|(_, known)| **known) {

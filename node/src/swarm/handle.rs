@@ -10,6 +10,7 @@ use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
 use kepler_protocol::chunk::{Chunk, ChunkId};
 use kepler_protocol::forwarding;
+use kepler_protocol::level::{Level, REFER_BY_LINE};
 use kepler_protocol::link::Direction;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::throttle::Pace;
@@ -22,7 +23,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::limits::{BACKGROUND_PER_PEER, CALLS_PER_PEER, CONNECT, Counters, Limits, Stats, semaphore};
-use super::line::{self, LINE_BYTES, LINE_DOTS, Line, Question};
+use super::line::{self, LINE_BYTES, LINE_DOTS, LINE_IDS, Line, Question};
 use super::links::{Link, Links};
 use super::proof::ClusterKeys;
 use super::transfer::Hop;
@@ -281,10 +282,27 @@ impl Handle {
     }
 
     /// Adds a reference to each of these chunks that a member has and hashed lately; which those are, in the order asked.
+    /// `level` is the member's format level.
     ///
     /// # Errors
     /// See [`PeerError`].
-    pub async fn refer(&self, at: NodeId, ids: Vec<ChunkId>, dot: Dot) -> Result<Vec<bool>, PeerError> {
+    pub async fn refer(
+        &self,
+        at: NodeId,
+        level: Level,
+        ids: Vec<ChunkId>,
+        dot: Dot,
+    ) -> Result<Vec<bool>, PeerError> {
+        // Copies and restores of small files come by the thousand, and a stream would cost more than the rest of the write.
+        if level >= REFER_BY_LINE && ids.len() <= LINE_IDS {
+            let referring = async {
+                let _turn = turn(self.turns(at).small_chunks).await;
+                self.on_line(at, LineKind::Shared, Question::refer(ids.clone(), dot)).await
+            };
+            let answer =
+                tokio::time::timeout(CONNECT, referring).await.map_err(|_| PeerError::TimedOut)??;
+            return Ok((0..ids.len()).map(|index| answer.get(index) == Some(&1)).collect());
+        }
         let limits = &self.inner.limits;
         let mut referred = Vec::with_capacity(ids.len());
         for page in ids.chunks(MAX_IDS) {

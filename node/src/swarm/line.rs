@@ -11,6 +11,8 @@
 //! The service [`PUSH`] takes a small chunk: the length of an offer (32 bits), the offer, the bytes. It is
 //! sent whole: asking first whether the peer has it costs more than its bytes.
 //!
+//! The service [`REFER`] adds a reference to a few chunks. Its answer has a byte for each: 1 if that was done, else 0.
+//!
 //! Invariants: no length is trusted before it was compared with its bound; what a line holds for requests
 //! of the peer counts in the budget of calls; a line without requests is closed after a while, so that
 //! idle connections end.
@@ -24,7 +26,7 @@ use std::time::Duration;
 use bytes::{Buf, Bytes, BytesMut};
 use futures::future::{Either, select};
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite};
-use kepler_protocol::chunk::Chunk;
+use kepler_protocol::chunk::{Chunk, ChunkId};
 use kepler_protocol::version::Dot;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
@@ -32,7 +34,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use super::calls::{self, ANSWERED, said};
-use super::codec::{How, Offer, StreamError, encode, within, write_body};
+use super::codec::{How, Offer, Refer, StreamError, encode, within, write_body};
 use super::limits::{IDLE, PIECE_BYTES, Server};
 use super::{Lane, MAX_BODY_BYTES, OpenError, Peer, Refusal, Service};
 
@@ -44,6 +46,12 @@ pub(super) const LINE_DOTS: usize = 64;
 
 /// The number of the service that takes a chunk; those below are calls.
 const PUSH: u8 = 128;
+
+/// Chunks that one request on a line may refer to.
+pub(super) const LINE_IDS: usize = 64;
+
+/// The number of the service that adds references.
+const REFER: u8 = 129;
 
 /// Id, and service or status.
 const HEAD_BYTES: usize = 9;
@@ -77,6 +85,12 @@ impl Question {
     pub(super) fn push(chunk: &Chunk, dots: &[Dot]) -> Self {
         let offer = encode(&Offer::new(chunk, dots, How::default()));
         Self { service: PUSH, head: offer.into(), tail: chunk.bytes().clone() }
+    }
+
+    /// A reference to each of at most [`LINE_IDS`] chunks.
+    pub(super) fn refer(ids: Vec<ChunkId>, dot: Dot) -> Self {
+        let body = minicbor::to_vec(Refer { ids, dot }).expect("writing to memory cannot fail");
+        Self { service: REFER, head: Bytes::new(), tail: body.into() }
     }
 }
 
@@ -255,11 +269,19 @@ pub(super) async fn serve(
 }
 
 async fn answer(kind: u8, body: Bytes, from: Peer, server: &Server) -> Result<Bytes, Refusal> {
-    if kind == PUSH {
-        return take(body, server).await.map(|()| Bytes::new());
+    match kind {
+        PUSH => take(body, server).await.map(|()| Bytes::new()),
+        REFER => refer(&body, server).await,
+        _ => calls::answer(Service::from_code(kind).ok_or(Refusal::Malformed)?, body, from, server).await,
     }
-    let service = Service::from_code(kind).ok_or(Refusal::Malformed)?;
-    calls::answer(service, body, from, server).await
+}
+
+async fn refer(body: &[u8], server: &Server) -> Result<Bytes, Refusal> {
+    let Refer { ids, dot } = minicbor::decode(body).map_err(|_| Refusal::Malformed)?;
+    if ids.len() > LINE_IDS {
+        return Err(Refusal::TooLarge);
+    }
+    Ok(server.ask(server.chunks.refer_known(ids, dot)).await?.into_iter().map(u8::from).collect())
 }
 
 /// Stores a chunk that came whole.

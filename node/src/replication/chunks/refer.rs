@@ -38,7 +38,10 @@ impl Chunks {
             let ids = places.iter().map(|at| ids[*at]).collect();
             let known = match node == *me {
                 true => store.chunks().refer_known(ids, dot).await.ok(),
-                false => swarm.refer(node, ids, dot).await.ok(),
+                false => {
+                    let level = view.member(&node).map_or(0, |member| member.metadata.level);
+                    swarm.refer(node, level, ids, dot).await.ok()
+                }
             };
             (places, known.unwrap_or_default())
         });

@@ -80,6 +80,17 @@ fn no_offer_on_a_line_harms_a_node_or_stores_other_bytes() {
     assert_eq!(take(&pushed(&chunk, LINE_DOTS)), Ok(()));
 }
 
+#[tokio::test]
+async fn a_line_answers_for_each_referred_chunk_up_to_its_limit() {
+    let (server, _) = server();
+    let id = ChunkId::of(kepler_protocol::chunk::Codec::Raw, b"kepler");
+    let dot = "a.0000000000000001.1".parse().expect("a dot");
+    let body = |ids: usize| Question::refer(vec![id; ids], dot).tail;
+    assert_eq!(refer(&body(LINE_IDS), &server).await, Ok(vec![0; LINE_IDS].into()));
+    assert_eq!(refer(&body(LINE_IDS + 1), &server).await, Err(Refusal::TooLarge));
+    assert_eq!(refer(&body(1)[1..], &server).await, Err(Refusal::Malformed));
+}
+
 #[test]
 fn a_length_above_its_bound_ends_the_line_before_a_byte_of_it_is_kept() {
     let mut bytes = u32::MAX.to_be_bytes().to_vec();
