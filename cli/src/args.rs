@@ -163,16 +163,17 @@ In /etc/fstab:
         /// List deleted files that can be restored.
         #[arg(long, conflicts_with = "at")]
         deleted: bool,
-        /// List the folder as it was at this time ("2h ago", yesterday, 2026-03-01) or snapshot.
+        /// List the folder as it was at this local time ("2h ago", yesterday, 2026-03-01) or snapshot.
         #[arg(long, value_name = "TIME")]
         at: Option<String>,
     },
     /// Show the size and file count of a folder.
     ///
-    /// Earlier versions and deleted files are not included; their size follows the folder's name.
+    /// Earlier versions and deleted files are not included; --history shows their size too.
     #[command(after_help = "Examples:
   kepler du                            everything
-  kepler du photos --depth 1           each subfolder, then the total")]
+  kepler du photos --depth 1           each subfolder, then the total
+  kepler du --depth 1 --history        with the history of each, also of deleted folders")]
     Du {
         /// Only what is in this folder.
         #[arg(value_parser = prefix::path)]
@@ -180,6 +181,9 @@ In /etc/fstab:
         /// Also show subfolders down to this depth.
         #[arg(short, long, default_value_t = 0)]
         depth: usize,
+        /// Also show the size of each folder's history, and folders that hold nothing else.
+        #[arg(long)]
+        history: bool,
     },
     /// Find files by name, size and time.
     #[command(after_help = "Examples:

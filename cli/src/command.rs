@@ -87,8 +87,8 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Restore(restore) => history::restore::run(&client, output, restore).await,
         Command::Snapshot(snapshot) => history::snapshot::run(&client, output, snapshot).await,
         Command::History(flags) => history::policy::run(&client, output, flags).await,
-        Command::Du { prefix, depth } => {
-            du::run(&client, output, prefix.as_deref().unwrap_or_default(), depth).await
+        Command::Du { prefix, depth, history } => {
+            du::run(&client, output, prefix.as_deref().unwrap_or_default(), depth, history).await
         }
         Command::Find(find) => find::run(&client, output, find).await,
         #[cfg(feature = "mount")]

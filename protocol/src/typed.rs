@@ -7,7 +7,7 @@ mod time;
 
 use std::path::{Path, PathBuf};
 
-pub use self::time::{InvalidDuration, InvalidTime, duration, time};
+pub use self::time::{InvalidDuration, InvalidTime, duration, time, time_in};
 
 /// Pairs of quotes, including those that word processors substitute.
 const QUOTES: [(char, char); 4] =

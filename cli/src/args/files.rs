@@ -58,7 +58,7 @@ pub struct Get {
     /// Download this version, such as one side of a conflict.
     #[arg(long, conflicts_with = "recursive")]
     pub version: Option<String>,
-    /// Download the state at this time ("2h ago", yesterday, 2026-03-01) or snapshot.
+    /// Download the state at this local time ("2h ago", yesterday, 2026-03-01) or snapshot.
     #[arg(long, value_name = "TIME", conflicts_with = "version")]
     pub at: Option<String>,
     /// Fail unless the content has this CID.

@@ -29,7 +29,7 @@ pub struct Restore {
     /// Restore this version; `kepler log` lists them.
     #[arg(long, conflicts_with_all = ["recursive", "at"])]
     pub version: Option<String>,
-    /// Restore the state at this time ("2h ago", yesterday, 2026-03-01T12:00+01:00) or snapshot.
+    /// Restore the state at this local time ("2h ago", yesterday, "2026-03-01 14:30") or snapshot.
     #[arg(long, value_name = "TIME")]
     pub at: Option<String>,
     /// Restore under this name instead. Nothing there is replaced or deleted.

@@ -16,7 +16,7 @@ pub struct Mount {
     /// Mount read-only.
     #[arg(long)]
     pub read_only: bool,
-    /// Show the folder as it was at this time ("2h ago", yesterday, 2026-03-01) or snapshot, read-only.
+    /// Show the folder as it was at this local time ("2h ago", yesterday, 2026-03-01) or snapshot, read-only.
     #[arg(long, value_name = "TIME")]
     pub at: Option<String>,
     /// Allow access by other users of this machine.

@@ -80,66 +80,77 @@ impl Open {
 
 /// Prints how much there is in a folder, and in those in it down to `depth`.
 ///
+/// Scripts rely on the lines and the exit code, so history changes neither unless `with_history` is set.
+///
 /// # Errors
 /// There is no such folder; or as [`Client::pages`].
-pub async fn run(client: &Client, output: &Output, folder: &str, depth: usize) -> Result<()> {
-    let prefix = in_folder(folder);
-    let mut open = Open::new(&prefix, depth);
-    let mut names = pin!(client.files(&prefix));
-    let mut history = history(client, output, &prefix, depth).await?;
-    let mut found = prefix.is_empty() || !history.is_empty();
-    while let Some(file) = names.try_next().await? {
-        found = true;
-        for usage in open.add(file.name.as_str(), file.size) {
-            print(output, &usage, &mut history)?;
-        }
-    }
-    if !found {
-        return Err(no_such(folder));
-    }
-    while let Some(usage) = open.close() {
-        print(output, &usage, &mut history)?;
-    }
-    Ok(())
-}
-
-/// The folders whose history takes space, by name. There are none if the node predates history or the key may not see it.
-async fn history(
+pub async fn run(
     client: &Client,
     output: &Output,
-    prefix: &str,
+    folder: &str,
     depth: usize,
-) -> Result<BTreeMap<String, FolderUsage>> {
-    let folders = match policy::usage(client, prefix, depth).await {
-        Err(error) if matches!(status(&error), Some(401 | 403 | 404)) => Vec::new(),
-        // Too many folders have history, which is no reason to withhold the sizes of live data.
-        Err(error) if status(&error) == Some(400) => {
-            output.note(&format!("history is not shown: {error}"));
+    with_history: bool,
+) -> Result<()> {
+    let prefix = in_folder(folder);
+    let folders = match policy::usage(client, &prefix, depth).await {
+        Err(error) if !with_history => {
+            // The node may predate history, and share links may not see it.
+            if !matches!(status(&error), Some(401 | 403 | 404)) {
+                output.note(&format!("history is not shown: {error}"));
+            }
             Vec::new()
         }
         folders => folders?,
     };
-    let folders = folders.into_iter().filter(|usage| usage.bytes > 0);
-    Ok(folders.map(|usage| (in_folder(&usage.folder), usage)).collect())
+    let folders = folders.into_iter().filter(|usage| usage.versions > 0);
+    let history: BTreeMap<_, _> = folders.map(|usage| (in_folder(&usage.folder), usage)).collect();
+    let history_bytes = history.get(&prefix).map_or(0, |usage| usage.bytes);
+    let mut found = prefix.is_empty() || with_history && !history.is_empty();
+    let mut printer = Printer { output, history, with_history };
+    let mut open = Open::new(&prefix, depth);
+    let mut names = pin!(client.files(&prefix));
+    while let Some(file) = names.try_next().await? {
+        found = true;
+        open.add(file.name.as_str(), file.size).iter().try_for_each(|usage| printer.print(usage))?;
+    }
+    while found && let Some(usage) = open.close() {
+        printer.print(&usage)?;
+    }
+    if history_bytes > 0 && !with_history {
+        output
+            .note(&format!("earlier versions and deleted files take {}: see --history", size(history_bytes)));
+    }
+    if found { Ok(()) } else { Err(no_such(folder)) }
 }
 
-/// Prints a folder and takes it out of `history`. Its subfolders that are left there hold only history, and come first.
-fn print(output: &Output, live: &Usage, history: &mut BTreeMap<String, FolderUsage>) -> Result<()> {
-    let own = history.remove(&live.folder);
-    let below = history.range(live.folder.clone()..).map(|(folder, _)| folder);
-    let below: Vec<String> = below.take_while(|folder| folder.starts_with(&live.folder)).cloned().collect();
-    for folder in below {
-        if history.contains_key(&folder) {
-            print(output, &Usage { folder, ..Usage::default() }, history)?;
+/// Prints folders together with their history.
+struct Printer<'a> {
+    output: &'a Output,
+    /// The folders with history that are not printed yet.
+    history: BTreeMap<String, FolderUsage>,
+    with_history: bool,
+}
+
+impl Printer<'_> {
+    /// Prints a folder. With `--history`, its subfolders that hold nothing but history come first.
+    fn print(&mut self, live: &Usage) -> Result<()> {
+        let own = self.history.remove(&live.folder);
+        while self.with_history
+            && let Some((folder, _)) = self.history.range(live.folder.clone()..).next()
+            && folder.starts_with(&live.folder)
+        {
+            let deleted = Usage { folder: folder.clone(), ..Usage::default() };
+            self.print(&deleted)?;
         }
+        let (history_bytes, history_versions) = own.map(|usage| (usage.bytes, usage.versions)).unzip();
+        self.output.print(&Line { live, history_bytes, history_versions }, |_| {
+            let folder = if live.folder.is_empty() { "(all)" } else { &live.folder };
+            let history = history_bytes.filter(|_| self.with_history);
+            let history =
+                history.map(|bytes| format!("  (+ {} of history)", size(bytes))).unwrap_or_default();
+            format!("{:>10} {:>10}  {folder}{history}", size(live.bytes), live.files)
+        })
     }
-    let (history_bytes, history_versions) = own.map(|usage| (usage.bytes, usage.versions)).unzip();
-    output.print(&Line { live, history_bytes, history_versions }, |_| {
-        let folder = if live.folder.is_empty() { "(all)" } else { &live.folder };
-        let history =
-            history_bytes.map(|bytes| format!("  (+ {} of history)", size(bytes))).unwrap_or_default();
-        format!("{:>10} {:>10}  {folder}{history}", size(live.bytes), live.files)
-    })
 }
 
 #[cfg(test)]

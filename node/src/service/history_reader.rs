@@ -50,7 +50,7 @@ pub enum HistoryError {
         folder: Folder,
     },
     /// The time has not come yet.
-    #[error("{time} is in the future: it is {now} now, and a time without an offset is in UTC")]
+    #[error("{time} is in the future: it is {now} now")]
     Future {
         /// The time that was asked for.
         time: UnixMillis,

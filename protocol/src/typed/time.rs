@@ -2,10 +2,10 @@
 
 use std::time::{Duration, SystemTime};
 
-use jiff::civil::Time;
+use jiff::civil::{Date, Time};
 use jiff::fmt::rfc2822;
 use jiff::fmt::temporal::Pieces;
-use jiff::tz::Offset;
+use jiff::tz::{Offset, TimeZone};
 use jiff::{Span, SpanRelativeTo, Timestamp};
 
 use super::value;
@@ -22,7 +22,7 @@ pub struct InvalidDuration;
 /// A text that is not a point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "expected an age, such as \"2d ago\", or a date with the year first, such as 2026-03-01 (UTC) or \
+    "expected an age, such as \"2d ago\", or a date with the year first, such as 2026-03-01 or \
      2026-03-01T12:00+01:00"
 )]
 pub struct InvalidTime;
@@ -51,29 +51,38 @@ pub fn duration(text: &str) -> Result<Duration, InvalidDuration> {
     }
 }
 
-/// Parses an age (`2d`, `2d ago`, `yesterday`), an ISO 8601 or RFC 2822 date, or `@` and Unix seconds. A date without an
-/// offset is in UTC, and so are `today` and `yesterday`, which mean the start of that day.
+/// Like [`time_in`] in UTC.
+///
+/// # Errors
+/// As [`time_in`].
+pub fn time(text: &str, now: SystemTime) -> Result<SystemTime, InvalidTime> {
+    time_in(text, now, &TimeZone::UTC)
+}
+
+/// Parses an age (`2d`, `2d ago`), an ISO 8601 or RFC 2822 date, or `@` and Unix seconds. A date without an offset is in
+/// `zone`, and so are `today` and `yesterday`, which mean the start of that day.
 ///
 /// # Errors
 /// It is none of these. `01/02/2026` is refused because it means different days in different countries.
-pub fn time(text: &str, now: SystemTime) -> Result<SystemTime, InvalidTime> {
-    const DAY: u64 = 86_400;
+pub fn time_in(text: &str, now: SystemTime, zone: &TimeZone) -> Result<SystemTime, InvalidTime> {
     let text = value(text);
-    let since_epoch = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    let since_midnight = Duration::new(since_epoch.as_secs() % DAY, since_epoch.subsec_nanos());
-    let age = match text.to_ascii_lowercase().as_str() {
-        "now" => Ok(Duration::ZERO),
-        "today" => Ok(since_midnight),
-        "yesterday" => Ok(since_midnight + Duration::from_secs(DAY)),
-        lower => duration(&text[..lower.strip_suffix("ago").map_or(text.len(), str::len)]),
+    let today = Timestamp::try_from(now).ok().map(|now| zone.to_datetime(now).date());
+    let start_of = |day: Date| zone.to_timestamp(day.to_datetime(Time::midnight())).ok();
+    let at = match text.to_ascii_lowercase().as_str() {
+        "now" => return Ok(now),
+        "today" => today.and_then(start_of),
+        "yesterday" => today.and_then(|today| today.yesterday().ok()).and_then(start_of),
+        lower => match duration(&text[..lower.strip_suffix("ago").map_or(text.len(), str::len)]) {
+            Ok(age) => {
+                return Ok(now - age.min(now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()));
+            }
+            Err(InvalidDuration) => timestamp(text, zone),
+        },
     };
-    match age {
-        Ok(age) => Ok(now - age.min(since_epoch)),
-        Err(InvalidDuration) => timestamp(text).and_then(|at| at.try_into().ok()).ok_or(InvalidTime),
-    }
+    at.and_then(|at| at.try_into().ok()).ok_or(InvalidTime)
 }
 
-fn timestamp(text: &str) -> Option<Timestamp> {
+fn timestamp(text: &str, zone: &TimeZone) -> Option<Timestamp> {
     if let Some(seconds) = text.strip_prefix('@') {
         return Timestamp::from_second(seconds.parse().ok()?).ok();
     }
@@ -83,10 +92,14 @@ fn timestamp(text: &str) -> Option<Timestamp> {
     // `git log` and `ls --full-time` put a space before the offset.
     let iso = text.trim_end_matches("UTC").trim_end().replace(" +", "+").replace(" -", "-");
     let pieces = Pieces::parse(&iso).ok()?;
-    // A zone's name alone would need the machine's zone database; taking it for UTC would be wrong.
-    let offset =
-        pieces.to_numeric_offset().or(pieces.time_zone_annotation().is_none().then_some(Offset::UTC))?;
-    offset.to_timestamp(pieces.date().to_datetime(pieces.time().unwrap_or(Time::midnight()))).ok()
+    let civil = pieces.date().to_datetime(pieces.time().unwrap_or(Time::midnight()));
+    match pieces.to_numeric_offset() {
+        Some(offset) => offset.to_timestamp(civil).ok(),
+        // A zone's name alone would need the machine's zone database; ignoring it would be wrong.
+        None if pieces.time_zone_annotation().is_some() => None,
+        None if text.ends_with("UTC") => Offset::UTC.to_timestamp(civil).ok(),
+        None => zone.to_timestamp(civil).ok(),
+    }
 }
 
 fn take_while(text: &str, wanted: impl Fn(char) -> bool) -> (&str, &str) {
@@ -137,6 +150,24 @@ mod tests {
             ["", "7", "d", "-1d", "-P1D", "1 fortnight", "1,5h", "1.2.3h", "2d ago", "99999999999999999999y"]
         {
             assert_eq!(duration(bad), Err(InvalidDuration), "{bad}");
+        }
+    }
+
+    #[test]
+    fn only_a_time_without_an_offset_depends_on_the_zone() {
+        let berlin = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
+        // Half past midnight there, after the day on which summer time began.
+        let now = time("2026-03-29T22:30Z", SystemTime::UNIX_EPOCH).unwrap();
+        for (text, utc) in [
+            ("today", "2026-03-29T22:00Z"),
+            ("yesterday", "2026-03-28T23:00Z"),
+            ("2026-03-01", "2026-02-28T23:00Z"),
+            ("2026-03-29 14:30", "2026-03-29T12:30Z"),
+            ("2026-03-29 14:30 UTC", "2026-03-29T14:30Z"),
+            ("2026-03-29T14:30-01:00", "2026-03-29T15:30Z"),
+            ("1d ago", "2026-03-28T22:30Z"),
+        ] {
+            assert_eq!(time_in(text, now, &berlin).unwrap(), time(utc, now).unwrap(), "{text}");
         }
     }
 

@@ -60,7 +60,7 @@ fn row(version: &HistoryVersion) -> [String; 5] {
                 (EndReason::Moved, Some(to)) => format!("moved to {to}"),
             };
             let by = end.by.as_ref().map(|by| format!(" by {by}")).unwrap_or_default();
-            format!("{what} {}{by}", end.at.to_seconds_string())
+            format!("{what} {}{by}", end.at)
         }
     };
     // With milliseconds, so that the time can be given to `--at` and finds this version.

@@ -12,7 +12,7 @@ use kepler_protocol::time::UnixMillis;
 use reqwest::Method;
 use serde_json::json;
 
-use super::folder_parameter;
+use super::{folder_parameter, in_local_zone};
 use crate::args::Restore;
 use crate::client::{Client, read_json};
 use crate::command::target::{explain_folder, last_segment};
@@ -32,8 +32,11 @@ const RETRY_AFTER: Duration = Duration::from_millis(500);
 /// There is nothing to restore, some names failed, or no node could finish.
 pub async fn run(client: &Client, output: &Output, flags: Restore) -> Result<()> {
     let Restore { name, recursive, version, at, to, dry_run } = flags;
-    let mut request = RestoreRequest { version, as_of: at, dry_run, ..RestoreRequest::default() };
     let client = &client.clone().with_members().await.watchful()?;
+    let mut request = RestoreRequest { version, dry_run, ..RestoreRequest::default() };
+    if let Some(at) = at {
+        request.as_of = Some(in_local_zone(client, &name, &at).await?);
+    }
     if recursive {
         request.name = folder_parameter(&name)?;
         request.to = to.as_deref().map(as_folder).transpose()?;
@@ -116,7 +119,7 @@ impl<'a> Run<'a> {
             false => String::new(),
         })?;
         if let Some(at) =
-            started_at.filter(|_| is_folder && counts.replaced + counts.deleted > 0 && !request.dry_run)
+            started_at.filter(|_| is_folder && has_changes && request.to.is_none() && !request.dry_run)
         {
             output.note(&format!("to undo this, restore the folder with --at {at}"));
         }

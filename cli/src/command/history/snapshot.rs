@@ -45,5 +45,5 @@ pub async fn run(client: &Client, output: &Output, command: Snapshot) -> Result<
 
 fn row(snapshot: &SnapshotInfo) -> [String; 4] {
     let SnapshotInfo { folder, name, created_at, by } = snapshot;
-    [created_at.to_seconds_string(), caller(by.as_ref()), folder.clone(), name.clone()]
+    [created_at.to_string(), caller(by.as_ref()), folder.clone(), name.clone()]
 }
