@@ -1,7 +1,7 @@
 //! Restores files and folders from history ([`kepler_protocol::restore`]).
 //!
 //! A restore keeps no record of its progress. It runs while its client listens, and the client repeats it on another node if
-//! this one fails. Before it replaces or deletes anything it marks a restore point, so that thinning keeps what it ends.
+//! this one fails. It first marks a restore point, so that thinning keeps what it ends and it can be undone.
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -154,6 +154,8 @@ impl Restorer {
             None => None,
         };
         let at = wall_clock();
+        // A version that is written within the same millisecond would count as older than the restore.
+        tokio::time::sleep(Duration::from_millis(1)).await;
         let started =
             RestoreLine::Started { at, as_of: moment.as_ref().map(|moment| moment.as_of.token.clone()) };
         let (folder, after) = match subject {
@@ -170,7 +172,7 @@ impl Restorer {
         };
         let to = to.filter(|to| to.as_str() != folder.as_str());
         self.check_folder(&folder, moment.as_ref()).await?;
-        if moment.is_some() && to.is_none() && !dry_run {
+        if to.is_none() && !dry_run {
             self.history.policies.mark_restore_point(folder.as_str(), at).await?;
         }
         let point = moment.map(|moment| moment.point);
@@ -252,10 +254,16 @@ impl Restorer {
         Ok(vec![changed.into_line(), RestoreLine::Total { counts }])
     }
 
-    /// Refuses a folder of which there is nothing to restore. Restoring it to before it existed would only delete it.
+    /// Refuses a folder of which there is nothing to restore. Restoring it to before it existed would only delete it, which
+    /// is meant only if that undoes a restore.
     async fn check_folder(&self, folder: &Folder, moment: Option<&Moment>) -> Result<(), HistoryError> {
         let missing = match moment {
             Some(Moment { point, .. }) if self.reader.had_names(folder.as_str(), point).await? => {
+                return Ok(());
+            }
+            Some(Moment { point: Point::Time(time), .. })
+                if self.history.policies.began_restore(folder.as_str(), *time).await? =>
+            {
                 return Ok(());
             }
             Some(Moment { as_of, .. }) => format!("folder {folder} had no files as of {}", as_of.token),
@@ -339,6 +347,8 @@ impl Restorer {
             Some(point) => self.reader.select(&history, point).await?,
             None => history.head().cloned(),
         };
+        // If `to` lies in the folder and the time is slightly ahead, the scan meets the restore's own copies.
+        let wanted = wanted.filter(|wanted| restore.to.is_none() || restore.seen.contains(&wanted.dot));
         let NameHistory { name, live, .. } = history;
         let change = match (&restore.to, &wanted) {
             (Some(_), None) => None,

@@ -40,16 +40,20 @@ impl PolicyStore {
         Ok(())
     }
 
-    /// Whether a restore point still keeps everything with this prefix that was current at `at`.
+    /// Whether a restore point still keeps everything with this prefix that was current at `at`, whatever the policy is.
     pub async fn is_restore_point(&self, prefix: &str, at: UnixMillis) -> Result<bool, ReadError> {
         let age = Duration::from_millis(wall_clock().0.saturating_sub(at.0));
+        Ok(age < restore_point_lifetime(Duration::ZERO) && self.began_restore(prefix, at).await?)
+    }
+
+    /// Whether a restore of everything with this prefix began at `at`.
+    pub async fn began_restore(&self, prefix: &str, at: UnixMillis) -> Result<bool, ReadError> {
         let covers = |target: &str| {
             let is_folder = target.is_empty() || target.ends_with('/');
             is_folder && prefix.starts_with(target) || prefix.trim_end_matches('/') == target
         };
         let points = self.0.records.scan::<RestorePoint>().await?.records;
-        let is_marked = points.iter().any(|point| point.key.at == at && covers(&point.key.target));
-        Ok(is_marked && age < restore_point_lifetime(Duration::ZERO))
+        Ok(points.iter().any(|point| point.key.at == at && covers(&point.key.target)))
     }
 
     /// Makes thinning keep the versions of a name, or in a folder, that were current at `at`.
