@@ -4,7 +4,8 @@
 //! Clients and nodes share the machine's processors, so CPU seconds are the honest figure.
 //! `BENCH_ROUNDS` says how often the cluster is measured (3), `BENCH_LARGE_MIB` how large the large file is (1,024),
 //! `BENCH_FILES` how many small files a lost disk is refilled with, and are restored (100,000), `BENCH_RECORDS` beside how
-//! many past records names are listed (1,000,000). With the argument `history` it measures only history.
+//! many past records names are listed (1,000,000), `BENCH_CHANGED` how many files are overwritten and deleted with and without
+//! history (8,000), `BENCH_TRANSACTIONS` how many SQLite runs on a mount (10,000). With the argument `history` it measures only history.
 //! With the argument `browsing` it measures only thumbnails, archives and a search of `BENCH_NAMES` names (1,000,000).
 
 #[path = "endtoend/browsing.rs"]
@@ -45,9 +46,16 @@ async fn main() -> Result<()> {
     if std::env::args().any(|argument| argument == "browsing") {
         return browsing::measure(number("BENCH_NAMES", 1_000_000), large_mib).await;
     }
-    let (files, records) = (number("BENCH_FILES", 100_000), number("BENCH_RECORDS", 1_000_000));
+    let files = number("BENCH_FILES", 100_000);
+    let sizes = history::Sizes {
+        rounds,
+        changed: number("BENCH_CHANGED", 8_000),
+        restored: files,
+        records: number("BENCH_RECORDS", 1_000_000),
+        transactions: number("BENCH_TRANSACTIONS", 10_000),
+    };
     if std::env::args().any(|argument| argument == "history") {
-        return history::measure(rounds, files, records).await;
+        return history::measure(sizes).await;
     }
     println!("## The cluster\n");
     println!("| what | figure | CPU s, nodes | CPU s, client | peak memory of a node |");
@@ -77,7 +85,7 @@ async fn main() -> Result<()> {
     budget::print(&sections)?;
     gossip(large_mib).await?;
     size::measure(files).await?;
-    history::measure(rounds, files, records).await
+    history::measure(sizes).await
 }
 
 /// What an operation cost.

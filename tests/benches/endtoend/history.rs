@@ -5,7 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use kepler_protocol::api::{FolderUsage, HistoryUsages, Listing};
+use kepler_protocol::api::{FolderUsage, Health, HistoryUsages, Listing};
 use kepler_protocol::time::UnixMillis;
 use kepler_tests::cluster::{Cluster, binary, random_bytes};
 use kepler_tests::mount::Mount;
@@ -14,45 +14,62 @@ use kepler_tests::programs::demand;
 use crate::meter::{Meter, Spent, peak_mib};
 use crate::{CLIENTS, quantiles};
 
-/// Files that are overwritten and deleted in each round.
-const CHANGED: usize = 8_000;
-
 /// Live files in the folder that is listed, and in each folder that is copied.
 const LISTED: usize = 10_000;
 
-/// SQLite's transactions.
-const TRANSACTIONS: usize = 10_000;
+/// Thinning counts as finished when the number of versions has not changed for this long.
+const THINNED_AFTER: Duration = Duration::from_secs(15);
 
-/// The time that thinning gets after the last write.
-const THINNING: Duration = Duration::from_secs(120);
+/// How much is measured. A part whose size is 0 is left out.
+pub struct Sizes {
+    /// How often overwrites and deletes are measured.
+    pub rounds: usize,
+    /// Files that are overwritten and deleted in each round.
+    pub changed: usize,
+    /// Files that are restored.
+    pub restored: usize,
+    /// Past records beside which names are listed.
+    pub records: usize,
+    /// SQLite's transactions on a mount.
+    pub transactions: usize,
+}
 
-/// Prints a table. `files` are restored, and the listings run beside `records` past records.
-pub async fn measure(rounds: usize, files: usize, records: usize) -> Result<()> {
+/// Prints a table.
+pub async fn measure(Sizes { rounds, changed, restored, records, transactions }: Sizes) -> Result<()> {
     println!("\n## History\n");
     println!("| what | figure | aim | CPU s, nodes | peak memory of a node |");
     println!("| --- | --- | --- | --- | --- |");
-    writes(rounds).await?;
-    restore(files).await?;
-    listings(records).await?;
-    database().await
+    if changed > 0 {
+        writes(rounds, changed).await?;
+    }
+    if restored > 0 {
+        restore(restored).await?;
+    }
+    if records > 0 {
+        listings(records).await?;
+    }
+    if transactions > 0 {
+        database(transactions).await?;
+    }
+    Ok(())
 }
 
 /// Alternates between clusters without and with history, so that both meet the same conditions.
-async fn writes(rounds: usize) -> Result<()> {
+async fn writes(rounds: usize, changed: usize) -> Result<()> {
     // By operation, then without and with history.
     let mut rates: [[Vec<f64>; 2]; 2] = Default::default();
     for round in 1..=rounds {
         for (setting, (days, label)) in [("0", "without"), ("7", "with")].into_iter().enumerate() {
             let cluster = Cluster::start_with(3, &[("HISTORY_DAYS", days)]).await?;
-            put_all(&cluster, "d", CHANGED, 0).await?;
+            put_all(&cluster, "d", changed, 0).await?;
             for (operation, verb) in ["overwrite", "delete"].into_iter().enumerate() {
                 let meter = Meter::start(&cluster).await?;
                 match verb {
-                    "overwrite" => put_all(&cluster, "d", CHANGED, 1).await?,
-                    _ => delete_all(&cluster, "d", CHANGED).await?,
+                    "overwrite" => put_all(&cluster, "d", changed, 1).await?,
+                    _ => delete_all(&cluster, "d", changed).await?,
                 }
                 let spent = meter.stop(&cluster).await?;
-                let rate = CHANGED as f64 / spent.elapsed.as_secs_f64();
+                let rate = changed as f64 / spent.elapsed.as_secs_f64();
                 rates[operation][setting].push(rate);
                 let what = format!("{verb} 4 KiB {label} history, {CLIENTS} clients, run {round}");
                 row(&cluster, &what, &format!("{rate:.0}/s"), "", Some(&spent))?;
@@ -91,7 +108,10 @@ async fn listings(records: usize) -> Result<()> {
         kepler(&cluster, &["cp", "-r", "seed", &format!("{folder}{copy}")])?;
         kepler(&cluster, &["rm", "-r", &folder])?;
     }
-    let what = format!("{what}, beside {} past records", usage(&cluster).await?.versions);
+    let health: Health = cluster.nodes[0].json("/v1/health").await?;
+    let kept = health.history.context("history is on")?.versions;
+    ensure!(kept >= records as u64, "only {kept} past records are kept");
+    let what = format!("{what}, beside {kept} past records");
     row(&cluster, &what, &time_listings(&cluster).await?, "no slower; 200 MiB", None)
 }
 
@@ -106,8 +126,8 @@ async fn time_listings(cluster: &Cluster) -> Result<String> {
     Ok(quantiles(&mut times))
 }
 
-async fn database() -> Result<()> {
-    let what = format!("history of SQLite on a mount after {TRANSACTIONS} transactions");
+async fn database(transactions: usize) -> Result<()> {
+    let what = format!("history of SQLite on a mount after {transactions} transactions");
     let mut mount = match demand("sqlite3").and_then(|()| Mount::prepare()) {
         Ok(mount) => mount,
         Err(missing) => {
@@ -118,14 +138,20 @@ async fn database() -> Result<()> {
     let cluster = Cluster::start(3).await?;
     mount.start(&cluster.nodes[0].url(), &[])?;
     let script = tempfile::NamedTempFile::new()?;
-    let inserts = "INSERT INTO log VALUES (hex(randomblob(50)));\n".repeat(TRANSACTIONS);
+    let inserts = "INSERT INTO log VALUES (hex(randomblob(50)));\n".repeat(transactions);
     std::fs::write(&script, format!("CREATE TABLE log (note);\n{inserts}"))?;
     let (mut sqlite, started) = (mount.command("sqlite3"), Instant::now());
     ensure!(sqlite.arg("-bail").arg(mount.path("log.db")).stdin(script.reopen()?).status()?.success());
     let minutes = started.elapsed().as_secs_f64() / 60.0;
     mount.terminate()?;
-    tokio::time::sleep(THINNING).await;
-    let FolderUsage { versions, bytes, .. } = usage(&cluster).await?;
+    let mut last = usage(&cluster).await?.versions;
+    let FolderUsage { versions, bytes, .. } = loop {
+        tokio::time::sleep(THINNED_AFTER).await;
+        let now = usage(&cluster).await?;
+        if std::mem::replace(&mut last, now.versions) == now.versions {
+            break now;
+        }
+    };
     let figure = format!("{versions} versions, {:.1} MB, of {minutes:.1} minutes", bytes as f64 / 1e6);
     row(&cluster, &what, &figure, "a few a minute", None)
 }
