@@ -121,6 +121,7 @@ impl Node {
             thumbnail_cache_bytes: config.storage.thumbnail_cache,
             forget_after: config.timing.forget_after,
             chunk_size: config.storage.chunk_size,
+            gc_grace: config.timing.gc_grace,
             frees_after: config.timing.gc_grace + config.timing.inventory_interval * 2,
         };
         let services = Services::new(

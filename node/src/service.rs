@@ -18,6 +18,7 @@
 //! | `keys`, `quotas`, `locks` | access keys, quota settings, WebDAV locks |
 //! | `history` | policies, snapshots, bucket settings, purges, and the sweep |
 //! | `history_reader`, `restorer` | versions, the trash and the past of a folder; restores |
+//! | `grace` | what callers that may not see history can read of replaced files |
 //! | `invitations` | makes invitations, and redeems them for new machines |
 //! | `cluster`, `operations` | status, health and membership; locate, scrub, repair and verify |
 
@@ -27,6 +28,7 @@ mod cluster;
 mod error;
 mod files;
 mod folders;
+mod grace;
 mod guarded;
 mod history;
 mod history_reader;
@@ -72,6 +74,7 @@ pub use self::error::{BodyError, OperatorError, ReadError, WriteError};
 use self::files::Files;
 pub use self::files::OpenFile;
 use self::folders::Folders;
+use self::grace::Grace;
 pub use self::guarded::Guarded;
 use self::history::{History, Sweeper};
 pub use self::history_reader::HistoryError;
@@ -127,6 +130,8 @@ pub struct Config {
     pub forget_after: Duration,
     /// `CHUNK_SIZE_MB`, in bytes.
     pub chunk_size: usize,
+    /// `GC_GRACE_SECS`.
+    pub gc_grace: Duration,
     /// How long garbage collection takes at most to free a chunk.
     pub frees_after: Duration,
 }
@@ -152,6 +157,7 @@ pub struct Services {
     history: Arc<History>,
     history_reader: Arc<HistoryReader>,
     restorer: Arc<Restorer>,
+    grace: Grace,
     names: Arc<Names>,
     reader: Arc<Reader>,
     writer: Arc<Writer>,
@@ -276,6 +282,7 @@ impl Services {
             history,
             history_reader,
             restorer: Arc::new(restorer),
+            grace: Grace::new(past.clone(), members.clone(), config.gc_grace),
             multipart,
             quotas: Quotas::new(handles.store.clone(), names.clone(), records.clone()),
             locks,

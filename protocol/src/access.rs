@@ -158,6 +158,12 @@ impl Caller {
         self.is_granted(right, name) || right == Right::Read && self.is_granted(Right::Get, name)
     }
 
+    /// Whether they may see the history of the names that they may read. Share links and anonymous clients may not, so that
+    /// deleting a file takes it away from them.
+    pub fn sees_history(&self) -> bool {
+        self.knows_cluster && self.id != CallerId::Anyone
+    }
+
     /// Whether they may learn a name that they did not ask for, from a listing or an event.
     pub fn may_list(&self, name: &Name) -> bool {
         self.is_granted(Right::Read, name)

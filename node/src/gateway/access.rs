@@ -235,10 +235,16 @@ fn classify(head: &Parts, arrival: Arrival, state: &State) -> Result<Presented, 
     if arrival.is_known_host && access.is_open() {
         return Ok(Presented::Open(Caller::root()));
     }
-    if arrival.is_known_host && access.anonymous == Anonymous::Read && reads {
+    let ticket = presented_ticket(head).filter(|_| reads);
+    // Anonymous clients may not read history, so a ticket for a version counts even where every file is public.
+    let has_version_ticket = ticket.as_ref().is_some_and(|(ticket, subject)| {
+        matches!(subject, Subject::File { version: Some(_), .. })
+            && state.tickets.accept(wall_clock(), ticket, subject).is_some_and(|id| id != CallerId::Anyone)
+    });
+    if arrival.is_known_host && access.anonymous == Anonymous::Read && reads && !has_version_ticket {
         return Ok(Presented::Open(Caller::new(CallerId::Anyone, Right::Read, "")));
     }
-    if let Some((ticket, subject)) = presented_ticket(head).filter(|_| reads) {
+    if let Some((ticket, subject)) = ticket {
         match state.tickets.accept(wall_clock(), &ticket, &subject).ok_or_else(expired)? {
             CallerId::Key(id) => return Ok(Presented::Ticket(id, subject)),
             CallerId::Root => {
@@ -287,8 +293,7 @@ fn narrowed(holder: Caller, subject: &Subject) -> Option<Caller> {
         // The ticket is accepted for no other call, and that one reads only the signed folder.
         Subject::Archive { .. } => holder.grants,
     };
-    let id = if holder.id == CallerId::Root { CallerId::Anyone } else { holder.id };
-    Some(Caller { id, grants, knows_cluster: holder.knows_cluster })
+    Some(Caller { id: holder.id, grants, knows_cluster: holder.knows_cluster })
 }
 
 fn is_read(head: &Parts) -> bool {

@@ -242,7 +242,7 @@ impl Guarded {
         }
         request.name = self.name_for_new_file(request.name)?;
         request.pieces.iter().try_for_each(|piece| self.check_read_piece(piece))?;
-        self.check_current(self.named_versions(&request.pieces)).await?;
+        self.check_sources(self.restricted_sources(&request.pieces)).await?;
         request.pieces = request.pieces.into_iter().map(|piece| self.recheck_at_end(piece)).collect();
         let written = self.services.files.write(request, protection, self.by.clone()).await;
         written.map(|receipt| self.redact_receipt(receipt)).map_err(|error| self.redact_error(error))
@@ -251,14 +251,10 @@ impl Guarded {
     /// Opens the head of a name, or another version of it.
     pub async fn open(&self, name: &Name, version: Option<Dot>) -> Result<OpenFile, ReadError> {
         self.check_read(name)?;
-        let file = self.services.files.open(name, version).await?;
-        // A share link gives the current file, not its history.
-        if version.is_some()
-            && !self.caller.knows_cluster
-            && self.services.names.head(name).await?.dot != file.version.dot
-        {
-            return Err(ReadError::NotFound(name.to_string()));
+        if let Some(dot) = version {
+            self.check_version(name, dot).await?;
         }
+        let file = self.services.files.open(name, version).await?;
         self.confirm_link(Some(&file.version)).await?;
         Ok(file)
     }
@@ -317,15 +313,6 @@ impl Guarded {
         Ok(stat)
     }
 
-    /// The recently replaced and deleted versions of a name.
-    pub async fn earlier(&self, name: &Name) -> Result<api::Earlier, ReadError> {
-        self.check_read(name)?;
-        if !self.caller.knows_cluster {
-            return Ok(api::Earlier { name: name.clone(), versions: Vec::new() });
-        }
-        self.services.files.earlier(name).await
-    }
-
     /// A page of names. It has every acknowledged write unless the consistency is [`Consistency::Local`].
     pub async fn list(&self, query: ListQuery) -> Result<(Page, Consistency), ReadError> {
         let list = |part| self.services.names.list(part);
@@ -337,6 +324,7 @@ impl Guarded {
     /// Opens a chunk, on whichever node it is.
     pub async fn chunk(&self, id: ChunkId) -> Result<OpenChunk, ReadError> {
         self.check_read_by_cid(&id)?;
+        self.check_chunk(id).await?;
         self.services.reader.open_chunk(id).await
     }
 }
@@ -409,7 +397,7 @@ impl Guarded {
     ) -> Result<UploadPart, WriteError> {
         self.check_upload(id).await?;
         self.check_read_piece(&piece)?;
-        self.check_current(self.named_versions([&piece])).await?;
+        self.check_sources(self.restricted_sources([&piece])).await?;
         self.services.multipart.put_part(id, number, self.recheck_at_end(piece), sums).await
     }
 

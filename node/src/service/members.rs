@@ -32,6 +32,9 @@ const ASKED_AT_ONCE: usize = 64;
 /// The most members that are asked about the past, because each answer can be large.
 const SAMPLE: usize = 64;
 
+/// Members that are asked at once where any holder of a chunk can answer.
+const HOLDERS_AT_ONCE: usize = 3;
+
 /// The asking side of the operations protocol.
 pub struct Members {
     me: NodeId,
@@ -126,6 +129,25 @@ impl Members {
         found.sort_by_key(|one| std::cmp::Reverse((one.gone_at, one.created_at, one.dot)));
         found.truncate(MAX_REPLACED);
         found
+    }
+
+    /// Whether a member holds a chunk for a version that survives or ended after `time`. This node is asked first, and then
+    /// the others in the order of the chunk's preference list.
+    pub async fn was_current_after(&self, id: ChunkId, time: UnixMillis) -> bool {
+        let question = &Question::CurrentAfter(id, time);
+        let confirms = move |node| async move {
+            self.ask_one(node, question, ANSWER_WITHIN).await == Some(Answer::CurrentAfter(true))
+        };
+        if confirms(self.me).await {
+            return true;
+        }
+        let mut others = self.view.borrow().ring().owners(id.key(), SAMPLE);
+        others.retain(|node| *node != self.me);
+        futures::stream::iter(others)
+            .map(confirms)
+            .buffer_unordered(HOLDERS_AT_ONCE)
+            .any(std::future::ready)
+            .await
     }
 
     /// The wall clock of each of `nodes`; `None` for those that are unreachable or silent.

@@ -85,6 +85,9 @@ impl Responder {
             }
             Question::Recent(millis) => Some(Answer::Recent(self.recorder.last(millis))),
             Question::Clock => Some(Answer::Clock(wall_clock())),
+            Question::CurrentAfter(id, time) => {
+                Some(Answer::CurrentAfter(self.store.references().was_current_after(id, time).await.ok()?))
+            }
             Question::Verify(after) => {
                 let _turn = self.hashing.acquire().await.ok()?;
                 self.hash_page(after).await.map(Answer::Page)

@@ -26,6 +26,7 @@ use super::columns::{
 use super::error::DatabaseError;
 use super::quotas;
 
+pub(super) use past::by_dot as past_by_dot;
 pub use past::{HistoryPage, NameHistory, PastUsage, Select};
 pub use queries::{CatalogTables, Listed, Page};
 

@@ -16,10 +16,11 @@ use kepler_protocol::catalog::seen::Seen;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::identity::DatabaseId;
 use kepler_protocol::replicator::rules::{self, Dropped, Reference};
+use kepler_protocol::time::UnixMillis;
 use kepler_protocol::version::{Dot, Origin};
 use rusqlite::{Connection, params};
 
-use super::columns::{all, forget_chunk, meta, one, parse, set_meta, unsigned_at};
+use super::columns::{all, forget_chunk, meta, one, parse, saturate, set_meta, unsigned_at};
 use super::database::Database;
 use super::error::DatabaseError;
 use super::schema::in_snapshot;
@@ -30,6 +31,10 @@ const STEP: i64 = 4_096;
 
 /// The database to which the references are complete.
 const REFERENCES_OF: &str = "references_of";
+
+/// The dots of a chunk's references.
+const OF_CHUNK: &str = "SELECT file_id FROM chunks WHERE id = ?1 AND file_id NOT NULL
+     UNION ALL SELECT dot FROM chunk_references WHERE chunk_id = ?1";
 
 /// A chunk's references.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,9 +105,7 @@ impl<'a> Judge<'a> {
 
     /// The references of a chunk, judged.
     pub(super) fn references(&mut self, id: &ChunkId) -> Result<BTreeMap<Dot, Reference>, DatabaseError> {
-        let sql = "SELECT file_id FROM chunks WHERE id = ?1 AND file_id NOT NULL
-             UNION ALL SELECT dot FROM chunk_references WHERE chunk_id = ?1";
-        let dots: Vec<Dot> = all(self.db, sql, [id.to_string()], |row| parse(row, 0, "a dot"))?;
+        let dots: Vec<Dot> = all(self.db, OF_CHUNK, [id.to_string()], |row| parse(row, 0, "a dot"))?;
         dots.into_iter().map(|dot| Ok((dot, self.judge(&dot)?))).collect()
     }
 }
@@ -156,6 +159,32 @@ impl References {
                 Ok(!judged.values().all(|worth| worth.has_ended()))
             })
             .await
+    }
+
+    /// Whether a chunk is here for a version that survives, is not known yet, or ended after `time`.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn was_current_after(&self, id: ChunkId, time: UnixMillis) -> Result<bool, DatabaseError> {
+        let examine = move |db: &Connection| -> Result<bool, DatabaseError> {
+            let (mut judge, mut ended) = (Judge::new(db), Vec::new());
+            let mut references = db.prepare_cached(OF_CHUNK)?;
+            let mut rows = references.query([id.to_string()])?;
+            while let Some(row) = rows.next()? {
+                let dot: Dot = parse(row, 0, "a dot")?;
+                match catalog::past_by_dot(db, &dot)? {
+                    Some(record) if record.ended_at() > time => return Ok(true),
+                    Some(_) => {}
+                    None if judge.judge(&dot)?.has_ended() => ended.push(format!("\"{dot}\"")),
+                    None => return Ok(true),
+                }
+            }
+            let sql =
+                "SELECT 1 FROM replaced WHERE gone_at > ?1 AND dot IN (SELECT value FROM json_each(?2))";
+            let dots = format!("[{}]", ended.join(","));
+            Ok(!ended.is_empty() && db.prepare_cached(sql)?.exists(params![saturate(time.0), dots])?)
+        };
+        self.db.query(move |db| in_snapshot(db, examine)).await
     }
 
     /// Notes that references of a chunk may have been lost: it is not collected for want of one before they were

@@ -51,6 +51,10 @@ pub enum Question {
     /// What its wall clock shows; from [`level::HISTORY`](crate::level::HISTORY) on.
     #[n(7)]
     Clock,
+    /// Whether its copy of a chunk belongs to a version that survives, or that ended after this time; from
+    /// [`level::HISTORY`](crate::level::HISTORY) on.
+    #[n(8)]
+    CurrentAfter(#[n(0)] ChunkId, #[n(1)] UnixMillis),
 }
 
 /// What is answered.
@@ -80,6 +84,9 @@ pub enum Answer {
     /// To [`Question::Clock`].
     #[n(7)]
     Clock(#[n(0)] UnixMillis),
+    /// To [`Question::CurrentAfter`].
+    #[n(8)]
+    CurrentAfter(#[n(0)] bool),
 }
 
 /// What a version had that does not survive.
@@ -233,6 +240,7 @@ mod tests {
             Question::Replaced("a/b".parse().unwrap()),
             Question::Recent(3_600_000),
             Question::Clock,
+            Question::CurrentAfter(id, UnixMillis(9)),
         ];
         let mut health = NodeHealth::idle("a".parse().unwrap());
         health.scrub.progress = 0.5;
@@ -260,6 +268,7 @@ mod tests {
             Answer::Health(Box::new(full)),
             Answer::Page(Page { chunks: vec![in_doubt], last: true, total: 1 }),
             Answer::Clock(UnixMillis(9)),
+            Answer::CurrentAfter(true),
         ];
         (questions, answers)
     }

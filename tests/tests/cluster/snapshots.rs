@@ -21,11 +21,14 @@ async fn health(node: &Node) -> Option<Health> {
 /// Waits until the cluster is whole and history consists of the snapshot alone, then reads it through every node.
 async fn check(cluster: &Cluster, after: &str) -> Result<()> {
     let is_whole = async |node| {
-        let only_snapshot = |health: &Health| health.history.is_some_and(|history| history.versions == SIZES.len() as u64);
+        let only_snapshot =
+            |health: &Health| health.history.is_some_and(|history| history.versions == SIZES.len() as u64);
         health(node).await.is_some_and(|health| health.status == HealthStatus::Ok && only_snapshot(&health))
     };
     for node in &cluster.nodes {
-        eventually(after, PATIENCE, async || is_whole(node).await).await.inspect_err(|_| cluster.print_logs())?;
+        eventually(after, PATIENCE, async || is_whole(node).await)
+            .await
+            .inspect_err(|_| cluster.print_logs())?;
     }
     read(cluster, after).await
 }
@@ -33,9 +36,19 @@ async fn check(cluster: &Cluster, after: &str) -> Result<()> {
 async fn read(cluster: &Cluster, after: &str) -> Result<()> {
     for node in &cluster.nodes {
         for size in SIZES {
-            let answer = node.client().get(node.file_url(&format!("work/{size}")) + "?as_of=good").send().await?;
-            ensure!(answer.status() == StatusCode::OK, "{after}: {} answers {}", node.id, answer.text().await?);
-            ensure!(answer.bytes().await? == random_bytes(1, size), "{after}: work/{size} differs on {}", node.id);
+            let answer =
+                node.client().get(node.file_url(&format!("work/{size}")) + "?as_of=good").send().await?;
+            ensure!(
+                answer.status() == StatusCode::OK,
+                "{after}: {} answers {}",
+                node.id,
+                answer.text().await?
+            );
+            ensure!(
+                answer.bytes().await? == random_bytes(1, size),
+                "{after}: work/{size} differs on {}",
+                node.id
+            );
         }
     }
     Ok(())
@@ -51,7 +64,11 @@ async fn a_snapshot_survives_new_disks_a_lost_database_and_a_full_disk() -> Resu
         node.put(&format!("work/{size}"), random_bytes(1, size)).await?;
     }
     let request = node.client().post(format!("{}/v1/snapshots", node.url())).header("Kepler-Client", "test");
-    request.json(&serde_json::json!({ "folder": "work/", "name": "good" })).send().await?.error_for_status()?;
+    request
+        .json(&serde_json::json!({ "folder": "work/", "name": "good" }))
+        .send()
+        .await?
+        .error_for_status()?;
     for (size, node) in SIZES.into_iter().zip(&cluster.nodes) {
         node.put(&format!("work/{size}"), random_bytes(2, size)).await?;
         node.client().delete(node.file_url(&format!("work/{size}"))).send().await?.error_for_status()?;
@@ -81,7 +98,8 @@ async fn a_snapshot_survives_new_disks_a_lost_database_and_a_full_disk() -> Resu
     let node = &cluster.nodes[2];
     for number in 0.. {
         ensure!(number < 100, "the disks never filled up");
-        let answer = node.try_put(&format!("filler/{number}"), "", random_bytes(10 + number, MIB / 2)).await?;
+        let answer =
+            node.try_put(&format!("filler/{number}"), "", random_bytes(10 + number, MIB / 2)).await?;
         if answer.status() == StatusCode::INSUFFICIENT_STORAGE {
             let problem: Problem = answer.json().await?;
             ensure!(problem.detail.contains("kepler rm --purge"), "{problem:?}");
@@ -91,7 +109,8 @@ async fn a_snapshot_survives_new_disks_a_lost_database_and_a_full_disk() -> Resu
     }
     read(&cluster, "the disks are full").await?;
     let request = node.client().post(format!("{}/v1/purge", node.url())).header("Kepler-Client", "test");
-    let lines = request.json(&serde_json::json!({ "name": "/" })).send().await?.error_for_status()?.text().await?;
+    let lines =
+        request.json(&serde_json::json!({ "name": "/" })).send().await?.error_for_status()?.text().await?;
     ensure!(lines.contains(r#""failed":3"#) && lines.contains("the snapshot good of work/"), "{lines}");
     check(&cluster, "all else was purged").await?;
     let (problems, total) = verify(&cluster.nodes[0]).await?;

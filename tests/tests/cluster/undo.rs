@@ -6,10 +6,10 @@ use std::fs;
 use std::io::ErrorKind;
 use std::time::{Duration, SystemTime};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::Versions;
 use kepler_protocol::time::UnixMillis;
-use kepler_tests::cluster::{Cluster, eventually, is_full, random_bytes};
+use kepler_tests::cluster::{API_TOKEN, Cluster, client, eventually, is_full, random_bytes};
 use kepler_tests::mount::Mount;
 use kepler_tests::programs::demand;
 
@@ -54,8 +54,10 @@ async fn the_commands_list_fetch_restore_and_purge_earlier_versions() -> Result<
     ensure!(
         fs::read(folder.path().join("old/sub/large"))? == large && !folder.path().join("old/new").exists()
     );
-    let du = run(0, "du d --depth 1")?;
-    ensure!(du.lines().all(|line| line.ends_with("(+ 5.0 MiB of history)")) && du.contains("7 B"), "{du}");
+    let du = run(0, "du d --depth 1 --history")?;
+    ensure!(du.matches("(+ 5.0 MiB of history)\n").count() == 2 && du.contains("7 B"), "{du}");
+    ensure!(run(0, "du d --depth 1")?.trim_start() == "7 B          2  d/\n");
+    ensure!(run(3, "du d/sub")?.contains("5.0 MiB") && run(0, "du d/sub --history")?.contains("5.0 MiB"));
     ensure!(run(1, "ls d --at 2020-01-01")?.contains("reaches back to"));
     ensure!(run(3, "restore d")?.contains("add -r") && run(3, "log d")?.contains("is a folder"));
 
@@ -76,6 +78,52 @@ async fn the_commands_list_fetch_restore_and_purge_earlier_versions() -> Result<
     run(0, "rm --purge -r d")?;
     run(3, "log d/a")?;
     ensure!(run(0, "ls -r --deleted d")?.is_empty() && writer.get("e/sub/large").await? == large);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deleted_folder_is_restored_to_a_local_time_and_the_printed_time_undoes_that() -> Result<()> {
+    let (cluster, folder) = (Cluster::start(1).await?, tempfile::tempdir()?);
+    let (node, user) = (&cluster.nodes[0], user(&cluster.nodes[0], folder.path()));
+    let five_hours_east = |args: &[&str]| {
+        let out = user.command(args).env("TZ", "EAST-5").output()?;
+        ensure!(out.status.success(), "{args:?}: {}", text(&out.stderr));
+        Ok(out)
+    };
+    node.put("d/a", "one").await?;
+    let local = UnixMillis(instant().parse::<UnixMillis>()?.0 + 5 * 3_600_000).to_string().replace('Z', "");
+    node.put("d/a", "two").await?;
+    user.exits(0, &["snapshot", "create", "d", "2020-01-01"])?;
+    user.exits(0, &["rm", "-r", "d"])?;
+    ensure!(five_hours_east(&["get", "d/a", "-", "--at", &local])?.stdout == b"one");
+    ensure!(five_hours_east(&["get", "d/a", "-", "--at", "2020-01-01"])?.stdout == b"two");
+
+    let restored = five_hours_east(&["restore", "-r", "d", "--at", &local])?;
+    ensure!(node.get("d/a").await? == "one");
+    let (_, undo) = text(&restored.stderr).trim_end().rsplit_once("--at ").context("no advice on undoing")?;
+    five_hours_east(&["restore", "-r", "d", "--at", undo])?;
+    ensure!(node.list().await?.is_empty());
+    Ok(())
+}
+
+/// With one replica, the node that is asked holds none of most chunks, and has to ask their holders.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_node_gives_anonymous_readers_a_chunk_that_only_history_holds() -> Result<()> {
+    let settings = [("ANONYMOUS", "read"), ("API_TOKEN", API_TOKEN), ("REPLICATION_FACTOR", "1")];
+    let settings = [&settings[..], &[("HISTORY_DAYS", "7"), ("GC_GRACE_SECS", "0")]].concat();
+    let cluster = Cluster::start_with(2, &settings).await?;
+    let old = cluster.nodes[0].put("a", "secret").await?.cid;
+    let new = cluster.nodes[0].put("a", "redacted").await?.cid;
+    for node in &cluster.nodes {
+        let status = async |cid| {
+            let response = client().get(format!("{}/v1/chunks/{cid}", node.url())).send().await;
+            response.map_or(0, |response| response.status().as_u16())
+        };
+        eventually("the old chunk is hidden", Duration::from_secs(60), async || status(old).await == 404)
+            .await?;
+        ensure!(status(new).await == 200);
+        node.client().get(format!("{}/v1/chunks/{old}", node.url())).send().await?.error_for_status()?;
+    }
     Ok(())
 }
 

@@ -1,11 +1,15 @@
 //! History through the HTTP API: versions, the trash, the past of a folder, restores, snapshots and purges.
 
+mod privacy;
+
 use std::time::Duration;
 
+use kepler_protocol::history::snapshot::{Snapshot, SnapshotId};
 use kepler_protocol::time::UnixMillis;
 use serde_json::{Value, json};
 
 use super::client::{Answer, Gateway, p};
+use super::node::TestNode;
 use crate::clock::wall_clock;
 use crate::config::{Anonymous, ApiTokens};
 use crate::gateway::{Access, Config};
@@ -16,8 +20,12 @@ const TOKEN: &str = "0123456789abcdef";
 struct Api<'a>(&'a Gateway, String);
 
 async fn gateway(anonymous: Anonymous) -> Gateway {
+    gateway_with(anonymous, &[]).await
+}
+
+async fn gateway_with(anonymous: Anonymous, settings: &[(&str, &str)]) -> Gateway {
     let access = Access { tokens: ApiTokens::parse([TOKEN]).unwrap(), anonymous }.into();
-    Gateway::start(Config { access, ..Config::default() }).await
+    Gateway::on(TestNode::ready_with(settings).await, Config { access, ..Config::default() }).await
 }
 
 impl<'a> Api<'a> {
@@ -223,6 +231,10 @@ async fn a_folder_is_shown_and_restored_as_it_was_and_the_restore_can_be_undone(
 async fn a_name_with_more_records_than_one_read_returns_is_found_at_any_time() {
     let gateway = gateway(Anonymous::None).await;
     let api = Api::root(&gateway);
+    // An announced snapshot keeps the sweep from thinning them.
+    let (services, announced) =
+        (&gateway.node.services, Snapshot { created_at: wall_clock(), by: None, seen: None });
+    services.records.create(&"all".parse::<SnapshotId>().unwrap(), &announced).await.unwrap();
     api.put("d/a", "original").await;
     let then = instant().await;
     api.post("/v1/snapshots", json!({ "folder": "d/", "name": "first" })).await;
@@ -233,6 +245,36 @@ async fn a_name_with_more_records_than_one_read_returns_is_found_at_any_time() {
         let page = api.get(&format!("/v1/files?prefix=d/&as_of={as_of}")).await.json();
         assert_eq!(page["files"][0]["size"], "original".len(), "{as_of}: {page}");
     }
+    assert_eq!(services.past.usage("d/").await.unwrap().records, 300);
+}
+
+#[tokio::test]
+async fn the_restore_of_a_wholly_deleted_folder_can_be_undone() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    api.put("d/a", "one").await;
+    let then = instant().await;
+    api.delete("d/a").await;
+    instant().await;
+    for request in [json!({ "name": "d/", "as_of": then }), json!({ "name": "d/" })] {
+        let started = api.lines("/v1/restore", request.clone()).await.remove(0);
+        assert_eq!(gateway.node.names().await, ["d/a"], "{request}");
+        assert_eq!(api.restore(json!({ "name": "d/", "as_of": started["at"] })).await, [0, 0, 1, 0, 0]);
+        assert!(gateway.node.names().await.is_empty(), "{request}");
+        instant().await;
+    }
+}
+
+#[tokio::test]
+async fn a_folder_that_is_restored_into_itself_is_copied_once() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    // More names than are restored at once, so that the scan meets the first copies.
+    for number in 0..400 {
+        api.put(&format!("d/{number}"), "").await;
+    }
+    let ahead = UnixMillis(wall_clock().0 + 50_000);
+    assert_eq!(api.restore(json!({ "name": "d/", "as_of": ahead, "to": "d/old/" })).await, [400, 0, 0, 0, 0]);
 }
 
 #[tokio::test]

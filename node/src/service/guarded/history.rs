@@ -1,8 +1,9 @@
 //! Permissions for reading history and restoring from it. A caller sees the history of the names that it may read.
 
-use kepler_protocol::access::{CallerId, Right};
+use kepler_protocol::access::Right;
 use kepler_protocol::api;
 use kepler_protocol::catalog::command::Consistency;
+use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::history::Folder;
 use kepler_protocol::history::snapshot::{Snapshot, SnapshotId};
 use kepler_protocol::name::Name;
@@ -11,37 +12,81 @@ use kepler_protocol::version::Dot;
 
 use super::{Guarded, listing};
 use crate::service::{
-    HistoryError, ListQuery, OpenFile, Page, Piece, ReadError, Restore, RestoreStream, Source, Subject,
-    WriteError,
+    HistoryError, ListQuery, OpenFile, Page, Piece, ReadError, Restore, RestoreStream, Services, Source,
+    Subject, WriteError,
 };
 
 impl Guarded {
-    /// Share links and anonymous clients get current files only: deleting a file must take it away from them.
     fn check_history(&self) -> Result<(), WriteError> {
-        if self.caller.knows_cluster && self.caller.id != CallerId::Anyone {
+        if self.caller.sees_history() {
             return Ok(());
         }
         Err(WriteError::Denied(format!("{} may not see history: that needs an access key", self.caller.id)))
     }
 
-    /// The versions that these pieces name, if the caller may copy only current ones.
-    pub(super) fn named_versions<'a>(&self, pieces: impl IntoIterator<Item = &'a Piece>) -> Vec<(Name, Dot)> {
-        let named =
-            pieces.into_iter().filter(|_| !self.caller.knows_cluster).filter_map(|piece| match piece {
-                Piece::Whole(Source::Name(name, dot)) | Piece::Part { from: Source::Name(name, dot), .. } => {
-                    Some((name.clone(), (*dot)?))
-                }
-                _ => None,
-            });
-        named.collect()
+    /// Fails if the caller may not read this version of a name. A share link or a public folder gives only the head. With
+    /// `ANONYMOUS=read`, a client also gets conflicts, and replaced versions within their grace period.
+    pub(super) async fn check_version(&self, name: &Name, dot: Dot) -> Result<(), ReadError> {
+        let Services { names, grace, .. } = &*self.services;
+        if self.caller.sees_history() {
+            return Ok(());
+        }
+        if !self.caller.knows_cluster {
+            let is_head = names.head(name).await?.dot == dot;
+            return if is_head { Ok(()) } else { Err(ReadError::NotFound(name.to_string())) };
+        }
+        match names.survivor(name, Some(dot), Consistency::Local).await {
+            Err(ReadError::NotFound(_)) if grace.covers_version(name, dot).await? => Ok(()),
+            found => found.map(drop),
+        }
     }
 
-    /// Fails unless all of these versions survive.
-    pub(super) async fn check_current(&self, versions: Vec<(Name, Dot)>) -> Result<(), ReadError> {
-        for (name, dot) in versions {
-            self.services.names.survivor(&name, Some(dot), Consistency::Majority).await?;
+    /// Fails if only history has this chunk, and the caller may not see history.
+    pub(super) async fn check_chunk(&self, id: ChunkId) -> Result<(), ReadError> {
+        if self.caller.sees_history() || self.services.grace.covers_chunk(id).await? {
+            return Ok(());
+        }
+        Err(ReadError::NotFound(id.to_string()))
+    }
+
+    /// The sources of these pieces that need [`Guarded::check_sources`].
+    pub(super) fn restricted_sources<'a>(&self, pieces: impl IntoIterator<Item = &'a Piece>) -> Vec<Source> {
+        let sources =
+            pieces.into_iter().filter(|_| !self.caller.sees_history()).filter_map(|piece| match piece {
+                Piece::Whole(from) | Piece::Part { from, .. } => Some(from.clone()),
+                Piece::Bytes(_) | Piece::Announced(..) => None,
+            });
+        sources.collect()
+    }
+
+    /// Fails if a write would copy from history.
+    pub(super) async fn check_sources(&self, sources: Vec<Source>) -> Result<(), ReadError> {
+        for source in sources {
+            match source {
+                Source::Name(name, Some(dot)) => {
+                    self.services.names.survivor(&name, Some(dot), Consistency::Majority).await?;
+                }
+                Source::Root(id) => self.check_chunk(id).await?,
+                // The version was checked when it was opened.
+                Source::Name(_, None) | Source::Version(_) => {}
+            }
         }
         Ok(())
+    }
+
+    /// The latest replaced and deleted versions of a name, as far as [`Guarded::check_version`] admits them.
+    pub async fn earlier(&self, name: &Name) -> Result<api::Earlier, ReadError> {
+        self.check_read(name)?;
+        if !self.caller.knows_cluster {
+            return Ok(api::Earlier { name: name.clone(), versions: Vec::new() });
+        }
+        let mut earlier = self.services.files.earlier(name).await?;
+        if !self.caller.sees_history()
+            && let Some(cutoff) = self.services.grace.cutoff().await?
+        {
+            earlier.versions.retain(|version| version.gone_at > cutoff);
+        }
+        Ok(earlier)
     }
 
     /// Checks that the caller has anything to do with the names that begin with `prefix`, and catches up.

@@ -1,4 +1,4 @@
-//! Permissions for S3's versions. Share links and visitors of public folders get the current version only.
+//! Permissions for S3's versions. Share links and anonymous clients get the current version only.
 
 use std::sync::Arc;
 
@@ -50,7 +50,7 @@ impl Guarded {
         let chain =
             self.services.object_versions.chain(name, versioning, Part { ids: &[id], length: 0 }).await?;
         let is_current = |entry: &&Entry| entry.is_latest() && !entry.is_marker();
-        Ok(chain.find(id).filter(|entry| self.caller.knows_cluster || is_current(entry)).cloned())
+        Ok(chain.find(id).filter(|entry| self.caller.sees_history() || is_current(entry)).cloned())
     }
 
     /// The delete marker that hides a name, as far as this node knows.
@@ -59,7 +59,7 @@ impl Guarded {
         name: &Name,
         versioning: &Versioning,
     ) -> Result<Option<Entry>, ReadError> {
-        if !self.caller.may(Right::Read, name) || !self.caller.knows_cluster {
+        if !self.caller.may(Right::Read, name) || !self.caller.sees_history() {
             return Ok(None);
         }
         let chain = self.services.object_versions.local_chain(name, versioning, Part::default()).await?;
@@ -83,12 +83,12 @@ impl Guarded {
         versioning: &Versioning,
     ) -> Result<VersionPage, ReadError> {
         let prefix = query.names.prefix.as_str();
-        let ranges = match (self.caller.knows_cluster, self.caller.may_all(Right::Read, prefix)) {
+        let ranges = match (self.caller.sees_history(), self.caller.may_all(Right::Read, prefix)) {
             (false, _) => Vec::new(),
             (true, true) => vec![prefix],
             (true, false) => self.caller.reads_below(prefix),
         };
-        let may_list = |name: &Name| self.caller.knows_cluster && self.caller.may_list(name);
+        let may_list = |name: &Name| self.caller.sees_history() && self.caller.may_list(name);
         self.services.object_versions.list(query, versioning, &ranges, may_list).await
     }
 
@@ -114,7 +114,7 @@ impl Guarded {
     ) -> Result<Vec<Removal>, WriteError> {
         self.check_not_revoked().await?;
         self.check_write(&name)?;
-        if !self.caller.knows_cluster {
+        if !self.caller.sees_history() {
             return Err(WriteError::Denied(format!("{} may not delete versions", self.caller.id)));
         }
         let bypass = bypass && self.caller.may(Right::Admin, &name);

@@ -108,7 +108,7 @@ fn record_of(row: &Row<'_>) -> Result<PastRecord, DatabaseError> {
     decode(row, 0)
 }
 
-pub(super) fn by_dot(db: &Connection, dot: &Dot) -> Result<Option<PastRecord>, DatabaseError> {
+pub(in crate::store) fn by_dot(db: &Connection, dot: &Dot) -> Result<Option<PastRecord>, DatabaseError> {
     one(db, BY_DOT, dot_params(dot), record_of)
 }
 

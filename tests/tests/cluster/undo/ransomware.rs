@@ -63,7 +63,7 @@ async fn attack_through_s3(node: &Node, key: &Key, files: usize) -> Result<()> {
         let path = format!("/vault/album/{}", file_name(number));
         let request = |method| signed::request(&client, method, &url, &path, "", key);
         for round in 0..if number.is_multiple_of(500) || number == files - 1 { ROUNDS } else { 1 } {
-            send(|| request(Method::PUT).body(format!("locked {round}"))).await?;
+            send(|| request(Method::PUT).body(format!("{number} locked {round}"))).await?;
         }
         send(|| request(Method::DELETE)).await
     };

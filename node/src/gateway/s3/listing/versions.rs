@@ -39,7 +39,7 @@ pub async fn list(
     let folder = names::folder(&asked.bucket)?;
     let versioning = versioning::recent_settings(asker, &asked.bucket).await?.versioning;
     let page = match versioning {
-        Some(versioning) if asker.caller.knows_cluster => {
+        Some(versioning) if asker.caller.sees_history() => {
             all_versions(asker, &asked, &folder, &versioning, version_id_marker.as_deref()).await?
         }
         _ => current_versions(asker, &asked, &folder, versioning).await?,
