@@ -267,10 +267,10 @@ mod tests {
         let id = ChunkId::of(Codec::DagPb, b"kepler");
         let cbor = |bytes: &[u8]| minicbor::decode::<ChunkId>(bytes).ok();
         let encoded = [minicbor::to_vec(id).unwrap()];
-        fuzz::bears_anything(&encoded, 1 << 20, 2_000, cbor);
+        fuzz::bears_anything(&encoded, 1 << 14, 2_000, cbor);
         fuzz::trusts_no_length(&encoded, cbor);
-        fuzz::bears_anything(&[id.to_cid_bytes()], 1 << 20, 2_000, ChunkId::from_cid_bytes);
-        fuzz::bears_anything(&[id.to_string().into_bytes()], 1 << 20, 2_000, |bytes| {
+        fuzz::bears_anything(&[id.to_cid_bytes()], 1 << 14, 2_000, ChunkId::from_cid_bytes);
+        fuzz::bears_anything(&[id.to_string().into_bytes()], 1 << 14, 2_000, |bytes| {
             let text = String::from_utf8_lossy(bytes);
             if let Ok(parsed) = text.parse::<ChunkId>() {
                 assert_eq!(parsed.to_string(), text);

@@ -152,8 +152,12 @@ mod tests {
         #[test]
         fn leaves_are_the_stream_however_it_came(
             size in 1usize..60_000,
-            pieces in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..40_000), 0..6),
+            lengths in prop::collection::vec(0..40_000usize, 0..6),
+            seed: u64,
         ) {
+            let mut rng = fastrand::Rng::with_seed(seed);
+            let mut pieces: Vec<Vec<u8>> = lengths.into_iter().map(|length| vec![0; length]).collect();
+            pieces.iter_mut().for_each(|piece| rng.fill(piece));
             let stream = pieces.concat();
             prop_assume!(stream.len() / size < 2_000);
             let leaves = cut_all(size, pieces);

@@ -17,6 +17,9 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// The key of a field that no message has.
 const LATER: u8 = 200;
 
+/// How many bytes repeat a struct's field or nest. Parsers skip those in one pass, and a recursive one would overflow its stack.
+const SKIPPED_BYTES: usize = 256 << 10;
+
 /// A message as it goes over the wire.
 pub fn encode(message: &impl minicbor::Encode<()>) -> Vec<u8> {
     minicbor::to_vec(message).expect("memory takes all")
@@ -100,6 +103,11 @@ struct Head {
 }
 
 impl Head {
+    /// A map is a struct's if it begins with field 0; the keys of all others are ids, or count from 1.
+    fn is_struct(&self, bytes: &[u8]) -> bool {
+        self.of == Type::Map && self.count > 0 && bytes[self.content] == 0
+    }
+
     /// The message with another count in this head, always in its longest form, and `more` behind it.
     fn replaced(&self, bytes: &[u8], count: u64, more: &[u8]) -> Vec<u8> {
         // The upper three bits say what it is; 27 says that eight bytes of count follow.
@@ -147,8 +155,8 @@ pub fn trusts_no_length<T: Debug>(examples: &[Vec<u8>], parse: impl Fn(&[u8]) ->
     }
 }
 
-/// Repeats the first of every array and map in every example until it is `most` bytes long, and has a
-/// later version's field nest as deeply.
+/// Repeats the first item of every list and map in every example until the message is `most` bytes long. Also repeats the
+/// first field of every struct, and nests a later version's field, for up to [`SKIPPED_BYTES`].
 pub fn is_quick_with_much<T>(examples: &[Vec<u8>], most: usize, parse: impl Fn(&[u8]) -> Option<T>) {
     for (number, example) in examples.iter().enumerate() {
         let room = most.saturating_sub(example.len() + 16);
@@ -162,13 +170,14 @@ pub fn is_quick_with_much<T>(examples: &[Vec<u8>], most: usize, parse: impl Fn(&
             decoder.set_position(head.content);
             (0..items).for_each(|_| decoder.skip().expect("an example is CBOR"));
             let first = &example[head.content..decoder.position()];
+            let room = if head.is_struct(example) { room.min(SKIPPED_BYTES) } else { room };
             let times = room / first.len();
             let bytes = head.replaced(example, head.count + times as u64, &first.repeat(times));
             timed("example", number as u64, &bytes, &parse);
         }
         for nest in [0x81, 0x9f, 0xbf, 0xa1, 0xc1] {
             if let Some(head) = heads(example).iter().find(|head| head.of == Type::Map) {
-                let later = [vec![0x18, LATER], vec![nest; room]].concat();
+                let later = [vec![0x18, LATER], vec![nest; room.min(SKIPPED_BYTES)]].concat();
                 let bytes = head.replaced(example, head.count + 1, &later);
                 timed("example", number as u64, &bytes, &parse);
             }
@@ -178,8 +187,6 @@ pub fn is_quick_with_much<T>(examples: &[Vec<u8>], most: usize, parse: impl Fn(&
 
 /// Adds a field of a later version to every struct of every example, before the fields that are known:
 /// nothing else may change.
-///
-/// A map is a struct's where it begins with field 0; the keys of all others are ids, or count from 1.
 ///
 /// # Panics
 /// If there is no such struct in any of them: then this would say nothing.
@@ -194,8 +201,7 @@ pub fn ignores_later_fields<T: Debug + PartialEq>(examples: &[Vec<u8>], parse: i
     for (number, example) in examples.iter().enumerate() {
         let known = parse(example);
         assert!(known.is_some(), "example {number} is none");
-        let is_struct = |head: &&Head| head.of == Type::Map && head.count > 0 && example[head.content] == 0;
-        for head in heads(example).iter().filter(is_struct) {
+        for head in heads(example).iter().filter(|head| head.is_struct(example)) {
             structs += 1;
             let bytes = head.replaced(example, head.count + 1, &later);
             assert_eq!(parse(&bytes), known, "at {} of example {number}", head.at);

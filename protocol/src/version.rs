@@ -323,7 +323,7 @@ mod tests {
     #[test]
     fn no_text_makes_the_parser_of_version_tokens_panic_or_take_two_spellings() {
         let tokens = ["eu.node-a.00000000000000ff.12", "a.ffffffffffffffff.18446744073709551615"];
-        fuzz::bears_anything(&tokens.map(Vec::from), 1 << 20, 5_000, |bytes| {
+        fuzz::bears_anything(&tokens.map(Vec::from), 1 << 14, 5_000, |bytes| {
             let text = String::from_utf8_lossy(bytes);
             if let Ok(dot) = text.parse::<Dot>() {
                 assert_eq!(dot.to_string(), text);

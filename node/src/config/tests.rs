@@ -438,9 +438,10 @@ fn no_value_of_any_variable_harms_the_reader() {
         .filter(|variable| !variable.ends_with("_FILE"))
         .collect();
     assert!(variables.len() > 20, "{variables:?}");
+    let seeds = if std::env::var("FULL").is_ok_and(|full| full == "1") { 60 } else { 10 };
     let mut taken = 0;
     for variable in &variables {
-        kepler_protocol::fuzz::bears_anything(&examples, 1 << 14, 60, |bytes| {
+        kepler_protocol::fuzz::bears_anything(&examples, 1 << 14, seeds, |bytes| {
             let value = OsString::from_vec(bytes.to_vec());
             let env = [(OsString::from("NODE_ID"), OsString::from("n")), (variable.into(), value)];
             match Config::parse_from(["kepler-node"], env) {

@@ -113,7 +113,9 @@ mod vectors {
         let file: Value = serde_json::from_str(&std::fs::read_to_string(path).unwrap()).unwrap();
         let vectors = file["vectors"].as_array().unwrap();
         let mut content = Content::new();
-        for vector in vectors {
+        // Files of 175 MiB have two levels of nodes too. Those of 1.5 GiB take half a minute to hash.
+        let is_full = std::env::var("FULL").is_ok_and(|full| full == "1");
+        for vector in vectors.iter().filter(|vector| is_full || vector["size"].as_u64().unwrap() < 1 << 30) {
             let number = |field: &str| vector[field].as_u64().unwrap() as usize;
             let (size, full) = (number("size"), number("chunk_size"));
             let context = format!("{size} bytes in {full}, {} links", number("max_links"));

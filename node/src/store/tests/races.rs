@@ -45,7 +45,9 @@ async fn what_is_stored_anew_is_there_whoever_clears_away_what_was_there_before(
     end(&store, 1).await;
     let mut lost = std::collections::BTreeMap::<String, usize>::new();
     let mut rounds = 0;
-    for round in 0..12 {
+    // Six rounds have every delay once.
+    let is_full = std::env::var("FULL").is_ok_and(|full| full == "1");
+    for round in 0..if is_full { 12 } else { 6 } {
         for before in [Before::Nothing, Before::Unwanted, Before::Rotten] {
             for how in [Clears::Quarantine, Clears::Scrub, Clears::Collection, Clears::Release] {
                 let text = format!("{round} {before:?} {how:?}");

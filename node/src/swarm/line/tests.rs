@@ -9,8 +9,10 @@ use crate::swarm::transfer::tests::server;
 
 proptest! {
     #[test]
-    fn frames_come_out_as_they_went_in(bodies in proptest::collection::vec(
-        proptest::collection::vec(any::<u8>(), 0..20_000), 0..20)) {
+    fn frames_come_out_as_they_went_in(lengths in proptest::collection::vec(0..20_000usize, 0..20), seed: u64) {
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let mut bodies: Vec<Vec<u8>> = lengths.into_iter().map(|length| vec![0; length]).collect();
+        bodies.iter_mut().for_each(|body| rng.fill(body));
         let mut bytes = Vec::new();
         for (id, body) in bodies.iter().enumerate() {
             put_frame(&mut bytes, id as u64, 7, &body[..body.len() / 2], &body[body.len() / 2..]);
