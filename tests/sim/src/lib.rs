@@ -43,3 +43,8 @@ pub fn run(plan: &Plan, setup: Setup) -> Report {
 pub fn shrink(plan: &Plan, setup: &Setup, attempts: usize) -> Plan {
     run::shrink::<Node>(plan, setup, attempts)
 }
+
+/// `full` with `FULL=1`, and otherwise `small`: the least that still shows what the test is about.
+pub fn full_or<T>(full: T, small: T) -> T {
+    if std::env::var("FULL").is_ok_and(|value| value == "1") { full } else { small }
+}

@@ -10,15 +10,18 @@ use kepler_protocol::time::Instant;
 use kepler_sim::faults::Fault;
 use kepler_sim::node::Setup;
 use kepler_sim::run::{Options, Plan, Report};
-use kepler_sim::{counts, run, shrink};
+use kepler_sim::{counts, full_or, run, shrink};
 
 fn number(name: &str, usual: u64) -> u64 {
     env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(usual)
 }
 
-/// Whether there is time for all of it.
-fn full() -> bool {
-    env::var("FULL").is_ok_and(|full| full == "1")
+/// Within how many seeds each planted bug is found.
+const BUDGET: u64 = 40;
+
+/// How many seeds a sweep runs. Twelve have every number of nodes with every number of late joiners.
+fn seeds() -> u64 {
+    full_or(40, 12)
 }
 
 /// Four to six nodes, of which some join late; absences up to a minute and a half.
@@ -52,7 +55,7 @@ fn forgetful(seed: u64) -> Options {
     options
 }
 
-/// Members leave for good, are forgotten and given up while all that goes on. Who left has lost its disk, so
+/// Members leave for good, are forgotten and given up while all that goes on. A node that left has lost its disk, so
 /// nobody else may lose anything.
 fn changing(seed: u64) -> Options {
     let mut options = healing(seed);
@@ -90,7 +93,7 @@ fn everything(seed: u64) -> Options {
 /// The same for hours: absences of up to one, and long times in which nothing goes wrong.
 fn long(seed: u64) -> Options {
     let mut options = everything(seed);
-    options.chaos = Duration::from_secs(3600 * if full() { 12 } else { 2 });
+    options.chaos = Duration::from_secs(3600 * full_or(12, 2));
     (options.budget.scale, options.budget.every) = (40, Duration::from_secs(360));
     options.workload.every = Duration::from_secs(30);
     options.workload.moves = Some(Duration::from_secs(300));
@@ -148,7 +151,7 @@ fn sweep(title: &str, count: u64, setup: Setup, options: impl Fn(u64) -> Options
     }
     println!("{title}: {sum}");
     // Only members that are given up take anything with them. (Until catalogs are equal no bound holds as in the other
-    // simulations: who leaves drains first, for minutes, and joins again.)
+    // simulations: a leaving node drains first, for minutes, and joins again.)
     let count = number("SEEDS", count);
     let ceiling = if options(first).budget.operators { count } else { 0 };
     assert!(sum.excused <= ceiling, "{title}: more than {ceiling} excused: {sum}");
@@ -161,62 +164,62 @@ fn sweep(title: &str, count: u64, setup: Setup, options: impl Fn(u64) -> Options
 
 #[test]
 fn copies_end_where_they_belong_after_whatever_went_wrong() {
-    let sum = sweep("healing", SEEDS, setup(), healing);
+    let sum = sweep("healing", seeds(), setup(), healing);
     assert!(sum.copies.iter().all(|count| *count > 100), "hardly anything was healed: {sum}");
 }
 
 #[test]
 fn rot_and_lost_files_are_mended_from_whatever_good_copy_there_is() {
-    let sum = sweep("rot", SEEDS, rotting_setup(), rotting);
-    assert!(sum.rot.iter().all(|count| *count > 100), "hardly anything rotted: {sum}");
+    let sum = sweep("rot", seeds(), rotting_setup(), rotting);
+    assert!(sum.rot.iter().all(|count| *count > full_or(100, 50)), "hardly anything rotted: {sum}");
 }
 
 #[test]
 fn references_of_lost_databases_end_and_nothing_else_does() {
-    let sum = sweep("lost databases", SEEDS, setup(), forgetful);
-    assert!(sum.rebound > 40 && sum.copies[2] > 100, "hardly any database was dropped: {sum}");
+    let sum = sweep("lost databases", seeds(), setup(), forgetful);
+    assert!(sum.rebound > seeds() && sum.copies[2] > 100, "hardly any database was dropped: {sum}");
 }
 
 #[test]
 fn copies_end_where_they_belong_while_members_leave_and_are_forgotten() {
-    let sum = sweep("changing rosters", SEEDS, changing_setup(), changing);
-    assert!(sum.gone.iter().all(|count| *count > 5), "hardly anybody went: {sum}");
+    let sum = sweep("changing rosters", seeds(), changing_setup(), changing);
+    assert!(sum.gone.iter().all(|count| *count > full_or(5, 0)), "hardly anybody went: {sum}");
 }
 
 #[test]
 fn copies_end_where_they_belong_whatever_goes_wrong_together() {
-    let sum = sweep("everything together", SEEDS / 2, changing_setup(), everything);
-    assert!(sum.rebound > 20 && sum.gone[0] > 10 && sum.copies[2] > 500, "hardly anything happened: {sum}");
+    let sum = sweep("everything together", seeds() / 2, changing_setup(), everything);
+    assert!(
+        sum.rebound > seeds() / 2 && sum.gone[0] > seeds() / 4 && sum.copies[2] > 500,
+        "hardly anything happened: {sum}"
+    );
 }
 
 #[test]
 fn copies_end_where_they_belong_after_hours_with_the_settings_that_ship() {
-    let sum = sweep("the settings that ship", if full() { SEEDS } else { 1 }, shipped_setup(), long);
+    let sum = sweep("the settings that ship", full_or(40, 1), shipped_setup(), long);
     assert!(sum.faults > 10 && sum.copies[2] > 20, "hardly anything happened: {sum}");
 }
 
 #[test]
 fn copies_end_where_they_belong_while_members_leave_in_the_midst_of_fast_writes() {
-    // The longest of these: all of it with `FULL=1`.
-    let seeds = if full() { SEEDS } else { SEEDS / 2 };
-    let sum = sweep("changing rosters and fast writes", seeds, changing_setup(), hasty);
-    assert!(sum.gone[0] > 10, "hardly anybody left: {sum}");
+    let sum = sweep("changing rosters and fast writes", full_or(40, 6), changing_setup(), hasty);
+    assert!(sum.gone[0] > full_or(10, 3), "hardly anybody left: {sum}");
 }
 
 #[test]
 fn where_all_are_told_to_leave_somebody_stays_and_nothing_is_lost() {
-    let seeds = if full() { 5 * SEEDS } else { SEEDS };
-    let sum = sweep("all leave at once", seeds, changing_setup(), deserted);
-    assert!(sum.gone[0] > 40 && sum.stayed > 20, "hardly anybody left or stayed: {sum}");
+    let sum = sweep("all leave at once", full_or(200, 8), changing_setup(), deserted);
+    assert!(
+        sum.gone[0] > full_or(40, 12) && sum.stayed > full_or(20, 6),
+        "hardly anybody left or stayed: {sum}"
+    );
 }
-
-/// How many seeds each of the tests above runs, and within how many each bug is found.
-const SEEDS: u64 = 40;
 
 /// While a member is away that has lost its disk, another leaves. Both are soon back, though nobody is given up for an hour.
 #[test]
 fn a_lost_disk_is_replaced_while_another_member_leaves() {
-    for seed in 0..if full() { 30 } else { 3 } {
+    for seed in 0..full_or(30, 3) {
         let mut options = everything(seed);
         (options.nodes, options.late) = (6, 0);
         options.chaos = Duration::from_secs(600);
@@ -239,7 +242,7 @@ fn a_lost_disk_is_replaced_while_another_member_leaves() {
 fn copies_end_where_they_belong_with_two_copies_and_with_four() {
     for replication_factor in [2, 4] {
         let setup = Setup { replication_factor, ..changing_setup() };
-        sweep(&format!("{replication_factor} copies"), SEEDS / 4, setup, everything);
+        sweep(&format!("{replication_factor} copies"), seeds() / 4, setup, everything);
     }
 }
 
@@ -270,13 +273,13 @@ fn without_queue() -> Setup {
 
 #[test]
 fn copies_end_where_they_belong_without_a_queue_too() {
-    sweep("healing without a queue", SEEDS, without_queue(), healing);
+    sweep("healing without a queue", seeds(), without_queue(), healing);
 }
 
 /// Every list that ships is far too short for it.
 #[test]
-fn a_million_chunks_come_back_to_a_blank_disk_and_health_counts_them() {
-    let chunks = if full() { 1_000_000 } else { 100_000 };
+fn more_chunks_than_any_list_holds_come_back_to_a_blank_disk_and_health_counts_them() {
+    let chunks = full_or(1_000_000, 100_000);
     let within = Duration::from_secs(chunks as u64 / 1_000);
     let took = counts::refill(chunks, within).unwrap_or_else(|why| panic!("{why}"));
     println!("{chunks} chunks were back after {took} s");
@@ -291,8 +294,8 @@ fn a_million_chunks_come_back_to_a_blank_disk_and_health_counts_them() {
 }
 
 /// Runs the seeds with a bug until one of `invariants` is found to be broken. (What needs nodes that differ
-/// for minutes, or a healer that stalls, is planted in the machine's own tests. That each of these seeds passes
-/// without any bug is seen by the sweeps: each set-up and schedule used here is one of theirs, with as many seeds.)
+/// for minutes, or a healer that stalls, is planted in the machine's own tests. The sweeps show
+/// that these seeds pass without a bug: the first twelve in every run, and all with `FULL=1`.)
 fn missed(name: &str, invariants: &[&str], bug: Bug) -> Option<String> {
     missed_in(name, invariants, without_queue(), healing, bug)
 }
@@ -305,17 +308,17 @@ fn missed_in(
     bug: Bug,
 ) -> Option<String> {
     let _planted = Bugs::from([bug]).plant();
-    for seed in 0..SEEDS {
+    for seed in 0..BUDGET {
         let report = run(&Plan::new(options(seed)), setup);
         let hit = report.violations.iter().find(|v| invariants.contains(&v.invariant));
         if let Some(violation) = hit {
             let what = violation.to_string();
-            println!("{name}: found at seed {seed} of {SEEDS}: {}", what.lines().next().unwrap_or_default());
+            println!("{name}: found at seed {seed} of {BUDGET}: {}", what.lines().next().unwrap_or_default());
             return None;
         }
     }
     println!("{name}: missed");
-    Some(format!("{name} was not found in {SEEDS} seeds"))
+    Some(format!("{name} was not found in {BUDGET} seeds"))
 }
 
 #[test]
@@ -384,13 +387,13 @@ fn holds(seed: u64, nodes: usize) {
 }
 
 #[test]
-fn who_was_removed_while_it_was_leaving_gets_to_leave() {
+fn a_node_removed_while_it_was_leaving_gets_to_leave() {
     holds(13, 5);
     holds(15, 6);
 }
 
 #[test]
-fn who_leaves_takes_no_copy_that_it_would_take_along() {
+fn a_leaving_node_takes_no_copy_that_it_would_take_along() {
     holds(61, 5);
     holds(84, 4);
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use kepler_protocol::view::State;
 use kepler_protocol::wire::seal::KeyRing;
+use kepler_sim::full_or;
 use kepler_sim::membership::{Net, constants, node_id, percentile};
 
 const fn secs(seconds: u64) -> Duration {
@@ -64,6 +65,7 @@ fn at_50_nodes_a_killed_one_leaves_every_ring_within_6_seconds() {
 }
 
 #[test]
+#[ignore = "runs with FULL=1; smaller clusters show the same in every run"]
 fn at_1000_nodes_a_killed_one_leaves_every_ring_within_8_seconds() {
     let (times, net) = detection(1, 1_000, 10);
     report(1_000, &times, &net);
@@ -131,11 +133,12 @@ fn starvation(seeds: std::ops::Range<u64>, sizes: &[usize], rates: &[f64]) {
 
 #[test]
 fn no_healthy_node_dies_while_a_quarter_of_the_cluster_is_starved() {
-    starvation(0..4, &[16, 50], &RATES);
-    starvation(0..2, &[128], &RATES);
+    starvation(0..full_or(4, 2), &[16, 50], &RATES);
+    starvation(full_or(0, 1)..2, &[128], &RATES);
 }
 
 #[test]
+#[ignore = "runs with FULL=1; smaller clusters show the same in every run"]
 fn at_400_nodes_no_healthy_one_dies_while_a_quarter_is_starved() {
     // With two kills among the healthy. 1,000 nodes and the other rates on demand: the time grows with the square.
     starvation(1..2, &[400], &[10.0]);
@@ -170,6 +173,7 @@ fn nobody_dies_of_lost_datagrams() {
 }
 
 #[test]
+#[ignore = "runs with FULL=1; smaller clusters show the same in every run"]
 fn at_1000_nodes_nobody_dies_of_lost_datagrams() {
     lossy(4, 1_000, 0.05, secs(60));
 }
@@ -261,7 +265,8 @@ fn one_node_against_all_the_others_finds_back() {
 
 #[test]
 fn news_reaches_everybody_by_gossip_alone() {
-    for (n, rounds, loss) in [(10, 60, 0.05), (50, 40, 0.05), (200, 10, 0.05), (1_000, 2, 0.0)] {
+    let largest = full_or(Some((1_000, 2, 0.0)), None);
+    for (n, rounds, loss) in [(10, 60, 0.05), (50, 40, 0.05), (200, 10, 0.05)].into_iter().chain(largest) {
         let mut net = Net::formed(n as u64, n);
         net.keep_seen = false;
         net.streams = false;

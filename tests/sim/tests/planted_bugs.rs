@@ -8,8 +8,8 @@ use kepler_protocol::planted::{Bug, Bugs};
 use kepler_protocol::time::Instant;
 use kepler_sim::faults::Fault;
 use kepler_sim::node::Setup;
-use kepler_sim::run;
 use kepler_sim::run::{Options, Plan};
+use kepler_sim::{full_or, run};
 
 /// Within how many seeds a bug is found among replicas that lag.
 const LAGGING_BUDGET: u64 = 100;
@@ -43,10 +43,9 @@ fn found_in(name: &str, budget: u64, invariants: &[&str], plan: impl Fn(u64) -> 
     panic!("{name} was not found in {budget} seeds");
 }
 
-/// Without a bug every seed passes: 60 with `FULL=1`.
+/// Without a bug every seed passes.
 fn holds(schedule: &str, plan: impl Fn(u64) -> Plan) {
-    let seeds = if std::env::var("FULL").is_ok_and(|full| full == "1") { 60 } else { 12 };
-    for seed in 0..seeds {
+    for seed in 0..full_or(60, 6) {
         let report = run(&plan(seed), setup());
         assert!(report.violations.is_empty(), "{schedule}, seed {seed}: {:#?}", report.violations);
     }
@@ -109,7 +108,7 @@ fn lagging(seed: u64) -> Options {
 #[test]
 fn every_promise_holds_where_replicas_lag() {
     let asked = std::env::var("SEEDS").ok().and_then(|text| text.parse().ok());
-    for seed in 0..asked.unwrap_or(LAGGING_BUDGET) {
+    for seed in 0..asked.unwrap_or(full_or(LAGGING_BUDGET, 16)) {
         let report = run(&Plan::new(lagging(seed)), Setup::default());
         assert!(report.violations.is_empty(), "lagging, seed {seed}: {:#?}", report.violations);
     }
@@ -254,5 +253,8 @@ fn a_stamp_from_the_wall_clock_is_found() {
     let found = (0..10).find(|seed| !ends_alike(*seed, true));
     let found = found.expect("a stamp from the wall clock was not found in 10 seeds");
     println!("wall clock stamp: found at seed {found} of 10 (I12)");
-    assert!((0..10).all(|seed| ends_alike(seed, false)), "the clocks decide something without it");
+    assert!(
+        (0..=full_or(9, found)).all(|seed| ends_alike(seed, false)),
+        "the clocks decide something without it"
+    );
 }

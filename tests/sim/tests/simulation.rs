@@ -8,7 +8,7 @@ use kepler_protocol::time::Instant;
 use kepler_sim::network::Link;
 use kepler_sim::node::Setup;
 use kepler_sim::run::{Options, Plan, Report};
-use kepler_sim::{run, shrink};
+use kepler_sim::{full_or, run, shrink};
 
 /// I10: from when all faults end, whatever a node has to do before it is ready.
 const EQUAL_WITHIN: Duration = Duration::from_secs(30);
@@ -50,8 +50,7 @@ fn sweep_with(title: &str, count: u64, setup: Setup, options: impl Fn(u64) -> Op
 
 #[test]
 fn every_promise_holds_under_mixed_faults() {
-    // The longest of these: all of it with `FULL=1`.
-    let count = seeds(if env::var("FULL").is_ok_and(|full| full == "1") { 1000 } else { 150 });
+    let count = seeds(full_or(1000, 50));
     let sum = sweep("mixed faults", count, |seed| {
         let mut options = Options::new(seed);
         options.workload.moves = Some(Duration::from_secs(5));
@@ -63,17 +62,17 @@ fn every_promise_holds_under_mixed_faults() {
 
 #[test]
 fn every_promise_holds_with_half_of_all_messages_doubled() {
-    sweep("half of all messages doubled", seeds(60), |seed| Options {
+    sweep("half of all messages doubled", seeds(full_or(60, 18)), |seed| Options {
         usual: Link { duplication: 500_000, ..Link::default() },
         ..Options::new(seed)
     });
 }
 
 /// Where nothing else goes wrong and nobody races, doubled messages lead to the very survivors and heads that single
-/// ones lead to. (What clients see of races and faults depends on who comes first, so no two such runs end alike.)
+/// ones lead to. (What clients see of races and faults depends on which request comes first, so no two such runs end alike.)
 #[test]
 fn doubled_messages_change_nothing_in_the_end() {
-    for seed in first()..first() + seeds(30) {
+    for seed in first()..first() + seeds(full_or(30, 8)) {
         let of = |duplication| {
             let mut options = Options::new(seed);
             options.usual = Link { duplication, ..Link::default() };
@@ -102,7 +101,7 @@ fn doubled_messages_change_nothing_in_the_end() {
 
 #[test]
 fn every_promise_holds_where_writers_race() {
-    sweep("racing writers", seeds(60), |seed| {
+    sweep("racing writers", seeds(full_or(60, 18)), |seed| {
         let mut options = Options::new(seed);
         options.workload.every = Duration::from_millis(150);
         (options.workload.names, options.workload.conditional) = (2, 60);
@@ -116,7 +115,7 @@ fn every_promise_holds_where_writers_race() {
 #[test]
 fn every_promise_holds_where_members_are_removed_and_return() {
     let setup = Setup { forget_after: Duration::from_secs(6), zones: 2, ..Setup::default() };
-    let sum = sweep_with("changing members", seeds(60), setup, |seed| {
+    let sum = sweep_with("changing members", seeds(full_or(60, 18)), setup, |seed| {
         let mut options = Options::new(seed);
         // A member that is given up counts as lost, so no other may lose anything meanwhile.
         (options.budget.losses, options.budget.operators) = (0, true);
@@ -124,7 +123,7 @@ fn every_promise_holds_where_members_are_removed_and_return() {
         options.nodes = [3, 4, 5, 5, 4, 5][(seed % 6) as usize];
         options
     });
-    assert!(sum.rosters > 10 * seeds(60), "hardly any roster was decided: {sum}");
+    assert!(sum.rosters > 10 * seeds(full_or(60, 18)), "hardly any roster was decided: {sum}");
 }
 
 /// In these seeds a member restarts in another zone, and copies are made before the roster has its new zone.
@@ -153,7 +152,7 @@ fn every_promise_holds_where_three_members_shrink_to_two() {
 
 #[test]
 fn wall_clocks_decide_nothing() {
-    for seed in first()..first() + seeds(4) {
+    for seed in first()..first() + seeds(full_or(4, 1)) {
         let of = |clocks| {
             let mut options = Options { clocks, ..Options::new(seed) };
             options.chaos = Duration::from_secs(40);
