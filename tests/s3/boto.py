@@ -159,7 +159,7 @@ def parts():
 
 def races():
     """Of many who write on one condition at once, through all nodes, one wins."""
-    rounds, writers = 200 if FULL else 30, 2 * len(NODES)
+    rounds, writers = 200 if FULL else 12, 2 * len(NODES)
     ways = {"If-None-Match": lambda tag: {"IfNoneMatch": "*"}, "If-Match": lambda tag: {"IfMatch": tag}}
     patient = [client(endpoint, retries={"max_attempts": 9, "mode": "standard"}) for endpoint in ENDPOINTS]
     with ThreadPoolExecutor(writers) as pool:
@@ -214,7 +214,7 @@ def listings():
 def death():
     """A node dies while a large object is sent in parts; another one takes it, and has what was there."""
     ONE.put_object(Bucket="basket", Key="before", Body=b"kept")
-    large = os.urandom(60_000_000)
+    large = os.urandom(60_000_000 if FULL else 30_000_000)
     print("KILL", flush=True)
     for node in itertools.islice(itertools.cycle(NODES), 2 * len(NODES)):
         try:

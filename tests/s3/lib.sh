@@ -12,6 +12,9 @@ anywhere() {
   return 1
 }
 
+# The first of two values with FULL=1, else the second.
+scaled() { if [ "${FULL:-}" = 1 ]; then echo "$1"; else echo "$2"; fi; }
+
 # Has the first node killed while the next command runs.
 kill_soon() {
   echo "KILL"

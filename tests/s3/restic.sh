@@ -9,7 +9,7 @@ export AWS_ENDPOINT_URL=${endpoints[0]}
 at init
 tree tree
 at backup tree
-head -c 60000000 /dev/urandom > tree/large
+head -c "$(scaled 60M 20M)" /dev/urandom > tree/large
 kill_soon
 # A backup that was broken off leaves a lock, which ends with its process.
 anywhere timeout 60 bash -c "restic -q -r s3:\$AWS_ENDPOINT_URL/backups unlock && restic -q -r s3:\$AWS_ENDPOINT_URL/backups backup tree"

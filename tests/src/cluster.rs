@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use bytes::Bytes;
 use kepler_protocol::api;
+pub use kepler_sim::full_or;
 use reqwest::{Response, StatusCode};
 use tempfile::TempDir;
 
@@ -42,12 +43,12 @@ pub fn binary(name: &str) -> PathBuf {
 
 /// Whether the full numbers are asked for. Only then is nothing else running, and rates can be judged.
 pub fn is_full() -> bool {
-    std::env::var("FULL").is_ok_and(|v| v == "1")
+    full_or(true, false)
 }
 
-/// The full numbers of the acceptance list, or a tenth of them.
+/// `full` with `FULL=1`, and otherwise a tenth of it.
 pub fn scaled(full: usize) -> usize {
-    if is_full() { full } else { full.div_ceil(10) }
+    full_or(full, full.div_ceil(10))
 }
 
 /// Three ports that nobody listens on now: HTTP, gossip, transfer.
@@ -261,8 +262,13 @@ impl Node {
 
     /// The status of a member as this node sees it.
     pub async fn sees(&self, id: &str) -> Option<api::Status> {
-        let cluster: api::Cluster = self.json("/v1/cluster").await.ok()?;
-        cluster.members.iter().find(|m| m.id.as_str() == id).map(|m| m.status)
+        self.statuses().await.remove(id)
+    }
+
+    /// The status of each member as this node sees it; empty if the node does not answer.
+    pub async fn statuses(&self) -> BTreeMap<String, api::Status> {
+        let members = self.json::<api::Cluster>("/v1/cluster").await.map(|cluster| cluster.members);
+        members.unwrap_or_default().iter().map(|member| (member.id.to_string(), member.status)).collect()
     }
 
     /// The client whose connections go to this node.
@@ -290,7 +296,7 @@ impl Drop for Node {
 fn walk(directory: &Path, visit: &mut impl FnMut(&Path)) {
     for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
         let path = entry.path();
-        if path.is_dir() { walk(&path, visit) } else { visit(&path) }
+        if entry.file_type().is_ok_and(|kind| kind.is_dir()) { walk(&path, visit) } else { visit(&path) }
     }
 }
 
@@ -402,10 +408,9 @@ impl Cluster {
                 if !node.is_ready().await {
                     return false;
                 }
-                for other in &running {
-                    if node.sees(&other.id).await != Some(api::Status::Alive) {
-                        return false;
-                    }
+                let seen = node.statuses().await;
+                if running.iter().any(|other| seen.get(&other.id) != Some(&api::Status::Alive)) {
+                    return false;
                 }
             }
             true
@@ -462,14 +467,15 @@ pub fn client_with(token: Option<&str>) -> reqwest::Client {
         .tls_certs_only([])
         .timeout(Duration::from_secs(120))
         .connect_timeout(Duration::from_secs(5))
-        // A node closes a silent connection after 20 s: whoever sends on it at that moment is told that it broke off.
+        // A node closes a silent connection after 20 s: a request that is sent on it at that moment fails.
         .pool_idle_timeout(Duration::from_secs(10))
         .build()
         .expect("a plain client can be built")
 }
 
-/// Waits until `condition` holds, and fails with its name if it does not within `deadline`. Looking takes a fifth of the
-/// time at most: what is waited for happens in other processes.
+/// Waits until `condition` holds, and fails with its name if it does not within `deadline`.
+///
+/// Polling costs CPU time that the nodes need, so it takes a fifth of the time at most and slows down during a long wait.
 pub async fn eventually(
     what: &str,
     deadline: Duration,
@@ -484,8 +490,8 @@ pub async fn eventually(
         if started.elapsed() > deadline {
             bail!("still waiting for this after {deadline:?}: {what}");
         }
-        tokio::time::sleep((4 * looked.elapsed()).clamp(Duration::from_millis(50), Duration::from_secs(2)))
-            .await;
+        let least = (started.elapsed() / 20).clamp(Duration::from_millis(50), Duration::from_millis(500));
+        tokio::time::sleep((4 * looked.elapsed()).clamp(least, Duration::from_secs(2))).await;
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use futures::StreamExt as _;
 use kepler_protocol::api;
-use kepler_tests::cluster::{Cluster, Node, random_bytes, scaled};
+use kepler_tests::cluster::{Cluster, Node, full_or, random_bytes, scaled};
 use reqwest::StatusCode;
 
 const MIB: usize = 1 << 20;
@@ -13,7 +13,7 @@ const MIB: usize = 1 << 20;
 #[tokio::test]
 async fn files_of_every_size_are_read_back_through_every_other_node_at_once() -> Result<()> {
     let cluster = Cluster::start(3).await?;
-    let sizes = [0, 1, 4 * MIB - 1, 4 * MIB, 4 * MIB + 1, 37 * MIB];
+    let sizes = [0, 1, 4 * MIB - 1, 4 * MIB, 4 * MIB + 1, full_or(37, 9) * MIB];
     let mut reads = 0;
     for (writer, node) in cluster.nodes.iter().enumerate() {
         for size in sizes {
@@ -127,9 +127,10 @@ async fn get_large(node: &Node, name: &str, file: u64, mib: usize) -> Result<Dur
 }
 
 #[tokio::test]
+#[ignore = "runs with FULL=1; smaller files take the same ways in every run"]
 async fn a_gibibyte_through_each_node_is_read_back_through_every_other_at_once() -> Result<()> {
     let cluster = Cluster::start(3).await?;
-    let mib = scaled(1024);
+    let mib = 1024;
     let mut reads = 0;
     for (file, writer) in cluster.nodes.iter().enumerate() {
         let name = format!("gibibyte/{file}");
@@ -146,7 +147,8 @@ async fn a_gibibyte_through_each_node_is_read_back_through_every_other_at_once()
 #[tokio::test]
 async fn a_large_file_passes_through_bounded_memory() -> Result<()> {
     let cluster = Cluster::start(3).await?;
-    let mib = if scaled(10) == 10 { 10 * 1024 } else { 512 };
+    // More than the 200 MiB that a node may use.
+    let mib = full_or(10 * 1024, 256);
     let put = put_large(&cluster.nodes[0], "large", 0, mib).await?;
     let get = get_large(&cluster.nodes[1], "large", 0, mib).await?;
     for node in &cluster.nodes {

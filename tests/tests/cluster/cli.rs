@@ -7,12 +7,12 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use kepler_tests::cluster::{CLUSTER_KEY, Cluster, Node, binary, eventually, random_bytes};
+use kepler_tests::cluster::{CLUSTER_KEY, Cluster, Node, binary, eventually, full_or, random_bytes};
 use serde_json::Value;
 
 const MIB: usize = 1 << 20;
 
-/// Somebody who types commands.
+/// A user of the command line.
 pub struct User<'a> {
     /// `KEPLER_URL`.
     pub url: String,
@@ -57,7 +57,7 @@ impl User<'_> {
     }
 }
 
-/// Somebody who asks this node.
+/// A user of this node.
 pub fn user<'a>(node: &Node, folder: &'a Path) -> User<'a> {
     User { url: node.url(), folder }
 }
@@ -206,7 +206,8 @@ async fn a_get_that_is_killed_leaves_no_half_file_and_resumes() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let folder = tempfile::tempdir()?;
     let user = user(&cluster.nodes[0], folder.path());
-    let body = random_bytes(3, 200 * MIB);
+    let mib = full_or(200, 96);
+    let body = random_bytes(3, mib * MIB);
     cluster.nodes[0].put("large", body.clone()).await?;
     let mut resumed = 0;
     for attempt in 0..20 {
@@ -234,7 +235,7 @@ async fn a_get_that_is_killed_leaves_no_half_file_and_resumes() -> Result<()> {
     }
     ensure!(std::fs::read(folder.path().join("large"))? == body);
     ensure!(partial_size(folder.path()) == 0, "a partial file is left");
-    println!("cli: a get of 200 MiB killed {resumed} times, resumed and equal");
+    println!("cli: a get of {mib} MiB killed {resumed} times, resumed and equal");
     Ok(())
 }
 

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use kepler_protocol::api::Status;
-use kepler_tests::cluster::{Cluster, eventually, random_bytes};
+use kepler_tests::cluster::{Cluster, eventually, full_or, random_bytes};
 use reqwest::StatusCode;
 
 const MIB: usize = 1 << 20;
@@ -14,7 +14,7 @@ const MIB: usize = 1 << 20;
 #[tokio::test]
 async fn with_one_of_three_killed_reads_and_writes_go_on() -> Result<()> {
     let (whole, mut bereaved) = tokio::try_join!(Cluster::start(3), Cluster::start(3))?;
-    let body = random_bytes(1, 5 * MIB);
+    let body = random_bytes(1, full_or(5, 1) * MIB);
     for i in 0..10 {
         whole.nodes[i % 3].put(&format!("before/{i}"), body.clone()).await?;
         bereaved.nodes[i % 3].put(&format!("before/{i}"), body.clone()).await?;

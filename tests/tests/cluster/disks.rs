@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::Health;
-use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, eventually, full_or, random_bytes};
 use reqwest::StatusCode;
 
-use super::healing::with;
+use super::healing::{file_size, with};
 
 const MIB: usize = 1 << 20;
 
@@ -67,7 +67,7 @@ async fn a_node_at_its_reserve_is_replaced_by_the_next_and_refuses_where_there_i
     let mut handed_over = 0;
     for i in 0..24 {
         // Files of their own and chunks in the database alike.
-        let body = random_bytes(i, if i % 2 == 0 { 2 * MIB } else { 4096 });
+        let body = random_bytes(i, if i % 2 == 0 { file_size() } else { 4096 });
         let receipt = cluster.nodes[usize::try_from(i)? % 3].put(&format!("file/{i}"), body.clone()).await?;
         ensure!(receipt.replicas.acked >= 2, "{receipt:?}");
         let queued = receipt.replicas.queued.iter().any(|queued| queued.node.as_str() == full);
@@ -79,7 +79,7 @@ async fn a_node_at_its_reserve_is_replaced_by_the_next_and_refuses_where_there_i
     let body = random_bytes(99, 2 * MIB);
     let cid = cluster.nodes[3].put("here", body.clone()).await?.cid.to_string();
     ensure!(cluster.nodes[0].get("here").await? == body);
-    ensure!(cluster.nodes[3].get("file/0").await?.len() == 2 * MIB);
+    ensure!(cluster.nodes[3].get("file/0").await?.len() == file_size());
     ensure!(!cluster.nodes[3].chunk_files().contains_key(&cid), "it went below its reserve");
 
     // Where nobody else is, there is nothing to hand over to.
@@ -140,7 +140,8 @@ async fn disks_without_a_byte_left_refuse_writes_and_take_them_again_without_a_r
             }
         }
         let (started, mut refused, mut taken) = (Instant::now(), 0, 0);
-        for i in 0..30 {
+        let writes = full_or(30, 12);
+        for i in 0..writes {
             let size = if i % 2 == 0 { 2 * MIB } else { 4096 };
             let name = format!("full/{full}/{i}");
             let body = random_bytes(1_000 * full as u64 + i, size);
@@ -174,7 +175,7 @@ async fn disks_without_a_byte_left_refuse_writes_and_take_them_again_without_a_r
             .await?;
         }
         println!(
-            "{full} of 3 disks full: {taken} of 30 writes taken and readable, {refused} refused in {took:?}; \
+            "{full} of 3 disks full: {taken} of {writes} writes taken and readable, {refused} refused in {took:?}; \
              all taken {:?} after there was room",
             started.elapsed()
         );

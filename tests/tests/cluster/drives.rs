@@ -49,6 +49,7 @@ async fn litmus(url: &str) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "runs with FULL=1; the next test takes litmus through all nodes in every run"]
 async fn litmus_finds_no_fault_at_any_node() -> Result<()> {
     let cluster = Cluster::start(3).await?;
     for node in &cluster.nodes {

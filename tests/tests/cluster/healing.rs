@@ -1,6 +1,6 @@
 //! Nodes die, join, rot and leave, and every chunk finds its place again: checked on the disks.
 //!
-//! Chunks here are of 1 MiB, which are files of their own; a file of one chunk is that chunk.
+//! Most files here are one chunk, large enough to be a file of its own on a node's disk.
 
 mod breaker;
 mod deaths;
@@ -26,11 +26,16 @@ use anyhow::{Context as _, Result, bail, ensure};
 use bytes::Bytes;
 use futures::StreamExt as _;
 use kepler_protocol::api;
-use kepler_protocol::chunk::{Chunk, ChunkId};
+use kepler_protocol::chunk::{Chunk, ChunkId, SMALL_BYTES};
 use kepler_protocol::ring::{Ring, Weighted};
-use kepler_tests::cluster::{Cluster, Node, is_full, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, eventually, full_or, is_full, random_bytes};
 
 pub const MIB: usize = 1 << 20;
+
+/// The size of a file where a test needs chunk files on the disks and no particular volume.
+pub fn file_size() -> usize {
+    full_or(MIB, 2 * SMALL_BYTES)
+}
 
 /// Everything that waits, waits for seconds.
 pub const FAST: [(&str, &str); 8] = [
@@ -96,7 +101,7 @@ pub async fn read_all(cluster: &Cluster, stored: &[Stored]) -> Result<usize> {
     Ok(count)
 }
 
-/// Who owns chunks by the ring that a node sees, and how many copies there should be.
+/// The owners of chunks by the ring that a node sees, and how many copies there should be.
 pub struct Owners {
     ring: Ring,
     wanted: usize,
@@ -172,26 +177,21 @@ pub async fn exactly_placed(
     let started = Instant::now();
     let seen_by = cluster.nodes.iter().find(|node| node.pid().is_some()).context("nobody runs")?;
     let mut last = String::new();
-    loop {
-        if let Ok(owners) = Owners::by(seen_by).await {
-            let (lacking, surplus) = misplaced(cluster, &owners, chunks);
-            last =
-                format!("{} on the ring, {lacking} chunks lacking, {surplus} surplus copies", owners.nodes());
-            if owners.nodes() == members && lacking == 0 && surplus == 0 {
-                let took = started.elapsed();
-                return Ok((took, hash_disks(cluster)?));
-            }
+    let placed = eventually("every chunk is on exactly its owners", deadline, async || {
+        let Ok(owners) = Owners::by(seen_by).await else { return false };
+        let (lacking, surplus) = misplaced(cluster, &owners, chunks);
+        last = format!("{} on the ring, {lacking} chunks lacking, {surplus} surplus copies", owners.nodes());
+        owners.nodes() == members && lacking == 0 && surplus == 0
+    });
+    if let Err(error) = placed.await {
+        cluster.print_logs();
+        for node in cluster.nodes.iter().filter(|node| node.pid().is_some()) {
+            let status: Result<serde_json::Value> = node.json("/v1/status").await;
+            println!("{}: {}", node.id, status.map_or_else(|e| e.to_string(), |s| s.to_string()));
         }
-        if started.elapsed() > deadline {
-            cluster.print_logs();
-            for node in cluster.nodes.iter().filter(|node| node.pid().is_some()) {
-                let status: Result<serde_json::Value> = node.json("/v1/status").await;
-                println!("{}: {}", node.id, status.map_or_else(|e| e.to_string(), |s| s.to_string()));
-            }
-            bail!("still not in place after {deadline:?}: {last}");
-        }
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        bail!("{error}: {last}");
     }
+    Ok((started.elapsed(), hash_disks(cluster)?))
 }
 
 /// A sum of the counters of one name on a node, over all label sets that hold `label`.
@@ -371,7 +371,8 @@ impl Client {
             self.judge(url, result, &mut outcome).await;
             outcome.slowest = outcome.slowest.max(started.elapsed());
             self.done.fetch_add(1, Ordering::Relaxed);
-            tokio::time::sleep(Duration::from_millis(10)).await;
+            // Without a long pause the clients use all the CPU time there is, for as long as a test waits.
+            tokio::time::sleep(Duration::from_millis(full_or(10, 200))).await;
         }
         outcome
     }

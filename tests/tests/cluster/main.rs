@@ -1,6 +1,6 @@
 //! Tests on real processes: black box, over HTTP, by signals and by looking at the disks.
 //!
-//! Each prints its counts. `FULL=1` runs the full numbers of the acceptance list, otherwise a tenth.
+//! Each prints its counts. Many have a small form, and a long one under `FULL=1`.
 
 mod access;
 mod addresses;

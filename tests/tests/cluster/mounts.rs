@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::{Cluster, is_full};
+use kepler_tests::cluster::{Cluster, full_or};
 use kepler_tests::mount::Mount;
 
 mod faults;
@@ -44,7 +44,7 @@ async fn programs_work_on_a_mount_as_on_a_disk() -> Result<()> {
     ensure!(fs::read(path("c/b/one"))? == b"two" && !path("a").exists());
     let refused = fs::remove_dir(path("c/b")).map_err(|error| error.kind());
     ensure!(refused == Err(ErrorKind::DirectoryNotEmpty), "{refused:?}");
-    // Who has a file open keeps it.
+    // A deleted file stays readable while it is open.
     let mut open = File::open(path("c/b/one"))?;
     fs::remove_file(path("c/b/one"))?;
     let mut kept = String::new();
@@ -53,12 +53,13 @@ async fn programs_work_on_a_mount_as_on_a_disk() -> Result<()> {
     drop(open);
     fs::remove_dir(path("c/b"))?;
     ensure!(fs::hard_link(path("c/link"), path("c/hard")).is_err());
-    // More names than one answer of a node has.
+    // In the long form, more names than one answer of a node has. `sizes` lists as many in every run.
+    let many = full_or(1_100, 20);
     fs::create_dir(path("many"))?;
-    for number in 0..1_100 {
+    for number in 0..many {
         symlink("nowhere", path(&format!("many/{number}")))?;
     }
-    ensure!(fs::read_dir(path("many"))?.count() == 1_100);
+    ensure!(fs::read_dir(path("many"))?.count() == many);
     ensure!(mount.status()? == "all changes are uploaded\n");
     mount.end()?;
 
@@ -77,7 +78,7 @@ async fn no_byte_differs_while_the_node_of_a_mount_dies() -> Result<()> {
     let mount = Mount::new(&cluster.nodes[0].url(), &[])?;
     let path = mount.path("file");
     let mut rng = fastrand::Rng::with_seed(5);
-    let (mut model, steps) = (Vec::new(), if is_full() { 5_000 } else { 300 });
+    let (mut model, steps) = (Vec::new(), full_or(5_000, 120));
     let open = || OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path);
     let mut file = open()?;
     for step in 0..steps {
@@ -154,7 +155,7 @@ async fn what_two_machines_write_excludes_each_other_or_is_kept_beside() -> Resu
         "something was overwritten"
     );
     ensure!(fs::read_to_string(two.path("log"))? == format!("0{}", "12".repeat(10)), "something is cut off");
-    // Who has a file open reads on what was there; whoever opens it then has the new, and appends to that.
+    // An open file keeps its old content; a later open gets the new content, and appends to that.
     let mut reader = File::open(two.path("log"))?;
     fs::write(one.path("log"), "new")?;
     ensure!(fs::read(two.path("log"))? == b"new", "who opens it after the close has the old");
@@ -173,7 +174,7 @@ async fn what_two_machines_write_excludes_each_other_or_is_kept_beside() -> Resu
         let is_private = || fs::metadata(mount.path("log")).is_ok_and(|log| log.mode() & 0o777 == 0o600);
         soon("its mode stays", is_private)?;
     }
-    // Who waits for a file finds it as it was closed last, also just after it was not there.
+    // A program that waits for a file finds it as it was closed last, also just after it was not there.
     for last in ["1", "2", "3"] {
         for text in ["old", last] {
             fs::write(one.path("flag"), text)?;

@@ -10,7 +10,7 @@ use kepler_protocol::time::UnixMillis;
 use kepler_tests::cluster::{Cluster, Node, binary, eventually, random_bytes, scaled};
 use reqwest::StatusCode;
 
-use super::healing::{FAST, MIB, verify, with};
+use super::healing::{FAST, MIB, file_size, verify, with};
 
 /// Runs `kepler` against a node.
 pub async fn kepler(node: &Node, args: &[&str]) -> Result<Output> {
@@ -43,7 +43,7 @@ async fn health_is_one_word_that_verification_confirms() -> Result<()> {
     let mut cluster = Cluster::start_with(4, &with(&[("FORGET_AFTER_SECS", "3600")])).await?;
     let files = scaled(200).max(20);
     for i in 0..files {
-        cluster.nodes[i % 4].put(&format!("f/{i}"), random_bytes(i as u64, MIB)).await?;
+        cluster.nodes[i % 4].put(&format!("f/{i}"), random_bytes(i as u64, file_size())).await?;
     }
     let out = kepler(&cluster.nodes[1], &["health", "--watch"]).await?;
     let last = stdout(&out).lines().last().map(serde_json::from_str::<Health>).context("lines of JSON")??;
@@ -104,7 +104,7 @@ async fn health_is_one_word_that_verification_confirms() -> Result<()> {
     ensure!(out.status.code() == Some(5), "{:?}", out.status);
     ensure!(stdout(&out).starts_with("data unavailable\n"), "{}", stdout(&out));
 
-    // Who watches sees it become well, though the node that is asked goes away for a moment.
+    // `--watch` sees the cluster become healthy, though the node that is asked goes away for a moment.
     let mut watching = Command::new(binary("kepler"));
     watching.env("KEPLER_URL", cluster.nodes[0].url()).args(["health", "--watch"]).stdout(Stdio::piped());
     let mut watching = watching.spawn()?;
@@ -179,7 +179,7 @@ async fn placement_is_explained_and_agrees_with_what_a_death_does() -> Result<()
     let mut files = Vec::new();
     for i in 0..12 {
         let name = format!("f{i}");
-        cluster.nodes[0].put(&name, random_bytes(i, MIB)).await?;
+        cluster.nodes[0].put(&name, random_bytes(i, file_size())).await?;
         files.push(name);
     }
     let locate = async |node: &Node, name: &str, query: &str| -> Result<LocatedChunk> {

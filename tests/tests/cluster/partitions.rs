@@ -92,8 +92,9 @@ impl Drop for Witness {
 /// Fails if any node sees any other than alive or suspect.
 async fn all_up(cluster: &Cluster) -> Result<()> {
     for node in &cluster.nodes {
+        let statuses = node.statuses().await;
         for other in &cluster.nodes {
-            let seen = node.sees(&other.id).await;
+            let seen = statuses.get(&other.id);
             ensure!(
                 matches!(seen, Some(Status::Alive | Status::Suspect)),
                 "{} sees {} as {seen:?}",

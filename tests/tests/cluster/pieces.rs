@@ -8,7 +8,7 @@ use bytes::Bytes;
 use kepler_protocol::api::{FolderLine, Receipt, Upload, UploadPart, Uploads};
 use kepler_protocol::chunk::{ChunkId, Codec};
 use kepler_protocol::manifest::Builder;
-use kepler_tests::cluster::{Cluster, Node, eventually, is_full, random_bytes, scaled};
+use kepler_tests::cluster::{Cluster, Node, eventually, full_or, random_bytes, scaled};
 use reqwest::{Method, StatusCode};
 use serde::de::DeserializeOwned;
 use tokio::io::AsyncWriteExt as _;
@@ -40,7 +40,7 @@ async fn sent(cluster: &Cluster) -> Result<f64> {
 #[tokio::test]
 async fn an_append_and_a_write_in_the_middle_send_little_and_give_the_cid_of_one_put() -> Result<()> {
     let cluster = Cluster::start(3).await?;
-    let mib = if is_full() { 1024 } else { 64 };
+    let mib = full_or(1024, 20);
     let mut body = random_bytes(1, (mib << 20) - 1_000).to_vec();
     cluster.nodes[0].put("large", body.clone()).await?;
     for (node, at) in [(1, None), (2, Some(body.len() / 3))] {
@@ -56,7 +56,7 @@ async fn an_append_and_a_write_in_the_middle_send_little_and_give_the_cid_of_one
         }
         let whole = cluster.nodes[0].put("whole", body.clone()).await?;
         ensure!(receipt.cid == whole.cid, "{} and not {}", receipt.cid, whole.cid);
-        // Two owners are sent a chunk of 4 MiB; whoever was asked may have to fetch the old one first.
+        // Two owners are sent a chunk of 4 MiB; the coordinator may have to fetch the old one first.
         ensure!(moved < 13e6, "{moved} bytes moved for {query:?}");
         println!("{mib} MiB, 4 KiB written{query}: {moved} bytes between the nodes");
     }
@@ -76,11 +76,10 @@ fn cid_of(parts: impl Iterator<Item = Bytes>, chunk_size: usize) -> Result<Chunk
 }
 
 #[tokio::test]
-async fn an_upload_goes_on_whoever_dies() -> Result<()> {
+async fn an_upload_goes_on_whichever_node_dies() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
-    let length = 64 << 20;
-    // 10 GiB, or a tenth.
-    let parts = scaled(160);
+    // In the small form too, a part has several chunks and every node is killed.
+    let (parts, length, kills) = full_or((160, 64 << 20, 9), (4, 8 << 20, 3));
     let part =
         |index: usize| random_bytes(index as u64, if index + 1 == parts { length / 3 } else { length });
     let upload: Upload = ask(&cluster.nodes[0], Method::POST, "/v1/uploads", r#"{"name":"a/large"}"#).await?;
@@ -91,7 +90,7 @@ async fn an_upload_goes_on_whoever_dies() -> Result<()> {
         let put = format!("{path}/{}", index + 1);
         let stored: UploadPart = ask(&cluster.nodes[node], Method::PUT, &put, part(index)).await?;
         ensure!(stored.size == part(index).len() as u64, "{stored:?}");
-        if index < 9 {
+        if index < kills {
             cluster.nodes[node].kill();
             cluster.nodes[node].start()?;
             let restarted = &cluster.nodes[node];
@@ -132,7 +131,7 @@ async fn an_upload_goes_on_whoever_dies() -> Result<()> {
     }
     ensure!(peak < 200, "a node used {peak} MiB");
     println!(
-        "{parts} parts of 64 MiB through three nodes, nine of them killed after their part: {peak} MiB at most"
+        "{parts} parts of {length} bytes through three nodes, {kills} kills after a part: {peak} MiB at most"
     );
     Ok(())
 }
@@ -140,7 +139,7 @@ async fn an_upload_goes_on_whoever_dies() -> Result<()> {
 #[tokio::test]
 async fn a_listing_shows_what_another_node_took_just_now() -> Result<()> {
     let mut cluster = Cluster::start(4).await?;
-    let puts = 1_000;
+    let puts = full_or(1_000, 240);
     let frozen = 3;
     let mut slowest = Duration::ZERO;
     for number in 0..puts {
@@ -326,7 +325,7 @@ async fn more_uploads_than_a_page_holds_are_all_found_again() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_appends_without_a_condition_is_refused_or_loses_nothing() -> Result<()> {
+async fn an_append_without_a_condition_is_refused_or_loses_nothing() -> Result<()> {
     let cluster = Cluster::start(3).await?;
     let (http, mut kept) = (reqwest::Client::new(), 1);
     let url = |node: usize| format!("{}/v1/files/log", cluster.nodes[node].url());

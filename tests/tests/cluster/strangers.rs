@@ -23,7 +23,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
 /// Larger than what is kept in a database.
-const SIZE: usize = 1 << 20;
+const SIZE: usize = 100_000;
 
 /// As much as the members offer (`CAPACITY`).
 const CAPACITY: u64 = 100_000_000_000;
@@ -78,7 +78,7 @@ pub struct Stranger {
 }
 
 impl Stranger {
-    /// One at this address, who knows the key and one member.
+    /// A stranger at this address that knows the key and one member.
     pub async fn start(number: u8, at: Ipv4Addr, seed: SocketAddr) -> Result<Self> {
         let identity = SigningKey::from_bytes(&[number.wrapping_add(1); 32]);
         Self::start_as(format!("stranger-{number}").parse()?, identity, level::CURRENT, at, seed).await
@@ -255,7 +255,8 @@ async fn strangers_that_say_they_are_alive_own_nothing_and_acknowledge_nothing()
 
 #[tokio::test]
 async fn what_a_member_of_an_earlier_version_would_refuse_waits_until_it_is_upgraded() -> Result<()> {
-    let mut cluster = Cluster::start_with(3, &[("CLUSTER_KEY", CLUSTER_KEY)]).await?;
+    // A cluster that keeps history takes no member of an earlier release.
+    let mut cluster = Cluster::start_with(3, &[("CLUSTER_KEY", CLUSTER_KEY), ("HISTORY_DAYS", "0")]).await?;
     let seed = SocketAddr::from(([127, 0, 0, 1], cluster.nodes[0].ports[1]));
     let folder = async |node: &Node, name: &str| -> Result<(StatusCode, String)> {
         let request =

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
-use kepler_tests::cluster::{Cluster, scaled};
+use kepler_tests::cluster::{Cluster, is_full};
 use sha2::{Digest as _, Sha256};
 
 const MIB: u64 = 1 << 20;
@@ -36,7 +36,7 @@ async fn root_cids_equal_those_of_an_independent_implementation() -> Result<()> 
         for vector in
             vectors.vectors.iter().filter(|v| v.chunk_size == chunk_mib * MIB && v.max_links == 1024)
         {
-            if vector.size > 300 * MIB && scaled(10) != 10 {
+            if vector.size > 20 * MIB && !is_full() {
                 skipped += 1;
                 continue;
             }

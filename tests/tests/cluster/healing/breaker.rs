@@ -5,20 +5,16 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
 use kepler_protocol::api::{Health, Status};
-use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::replicator::rules::PROMISE;
 use kepler_tests::cluster::{Cluster, eventually, is_full};
 
-use super::{MIB, background_bytes, exactly_placed, hash_disks, holders, read_all, with, write};
+use super::{
+    Stored, background_bytes, exactly_placed, file_size, hash_disks, holders, read_all, with, write,
+};
 
-/// How many of the nodes of one side hold a chunk.
-fn held_by(cluster: &Cluster, side: &[usize], chunk: &ChunkId) -> usize {
-    let holders = holders(cluster);
-    let holds = |at: &&usize| holders.get(chunk).is_some_and(|nodes| nodes.contains(&cluster.nodes[**at].id));
-    side.iter().filter(holds).count()
-}
+/// Longer than the grace and an inventory interval together: by then a node would have collected deleted chunks.
+const WATCHED: Duration = Duration::from_secs(10);
 
-/// How many chunk files each node has.
 /// What each node holds, without what is still on its way.
 fn files_of(cluster: &Cluster) -> Vec<BTreeSet<String>> {
     let whole = |name: &String| !name.ends_with(".tmp");
@@ -29,15 +25,19 @@ fn files_of(cluster: &Cluster) -> Vec<BTreeSet<String>> {
 async fn a_split_deletes_nothing_and_makes_last_copies_first_and_the_rest_slowly() -> Result<()> {
     const CAP: f64 = 20e6;
     let cluster = Cluster::start_apart(5, &with(&[("REBALANCE_BANDWIDTH_MBPS", "20")])).await?;
-    let files = write(&cluster, "split", 60, MIB).await?;
-    let doomed = write(&cluster, "doomed", 10, MIB).await?;
+    let files = write(&cluster, "split", 60, file_size()).await?;
+    let doomed = write(&cluster, "doomed", 10, file_size()).await?;
     // Else what a slow moment left elsewhere would rightly go.
     let chunks = files.iter().chain(&doomed).map(|file| file.chunk).collect();
     exactly_placed(&cluster, 5, &chunks, Duration::from_secs(60)).await?;
     let side = [2, 3, 4];
-    let copies = |file: &super::Stored| held_by(&cluster, &side, &file.chunk);
-    let single: Vec<_> = files.iter().filter(|file| copies(file) == 1).collect();
-    let double: Vec<_> = files.iter().filter(|file| copies(file) == 2).collect();
+    let copies = |disks: &[BTreeSet<String>], file: &Stored| {
+        let name = file.chunk.to_string();
+        side.iter().filter(|at| disks[**at].contains(&name)).count()
+    };
+    let disks = files_of(&cluster);
+    let single: Vec<_> = files.iter().filter(|file| copies(&disks, file) == 1).collect();
+    let double: Vec<_> = files.iter().filter(|file| copies(&disks, file) == 2).collect();
     ensure!(single.len() > 4 && double.len() > 10, "{} and {}", single.len(), double.len());
 
     cluster.network().split(&[&[0, 1], &side])?;
@@ -67,19 +67,21 @@ async fn a_split_deletes_nothing_and_makes_last_copies_first_and_the_rest_slowly
         }
     }
     ensure!(!deleted.is_empty(), "nothing could be deleted");
+    let deleted_at = Instant::now();
     let mut done_first = None;
     let mut last_second = (Instant::now(), background_bytes(&cluster.nodes[2]).await?);
     let mut fastest_slow = 0.0_f64;
     loop {
-        for (at, (now, before)) in files_of(&cluster).iter().zip(&before).enumerate() {
+        let disks = files_of(&cluster);
+        for (at, (now, before)) in disks.iter().zip(&before).enumerate() {
             let deleted: Vec<&String> = before.difference(now).collect();
             if !deleted.is_empty() {
                 cluster.print_logs();
                 bail!("{} deleted {deleted:?} {:?} after the split", cluster.nodes[at].id, split.elapsed());
             }
         }
-        if done_first.is_none() && single.iter().all(|file| copies(file) >= 2) {
-            let third = double.iter().filter(|file| copies(file) == 3).count();
+        if done_first.is_none() && single.iter().all(|file| copies(&disks, file) >= 2) {
+            let third = double.iter().filter(|file| copies(&disks, file) == 3).count();
             done_first = Some((split.elapsed(), third));
         }
         let (now, bytes) = (Instant::now(), background_bytes(&cluster.nodes[2]).await?);
@@ -90,14 +92,14 @@ async fn a_split_deletes_nothing_and_makes_last_copies_first_and_the_rest_slowly
             }
             last_second = (now, bytes);
         }
-        if files.iter().all(|file| copies(file) == 3) {
+        if files.iter().all(|file| copies(&disks, file) == 3) && deleted_at.elapsed() > WATCHED {
             break;
         }
         if split.elapsed() > Duration::from_secs(60) {
             cluster.print_logs();
             anyhow::bail!("the majority is not healed");
         }
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        tokio::time::sleep(Duration::from_millis(250)).await;
     }
     let took = split.elapsed();
     let (first, third) = done_first.unwrap_or((took, double.len()));
@@ -112,7 +114,7 @@ async fn a_split_deletes_nothing_and_makes_last_copies_first_and_the_rest_slowly
 
     cluster.network().heal()?;
     cluster.settle().await?;
-    // Seconds, unless an owner has just promised to keep its copy to somebody who has a superfluous one.
+    // Seconds, unless an owner has just promised to keep its copy to a node that has a surplus one.
     let healed = Instant::now();
     let left =
         || -> Vec<_> { holders(&cluster).into_iter().filter(|(chunk, _)| deleted.contains(chunk)).collect() };

@@ -6,23 +6,18 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use kepler_protocol::api;
 use kepler_protocol::chunk::ChunkId;
-use kepler_tests::cluster::{Cluster, eventually, scaled};
+use kepler_tests::cluster::{Cluster, eventually, full_or};
 
 use super::{
     Load, MIB, Owners, background_bytes, exactly_placed, holders, misplaced, read_all, sent_in_background,
     verify, wipe, with, write,
 };
 
-/// The full number is 500.
-fn chunks() -> usize {
-    scaled(500).max(150)
-}
-
 #[tokio::test]
 async fn chunks_of_a_node_that_died_with_its_disk_regain_three_copies_on_exactly_their_owners() -> Result<()>
 {
     let mut cluster = Cluster::start_with(5, &with(&[("REBALANCE_BANDWIDTH_MBPS", "100")])).await?;
-    let files = write(&cluster, "death", chunks(), MIB).await?;
+    let files = write(&cluster, "death", full_or(500, 40), MIB).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
     exactly_placed(&cluster, 5, &chunks, Duration::from_secs(60)).await?;
     let lost = holders(&cluster).values().filter(|nodes| nodes.contains("node-e")).count();
@@ -72,9 +67,11 @@ async fn chunks_of_a_node_that_died_with_its_disk_regain_three_copies_on_exactly
 
 #[tokio::test]
 async fn a_second_death_during_the_healing_loses_nothing_and_the_healer_is_replaced() -> Result<()> {
-    let settings = with(&[("REBALANCE_BANDWIDTH_MBPS", "4"), ("FORGET_AFTER_SECS", "8")]);
+    // In both forms the cap makes the first repair last for several seconds.
+    let (count, size, cap) = full_or((500, MIB, "4"), (50, MIB / 2, "1"));
+    let settings = with(&[("REBALANCE_BANDWIDTH_MBPS", cap), ("FORGET_AFTER_SECS", "8")]);
     let mut cluster = Cluster::start_with(5, &settings).await?;
-    let files = write(&cluster, "twice", chunks(), MIB).await?;
+    let files = write(&cluster, "twice", count, size).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
     exactly_placed(&cluster, 5, &chunks, Duration::from_secs(60)).await?;
     let load = Load::start(&cluster, &files, "meanwhile");
@@ -88,7 +85,7 @@ async fn a_second_death_during_the_healing_loses_nothing_and_the_healer_is_repla
         for node in &cluster.nodes[..4] {
             sent.push(background_bytes(node).await.unwrap_or(0.0));
         }
-        sent.iter().sum::<f64>() > 10.0 * MIB as f64
+        sent.iter().sum::<f64>() > (full_or(10, 4) * size) as f64
     })
     .await
     .inspect_err(|_| cluster.print_logs())?;

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use futures::StreamExt as _;
 use kepler_protocol::api;
 use kepler_protocol::chunk::ChunkId;
-use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes, scaled};
+use kepler_tests::cluster::{Cluster, Node, eventually, full_or, random_bytes};
 
 use super::{MIB, verify, wipe, with};
 
@@ -16,7 +16,8 @@ const BYTES: usize = 3_000;
 #[tokio::test]
 async fn deleted_files_leave_no_chunk_behind_but_those_that_new_files_share() -> Result<()> {
     let cluster = Cluster::start_with(3, &with(&[])).await?;
-    let count = scaled(10_000);
+    // Two thirds are collected, which is more than one batch of 256.
+    let count = full_or(10_000, 450);
     let put = |name: String, seed: usize, node: usize| {
         let node = &cluster.nodes[node % 3];
         async move { node.put(&name, random_bytes(seed as u64, BYTES)).await }
@@ -232,7 +233,7 @@ async fn deleted_files_free_every_disk_after_a_database_was_lost_and_a_member_gi
     let wanted = 3 * kept.iter().map(|i| chunks[i % 3]).sum::<u64>();
     let started = Instant::now();
     let mut held = 0;
-    // Who came back gives no promise up that it gave before: two minutes.
+    // The node that came back keeps its earlier promises, for up to two minutes.
     eventually("three copies of what is live are left", Duration::from_secs(240), async || {
         held = 0;
         for node in &cluster.nodes {
@@ -254,7 +255,7 @@ async fn deleted_files_free_every_disk_after_a_database_was_lost_and_a_member_gi
     Ok(())
 }
 
-/// Who has lost its database does not know which of its chunks anything needs. Those of deleted files lack no copy, and those
+/// A node that lost its database does not know which of its chunks anything needs. Those of deleted files lack no copy, and those
 /// of others do, also where nobody else has them.
 #[tokio::test]
 async fn verify_tells_by_the_files_whether_a_chunk_without_references_lacks_copies() -> Result<()> {

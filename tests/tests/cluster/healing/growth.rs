@@ -9,13 +9,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use kepler_protocol::chunk::ChunkId;
-use kepler_tests::cluster::{Cluster, Node, eventually, is_full, scaled};
+use kepler_tests::cluster::{Cluster, Node, eventually, full_or, is_full};
 
-use super::{Load, MIB, Owners, exactly_placed, misplaced, read_all, with, write};
+use super::{Load, Owners, exactly_placed, file_size, misplaced, read_all, with, write};
 
 const GRACE: Duration = Duration::from_secs(12);
 
-/// Who vouched for a copy keeps its own for so long.
+/// How long a node keeps a copy that it has vouched for.
 const PROMISE: Duration = Duration::from_secs(120);
 
 /// Looks at the disks again and again until a copy that was there in the beginning is gone.
@@ -59,7 +59,7 @@ impl Watch {
 async fn nodes_join_under_load_and_old_copies_go_after_grace_and_not_before() -> Result<()> {
     let settings = with(&[("REBALANCE_BANDWIDTH_MBPS", "100"), ("HANDOFF_GRACE_SECS", "12")]);
     let mut cluster = Cluster::start_with(3, &settings).await?;
-    let files = write(&cluster, "growth", scaled(600), MIB).await?;
+    let files = write(&cluster, "growth", full_or(600, 40), file_size()).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
     exactly_placed(&cluster, 3, &chunks, Duration::from_secs(60)).await?;
     let load = Load::start(&cluster, &files, "meanwhile");

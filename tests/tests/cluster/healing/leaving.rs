@@ -6,16 +6,18 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api;
 use kepler_protocol::chunk::ChunkId;
-use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes, scaled};
+use kepler_tests::cluster::{Cluster, Node, eventually, full_or, random_bytes, scaled};
 use reqwest::StatusCode;
 
-use super::{Load, MIB, exactly_placed, holders, read_all, wipe, with, write};
+use super::{Load, MIB, exactly_placed, file_size, holders, read_all, wipe, with, write};
 
 #[tokio::test]
 async fn a_leaving_node_ends_only_when_everything_has_its_copies_elsewhere() -> Result<()> {
-    let settings = with(&[("REBALANCE_BANDWIDTH_MBPS", "20"), ("REPAIR_DELAY_SECS", "20")]);
+    // In both forms the node drains for over four seconds, so that it crashes in the middle.
+    let (count, size, cap) = full_or((120, MIB, "20"), (48, file_size() / 4, "2"));
+    let settings = with(&[("REBALANCE_BANDWIDTH_MBPS", cap), ("REPAIR_DELAY_SECS", "20")]);
     let mut cluster = Cluster::start_with(4, &settings).await?;
-    let files = write(&cluster, "leave", 120, MIB).await?;
+    let files = write(&cluster, "leave", count, size).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
     exactly_placed(&cluster, 4, &chunks, Duration::from_secs(60)).await?;
     let held = holders(&cluster).values().filter(|nodes| nodes.contains("node-d")).count();
@@ -74,14 +76,14 @@ async fn leave(node: &Node, query: &str) -> Result<(StatusCode, String)> {
 }
 
 #[tokio::test]
-async fn who_left_comes_back_under_its_id_on_an_empty_disk_and_on_its_old_one() -> Result<()> {
+async fn a_node_that_left_comes_back_under_its_id_on_an_empty_disk_and_on_its_old_one() -> Result<()> {
     let mut cluster = Cluster::start_with(4, &with(&[])).await?;
-    let files = write(&cluster, "back", 8, MIB).await?;
+    let files = write(&cluster, "back", 8, file_size()).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
     for blank in [true, false, true].into_iter().take(scaled(3)) {
         let (status, text) = leave(&cluster.nodes[3], "").await?;
         ensure!(status == StatusCode::ACCEPTED, "{status} {text}");
-        // Whom it promised to keep a copy it keeps its word.
+        // The node stays until its promises to keep copies have expired.
         let left = Instant::now();
         while cluster.nodes[3].exited().is_none() {
             ensure!(left.elapsed() < Duration::from_secs(200), "it has not left: {}", cluster.nodes[3].log());
@@ -102,8 +104,8 @@ async fn who_left_comes_back_under_its_id_on_an_empty_disk_and_on_its_old_one() 
 #[tokio::test]
 async fn a_leave_that_takes_a_copy_of_everything_along_has_to_be_confirmed_and_is_told() -> Result<()> {
     let mut cluster = Cluster::start_with(4, &with(&[])).await?;
-    let files = write(&cluster, "fewer", 4, MIB).await?;
-    // Called off before it is decided who of those told stays: whoever told it is answered all the same.
+    let files = write(&cluster, "fewer", 4, file_size()).await?;
+    // The leave is cancelled before it is decided which node stays. Both requests are still answered.
     let called_off = async {
         tokio::time::sleep(Duration::from_millis(500)).await;
         leave(&cluster.nodes[3], "?cancel=1").await
@@ -151,11 +153,12 @@ async fn a_leave_that_takes_a_copy_of_everything_along_has_to_be_confirmed_and_i
 
 #[tokio::test(flavor = "multi_thread")]
 async fn fast_writes_are_soon_seen_everywhere_while_one_joins_and_two_leave() -> Result<()> {
-    let mut cluster = Cluster::start_with(5, &with(&[("REBALANCE_BANDWIDTH_MBPS", "20")])).await?;
-    let files = write(&cluster, "before", 60, MIB).await?;
+    let mut cluster =
+        Cluster::start_with(5, &with(&[("REBALANCE_BANDWIDTH_MBPS", full_or("20", "2"))])).await?;
+    let files = write(&cluster, "before", 60, file_size()).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
     cluster.add()?;
-    // Copies went against promises of those who are to leave, which hold them for two minutes.
+    // The nodes that will leave have promised to keep copies, which can hold them for two minutes.
     exactly_placed(&cluster, 6, &chunks, Duration::from_secs(90)).await?;
     for leaving in [3, 4] {
         let (status, text) = leave(&cluster.nodes[leaving], "").await?;
@@ -163,10 +166,10 @@ async fn fast_writes_are_soon_seen_everywhere_while_one_joins_and_two_leave() ->
     }
     let (mut slowest, mut written, mut taken) = (Duration::ZERO, 0, 0);
     let started = Instant::now();
-    while started.elapsed() < Duration::from_secs(30) {
+    while full_or(started.elapsed() < Duration::from_secs(30), written < 24) {
         let writer = &cluster.nodes[[0, 1, 2, 5][written % 4]];
         let (name, body) =
-            (format!("fast/{written}"), random_bytes(written as u64, [2_000, MIB][written % 2]));
+            (format!("fast/{written}"), random_bytes(written as u64, [2_000, file_size()][written % 2]));
         written += 1;
         let response = writer.try_put(&name, "?durability=fast", body).await?;
         if response.status() == StatusCode::SERVICE_UNAVAILABLE {
@@ -209,7 +212,7 @@ async fn fast_writes_are_soon_seen_everywhere_while_one_joins_and_two_leave() ->
 #[tokio::test]
 async fn the_only_one_that_stays_takes_writes_while_the_others_leave() -> Result<()> {
     let mut cluster = Cluster::start_with(3, &with(&[("REBALANCE_BANDWIDTH_MBPS", "1")])).await?;
-    // There is much to be brought to who stays.
+    // The node that stays has much to fetch.
     cluster.nodes[2].kill();
     for number in 0..40 {
         cluster.nodes[1].put(&format!("before/{number}"), random_bytes(number, MIB)).await?;

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _};
 use kepler_protocol::api::{Health, HealthStatus, NodeStatus, Status};
-use kepler_tests::cluster::{Cluster, Node, eventually, is_full, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, eventually, full_or, random_bytes};
 
-use super::{FAST, MIB, read_all, verify, wipe, write};
+use super::{FAST, MIB, file_size, read_all, verify, wipe, write};
 use crate::operations::kepler;
 
 /// Large enough to differ, small enough to be many.
@@ -17,8 +17,9 @@ const SIZE: usize = 100;
 const HOUR: Duration = Duration::from_secs(3600);
 
 #[tokio::test]
-async fn every_disk_is_replaced_in_turn_whenever_health_says_ok_and_no_file_is_lost() -> Result<()> {
-    let files = if is_full() { 1_000_000 } else { 20_000 };
+async fn disks_are_replaced_in_turn_whenever_health_says_ok_and_no_file_is_lost() -> Result<()> {
+    // The replicator remembers 8,192 missing copies.
+    let (files, disks) = full_or((1_000_000, 3), (9_000, 1));
     // Copies by the hundred cost less than each by an upload of its own.
     let mut cluster = Cluster::start(1).await?;
     let started = Instant::now();
@@ -50,7 +51,7 @@ async fn every_disk_is_replaced_in_turn_whenever_health_says_ok_and_no_file_is_l
     .inspect_err(|_| cluster.print_logs())?;
     println!("two newcomers have their copies after {:.1?}", started.elapsed());
 
-    for at in 0..3 {
+    for at in 0..disks {
         replace_disk(&mut cluster, at).await?;
         let replaced = Instant::now();
         let (node, other) = (&cluster.nodes[at], &cluster.nodes[(at + 1) % 3]);
@@ -70,7 +71,7 @@ async fn every_disk_is_replaced_in_turn_whenever_health_says_ok_and_no_file_is_l
         ensure!(names == files as u64, "{} knows {names} of {files} names", node.id);
     }
     // Every copy was hashed above.
-    let read = futures::stream::iter((0..files).step_by(if is_full() { 1 } else { 10 })).map(|i| {
+    let read = futures::stream::iter((0..files).step_by(full_or(1, 20))).map(|i| {
         let node = &cluster.nodes[i % 3];
         async move {
             let body = node.get(&format!("small/{i}")).await?;
@@ -166,12 +167,12 @@ async fn files_that_were_lost_with_every_disk_are_counted_until_they_are_written
     Ok(())
 }
 
-/// Whoever was away knows the other by the identity that went with the old disk.
+/// The member that was away knows the other by the identity that went with the old disk.
 #[tokio::test]
 async fn a_member_that_was_away_while_another_got_a_new_disk_works_with_it() -> Result<()> {
     let mut cluster = Cluster::start_with(3, &FAST).await?;
-    let mut stored = write(&cluster, "before", 6, MIB).await?;
-    // Who is away, whose disk is replaced, and whether they end by themselves.
+    let mut stored = write(&cluster, "before", 6, file_size()).await?;
+    // The node that is away, the node whose disk is replaced, and whether both stop gracefully.
     for (round, (away, replaced, kindly)) in
         [(2, 1, true), (0, 2, false), (1, 0, true)].into_iter().enumerate()
     {
@@ -193,10 +194,10 @@ async fn a_member_that_was_away_while_another_got_a_new_disk_works_with_it() -> 
         cluster.settle().await?;
 
         let mut refused = Vec::new();
-        for i in 0..15 {
+        for i in 0..full_or(15, 5) {
             for node in &cluster.nodes {
                 let name = format!("all/{round}/{}/{i}", node.id);
-                let answer = node.try_put(&name, "?durability=all", random_bytes(i, MIB)).await?;
+                let answer = node.try_put(&name, "?durability=all", random_bytes(i, file_size())).await?;
                 if !answer.status().is_success() {
                     refused.push(format!("{name}: {}", answer.text().await?));
                 }
@@ -205,8 +206,8 @@ async fn a_member_that_was_away_while_another_got_a_new_disk_works_with_it() -> 
         if !refused.is_empty() {
             cluster.print_logs();
         }
-        ensure!(refused.is_empty(), "{} of 45 writes failed, such as {}", refused.len(), refused[0]);
-        stored.extend(write(&cluster, &format!("after-{round}"), 6, MIB).await?);
+        ensure!(refused.is_empty(), "{} writes failed, such as {}", refused.len(), refused[0]);
+        stored.extend(write(&cluster, &format!("after-{round}"), 6, file_size()).await?);
         eventually("nothing is owed to anybody", Duration::from_secs(60), async || {
             for node in &cluster.nodes {
                 let depth = node.json::<NodeStatus>("/v1/status").await.map(|status| status.queue.depth);

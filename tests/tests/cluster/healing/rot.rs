@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api;
 use kepler_protocol::chunk::{Chunk, ChunkId};
-use kepler_tests::cluster::{Cluster, Node, eventually};
+use kepler_tests::cluster::{Cluster, Node, eventually, full_or};
 
 use crate::operations::kepler;
 
-use super::{MIB, Stored, exactly_placed, hash_disks, read_all, verify, wipe, with, write};
+use super::{MIB, Stored, exactly_placed, file_size, hash_disks, read_all, verify, wipe, with, write};
 
 #[derive(Clone, Copy, Debug)]
 enum Damage {
@@ -47,31 +47,29 @@ fn damage(cluster: &Cluster, node: usize, file: &Stored, other: &Stored, kind: D
 /// Waits until every disk holds only whole chunks and every owner has its copy.
 async fn mended(cluster: &Cluster, chunks: &BTreeSet<ChunkId>) -> Result<Duration> {
     let started = Instant::now();
-    loop {
-        let (whole, _) = (hash_disks(cluster).is_ok(), ());
-        let all = chunks.iter().all(|chunk| {
-            cluster.nodes.iter().all(|node| {
-                let path = node.chunk_files().remove(&chunk.to_string());
-                path.and_then(|path| std::fs::read(path).ok())
-                    .is_some_and(|bytes| Chunk::verify(*chunk, bytes.into()).is_ok())
-            })
-        });
-        if whole && all {
-            return Ok(started.elapsed());
-        }
-        if started.elapsed() > Duration::from_secs(60) {
-            cluster.print_logs();
-            anyhow::bail!("not mended within 60 s: {:?}", hash_disks(cluster).err());
-        }
-        tokio::time::sleep(Duration::from_millis(500)).await;
-    }
+    let is_whole = |node: &Node| {
+        let files = node.chunk_files();
+        chunks.iter().all(|chunk| {
+            let bytes = files.get(&chunk.to_string()).and_then(|path| std::fs::read(path).ok());
+            bytes.is_some_and(|bytes| Chunk::verify(*chunk, bytes.into()).is_ok())
+        })
+    };
+    eventually("every copy is repaired", Duration::from_secs(60), async || {
+        cluster.nodes.iter().all(is_whole)
+    })
+    .await
+    .inspect_err(|_| cluster.print_logs())?;
+    let took = started.elapsed();
+    hash_disks(cluster)?;
+    Ok(took)
 }
 
 #[tokio::test]
 async fn damage_on_one_node_and_on_all_is_never_served_and_mended_within_a_minute() -> Result<()> {
     let settings = with(&[("SCRUB_INTERVAL_SECS", "10"), ("REBALANCE_BANDWIDTH_MBPS", "100")]);
     let cluster = Cluster::start_with(3, &settings).await?;
-    let files = write(&cluster, "rot", 60, MIB).await?;
+    let count = full_or(60, 24);
+    let files = write(&cluster, "rot", count, file_size()).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
     exactly_placed(&cluster, 3, &chunks, Duration::from_secs(60)).await?;
 
@@ -81,7 +79,7 @@ async fn damage_on_one_node_and_on_all_is_never_served_and_mended_within_a_minut
         let other = &files[(i + 1) % files.len()];
         damaged += usize::from(damage(&cluster, 0, file, other, KINDS[i / 2 % 4])?);
     }
-    let mut read = read_all(&cluster, &files[..20]).await?;
+    let mut read = read_all(&cluster, &files[..count / 3]).await?;
     let one = mended(&cluster, &chunks).await?;
 
     // On all nodes, each chunk on two of the three.
@@ -91,8 +89,8 @@ async fn damage_on_one_node_and_on_all_is_never_served_and_mended_within_a_minut
             damaged += usize::from(damage(&cluster, node, file, other, KINDS[(i + node) % 4])?);
         }
     }
-    ensure!(damaged == 30 + 2 * 60, "{damaged} damages");
-    read += read_all(&cluster, &files[..20]).await?;
+    ensure!(damaged == count / 2 + 2 * count, "{damaged} damages");
+    read += read_all(&cluster, &files[..count / 3]).await?;
     let all = mended(&cluster, &chunks).await?;
     read += read_all(&cluster, &files).await?;
     println!(
@@ -109,7 +107,7 @@ async fn a_chunk_file_removed_by_hand_is_back_within_one_inventory_interval() ->
     const WORK: Duration = Duration::from_secs(2);
     let settings = with(&[("INVENTORY_INTERVAL_SECS", "6"), ("REBALANCE_BANDWIDTH_MBPS", "100")]);
     let cluster = Cluster::start_with(3, &settings).await?;
-    let files = write(&cluster, "removed", 30, MIB).await?;
+    let files = write(&cluster, "removed", 30, file_size()).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
     exactly_placed(&cluster, 3, &chunks, Duration::from_secs(60)).await?;
     for node in &cluster.nodes {
@@ -118,7 +116,8 @@ async fn a_chunk_file_removed_by_hand_is_back_within_one_inventory_interval() ->
         ensure!(paused.status() == 202, "{}", paused.status());
     }
     let mut slowest = Duration::ZERO;
-    for (round, file) in files.iter().take(6).enumerate() {
+    let rounds = full_or(6, 3);
+    for (round, file) in files.iter().take(rounds).enumerate() {
         let node = round % 3;
         ensure!(damage(&cluster, node, file, file, Damage::Delete)?);
         let removed = Instant::now();
@@ -128,13 +127,13 @@ async fn a_chunk_file_removed_by_hand_is_back_within_one_inventory_interval() ->
                 cluster.print_logs();
                 anyhow::bail!("{} is not back on node {node} after {waited:?}", file.chunk);
             }
-            tokio::time::sleep(Duration::from_millis(20)).await;
+            tokio::time::sleep(Duration::from_millis(100)).await;
         }
         slowest = slowest.max(removed.elapsed());
     }
     let hashed = hash_disks(&cluster)?;
     println!(
-        "6 files removed by hand, scrub paused: back after {slowest:?} at most (interval {INTERVAL:?}), {hashed} copies hashed"
+        "{rounds} files removed by hand, scrub paused: back after {slowest:?} at most (interval {INTERVAL:?}), {hashed} copies hashed"
     );
     Ok(())
 }
@@ -214,7 +213,7 @@ async fn has_again(node: &Node, before: u64) -> Result<()> {
 #[tokio::test]
 async fn a_lost_database_and_a_lost_disk_come_back_by_themselves() -> Result<()> {
     let mut cluster = Cluster::start_with(4, &with(&[("REBALANCE_BANDWIDTH_MBPS", "100")])).await?;
-    let files = write(&cluster, "lost", 80, MIB).await?;
+    let files = write(&cluster, "lost", full_or(80, 30), file_size()).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
     exactly_placed(&cluster, 4, &chunks, Duration::from_secs(60)).await?;
 
@@ -248,8 +247,8 @@ async fn a_lost_database_and_a_lost_disk_come_back_by_themselves() -> Result<()>
 #[tokio::test]
 async fn a_disk_that_lost_its_chunks_is_well_without_those_of_deleted_files() -> Result<()> {
     let mut cluster = Cluster::start_with(3, &with(&[("GC_GRACE_SECS", "3600")])).await?;
-    let files = write(&cluster, "kept", 6, MIB).await?;
-    for file in write(&cluster, "deleted", 6, MIB).await? {
+    let files = write(&cluster, "kept", 6, file_size()).await?;
+    for file in write(&cluster, "deleted", 6, file_size()).await? {
         let node = &cluster.nodes[1];
         let delete = node.client().delete(node.file_url(&file.name)).header("Kepler-Client", "test");
         ensure!(delete.send().await?.status().is_success(), "{} was not deleted", file.name);
@@ -271,12 +270,12 @@ async fn a_disk_that_lost_its_chunks_is_well_without_those_of_deleted_files() ->
     Ok(())
 }
 
-/// A copy that is refused, as that of a file which is there already, had its chunks kept for it. Who did so may hear a while
-/// later that nothing came of it.
+/// A copy that is refused, as that of a file which is there already, had its chunks kept for it. Their holders may learn only
+/// later that the copy was refused.
 #[tokio::test]
 async fn verify_finds_no_fault_in_chunks_that_only_a_deleted_file_and_a_refused_copy_had() -> Result<()> {
     let cluster = Cluster::start_with(5, &with(&[("GC_GRACE_SECS", "3600")])).await?;
-    let files = write(&cluster, "f", 10, MIB).await?;
+    let files = write(&cluster, "f", 10, file_size()).await?;
     for (at, file) in files.iter().enumerate() {
         let node = &cluster.nodes[at % 5];
         let copy = node

@@ -6,17 +6,18 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use kepler_protocol::api;
 use kepler_protocol::chunk::ChunkId;
-use kepler_tests::cluster::{Cluster, eventually, is_full};
+use kepler_tests::cluster::{Cluster, eventually, full_or, is_full};
 
 use super::{Load, MIB, Owners, exactly_placed, misplaced, read_all, with, write};
 
-const CAP: u64 = 4_000_000;
-
 #[tokio::test]
 async fn three_nodes_that_join_while_one_returns_stay_under_the_cap_and_clients_go_on() -> Result<()> {
-    let settings = with(&[("REBALANCE_BANDWIDTH_MBPS", "4"), ("HANDOFF_GRACE_SECS", "60")]);
+    // In both forms each newcomer needs several seconds at the cap.
+    let (size, megabytes) = full_or((MIB, "4"), (MIB / 4, "2"));
+    let cap = megabytes.parse::<u64>()? * 1_000_000;
+    let settings = with(&[("REBALANCE_BANDWIDTH_MBPS", megabytes), ("HANDOFF_GRACE_SECS", "60")]);
     let mut cluster = Cluster::start_with(4, &settings).await?;
-    let files = write(&cluster, "storm", 60, MIB).await?;
+    let files = write(&cluster, "storm", 60, size).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
     // What went elsewhere while an owner was slow stays there for the grace.
     exactly_placed(&cluster, 4, &chunks, Duration::from_secs(180)).await?;
@@ -31,8 +32,9 @@ async fn three_nodes_that_join_while_one_returns_stay_under_the_cap_and_clients_
     .inspect_err(|_| cluster.print_logs())?;
 
     let load = Load::start(&cluster, &files, "meanwhile");
-    tokio::time::sleep(Duration::from_secs(4)).await;
-    let (calm_operations, calm) = (load.operations(), Duration::from_secs(4));
+    let calm = Duration::from_secs(full_or(4, 1));
+    tokio::time::sleep(calm).await;
+    let calm_operations = load.operations();
     for _ in 0..3 {
         cluster.add()?;
     }
@@ -67,10 +69,10 @@ async fn three_nodes_that_join_while_one_returns_stay_under_the_cap_and_clients_
     let (before, meanwhile) =
         (calm_operations as f64 / calm.as_secs_f64(), stormy_operations as f64 / took.as_secs_f64());
     ensure!(meanwhile * 2.0 >= before || !is_full(), "{before} operations a second became {meanwhile}");
-    ensure!(most * 10 <= CAP * 11, "{most} bytes within one second");
+    ensure!(most * 10 <= cap * 11, "{most} bytes within one second");
     let read = read_all(&cluster, &files).await? + outcome.read_back(&cluster).await?;
     println!(
-        "storm: three joined and one returned; every owner had its copies after {took:?}, at most {most} bytes a second of {CAP} \
+        "storm: three joined and one returned; every owner had its copies after {took:?}, at most {most} bytes a second of {cap} \
          ({samples} samples); clients: {before:.0} operations a second before, {meanwhile:.0} meanwhile, none failed, slowest {:?}; {read} reads",
         outcome.slowest,
     );

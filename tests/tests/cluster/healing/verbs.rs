@@ -10,7 +10,7 @@ use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::replicator::rules::PROMISE;
 use kepler_tests::cluster::{Cluster, Node, eventually};
 
-use super::{MIB, exactly_placed, read_all, with, write};
+use super::{MIB, exactly_placed, file_size, read_all, with, write};
 use crate::operations::{kepler, stdout};
 
 /// Everything that a node tells, until it ends.
@@ -67,7 +67,7 @@ async fn a_dead_member_is_forgotten_by_name_and_each_step_of_healing_is_told() -
     const DELAY: Duration = Duration::from_secs(40);
     let settings = with(&[("REBALANCE_BANDWIDTH_MBPS", "100"), ("REPAIR_DELAY_SECS", "40")]);
     let mut cluster = Cluster::start_with(4, &settings).await?;
-    let files = write(&cluster, "forget", 40, MIB).await?;
+    let files = write(&cluster, "forget", 40, file_size()).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
     exactly_placed(&cluster, 4, &chunks, Duration::from_secs(60)).await?;
     let mut told = Vec::new();
@@ -110,7 +110,7 @@ async fn a_dead_member_is_forgotten_by_name_and_each_step_of_healing_is_told() -
         )
         .await?;
     }
-    // Who finds first that a copy is lacking may send it, and another has none left to send then.
+    // The first node to find that copies are missing may send them all.
     for (what, kind) in [("chunks are moved", "moved"), ("repair is complete", "repaired")] {
         eventually(what, Duration::from_secs(30), async || {
             told.iter().any(|one| one.kinds().contains_key(kind))
@@ -182,7 +182,7 @@ async fn a_leave_can_be_called_off_and_somebody_stays_where_all_are_told_to_leav
     let (a, b, c) = tokio::join!(kepler(a, &leave), kepler(b, &leave), kepler(c, &leave));
     let told_to = [a?, b?, c?].iter().filter(|out| out.status.success()).count();
     let started = Instant::now();
-    // Who has just promised another that leaves to keep a copy keeps its word.
+    // A node that has just promised to keep a copy stays until the promise expires.
     let deadline = started + PROMISE + Duration::from_secs(60);
     let stays = loop {
         let nodes = cluster.nodes.iter_mut();

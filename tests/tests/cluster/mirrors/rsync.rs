@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result, ensure};
 use fastrand::Rng;
-use kepler_tests::cluster::{binary, scaled};
+use kepler_tests::cluster::{binary, full_or};
 use kepler_tests::programs::demand;
 
 use super::Desk;
@@ -51,7 +51,7 @@ async fn sync_up_and_down_gives_what_rsync_gives() -> Result<()> {
     let desk = Desk::new().await?;
     let seeds = match std::env::var("SEED") {
         Ok(seed) => vec![seed.parse()?],
-        Err(_) => (0..scaled(80) as u64).collect(),
+        Err(_) => (0..full_or(80, 4)).collect(),
     };
     for seed in &seeds {
         compare(&desk, *seed).with_context(|| format!("seed {seed}"))?;

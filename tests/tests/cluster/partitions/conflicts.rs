@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::Status;
-use kepler_tests::cluster::{Cluster, eventually, scaled};
+use kepler_tests::cluster::{Cluster, eventually, full_or, scaled};
 use reqwest::StatusCode;
 
 use super::{catalogs_equal, listed, one_cluster, put_gives, stat};
@@ -156,7 +156,7 @@ async fn partitions_of_twenty_seconds_heal_within_ten_and_catalogs_are_equal_wit
                 }
             }
             fast += 1;
-            tokio::time::sleep(Duration::from_millis(200)).await;
+            tokio::time::sleep(Duration::from_millis(full_or(200, 600))).await;
         }
         Ok((fast, quorum, refused))
     });

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use kepler_protocol::api::Status;
-use kepler_tests::cluster::{Cluster, eventually, scaled};
+use kepler_tests::cluster::{Cluster, eventually, full_or, scaled};
 use kepler_tests::network::Traffic;
 use reqwest::StatusCode;
 
@@ -151,7 +151,7 @@ async fn partitions_one_way_heal() -> Result<()> {
 async fn partitions_with_a_bridge_node_kill_nobody_and_lose_nothing() -> Result<()> {
     let cluster = Cluster::start_apart(5, &[]).await?;
     let witness = Witness::follow(&cluster).await?;
-    // a and b | c, who hears all | d and e.
+    // a and b | c, which hears all | d and e.
     cluster.network().graph(|from, to| from == 2 || to == 2 || (from < 2) == (to < 2))?;
     let started = Instant::now();
     let (taken, refused) = (RefCell::new(Vec::new()), Cell::new(0));
@@ -167,7 +167,7 @@ async fn partitions_with_a_bridge_node_kill_nobody_and_lose_nothing() -> Result<
                 StatusCode::SERVICE_UNAVAILABLE => refused.set(refused.get() + 1),
                 status => anyhow::bail!("{status} {}", response.text().await?),
             }
-            tokio::time::sleep(Duration::from_millis(100)).await;
+            tokio::time::sleep(Duration::from_millis(full_or(100, 400))).await;
         }
         Ok(())
     });
