@@ -74,6 +74,8 @@ pub struct Client {
     /// Whom to ask.
     pub nodes: Nodes,
     login: Login,
+    /// The addresses of a saved login that is not used, because others were given.
+    unused_login: Option<String>,
     /// See [`Client::watchful`].
     is_watchful: bool,
     /// See [`Client::limited`].
@@ -109,7 +111,16 @@ impl Client {
         #[cfg(target_os = "linux")]
         let upload = upload.tcp_user_timeout(None);
         let upload = upload.build().context(trust.advice())?;
-        Ok(Self { http, upload, nodes, login: login.clone(), is_watchful: false, limiter: None, as_of: None })
+        Ok(Self {
+            http,
+            upload,
+            nodes,
+            login: login.clone(),
+            unused_login: None,
+            is_watchful: false,
+            limiter: None,
+            as_of: None,
+        })
     }
 
     /// A client for addresses that may have been copied from a page of the web UI. A path such as `/files` can also be the
@@ -118,13 +129,21 @@ impl Client {
     /// # Errors
     /// As [`Client::new`].
     pub async fn locate(given: Given, kept: Option<Login>) -> Result<Self> {
-        let client = Self::new(&Login::choose(given.clone(), kept.clone()))?;
+        let client = Self::choose(given.clone(), kept.clone())?;
         match given.url.as_deref().and_then(address::without_pages) {
             Some(root) if client.json::<api::Me>("/v1/me").await.is_err() => {
-                Self::new(&Login::choose(Given { url: Some(root), ..given }, kept))
+                Self::choose(Given { url: Some(root), ..given }, kept)
             }
             _ => Ok(client),
         }
+    }
+
+    /// A client with what is given, and for the rest with the saved login.
+    fn choose(given: Given, kept: Option<Login>) -> Result<Self> {
+        let login = Login::choose(given, kept.clone());
+        let unused_login =
+            kept.filter(|kept| kept.token.is_some() && login.token.is_none()).map(|kept| kept.url);
+        Ok(Self { unused_login, ..Self::new(&login)? })
     }
 
     /// The addresses and credentials in use.
@@ -159,7 +178,7 @@ impl Client {
             members.iter().filter(|member| has_open_gateway(member)).map(url).filter(|url| *url != own);
         let urls: Vec<String> = std::iter::once(own.clone()).chain(others).collect();
         match Self::new(&Login { url: urls.join(","), ..self.login.clone() }) {
-            Ok(client) => Self { as_of: self.as_of, ..client },
+            Ok(client) => Self { as_of: self.as_of, unused_login: self.unused_login, ..client },
             Err(_) => self,
         }
     }
@@ -273,7 +292,14 @@ impl Client {
             quota: None,
         });
         if problem.status == 401 {
-            problem.detail.push_str(": set --token or KEPLER_TOKEN, or use `kepler login`");
+            problem.detail = match &self.unused_login {
+                Some(saved) => format!(
+                    "{url} needs a key, and your saved login is only for {saved}: use that address in --url or \
+                     KEPLER_URL, or run `kepler login {url}`",
+                    url = self.nodes.address()
+                ),
+                None => format!("{}: set --token or KEPLER_TOKEN, or use `kepler login`", problem.detail),
+            };
         }
         Failure::Problem(Box::new(problem))
     }

@@ -44,7 +44,8 @@ pub async fn login(output: &Output, address: Option<String>, given: Given) -> Re
     if elsewhere.is_some_and(|url| {
         !login.is_for(&url) && !address::without_pages(&url).is_some_and(|url| login.is_for(&url))
     }) {
-        output.note("KEPLER_URL is set to another address and overrides the saved login: unset it");
+        output
+            .note("KEPLER_URL is set to another address, so commands go there without this login: unset it");
     }
     Ok(())
 }

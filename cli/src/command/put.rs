@@ -12,7 +12,7 @@ use kepler_protocol::name::Name;
 use walkdir::WalkDir;
 
 use super::TRANSFERS;
-use super::target::is_folder;
+use super::target::{explain_no_clobber, is_folder};
 use crate::args::{Put, in_store};
 use crate::boundary::Boundary;
 use crate::client::Client;
@@ -130,6 +130,9 @@ async fn store_or_leave(
 ) -> Result<Option<Receipt>> {
     let store =
         async |upload: &Upload| store_stable(client, upload, |_| Ok(Attributes::default()), bar).await;
+    if upload.condition == Condition::Absent {
+        return store(&upload).await.map(Some).map_err(|error| explain_no_clobber(error, &upload.name));
+    }
     if upload.condition != Condition::None || confirm.policy() != Policy::Ask {
         return store(&upload).await.map(Some);
     }

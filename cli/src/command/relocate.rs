@@ -14,7 +14,7 @@ use reqwest::Method;
 use super::TRANSFERS;
 use super::folders::{self, is_there};
 use super::put::{condition, describe};
-use super::target::{explain_folder, is_folder, last_segment};
+use super::target::{explain_folder, explain_no_clobber, is_folder, last_segment};
 use crate::args::{Copy, Replace};
 use crate::client::Client;
 use crate::confirm::{Confirm, Policy};
@@ -135,6 +135,7 @@ async fn file(
                     None => return Ok(()),
                 }
             }
+            Err(error) if replace.no_clobber => return Err(explain_no_clobber(error, &request.to)),
             answer => break answer?,
         }
     };

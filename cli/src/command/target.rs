@@ -1,4 +1,4 @@
-//! Tells whether a name that was given for a file is a folder of the store.
+//! Tells whether a name that was given for a file is a folder of the store, and explains the refusal of a name.
 
 use anyhow::Result;
 use kepler_protocol::name::Name;
@@ -38,6 +38,16 @@ pub async fn explain_folder(
         && let Some(Failure::Problem(problem)) = error.downcast_mut()
     {
         problem.detail = format!("{name} is a folder: {advice}");
+    }
+    error
+}
+
+/// If `error` refuses a write of `name` under `--no-clobber`, makes it say so in the terms of the command line.
+pub fn explain_no_clobber(mut error: anyhow::Error, name: &Name) -> anyhow::Error {
+    if let Some(Failure::Problem(problem)) = error.downcast_mut()
+        && problem.status == 412
+    {
+        problem.detail = format!("{name} already exists, and --no-clobber keeps it");
     }
     error
 }

@@ -1,0 +1,59 @@
+//! A node's refusals are explained in the terms of the command line, and keep their exit codes.
+
+mod http;
+
+use std::path::Path;
+
+use assert_cmd::Command;
+use serde_json::{Value, json};
+
+use self::http::Answer;
+
+fn answer(status: u16, body: &Value) -> Answer {
+    let body = body.to_string();
+    Answer {
+        head: format!("HTTP/1.1 {status} X\r\nContent-Length: {}\r\n\r\n", body.len()),
+        body: body.into(),
+    }
+}
+
+fn problem(status: u16) -> Answer {
+    answer(status, &json!({ "type": "some-kind", "title": "", "status": status, "detail": "why" }))
+}
+
+/// Runs a command that fails, and returns its error.
+fn error(home: &Path, url: &str, args: &str) -> Value {
+    let mut command = Command::cargo_bin("kepler").expect("built");
+    command.current_dir(home).env_remove("KEPLER_TOKEN").env("XDG_CONFIG_HOME", home).env("KEPLER_URL", url);
+    let output = command.arg("--json").args(args.split(' ')).output().expect("it runs");
+    serde_json::from_slice(&[output.stdout, output.stderr].concat()).expect("one error")
+}
+
+#[test]
+fn no_clobber_says_that_the_file_exists() {
+    let home = tempfile::tempdir().expect("a folder");
+    std::fs::write(home.path().join("f"), "text").expect("written");
+    let url = http::start(|request| match request.line() {
+        ("GET", _) => answer(200, &json!({ "files": [] })),
+        (_, path) => {
+            assert!(!request.body.is_empty(), "{path} is not the write");
+            problem(412)
+        }
+    });
+    for verb in ["put", "cp", "mv"] {
+        let error = error(home.path(), &url, &format!("{verb} f g --no-clobber"));
+        assert!(error.to_string().contains("g already exists, and --no-clobber keeps it"), "{error}");
+        assert_eq!((&error["exit"], &error["status"]), (&json!(4), &json!(412)));
+    }
+}
+
+#[test]
+fn a_saved_login_for_another_address_is_named() {
+    let (home, url) = (tempfile::tempdir().expect("a folder"), http::start(|_| problem(401)));
+    let message = || error(home.path(), &url, "ls")["error"].to_string();
+    assert!(message().contains("why: set --token"), "{}", message());
+    std::fs::create_dir(home.path().join("kepler")).expect("created");
+    let login = json!({ "url": "http://127.0.0.1:1", "token": "secret" }).to_string();
+    std::fs::write(home.path().join("kepler/login.json"), login).expect("written");
+    assert!(message().contains("your saved login is only for http://127.0.0.1:1:"), "{}", message());
+}
