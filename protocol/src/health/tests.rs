@@ -344,7 +344,9 @@ fn pauses_old_debts_and_the_breaker_degrade() {
     };
     assert_eq!(status(|n| n.paused = true).0, HealthStatus::Degraded);
     assert_eq!(status(|n| n.scrub.paused = true).0, HealthStatus::Degraded);
-    assert_eq!(status(|n| n.breaker = true).0, HealthStatus::Degraded);
+    let (suspended, why) = status(|n| n.breaker = true);
+    assert_eq!(suspended, HealthStatus::Degraded);
+    assert!(why.starts_with("garbage collection is suspended on n0, n1, n2 while"), "{why}");
     let (fresh, why) = status(|n| (n.queue_depth, n.queue_oldest_secs) = (1, Some(5)));
     assert_eq!(fresh, HealthStatus::Ok);
     assert!(why.starts_with("3 copies are queued"), "said from the first moment: {why}");
