@@ -60,7 +60,9 @@ fn find(path: &str) -> Option<&'static Asset> {
 
 fn serve(asset: &Asset, headers: &HeaderMap) -> Response {
     let known = headers.get(header::IF_NONE_MATCH).and_then(|v| v.to_str().ok());
-    let unchanged = known.is_some_and(|known| known.split(',').any(|tag| tag.trim() == asset.etag));
+    // A proxy that compresses makes the ETag weak, and `If-None-Match` ignores that.
+    let is_current = |tag: &str| tag.trim().trim_start_matches("W/") == asset.etag;
+    let unchanged = known.is_some_and(|known| known.split(',').any(is_current));
     let (body, encoding) = match (accepts(headers, "br"), accepts(headers, "gzip"), asset.brotli, asset.gzip)
     {
         (true, _, Some(bytes), _) => (bytes, Some("br")),
@@ -196,6 +198,7 @@ mod tests {
         let page = Asset { path: "/index.html", ..FILE };
         assert_eq!(serve(&page, &HeaderMap::new()).headers()[header::CACHE_CONTROL], "no-cache");
         assert_eq!(ask(&[(header::IF_NONE_MATCH, "\"0\", \"1\"")]).status(), StatusCode::NOT_MODIFIED);
+        assert_eq!(ask(&[(header::IF_NONE_MATCH, "W/\"1\"")]).status(), StatusCode::NOT_MODIFIED);
         assert_eq!(ask(&[(header::IF_NONE_MATCH, "\"2\"")]).status(), StatusCode::OK);
     }
 

@@ -9,7 +9,7 @@ use warp::http::header::{self, HeaderMap, HeaderName, HeaderValue};
 
 use super::mtime;
 
-/// Refuses malformed conditions, and writes `Overwrite` as the library reads it.
+/// Refuses malformed conditions, and writes `Overwrite` and `If-None-Match` as the library reads them.
 ///
 /// # Errors
 /// 400.
@@ -32,11 +32,24 @@ pub(super) fn check(headers: &mut HeaderMap) -> Result<(), StatusCode> {
         _ => return Err(StatusCode::BAD_REQUEST),
     };
     headers.insert("overwrite", HeaderValue::from_static(overwrite));
+    compare_weakly(headers);
     // Two versions can have the same date, so only an ETag proves that a range continues what the client has.
     if headers.get(header::IF_RANGE).is_some_and(|validator| !validator.as_bytes().starts_with(b"\"")) {
         headers.remove(header::RANGE);
     }
     Ok(())
+}
+
+/// Removes the `W/` from the tags of `If-None-Match`. RFC 9110 (section 13.1.2) compares them weakly, and the library does not.
+fn compare_weakly(headers: &mut HeaderMap) {
+    let lines = headers.get_all(header::IF_NONE_MATCH).iter().filter_map(|line| line.to_str().ok());
+    let tags = lines.flat_map(|line| line.split(',')).map(str::trim);
+    let tags: Vec<&str> =
+        tags.map(|tag| tag.strip_prefix("W/").filter(|tag| tag.starts_with('"')).unwrap_or(tag)).collect();
+    if !tags.is_empty() {
+        let tags = HeaderValue::from_str(&tags.join(", ")).expect("its parts come from a header");
+        headers.insert(header::IF_NONE_MATCH, tags);
+    }
 }
 
 /// Parses an `If` header (RFC 4918, 10.4.2): lists of conditions, each of which may follow the URL of a resource.

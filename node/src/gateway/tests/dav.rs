@@ -96,6 +96,29 @@ async fn the_stored_time_is_shown_and_set_in_every_way_that_clients_have() {
 }
 
 #[tokio::test]
+async fn if_none_match_compares_weakly_and_if_match_strongly() {
+    let gateway = Gateway::start(Config::default()).await;
+    reset(&gateway).await;
+    for path in ["/dav/a", "/v1/files/a"] {
+        let etag = header(&gateway, path, "etag").await;
+        for (condition, status) in [
+            (format!("If-None-Match: W/{etag}"), 304),
+            (format!("If-None-Match: \"x\"\r\nIf-None-Match: \"y\", W/{etag}"), 304),
+            ("If-None-Match: W/\"x\"".to_owned(), 200),
+            (format!("If-Match: W/{etag}"), 412),
+        ] {
+            assert_eq!(
+                ask(&gateway, &format!("GET {path}"), &[&condition], "").await.status,
+                status,
+                "{path} {condition}"
+            );
+        }
+    }
+    let weak = format!("If-None-Match: W/{}", header(&gateway, "/dav/a", "etag").await);
+    assert_eq!(ask(&gateway, "PUT /dav/a", &[&weak], "new").await.status, 412);
+}
+
+#[tokio::test]
 async fn windows_finds_webdav_at_the_root_without_a_password() {
     let access = Access { tokens: ApiTokens::parse(["0123456789abcdef"]).unwrap(), ..Access::default() };
     let gateway = Gateway::start(Config { access: access.into(), ..Config::default() }).await;
