@@ -65,12 +65,14 @@ pub use kepler_protocol::multipart::{ChosenPart, UploadId};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+use tracing::warn;
 
 use self::admission::Admission;
 use self::archives::Archives;
 pub use self::archives::{Archive, ArchiveError};
 pub use self::cluster::Cluster;
-pub use self::error::{BodyError, OperatorError, ReadError, WriteError};
+use self::cluster::HealthSources;
+pub use self::error::{BodyError, Missing, OperatorError, ReadError, WriteError};
 use self::files::Files;
 pub use self::files::OpenFile;
 use self::folders::Folders;
@@ -204,16 +206,13 @@ impl Services {
         let keys = Arc::new(Keys::new(handles, names.clone(), records.clone()));
         let invitations =
             Invitations::new(handles, names.clone(), records.clone(), keys.clone(), config.chunk_size);
-        let cluster = Cluster::new(
-            handles,
-            catalog.clone(),
-            healer,
-            members.clone(),
-            responder.clone(),
-            keys.clone(),
-            records.clone(),
-            config.forget_after,
-        );
+        let sources = HealthSources {
+            members: members.clone(),
+            responder: responder.clone(),
+            keys: keys.clone(),
+            records: records.clone(),
+        };
+        let cluster = Cluster::new(handles, catalog.clone(), healer, sources, config.forget_after);
         let procedures = Arc::new(Procedures::new(
             handles.store.clone(),
             names.clone(),
@@ -307,17 +306,17 @@ impl Services {
             if self.cluster.readiness().is_err() {
                 continue;
             }
-            self.folders.resume_jobs().await;
+            log_failure("resume folder jobs", self.folders.resume_jobs().await);
             self.keys.tidy().await;
             self.quotas.tidy().await;
             if Instant::now() >= sweep_at {
                 sweep_at = Instant::now() + SWEEP_EVERY;
-                self.multipart.sweep().await;
-                self.keys.sweep().await;
+                log_failure("sweep uploads", self.multipart.sweep().await);
+                log_failure("sweep keys", self.keys.sweep().await);
                 self.thumbnails.sweep().await;
-                self.invitations.sweep().await;
-                self.locks.sweep().await;
-                self.folders.sweep().await;
+                log_failure("sweep invitations", self.invitations.sweep().await);
+                log_failure("sweep locks", self.locks.sweep().await);
+                log_failure("sweep partial moves", self.folders.sweep().await);
             }
         }
     }
@@ -325,5 +324,16 @@ impl Services {
     /// Waits until the writes in progress have ended.
     pub async fn finish_writes(&self) {
         self.writer.finish_writes().await;
+    }
+}
+
+/// Logs that periodic work could not read its records. Its next run tries again.
+fn log_failure(work: &str, result: Result<(), ReadError>) {
+    if let Err(error) = result {
+        warn!(
+            work,
+            error = format!("{:#}", anyhow::Error::from(error)),
+            "periodic work failed; retrying later"
+        );
     }
 }

@@ -28,7 +28,7 @@ const MAX_SELECTION_CHARS: usize = 6_000;
 /// The most names of a selection.
 const MAX_SELECTED: usize = 10_000;
 
-/// The most bytes of a selection before it is compressed.
+/// The most bytes of a selection before it is compressed, and of its full names.
 const MAX_SELECTION_BYTES: usize = 1 << 20;
 
 /// `GET` and `HEAD /v1/archive/{folder}`
@@ -78,7 +78,8 @@ fn resolve(folder: &str, names: &[String]) -> Result<Vec<Name>, Failure> {
     if names.is_empty() {
         return Err(Failure::bad_parameter("names is empty: omit it to get the whole folder"));
     }
-    if names.len() > MAX_SELECTED {
+    let bytes: usize = names.iter().map(|name| folder.len() + name.len()).sum();
+    if names.len() > MAX_SELECTED || bytes > MAX_SELECTION_BYTES {
         return Err(selection_too_large());
     }
     names.iter().map(|name| url::parse(&format!("{folder}{}", url::parse(name)?))).collect()

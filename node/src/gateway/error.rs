@@ -129,7 +129,8 @@ impl Failure {
             let detail = "precondition failed: read the file again, then retry";
             return failed(detail.to_owned());
         };
-        failed(format!("the file is now version {version}: read it, then send its ETag in If-Match"))
+        // This holds both for a write that may only create and for one that expects another version.
+        failed(format!("precondition failed: the file exists, and its current version is {version}"))
             .with_etag(version)
     }
 

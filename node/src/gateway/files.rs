@@ -25,7 +25,8 @@ use super::url::{self, VERSION, version_of};
 use super::{Call, Shared, json, set, slot};
 use crate::clock::wall_clock;
 use crate::service::{
-    Body, BodyError, Description, ListQuery, Listed, OpenFile, Page, Piece, Receipt, Source, WriteRequest,
+    Body, BodyError, Description, ListQuery, Listed, Missing, OpenFile, Page, Piece, ReadError, Receipt,
+    Source, WriteRequest,
 };
 
 const KEPLER_CID: HeaderName = HeaderName::from_static("kepler-cid");
@@ -59,7 +60,7 @@ pub(super) async fn patch(call: Call) -> Result<Response, Failure> {
     let size = query.parsed::<u64>("size", "a number of bytes")?;
     let places = places(query.get("at"), size, call.body.announced)?;
     let head = call.services.head(&name).await?;
-    let kept = head.content.as_ref().ok_or_else(|| Failure::not_found(format!("there is no file {name}")))?;
+    let kept = head.content.as_ref().ok_or_else(|| ReadError::NotFound(Missing::from(&name)))?;
     let attributes = match call.headers.contains_key(headers::KEPLER_ATTRIBUTES) {
         true => headers::attributes(&call.headers)?,
         false => kept.attributes.clone(),
@@ -129,7 +130,7 @@ pub(super) async fn get(call: Call) -> Result<Response, Failure> {
         (Some(_), Some(_)) => return Err(Failure::bad_parameter("give either version or as_of, not both")),
     };
     let Some(content) = file.version.content.clone() else {
-        return Err(Failure::not_found(format!("there is no file {name}")));
+        return Err(ReadError::NotFound(Missing::Name(name)).into());
     };
     let dot = file.version.dot;
     let unchanged_until = file.is_only_version.then(wall_clock);

@@ -23,7 +23,7 @@ pub(super) async fn copy(mut call: Call) -> Result<Response, Failure> {
     let (raw, to, durability) = copy_request(&mut call).await?;
     let (from, description) = raw.source()?;
     if matches!(&from, Source::Name(name, None) if *name == to) {
-        return Err(same_name());
+        return Err(same_name(&to));
     }
     let precondition = conditions::of_write(&call.services, &call.headers, &to).await?;
     let pieces = vec![Piece::Whole(from)];
@@ -67,14 +67,14 @@ pub(super) async fn rename(mut call: Call) -> Result<Response, Failure> {
         return Err(Failure::bad_parameter("a move does not accept cid; use copy"));
     };
     if from == to {
-        return Err(same_name());
+        return Err(same_name(&to));
     }
     let precondition = conditions::of_write(&call.services, &call.headers, &to).await?;
     receipt_response(call.services.rename(from, version, to, precondition, durability).await?)
 }
 
-fn same_name() -> Failure {
-    Failure::bad_parameter("from and to are the same name")
+fn same_name(name: &Name) -> Failure {
+    Failure::bad_parameter(format!("the source and the target are the same name, {name}"))
 }
 
 /// The body of a copy or move before its names are checked.

@@ -15,10 +15,10 @@ use kepler_protocol::time::parse_rfc3339;
 use kepler_protocol::version::{Dot, Version};
 
 use self::zip::Member;
-use super::ReadError;
 use super::names::Names;
 use super::reader::Reader;
 use super::scope::Scope;
+use super::{Missing, ReadError};
 use crate::replication::{Budget, Handles, Share};
 use crate::store::Store;
 use crate::tasks::Tasks;
@@ -96,16 +96,16 @@ impl Archives {
     /// Plans an archive with paths relative to `folder`. Each part is a selected name with the scopes that the caller may
     /// read of it. The scopes lie in `folder` and do not overlap. A part without any file or folder is an error.
     pub async fn plan(&self, folder: &str, parts: &[(&str, Vec<Scope>)]) -> Result<Archive, ArchiveError> {
-        let consistency = self.names.catch_up().await?;
+        // Memory is taken before any wait, which limits the requests that hold a selection.
         let mut plan = Plan::new(folder, &self.memory)?;
+        let consistency = self.names.catch_up().await?;
         for (selected, scopes) in parts {
             let mut found = 0;
             for scope in scopes {
                 found += self.add_scope(&mut plan, scope).await?;
             }
             if found == 0 {
-                let name = if selected.is_empty() { "in this store" } else { selected };
-                return Err(ReadError::NotFound(name.to_owned()).into());
+                return Err(ReadError::NotFound(Missing::Prefix((*selected).to_owned())).into());
             }
         }
         let Plan { mut entries, share, .. } = plan;

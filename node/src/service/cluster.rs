@@ -55,6 +55,18 @@ struct Heard {
     at: Option<UnixMillis>,
 }
 
+/// The parts that health is gathered from.
+pub(super) struct HealthSources {
+    /// Asks the other members.
+    pub members: Arc<Members>,
+    /// Answers for this node.
+    pub responder: Arc<Responder>,
+    /// Knows whether the access keys are at risk.
+    pub keys: Arc<Keys>,
+    /// Knows the undecodable records.
+    pub records: Records,
+}
+
 /// The cluster as this node sees it.
 pub struct Cluster {
     handles: Handles,
@@ -71,17 +83,14 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    #[allow(clippy::too_many_arguments, reason = "each is a part that health reports on")]
     pub(super) fn new(
         handles: &Handles,
         catalog: CatalogHandle,
         healer: healer::Handle,
-        members: Arc<Members>,
-        responder: Arc<Responder>,
-        keys: Arc<Keys>,
-        records: Records,
+        sources: HealthSources,
         forget_after: Duration,
     ) -> Self {
+        let HealthSources { members, responder, keys, records } = sources;
         let (handles, started, heard) = (handles.clone(), handles.store.now(), Mutex::default());
         Self { handles, catalog, healer, members, responder, keys, records, forget_after, started, heard }
     }

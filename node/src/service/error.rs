@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use kepler_protocol::access::InvalidKey;
+use kepler_protocol::access::{InvalidKey, KeyId};
 use kepler_protocol::attributes::InvalidAttribute;
 use kepler_protocol::catalog::command::{Outcome, Refusal};
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::history::Refused;
+use kepler_protocol::history::snapshot::SnapshotId;
 use kepler_protocol::manifest::WalkError;
 use kepler_protocol::name::{InvalidName, Name};
 use kepler_protocol::node_id::NodeId;
@@ -19,6 +20,49 @@ use tokio::task::JoinError;
 use crate::replication::catalog::CommandError;
 use crate::replication::chunks::{PlaceError, Unavailable};
 use crate::store::DatabaseError;
+
+/// What a request needs and does not exist, or is hidden from its caller.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Missing {
+    /// A file, or the marker of a folder.
+    #[error("there is no {kind} {0}", kind = if .0.is_folder() { "folder" } else { "file" })]
+    Name(Name),
+    /// One version of a file.
+    #[error("{0} has no version {1}, neither current nor retained")]
+    Version(Name, Box<Dot>),
+    /// Any name with this prefix, which is a file, a folder, or empty for the whole store.
+    #[error("{}", describe_prefix(.0))]
+    Prefix(String),
+    /// A chunk that was asked for by its CID.
+    #[error("there is no chunk {0}")]
+    Chunk(ChunkId),
+    /// A multipart upload.
+    #[error("there is no upload {0}: it may have been completed or aborted, or have expired")]
+    Upload(String),
+    /// An access key or a share link.
+    #[error("there is no key or link {0}")]
+    Key(KeyId),
+    /// A snapshot.
+    #[error("there is no snapshot {}", .0.describe())]
+    Snapshot(SnapshotId),
+    /// What the caller's share link was made for.
+    #[error("the file or folder of this link was moved or deleted")]
+    LinkTarget,
+}
+
+impl From<&Name> for Missing {
+    fn from(name: &Name) -> Self {
+        Self::Name(name.clone())
+    }
+}
+
+fn describe_prefix(prefix: &str) -> String {
+    match prefix {
+        "" => "there are no files".to_owned(),
+        folder if folder.ends_with('/') => format!("there is no folder {folder}"),
+        name => format!("there is no file or folder {name}"),
+    }
+}
 
 /// Why an upload's bytes ended early.
 #[derive(Debug, thiserror::Error)]
@@ -104,9 +148,9 @@ pub enum WriteError {
     /// The caller lacks the permission.
     #[error("{0}")]
     Denied(String),
-    /// Nothing to delete, copy or move.
-    #[error("there is no file {0}")]
-    NotFound(String),
+    /// What is to be changed does not exist.
+    #[error(transparent)]
+    NotFound(Missing),
     /// A name that the write would create is not valid; usually it is too long.
     #[error(transparent)]
     InvalidName(#[from] InvalidName),
@@ -123,7 +167,7 @@ pub enum WriteError {
     #[error(transparent)]
     InvalidRange(WalkError),
     /// A folder cannot be moved or copied into itself.
-    #[error("{to} is inside {from}")]
+    #[error("cannot move or copy the folder {from} to {to}: the target must be outside the folder")]
     IntoItself {
         /// The folder.
         from: Name,
@@ -202,9 +246,9 @@ pub enum ReadError {
     /// This node is not admitted or not ready.
     #[error("this node is not ready: {0}")]
     NotReady(String),
-    /// A majority knows no such name, or the version asked for is no survivor.
-    #[error("there is no file {0}")]
-    NotFound(String),
+    /// What is to be read does not exist.
+    #[error(transparent)]
+    NotFound(Missing),
     /// Too few home replicas answered to say whether the name exists.
     #[error("{answered} of the {needed} needed replicas answered")]
     NoQuorum {
@@ -297,7 +341,7 @@ impl From<Revoked> for OperatorError {
 }
 
 /// Why the catalog did not do what a write asked.
-pub(super) fn refused(outcome: Outcome, name: &impl ToString) -> WriteError {
+pub(super) fn refused(outcome: Outcome, name: &Name) -> WriteError {
     let Outcome::Refused(refusal) = outcome else {
         return WriteError::Store(anyhow::anyhow!("the catalog answered {outcome:?}"));
     };
@@ -306,7 +350,7 @@ pub(super) fn refused(outcome: Outcome, name: &impl ToString) -> WriteError {
         Refusal::NoQuorum { answered, needed } => WriteError::NoQuorum { answered, needed },
         Refusal::PreconditionFailed { head } => WriteError::PreconditionFailed { head },
         Refusal::Unknown { dot, answered, needed } => WriteError::Unknown { version: dot, answered, needed },
-        Refusal::NotFound => WriteError::NotFound(name.to_string()),
+        Refusal::NotFound => WriteError::NotFound(name.into()),
         Refusal::TooManyConflicts => WriteError::TooManyConflicts(name.to_string()),
         Refusal::NotBegun => WriteError::NotReady("it restarted its catalog during the write".to_owned()),
     }

@@ -147,7 +147,7 @@ impl Files {
             }
             (found, _) => found?,
         };
-        let content = version.content.clone().ok_or_else(|| ReadError::NotFound(name.to_string()))?;
+        let content = version.content.clone().ok_or_else(|| ReadError::NotFound(name.into()))?;
         let (reader, dot) = (self.reader.clone(), version.dot);
         Ok(OpenFile {
             is_only_version: version.count == 1 && found.survivors.len() == 1 && !found.has_tombstone,
@@ -195,6 +195,7 @@ impl Files {
 
     /// The replaced and deleted versions of a name that may still be readable.
     pub async fn earlier(&self, name: &Name) -> Result<api::Earlier, ReadError> {
+        self.names.check_caught_up()?;
         let survivors = self.store.catalog().survivors(name).await?;
         let mut replaced = self.past.replaced(name).await?;
         // A member that is ahead of this node reports versions that still survive here.

@@ -30,7 +30,7 @@ use super::locks::{Locks, Submitted};
 use super::names::Names;
 use super::procedures::Procedures;
 use super::records::Records;
-use super::{FolderStream, WriteError, random};
+use super::{FolderStream, ReadError, WriteError, random};
 use crate::clock::wall_clock;
 use crate::replication::Handles;
 use crate::store::Store;
@@ -132,7 +132,10 @@ impl Folders {
                 if let Begun::Owned(job) = begun {
                     return this.run(*job, client).await;
                 }
-                let total = this.store.catalog().count(from.as_str()).await.unwrap_or_default();
+                let total = match this.store.catalog().count(from.as_str()).await {
+                    Ok(total) => total,
+                    Err(error) => return warn!(%error, folder = %from, "a folder operation did not start"),
+                };
                 client.send(FolderLine::Progress { done: 0, total }).await;
                 if client.lines.is_none() {
                     return;
@@ -147,8 +150,8 @@ impl Folders {
     }
 
     /// Resumes the jobs whose node is gone or has restarted.
-    pub async fn resume_jobs(self: &Arc<Self>) {
-        let jobs = self.records.scan::<JobRecord>().await.unwrap_or_default().records;
+    pub async fn resume_jobs(self: &Arc<Self>) -> Result<(), ReadError> {
+        let jobs = self.records.scan::<JobRecord>().await?.records;
         let abandoned = self.takeover.lock().abandoned(self.store.now(), jobs, &**self);
         for abandoned in abandoned {
             let dealt_with = match abandoned {
@@ -161,11 +164,12 @@ impl Folders {
                 debug!(%error, "deferred an abandoned folder operation");
             }
         }
+        Ok(())
     }
 
     /// Forgets partial moves that were never retried.
-    pub async fn sweep(&self) {
-        for partial in self.records.scan::<PartialMove>().await.unwrap_or_default().records {
+    pub async fn sweep(&self) -> Result<(), ReadError> {
+        for partial in self.records.scan::<PartialMove>().await?.records {
             if partial.age(wall_clock()) > PARTIAL_MOVE_KEPT
                 && record::name_of::<PartialMove>(&partial.key)
                     .is_ok_and(|name| self.names.looks_after(&name))
@@ -175,6 +179,7 @@ impl Folders {
                 debug!(%error, folder = %partial.value.from, "deferred the cleanup of a partial move");
             }
         }
+        Ok(())
     }
 
     /// Refuses work that cannot succeed, and brings this node up to date so that the job covers every acknowledged file.

@@ -31,13 +31,14 @@ use kepler_protocol::sums::Sums;
 use kepler_protocol::time::UnixMillis;
 use kepler_protocol::version::{Dot, Version};
 use tokio_util::sync::CancellationToken;
+use tracing::debug;
 
 use super::error::Revoked;
 use super::random;
 use super::{
-    Body, BodyError, ChosenPart, Description, EventStream, FolderStream, InviteError, ListQuery, OpenChunk,
-    OpenFile, OperatorError, Page, Piece, ReadError, Receipt, Services, Source, Submitted, SumsLater, Upload,
-    UploadId, UploadPart, VerifyStream, WriteError, WriteRequest,
+    Body, BodyError, ChosenPart, Description, EventStream, FolderStream, InviteError, ListQuery, Missing,
+    OpenChunk, OpenFile, OperatorError, Page, Piece, ReadError, Receipt, Services, Source, Submitted,
+    SumsLater, Upload, UploadId, UploadPart, VerifyStream, WriteError, WriteRequest,
 };
 
 /// [`Services`] behind one caller's permissions.
@@ -64,6 +65,7 @@ impl Guarded {
     }
 
     /// Fails if the caller's key or token has ended since the request began: a body can take a long time to arrive.
+    /// A key that cannot be looked up now was valid at the start, and no revocation of it has reached this node.
     async fn check_not_revoked(&self) -> Result<(), Revoked> {
         let is_revoked = match self.caller.id.key() {
             Some(id) => matches!(self.services.keys.key(id).await, Ok(None)),
@@ -77,19 +79,23 @@ impl Guarded {
     async fn confirm_link(&self, version: Option<&Version>) -> Result<(), ReadError> {
         match self.caller.id.key().filter(|id| id.kind() == KeyKind::Link) {
             Some(id) if !self.services.keys.confirm_read(id, version).await? => {
-                Err(ReadError::NotFound("behind this link any more".to_owned()))
+                Err(ReadError::NotFound(Missing::LinkTarget))
             }
             _ => Ok(()),
         }
     }
 
     fn check_read(&self, name: &Name) -> Result<(), ReadError> {
-        if self.caller.may(Right::Read, name) { Ok(()) } else { Err(ReadError::NotFound(name.to_string())) }
+        if self.caller.may(Right::Read, name) { Ok(()) } else { Err(ReadError::NotFound(name.into())) }
     }
 
     /// A CID finds content under any name, so it needs the permission to read everything.
     fn check_read_by_cid(&self, id: &ChunkId) -> Result<(), ReadError> {
-        if self.caller.may_all(Right::Read, "") { Ok(()) } else { Err(ReadError::NotFound(id.to_string())) }
+        if self.caller.may_all(Right::Read, "") {
+            Ok(())
+        } else {
+            Err(ReadError::NotFound(Missing::Chunk(*id)))
+        }
     }
 
     fn check_read_piece(&self, piece: &Piece) -> Result<(), ReadError> {
@@ -125,7 +131,7 @@ impl Guarded {
         if self.caller.may(Right::Add, &name) {
             Ok(())
         } else {
-            Err(WriteError::NotFound(format!("upload {id}")))
+            Err(WriteError::NotFound(Missing::Upload(id.to_string())))
         }
     }
 
@@ -356,7 +362,7 @@ impl Guarded {
         self.check_not_revoked().await?;
         if let Some(to) = work.to() {
             if !self.caller.may_all(Right::Read, work.from().as_str()) {
-                return Err(ReadError::NotFound(work.from().to_string()).into());
+                return Err(ReadError::NotFound(work.from().into()).into());
             }
             self.check_write_below(to)?;
         }
@@ -480,7 +486,7 @@ impl Guarded {
         self.check_not_revoked().await?;
         // An admin of everything may revoke a key that this node cannot read.
         if !self.caller.may_all(Right::Admin, "") && self.key(id).await?.is_none() {
-            return Err(WriteError::NotFound(format!("key {id}")));
+            return Err(WriteError::NotFound(Missing::Key(id.clone())));
         }
         self.services.keys.revoke_key(id, self.by.clone()).await
     }
@@ -586,9 +592,12 @@ impl Guarded {
     /// The cluster's health, from what its members answer within a few seconds.
     pub async fn health(&self) -> api::Health {
         let mut health = self.services.cluster.health().await;
-        // An undecodable policy is among the reasons.
         if self.caller.may_all(Right::Read, "") {
-            health.history = self.services.history.status().await.unwrap_or_default();
+            // Health must answer when other reads fail. An undecodable policy is among its reasons.
+            match self.services.history.status().await {
+                Ok(status) => health.history = status,
+                Err(error) => debug!(%error, "health lacks the status of history"),
+            }
         }
         health
     }

@@ -201,7 +201,7 @@ impl HistoryReader {
     ) -> Result<api::Versions, ReadError> {
         let NameHistory { live, past, more, .. } = self.of_name(name, after, limit).await?;
         if after.is_none() && live.is_empty() && past.is_empty() {
-            return Err(ReadError::NotFound(name.to_string()));
+            return Err(ReadError::NotFound(name.into()));
         }
         let head = head(&live).map(|head| head.dot);
         // A conflict that is older than all records of this page belongs to a later one.

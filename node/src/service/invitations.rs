@@ -200,17 +200,16 @@ impl Invitations {
     }
 
     /// Deletes the records of invitations that have expired.
-    pub(super) async fn sweep(&self) {
+    pub(super) async fn sweep(&self) -> Result<(), ReadError> {
         let now = wall_clock();
-        for stored in
-            self.entries().await.unwrap_or_default().iter().filter(|stored| stored.value.expires <= now)
-        {
+        for stored in self.entries().await?.iter().filter(|stored| stored.value.expires <= now) {
             if record::name_of::<Entry>(&stored.key).is_ok_and(|name| self.names.looks_after(&name))
                 && let Err(error) = self.records.delete::<Entry>(&stored.key).await
             {
                 debug!(%error, "could not delete an expired invitation");
             }
         }
+        Ok(())
     }
 
     /// The record under a key, unless the access key that made it has ended.

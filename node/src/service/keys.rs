@@ -29,7 +29,7 @@ use self::secret::{Purpose, Secret};
 pub use self::signins::SignInError;
 use super::names::Names;
 use super::records::Records;
-use super::{ReadError, WriteError, random};
+use super::{Missing, ReadError, WriteError, random};
 use crate::clock::wall_clock;
 use crate::config::ClusterKey;
 use crate::replication::Handles;
@@ -59,8 +59,8 @@ pub struct Keys {
     records: Records,
     known: KnownKeys,
     passwords: Passwords,
-    /// Whether the links were swept since they can be bound.
-    has_swept_links: AtomicBool,
+    /// Whether the links of earlier releases have been bound.
+    has_bound_links: AtomicBool,
 }
 
 impl Keys {
@@ -73,7 +73,7 @@ impl Keys {
             records,
             known: KnownKeys::default(),
             passwords: Passwords::default(),
-            has_swept_links: AtomicBool::new(false),
+            has_bound_links: AtomicBool::new(false),
         }
     }
 
@@ -139,6 +139,7 @@ impl Keys {
 
     /// A page of the keys that are not revoked, expired ones included.
     pub(super) async fn keys(&self, after: Option<KeyId>) -> Result<api::Keys, ReadError> {
+        self.names.check_caught_up()?;
         let (scan, next) = self.records.scan_page::<Key>(after.as_ref()).await?;
         let mut keys = Vec::with_capacity(scan.records.len());
         for key in scan.records.into_iter().map(|stored| stored.value) {
@@ -170,7 +171,7 @@ impl Keys {
         if let Ok(None) = self.records.get_local_first::<Key>(id).await
             && let Ok(None) = self.records.get_local_first::<Revocation>(id).await
         {
-            return Err(WriteError::NotFound(format!("key {id}")));
+            return Err(WriteError::NotFound(Missing::Key(id.clone())));
         }
         match self.records.put(id, &Revocation, Durability::Quorum).await {
             Err(WriteError::NoQuorum { .. } | WriteError::Unknown { .. }) => {
@@ -188,7 +189,9 @@ impl Keys {
 
     /// Binds old links, records which keys were used, and re-encrypts the master secret if the first cluster key has changed.
     pub(super) async fn tidy(&self) {
-        self.tidy_links().await;
+        if let Err(error) = self.bind_old_links().await {
+            debug!(%error, "could not bind all links to their files; retrying later");
+        }
         for id in self.known.unwritten(self.store.now()) {
             if let Err(error) = self.records.put(&id, &LastUse, Durability::Fast).await {
                 debug!(%error, key = %id, "could not record the last use of a key");
@@ -201,15 +204,16 @@ impl Keys {
     }
 
     /// Deletes links whose targets are gone, expired sign-in codes, and keys that expired long ago.
-    pub async fn sweep(&self) {
-        self.sweep_links().await;
-        self.sweep_sign_ins().await;
+    pub async fn sweep(&self) -> Result<(), ReadError> {
+        self.sweep_links().await?;
+        self.sweep_sign_ins().await?;
         let long_ago = UnixMillis(wall_clock().0.saturating_sub(LISTED_FOR.as_millis() as u64));
-        for stored in self.records.scan::<Key>().await.unwrap_or_default().records {
+        for stored in self.records.scan::<Key>().await?.records {
             if stored.value.has_ended(long_ago) && self.looks_after::<Key>(&stored.key) {
                 delete_key(&self.records, &stored.key).await;
             }
         }
+        Ok(())
     }
 
     /// A warning for health, if all keys could stop working.

@@ -116,8 +116,8 @@ impl Locks {
     }
 
     /// Deletes the tables whose locks have all expired.
-    pub async fn sweep(&self) {
-        for table in self.records.scan::<LockTable>().await.unwrap_or_default().records {
+    pub async fn sweep(&self) -> Result<(), ReadError> {
+        for table in self.records.scan::<LockTable>().await?.records {
             if table.value.0.iter().all(|lock| lock.ends <= wall_clock())
                 && record::name_of::<LockTable>(&table.key).is_ok_and(|name| self.names.looks_after(&name))
                 && let Err(error) =
@@ -126,6 +126,7 @@ impl Locks {
                 debug!(%error, path = table.key, "deferred the cleanup of expired locks");
             }
         }
+        Ok(())
     }
 
     async fn edit(self: &Arc<Self>, top: String, edit: Edit) -> Result<Edited, WriteError> {

@@ -27,7 +27,7 @@ use super::names::Names;
 use super::procedures::Procedures;
 use super::records::Records;
 use super::writer::{Options, Writer};
-use super::{Description, Piece, ReadError, Receipt, SumsLater, WriteError, WriteRequest, random};
+use super::{Description, Missing, Piece, ReadError, Receipt, SumsLater, WriteError, WriteRequest, random};
 use crate::clock::wall_clock;
 use crate::replication::Handles;
 use crate::store::Store;
@@ -172,7 +172,7 @@ impl Multipart {
 
     /// The unfinished uploads.
     pub async fn uploads(&self) -> Result<Vec<Upload>, ReadError> {
-        self.names.sync().await?;
+        self.names.catch_up().await?;
         let all = self.records.scan::<UploadRecord>().await?.records.into_iter().map(Upload::from);
         Ok(all.filter(|upload| !upload.complete).collect())
     }
@@ -199,8 +199,8 @@ impl Multipart {
     }
 
     /// Deletes the parts of completed uploads, and all of expired ones. Those of an undecodable upload stay.
-    pub async fn sweep(&self) {
-        for upload in self.records.scan::<UploadRecord>().await.unwrap_or_default().records {
+    pub async fn sweep(&self) -> Result<(), ReadError> {
+        for upload in self.records.scan::<UploadRecord>().await?.records {
             let (id, is_expired) = (upload.key, upload.age(wall_clock()) > KEPT_FOR);
             if !self.names.looks_after(&id.name()) || !is_expired && upload.value.receipt.is_none() {
                 continue;
@@ -210,6 +210,7 @@ impl Multipart {
                 warn!(%error, upload = %id, "deferred the cleanup of an expired upload");
             }
         }
+        Ok(())
     }
 
     async fn store_part(
@@ -287,8 +288,10 @@ fn unknown(id: UploadId) -> WriteError {
 
 /// The only files that a completion reads are its parts.
 fn name_missing_part(error: WriteError) -> WriteError {
-    let WriteError::Read(ReadError::NotFound(name)) = &error else { return error };
-    // The name is followed by the version, if one was asked for.
-    let number = name.rsplit('/').next().and_then(|end| end.split(' ').next()?.parse().ok());
+    let WriteError::Read(ReadError::NotFound(Missing::Name(name) | Missing::Version(name, _))) = &error
+    else {
+        return error;
+    };
+    let number = name.as_str().rsplit('/').next().and_then(|number| number.parse().ok());
     number.map_or(error, WriteError::NoSuchPart)
 }

@@ -13,7 +13,7 @@ use kepler_protocol::version::{Dot, Version, head};
 use kepler_protocol::view::View;
 use tokio::sync::watch;
 
-use super::{ListQuery, Page, ReadError, WriteError};
+use super::{ListQuery, Missing, Page, ReadError, WriteError};
 use crate::replication::catalog::{CatalogHandle, CommandError};
 use crate::replication::{Handles, RosterStatus};
 use crate::store::Store;
@@ -51,7 +51,7 @@ impl Names {
         let has_tombstone = survivors.iter().any(Version::is_tombstone);
         survivors.retain(|v| !v.is_tombstone());
         if survivors.is_empty() {
-            return Err(ReadError::NotFound(name.to_string()));
+            return Err(ReadError::NotFound(name.into()));
         }
         Ok(Found { survivors, consistency, has_tombstone })
     }
@@ -87,8 +87,8 @@ impl Names {
         match wanted {
             Some(version) => Ok((version.clone(), found)),
             None => Err(ReadError::NotFound(match version {
-                None => name.to_string(),
-                Some(dot) => format!("{name} in version {dot}, which is neither current nor retained"),
+                None => name.into(),
+                Some(dot) => Missing::Version(name.clone(), Box::new(dot)),
             })),
         }
     }
@@ -145,14 +145,14 @@ impl Names {
 
     /// A [`Names::sync`] before names are listed from this node's catalog.
     pub async fn catch_up(&self) -> Result<Consistency, ReadError> {
-        {
-            // A new member would list too few files. A member that has caught up once lists what it knows.
-            let roster_status = self.roster_status.borrow();
-            if !roster_status.was_caught_up() {
-                return Err(ReadError::NotReady(roster_status.reason()));
-            }
-        }
+        self.check_caught_up()?;
         Ok(self.sync().await?)
+    }
+
+    /// Fails on a new member, whose catalog would list too little. A member that has caught up once lists what it knows.
+    pub fn check_caught_up(&self) -> Result<(), ReadError> {
+        let roster_status = self.roster_status.borrow();
+        if roster_status.was_caught_up() { Ok(()) } else { Err(ReadError::NotReady(roster_status.reason())) }
     }
 
     /// A page of users' names, after a [`Names::sync`].
@@ -187,7 +187,7 @@ impl Names {
         };
         match oldest {
             Some((level, member))
-                if level < needed && (needed > level::FOLDERS || !self.has_system_names().await) =>
+                if level < needed && (needed > level::FOLDERS || !self.has_system_names().await?) =>
             {
                 Err(WriteError::MemberTooOld(member))
             }
@@ -220,9 +220,9 @@ impl Names {
         announced.map(|member| Some(member?.metadata.level)).collect()
     }
 
-    async fn has_system_names(&self) -> bool {
-        let first = self.store.catalog().list(name::OWN.to_owned(), None, None, 1).await;
-        first.is_ok_and(|page| !page.files.is_empty())
+    async fn has_system_names(&self) -> Result<bool, ReadError> {
+        let first = self.store.catalog().list(name::OWN.to_owned(), None, None, 1).await?;
+        Ok(!first.files.is_empty())
     }
 
     /// Whether gossip considers a member reachable.

@@ -15,7 +15,7 @@ use super::names::Names;
 use super::past::Past;
 use super::records::Records;
 use super::writer::{Options, Role, Writer};
-use super::{Description, Piece, ReadError, Source, SumsLater, WriteError, WriteRequest, timelines};
+use super::{Description, Missing, Piece, ReadError, Source, SumsLater, WriteError, WriteRequest, timelines};
 use crate::clock::wall_clock;
 use crate::store::Store;
 
@@ -178,7 +178,7 @@ impl From<Failure> for WriteError {
             Failure::Exists(name) => Self::Taken(name),
             Failure::Changed(_) => Self::PreconditionFailed { head: None },
             Failure::Conflicted(name) => Self::Conflicted(name.to_string()),
-            Failure::NoSuchUpload(id) => Self::NotFound(format!("upload {id}")),
+            Failure::NoSuchUpload(id) => Self::NotFound(Missing::Upload(id)),
         }
     }
 }

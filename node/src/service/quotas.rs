@@ -32,7 +32,7 @@ impl Quotas {
 
     /// All quotas with their usage.
     pub async fn quotas(&self) -> Result<Vec<Quota>, ReadError> {
-        self.names.sync().await?;
+        self.names.catch_up().await?;
         self.refresh_briefly().await;
         Ok(self.store.quotas().all().await?)
     }

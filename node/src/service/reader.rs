@@ -21,7 +21,7 @@ use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
 use self::manifests::Manifests;
-use super::{ByteStream, OpenChunk, ReadError};
+use super::{ByteStream, Missing, OpenChunk, ReadError};
 use crate::replication::chunks::{Chunks, Unavailable};
 use crate::replication::{Budget, Handles, Share};
 use crate::store::Store;
@@ -218,7 +218,7 @@ impl Reader {
         let share = self.turn(size).await?;
         let chunk = self.chunks.fetch(id, None).await.map_err(|unavailable| match unavailable {
             // Only if every member that could have it has answered that it does not.
-            Unavailable { id, nowhere: true } => ReadError::NotFound(format!("with the id {id}")),
+            Unavailable { id, nowhere: true } => ReadError::NotFound(Missing::Chunk(id)),
             unavailable => unavailable.into(),
         })?;
         Ok((chunk, share))
@@ -249,7 +249,7 @@ impl Reader {
     /// The chunks of a version: leaves in file order, then manifest nodes, with their sizes.
     pub async fn chunks_of(&self, version: &Version, most: u64) -> Result<Vec<(ChunkId, u64)>, ReadError> {
         let content =
-            version.content.as_ref().ok_or_else(|| ReadError::NotFound(version.name.to_string()))?;
+            version.content.as_ref().ok_or_else(|| ReadError::NotFound(Missing::from(&version.name)))?;
         if content.chunks > most {
             return Err(ReadError::TooManyChunks { chunks: content.chunks, most });
         }

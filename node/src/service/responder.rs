@@ -12,6 +12,7 @@ use kepler_protocol::wire::operations::{
 };
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
+use tracing::warn;
 
 use super::recorder::Recorder;
 use crate::clock::wall_clock;
@@ -98,9 +99,12 @@ impl Responder {
     /// The state of this node's chunks, queue and machine; `None` once it is stopping.
     pub(super) async fn own_health(&self) -> Option<api::NodeHealth> {
         let mut health = self.healer.health().await?;
-        if let Ok(queue) = self.store.queue().status().await {
-            health.queue_depth = queue.depth;
-            health.queue_oldest_secs = queue.oldest.map(|oldest| oldest.as_secs());
+        match self.store.queue().status().await {
+            Ok(queue) => {
+                health.queue_depth = queue.depth;
+                health.queue_oldest_secs = queue.oldest.map(|oldest| oldest.as_secs());
+            }
+            Err(error) => warn!(%error, "health lacks the state of the replication queue"),
         }
         health.host = Some(self.own_host());
         health.slow_commit_ms =

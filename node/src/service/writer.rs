@@ -147,6 +147,7 @@ impl Writer {
             Some(dot) if is_edit && precondition == Precondition::None => Precondition::Head(dot),
             _ => precondition,
         };
+        let source_file = pieces.file_read(&name);
         let ends = moved.as_ref().map(|moved| &moved.name);
         let mut admitted = match role {
             // Otherwise a bucket at its quota could not delete a current version.
@@ -161,7 +162,7 @@ impl Writer {
             (Ok(stored), Some(sums)) => stored.with_sums(sums).await,
             (stored, _) => stored,
         };
-        write.finish(stored, by).await
+        write.finish(stored, source_file, by).await
     }
 
     /// Deletes a name, or only its surviving version `version`.
@@ -204,7 +205,7 @@ impl Writer {
         self.requires_history().await?;
         match self.backend.catalog.command(Command::End { dots, fate, created_at: wall_clock(), by }).await? {
             Outcome::Published { .. } => Ok(()),
-            other => Err(refused(other, &"the history")),
+            other => Err(refused(other, &Name::system("history/")?)),
         }
     }
 
@@ -232,7 +233,7 @@ impl Writer {
         durability: Durability,
         by: Option<CallerId>,
     ) -> Result<Receipt, WriteError> {
-        let not_found = || WriteError::NotFound(from.to_string());
+        let not_found = || WriteError::NotFound(from.into());
         let Relocation { version, durability, moved } = Relocation::new(survivors, *from == to, durability)
             .map_err(|why| match why {
             Refusal::NotFound => not_found(),

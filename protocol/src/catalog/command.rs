@@ -139,6 +139,8 @@ pub enum Command {
         dot: Dot,
         /// What was stored; `None` deletes the name.
         content: Option<Content>,
+        /// If the content is taken from a version of the same name, as in a restore: the identity of that version's file.
+        source_file: Option<Box<Dot>>,
         /// The wall clock, for display.
         created_at: UnixMillis,
         /// Who has it done, for display.

@@ -2,6 +2,9 @@
 //!
 //! A write that replaces a live version continues that file. Any other write begins a new one, so a name that was vacated by
 //! a delete or a move never has the same file again. Share links rely on this.
+//!
+//! A restore can bring back a file that had the name before the present one. That begins a new file too: a link to the
+//! present one was not made for that content, and the links of the earlier one have ended.
 
 use super::storage::{Result, Storage, Survivor, keeps_history};
 use crate::key_records::FileTracking;
@@ -17,9 +20,14 @@ pub fn tracks_files(storage: &dyn Storage) -> Result<bool> {
     Ok(keeps_history(storage)? || !storage.survivors(&name)?.is_empty())
 }
 
-/// The `first` of a new version that supersedes these.
-pub(super) fn inherited(storage: &dyn Storage, superseded: &[Survivor]) -> Result<Option<Box<Dot>>> {
-    match head(superseded.iter().map(|survivor| &survivor.version)) {
+/// The `first` of a new version that supersedes these, and has the content of a version of `source_file` if that is given.
+pub(super) fn inherited(
+    storage: &dyn Storage,
+    superseded: &[Survivor],
+    source_file: Option<&Dot>,
+) -> Result<Option<Box<Dot>>> {
+    let replaced = head(superseded.iter().map(|survivor| &survivor.version));
+    match replaced.filter(|replaced| source_file.is_none_or(|file| *file == replaced.file())) {
         Some(replaced)
             if !replaced.name.is_system() && (replaced.first.is_some() || tracks_files(storage)?) =>
         {

@@ -65,6 +65,8 @@ pub(super) struct Operation {
     pub moved: Option<Moved>,
     /// What the tombstone that is written means for history.
     pub note: Option<Note>,
+    /// The identity of the file whose version is written again under its name.
+    pub source_file: Option<Box<Dot>>,
     pub durability: Durability,
     /// Of the version that is written. A delete draws it once it is known that there is something to delete.
     pub dot: Option<Dot>,
@@ -104,6 +106,7 @@ impl Operation {
             precondition,
             moved: None,
             note: None,
+            source_file: None,
             durability,
             dot: None,
             number: None,

@@ -161,7 +161,10 @@ impl Catalog {
             return Ok(None);
         };
         let (name, moved) = (op.name.clone(), None);
-        let first = if content.is_some() { identity::inherited(&*step.storage, &superseded)? } else { None };
+        let first = match content {
+            Some(_) => identity::inherited(&*step.storage, &superseded, op.source_file.as_deref())?,
+            None => None,
+        };
         let history = op.note.clone().or_else(|| self.keeps_history().then_some(Note::Kept)).map(Box::new);
         let has_history = history.is_some() && !name.is_system();
         let created_at = if has_history { rising(created_at, &superseded) } else { created_at };

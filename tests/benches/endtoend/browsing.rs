@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use image::codecs::jpeg::JpegEncoder;
 use image::{Rgb, RgbImage};
-use kepler_protocol::api::Listing;
+use kepler_protocol::api::{Listing, NodeStatus};
 use kepler_tests::cluster::{Cluster, Node, random_bytes};
 use serde_json::{Value, json};
 
@@ -138,6 +138,9 @@ async fn search(cluster: &Cluster, names: usize) -> Result<()> {
         post(node, "folders/copy", json!({ "from": "albums/0/", "to": format!("albums/{folder}/") })).await?;
     }
     node.put("zoo/Needle.txt", "").await?;
+    // A folder copy reports its failures in the body of a 200.
+    let stored = node.json::<NodeStatus>("/v1/status").await?.files;
+    ensure!(stored > names as u64, "only {stored} of {names} names were stored");
     for (what, words, found) in
         [("only the last matches", "needle", 1), ("a quarter match", "%C3%BCbergabe", 200)]
     {

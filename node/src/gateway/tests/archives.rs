@@ -149,6 +149,9 @@ async fn bad_and_oversized_selections_are_refused() {
     ] {
         assert_eq!(link(&gateway, OWNER, json!({ "folder": "a/", "names": names })).await.problem(), problem);
     }
+    // The limit counts the folder once for each name.
+    let deep = json!({ "folder": "deep/".repeat(200), "names": vec!["1"; 2_000] });
+    assert_eq!(link(&gateway, OWNER, deep).await.problem(), p(413, "too-large"));
     let garbled = gateway.by(OWNER, "GET /v1/archive/a/?selection=____", "").await;
     assert_eq!(garbled.problem(), p(400, "bad-parameter"));
 }

@@ -85,6 +85,35 @@ async fn a_file_link_survives_saving_and_ends_with_a_move_or_delete() {
 }
 
 #[tokio::test]
+async fn a_restore_keeps_a_link_only_if_the_version_is_of_the_shared_file() {
+    let gateway = Gateway::owned(&[]).await;
+    let restore =
+        async |request: serde_json::Value| run(&gateway, &[("POST /v1/restore", &request.to_string())]).await;
+    let read = async |link: &str| {
+        let answer = gateway.by(link, "GET /v1/files/a", "").await;
+        assert!([200, 401, 404].contains(&answer.status), "{answer:?}");
+        (answer.status == 200).then(|| String::from_utf8_lossy(&answer.body).into_owned())
+    };
+    let private = gateway.store("a", "private").await;
+    run(&gateway, &[("DELETE /v1/files/a", "")]).await;
+    let draft = gateway.store("a", "draft").await;
+    gateway.store("a", "shared").await;
+    let link = gateway.grant("link", "read", &["a"]).await;
+    restore(json!({ "name": "a", "version": draft["version"] })).await;
+    assert_eq!(read(&link).await.as_deref(), Some("draft"));
+
+    restore(json!({ "name": "a", "version": private["version"] })).await;
+    assert_eq!((gateway.node.text("a").await.as_str(), read(&link).await), ("private", None));
+    restore(json!({ "name": "a", "version": draft["version"] })).await;
+    assert_eq!((gateway.node.text("a").await.as_str(), read(&link).await), ("draft", None));
+
+    let link = gateway.grant("link", "read", &["a"]).await;
+    run(&gateway, &[("DELETE /v1/files/a", "")]).await;
+    restore(json!({ "name": "a" })).await;
+    assert_eq!((gateway.node.text("a").await.as_str(), read(&link).await), ("draft", None));
+}
+
+#[tokio::test]
 async fn a_folder_link_survives_changes_inside_and_ends_with_the_folder() {
     let gateway = Gateway::owned(&["d/a"]).await;
     let changes = [
@@ -109,7 +138,7 @@ async fn an_upload_link_begins_with_its_folder_and_ends_with_it() {
     let link = gateway.grant("link", "add", &["inbox/"]).await;
     assert_eq!(gateway.node.names().await, [""; 0]);
     assert_eq!(gateway.by(&link, "PUT /v1/files/inbox/a", "a").await.status, 200);
-    gateway.node.services.keys.sweep().await;
+    gateway.node.services.keys.sweep().await.unwrap();
     assert_eq!(gateway.by(&link, "PUT /v1/files/inbox/b", "b").await.status, 200);
     run(&gateway, &[("POST /v1/folders/move", r#"{"from": "inbox/", "to": "done/"}"#)]).await;
     assert!(matches!(gateway.by(&link, "PUT /v1/files/inbox/c", "c").await.status, 401 | 403));
@@ -129,7 +158,7 @@ async fn links_of_an_earlier_release_keep_working_and_end_like_new_ones() {
     let status =
         async |link: &str, name: &str| gateway.by(link, &format!("GET /v1/files/{name}"), "").await.status;
     assert_eq!(status(&links[0], "a").await, 200);
-    gateway.node.services.keys.sweep().await;
+    gateway.node.services.keys.sweep().await.unwrap();
     run(&gateway, &[("PUT /v1/files/a", "saved"), ("PUT /v1/files/gone", "private")]).await;
     assert_eq!(
         [status(&links[0], "a").await, status(&links[1], "d/a").await, status(&links[2], "gone").await],
@@ -141,7 +170,7 @@ async fn links_of_an_earlier_release_keep_working_and_end_like_new_ones() {
         &[("DELETE /v1/files/a", ""), ("PUT /v1/files/a", "private"), ("DELETE /v1/folders/d/", ""), PRIVATE],
     )
     .await;
-    gateway.node.services.keys.sweep().await;
+    gateway.node.services.keys.sweep().await.unwrap();
     assert_eq!([status(&links[0], "a").await, status(&links[1], "d/a").await], [401, 401]);
     assert_eq!(gateway.by(OWNER, "GET /v1/keys", "").await.json()["keys"], json!([]));
 }

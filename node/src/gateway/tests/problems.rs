@@ -5,8 +5,10 @@ use std::time::Duration;
 use kepler_protocol::chunk::{ChunkId, Codec};
 
 use super::client::{Answer, Gateway, p};
+use super::node::TestNode;
+use super::users::OWNER;
 use crate::gateway::Config;
-use crate::service::{BodyError, ReadError, WriteError};
+use crate::service::{BodyError, Missing, ReadError, WriteError};
 
 #[test]
 fn each_failed_write_has_its_status_and_type() {
@@ -19,7 +21,7 @@ fn each_failed_write_has_its_status_and_type() {
         (WriteError::PreconditionFailed { head: None }, p(412, "precondition-failed")),
         (WriteError::NoSuchPart(2), p(400, "bad-parameter")),
         (WriteError::TooManyLocks, p(507, "disk-full")),
-        (WriteError::NotFound("f".into()), p(404, "not-found")),
+        (WriteError::NotFound(Missing::LinkTarget), p(404, "not-found")),
         (WriteError::TooManyConflicts("f".parse().unwrap()), p(409, "too-many-conflicts")),
         (WriteError::DiskFull { free: 1, reserve: 2 }, p(507, "disk-full")),
         (WriteError::AtCapacity { held: 2, capacity: 2 }, p(507, "disk-full")),
@@ -65,7 +67,7 @@ fn a_write_that_may_have_happened_reports_no_counts_that_nobody_took() {
 fn each_failed_read_has_its_status_and_type() {
     let cases = [
         (ReadError::NotReady("waiting".into()), p(503, "not-ready")),
-        (ReadError::NotFound("f".into()), p(404, "not-found")),
+        (ReadError::NotFound(Missing::LinkTarget), p(404, "not-found")),
         (ReadError::NoQuorum { answered: 1, needed: 2 }, p(503, "no-quorum")),
         (ReadError::ChunkUnavailable(ChunkId::of(Codec::Raw, b"")), p(503, "chunk-unavailable")),
         (
@@ -79,6 +81,47 @@ fn each_failed_read_has_its_status_and_type() {
         let shown = format!("{error:?}");
         assert_eq!(Answer::of(error).problem(), problem, "{shown}");
     }
+}
+
+#[tokio::test]
+async fn a_refusal_names_what_is_missing_or_in_the_way() {
+    let gateway = Gateway::owned(&["d/a"]).await;
+    let (dot, upload, chunk) = ("node-a.00000000000000ab.7", "ab".repeat(16), ChunkId::of(Codec::Raw, b"?"));
+    for (request, body, status, start) in [
+        ("GET /v1/files/b", "", 404, "there is no file b"),
+        ("DELETE /v1/files/e/", "", 404, "there is no folder e/"),
+        ("GET /v1/archive/e/", "", 404, "there is no folder e/"),
+        (&format!("GET /v1/files/d/a?version={dot}"), "", 404, "d/a has no version node-a."),
+        (&format!("GET /v1/chunks/{chunk}"), "", 404, "there is no chunk baf"),
+        (&format!("GET /v1/uploads/{upload}"), "", 404, "there is no upload abab"),
+        ("DELETE /v1/keys/KPAAAAAAAAAAAAAAAAAA", "", 404, "there is no key or link KPA"),
+        ("DELETE /v1/snapshots?folder=d/&name=x", "", 404, "there is no snapshot x of d/"),
+        ("PUT /v1/files/d/a\nIf-None-Match: *", "", 412, "precondition failed: the file exists"),
+        ("POST /v1/move", r#"{"from": "d/a", "to": "d/a"}"#, 400, "the source and the target are the same"),
+        (
+            "POST /v1/folders/move",
+            r#"{"from": "d/", "to": "d/"}"#,
+            400,
+            "cannot move or copy the folder d/ to d/",
+        ),
+    ] {
+        let answer = gateway.by(OWNER, request, body).await;
+        let problem = answer.json();
+        assert!(
+            answer.status == status && problem["detail"].as_str().unwrap().starts_with(start),
+            "{request}: {problem}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_node_that_has_not_joined_refuses_lists_instead_of_sending_empty_ones() {
+    let gateway = Gateway::on(TestNode::not_ready().await, Config::default()).await;
+    for path in ["files", "keys", "quotas", "uploads", "earlier/a", "search?q=a", "trash", "snapshots"] {
+        assert_eq!(gateway.get(&format!("/v1/{path}")).await.problem(), p(503, "not-ready"), "{path}");
+    }
+    let reasons = gateway.node.root.health().await.reasons.join("\n");
+    assert!(reasons.contains("not admitted") && !reasons.contains("dead"), "{reasons}");
 }
 
 #[tokio::test]

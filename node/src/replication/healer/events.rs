@@ -10,7 +10,7 @@ use kepler_protocol::replicator::Event;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::broadcast;
-use tracing::{debug, info};
+use tracing::{debug, info, warn};
 
 use super::Healer;
 use crate::telemetry::Metrics;
@@ -25,7 +25,8 @@ impl Healer {
     /// How healed this node is, as people are told it.
     pub(super) async fn health(&self) -> NodeHealth {
         let health = self.machine.health(self.handles.store.now());
-        let usage = self.handles.store.space().usage().await.ok();
+        let usage = self.handles.store.space().usage().await;
+        let usage = usage.inspect_err(|error| warn!(%error, "health lacks the disk usage")).ok();
         let chunks = usage.map_or(0, |usage| usage.chunks);
         let at = self.handles.store.scrubber().scrubbed_at().await.ok().flatten();
         let scrub = api::ScrubStatus {

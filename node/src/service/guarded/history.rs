@@ -12,8 +12,8 @@ use kepler_protocol::version::Dot;
 
 use super::{Guarded, listing};
 use crate::service::{
-    HistoryError, ListQuery, OpenFile, Page, Piece, ReadError, Restore, RestoreStream, Services, Source,
-    Subject, WriteError,
+    HistoryError, ListQuery, Missing, OpenFile, Page, Piece, ReadError, Restore, RestoreStream, Services,
+    Source, Subject, WriteError,
 };
 
 impl Guarded {
@@ -33,7 +33,7 @@ impl Guarded {
         }
         if !self.caller.knows_cluster {
             let is_head = names.head(name).await?.dot == dot;
-            return if is_head { Ok(()) } else { Err(ReadError::NotFound(name.to_string())) };
+            return if is_head { Ok(()) } else { Err(ReadError::NotFound(name.into())) };
         }
         match names.survivor(name, Some(dot), Consistency::Local).await {
             Err(ReadError::NotFound(_)) if grace.covers_version(name, dot).await? => Ok(()),
@@ -93,7 +93,7 @@ impl Guarded {
     async fn enter_history(&self, prefix: &str) -> Result<Consistency, HistoryError> {
         self.check_history()?;
         if !self.caller.touches(prefix) {
-            return Err(HistoryError::Nothing(format!("there is no file or folder {prefix}")));
+            return Err(ReadError::NotFound(Missing::Prefix(prefix.to_owned())).into());
         }
         Ok(self.services.history_reader.sync().await?)
     }
@@ -223,7 +223,7 @@ impl Guarded {
                     let denied = format!("{} may not read all of {folder}", self.caller.id);
                     return Err(match self.caller.touches(folder.as_str()) {
                         true => WriteError::Denied(denied).into(),
-                        false => ReadError::NotFound(folder.to_string()).into(),
+                        false => ReadError::NotFound(Missing::Prefix(folder.as_str().to_owned())).into(),
                     });
                 }
                 match &restore.to {

@@ -12,7 +12,7 @@ use kepler_protocol::name::Name;
 use kepler_protocol::object_version::Protection;
 
 use super::Guarded;
-use crate::service::{FolderStream, ReadError, WriteError};
+use crate::service::{FolderStream, Missing, ReadError, WriteError};
 
 impl Guarded {
     /// The policy that applies to a folder.
@@ -126,7 +126,11 @@ impl Guarded {
     }
 
     fn check_touches(&self, folder: &str) -> Result<(), ReadError> {
-        if self.caller.touches(folder) { Ok(()) } else { Err(ReadError::NotFound(folder.to_owned())) }
+        if self.caller.touches(folder) {
+            Ok(())
+        } else {
+            Err(ReadError::NotFound(Missing::Prefix(folder.to_owned())))
+        }
     }
 
     async fn check_admin(&self, name: &Name, action: &str) -> Result<(), WriteError> {

@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 use tracing::{info, warn};
 
 use super::Base;
-use crate::service::{FolderStream, ListQuery, Select, WriteError};
+use crate::service::{FolderStream, ListQuery, Missing, Select, WriteError};
 
 /// The names of a folder that are purged between two progress lines, and by one procedure.
 const PAGE: usize = 512;
@@ -34,8 +34,10 @@ impl Purges {
         info!(?request, caller = %caller.id, "a purge was requested");
         let purge = Purge { base: self.0.clone(), request, caller };
         let (name, missing) = match &purge.request.target {
-            Target::Name(name) => (name.clone(), name.to_string()),
-            Target::Version(name, version) => (name.clone(), format!("{name} in version {version}")),
+            Target::Name(name) => (name.clone(), Missing::from(name)),
+            Target::Version(name, version) => {
+                (name.clone(), Missing::Version(name.clone(), Box::new(*version)))
+            }
             Target::Folder(folder) => {
                 let folder = folder.clone();
                 return purge.folder(folder).await;

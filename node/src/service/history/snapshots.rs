@@ -9,7 +9,7 @@ use tracing::info;
 
 use super::Base;
 use crate::clock::wall_clock;
-use crate::service::{ReadError, WriteError};
+use crate::service::{Missing, ReadError, WriteError};
 
 /// The snapshots.
 pub struct Snapshots(pub(super) Base);
@@ -43,7 +43,7 @@ impl Snapshots {
     pub async fn delete(&self, id: &SnapshotId) -> Result<(), WriteError> {
         let name = record::name_of::<Snapshot>(id)?;
         match self.0.procedures.perform(Call::delete(name), None).await {
-            Err(WriteError::NotFound(_)) => Err(WriteError::NotFound(format!("snapshot {}", id.describe()))),
+            Err(WriteError::NotFound(_)) => Err(WriteError::NotFound(Missing::Snapshot(id.clone()))),
             deleted => {
                 deleted.map(|_| info!(folder = %id.folder, label = %id.label, "a snapshot was deleted"))
             }

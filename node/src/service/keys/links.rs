@@ -15,7 +15,7 @@ use kepler_protocol::catalog::command::{Consistency, Precondition};
 use kepler_protocol::key_records::FileTracking;
 use kepler_protocol::level;
 use kepler_protocol::name::Name;
-use kepler_protocol::record::{Encoded, Singleton, Stored};
+use kepler_protocol::record::{Encoded, Singleton};
 use kepler_protocol::version::Version;
 use tracing::{debug, info};
 
@@ -79,26 +79,38 @@ impl Keys {
         }
     }
 
-    /// Binds the links of earlier releases as soon as the cluster is upgraded.
-    pub(super) async fn tidy_links(&self) {
-        if !self.has_swept_links.load(Ordering::Relaxed) && matches!(self.can_bind().await, Ok(true)) {
-            self.has_swept_links.store(true, Ordering::Relaxed);
-            self.sweep_links().await;
+    /// Binds the links of earlier releases as soon as the cluster is upgraded. It does nothing once it has bound them all.
+    pub(super) async fn bind_old_links(&self) -> Result<(), WriteError> {
+        if self.has_bound_links.load(Ordering::Relaxed) || !self.can_bind().await? {
+            return Ok(());
         }
+        let mut result = Ok(());
+        for link in self.own_links().await?.iter().filter(|link| link.targets.is_none()) {
+            // One failure must not leave the other links unbound.
+            result = result.and(self.try_bind_stored(&link.id).await);
+        }
+        result.inspect(|()| self.has_bound_links.store(true, Ordering::Relaxed))
     }
 
     /// Binds the links that this node looks after, and revokes those whose targets are gone.
-    pub(super) async fn sweep_links(&self) {
-        let links = self.records.scan_prefix::<Key>(KeyKind::Link.prefix()).await.unwrap_or_default().records;
-        for Stored { value: link, .. } in links {
-            if !self.looks_after::<Key>(&link.id) {
-                continue;
-            }
+    pub(super) async fn sweep_links(&self) -> Result<(), ReadError> {
+        for link in self.own_links().await? {
             self.bind_stored(&link.id).await;
             if let Err(error) = self.revoke_if_ended(&link).await {
                 debug!(%error, key = %link.id, "could not check a link; retrying later");
             }
         }
+        Ok(())
+    }
+
+    /// The links that this node looks after.
+    async fn own_links(&self) -> Result<Vec<Key>, ReadError> {
+        let links = self.records.scan_prefix::<Key>(KeyKind::Link.prefix()).await?.records;
+        Ok(links
+            .into_iter()
+            .map(|stored| stored.value)
+            .filter(|link| self.looks_after::<Key>(&link.id))
+            .collect())
     }
 
     async fn revoke_if_ended(&self, link: &Key) -> Result<(), WriteError> {

@@ -118,8 +118,8 @@ impl Keys {
     }
 
     /// Deletes the records of expired codes.
-    pub(super) async fn sweep_sign_ins(&self) {
-        for stored in self.records.scan::<SignIn>().await.unwrap_or_default().records {
+    pub(super) async fn sweep_sign_ins(&self) -> Result<(), ReadError> {
+        for stored in self.records.scan::<SignIn>().await?.records {
             if stored.value.expires <= wall_clock()
                 && self.looks_after::<SignIn>(&stored.key)
                 && let Err(error) = self.records.delete::<SignIn>(&stored.key).await
@@ -127,5 +127,6 @@ impl Keys {
                 debug!(%error, key = %stored.key, "could not delete an expired sign-in link");
             }
         }
+        Ok(())
     }
 }

@@ -113,6 +113,7 @@ impl Backend {
 /// A write that has a dot and is not published yet.
 pub(super) struct OpenWrite {
     backend: Arc<Backend>,
+    name: Name,
     dot: OpenDot,
     durability: Durability,
     progress: Progress,
@@ -139,6 +140,7 @@ impl OpenWrite {
         match backend.unless_stalled(began, pin!(backend.catalog.command(begin))).await? {
             Outcome::Begun { dot } => Ok(Self {
                 backend: backend.clone(),
+                name: name.clone(),
                 dot: OpenDot { backend: backend.clone(), dot, is_open: true },
                 durability,
                 progress: Progress::new(dot),
@@ -282,10 +284,12 @@ impl OpenWrite {
         Ok(())
     }
 
-    /// Queues the remaining owed copies and publishes the version, or aborts the write if storing failed.
+    /// Queues the remaining owed copies and publishes the version, or aborts the write if storing failed. For `source_file`,
+    /// see [`Command::Publish`].
     pub async fn finish(
         mut self,
         stored: Result<Stored, WriteError>,
+        source_file: Option<Box<Dot>>,
         by: Option<CallerId>,
     ) -> Result<Receipt, WriteError> {
         let queued = match stored {
@@ -303,9 +307,9 @@ impl OpenWrite {
             }
         };
         let (within, created_at) = (self.time_left().max(PUBLISH_WITHIN), wall_clock());
-        let Self { backend, dot: open, durability, progress, .. } = self;
+        let Self { backend, name, dot: open, durability, progress, .. } = self;
         let dot = open.dot;
-        let command = Command::Publish { dot, content: Some(content), created_at, by, within };
+        let command = Command::Publish { dot, content: Some(content), source_file, created_at, by, within };
         let outcome = match backend.catalog.command(command).await {
             Ok(outcome) => {
                 // The catalog owns the dot now, and closes it if it refuses.
@@ -342,7 +346,7 @@ impl OpenWrite {
                 }
                 Ok(Receipt::new(&version, durability, progress.into_replicas(&acked, wanted)))
             }
-            other => Err(refused(other, &"the file")),
+            other => Err(refused(other, &name)),
         }
     }
 }

@@ -29,6 +29,8 @@ pub(super) struct Original {
     pub content: Content,
     /// Which version it is, unless it was named by its root.
     pub version: Option<(Name, Dot)>,
+    /// The identity of that version's file.
+    pub file: Option<Dot>,
 }
 
 /// A leaf that is stored already.
@@ -63,22 +65,25 @@ impl Originals {
 
     /// Looks a source up.
     pub async fn find(&self, source: Source) -> Result<Original, WriteError> {
-        let Version { name, dot, content, .. } = match source {
+        let version = match source {
             Source::Name(name, None) => self.names.head(&name).await?,
             Source::Name(name, Some(dot)) => self.names.version(&name, dot, Consistency::Majority).await?.0,
             Source::Version(version) => *version,
             Source::Root(root) => {
-                return Ok(Original { content: self.content_of(root).await?, version: None });
+                return Ok(Original { content: self.content_of(root).await?, version: None, file: None });
             }
         };
-        let content = content.ok_or_else(|| WriteError::NotFound(name.to_string()))?;
-        Ok(Original { content, version: Some((name, dot)) })
+        let file = Some(version.file());
+        let Version { name, dot, content, .. } = version;
+        let content = content.ok_or_else(|| WriteError::NotFound((&name).into()))?;
+        Ok(Original { content, version: Some((name, dot)), file })
     }
 
     /// The content under a root CID. Its leaves are not counted.
     async fn content_of(&self, root: ChunkId) -> Result<Content, WriteError> {
         let mut content = Content::new(root, 0, 0);
-        let chunk = self.fetch(&Original { content: content.clone(), version: None }, root).await?;
+        let chunk =
+            self.fetch(&Original { content: content.clone(), version: None, file: None }, root).await?;
         content.size = match root.codec() {
             Codec::Raw => chunk.bytes().len() as u64,
             Codec::DagPb => {

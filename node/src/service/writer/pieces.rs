@@ -128,8 +128,16 @@ impl Pieces {
 
     /// The version of `name` that is among the sources, if any.
     pub fn version_read(&self, name: &Name) -> Option<Dot> {
-        let mut versions = self.sources().filter_map(|original| original.version.as_ref());
-        versions.find(|(from, _)| from == name).map(|(_, dot)| *dot)
+        self.source_named(name)?.version.as_ref().map(|(_, dot)| *dot)
+    }
+
+    /// The identity of that version's file.
+    pub fn file_read(&self, name: &Name) -> Option<Box<Dot>> {
+        self.source_named(name)?.file.map(Box::new)
+    }
+
+    fn source_named(&self, name: &Name) -> Option<&Original> {
+        self.sources().find(|original| original.version.as_ref().is_some_and(|(from, _)| from == name))
     }
 
     /// The file, leaf by leaf. Waiting for the next leaf is cancel safe.

@@ -85,7 +85,7 @@ impl Said {
             let (created_at, within) = (UnixMillis(1), Duration::from_secs(9));
             publish.push(Input::Command(
                 CommandId(id),
-                Command::Publish { dot, content, created_at, by: None, within },
+                Command::Publish { dot, content, source_file: None, created_at, by: None, within },
             ));
         }
         publish

@@ -500,6 +500,7 @@ impl Net {
                     Command::Publish {
                         dot,
                         content: Some(content(number)),
+                        source_file: None,
                         created_at,
                         by: None,
                         within: Duration::from_secs(9),
@@ -681,7 +682,14 @@ impl Workload {
                 let content = Some(content(self.number));
                 let id = net.command(
                     node,
-                    Command::Publish { dot, content, created_at, by: None, within: Duration::from_secs(9) },
+                    Command::Publish {
+                        dot,
+                        content,
+                        source_file: None,
+                        created_at,
+                        by: None,
+                        within: Duration::from_secs(9),
+                    },
                 );
                 Phase::Publish { id, name, base: self.clients[client].3 }
             }

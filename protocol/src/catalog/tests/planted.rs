@@ -272,6 +272,7 @@ fn race(seed: u64) -> Result<(), String> {
             Command::Publish {
                 dot,
                 content: Some(content(2)),
+                source_file: None,
                 created_at: UnixMillis(0),
                 by: None,
                 within: Duration::from_secs(9),

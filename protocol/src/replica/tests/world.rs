@@ -360,9 +360,17 @@ impl World {
     /// If it is not acknowledged.
     fn publish(&mut self, node: usize, name: &'static str, dot: Dot, number: u64) -> Result<(), String> {
         let (content, within) = (Some(content(number)), Duration::from_secs(9));
-        match self
-            .ask(node, Command::Publish { dot, content, created_at: UnixMillis(number), by: None, within })
-        {
+        match self.ask(
+            node,
+            Command::Publish {
+                dot,
+                content,
+                source_file: None,
+                created_at: UnixMillis(number),
+                by: None,
+                within,
+            },
+        ) {
             Outcome::Published { .. } => {
                 self.acknowledged.insert(name, number);
                 Ok(())

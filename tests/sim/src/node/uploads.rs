@@ -144,6 +144,7 @@ impl Node {
         let command = Command::Publish {
             dot: upload.dot,
             content: Some(content),
+            source_file: None,
             created_at: clocks.wall,
             by: None,
             within: Duration::from_secs(9),
