@@ -46,7 +46,7 @@ impl Guarded {
         if self.caller.sees_history() || self.services.grace.covers_chunk(id).await? {
             return Ok(());
         }
-        Err(ReadError::NotFound(id.to_string()))
+        Err(ReadError::NotFound(Missing::Chunk(id)))
     }
 
     /// The sources of these pieces that need [`Guarded::check_sources`].
