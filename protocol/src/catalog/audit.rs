@@ -1,17 +1,15 @@
-//! Audit: a slow pass over all names that finds what rot hid.
+//! Audit: a slow pass over all names that finds rows that a disk lost or brought back.
 //!
-//! Who has seen the same holds the same live versions; a row that a disk lost or brought back breaks
-//! that and no exchange notices, for exchanges follow what was seen. So each node walks through its
-//! names, a window at a time, and compares fingerprints of 16 ranges of it with a member that has
-//! announced the same digest (range-based set reconciliation, A. Meyer 2023, with windows in place of
-//! the upper levels, so that no step reads more than a window). Of a range that differs both say what
-//! they hold.
+//! Nodes that have seen the same writes hold the same live versions. A lost or returned row breaks that, and no exchange
+//! notices, because exchanges follow what was seen. So each node walks through its names, a window at a time, and compares
+//! fingerprints of 16 ranges of it with a member that has announced the same digest (range-based set reconciliation,
+//! A. Meyer 2023, with windows in place of the upper levels, so that the work of a step is bounded). Both then list their
+//! versions in each range that differs.
 //!
-//! Which of two is right is not for two to say: every member that is here testifies. What most of
-//! them hold, or half, is put back where it was lost; what most of all members know to be superseded
-//! is dropped where it came back.
+//! Two nodes cannot tell which of them is right, so every reachable member is asked. A version that at least half of them
+//! hold is put back; one that a majority of all members knows to be superseded is dropped.
 //!
-//! Fingerprints are of dots and names: what else a row says may be wrong without being found.
+//! Fingerprints cover dots and names, so damage to the rest of a row is not found here.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,7 +32,7 @@ use crate::version::{Dot, Version};
 /// Names in one window.
 const WINDOW: usize = 512;
 
-/// Names that an answer looks at in all: more than a window may have become of it, but not without end.
+/// The most names that one answer reads. The peer's window may cover more names here than it does there.
 const MOST_NAMES: usize = 4 * WINDOW;
 
 /// What an answer to a recall carries, in encoded bytes.
@@ -121,11 +119,16 @@ fn hash(salt: u64, version: &Version) -> [u8; 32] {
     hash.finalize().into()
 }
 
+/// How many of the sorted `names` are not after `until`.
+fn count_up_to(names: &[Name], until: Option<&Name>) -> usize {
+    names.partition_point(|name| until.is_none_or(|until| name <= until))
+}
+
 /// The names of a span, no more than `limit`, and whether that is all of them.
 fn names_of(storage: &dyn Storage, (after, until): &Span, limit: usize) -> Result<(Vec<Name>, bool)> {
     let mut names = storage.names(after.as_ref(), limit)?;
     let full = names.len() == limit;
-    let within = names.partition_point(|name| until.as_ref().is_none_or(|until| name <= until));
+    let within = count_up_to(&names, until.as_ref());
     let all = !full || within < names.len();
     names.truncate(within);
     Ok((names, all))
@@ -327,18 +330,18 @@ impl Catalog {
         Ok(())
     }
 
-    /// Which of a peer's ranges differ here.
+    /// Which of a peer's ranges differ here. A range that reaches past [`MOST_NAMES`] counts as different.
     pub(super) fn audited(&self, step: &Step<'_>, audit: &Audit) -> Result<Response> {
         if audit.seen != self.knowledge.digest() || !step.electorate.is_intact {
             return Ok(Response::Done);
         }
-        let mut differ = Vec::new();
-        let (mut after, mut left) = (audit.after.clone(), MOST_NAMES);
+        let names = step.storage.names(audit.after.as_ref(), MOST_NAMES)?;
+        let (mut rest, mut differ) = (names.as_slice(), Vec::new());
         for (index, range) in (0..).zip(&audit.ranges) {
-            let span = (std::mem::replace(&mut after, range.until.clone()), range.until.clone());
-            let (names, all) = names_of(&*step.storage, &span, left)?;
-            left = left.saturating_sub(names.len()).max(1);
-            if !all || sum_up(&*step.storage, audit.salt, &names)?.digest() != range.digest {
+            let within;
+            (within, rest) = rest.split_at(count_up_to(rest, range.until.as_ref()));
+            let is_cut_off = names.len() == MOST_NAMES && rest.is_empty();
+            if is_cut_off || sum_up(&*step.storage, audit.salt, within)?.digest() != range.digest {
                 differ.push(index);
             }
         }
