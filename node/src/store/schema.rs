@@ -214,6 +214,20 @@ const MIGRATIONS: &[&str] = &["
     END;
     -- A purge finds a replaced version by its dot. Rows of earlier releases have none.
     ALTER TABLE replaced ADD COLUMN dot TEXT;
+", "
+    -- The same counts as before. With a subquery in an UPDATE, SQLite opens a temporary table each time the trigger runs.
+    DROP TRIGGER version_entered;
+    CREATE TRIGGER version_entered AFTER INSERT ON files
+    WHEN new.deleted = 0 AND new.name >= ' ' AND new.name NOT LIKE '%/'
+        AND NOT EXISTS (SELECT 1 FROM files WHERE deleted = 0 AND name = new.name LIMIT 1 OFFSET 1) BEGIN
+        UPDATE totals SET names = names + 1;
+    END;
+    DROP TRIGGER version_dropped;
+    CREATE TRIGGER version_dropped AFTER DELETE ON files
+    WHEN old.deleted = 0 AND old.name >= ' ' AND old.name NOT LIKE '%/'
+        AND NOT EXISTS (SELECT 1 FROM files WHERE deleted = 0 AND name = old.name) BEGIN
+        UPDATE totals SET names = names - 1;
+    END;
 "];
 
 /// The newest schema this version knows.
