@@ -133,7 +133,8 @@ impl Door {
             return cors::answer_preflight(allowed);
         }
         let mut response = self.answer(head, body, slot).await;
-        response.headers_mut().extend(allowed.unwrap_or_default());
+        // If the rules cannot be read, the browser withholds the answer from the page.
+        response.headers_mut().extend(allowed.ok().flatten().unwrap_or_default());
         response
     }
 

@@ -13,7 +13,7 @@ use super::access::Asker;
 use super::buckets;
 use super::hosts::Hosts;
 use super::names;
-use crate::service::Guarded;
+use crate::service::{Guarded, ReadError};
 
 /// The attribute that holds the rules, as JSON.
 const RULES: &str = "cors";
@@ -26,10 +26,14 @@ fn read(attributes: &Attributes) -> Option<Vec<CORSRule>> {
     Some(rules.cors_rules)
 }
 
-/// The rules of a bucket.
-async fn rules(services: &Guarded, bucket: &str) -> Option<Vec<CORSRule>> {
-    let version = services.head(&names::folder(bucket).ok()?).await.ok()?;
-    read(&version.content?.attributes)
+/// The rules of a bucket; none if it does not exist.
+async fn rules(services: &Guarded, bucket: &str) -> Result<Vec<CORSRule>, ReadError> {
+    let Ok(folder) = names::folder(bucket) else { return Ok(Vec::new()) };
+    match services.head(&folder).await {
+        Ok(marker) => Ok(marker.content.and_then(|content| read(&content.attributes)).unwrap_or_default()),
+        Err(ReadError::NotFound(_)) => Ok(Vec::new()),
+        Err(error) => Err(error),
+    }
 }
 
 pub async fn get(asker: &Asker, bucket: &str) -> S3Result<Vec<CORSRule>> {
@@ -63,7 +67,7 @@ fn fits(pattern: &str, text: &str) -> bool {
 }
 
 /// The CORS headers for a request from `origin`, if a rule allows it.
-fn told(rules: &[CORSRule], origin: &str, method: &str, headers: &str) -> Option<HeaderMap> {
+fn headers_for(rules: &[CORSRule], origin: &str, method: &str, headers: &str) -> Option<HeaderMap> {
     let asked: Vec<String> = headers
         .split(',')
         .map(|name| name.trim().to_ascii_lowercase())
@@ -77,43 +81,52 @@ fn told(rules: &[CORSRule], origin: &str, method: &str, headers: &str) -> Option
             && rule.allowed_methods.iter().any(|allowed| allowed == method)
             && asked.iter().all(takes)
     })?;
-    let mut told = HeaderMap::new();
-    let mut tell = |name: HeaderName, value: String| {
+    let mut answer = HeaderMap::new();
+    let mut set = |name: HeaderName, value: String| {
         if let Ok(value) = HeaderValue::from_str(&value) {
-            told.insert(name, value);
+            answer.insert(name, value);
         }
     };
     let to_all = rule.allowed_origins.iter().any(|pattern| pattern == "*");
-    tell(header::ACCESS_CONTROL_ALLOW_ORIGIN, if to_all { "*".to_owned() } else { origin.to_owned() });
-    tell(header::VARY, "Origin, Access-Control-Request-Headers, Access-Control-Request-Method".to_owned());
-    tell(header::ACCESS_CONTROL_ALLOW_METHODS, rule.allowed_methods.join(", "));
+    set(header::ACCESS_CONTROL_ALLOW_ORIGIN, if to_all { "*".to_owned() } else { origin.to_owned() });
+    set(header::VARY, "Origin, Access-Control-Request-Headers, Access-Control-Request-Method".to_owned());
+    set(header::ACCESS_CONTROL_ALLOW_METHODS, rule.allowed_methods.join(", "));
     if !asked.is_empty() {
-        tell(header::ACCESS_CONTROL_ALLOW_HEADERS, asked.join(", "));
+        set(header::ACCESS_CONTROL_ALLOW_HEADERS, asked.join(", "));
     }
     if let Some(exposed) = &rule.expose_headers {
-        tell(header::ACCESS_CONTROL_EXPOSE_HEADERS, exposed.join(", "));
+        set(header::ACCESS_CONTROL_EXPOSE_HEADERS, exposed.join(", "));
     }
     if let Some(seconds) = rule.max_age_seconds {
-        tell(header::ACCESS_CONTROL_MAX_AGE, seconds.to_string());
+        set(header::ACCESS_CONTROL_MAX_AGE, seconds.to_string());
     }
-    Some(told)
+    Some(answer)
 }
 
 /// The CORS headers for a request, if its bucket allows it.
-pub async fn allowed(services: &Guarded, hosts: &Hosts, head: &Parts) -> Option<HeaderMap> {
+pub async fn allowed(
+    services: &Guarded,
+    hosts: &Hosts,
+    head: &Parts,
+) -> Result<Option<HeaderMap>, ReadError> {
     let text = |name: HeaderName| head.headers.get(name).and_then(|value| value.to_str().ok());
-    let origin = text(header::ORIGIN)?;
+    let Some(origin) = text(header::ORIGIN) else { return Ok(None) };
     let method = text(header::ACCESS_CONTROL_REQUEST_METHOD).unwrap_or(head.method.as_str());
     let asked = text(header::ACCESS_CONTROL_REQUEST_HEADERS).unwrap_or_default();
-    let bucket = hosts.target(head).ok()?.bucket;
-    told(&rules(services, &bucket).await?, origin, method, asked)
+    let Some(bucket) = hosts.target(head).ok().map(|target| target.bucket) else { return Ok(None) };
+    Ok(headers_for(&rules(services, &bucket).await?, origin, method, asked))
 }
 
-pub fn answer_preflight(told: Option<HeaderMap>) -> Response {
+/// Answers with the result of [`allowed`].
+pub fn answer_preflight(allowed: Result<Option<HeaderMap>, ReadError>) -> Response {
     let mut response = Response::default();
-    match told {
-        Some(told) => *response.headers_mut() = told,
-        None => *response.status_mut() = StatusCode::FORBIDDEN,
+    match allowed {
+        Ok(Some(headers)) => *response.headers_mut() = headers,
+        Ok(None) => *response.status_mut() = StatusCode::FORBIDDEN,
+        Err(error) => {
+            tracing::debug!(%error, "the CORS rules for a preflight cannot be read");
+            *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+        }
     }
     response
 }
@@ -123,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_rule_that_fits_is_told() {
+    fn the_first_matching_rule_gives_the_headers() {
         let list = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<String>>();
         let rule = |origins: &[&str], methods: &[&str], headers: &[&str]| CORSRule {
             allowed_origins: list(origins),
@@ -134,8 +147,8 @@ mod tests {
         let rules =
             [rule(&["https://*.example.com"], &["PUT", "GET"], &["Content-*"]), rule(&["*"], &["GET"], &[])];
         let allowed = |origin: &str, method: &str, headers: &str| {
-            let told = told(&rules, origin, method, headers)?;
-            Some(told[header::ACCESS_CONTROL_ALLOW_ORIGIN].to_str().unwrap().to_owned())
+            let answer = headers_for(&rules, origin, method, headers)?;
+            Some(answer[header::ACCESS_CONTROL_ALLOW_ORIGIN].to_str().unwrap().to_owned())
         };
         assert_eq!(
             allowed("https://a.example.com", "PUT", "content-type").as_deref(),

@@ -335,7 +335,8 @@ async fn lifecycle_rules_come_back_as_they_were_set_or_are_refused() {
         ),
     ] {
         s3.ok("PUT /b?lifecycle", &[], &lifecycle(&rule)).await;
-        let stored = values(&s3.ok("GET /b?lifecycle", &[], "").await, "Rule");
+        // The MinIO client adds this parameter.
+        let stored = values(&s3.ok("GET /b?lifecycle&withUpdatedAt=true", &[], "").await, "Rule");
         assert_eq!(stored, [format!("{rule}<Status>Enabled</Status>")]);
     }
     let many = |count: usize| {
