@@ -46,6 +46,8 @@ pub struct Facts<'a> {
     pub keys_at_risk: Option<&'a str>,
     /// The records that the asked node cannot decode.
     pub undecodable: &'a [Undecodable],
+    /// Whether the cluster keeps history.
+    pub keeps_history: bool,
 }
 
 /// The members to be asked: all of the roster, and of the view those that are not gone.
@@ -179,7 +181,8 @@ fn data(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth], findings: &mut
         } else {
             "no intact copy left on any node: `kepler verify --all` lists the affected files. Bring \
              back a forgotten or decommissioned node that may have a copy; otherwise upload those \
-             files again, or remove them and their history with `kepler rm --purge`"
+             files again, or remove them with `kepler rm --purge`. Past versions count too: add `--version` to \
+             remove only a damaged one"
         };
         findings.unavailable(format!("{chunks_have} {what}"));
     }
@@ -233,6 +236,11 @@ fn voting(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
             listed(&voteless),
             verb(voteless.len() as u64, "is", "are"),
         ));
+        if facts.keeps_history {
+            let stalled = "history may not expire and purges may fail until those members are back or \
+                           forgotten, so deleted files keep their space";
+            findings.degraded(stalled.to_owned());
+        }
     }
     let factor = usize::from(roster.constants.replication_factor);
     let leaves = |id: &&NodeId| facts.states.get(id) == Some(&State::Leaving);

@@ -45,6 +45,14 @@ const HOUR: Duration = Duration::from_secs(3_600);
 /// The unit of policies, lifecycle rules and default retentions.
 pub const DAY: Duration = Duration::from_secs(86_400);
 
+/// The name whose home replicas look after history: the first reachable one sweeps, and all witness the ends of versions.
+///
+/// # Panics
+/// Never: the name is valid.
+pub fn home() -> Name {
+    Name::system("history/").expect("the name is valid")
+}
+
 /// A folder, or the whole store.
 ///
 /// Invariant: it is empty, or a name that ends in a slash.

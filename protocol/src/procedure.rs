@@ -116,6 +116,8 @@ pub enum Call {
     Compose(Box<Composition>),
     /// Reads the dots that the local catalog has seen. Replied to with [`Reply::Seen`].
     Seen,
+    /// Asks the home replicas of a name for the dots that they have seen. Replied to with [`Reply::SeenByEach`].
+    SeenByReplicas(Name),
     /// Asks the members of the roster for their wall clocks. Replied to with [`Reply::Clocks`].
     Clocks,
     /// Reads the founder's policy from the roster. Replied to with [`Reply::DefaultHistory`].
@@ -215,6 +217,8 @@ pub enum Reply {
     Written(Box<Receipt>),
     /// The dots that the local catalog has seen.
     Seen(Seen),
+    /// The dots that each replica has seen; `None` if it did not answer.
+    SeenByEach(Vec<Option<Seen>>),
     /// Wall clocks.
     Clocks {
         /// This node's.

@@ -75,9 +75,6 @@ impl Replica {
             leaving: None,
         };
         if let Some(roster) = replica.council.roster() {
-            if roster.constants.history.is_some() {
-                replica.catalog.keep_history(storage)?;
-            }
             replica.outputs.push_back(Output::Roster(roster.clone()));
         }
         replica.settle(storage, now)?;
@@ -247,12 +244,7 @@ impl Replica {
             while let Some(event) = self.council.poll_event() {
                 changed = true;
                 match event {
-                    council::Event::Adopted(roster) => {
-                        if roster.constants.history.is_some() {
-                            self.catalog.keep_history(storage)?;
-                        }
-                        self.outputs.push_back(Output::Roster(roster));
-                    }
+                    council::Event::Adopted(roster) => self.outputs.push_back(Output::Roster(roster)),
                     council::Event::Refused(reason) => self.outputs.push_back(Output::Refused(reason)),
                     council::Event::DatabaseReplaced(database) => {
                         self.catalog.handle_database_replaced(storage, &database)?;

@@ -8,7 +8,7 @@ use crate::time::UnixMillis;
 use crate::version::{Dot, Version};
 
 /// The most past records in a timeline. A name with more is judged by its newest ones, until enough of those have ended.
-pub const MAX_RECORDS: usize = 20_000;
+pub const MAX_RECORDS: usize = if cfg!(test) { 16 } else { 20_000 };
 
 /// The live and the past versions of a name.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -338,6 +338,7 @@ impl Cluster {
         asked.insert(self.handles.me);
         let nodes = self.members.health(asked, &view).await;
         let (keys_at_risk, undecodable) = (self.keys.at_risk().await, self.records.undecodable().await);
+        let keeps_history = self.handles.store.catalog().keeps_history().await.unwrap_or(false);
         // A halted node's own roster means nothing: it is judged as a node outside any cluster.
         let halted = self.catalog.is_halted().then(|| CommandError::Halted.to_string());
         let (roster, standing) = match &halted {
@@ -352,6 +353,7 @@ impl Cluster {
             standing,
             keys_at_risk,
             undecodable: &undecodable,
+            keeps_history,
         };
         health::judge(facts, nodes)
     }

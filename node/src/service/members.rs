@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use kepler_protocol::api::{self, NodeHealth};
+use kepler_protocol::catalog::seen::Seen;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::name::Name;
 use kepler_protocol::node_id::NodeId;
@@ -158,6 +159,16 @@ impl Members {
             _ => None,
         };
         nodes.iter().map(clock).collect()
+    }
+
+    /// The dots that each of `nodes` has seen; `None` for those that are unreachable or silent.
+    pub async fn seen(&self, nodes: BTreeSet<NodeId>) -> Vec<Option<Seen>> {
+        let answers = self.ask(&nodes & &self.reachable(), &Question::Seen).await;
+        let seen = |node| match answers.get(node) {
+            Some(Some(Answer::Seen(bytes))) => minicbor::decode(bytes).ok(),
+            _ => None,
+        };
+        nodes.iter().map(seen).collect()
     }
 
     /// The health of each of `nodes`, by id, completed by what gossip knows of them.

@@ -120,7 +120,7 @@ impl Names {
         if !self.keeps_history.load(Ordering::Relaxed) && self.store.catalog().keeps_history().await? {
             self.keeps_history.store(true, Ordering::Relaxed);
         }
-        Ok(self.keeps_history.load(Ordering::Relaxed))
+        Ok(self.keeps_history.load(Ordering::Relaxed) || self.default_history().is_some())
     }
 
     /// The head of a name, read from a majority.
@@ -204,6 +204,11 @@ impl Names {
             .flat_map(|roster| roster.members.keys())
             .copied()
             .collect()
+    }
+
+    /// The home replicas of a name.
+    pub fn homes(&self, name: &Name) -> BTreeSet<NodeId> {
+        self.roster_status.borrow().owners(name.key()).into_iter().collect()
     }
 
     /// The history that the cluster keeps where no policy is set.

@@ -96,6 +96,7 @@ impl Procedures {
                 Reply::Done
             }
             Call::Seen => Reply::Seen(self.store.catalog().seen().await?),
+            Call::SeenByReplicas(name) => Reply::SeenByEach(self.members.seen(self.names.homes(&name)).await),
             Call::Clocks => {
                 let members = self.members.clocks(self.names.voters()).await;
                 Reply::Clocks { own: wall_clock(), members }

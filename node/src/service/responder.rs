@@ -89,6 +89,9 @@ impl Responder {
             Question::CurrentAfter(id, time) => {
                 Some(Answer::CurrentAfter(self.store.references().was_current_after(id, time).await.ok()?))
             }
+            Question::Seen => {
+                Some(Answer::Seen(minicbor::to_vec(self.store.catalog().seen().await.ok()?).ok()?))
+            }
             Question::Verify(after) => {
                 let _turn = self.hashing.acquire().await.ok()?;
                 self.hash_page(after).await.map(Answer::Page)

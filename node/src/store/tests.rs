@@ -244,6 +244,17 @@ async fn a_write_that_would_go_below_the_reserve_is_refused() {
 }
 
 #[tokio::test]
+async fn the_empty_chunk_of_records_is_stored_on_a_full_disk() {
+    for (min_free, capacity) in [(u64::MAX / 2, None), (0, Some(0))] {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, _) = Store::open(Config { min_free, capacity, ..config(dir.path()) }).unwrap();
+        assert!(store.chunks().put(chunk("k"), &[dot(1)]).await.is_err());
+        store.chunks().put(chunk(""), &[dot(2)]).await.unwrap();
+        assert_eq!(store.chunks().read(chunk("").id()).await.unwrap(), chunk(""));
+    }
+}
+
+#[tokio::test]
 async fn a_failing_disk_is_an_error_and_nothing_is_vouched_for() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());

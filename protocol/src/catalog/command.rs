@@ -53,6 +53,8 @@ pub struct Electorate {
     pub is_intact: bool,
     /// Whether this node meets the end of every version that it holds.
     pub ends: Ends,
+    /// Whether the cluster was founded with history, which its first write then turns on.
+    pub has_default_history: bool,
 }
 
 /// Whether a node meets the end of every version that it holds. The others keep what says that one has ended until

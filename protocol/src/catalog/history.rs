@@ -10,7 +10,8 @@
 //! stays until every member has seen it and all of its dots.
 //!
 //! History is off until the first version with a [`Note`] is written, and every later version has one. A node therefore
-//! turns it on before it merges anything that was written under it.
+//! turns it on before it merges anything that was written under it. That also holds where the founder chose history, so a
+//! node that founds a cluster on a new disk and then rejoins its old one does not turn history on there.
 
 use std::collections::BTreeSet;
 
@@ -178,15 +179,6 @@ impl Catalog {
     /// Whether superseded versions leave past records.
     pub const fn keeps_history(&self) -> bool {
         self.knowledge.keeps_history()
-    }
-
-    /// Turns history on without a write, for a cluster that has it from its founding.
-    ///
-    /// # Errors
-    ///
-    /// If the storage fails.
-    pub fn keep_history(&mut self, storage: &mut dyn Storage) -> Result<()> {
-        self.knowledge.keep_history(storage)
     }
 
     /// Tells a node that has missed endings which of its records have ended, and how the estimated ones were superseded.

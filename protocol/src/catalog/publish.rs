@@ -165,7 +165,8 @@ impl Catalog {
             Some(_) => identity::inherited(&*step.storage, &superseded, op.source_file.as_deref())?,
             None => None,
         };
-        let history = op.note.clone().or_else(|| self.keeps_history().then_some(Note::Kept)).map(Box::new);
+        let keeps_history = self.keeps_history() || step.electorate.has_default_history;
+        let history = op.note.clone().or_else(|| keeps_history.then_some(Note::Kept)).map(Box::new);
         let has_history = history.is_some() && !name.is_system();
         let created_at = if has_history { rising(created_at, &superseded) } else { created_at };
         Ok(Some(Version { name, dot, context, count, content, created_at, moved, by, history, first }))

@@ -21,7 +21,7 @@ use super::storage::Result;
 use super::{Catalog, Purpose, REQUEST_TIMEOUT, Step};
 use crate::name::Name;
 use crate::node_id::NodeId;
-use crate::version::Version;
+use crate::version::{Version, head};
 
 /// In microseconds.
 const BACK_OFF_FIRST: u64 = 40_000;
@@ -241,6 +241,9 @@ impl Catalog {
                 return Ok(Verdict::Gone);
             }
         }
+        if is_outranked(step, reserve)? {
+            return Ok(Verdict::Gone);
+        }
         let names: Vec<&Name> = reserve.bases().map(|(name, _)| name).collect();
         if !self.fence.reserve(step.storage, &names, (*attempt, *roster), step.now)? {
             return Ok(Verdict::Held);
@@ -300,4 +303,17 @@ fn stands(step: &Step<'_>, name: &Name, base: Base) -> Result<bool> {
         Base::Absent => live.next().is_none(),
         Base::Any => true,
     })
+}
+
+/// Whether the base is a version of a record that has another head here.
+///
+/// The coordinator checks the head only when it reads. If a conflict surfaced after that, one writer could build on each of
+/// the two versions, and both would be acknowledged.
+fn is_outranked(step: &Step<'_>, reserve: &Reserve) -> Result<bool> {
+    match reserve.base {
+        Base::Version(dot) if reserve.name.is_system() => {
+            Ok(head(&published(&*step.storage, &reserve.name)?).is_some_and(|head| head.dot != dot))
+        }
+        _ => Ok(false),
+    }
 }

@@ -57,6 +57,7 @@ fn health(members: usize, down: &[usize], change: impl Fn(usize, &mut NodeHealth
             standing: Ok(()),
             keys_at_risk: None,
             undecodable: &[],
+            keeps_history: false,
         },
         nodes,
     )
@@ -229,6 +230,7 @@ fn too_few_members_for_the_copies_asked_for_is_said() {
         standing: Ok(()),
         keys_at_risk: None,
         undecodable: &[],
+        keeps_history: false,
     };
     assert_eq!(judge(facts, nodes).status, HealthStatus::Ok, "one copy was asked for");
 }
@@ -248,6 +250,7 @@ fn that_a_leave_takes_copies_along_is_said_while_it_lasts() {
                 standing: Ok(()),
                 keys_at_risk: None,
                 undecodable: &[],
+                keeps_history: false,
             },
             nodes,
         );
@@ -269,6 +272,7 @@ fn a_member_that_is_alive_and_silent_counts_as_down() {
         standing: Ok(()),
         keys_at_risk: None,
         undecodable: &[],
+        keeps_history: false,
     };
     let health = judge(facts, nodes);
     assert_eq!(health.status, HealthStatus::Unavailable, "{health:?}");
@@ -295,6 +299,7 @@ fn the_successor_of_a_lost_disk_is_no_part_of_a_majority() {
                 standing: Ok(()),
                 keys_at_risk: None,
                 undecodable: &[],
+                keeps_history: false,
             };
             judge(facts, nodes.clone())
         };
@@ -312,6 +317,7 @@ fn the_successor_of_a_lost_disk_is_no_part_of_a_majority() {
             standing: Ok(()),
             keys_at_risk: None,
             undecodable: &[],
+            keeps_history: false,
         };
         assert_eq!(
             judge(facts, nodes).status,
@@ -330,6 +336,7 @@ fn who_is_not_admitted_cannot_say_more_than_that() {
         standing: Err("no seed answers"),
         keys_at_risk: None,
         undecodable: &[],
+        keeps_history: false,
     };
     let health = judge(facts, vec![NodeHealth::idle(id("a"))]);
     assert_eq!(health.status, HealthStatus::Unavailable);
@@ -380,6 +387,7 @@ fn keys_that_a_change_of_the_cluster_key_would_end_are_no_small_thing() {
         standing: Ok(()),
         keys_at_risk: Some("they are sealed"),
         undecodable: &[],
+        keeps_history: false,
     };
     assert!(judge(facts, vec![]).reasons.contains(&"they are sealed".to_owned()));
 }
@@ -444,4 +452,26 @@ fn differing_tokens_degrade_a_cluster_unless_one_works_everywhere() {
     assert_eq!(tokens([&[1, 2], &[2, 1], &[]]), (HealthStatus::Ok, 0));
     assert_eq!(tokens([&[1], &[1, 2], &[1]]), (HealthStatus::Ok, 1));
     assert_eq!(tokens([&[1], &[1], &[2]]), (HealthStatus::Degraded, 1));
+}
+
+#[test]
+fn a_member_whose_absence_stops_the_sweep_of_history_is_reported() {
+    for (factor, keeps_history, expected) in
+        [(1, true, true), (2, true, true), (3, true, false), (2, false, false)]
+    {
+        let roster = roster(3, factor);
+        let states = [(id("n0"), State::Alive), (id("n1"), State::Alive), (id("n2"), State::Dead)].into();
+        let nodes =
+            vec![NodeHealth::idle(id("n0")), NodeHealth::idle(id("n1")), NodeHealth::silent(id("n2"))];
+        let facts = Facts {
+            roster: Some(&roster),
+            states: &states,
+            successors: &NOBODY,
+            standing: Ok(()),
+            keys_at_risk: None,
+            undecodable: &[],
+            keeps_history,
+        };
+        assert_eq!(reasons(&judge(facts, nodes)).contains("history may not expire"), expected, "{factor}");
+    }
 }

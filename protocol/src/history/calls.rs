@@ -13,6 +13,7 @@ use crate::record::{self, Record, Scan, Stored};
 use crate::refusal::Refused;
 use crate::time::UnixMillis;
 use crate::timeline::{Query, RecordQuery, Timeline};
+use crate::version::Dot;
 
 /// Records that are read at a time.
 const PAGE: usize = 1_000;
@@ -65,6 +66,32 @@ pub(super) async fn seen(calls: &Calls) -> Result<Seen, Stop> {
         unreachable!("the seen dots were asked for")
     };
     Ok(seen)
+}
+
+/// The dots that a majority of N members has seen, so that every later [`sync`] on any node brings them.
+#[derive(Debug)]
+pub(super) struct Witnessed {
+    answers: Vec<Seen>,
+    majority: usize,
+}
+
+impl Witnessed {
+    pub async fn ask(calls: &Calls) -> Result<Self, Stop> {
+        let Reply::SeenByEach(replicas) = calls.perform(Call::SeenByReplicas(super::home())).await? else {
+            unreachable!("the dots that replicas have seen were asked for")
+        };
+        let majority = replicas.len() / 2 + 1;
+        let answers: Vec<Seen> = replicas.into_iter().flatten().collect();
+        if answers.len() < majority {
+            Err(Failure::NoMajority.into())
+        } else {
+            Ok(Self { answers, majority })
+        }
+    }
+
+    pub fn contains(&self, dot: &Dot) -> bool {
+        self.answers.iter().filter(|seen| seen.contains(dot)).count() >= self.majority
+    }
 }
 
 /// Timelines from the local catalog, and the `after` of the next page.
@@ -132,7 +159,7 @@ pub(super) async fn conditionally(calls: &Calls, call: Call) -> Result<Option<Re
     }
 }
 
-/// Deletes a record with all its conflicts, unless it has changed since it was read.
+/// Deletes the version of a record that was read, if it is still the head.
 pub(super) async fn delete<R: Record>(calls: &Calls, stored: &Stored<R>) -> Result<(), Stop> {
     let (name, precondition) = (record::name_of::<R>(&stored.key)?, Precondition::Head(stored.version));
     conditionally(calls, Call::Delete { name, version: None, precondition }).await.map(drop)
@@ -143,7 +170,7 @@ pub(super) async fn delete<R: Record>(calls: &Calls, stored: &Stored<R>) -> Resu
 ///
 /// A conditional write that got no answer can surface at any later time, with the same count as the write that won. So the
 /// value is written twice in a row. The second write has a greater count than any version that does not descend from the
-/// first, and every later head therefore builds on this value.
+/// first, and replicas let no write build on such a version afterwards. Every later head therefore builds on this value.
 pub(super) async fn commit<R: Record>(
     calls: &Calls,
     key: &R::Key,

@@ -8,7 +8,7 @@ use super::calls::{Time, commit, get, sync, time, timeline, timelines};
 use super::lifecycle::Lifecycle;
 use super::object_lock::{is_locked, protection_of};
 use super::policy;
-use super::rules::{Case, Rules, Verdict};
+use super::rules::{COST_OF_QUERY, Case, Rules, Verdict};
 use crate::name::Name;
 use crate::past::Why;
 use crate::procedure::sequential::{Calls, Sequential, Stop};
@@ -92,7 +92,8 @@ pub struct Pinned {
 /// Counts the pinned history in `folders` from the local catalog, by this node's clock.
 pub fn count_pinned(folders: Vec<Name>, now: UnixMillis) -> Sequential<Pinned> {
     Sequential::new(async move |calls| {
-        let (rules, mut pinned) = (Rules::read(&calls).await?, Pinned::default());
+        let rules = Rules::read(&calls).await?;
+        let mut pinned = Pinned { examined: rules.cost(), ..Pinned::default() };
         for name in folders {
             let folder = Folder::of(&name);
             if rules.bucket(name.as_str()).is_none_or(|bucket| bucket.versioning.is_none())
@@ -102,7 +103,7 @@ pub fn count_pinned(folders: Vec<Name>, now: UnixMillis) -> Sequential<Pinned> {
             }
             let (mut bytes, mut moved) = (0_u64, Vec::<(Name, Dot, u64)>::new());
             let count = |case: &Case<'_>| {
-                pinned.examined += case.timeline.past.len() as u64;
+                pinned.examined += rules.cost_of(case.timeline);
                 for (record, verdict) in
                     case.timeline.past.iter().zip(case.verdicts(Time { agreed: now, own: now }))
                 {
@@ -121,6 +122,7 @@ pub fn count_pinned(folders: Vec<Name>, now: UnixMillis) -> Sequential<Pinned> {
             visit(&calls, &rules, folder.as_str(), false, count).await?;
             // A file that was renamed within the folder counts once while it is live.
             for (name, dot, size) in moved {
+                pinned.examined += COST_OF_QUERY;
                 if timeline(&calls, &name).await?.live.iter().all(|version| version.dot != dot) {
                     bytes = bytes.saturating_add(size);
                 }

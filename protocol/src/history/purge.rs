@@ -21,7 +21,7 @@ use crate::procedure::sequential::{Calls, Sequential, Stop};
 use crate::procedure::{Call, Failure};
 use crate::refusal::Refused;
 use crate::time::UnixMillis;
-use crate::timeline::{MAX_RECORDS, RecordQuery, Timeline};
+use crate::timeline::{RecordQuery, Timeline};
 use crate::version::Dot;
 
 /// What an admin asks for.
@@ -64,16 +64,19 @@ pub type Purged = Result<usize, Failure>;
 /// Purges some `names` of the request's target.
 pub fn purge(request: Request, names: Vec<Name>, caller: Caller) -> Sequential<BTreeMap<Name, Purged>> {
     Sequential::new(async move |calls| {
-        let purge = Purge { calls, request, caller };
+        let mut purge = Purge { calls, request, caller };
         let (mut results, mut names) = (BTreeMap::new(), names);
         while !names.is_empty() {
-            for (name, purged) in purge.round(std::mem::take(&mut names)).await? {
-                // A timeline may have shown only the newest versions.
-                if purged.as_ref().is_ok_and(|count| *count >= MAX_RECORDS) {
+            for (name, plan) in purge.round(std::mem::take(&mut names)).await? {
+                if plan.as_ref().is_ok_and(|plan| plan.is_partial && plan.dots().next().is_some()) {
                     names.push(name.clone());
                 }
                 let before = results.remove(&name).unwrap_or(Ok(0));
-                results.insert(name, before.and_then(|before: usize| Ok(before + purged?)));
+                results.insert(name, before.and_then(|before: usize| Ok(before + plan?.dots().count())));
+            }
+            // The versions that are left of a deleted file were replaced, so they no longer look like trash.
+            if purge.request.scope == Scope::Trash {
+                purge.request.scope = Scope::History;
             }
         }
         Ok(results)
@@ -91,8 +94,18 @@ struct Purge {
 struct Plan {
     victims: BTreeMap<Name, BTreeSet<Dot>>,
     marked: BTreeSet<VersionKey>,
-    /// Whether all victims were past records before the rules were read.
+    /// Whether the rules [cover](Mandate::covers) all victims.
     is_covered: bool,
+    /// The names with a past victim that the rules do not cover.
+    unwitnessed: BTreeSet<Name>,
+    /// Whether the name has older versions than one timeline shows.
+    is_partial: bool,
+}
+
+impl Plan {
+    fn dots(&self) -> impl Iterator<Item = Dot> {
+        self.victims.values().flatten().copied()
+    }
 }
 
 /// The versions of one name whose origins are followed.
@@ -104,7 +117,7 @@ struct Arrivals {
 }
 
 impl Purge {
-    async fn round(&self, names: Vec<Name>) -> Result<Vec<(Name, Purged)>, Stop> {
+    async fn round(&self, names: Vec<Name>) -> Result<Vec<(Name, Result<Plan, Failure>)>, Stop> {
         let mandate = Mandate::obtain(&self.calls).await?;
         let mut plans = Vec::new();
         for name in names {
@@ -113,6 +126,12 @@ impl Purge {
         }
         // A version that was live until now may have got into a snapshot or been locked meanwhile.
         if plans.iter().any(|(_, plan)| plan.as_ref().is_ok_and(|plan| !plan.is_covered)) {
+            let unwitnessed: Vec<Name> =
+                plans.iter().flat_map(|(_, plan)| plan).flat_map(|plan| plan.unwitnessed.clone()).collect();
+            for name in unwitnessed {
+                // A read writes back what only a minority knows.
+                self.calls.perform(Call::Read(name)).await?;
+            }
             let mandate = Mandate::obtain(&self.calls).await?;
             for (_, result) in &mut plans {
                 if let Ok(plan) = result
@@ -123,12 +142,11 @@ impl Purge {
                 }
             }
         }
-        let victims = |plan: &Plan| -> Vec<Dot> { plan.victims.values().flatten().copied().collect() };
-        let dots: Vec<Dot> = plans.iter().flat_map(|(_, plan)| plan).flat_map(victims).collect();
+        let dots: Vec<Dot> = plans.iter().flat_map(|(_, plan)| plan).flat_map(Plan::dots).collect();
         for dots in dots.chunks(MAX_ENDED) {
             self.calls.perform(Call::End { dots: dots.to_vec(), fate: Fate::Purged }).await?;
         }
-        Ok(plans.into_iter().map(|(name, plan)| (name, plan.map(|plan| victims(&plan).len()))).collect())
+        Ok(plans)
     }
 
     async fn plan(&self, name: &Name) -> Result<Plan, Stop> {
@@ -144,7 +162,8 @@ impl Purge {
             };
             dots.extend(replaced.iter().map(|version| version.dot).filter(is_meant));
         }
-        let mut plan = Plan { victims: [(name.clone(), dots.clone())].into(), ..Plan::default() };
+        let is_partial = is_whole && own.is_truncated();
+        let mut plan = Plan { victims: [(name.clone(), dots.clone())].into(), is_partial, ..Plan::default() };
         let between = is_whole.then_some((UnixMillis(0), UnixMillis(u64::MAX)));
         let mut open = vec![Arrivals { name: name.clone(), dots, between }];
         let mut origins: BTreeMap<Name, Timeline> = BTreeMap::new();
@@ -197,8 +216,14 @@ impl Purge {
         let (now, bypass) = (mandate.time.agreed, self.request.bypass);
         let (mut marks, mut live) = (BTreeMap::<VersionKey, Protection>::new(), Vec::new());
         plan.is_covered = true;
-        for (name, dots) in plan.victims.iter().filter(|(_, dots)| !dots.is_empty()) {
+        for (name, dots) in plan.victims.iter_mut().filter(|(_, dots)| !dots.is_empty()) {
             let timeline = timeline(&self.calls, name).await?;
+            if timeline.is_truncated() {
+                // An older version is spared, because its lock and snapshots cannot be checked.
+                *dots =
+                    timeline.versions().map(|version| version.dot).filter(|dot| dots.contains(dot)).collect();
+            }
+            let dots = &*dots;
             let case = mandate.rules.case(&self.calls, &timeline).await??;
             let past = || timeline.past.iter().filter(|record| dots.contains(&record.dot()));
             let current = || timeline.live.iter().filter(|version| dots.contains(&version.dot));
@@ -224,7 +249,9 @@ impl Purge {
                     marks.insert(VersionKey { name: name.clone(), identity }, initial_protection(version));
                 }
             }
-            plan.is_covered &= current().next().is_none() && past().all(|record| mandate.covers(record));
+            let is_witnessed = past().all(|record| mandate.covers(record));
+            plan.unwitnessed.extend((!is_witnessed).then(|| name.clone()));
+            plan.is_covered &= is_witnessed && current().next().is_none();
             live.extend(current().map(|version| (name.clone(), version.dot)));
         }
         for (key, initial) in marks {

@@ -6,13 +6,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::bucket::{Bucket, bucket_of};
-use super::calls::{Time, scan, seen, sync, time};
+use super::calls::{Time, Witnessed, scan, sync, time};
 use super::object_lock::{States, identity_of_past, is_locked, protection_of, read_states};
 use super::policy::{Keep, Policies};
 use super::snapshot::Snapshot;
 use super::thinning::{Cause, RestorePoint, Span, kept_until};
 use super::{DAY, Folder, MINUTE, ancestors, later};
-use crate::catalog::seen::Seen;
 use crate::name::Name;
 use crate::object_version::{Chain, Write};
 use crate::past::{PastRecord, Why};
@@ -24,6 +23,12 @@ use crate::timeline::Timeline;
 
 /// Two clocks that differ by more than this do not agree.
 const SKEW: Duration = Duration::from_secs(5 * MINUTE.as_secs());
+
+/// A query for one name costs as much as reading this many versions in a page.
+pub(super) const COST_OF_QUERY: u64 = 8;
+
+/// Checking a version against this many snapshots costs as much as reading it.
+const SNAPSHOTS_PER_READ: usize = 100;
 
 /// The records that protect history, as the local catalog has them.
 #[derive(Debug, Default)]
@@ -102,6 +107,18 @@ impl Rules {
     /// The settings of the bucket that a name or a folder is in, if it ever had any.
     pub(super) fn bucket(&self, name: &str) -> Option<&Bucket> {
         self.buckets.get(&bucket_of(name)?)
+    }
+
+    /// The cost of reading these rules, in versions.
+    pub(super) fn cost(&self) -> u64 {
+        (self.snapshots().count() + self.restore_points().count() + self.buckets.len()) as u64
+    }
+
+    /// The cost of reading and judging one name, in versions.
+    pub(super) fn cost_of(&self, timeline: &Timeline) -> u64 {
+        let each = 1 + self.snapshots_of(&timeline.name).count() / SNAPSHOTS_PER_READ;
+        let states = self.bucket(timeline.name.as_str()).map_or(0, |_| COST_OF_QUERY);
+        (timeline.versions().count() * each) as u64 + states
     }
 
     /// Gathers what is known about one name. The inner error is an undecodable record that may protect it.
@@ -229,20 +246,21 @@ pub(super) struct Mandate {
     pub rules: Rules,
     pub time: Time,
     pub read_at: Instant,
-    /// What this node had seen before it asked for the rules.
-    pub known: Seen,
+    /// What a majority had seen before this node asked for the rules.
+    pub known: Witnessed,
 }
 
 impl Mandate {
     pub async fn obtain(calls: &Calls) -> Result<Self, Stop> {
-        let (known, time) = (seen(calls).await?, time(calls).await?);
+        let (known, time) = (Witnessed::ask(calls).await?, time(calls).await?);
         if !Bug::StalePolicy.is_planted() {
             sync(calls).await?;
         }
         Ok(Self { rules: Rules::read(calls).await?, time, read_at: calls.now(), known })
     }
 
-    /// Whether the record existed before the rules were read. A later one may be protected by a later rule.
+    /// Whether a majority knew that the version had ended before the rules were read. Otherwise a later policy may protect
+    /// it, or a later snapshot may miss its end and hold it.
     pub fn covers(&self, record: &PastRecord) -> bool {
         let mut ends = record.ends.iter().filter_map(|end| end.dot.as_ref()).peekable();
         let has_ended = ends.peek().is_none() || ends.any(|dot| self.known.contains(dot));

@@ -18,7 +18,7 @@ const PAUSE_PER_VERSION: Duration = Duration::from_micros(500);
 const SHORTEST_PAUSE: Duration = Duration::from_secs(2);
 const LONGEST_PAUSE: Duration = Duration::from_secs(3_600);
 
-/// The pause after a pass that failed.
+/// The shortest pause after a pass that failed.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
 /// The longest time without a full pass, which bounds the effect of a clock that was set forward.
@@ -44,6 +44,8 @@ pub struct Situation<'a> {
     pub is_sweeper: bool,
     /// What it has seen.
     pub seen: &'a Seen,
+    /// The live and past versions that it has.
+    pub versions: u64,
     /// Its [`shortage`].
     pub shortage: u64,
     /// Its wall clock.
@@ -60,8 +62,8 @@ pub struct Schedule {
     evict_at: Instant,
     /// When a full pass is due although nothing was written, by the running time and by this node's wall clock.
     due: (Instant, UnixMillis),
-    /// When the last pass began that has left nothing out.
-    covered_to: UnixMillis,
+    /// When the last pass began that has left nothing out. If the first full pass fails, short ones begin from then.
+    covered_to: Option<UnixMillis>,
     /// Evicted bytes whose space has not returned yet, with the time when it will have.
     pending: Vec<(Instant, u64)>,
 }
@@ -88,7 +90,7 @@ impl Schedule {
             recent: Timer::default(),
             evict_at: Instant::ZERO,
             due: (Instant::ZERO, UnixMillis(0)),
-            covered_to: UnixMillis(0),
+            covered_to: None,
             pending: Vec::new(),
         }
     }
@@ -108,13 +110,16 @@ impl Schedule {
         if now >= self.full.not_before && (is_due || self.full.has_news(situation.seen)) {
             return Some(Pass::Full);
         }
-        let has_news = self.full.seen.is_some() && self.recent.has_news(situation.seen);
-        (now >= self.recent.not_before && has_news).then(|| Pass::Since(earlier(self.covered_to, MINUTE)))
+        let has_news = self.recent.has_news(situation.seen);
+        let since = earlier(*self.covered_to.get_or_insert(situation.wall), MINUTE);
+        (now >= self.recent.not_before && has_news).then_some(Pass::Since(since))
     }
 
     /// Takes the report of a pass that began in `situation`; `None` if it failed.
     pub fn finished(&mut self, now: Instant, pass: Pass, situation: Situation<'_>, report: Option<&Report>) {
-        let resume_at = now + report.map_or(RETRY_AFTER, |report| pause(report.examined));
+        // A full pass may have read everything before it failed.
+        let retry = if pass == Pass::Full { pause(situation.versions).max(RETRY_AFTER) } else { RETRY_AFTER };
+        let resume_at = now + report.map_or(retry, |report| pause(report.examined));
         match pass {
             Pass::Full => (self.full.not_before, self.recent.not_before) = (resume_at, now + SHORTEST_PAUSE),
             Pass::Since(_) => self.recent.not_before = resume_at,
@@ -133,7 +138,7 @@ impl Schedule {
             (self.full.seen, self.due) = (Some(situation.seen.clone()), due);
         }
         self.due = (self.due.0.min(due.0), self.due.1.min(due.1));
-        (self.recent.seen, self.covered_to) = (Some(situation.seen.clone()), report.began);
+        (self.recent.seen, self.covered_to) = (Some(situation.seen.clone()), Some(report.began));
     }
 }
 
@@ -148,7 +153,13 @@ mod tests {
     }
 
     fn situation(seen: &Seen, seconds: u64) -> Situation<'_> {
-        Situation { is_sweeper: true, seen, shortage: 0, wall: UnixMillis(NOON + seconds * 1_000) }
+        Situation {
+            is_sweeper: true,
+            seen,
+            versions: 0,
+            shortage: 0,
+            wall: UnixMillis(NOON + seconds * 1_000),
+        }
     }
 
     fn after_a_write() -> Seen {
@@ -186,6 +197,15 @@ mod tests {
         schedule.finished(second(2), short, situation(&busy, 2), Some(&Report::default()));
         assert_eq!(schedule.next(second(499), situation(&busy, 499)), None);
         assert_eq!(schedule.next(second(500), situation(&busy, 500)), Some(Pass::Full));
+    }
+
+    #[test]
+    fn a_full_pass_that_fails_beside_a_million_records_is_not_repeated_at_once() {
+        let (mut schedule, seen) = (Schedule::new(Duration::ZERO), Seen::default());
+        let large = |seconds| Situation { versions: 1_000_000, ..situation(&seen, seconds) };
+        schedule.finished(second(0), Pass::Full, large(0), None);
+        assert_eq!(schedule.next(second(499), large(499)), Some(Pass::Since(UnixMillis(NOON + 439_000))));
+        assert_eq!(schedule.next(second(500), large(500)), Some(Pass::Full));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! A snapshot is the set of dots that a node had seen after asking a majority, so it depends on no clock and copies nothing.
 //!
 //! It is announced before that set is taken, and an announcement holds everything in its folder. A sweep either reads the
-//! announcement, or ends only versions whose end the snapshot has seen.
+//! announcement, or ends only versions whose end a majority had seen before it, and the snapshot therefore has too.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,7 +11,7 @@ use std::str::FromStr;
 use minicbor::{Decode, Encode};
 
 use super::Folder;
-use super::calls::{conditionally, get, seen, sync, time};
+use super::calls::{commit, conditionally, get, seen, sync, time};
 use crate::access::CallerId;
 use crate::catalog::command::Precondition;
 use crate::catalog::seen::Seen;
@@ -139,7 +139,7 @@ pub fn create(id: SnapshotId, by: Option<CallerId>) -> Sequential<Snapshot> {
     Sequential::new(async move |calls| {
         let name = record::name_of::<Snapshot>(&id)?;
         let exists = || Refused::SnapshotExists(id.describe());
-        let mut base = match get::<Snapshot>(&calls, &name).await? {
+        let base = match get::<Snapshot>(&calls, &name).await? {
             None => Precondition::Absent,
             Some(stored) if stored.value.seen.is_none() => Precondition::Head(stored.version),
             Some(_) => return Err(exists().into()),
@@ -148,14 +148,18 @@ pub fn create(id: SnapshotId, by: Option<CallerId>) -> Sequential<Snapshot> {
         if base == Precondition::Absent && calls.perform(list).await?.into_page().0.len() >= MAX_SNAPSHOTS {
             return Err(Refused::TooManySnapshots(MAX_SNAPSHOTS).into());
         }
-        let mut snapshot = Snapshot { created_at: time(&calls).await?.agreed, by, seen: None };
-        if !Bug::SnapshotUnannounced.is_planted() {
-            let announced = conditionally(&calls, Call::put(&id, &snapshot, base)?).await?;
-            base = Precondition::Head(announced.ok_or_else(exists)?.into_dot());
+        let announced = Snapshot { created_at: time(&calls).await?.agreed, by, seen: None };
+        let is_announced = !Bug::SnapshotUnannounced.is_planted();
+        if is_announced {
+            conditionally(&calls, Call::put(&id, &announced, base)?).await?.ok_or_else(exists)?;
         }
         sync(&calls).await?;
-        snapshot.seen = Some(seen(&calls).await?);
-        conditionally(&calls, Call::put(&id, &snapshot, base)?).await?.ok_or(Refused::Contended)?;
+        let snapshot = Snapshot { seen: Some(seen(&calls).await?), ..announced.clone() };
+        let complete = |current: Option<Snapshot>| {
+            let is_own = current.map_or(!is_announced, |current| current == announced || current == snapshot);
+            if is_own { Ok(snapshot.clone()) } else { Err(Refused::Contended) }
+        };
+        commit(&calls, &id, complete).await?;
         Ok(snapshot)
     })
 }

@@ -1,7 +1,7 @@
 //! The sweep: applies lifecycle rules, and ends the past records that nothing keeps.
 //!
 //! A pass keeps no durable state and can stop anywhere. Any node may run one at any time, also beside another node's, because
-//! every record that it ends existed before it read the rules from a majority.
+//! a majority knew every record that it ends before it read the rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use super::object_lock::{
     self, Edit, VersionKey, VersionState, identities, identity_of, identity_of_past, initial_protection,
 };
 use super::policy::Eviction;
-use super::rules::{Case, Mandate, Verdict};
+use super::rules::{COST_OF_QUERY, Case, Mandate, Verdict};
 use super::thinning::restore_point_lifetime;
 use super::{HOUR, MINUTE, earlier, later};
 use crate::catalog::command::Precondition;
@@ -33,9 +33,6 @@ const MANDATE_LASTS: Duration = Duration::from_secs(10);
 
 /// After this time an announced snapshot is abandoned, and the state of a version that has ended is no longer needed.
 const LEFTOVER_AFTER: Duration = HOUR;
-
-/// A query for one name costs as much as reading this many versions in a page.
-const COST_OF_QUERY: u64 = 8;
 
 /// After this time the request that marked a version is no longer expected to make the name's latest version current.
 const INTERRUPTED_AFTER: Duration = MINUTE;
@@ -84,7 +81,8 @@ pub struct Report {
 pub fn sweep(pass: Pass) -> Sequential<Report> {
     Sequential::new(async move |calls| {
         let mandate = Mandate::obtain(&calls).await?;
-        let report = Report { began: mandate.time.agreed, ..Report::default() };
+        let report =
+            Report { began: mandate.time.agreed, examined: mandate.rules.cost(), ..Report::default() };
         let mut sweep = Sweep { calls, mandate, report };
         match pass {
             Pass::Full => {
@@ -195,11 +193,11 @@ impl Sweep {
     async fn evict(&mut self, bytes: u64) -> Result<(), Stop> {
         let least = self.mandate.rules.policies.in_use().map(|keep| keep.minimum).min();
         let youngest = earlier(self.now(), least.unwrap_or_default());
-        let (mut query, mut horizon) = (RecordQuery::EndedSince(UnixMillis(0)), None);
+        let mut query = RecordQuery::EndedSince(UnixMillis(0));
         while self.report.bytes < bytes {
             let (page, mut candidates) = self.candidates_of(query).await?;
             let Some(last) = page.last() else { break };
-            let (mut evicted, mut freed) = (Vec::new(), self.report.bytes);
+            let (mut evicted, mut freed, mut horizon) = (Vec::new(), self.report.bytes, None);
             for record in &page {
                 if let Some(candidate) = candidates.remove(&record.dot())
                     && candidate.evictable_from <= self.now()
@@ -209,13 +207,21 @@ impl Sweep {
                     evicted.push(candidate);
                 }
             }
-            self.end(evicted).await?;
+            if let Some(horizon) = horizon {
+                self.announce_eviction(horizon).await?;
+                self.end(evicted).await?;
+            }
             if last.ended_at() > youngest {
                 break;
             }
             query = RecordQuery::EndedAfter(last.ended_at(), last.dot());
         }
-        let (Some(horizon), at) = (horizon, self.now()) else { return Ok(()) };
+        Ok(())
+    }
+
+    /// Shortens the reach of history before versions go, so that a restore does not take an evicted file for a new one.
+    async fn announce_eviction(&self, horizon: UnixMillis) -> Result<(), Stop> {
+        let at = self.now();
         let raise = |before: Option<Eviction>| {
             let before = before.unwrap_or_default();
             Ok(Eviction { horizon: horizon.max(before.horizon), at: at.max(before.at) })
@@ -244,7 +250,7 @@ impl Sweep {
 
     /// The ordinary history of a name.
     async fn candidates(&mut self, timeline: &Timeline) -> Result<Vec<Candidate>, Stop> {
-        self.report.examined += timeline.versions().count() as u64;
+        self.report.examined += self.mandate.rules.cost_of(timeline);
         let Ok(case) =
             self.mandate.rules.case(&self.calls, timeline).await?.map_err(|record| self.report.note(record))
         else {
@@ -298,19 +304,21 @@ impl Sweep {
         Ok(())
     }
 
-    /// Marks a version as removed, and returns false if that was refused. One version must not stop the whole pass.
+    /// Marks a version as removed, and returns false if that was refused.
     async fn remove(&mut self, key: &VersionKey, initial: Protection) -> Result<bool, Stop> {
         match object_lock::apply(&self.calls, key, initial, &Edit::Remove { bypass: false }, self.now()).await
         {
             Ok(_) => Ok(true),
             Err(
                 Stop::Failure(Failure::History(_) | Failure::Undecodable(_)) | Stop::Call(ErrorKind::Other),
-            ) => {
-                self.report.is_due(later(self.now(), MINUTE), self.now());
-                Ok(false)
-            }
+            ) => Ok(self.postpone()),
             Err(stop) => Err(stop),
         }
+    }
+
+    /// Leaves a refused change to a later pass, and returns false. One version must not stop the whole pass.
+    fn postpone(&mut self) -> bool {
+        self.report.is_due(later(self.now(), MINUTE), self.now())
     }
 
     async fn lifecycles(&mut self) -> Result<BTreeMap<Name, Lifecycle>, Stop> {
@@ -370,7 +378,7 @@ impl Sweep {
         key: &str,
         timeline: &Timeline,
     ) -> Result<(), Stop> {
-        self.report.examined += timeline.versions().count() as u64;
+        self.report.examined += self.mandate.rules.cost_of(timeline);
         let Ok(case) = self.mandate.rules.case(&self.calls, timeline).await? else { return Ok(()) };
         let now = self.now();
         let actions = match &case.chain {
@@ -383,23 +391,33 @@ impl Sweep {
             if !self.report.is_due(due, now) {
                 continue;
             }
-            let name = timeline.name.clone();
-            let is_done = match action {
-                Action::Delete(dot) => {
-                    let delete = Call::Delete { name, version: None, precondition: Precondition::Head(dot) };
-                    conditionally(&self.calls, delete).await?.is_some()
-                }
-                Action::Remove(identity, initial) => {
-                    self.remove(&VersionKey { name, identity }, initial).await?
-                }
-            };
             // The remaining actions were planned on the assumption that this one succeeds.
-            if !is_done {
+            if !self.perform(action, timeline).await? {
                 break;
             }
             self.report.expired_objects += 1;
         }
         Ok(())
+    }
+
+    /// Performs what a lifecycle rule asks for, and returns false if that was refused.
+    async fn perform(&mut self, action: Action, timeline: &Timeline) -> Result<bool, Stop> {
+        let name = timeline.name.clone();
+        let (version, precondition) = match action {
+            Action::Delete(head) => (None, Precondition::Head(head)),
+            Action::Remove(identity, initial) => {
+                let is_removed = self.remove(&VersionKey { name: name.clone(), identity }, initial).await?;
+                // A conflict is a noncurrent version that is still live.
+                match timeline.live.iter().find(|version| identity_of(version) == identity) {
+                    Some(conflict) if is_removed => (Some(conflict.dot), Precondition::None),
+                    _ => return Ok(is_removed),
+                }
+            }
+        };
+        match conditionally(&self.calls, Call::Delete { name, version, precondition }).await {
+            Err(Stop::Call(ErrorKind::Other)) => Ok(self.postpone()),
+            deleted => Ok(deleted?.is_some()),
+        }
     }
 
     /// Deletes abandoned announcements of snapshots, old restore points, and the states of versions that have ended.
@@ -426,7 +444,7 @@ impl Sweep {
                 let VersionKey { name, identity } = &state.key;
                 if needed.as_ref().is_none_or(|(last, _)| last != name) {
                     let timeline = timeline(calls, name).await?;
-                    report.examined += COST_OF_QUERY + timeline.versions().count() as u64;
+                    report.examined += COST_OF_QUERY + rules.cost_of(&timeline);
                     if let Ok(case) = rules.case(calls, &timeline).await? {
                         report.note_if_interrupted(&case, now);
                     }

@@ -20,6 +20,7 @@ use crate::object_version::{self, Mode, Protection, Retention, Versioning};
 use crate::procedure::sequential::Sequential;
 use crate::procedure::{Call, Failure, Step};
 use crate::record::{self, Encoded};
+use crate::timeline::MAX_RECORDS;
 use crate::version::Dot;
 
 fn folder(text: &str) -> Folder {
@@ -478,4 +479,81 @@ fn only_pinned_history_counts_against_a_quota() {
     let folders = ["plain/", "snapped/", "versioned/"].map(name).to_vec();
     let pinned = world.run(count_pinned(folders, world.now)).unwrap();
     assert_eq!(pinned.bytes, [(name("snapped/"), SIZE), (name("versioned/"), 3 * SIZE)].into());
+}
+
+#[test]
+fn a_version_whose_end_only_this_node_knows_stays_for_a_snapshot_that_misses_it() {
+    let mut world = World::new(0);
+    let dot = world.put("a/f");
+    world.seen_by_others = Some(world.seen.clone());
+    world.delete("a/f");
+    let report = world.sweep();
+    assert_eq!((report.ended, report.next_due), (0, Some(world.now)));
+    assert_eq!(world.purge("a/f"), Ok(1));
+    assert!(!world.has(dot) && world.seen_by_others.is_none(), "a purge first tells the others");
+}
+
+#[test]
+fn a_late_announcement_does_not_hide_a_complete_snapshot() {
+    let mut world = World::new(0);
+    let record = record::name_of::<Snapshot>(&"a/one".parse().unwrap()).unwrap();
+    let mut creating = snapshot::create("a/one".parse().unwrap(), None);
+    world.run_until(&mut creating, None, |call| matches!(call, Call::Sync)).unwrap();
+    let mut takeover = world.live[&record][0].clone();
+    takeover.count += 1;
+    world.run_until(&mut creating, Some(Call::Sync), |_| false).unwrap();
+    world.surface(takeover);
+    assert_eq!(refusal(world.snapshot("a/one")), Refused::SnapshotExists("one of a/".into()));
+}
+
+#[test]
+fn a_purge_destroys_more_versions_than_one_timeline_shows() {
+    for scope in [Scope::All, Scope::Trash] {
+        let mut world = World::new(7);
+        let dots = [(); 2 * MAX_RECORDS + 3].map(|()| world.put("f"));
+        if scope == Scope::Trash {
+            world.delete("f");
+        }
+        assert_eq!(world.purge_as(Caller::root(), "f", scope, false), Ok(dots.len()), "{scope:?}");
+        assert!(!dots.iter().any(|dot| world.has(*dot)));
+    }
+}
+
+#[test]
+fn many_newer_versions_do_not_hide_a_lock_from_the_purge_of_a_moved_file() {
+    let mut world = World::new(0);
+    world.version("b/", true);
+    let held = world.put("b/f");
+    world.edit("b/f", held, Edit::LegalHold(true)).unwrap();
+    world.rename("b/f", "c/f");
+    assert!(matches!(world.purge("c/f"), Err(Failure::History(Refused::Locked { .. }))));
+    for _ in 0..=MAX_RECORDS {
+        world.put("b/f");
+    }
+    assert_eq!(world.purge("c/f"), Ok(1));
+    assert!(world.has(held));
+}
+
+#[test]
+fn an_interrupted_eviction_has_already_shortened_the_reach() {
+    let mut world = World::new(7);
+    world.trash("f");
+    let ended = world.now;
+    world.wait(DAY * 3);
+    world.run_until(&mut sweep(Pass::Evict(SIZE)), None, |call| matches!(call, Call::End { .. })).unwrap();
+    assert_eq!(world.policy("").reach, ended);
+}
+
+#[test]
+fn a_lifecycle_rule_removes_a_conflict_once() {
+    let mut world = World::new(0);
+    world.version("b/", false);
+    let conflict = world.put("b/f");
+    let head = world.live[&name("b/f")][0].clone();
+    world.surface(head);
+    world
+        .expire("b/", Rule { noncurrent: Some(Noncurrent { days: 1, keep_newer: None }), ..Rule::default() });
+    assert_eq!(world.sweep_after(DAY * 3).expired_objects, 1);
+    assert_eq!(world.sweep().expired_objects, 0);
+    assert!(world.is_live("b/f") && !world.has(conflict));
 }

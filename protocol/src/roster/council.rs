@@ -364,7 +364,12 @@ impl Council {
             standing: self.standing(),
             is_intact: self.is_intact(),
             ends: self.ends(),
+            has_default_history: self.has_default_history(),
         }
+    }
+
+    fn has_default_history(&self) -> bool {
+        self.constants().is_some_and(|constants| constants.history.is_some())
     }
 
     /// N of the present roster; 0 before admission.

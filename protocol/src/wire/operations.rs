@@ -55,6 +55,9 @@ pub enum Question {
     /// [`level::HISTORY`](crate::level::HISTORY) on.
     #[n(8)]
     CurrentAfter(#[n(0)] ChunkId, #[n(1)] UnixMillis),
+    /// The dots that its catalog has seen; from [`level::HISTORY`](crate::level::HISTORY) on.
+    #[n(9)]
+    Seen,
 }
 
 /// What is answered.
@@ -87,6 +90,9 @@ pub enum Answer {
     /// To [`Question::CurrentAfter`].
     #[n(8)]
     CurrentAfter(#[n(0)] bool),
+    /// To [`Question::Seen`]: the catalog's [`Seen`](crate::catalog::seen::Seen) in CBOR.
+    #[n(9)]
+    Seen(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
 }
 
 /// What a version had that does not survive.
@@ -241,6 +247,7 @@ mod tests {
             Question::Recent(3_600_000),
             Question::Clock,
             Question::CurrentAfter(id, UnixMillis(9)),
+            Question::Seen,
         ];
         let mut health = NodeHealth::idle("a".parse().unwrap());
         health.scrub.progress = 0.5;
@@ -269,6 +276,7 @@ mod tests {
             Answer::Page(Page { chunks: vec![in_doubt], last: true, total: 1 }),
             Answer::Clock(UnixMillis(9)),
             Answer::CurrentAfter(true),
+            Answer::Seen(vec![0xa0]),
         ];
         (questions, answers)
     }

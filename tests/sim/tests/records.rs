@@ -3,8 +3,11 @@
 use std::time::Duration;
 
 use kepler_protocol::planted::{Bug, Bugs};
+use kepler_protocol::time::Instant;
 use kepler_sim::client::Records;
+use kepler_sim::faults::{Fault, any_wall};
 use kepler_sim::node::Setup;
+use kepler_sim::rng;
 use kepler_sim::run::{Options, Plan, Report};
 
 /// Within how many seeds a planted bug is found.
@@ -17,20 +20,34 @@ fn run(records: Records, seed: u64) -> Report {
     options.workload.records = Some(records);
     options.budget.clocks = records != Records::Locks;
     let history = matches!(records, Records::Policies | Records::Snapshots | Records::ObjectLock);
-    kepler_sim::run(&Plan::new(options), Setup { history, ..Setup::default() })
+    let mut plan = Plan::new(options);
+    if history {
+        give_one_node_a_wrong_clock(&mut plan);
+    }
+    kepler_sim::run(&plan, Setup { history, ..Setup::default() })
+}
+
+/// History trusts a majority of the clocks, so one node gets all jumps, and one more.
+fn give_one_node_a_wrong_clock(plan: &mut Plan) {
+    let mut random = rng::stream(plan.options.seed, "wrong clock", 0);
+    let wrong = random.usize(..plan.options.nodes);
+    for (_, fault) in &mut plan.faults {
+        if let Fault::Clock { place, .. } = fault {
+            *place = wrong;
+        }
+    }
+    let jump = Fault::Clock { place: wrong, wall: any_wall(&mut random) };
+    plan.faults.push((Instant::ZERO + plan.options.chaos / 3, jump));
+    plan.faults.sort_by_key(|(at, _)| *at);
 }
 
 fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok()?.parse().ok()
 }
 
-fn first_seed() -> u64 {
-    number("SEED").unwrap_or(0)
-}
-
 fn holds(records: Records) {
     let usual = if std::env::var("FULL").is_ok_and(|full| full == "1") { 300 } else { 8 };
-    let (first, count) = (first_seed(), number("SEEDS").unwrap_or(usual));
+    let (first, count) = (number("SEED").unwrap_or(0), number("SEEDS").unwrap_or(usual));
     let reports: Vec<Report> = (first..first + count).map(|seed| run(records, seed)).collect();
     let violations: Vec<String> =
         reports.iter().filter_map(|report| Some(report.violations.first()?.to_string())).collect();
@@ -42,7 +59,13 @@ fn holds(records: Records) {
 
 /// The bug breaks one of `invariants` in a seed that passes without it.
 fn found(records: Records, bug: Bug, invariants: &[&str]) {
-    let finding = (first_seed()..first_seed() + BUDGET).find_map(|seed| {
+    found_from(0, records, bug, invariants);
+}
+
+/// The same, searching from a seed that found the bug when the test was written. `SEED` overrides it.
+fn found_from(known: u64, records: Records, bug: Bug, invariants: &[&str]) {
+    let first = number("SEED").unwrap_or(known);
+    let finding = (first..first + BUDGET).find_map(|seed| {
         let _planted = Bugs::from([bug]).plant();
         run(records, seed).violations.into_iter().find(|violation| invariants.contains(&violation.invariant))
     });
@@ -103,7 +126,7 @@ fn history_keeps_a_locked_version_from_every_purge() {
 
 #[test]
 fn history_dropped_by_a_stale_policy_is_found() {
-    found(Records::Policies, Bug::StalePolicy, &["R1"]);
+    found_from(0, Records::Policies, Bug::StalePolicy, &["R1"]);
 }
 
 #[test]
@@ -113,9 +136,17 @@ fn history_dropped_while_its_snapshot_is_taken_is_found() {
 
 #[test]
 fn history_purged_in_a_race_with_its_hold_is_found() {
-    for bug in [Bug::PurgeUnmarked, Bug::HoldOverridesMark, Bug::CommitsOnce] {
-        found(Records::ObjectLock, bug, &["R3"]);
-    }
+    found(Records::ObjectLock, Bug::PurgeUnmarked, &["R3"]);
+}
+
+#[test]
+fn history_held_after_its_removal_is_found() {
+    found(Records::ObjectLock, Bug::HoldOverridesMark, &["R3"]);
+}
+
+#[test]
+fn history_unlocked_by_a_late_mark_is_found() {
+    found(Records::ObjectLock, Bug::CommitsOnce, &["R3"]);
 }
 
 #[test]

@@ -69,6 +69,8 @@ async fn the_data_directories_of_earlier_programs_are_opened_and_served() -> Res
         let node = &cluster.nodes[0];
         ensure!(node.get("large").await? == "another" && node.get("new").await? == random_bytes(1, 100_000));
         ensure!(node.get("two chunks").await? == content("two chunks", (1 << 20) + 100));
+        let health: api::Health = node.json("/v1/health").await?;
+        ensure!(health.history.is_none(), "an upgraded cluster keeps history without a policy");
         opened += 1;
     }
     ensure!(opened > 0, "no data directory is recorded");

@@ -18,7 +18,7 @@ use kepler_protocol::version::Dot;
 use kepler_protocol::view::{Metadata, View};
 use kepler_protocol::wire::seal::KeyRing;
 use kepler_tests::cluster::{CLUSTER_KEY, Cluster, Node, eventually, random_bytes};
-use reqwest::StatusCode;
+use reqwest::{Method, StatusCode};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
@@ -296,5 +296,55 @@ async fn what_a_member_of_an_earlier_version_would_refuse_waits_until_it_is_upgr
     .await?;
     let listed: Vec<String> = node.list().await?.iter().map(|file| file.name.to_string()).collect();
     ensure!(listed == ["after/", "before/", "f"], "{listed:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn history_is_refused_until_all_members_are_upgraded_and_begins_with_a_policy() -> Result<()> {
+    // Such a roster is the same as one that an earlier release founded.
+    let mut cluster = Cluster::start_with(3, &[("CLUSTER_KEY", CLUSTER_KEY), ("HISTORY_DAYS", "0")]).await?;
+    let seed = SocketAddr::from(([127, 0, 0, 1], cluster.nodes[0].ports[1]));
+    let send =
+        async |node: &Node, (method, path, body): &(Method, &str, &str)| -> Result<(StatusCode, String)> {
+            let request = node.client().request(method.clone(), format!("{}{path}", node.url()));
+            let answer = request.header("Kepler-Client", "test").body(body.to_string()).send().await?;
+            Ok((answer.status(), answer.text().await?))
+        };
+    let versions_after_overwrite = async |node: &Node| -> Result<Option<u64>> {
+        node.put("f", "again").await?;
+        let health: api::Health = node.json("/v1/health").await?;
+        Ok(health.history.map(|history| history.versions))
+    };
+    let policy = (Method::PUT, "/v1/history?folder=", r#"{"keep_secs": 86400}"#);
+    let snapshot = (Method::POST, "/v1/snapshots", r#"{"folder": ""}"#);
+    let purge = (Method::POST, "/v1/purge", r#"{"name": "f"}"#);
+    cluster.nodes[0].put("f", "f").await?;
+
+    cluster.nodes[2].terminate().await?;
+    let key = from_hex(&std::fs::read_to_string(cluster.nodes[2].data.join("identity.key"))?)?;
+    let (id, earlier): (NodeId, _) = (cluster.nodes[2].id.parse()?, level::HISTORY - 1);
+    let older =
+        Stranger::start_as(id, SigningKey::from_bytes(&key), earlier, Ipv4Addr::LOCALHOST, seed).await?;
+    let knows = async |node: &Node, level| {
+        let found: Result<api::Cluster> = node.json("/v1/cluster").await;
+        found.is_ok_and(|cluster| cluster.roster.is_some_and(|roster| roster.level == level))
+    };
+    let node = &cluster.nodes[0];
+    eventually("its version is known", Duration::from_secs(60), async || knows(node, earlier).await).await?;
+    for request in [&policy, &snapshot, &purge] {
+        let (status, problem) = send(node, request).await?;
+        ensure!(status == StatusCode::CONFLICT && problem.contains(id.as_str()), "{status} {problem}");
+    }
+    ensure!(node.get("f").await? == "f");
+    older.end().await;
+
+    cluster.nodes[2].start()?;
+    cluster.settle().await?;
+    let node = &cluster.nodes[0];
+    eventually("it is upgraded", Duration::from_secs(60), async || knows(node, level::CURRENT).await).await?;
+    ensure!(versions_after_overwrite(node).await?.is_none(), "history began without a policy");
+    let (status, answer) = send(node, &policy).await?;
+    ensure!(status.is_success(), "{status} {answer}");
+    ensure!(versions_after_overwrite(node).await? == Some(1));
     Ok(())
 }

@@ -185,3 +185,33 @@ async fn a_snapshot_counts_against_a_quota_and_ordinary_history_does_not() {
     root.delete_snapshot(&snapshot).await.unwrap();
     until("the snapshot no longer counts", async || used().await == 400).await;
 }
+
+#[tokio::test]
+async fn a_full_disk_evicts_history_beyond_the_minimum_and_then_refuses_writes_until_a_purge() {
+    let settings = [("CAPACITY", "2MB"), ("GC_GRACE_SECS", "1"), ("INVENTORY_INTERVAL_SECS", "1")];
+    let gateway = Gateway::on(TestNode::ready_with(&settings).await, Config::default()).await;
+    let root = &gateway.node.root;
+    for (path, minimum) in [("old/", Duration::ZERO), ("young/", DAY)] {
+        root.set_history_policy(folder(path), Some(Keep::new(DAY, Some(minimum)).unwrap())).await.unwrap();
+    }
+    // Four of these leave less than a twentieth of the capacity.
+    let quarter = |letter: &str| letter.repeat(485_000);
+    let try_put = async |letter: &str| gateway.put(&format!("/v1/files/{letter}"), quarter(letter)).await;
+    let young = put(&gateway, "young/f", &quarter("y")).await;
+    let old = put(&gateway, "old/f", &quarter("o")).await;
+    for file in ["young/f", "old/f"] {
+        put(&gateway, file, "").await;
+    }
+    assert!(has_record(&gateway, "old/f", old).await);
+    for letter in ["a", "b"] {
+        put(&gateway, letter, &quarter(letter)).await;
+    }
+    until("the eviction makes room", async || try_put("c").await.status < 300).await;
+    assert!(!has_record(&gateway, "old/f", old).await && has_record(&gateway, "young/f", young).await);
+
+    let refused = try_put("d").await;
+    assert_eq!(refused.problem(), p(507, "disk-full"));
+    assert!(refused.json()["detail"].as_str().unwrap().contains("kepler rm --purge"));
+    assert!(root.purge(purge_of(Target::Name(name("young/f")))).await.is_ok());
+    until("the purge makes room", async || try_put("d").await.status < 300).await;
+}

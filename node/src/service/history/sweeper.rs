@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kepler_protocol::catalog::seen::Seen;
 use kepler_protocol::history::folders::count_pinned;
+use kepler_protocol::history::home;
 use kepler_protocol::history::schedule::{self, Schedule, Situation};
 use kepler_protocol::history::sweep::{Pass, Report, sweep};
 use kepler_protocol::name::Name;
@@ -86,15 +87,17 @@ impl Sweeper {
         loop {
             tokio::time::sleep(CHECK_EVERY).await;
             let is_ready = self.base.handles.roster_status.borrow().standing().is_ok();
-            if is_ready && self.base.past.is_on().await.unwrap_or(false) {
-                return;
+            match self.base.past.is_on().await {
+                Ok(true) if is_ready => return,
+                Ok(_) => {}
+                Err(error) => warn!(%error, "cannot tell whether the cluster keeps history"),
             }
         }
     }
 
     async fn sweep_if_due(&self, schedule: &mut Schedule) -> Result<(), WriteError> {
         let store = &self.base.handles.store;
-        let is_sweeper = self.base.names.looks_after(&Name::system("history/")?);
+        let is_sweeper = self.base.names.looks_after(&home());
         let usage = store.space().usage().await?;
         let capacity = store.space().capacity().unwrap_or(usage.capacity);
         let shortage = schedule::shortage(usage.free.saturating_sub(usage.reserve), capacity);
@@ -102,7 +105,8 @@ impl Sweeper {
             return Ok(());
         }
         let seen = store.catalog().seen().await?;
-        let situation = Situation { is_sweeper, seen: &seen, shortage, wall: wall_clock() };
+        let versions = usage.files + self.base.past.usage("").await?.records;
+        let situation = Situation { is_sweeper, seen: &seen, versions, shortage, wall: wall_clock() };
         let Some(pass) = schedule.next(store.now(), situation) else { return Ok(()) };
         let report = self.base.procedures.run(&mut sweep(pass), None).await;
         schedule.finished(store.now(), pass, situation, report.as_ref().ok());

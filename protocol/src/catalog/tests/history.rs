@@ -8,8 +8,9 @@ use super::net::{Net, Workload, seeds};
 use crate::api::Durability;
 use crate::attributes::Attributes;
 use crate::catalog::command::{Command, Outcome, Precondition, Refusal};
+use crate::catalog::message::{Base, Request, Reserve, Response};
 use crate::catalog::past::{End, Fate, Note, PastRecord, Position, Why};
-use crate::catalog::storage::{Storage, Table};
+use crate::catalog::storage::{Storage, Table, keeps_history};
 use crate::name::Name;
 use crate::planted::{Bug, Bugs};
 use crate::time::UnixMillis;
@@ -293,5 +294,40 @@ fn under_faults_every_superseded_version_has_one_record_everywhere_until_it_is_e
             assert!(!is_done || dots.iter().all(|dot| !held.contains(dot)), "seed {seed}: a record returned");
         }
         assert_eq!((dots(&net, 1), dots(&net, 2)), (held.clone(), held), "seed {seed}");
+    }
+}
+
+#[test]
+fn the_default_of_the_founder_turns_history_on_only_with_a_write() {
+    let mut net = Net::new(1, 3, 3);
+    net.nodes[0].electorate.has_default_history = true;
+    net.roster_changed(0);
+    net.run_for(SETTLED);
+    let is_on = |net: &Net| [0, 1, 2].map(|node| keeps_history(&net.nodes[node].storage).unwrap());
+    assert_eq!(is_on(&net), [false; 3]);
+    let first = put(&mut net, 0, "x");
+    put(&mut net, 1, "x");
+    net.run_for(SETTLED);
+    assert_eq!((is_on(&net), dots(&net, 2)), ([true; 3], [first.dot].into()));
+}
+
+#[test]
+fn a_replica_lets_a_write_build_only_on_the_head_of_a_record() {
+    for (record, on_conflict) in [(Name::system("own").unwrap(), false), (name("file"), true)] {
+        let mut net = Net::new(1, 3, 3);
+        let base = published(net.put(0, &record, 1, Precondition::None, Durability::Quorum));
+        let dot = |sequence| format!("z.0000000000000001.{sequence}").parse::<Dot>().unwrap();
+        let late = Version { dot: dot(1), count: base.count + 1, ..base.clone() };
+        let from = base.dot.origin.node;
+        for (base, expected) in [(base.dot, on_conflict), (late.dot, true)] {
+            let (offers, base) = (vec![late.clone()], Base::Version(base));
+            let reserve =
+                Reserve { roster: 1, name: record.clone(), attempt: dot(2), base, offers, moved: None };
+            net.step(1, |catalog, step| {
+                let response = catalog.handle_request(step, from, Request::Reserve(reserve))?;
+                assert_eq!(response == Response::Reserved, expected, "{record}: {response:?}");
+                Ok(())
+            });
+        }
     }
 }

@@ -46,6 +46,7 @@ pub(super) fn electorate(members: impl IntoIterator<Item = NodeId>, replicas: us
         standing: Ok(()),
         is_intact: true,
         ends: Ends::Met,
+        has_default_history: false,
     }
 }
 

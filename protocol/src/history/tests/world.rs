@@ -13,7 +13,7 @@ use crate::past::{End, PastRecord, Why};
 use crate::procedure::{Call, CallError, ErrorKind, Failure, Procedure, Reply, Step};
 use crate::roster::DefaultHistory;
 use crate::time::{Instant, UnixMillis};
-use crate::timeline::{Query, RecordQuery, Timeline};
+use crate::timeline::{MAX_RECORDS, Query, RecordQuery, Timeline};
 use crate::version::{Content, Context, Dot, Moved, Origin, Version, head};
 
 /// The size of every file.
@@ -42,11 +42,13 @@ pub struct World {
     /// This node's clock, if it is wrong.
     pub own_clock: Option<UnixMillis>,
     pub has_majority: bool,
+    /// What the other members have seen, if they are behind this node.
+    pub seen_by_others: Option<Seen>,
     pub default: Option<DefaultHistory>,
     pub live: BTreeMap<Name, Vec<Version>>,
     past: BTreeMap<Dot, (PastRecord, UnixMillis)>,
     bodies: BTreeMap<Dot, Vec<u8>>,
-    seen: Seen,
+    pub seen: Seen,
     sequence: u64,
 }
 
@@ -62,6 +64,7 @@ impl World {
             now,
             own_clock: None,
             has_majority: true,
+            seen_by_others: None,
             default: (days > 0).then_some(DefaultHistory { days, since: now }),
             live: BTreeMap::new(),
             past: BTreeMap::new(),
@@ -151,6 +154,14 @@ impl World {
             Call::Backoff(_) => Reply::Done,
             Call::Sync => Reply::Synced(other.map_or(Consistency::Local, |_| Consistency::Majority)),
             Call::Seen => Reply::Seen(self.seen.clone()),
+            Call::SeenByReplicas(_) => {
+                let others = other.map(|_| self.seen_by_others.as_ref().unwrap_or(&self.seen).clone());
+                Reply::SeenByEach(vec![Some(self.seen.clone()), others.clone(), others])
+            }
+            Call::Read(name) => {
+                self.seen_by_others = None;
+                Reply::Versions(self.live.get(&name).cloned().unwrap_or_default())
+            }
             Call::Clocks => Reply::Clocks { own, members: vec![Some(own), other, other] },
             Call::DefaultHistory => Reply::DefaultHistory(self.default),
             Call::ReadReplaced(_) => Reply::Versions(Vec::new()),
@@ -178,10 +189,13 @@ impl World {
                 self.bodies.insert(dot, encoded.body);
                 Reply::Stored(dot)
             }
-            Call::Delete { name, precondition, .. } => {
+            Call::Delete { name, version, precondition } => {
                 self.check(&name, precondition)?;
-                self.live.get(&name).ok_or(Error::Call(ErrorKind::NotFound))?;
-                self.write(name, None, None, own);
+                let live = self.live.get_mut(&name).ok_or(Error::Call(ErrorKind::NotFound))?;
+                let spared: Vec<Version> =
+                    live.extract_if(.., |other| version.is_some_and(|dot| dot != other.dot)).collect();
+                self.write(name.clone(), None, None, own);
+                self.live.extend((!spared.is_empty()).then_some((name, spared)));
                 Reply::Done
             }
             other => unreachable!("history does not call {other:?}"),
@@ -249,6 +263,7 @@ impl World {
             let records = self.past.values().filter(|(record, _)| record.version.name == name);
             let mut past: Vec<PastRecord> = records.clone().map(|(record, _)| record.clone()).collect();
             past.sort_by_key(|record| std::cmp::Reverse(record.position()));
+            past.truncate(MAX_RECORDS);
             let learned_at = records.map(|(record, at)| (record.dot(), *at)).collect();
             Timeline { live: self.live.get(&name).cloned().unwrap_or_default(), name, past, learned_at }
         };

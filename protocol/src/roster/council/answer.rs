@@ -52,7 +52,8 @@ impl Council {
                 Ok(Answer::Hello { nonce, remembered: self.remembered.get(&from.node).copied() })
             }
             Question::Join { entry, replication_factor, ring_version } => {
-                let required = if tracks_files(storage)? { level::FILE_IDENTITY } else { level::REQUIRED };
+                let is_in_use = self.has_default_history() || tracks_files(storage)?;
+                let required = if is_in_use { level::FILE_IDENTITY } else { level::REQUIRED };
                 Ok(self.answer_join(from, entry, replication_factor, ring_version, required))
             }
             Question::Learn => Ok(match &self.held {

@@ -24,7 +24,7 @@ use std::time::Duration;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::procedure::{Call, Procedure, Reply, Step};
 use kepler_protocol::record::Encoded;
-use kepler_protocol::time::{Instant, UnixMillis};
+use kepler_protocol::time::Instant;
 use kepler_protocol::version::{Dot, Version};
 
 use self::calls::Error;
@@ -68,8 +68,6 @@ pub(super) struct Procedures<P: Process> {
     retention: retention::Observed,
     /// The past records that procedures have tried to end.
     ended: BTreeSet<Dot>,
-    /// The latest time that a majority of the clocks has shown when they were read.
-    time_of_majority: UnixMillis,
     /// Jobs that finished, uploads that were completed, locks that were granted, purges, and protections.
     pub(super) succeeded: u64,
 }
@@ -88,7 +86,6 @@ impl<P: Process> Procedures<P> {
             past: past::Observed::default(),
             retention: retention::Observed::default(),
             ended: BTreeSet::new(),
-            time_of_majority: UnixMillis(0),
             succeeded: 0,
         }
     }

@@ -83,6 +83,10 @@ impl<P: Process> Run<P> {
                 let seen = process.map(|process| process.seen()).unwrap_or_default();
                 return self.reply_after_pause(host, Reply::Seen(seen), then);
             }
+            Call::SeenByReplicas(_) => {
+                let seen = Reply::SeenByEach(self.seen_by_replicas());
+                return self.reply_after_pause(host, seen, then);
+            }
             Call::Clocks => {
                 let clocks = Reply::Clocks { own: self.world.wall(host.place), members: self.wall_clocks() };
                 return self.reply_after_pause(host, clocks, then);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use kepler_protocol::catalog::seen::Seen;
 use kepler_protocol::name::Name;
 use kepler_protocol::past::{PastRecord, Why};
 use kepler_protocol::time::UnixMillis;
@@ -55,12 +56,17 @@ impl<P: Process> Run<P> {
     }
 
     /// The clock of every running node, also across a partition, so that the answer vouches for nothing else.
-    pub(super) fn wall_clocks(&mut self) -> Vec<Option<UnixMillis>> {
+    pub(super) fn wall_clocks(&self) -> Vec<Option<UnixMillis>> {
         let places = 0..self.world.nodes.len();
-        let mut all: Vec<UnixMillis> = places.clone().map(|place| self.world.wall(place)).collect();
-        all.sort_unstable();
-        let reached = &mut self.procedures.time_of_majority;
-        *reached = all[(all.len() - 1) / 2].max(*reached);
         places.map(|place| self.world.is_responsive(place).then(|| self.world.wall(place))).collect()
+    }
+
+    /// What three running nodes have seen, also across a partition. Any three can stand for the home replicas of a name.
+    pub(super) fn seen_by_replicas(&self) -> Vec<Option<Seen>> {
+        let seen = |place: usize| {
+            let process = self.world.nodes[place].process.as_ref();
+            process.filter(|_| self.world.is_responsive(place)).map(|process| process.seen())
+        };
+        (0..self.world.nodes.len().min(3)).map(seen).collect()
     }
 }

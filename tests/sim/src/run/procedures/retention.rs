@@ -5,10 +5,11 @@
 //! | --- | --- |
 //! | R1 | a version that is superseded after its folder got a policy is kept |
 //! | R2 | a snapshot has the writes that were acknowledged before it, and its versions are kept |
-//! | R3 | a version is kept once its hold or retention is acknowledged, until a majority of the clocks says that it has ended |
+//! | R3 | a version is kept once its hold or retention is acknowledged |
 //! | R4 | a version whose purge was acknowledged is gone in the end |
 //!
 //! A version is kept if no procedure tries to end it and all nodes have it in the end. Its chunks are judged by I5 and I7.
+//! Policies and retentions last a day, so none ends during a run unless a majority of the clocks is wrong.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,29 +19,31 @@ use kepler_protocol::catalog::command::Precondition;
 use kepler_protocol::catalog::seen::Seen;
 use kepler_protocol::history::bucket::{self, LockSettings};
 use kepler_protocol::history::object_lock::{self, Edit, VersionKey};
-use kepler_protocol::history::policy::{self, Keep};
+use kepler_protocol::history::policy::{self, Keep, Policy};
 use kepler_protocol::history::purge::{Request, Scope, Target, purge};
 use kepler_protocol::history::snapshot::{self, Label, SnapshotId};
 use kepler_protocol::history::sweep::{Pass, sweep};
-use kepler_protocol::history::{DAY, Folder};
+use kepler_protocol::history::{DAY, Folder, FolderKey};
 use kepler_protocol::name::Name;
 use kepler_protocol::object_version::{Mode, Protection, Retention, Versioning};
 use kepler_protocol::procedure::{Call, Reply};
-use kepler_protocol::record::Encoded;
+use kepler_protocol::record::{self, Encoded};
 use kepler_protocol::time::UnixMillis;
 use kepler_protocol::version::{Dot, Version};
 
 use super::Host;
+use crate::network::Place;
 use crate::process::{Durable as _, Process};
 use crate::run::Run;
 
-const FOREVER: UnixMillis = UnixMillis(u64::MAX);
+/// How soon a client tries again to overwrite a file.
+const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// What clients were promised.
 #[derive(Default)]
 pub(super) struct Observed {
-    /// The versions that must be kept: by which invariant, and until when.
-    kept: BTreeMap<Dot, (&'static str, UnixMillis)>,
+    /// The versions that must be kept, each with the invariant that says so.
+    kept: BTreeMap<Dot, &'static str>,
     purged: BTreeSet<Dot>,
 }
 
@@ -51,14 +54,21 @@ impl<P: Process> Run<P> {
         self.repeat(Duration::from_secs(2), |run| run.on_any_node(Duration::ZERO, Self::sweep));
     }
 
-    /// Sets a policy, and later overwrites a file under it.
+    /// Sets a policy, and overwrites a file under it, through a node that has missed the policy if there is one.
     pub(super) fn use_policy(&mut self) {
         self.with_new_file(|run, host, name, first| {
             let keep = Keep::new(DAY, None).expect("a day is a valid policy");
-            run.drive(host, policy::set(Folder::of(&name), Some(keep)), move |run, result| {
-                if result.is_ok() {
-                    run.promise(first, "R1", FOREVER);
-                    run.overwrite(&name, Duration::from_secs(4));
+            let folder = Folder::of(&name);
+            let record = record::name_of::<Policy>(&FolderKey(folder.clone())).expect("digits make a name");
+            run.drive(host, policy::set(folder, Some(keep)), move |run, result| {
+                if result.is_err() {
+                    return;
+                }
+                run.promise(first, "R1");
+                let mut nodes = run.world.nodes.iter();
+                match nodes.position(|node| node.durable.known().iter().all(|v| v.name != record)) {
+                    Some(place) => run.overwrite_once_back(place, name),
+                    None => run.overwrite(&name, Duration::from_secs(4)),
                 }
             });
         });
@@ -76,7 +86,7 @@ impl<P: Process> Run<P> {
                 if !seen.contains(&first) {
                     run.violated("R2", format!("the snapshot of {name} lacks {first}"));
                 }
-                run.current_under(&name, &seen).into_iter().for_each(|dot| run.promise(dot, "R2", FOREVER));
+                run.current_under(&name, &seen).into_iter().for_each(|dot| run.promise(dot, "R2"));
             });
         });
     }
@@ -107,17 +117,17 @@ impl<P: Process> Run<P> {
     }
 
     fn lock_version(&mut self, host: Host, key: VersionKey) {
-        self.wall_clocks();
-        let tomorrow = UnixMillis(self.procedures.time_of_majority.0 + DAY.as_millis() as u64);
-        let to = Some(Retention { mode: Mode::Compliance, until: tomorrow });
-        let (edit, until) = match self.procedures.random.bool() {
-            true => (Edit::LegalHold(true), FOREVER),
-            false => (Edit::Retention { to, bypass: false }, tomorrow),
+        let edit = match self.procedures.random.bool() {
+            true => {
+                let until = UnixMillis(self.true_time().0 + DAY.as_millis() as u64);
+                Edit::Retention { to: Some(Retention { mode: Mode::Compliance, until }), bypass: false }
+            }
+            false => Edit::LegalHold(true),
         };
         let identity = key.identity;
         self.drive(host, object_lock::edit(key, Protection::default(), edit), move |run, result| {
             if result.is_ok() {
-                run.promise(identity, "R3", until);
+                run.promise(identity, "R3");
             }
         });
     }
@@ -157,6 +167,31 @@ impl<P: Process> Run<P> {
         self.on_any_node(within, move |run, host| run.perform(host, call, move |run, _| run.sweep(host)));
     }
 
+    /// Overwrites a file through a node as soon as that works, and lets the node sweep at once.
+    fn overwrite_once_back(&mut self, place: Place, name: Name) {
+        let again = move |run: &mut Self, name| {
+            run.after(RETRY_AFTER, move |run| run.overwrite_once_back(place, name))
+        };
+        if self.healed {
+            return;
+        }
+        if !self.world.is_responsive(place) {
+            return again(self, name);
+        }
+        let host = Host { place, run: self.world.nodes[place].run };
+        self.perform(host, write(&name), move |run, written| match written {
+            Ok(_) => run.sweep(host),
+            Err(_) => again(run, name),
+        });
+    }
+
+    /// The median of all clocks.
+    fn true_time(&self) -> UnixMillis {
+        let mut clocks: Vec<UnixMillis> = (0..self.world.nodes.len()).map(|at| self.world.wall(at)).collect();
+        clocks.sort_unstable();
+        clocks[clocks.len() / 2]
+    }
+
     fn sweep(&mut self, host: Host) {
         let pass = if self.procedures.random.u8(..4) == 0 { Pass::Evict(u64::MAX) } else { Pass::Full };
         self.drive(host, sweep(pass), |_, _| {});
@@ -169,19 +204,14 @@ impl<P: Process> Run<P> {
         versions().filter(is_current).map(|v| v.dot).collect()
     }
 
-    fn promise(&mut self, dot: Dot, invariant: &'static str, until: UnixMillis) {
+    fn promise(&mut self, dot: Dot, invariant: &'static str) {
         self.procedures.succeeded += 1;
-        let promise = self.procedures.retention.kept.entry(dot).or_insert((invariant, until));
-        promise.1 = promise.1.max(until);
+        self.procedures.retention.kept.insert(dot, invariant);
     }
 
     /// Whether a client was promised that a version is kept.
     pub(in crate::run) fn is_retained(&self, dot: &Dot) -> bool {
-        self.procedures
-            .retention
-            .kept
-            .get(dot)
-            .is_some_and(|(_, until)| *until > self.procedures.time_of_majority)
+        self.procedures.retention.kept.contains_key(dot)
     }
 
     pub(super) fn judge_retention(&mut self) {
@@ -190,9 +220,7 @@ impl<P: Process> Run<P> {
             let past = node.durable.past().into_iter().map(|record| record.version);
             let held: BTreeSet<Dot> =
                 past.chain(node.durable.survivors()).map(|version| version.dot).collect();
-            for (dot, (invariant, _)) in
-                self.procedures.retention.kept.iter().filter(|(dot, _)| self.is_retained(dot))
-            {
+            for (dot, invariant) in &self.procedures.retention.kept {
                 if self.procedures.ended.contains(dot) {
                     broken.push((*invariant, format!("{dot} is protected, and a procedure ended it")));
                 } else if !held.contains(dot) {
