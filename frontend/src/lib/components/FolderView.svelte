@@ -188,7 +188,7 @@
 
 	<section class="card">
 		<FolderTools {selection}>
-			{#if session.seesHistory}<a class="button bare compact" href={trashHref(prefix)}><Icon name="trash" size={16} /><span>Trash</span></a>{/if}
+			{#if session.seesHistory}<a class="button bare trash" href={trashHref(prefix)}><Icon name="trash" size={16} />Trash</a>{/if}
 			{#snippet selectionActions()}
 				{#if writable}
 					<button class="button small" onclick={() => (moving = selection.names)}><Icon name="folder" size={16} />Move…</button>
@@ -278,6 +278,13 @@
 	@media (max-width: 760px) {
 		.actions:has(:global(.primary)) {
 			width: 100%;
+		}
+		/* There is room for the word or the icon, and the icon alone would read as "delete". */
+		.trash {
+			padding: 0 8px;
+		}
+		.trash > :global(svg) {
+			display: none;
 		}
 	}
 </style>

@@ -62,7 +62,7 @@
 		<input class="input" type="search" aria-label="Filter by name" placeholder="Filter by name" autocomplete="off" bind:value={filter} />
 		<p class="hint number" role="status">{plural(rows.length, 'item')}{list.next === null ? '' : ' so far'}</p>
 	</div>
-	<VirtualList items={rows} height={56} key={(entry) => entry.name} role="list" {label}>
+	<VirtualList items={rows} height={64} key={(entry) => entry.name} role="list" {label}>
 		{#snippet row(entry)}
 			{@const { name, file } = entry}
 			{@const parent = visible(folder(name).slice(prefix.length, -1))}
@@ -75,7 +75,7 @@
 				<span class="two">
 					{#if file}<button class="link cut name" title={visible(name)} onclick={() => (showing = entry)}>{shortName(name)}</button>
 					{:else}<a class="cut name" title={visible(name)} href={href(name)}>{shortName(name)}</a>{/if}
-					{#if details}<span class="hint cut number" title={details}>{details}</span>{/if}
+					{#if details}<span class="hint details number" title={details}>{details}</span>{/if}
 				</span>
 				{#if mayRestore(entry)}
 					<button class="button small compact" aria-label="Restore {shortName(name)}" onclick={() => onrestore(entry)}><Icon name="restore" size={16} /><span>Restore</span></button>
@@ -105,7 +105,7 @@
 		white-space: nowrap;
 	}
 	.line {
-		height: 56px;
+		height: 64px;
 		padding: 0 10px 0 12px;
 		border-bottom: 1px solid var(--line);
 	}
@@ -136,6 +136,15 @@
 		font-weight: 520;
 		line-height: 24px;
 		text-align: left;
+		outline-offset: 0;
+	}
+	.details {
+		display: -webkit-box;
+		-webkit-box-orient: vertical;
+		-webkit-line-clamp: 2;
+		line-clamp: 2;
+		line-height: 17px;
+		overflow: hidden;
 	}
 	@media (max-width: 760px) {
 		.line {

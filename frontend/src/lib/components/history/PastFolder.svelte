@@ -36,7 +36,7 @@
 
 <HistoryPage {prefix} title={prefix === '' ? 'Files as they were' : `${shortName(prefix)} as it was`}>
 	{#snippet actions()}
-		<a class="button" href={historyHref(prefix)}><Icon name="history" />Another time</a>
+		<a class="button compact" href={historyHref(prefix)}><Icon name="history" /><span>Another time</span></a>
 		{#if past.value?.list.entries.length && session.may('write', prefix) && session.may('read', prefix)}
 			<button class="button primary" onclick={() => (restoring = prefix)}><Icon name="restore" />Restore this folder…</button>
 		{/if}

@@ -72,11 +72,10 @@
 	{#if restored}
 		{#if restored.failed > 0}<Problems problems={restored.problems} failed={restored.failed} verb="restored" />
 		{:else}<p class="notice tone-good" role="status"><Icon name="check" />The restore is finished.</p>{/if}
-		{#if isDestructive}
-			<p class="muted">
-				{#if isFile}The replaced version is listed on the file's page.
-				{:else}To undo it, restore <a href={pastHref(name, restored.startedAt)}>the folder as it was just before</a>, at {dateTime(restored.startedAt)}.{/if}
-			</p>
+		{#if isFile}
+			{#if isDestructive}<p class="muted">The replaced version is listed on the file's page.</p>{/if}
+		{:else if to === undefined}
+			<p class="muted">To undo it, restore <a href={pastHref(name, restored.startedAt)}>the folder as it was just before</a>, at {dateTime(restored.startedAt)}.</p>
 		{/if}
 	{:else if progress}
 		<div>

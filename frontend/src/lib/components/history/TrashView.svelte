@@ -58,7 +58,7 @@
 
 	function describe({ file, ended, files }: Entry): string {
 		if (!ended) return 'Contains deleted files';
-		if (files) return `${plural(files, 'file')} deleted, the last ${ago(ended.at, live.now)}${authors.by(ended.by)}`;
+		if (files) return `${plural(files, 'file')}, last deleted ${ago(ended.at, live.now)}${authors.by(ended.by)}`;
 		return `Deleted ${ago(ended.at, live.now)}${authors.by(ended.by)}${file ? `, ${bytes(file.size, settings.units)}` : ''}`;
 	}
 
