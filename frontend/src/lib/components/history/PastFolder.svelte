@@ -37,7 +37,8 @@
 <HistoryPage {prefix} title={prefix === '' ? 'Files as they were' : `${shortName(prefix)} as it was`}>
 	{#snippet actions()}
 		<a class="button compact" href={historyHref(prefix)}><Icon name="history" /><span>Another time</span></a>
-		{#if past.value?.list.entries.length && session.may('write', prefix) && session.may('read', prefix)}
+		<!-- Also if it was empty, which undoes the restore of a deleted folder. -->
+		{#if past.value && session.may('write', prefix) && session.may('read', prefix)}
 			<button class="button primary" onclick={() => (restoring = prefix)}><Icon name="restore" />Restore this folder…</button>
 		{/if}
 	{/snippet}
