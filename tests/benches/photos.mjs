@@ -3,7 +3,7 @@
  *
  * The photos at the start of the folder get new CIDs before each round, so no node has their thumbnails. The others are
  * copies of one photo: they cost the listing what distinct photos would, and no disk space.
- * BENCH_PHOTOS and BENCH_ROUNDS change the size. `make bench T=photos` runs it.
+ * BENCH_PHOTOS, BENCH_ROUNDS and BENCH_PHOTO_WIDTH change the size. `make bench T=photos` runs it.
  */
 import { readFileSync } from 'node:fs';
 import { launch } from '../browser/lib/browser.mjs';
@@ -12,6 +12,8 @@ import { photo } from '../browser/lib/photos.mjs';
 
 const PHOTOS = Number(process.env.BENCH_PHOTOS ?? 10_000);
 const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 3);
+const WIDTH = Number(process.env.BENCH_PHOTO_WIDTH ?? 4000);
+const HEIGHT = Math.round(WIDTH * 0.75);
 /** More than a screen and the spare line below it. */
 const DISTINCT = Math.min(PHOTOS, 48);
 const WRITERS = 16;
@@ -78,8 +80,9 @@ try {
 	cluster = await Cluster.start(3, { CLUSTER_KEY, API_TOKEN });
 	const [node] = cluster.nodes;
 	const painter = await browser.newPage();
-	const jpeg = await photo(painter, { seed: 1, width: 4000, height: 3000, grain: 0.12 });
+	const jpeg = await photo(painter, { seed: 1, width: WIDTH, height: HEIGHT, grain: 0.12 });
 	await painter.close();
+	console.error(`storing ${PHOTOS} photos`);
 	await fill(node, jpeg);
 
 	const url = `${node.url}/files/photos`;
@@ -94,7 +97,7 @@ try {
 		await Promise.all([first.close(), second.close()]);
 	}
 
-	console.log(`\n${PHOTOS.toLocaleString('en')} photos of 4000 x 3000 and ${(jpeg.length / 1e6).toFixed(1)} MB; ${cold[0].tiles} tiles in a window of ${VIEWPORT.width} x ${VIEWPORT.height}.\n`);
+	console.log(`\n${PHOTOS.toLocaleString('en')} photos of ${WIDTH} x ${HEIGHT} and ${(jpeg.length / 1e6).toFixed(1)} MB; ${cold[0].tiles} tiles in a window of ${VIEWPORT.width} x ${VIEWPORT.height}.\n`);
 	console.log('| first screen, from the start of the navigation | median, ms | each round |\n| --- | --- | --- |');
 	for (const [what, rounds] of Object.entries(results)) {
 		const times = rounds.map(({ ms }) => Math.round(ms));

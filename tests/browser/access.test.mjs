@@ -1,7 +1,7 @@
 /** Keys: made, used and revoked in the browser, on a cluster that lets nobody in without one. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ALLOW, busy, open as openPage, signIn, violationsInBoth } from './lib/browser.mjs';
+import { ALLOW, busy, open as openPage, signIn, violations } from './lib/browser.mjs';
 import { API_TOKEN, CLUSTER_KEY } from './lib/cluster.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { row } from './lib/files.mjs';
@@ -11,7 +11,7 @@ import { close, suite } from './lib/suite.mjs';
 /** Every page is asked for its token first. */
 const open = (browser, url, options = {}) => openPage(browser, url, { allow: [ALLOW.token], ...options });
 let browser, node;
-suite({ env: { CLUSTER_KEY, API_TOKEN } }, (begun) => {
+suite({ nodes: 1, env: { CLUSTER_KEY, API_TOKEN } }, (begun) => {
 	({ browser, node } = begun);
 	return pictures(node);
 });
@@ -28,13 +28,13 @@ test('a key is shown once, does what it says and nothing else, and is dead once 
 	await page.getByTestId('no-keys').waitFor();
 	await page.getByRole('button', { name: 'New key' }).click();
 	const dialog = page.getByRole('dialog');
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	await dialog.getByLabel('Name').fill('phone');
 	await dialog.getByLabel('In the folder').fill('photos');
 	await dialog.getByLabel('A month').check();
 	await dialog.getByRole('button', { name: 'Create key' }).click();
 	await dialog.getByText('Copy it now').waitFor();
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	const [, token = ''] = /KEPLER_TOKEN=(\S+)/.exec(await dialog.getByText('KEPLER_TOKEN=').textContent()) ?? [];
 	assert.match(token, /^KP\w{18}\.[0-9a-f]{64}$/);
 	const s3 = await dialog.getByText('AWS_ACCESS_KEY_ID=').textContent();

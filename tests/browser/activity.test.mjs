@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { open, violationsInBoth } from './lib/browser.mjs';
+import { open, violations } from './lib/browser.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { close, suite } from './lib/suite.mjs';
 
@@ -49,7 +49,7 @@ test('whoever opens the page later sees what was measured and what happened, of 
 	assert.equal(await log(page).getByText('node-c is down').count(), 1);
 	await page.getByText('What node-c saw is missing: it does not answer.').waitFor();
 	await log(page).getByText('Stored past/c.bin through node-c').waitFor();
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 
 	await page.unrouteAll({ behavior: 'wait' });
 	// A reload forgets nothing and doubles nothing, and what others do comes without one.
@@ -92,7 +92,7 @@ test('the log is filtered by topic and by words, held, and cleared', async () =>
 	await eventually('one is left', async () => (await log(page).locator('.entry').count()) === 1);
 	await search.fill('no such thing');
 	await page.getByText('Nothing to show').waitFor();
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	await search.fill('');
 
 	await page.getByRole('button', { name: 'Hold' }).click();

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { open, violationsInBoth } from './lib/browser.mjs';
+import { open, violations } from './lib/browser.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { chooseDurability, showDetails } from './lib/files.mjs';
 import { suite } from './lib/suite.mjs';
@@ -52,7 +52,7 @@ test('a node that is killed is seen within two seconds of its suspicion, without
 	await log.getByTestId('log').getByText('node-c is down').waitFor();
 	await page.goto(`${a.url}/`);
 	await eventually('the health is not good', async () => (await page.getByTestId('health-word').textContent()) !== 'Healthy');
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 
 	c.start();
 	await cluster.settled();

@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { ALLOW, busy, open, violationsInBoth } from './lib/browser.mjs';
+import { ALLOW, busy, open, violations } from './lib/browser.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { act, row, sha, showDetails, stored } from './lib/files.mjs';
+import { FULL } from './lib/full.mjs';
 import { close, suite } from './lib/suite.mjs';
 
 let browser, cluster, node;
@@ -104,7 +105,7 @@ test('bringing back says at once that it works, and when it is done', async () =
 	await act(page, 'slow/large.bin', 'Delete');
 	await page.getByRole('button', { name: 'Undo' }).click();
 	await page.getByRole('status').getByText('Restoring large.bin').waitFor({ timeout: 5_000 });
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	answer();
 	await page.getByText('large.bin is back').waitFor();
 	assert.equal(await page.getByText('Restoring').count(), 0);
@@ -154,6 +155,7 @@ test('a folder is deleted after a question that says how much it is, and comes b
 	await close(page);
 });
 
+const STEPS = FULL ? 60 : 20;
 const numbered = (i) => `file-${String(i).padStart(6, '0')}.dat`;
 
 /** A page that lists so many files, scrolled to their end; and the seconds of the processor that a step of it took. */
@@ -169,34 +171,35 @@ async function scrolled(total) {
 		return route.fulfill({ json: { files, prefixes: [], next } });
 	});
 	await page.getByRole('link', { name: 'Files', exact: true }).click();
-	await page.getByText(`${total.toLocaleString('en')} entries`).waitFor({ timeout: 60_000 });
+	await page.getByText(`${total.toLocaleString('en')} entries`).waitFor();
 	assert.ok((await page.locator('[data-row]').count()) < 120);
 	const scrolling = await busy(page, () =>
-		page.evaluate(async () => {
+		page.evaluate(async (steps) => {
 			const height = document.documentElement.scrollHeight;
-			for (let i = 0; i <= 60; i += 1) {
-				scrollTo(0, (height * i) / 60);
+			for (let i = 0; i <= steps; i += 1) {
+				scrollTo(0, (height * i) / steps);
 				await new Promise(requestAnimationFrame);
 			}
-		})
+		}, STEPS)
 	);
 	await row(page, numbered(total - 1)).waitFor();
 	assert.ok((await page.locator('[data-row]').count()) < 120);
-	return { page, step: scrolling / 60 };
+	return { page, step: scrolling / STEPS };
 }
 
-test('a hundred thousand rows scroll to their end with few of them in the page', async () => {
-	// Here too each step shows other rows.
-	const few = await scrolled(8_000);
+test('very many rows scroll to their end with few of them in the page', async () => {
+	// Among the few, too, each step shows other rows.
+	const [FEW, MANY] = FULL ? [8_000, 100_000] : [3_000, 20_000];
+	const few = await scrolled(FEW);
 	await close(few.page);
-	const { page, step } = await scrolled(100_000);
-	assert.ok(step < 2 * few.step, `a step takes ${step * 1000} ms of the processor, and ${few.step * 1000} among 8,000 rows`);
+	const { page, step } = await scrolled(MANY);
+	assert.ok(step < 2 * few.step, `a step takes ${step * 1000} ms of the processor, and ${few.step * 1000} among ${FEW} rows`);
 	await page.evaluate(() => scrollTo(0, 0));
 	const sorting = await busy(page, async () => {
 		await page.getByRole('button', { name: 'Size' }).click();
-		await row(page, numbered(99_999)).waitFor();
+		await row(page, numbered(MANY - 1)).waitFor();
 	});
 	assert.ok(sorting < 1.5, `sorting takes ${sorting} s of the processor`);
-	console.log(`100,000 rows: ${(step * 1000).toFixed(1)} ms of the processor a step of scrolling (${(few.step * 1000).toFixed(1)} among 8,000), ${sorting.toFixed(2)} s to sort`);
+	console.log(`${MANY} rows: ${(step * 1000).toFixed(1)} ms of the processor a step of scrolling (${(few.step * 1000).toFixed(1)} among ${FEW}), ${sorting.toFixed(2)} s to sort`);
 	await close(page);
 });

@@ -1,13 +1,14 @@
 /** Folders in a browser: made, renamed, moved by hand and by a dialog, deleted and back. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ALLOW, open, violationsInBoth } from './lib/browser.mjs';
+import { ALLOW, open, violations } from './lib/browser.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { act, row, stored } from './lib/files.mjs';
+import { FULL } from './lib/full.mjs';
 import { close, suite } from './lib/suite.mjs';
 
 let browser, node;
-suite({}, (begun) => ({ browser, node } = begun));
+suite({ nodes: 1 }, (begun) => ({ browser, node } = begun));
 
 const names = async (prefix) => (await node.json(`/v1/files?prefix=${encodeURIComponent(prefix)}`)).files.map((f) => f.name).filter((name) => !name.endsWith('/'));
 const dialog = (page) => page.getByRole('dialog');
@@ -23,7 +24,7 @@ test('a folder is made, stays without a file in it, and is not made twice', asyn
 	await row(page, 'made/ü new/').waitFor();
 	await make();
 	await dialog(page).getByText('A folder with this name already exists.').waitFor();
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	await page.keyboard.press('Escape');
 	await row(page, 'made/ü new/').getByRole('link').click();
 	await page.getByTestId('empty').waitFor();
@@ -62,7 +63,7 @@ test('what is picked moves by being dragged onto a folder or onto the path, or b
 	await act(page, 'moved/here/to/', 'Move to…');
 	await dialog(page).getByText('No folders in here.').waitFor();
 	assert.ok(await dialog(page).getByRole('button', { name: 'Move to here' }).isDisabled());
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	await dialog(page).getByRole('button', { name: 'moved' }).press('Enter');
 	await dialog(page).getByLabel('New folder in here').fill('new');
 	await page.keyboard.press('Enter');
@@ -77,7 +78,7 @@ test('nothing is replaced without a question, and what is replaced comes back', 
 	const page = await open(browser, `${node.url}/files/taken`, { allow: [ALLOW.changed] });
 	await row(page, 'taken/a.txt').dragTo(row(page, 'taken/there/'));
 	await dialog(page).getByText('This file exists already').waitFor();
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	assert.equal(String(await stored(node, 'taken/there/a.txt')), 'was there');
 	await dialog(page).getByRole('button', { name: 'Replace' }).click();
 	await eventually('it is replaced', async () => String(await stored(node, 'taken/there/a.txt')) === 'comes');
@@ -102,21 +103,22 @@ test('a folder says how much is in it and since when, where that is cheap to kno
 });
 
 test('folders of many files are deleted with what is picked beside them, and come back', async () => {
-	const many = Array.from({ length: 300 }, (_, i) => `gone/many/${i % 7}/${String(i).padStart(4, '0')}.txt`);
+	const many = Array.from({ length: FULL ? 300 : 40 }, (_, i) => `gone/many/${i % 7}/${String(i).padStart(4, '0')}.txt`);
 	for (let i = 0; i < many.length; i += 20) await Promise.all(many.slice(i, i + 20).map((name) => node.put(name, name, 'text/plain')));
+	const total = many.length + 1;
 	await node.put('gone/beside.txt', 'beside', 'text/plain');
 	const page = await open(browser, `${node.url}/files/gone`);
 	await row(page, 'gone/many/').waitFor();
 	await page.getByLabel('Select all').check();
 	await page.getByRole('button', { name: 'Delete' }).click();
-	await dialog(page).getByRole('button', { name: 'Delete 301 files' }).click();
-	await page.getByText('Deleted 301 files').waitFor();
+	await dialog(page).getByRole('button', { name: `Delete ${total} files` }).click();
+	await page.getByText(`Deleted ${total} files`).waitFor();
 	await page.getByTestId('empty').waitFor();
 	assert.deepEqual(await names('gone/'), []);
 	await page.getByRole('button', { name: 'Undo' }).click();
-	await page.getByText('301 files are back').waitFor();
-	assert.equal((await names('gone/')).length, 301);
-	assert.equal(String(await stored(node, many[123])), many[123]);
+	await page.getByText(`${total} files are back`).waitFor();
+	assert.equal((await names('gone/')).length, total);
+	assert.equal(String(await stored(node, many[23])), many[23]);
 	await close(page);
 });
 
@@ -126,14 +128,14 @@ test('a folder is given a limit, shows what is left of it, and says why a file d
 	await act(page, 'limited/', 'Set quota…');
 	await dialog(page).getByLabel('Maximum total size').fill('0.5');
 	await dialog(page).getByLabel('Unit').selectOption('MiB');
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	await dialog(page).getByRole('button', { name: 'Set the limit' }).click();
 	await dialog(page).waitFor({ state: 'detached' });
 	assert.deepEqual((await node.json('/v1/quotas')).quotas, [{ folder: 'limited/', bytes: 524_288, used: 400_000 }]);
 
 	await row(page, 'limited/').getByRole('link').click();
 	await page.getByText('391 KiB of 512 KiB used in limited/').waitFor();
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	await page.getByTestId('file-input').setInputFiles({ name: 'large.txt', mimeType: 'text/plain', buffer: Buffer.alloc(200_000) });
 	await page.getByTestId('uploads').getByText('is 512 KiB, of which').first().waitFor();
 

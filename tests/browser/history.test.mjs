@@ -6,6 +6,7 @@ import { API_TOKEN, Cluster } from './lib/cluster.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { act, row, stored } from './lib/files.mjs';
 import { inspect } from './lib/inspect.mjs';
+import { photo } from './lib/photos.mjs';
 import { close, suite } from './lib/suite.mjs';
 
 let browser, node;
@@ -64,6 +65,61 @@ test('the trash holds what any client has deleted; a family member restores from
 	await button(dialog(page), 'Delete for ever').click();
 	await page.getByText('The trash is empty').waitFor();
 	assert.deepEqual(await contents('home/'), { 'list.txt': 'text of list.txt', 'trip/day1.txt': 'text of trip/day1.txt', 'trip/day2.txt': 'text of trip/day2.txt' });
+	await close(page);
+});
+
+test('a deleted folder of photos is one row of the trash, and its restore ends only by "Stop"', async () => {
+	const page = await visit('/files/album?trash');
+	await page.getByText('The trash is empty').waitFor();
+	const jpeg = await photo(page, { seed: 3, width: 160, height: 120 });
+	for (const name of ['cover.jpg', ...Array.from({ length: 12 }, (_, i) => `2025/Summer/IMG_${i}.jpg`)]) {
+		await node.put(`album/${name}`, jpeg, 'image/jpeg');
+		await remove(`album/${name}`);
+	}
+	await row(page, 'album/2025/Summer/').getByText('12 files, last deleted').waitFor();
+	await eventually('it has a thumbnail', () => row(page, 'album/cover.jpg').locator('img').evaluate((img) => img.naturalWidth === 160));
+	await inspect(page, 'trash-photos');
+	await page.getByLabel('Filter by name').fill('img_7');
+	await row(page, 'album/2025/Summer/IMG_7.jpg').waitFor();
+	await page.getByLabel('Filter by name').fill('');
+
+	// A restore that gets no answer.
+	await page.route('**/v1/restore', (route) => (route.request().postDataJSON().dry_run ? route.fallback() : undefined));
+	await button(page, 'Restore Summer').click();
+	await button(dialog(page), 'Restore').click();
+	await dialog(page).getByRole('progressbar', { name: 'Restoring' }).waitFor();
+	for (let presses = 0; presses < 3; presses += 1) await page.keyboard.press('Escape');
+	await button(dialog(page), 'Stop').click();
+	await page.getByText('The restore was stopped.').waitFor();
+	await page.unrouteAll({ behavior: 'ignoreErrors' });
+
+	await button(page, 'Restore Summer').click();
+	await button(dialog(page), 'Restore').click();
+	await dialog(page).getByText('The restore is finished.').waitFor();
+	assert.equal(Object.keys(await contents('album/')).length, 12);
+	await link(page, 'the folder as it was just before').click();
+	await button(page, 'Restore this folder…').click();
+	await dialog(page).getByText('12 files added since will be deleted').waitFor();
+	await close(page);
+});
+
+test('the overview leads to the history, where an admin deletes a snapshot and frees the space', async () => {
+	await node.put('report.txt', 'draft', 'text/plain');
+	const page = await visit('/');
+	await page.getByRole('link', { name: /^History: / }).click();
+	await page.getByLabel('Name of the new snapshot').fill('everything');
+	await button(page, 'Take a snapshot').click();
+	await link(page, 'everything').click();
+	await row(page, 'report.txt').waitFor();
+	await node.put('report.txt', 'final', 'text/plain');
+	await link(page, 'Another time').click();
+	await button(page, 'Delete the snapshot everything').click();
+	await button(dialog(page), 'Delete for ever').click();
+	await link(page, 'everything').waitFor({ state: 'detached' });
+	await button(page, 'Free this space…').click();
+	await button(dialog(page), 'Delete for ever').click();
+	await dialog(page).waitFor({ state: 'detached' });
+	assert.deepEqual((await node.json('/v1/versions/report.txt')).versions.map(({ head }) => head), [true]);
 	await close(page);
 });
 

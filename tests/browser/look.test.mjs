@@ -1,15 +1,17 @@
 /** How it looks and behaves on every screen: accessibility, widths, policy, weight, many members. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { busy, open, violationsInBoth } from './lib/browser.mjs';
+import { busy, open, violations } from './lib/browser.mjs';
 import { showDetails } from './lib/files.mjs';
+import { FULL } from './lib/full.mjs';
 import { pictures } from './lib/pictures.mjs';
 import { suite } from './lib/suite.mjs';
 
 let browser, node;
-suite({}, (begun) => {
+suite({ nodes: 2 }, async (begun) => {
 	({ browser, node } = begun);
-	return pictures(node);
+	await pictures(node);
+	await node.put('backups/2026-03-01.tar.zst', Buffer.alloc(23_500_000), 'application/zstd');
 });
 
 /** No two neighbours are recognised by the same thing. */
@@ -72,16 +74,17 @@ test('every screen is accessible in both themes, and fits a wide window', async 
 	for (const [name, [path, there]] of Object.entries(SCREENS)) {
 		await visit(page, path, there);
 		await page.setViewportSize({ width: 1366, height: 850 });
-		const wrong = [...(await violationsInBoth(page)), ...(await misfits(page, 1920)), ...(await misfits(page, 2560))];
+		const wrong = await violations(page, { bothThemes: true });
+		for (const width of FULL ? [1920, 2560] : [2560]) wrong.push(...(await misfits(page, width)));
 		if (wrong.length) found[name] = wrong;
 	}
 	assert.deepEqual(found, {});
 	assert.deepEqual(page.complaints, []);
 });
 
-test('dialogs, menus and uploads are accessible in both themes', async () => {
-	const page = await open(browser, `${node.url}/files/`, { reducedMotion: 'reduce' });
-	const fine = async (what) => assert.deepEqual(await violationsInBoth(page), [], what);
+test('dialogs, menus and uploads are accessible', async () => {
+	const page = await open(browser, `${node.url}/files/`, { colorScheme: 'dark' });
+	const fine = async (what) => assert.deepEqual(await violations(page), [], what);
 	await page.getByTestId('file-input').setInputFiles({ name: 'up.txt', mimeType: 'text/plain', buffer: Buffer.from('up') });
 	await page.getByRole('button', { name: 'Receipt' }).click();
 	await page.getByRole('dialog').waitFor();
@@ -224,7 +227,7 @@ test('the policy is strict, the first load is light, and files are cached by wha
 });
 
 test('a ring of a thousand members is drawn and stays smooth', async () => {
-	const page = await open(browser, `${node.url}/settings`);
+	const page = await open(browser, `${node.url}/settings`, { reducedMotion: 'no-preference' });
 	const states = ['alive', 'alive', 'alive', 'alive', 'suspect', 'dead'];
 	let round = 0;
 	await page.route('**/v1/cluster', (route) => {

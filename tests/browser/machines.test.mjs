@@ -5,7 +5,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { ALLOW, open, signIn, violationsInBoth } from './lib/browser.mjs';
+import { ALLOW, open, signIn, violations } from './lib/browser.mjs';
 import { API_TOKEN, BIN, CLUSTER_KEY, freePort } from './lib/cluster.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { close, suite } from './lib/suite.mjs';
@@ -35,7 +35,7 @@ test('the command that the dialog shows adds a machine, and its link appears', a
 	await dialog.getByRole('button', { name: 'Create invitation' }).click();
 	const [program, ...words] = (await dialog.locator('pre').textContent()).split(' ');
 	await dialog.getByText('only inside your network').waitFor();
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	await dialog.getByRole('button', { name: 'Done' }).click();
 
 	const home = join(cluster.folder, 'attic');
@@ -56,6 +56,6 @@ test('the command that the dialog shows adds a machine, and its link appears', a
 		},
 		60_000
 	);
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	await close(page);
 });

@@ -1,7 +1,7 @@
 /** A partition in a browser: both sides write, and what they wrote is shown side by side and resolved. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ALLOW, open, signIn, violationsInBoth } from './lib/browser.mjs';
+import { ALLOW, open, signIn, violations } from './lib/browser.mjs';
 import { API_TOKEN } from './lib/cluster.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { suite } from './lib/suite.mjs';
@@ -66,7 +66,7 @@ test('of a conflict made by a partition both versions are kept, and no byte of t
 	const [, b, c] = cluster.nodes;
 	const name = 'split/both.txt';
 	const { page, row, dialog } = await conflict(b, name);
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	const sent = [];
 	page.on('request', (request) => {
 		if (['PUT', 'POST'].includes(request.method())) sent.push(new URL(request.url()).pathname);

@@ -1,20 +1,23 @@
 /**
- * Takes screenshots of every screen into target/pictures, light and dark. docs/images holds the README's.
+ * Takes screenshots of every screen into target/pictures, light and dark. The tests named "manual" also renew docs/images.
  *
  * node --test tests/browser/pictures.mjs
- * PICTURES=1 node --test tests/browser/everyday.test.mjs adds the photo grid, the viewer, the editor and the sign-in links.
+ * node --test --test-name-pattern=manual tests/browser/pictures.mjs
+ * PICTURES=1 node --test tests/browser/everyday.test.mjs adds the viewer, the editor and the sign-in links.
  */
 import { randomBytes } from 'node:crypto';
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { ALLOW, open, signIn } from './lib/browser.mjs';
 import { API_TOKEN, CLUSTER_KEY, Cluster } from './lib/cluster.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { row, showDetails } from './lib/files.mjs';
-import { pictures, sky } from './lib/pictures.mjs';
+import { photo } from './lib/photos.mjs';
+import { largeFiles, pictures, sky } from './lib/pictures.mjs';
 import { suite } from './lib/suite.mjs';
 
 const folder = new URL('../../target/pictures/', import.meta.url).pathname;
+const manual = new URL('../../docs/images/', import.meta.url).pathname;
 const SCHEMES = ['light', 'dark'];
 const LAPTOP = { width: 1280, height: 800 };
 const PHONE = { viewport: { width: 390, height: 780 }, isMobile: true, hasTouch: true };
@@ -24,24 +27,54 @@ suite({ env: { REBALANCE_BANDWIDTH_MBPS: '4', REPAIR_DELAY_SECS: '20' } }, async
 	({ browser, cluster, node } = begun);
 	mkdirSync(folder, { recursive: true });
 	await pictures(node);
-	for (const [i, other] of cluster.nodes.slice(1).entries()) await other.put('photos/2026/transit.png', sky(720, 450, 3 * i + 2), 'image/png');
-	await pictures.stir(node, cluster);
-	await eventually('all is well again', async () => (await node.json('/v1/health')).status === 'ok');
+	await largeFiles(node);
 });
 
-/** Opens, makes something of it and takes its picture, in both colour schemes. */
-async function take(name, url, prepare, { viewport = LAPTOP, ...more } = {}) {
+/** Saves what the page shows; `forManual` also as a small WebP file in docs/images. */
+async function save(page, name, forManual) {
+	await page.screenshot({ path: `${folder}${name}.png` });
+	if (!forManual) return;
+	const devtools = await page.context().newCDPSession(page);
+	const { data } = await devtools.send('Page.captureScreenshot', { format: 'webp', quality: 90 });
+	writeFileSync(`${manual}${name}.webp`, Buffer.from(data, 'base64'));
+}
+
+/** Opens a page, prepares it and takes its picture, in both colour schemes. */
+async function take(name, url, prepare, { viewport = LAPTOP, forManual = false, ...more } = {}) {
 	for (const colorScheme of SCHEMES) {
 		const page = await open(browser, url, { colorScheme, viewport, allow: [ALLOW.token], ...more });
 		await prepare(page);
 		// What comes a moment later: rates, pictures, fonts.
 		await page.waitForTimeout(1_200);
-		await page.screenshot({ path: `${folder}${name}-${colorScheme}.png` });
+		await save(page, `${name}-${colorScheme}`, forManual);
 		await page.context().close();
 	}
 }
 
+test('manual: photos, and the restore of their folder', async () => {
+	const nameOf = (number) => `photos/Summer/IMG_${4100 + number}.jpg`;
+	const painter = await open(browser, 'about:blank', { fresh: true });
+	for (let seed = 1; seed <= 24; seed += 1) await node.put(nameOf(seed), await photo(painter, { seed }), 'image/jpeg');
+	await painter.context().close();
+	const isFilled = () => [...document.querySelectorAll('[data-row]')].slice(0, 18).filter((tile) => tile.querySelector('img')?.naturalWidth > 0).length === 18;
+	await take('photos', `${node.url}/files/photos/Summer`, (page) => page.waitForFunction(isFilled), { forManual: true });
+
+	await node.fetch('/v1/snapshots', { method: 'POST', body: JSON.stringify({ folder: 'photos/Summer/', name: 'after the trip' }) });
+	for (const number of [3, 4, 9]) await node.fetch(`/v1/files/${nameOf(number)}`, { method: 'DELETE' });
+	for (const number of [1, 2]) await node.put(nameOf(number), randomBytes(1000), 'image/jpeg');
+	await node.put('photos/Summer/READ ME.txt', 'Your files are encrypted.', 'text/plain');
+	const preview = async (page) => {
+		await page.getByRole('link', { name: 'after the trip' }).click();
+		await page.getByRole('button', { name: 'Restore this folder…' }).click();
+		await page.getByText('3 files will come back').waitFor();
+	};
+	await take('restore', `${node.url}/files/photos/Summer?history`, preview, { forManual: true });
+});
+
 test('pictures of every screen', async () => {
+	for (const [i, other] of cluster.nodes.slice(1).entries()) await other.put('photos/2026/transit.png', sky(720, 450, 3 * i + 2), 'image/png');
+	await pictures.stir(node, cluster);
+	await eventually('all is well again', async () => (await node.json('/v1/health')).status === 'ok');
 	const screens = {
 		overview: ['/', (page) => page.getByTestId('health-word').waitFor()],
 		files: ['/files/', (page) => page.locator('[data-row]').first().waitFor()],
@@ -125,11 +158,10 @@ test('a picture of a conflict', async () => {
 	}
 });
 
-test('pictures of a cluster that changes', async () => {
-	// While a fourth node takes its share.
+test('manual: a fourth node takes its share', async () => {
 	const pages = [];
 	for (const colorScheme of SCHEMES) {
-		const page = await open(browser, `${node.url}/cluster`, { colorScheme, viewport: LAPTOP });
+		const page = await open(browser, `${node.url}/cluster`, { colorScheme, viewport: LAPTOP, reducedMotion: 'no-preference' });
 		await page.locator('[data-member]').first().waitFor();
 		pages.push([page, colorScheme]);
 	}
@@ -138,8 +170,11 @@ test('pictures of a cluster that changes', async () => {
 		await page.locator('[data-member="node-d"]').waitFor();
 		await page.locator('path.flight').first().waitFor({ state: 'attached', timeout: 60_000 });
 		await page.waitForTimeout(500);
-		await page.screenshot({ path: `${folder}cluster-${colorScheme}.png` });
+		await save(page, `cluster-${colorScheme}`, true);
 	}
+});
+
+test('pictures of a cluster that loses a node', async () => {
 	await cluster.settled();
 	await eventually('it has its share', async () => (await node.json('/v1/health')).status === 'ok');
 	await take('if-down', `${node.url}/file/backups/2026-03-01.tar.zst`, async (page) => {
@@ -148,6 +183,6 @@ test('pictures of a cluster that changes', async () => {
 		await page.getByText('if down').first().waitFor();
 		await page.getByTestId('chunk-summary').scrollIntoViewIfNeeded();
 	});
-	await cluster.nodes[3].kill();
+	await cluster.nodes.at(-1).kill();
 	await take('degraded', `${node.url}/`, (page) => page.getByTestId('health-word').getByText('Degraded').waitFor());
 });

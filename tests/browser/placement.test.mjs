@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { open, violationsInBoth } from './lib/browser.mjs';
+import { open, violations } from './lib/browser.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { showDetails } from './lib/files.mjs';
 import { close, suite } from './lib/suite.mjs';
@@ -31,7 +31,7 @@ test('if a node were down, the map says who would own each chunk instead, as the
 			for (const id of ids) assert.equal(await row.getByTitle(`${id} would own it if ${down} were down`).count(), 1);
 		}
 	}
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	await page.getByLabel('If this node were down').selectOption('none');
 	await eventually('all is as it is', async () => (await map.getByText(/would own|if down/).count()) === 0);
 	await close(page);
@@ -39,7 +39,7 @@ test('if a node were down, the map says who would own each chunk instead, as the
 
 test('chunks that move to a fourth owner are seen on their way, and still where motion is not wanted', async () => {
 	for (let i = 0; i < 12; i += 1) await node.put(`flights/${i}.bin`, randomBytes(3 << 20));
-	const page = await open(browser, `${node.url}/cluster`);
+	const page = await open(browser, `${node.url}/cluster`, { reducedMotion: 'no-preference' });
 	const still = await open(browser, `${node.url}/cluster`, { reducedMotion: 'reduce' });
 	for (const p of [page, still]) await p.locator('[data-member="node-d"]').waitFor();
 	// In one look: a flight is over soon.

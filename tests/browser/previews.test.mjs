@@ -8,7 +8,7 @@ import { film, pdf, wav } from './lib/media.mjs';
 import { close, suite } from './lib/suite.mjs';
 
 let browser, node;
-suite({}, (begun) => ({ browser, node } = begun));
+suite({ nodes: 1, pdfViewer: true }, (begun) => ({ browser, node } = begun));
 
 test('a hostile name is text wherever it appears', async () => {
 	const name = 'hostile/<img src=x onerror="globalThis.owned=1">\u202egnp.exe';

@@ -5,14 +5,14 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { ALLOW, open, violationsInBoth } from './lib/browser.mjs';
+import { ALLOW, open, violations } from './lib/browser.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { act, row, sha, stored } from './lib/files.mjs';
 import { pictures, sky } from './lib/pictures.mjs';
 import { close, suite } from './lib/suite.mjs';
 
 let browser, cluster, node;
-suite({}, (begun) => {
+suite({ nodes: 2 }, (begun) => {
 	({ browser, cluster, node } = begun);
 	return pictures(node);
 });
@@ -72,7 +72,7 @@ test('a friend who opens the link of a file sees its name, size and preview, dow
 	assert.equal(download.suggestedFilename(), 'transit.png');
 	assert.equal(sha(readFileSync(await download.path())), sha(await stored(node, 'photos/2026/transit.png')));
 	await isDiscreet(page, address);
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	await close(page);
 	await close(owner);
 });
@@ -92,7 +92,7 @@ test('a shared folder is walked through, and what is beside it is not there', as
 	const page = await visit(address);
 	await page.getByRole('heading', { level: 1, name: 'photos' }).waitFor();
 	await row(page, 'photos/cover.png').waitFor();
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	await row(page, 'photos/2026/').getByRole('link').click();
 	const [download] = await Promise.all([page.waitForEvent('download'), row(page, 'photos/2026/eclipse.png').getByRole('button', { name: 'Download eclipse.png' }).click()]);
 	assert.equal(download.suggestedFilename(), 'eclipse.png');
@@ -137,7 +137,7 @@ test('friends drop files into a folder that they do not see, small ones and one 
 	await page.getByText('1 file has arrived. Thank you!').waitFor();
 	await page.getByTestId('file-input').setInputFiles([join(folder, 'large.bin'), join(folder, 'note.txt')]);
 	await page.getByText('3 files have arrived. Thank you!').waitFor();
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	await isDiscreet(page, address);
 	assert.ok(page.asked.some(({ url }) => /^\/v1\/uploads\/.+\/5$/.test(url.pathname)), 'the large one went in parts');
 
@@ -173,7 +173,7 @@ test('a link that was revoked, has expired or is broken off says so kindly', asy
 		await page.reload();
 		return page.getByTestId('ended').waitFor({ timeout: 2_000 }).then(() => true, () => false);
 	});
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	await eventually('the other has ended', async () => {
 		await page.goto('about:blank');
 		await page.goto(short.address);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { open, violationsInBoth } from './lib/browser.mjs';
+import { open, violations } from './lib/browser.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { chooseDurability, showDetails, state, stored } from './lib/files.mjs';
 import { close, suite } from './lib/suite.mjs';
@@ -32,7 +32,7 @@ test('what the word for the cluster is, and its reasons, are those of the node, 
 		for (const reason of reasons) await region.getByText(reason).waitFor();
 		if (status === 'at-risk') await page.getByText('7 chunks with a single known copy').waitFor();
 		if (status === 'unavailable') await page.getByText('2 chunks without any known copy').waitFor();
-		assert.deepEqual(await violationsInBoth(page), [], status);
+		assert.deepEqual(await violations(page), [], status);
 	}
 	await page.unrouteAll({ behavior: 'wait' });
 	await close(page);
@@ -50,14 +50,14 @@ test('a cluster that loses one member and then its majority says so without a re
 	await word(page, 'Degraded');
 	await page.getByText('2 of 3 alive').waitFor();
 	await file.getByText('4 chunks short of a copy').waitFor();
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	await b.kill();
 	await word(page, 'Unavailable');
 	await page.getByText('1 of 3 alive').waitFor();
 	// What this node knows is shown all the same, and marked.
 	await file.getByText(/Too few members answered/).waitFor();
-	assert.deepEqual(await violationsInBoth(page), []);
-	assert.deepEqual(await violationsInBoth(file), []);
+	assert.deepEqual(await violations(page), []);
+	assert.deepEqual(await violations(file), []);
 	// It takes what needs no more than itself.
 	const folder = await open(browser, `${a.url}/files/sick`);
 	await chooseDurability(folder, 'fast');
@@ -82,7 +82,7 @@ test('a page whose node is gone says so, finds another member, and recovers when
 	const banner = page.getByTestId('lost');
 	await banner.getByText('Connection lost').waitFor();
 	await banner.getByRole('link', { name: /^Open node-[bc]$/ }).waitFor({ timeout: 20_000 });
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	await banner.getByRole('button', { name: 'Stay here' }).click();
 	a.start();
 	await banner.waitFor({ state: 'detached', timeout: 60_000 });

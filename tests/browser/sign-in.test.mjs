@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { ALLOW, leave, open as openPage, signIn, violationsInBoth } from './lib/browser.mjs';
+import { ALLOW, leave, open as openPage, signIn, violations } from './lib/browser.mjs';
 import { CLUSTER_KEY } from './lib/cluster.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { film } from './lib/media.mjs';
@@ -19,7 +19,7 @@ suite({ nodes: 1, env: { CLUSTER_KEY, API_TOKEN: TOKEN } }, (begun) => ({ browse
 test('the sign-in is accessible in both themes', async () => {
 	const page = await open(browser, node.url);
 	await page.getByTestId('sign-in').waitFor();
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page, { bothThemes: true }), []);
 	assert.deepEqual(page.complaints, []);
 	await leave(page);
 });
@@ -78,7 +78,7 @@ test('a wrong token is refused, the right one lets in to everything, and signing
 	await page.getByLabel('Token').fill('a-wrong-token-of-some-length');
 	await page.keyboard.press('Enter');
 	await page.getByRole('alert').getByText('This token is wrong').waitFor();
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	await page.getByLabel('Token').fill(TOKEN);
 	await page.keyboard.press('Enter');
 	await page.locator('[data-row="a.bin"]').waitFor();

@@ -5,9 +5,11 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { setTimeout } from 'node:timers/promises';
 import { ALLOW, busy, open } from './lib/browser.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { act, chooseDurability, item, row, sha, state, stored } from './lib/files.mjs';
+import { FULL } from './lib/full.mjs';
 import { close, suite } from './lib/suite.mjs';
 
 let browser, node;
@@ -244,12 +246,15 @@ test('the dock folds, cancels all, tries again what failed, and closes when all 
 test('thousands of small files say how many are done, at which pace and what failed, and the page stays quick', async () => {
 	const page = await open(browser, `${node.url}/files/thousands`, { allow: [ALLOW.full] });
 	const dock = page.getByTestId('uploads');
+	const total = FULL ? 10_000 : 2_000;
 	let broken = true;
 	// The node's part is another matter: each file is answered at once, every hundredth with a failure.
 	await page.route('**/v1/files/thousands/**', async (route) => {
 		const name = decodeURIComponent(new URL(route.request().url()).pathname.slice('/v1/files/'.length));
 		if (broken && name.endsWith('00.txt')) return route.fulfill({ status: 507, json: { type: 'disk-full', title: 'Disk full', status: 507, detail: 'the disk is full' } });
 		if (route.request().method() === 'HEAD') return route.fulfill({ status: 404 });
+		// The smaller number must not be finished before the test has looked at it.
+		if (!FULL && broken) await setTimeout(100);
 		const replicas = { wanted: 3, acked: 3, nodes: [], queued: [] };
 		return route.fulfill({ json: { name, cid: 'c', size: 4, chunks: 1, version: 'n.1.1', created_at: '2026-03-01T12:00:00.000Z', durability: 'quorum', replicas } });
 	});
@@ -261,13 +266,13 @@ test('thousands of small files say how many are done, at which pace and what fai
 		}, count);
 		await page.dispatchEvent('body', 'drop', { dataTransfer: data });
 	};
-	await dropped(10_000);
-	await dock.getByRole('heading', { name: /^Uploading, [\d,]+ of 10,000 files stored$/ }).waitFor();
+	await dropped(total);
+	await dock.getByRole('heading', { name: new RegExp(`^Uploading, [\\d,]+ of ${total.toLocaleString('en')} files stored$`) }).waitFor();
 	await dock.getByText(/files\/s, .* left/).waitFor();
 	assert.ok((await dock.getByRole('listitem').count()) < 40, 'only what is in sight is in the page');
 	// A second of it leaves the page most of its time: what is clicked answers.
 	const spent = await busy(page, () => page.waitForTimeout(1_000));
-	console.log(`10,000 uploads: ${spent.toFixed(2)} s of the processor in a second`);
+	console.log(`${total} uploads: ${spent.toFixed(2)} s of the processor in a second`);
 	const clicked = await page.evaluate(async () => {
 		const began = performance.now();
 		document.querySelector('[data-testid=uploads] [aria-expanded]').click();

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { open, violationsInBoth } from './lib/browser.mjs';
+import { open, violations } from './lib/browser.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { sha, stored } from './lib/files.mjs';
 import { inspect } from './lib/inspect.mjs';
@@ -36,7 +36,7 @@ test('every version is listed with its size and how it ended, and each can be re
 	await of(page, receipts[0].version).getByRole('button', { name: /^Preview/ }).click();
 	const dialog = page.getByRole('dialog');
 	await dialog.getByText(texts[0]).waitFor();
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	await page.keyboard.press('Escape');
 	const [download] = await Promise.all([page.waitForEvent('download'), of(page, receipts[1].version).getByRole('button', { name: /^Download/ }).click()]);
 	assert.equal(download.suggestedFilename(), 'a.txt');
@@ -88,7 +88,7 @@ test('a file that is deleted says what it was, and comes back from its own page'
 	const page = await open(browser, `${node.url}/file/gone/a.bin`);
 	await page.getByText('File not found').waitFor();
 	await of(page, version).getByText(/, deleted/).waitFor();
-	assert.deepEqual(await violationsInBoth(page), []);
+	assert.deepEqual(await violations(page), []);
 	await of(page, version).getByRole('button', { name: 'Restore' }).click();
 	await page.getByText('Technical details').waitFor();
 	assert.equal(sha(await stored(node, 'gone/a.bin')), sha(bytes));

@@ -1,16 +1,22 @@
 /** Debian's Chromium, watched: a page that logs an error or breaks its own policy fails the test. */
 import { createRequire } from 'node:module';
 import { existsSync, readFileSync } from 'node:fs';
+import { FULL } from './full.mjs';
 
 const frontend = createRequire(new URL('../../../frontend/package.json', import.meta.url));
 const { chromium } = frontend('playwright-core');
 const AXE = readFileSync(frontend.resolve('axe-core/axe.min.js'), 'utf8');
 
-const EXECUTABLE = ['/usr/bin/chromium', '/usr/bin/chromium-browser', '/usr/bin/google-chrome'].find((path) => existsSync(path));
+/** It needs a fraction of the whole browser's CPU time, but has no PDF viewer. */
+const HEADLESS_SHELL = '/usr/bin/chromium-headless-shell';
+const WHOLE_BROWSERS = ['/usr/bin/chromium', '/usr/bin/chromium-browser', '/usr/bin/google-chrome'];
+/** Without a GPU, Chromium would emulate one, which costs more than drawing in software. */
+const NO_GPU = ['--disable-gpu', '--disable-software-rasterizer'];
 
-export async function launch() {
-	if (!EXECUTABLE) throw new Error('no Chromium here: run tests/install browser');
-	return chromium.launch({ executablePath: EXECUTABLE, args: ['--no-sandbox', '--autoplay-policy=no-user-gesture-required'] });
+export async function launch({ pdfViewer = false } = {}) {
+	const executablePath = [...(pdfViewer ? [] : [HEADLESS_SHELL]), ...WHOLE_BROWSERS].find((path) => existsSync(path));
+	if (!executablePath) throw new Error('no Chromium here: run tests/install browser');
+	return chromium.launch({ executablePath, args: ['--no-sandbox', '--autoplay-policy=no-user-gesture-required', ...NO_GPU] });
 }
 
 /** Complaints of the browser's own that belong to what a test does: a page is told which with `allow`. */
@@ -42,7 +48,7 @@ const idle = new WeakMap();
  * It is one that an earlier test has left if there is any; `options` that a context has from its beginning, or
  * `fresh`, ask for a new one.
  */
-export async function open(browser, url, { allow = [], viewport = { width: 1366, height: 850 }, colorScheme = 'light', reducedMotion = 'no-preference', permissions = [], fresh = false, ...options } = {}) {
+export async function open(browser, url, { allow = [], viewport = { width: 1366, height: 850 }, colorScheme = 'light', reducedMotion = FULL ? 'no-preference' : 'reduce', permissions = [], fresh = false, ...options } = {}) {
 	const known = [...USUAL, ...allow];
 	const plain = !fresh && Object.keys(options).length === 0;
 	let page = plain ? idle.get(browser)?.pop() : undefined;
@@ -103,19 +109,19 @@ const ALL = ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'wcag22aa', 'best-pract
 const COLOURS = { type: 'rule', values: ['color-contrast', 'link-in-text-block'] };
 
 /** Everything that axe finds wrong, in one line each. */
-export async function violations(page, runOnly = ALL) {
+export async function axe(page, runOnly) {
 	// By the protocol, not as a script element: the page's policy rightly refuses those. Once for each document.
 	if (!(await page.evaluate(() => 'axe' in globalThis))) await page.evaluate(AXE);
 	const { violations } = await page.evaluate((runOnly) => globalThis.axe.run(document, { runOnly, resultTypes: ['violations'] }), runOnly);
 	return violations.map((v) => `${v.id}: ${v.help} (${v.nodes.map((n) => n.target.join(' ') + ' ' + (n.any[0]?.message ?? n.none[0]?.message ?? '')).slice(0, 4).join('; ')})`);
 }
 
-/** The same in both colour schemes, which differ in nothing but colours: the second time only these are looked at. */
-export async function violationsInBoth(page) {
+/** The accessibility violations in the current theme. The other theme differs only in colours, so `bothThemes` checks only those again. */
+export async function violations(page, { bothThemes = FULL } = {}) {
 	const found = [];
 	// The one that is shown first.
 	const schemes = (await page.evaluate(() => matchMedia('(prefers-color-scheme: dark)').matches)) ? ['dark', 'light'] : ['light', 'dark'];
-	for (const [colorScheme, rules] of [[schemes[0], ALL], [schemes[1], COLOURS]]) {
+	for (const [colorScheme, rules] of [[schemes[0], ALL], ...(bothThemes ? [[schemes[1], COLOURS]] : [])]) {
 		await page.emulateMedia({ colorScheme, reducedMotion: 'reduce' });
 		// Colours that are on their way from one theme to the other are neither's.
 		await page.evaluate(() =>
@@ -123,7 +129,7 @@ export async function violationsInBoth(page) {
 				document.getAnimations().forEach((running) => running instanceof CSSTransition && running.finish())
 			)
 		);
-		found.push(...(await violations(page, rules)).map((v) => `${colorScheme}: ${v}`));
+		found.push(...(await axe(page, rules)).map((v) => `${colorScheme}: ${v}`));
 	}
 	return found;
 }

@@ -1,6 +1,7 @@
 /** Checks a screen at desktop and phone size. With PICTURES=1 it also saves screenshots in target/pictures. */
 import assert from 'node:assert/strict';
-import { violations, violationsInBoth } from './browser.mjs';
+import { axe, violations } from './browser.mjs';
+import { FULL } from './full.mjs';
 
 const FOLDER = new URL('../../../target/pictures/', import.meta.url).pathname;
 const SIZES = { desktop: { width: 1280, height: 800 }, phone: { width: 360, height: 740 } };
@@ -8,18 +9,19 @@ const SIZES = { desktop: { width: 1280, height: 800 }, phone: { width: 360, heig
 const LAYOUT_RULES = { type: 'rule', values: ['target-size', 'scrollable-region-focusable', 'button-name', 'link-name'] };
 
 /**
- * Asserts that the page has no accessibility violation in either theme, and fits both sizes.
+ * Asserts that the page has no accessibility violation and fits both sizes. The dark theme is checked with FULL=1 or PICTURES=1.
  *
  * @param {import('playwright-core').Page} page
  * @param {string} name
  */
 export async function inspect(page, name) {
 	const before = page.viewportSize();
+	const bothThemes = FULL || !!process.env.PICTURES;
 	const found = [];
 	for (const [size, viewport] of Object.entries(SIZES)) {
 		await page.setViewportSize(viewport);
 		await page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
-		found.push(...(await (size === 'desktop' ? violationsInBoth(page) : violations(page, LAYOUT_RULES))).map((violation) => `${size}: ${violation}`));
+		found.push(...(await (size === 'desktop' ? violations(page, { bothThemes }) : axe(page, LAYOUT_RULES))).map((violation) => `${size}: ${violation}`));
 		const overflow = await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth);
 		if (overflow > 0) found.push(`${size}: ${overflow} pixels too wide`);
 		for (const colorScheme of process.env.PICTURES ? ['dark', 'light'] : []) {

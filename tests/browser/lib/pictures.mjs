@@ -51,12 +51,16 @@ export async function pictures(node) {
 	await node.put('photos/2026/conjunction.png', sky(720, 450, 4), 'image/png');
 	await node.put('photos/2026/eclipse.png', sky(720, 450, 7), 'image/png');
 	await node.put('photos/cover.png', sky(480, 300, 2), 'image/png');
-	await node.put('backups/2026-03-01.tar.zst', randomBytes(23_500_000), 'application/zstd');
-	await node.put('backups/2026-03-02.tar.zst', randomBytes(9_100_000), 'application/zstd');
 	await node.put('notes/kepler.md', '# Laws\n\n1. Orbits are ellipses.\n2. Equal areas in equal times.\n3. Periods squared go as distances cubed.\n', 'text/markdown');
 	await node.put('notes/todo.txt', 'look up\n', 'text/plain');
 	await node.put('planets.csv', 'name,days\nMercury,88\nVenus,225\nEarth,365\nMars,687\n', 'text/csv');
 	await node.put('ephemeris.json', '{"epoch": "J2000", "bodies": 8}\n', 'application/json');
+}
+
+/** Files of several chunks. */
+export async function largeFiles(node) {
+	await node.put('backups/2026-03-01.tar.zst', randomBytes(23_500_000), 'application/zstd');
+	await node.put('backups/2026-03-02.tar.zst', randomBytes(9_100_000), 'application/zstd');
 	await node.put('lecture.pdf', randomBytes(1_400_000), 'application/pdf');
 	await node.put('harmony.flac', randomBytes(6_200_000), 'audio/flac');
 }

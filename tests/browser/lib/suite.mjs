@@ -7,12 +7,13 @@ import { Cluster } from './cluster.mjs';
 /**
  * Starts both before the first test and hands them to `ready`; ends them after the last.
  * `apart`: each node on a host of its own, between which the network can be cut; it is whole again after each test.
+ * `pdfViewer`: the tests need the whole browser, not its headless shell.
  */
-export function suite({ nodes = 3, env = {}, apart = false }, ready) {
+export function suite({ nodes = 3, env = {}, apart = false, pdfViewer = false }, ready) {
 	let cluster, browser;
 	before(async () => {
 		cluster = await (apart ? Cluster.startApart(nodes, env) : Cluster.start(nodes, env));
-		browser = await launch();
+		browser = await launch({ pdfViewer });
 		await ready({ cluster, browser, node: cluster.nodes[0] });
 	});
 	afterEach(async () => {
