@@ -109,7 +109,7 @@ pub fn judge(facts: Facts<'_>, nodes: Vec<NodeHealth>) -> Health {
         data(&facts, &health, &nodes, &mut findings);
         voting(&facts, &nodes, &mut findings);
         presence(&facts, &nodes, &mut findings);
-        work(&facts, &nodes, &health, &mut findings);
+        work(&nodes, &health, &mut findings);
         network::report(&facts, &nodes, &mut findings);
     }
     findings.conclude(Health { nodes, host_findings, ..health })
@@ -296,7 +296,7 @@ fn presence(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
     }
 }
 
-fn work(facts: &Facts<'_>, nodes: &[NodeHealth], health: &Health, findings: &mut Findings) {
+fn work(nodes: &[NodeHealth], health: &Health, findings: &mut Findings) {
     let named = |which: fn(&NodeHealth) -> bool| -> BTreeSet<NodeId> {
         nodes.iter().filter(|n| which(n)).map(|n| n.node).collect()
     };
@@ -317,22 +317,17 @@ fn work(facts: &Facts<'_>, nodes: &[NodeHealth], health: &Health, findings: &mut
             longest.map_or_else(|| "yet".to_owned(), |secs| format!("for {secs} s")),
         ));
     }
-    // A node that is not admitted deletes nothing either, although no member is dead.
-    let mut suspended = named(|n| n.breaker);
-    suspended.retain(|node| facts.roster.is_some_and(|roster| roster.members.contains_key(node)));
-    if !suspended.is_empty() {
-        findings.degraded(format!(
-            "garbage collection is suspended on {} while too many members are dead: it resumes once they \
-             are back or forgotten",
-            listed(&suspended)
-        ));
-    }
     let mut degraded_on = |which: fn(&NodeHealth) -> bool, before: &str, after: &str| {
         let nodes = named(which);
         if !nodes.is_empty() {
             findings.degraded(format!("{before} {}{after}", listed(&nodes)));
         }
     };
+    degraded_on(
+        |n| n.breaker,
+        "garbage collection is suspended on",
+        " while too many members are dead: it resumes once they are back or forgotten",
+    );
     degraded_on(|n| n.paused, "repair is paused on", ": kepler repair --resume --all");
     let full =
         " is full: files and copies are refused there. Free space with `kepler rm --purge`, or add nodes";

@@ -83,7 +83,9 @@ impl Replicator {
         if let Some(at) = self.rings.next_given_up() {
             wait("absent members to return before their chunks are copied", Some(at));
         }
-        if self.breaker() {
+        // A node without a roster deletes nothing either, although no member is dead.
+        let breaker = self.rings.has_roster() && self.breaker();
+        if breaker {
             wait("members to return: deletion is suspended while so many are dead", None);
         }
         if let Some(at) = self.pass.counted.grace_over.filter(|at| *at > now) {
@@ -115,7 +117,7 @@ impl Replicator {
             fetching: self.fetches.which(false),
             to_fetch: self.fetches.left_out.get(),
             surplus: self.pass.counted.surplus,
-            breaker: self.breaker(),
+            breaker,
             paused: self.paused,
             scrub: self.scrub.health,
             waiting,

@@ -311,6 +311,11 @@ impl Rings {
         Some(last + self.handoff_grace).filter(|until| now < *until)
     }
 
+    /// Whether this node has been admitted to a cluster.
+    pub const fn has_roster(&self) -> bool {
+        self.roster.is_some()
+    }
+
     /// Whether too many members are dead to delete anything.
     pub fn breaker(&self) -> bool {
         match (&self.view, &self.roster) {

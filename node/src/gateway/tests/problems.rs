@@ -120,8 +120,8 @@ async fn a_node_that_has_not_joined_refuses_lists_instead_of_sending_empty_ones(
     for path in ["files", "keys", "quotas", "uploads", "earlier/a", "search?q=a", "trash", "snapshots"] {
         assert_eq!(gateway.get(&format!("/v1/{path}")).await.problem(), p(503, "not-ready"), "{path}");
     }
-    let reasons = gateway.node.root.health().await.reasons.join("\n");
-    assert!(reasons.contains("not admitted") && !reasons.contains("dead"), "{reasons}");
+    let health = serde_json::to_string(&gateway.node.root.health().await).unwrap();
+    assert!(health.contains("not admitted") && !health.contains("are dead"), "{health}");
 }
 
 #[tokio::test]
