@@ -36,6 +36,7 @@ mod policy;
 mod query;
 mod reading;
 mod seen;
+mod settings;
 mod signature;
 mod sums;
 mod tagging;

@@ -16,7 +16,7 @@ use s3s::{S3Error, S3Result, s3_error};
 use super::access::Asker;
 use super::error::{read_error, write_error};
 use super::names::{self, date, owner};
-use super::versioning;
+use super::settings;
 use crate::clock::wall_clock;
 use crate::service::{Guarded, ListQuery, Listed, Page, ReadError, WriteError};
 
@@ -61,7 +61,7 @@ fn missing() -> S3Error {
 /// Whether a bucket has a live name or may have versions. Another interface can delete its marker and leave the versions.
 async fn has_contents(asker: &Asker, bucket: &str) -> S3Result<bool> {
     Ok(!begin(asker.unchecked(), &names::folder(bucket)?, 1).await?.is_empty()
-        || versioning::local_settings(asker, bucket).await?.versioning.is_some())
+        || settings::local(asker, bucket).await?.versioning.is_some())
 }
 
 /// Whether a bucket exists and the caller has any permission in it.
@@ -84,7 +84,7 @@ pub async fn exists(asker: &Asker, bucket: &str) -> S3Result<bool> {
 /// Like [`demand`], but relies on a recent answer. Returns the bucket's settings.
 pub async fn demand_for_write(asker: &Asker, bucket: &str) -> S3Result<Settings> {
     let folder = names::folder(bucket)?;
-    let settings = versioning::recent_settings(asker, bucket);
+    let settings = settings::recent(asker, bucket);
     if asker.caller.touches(folder.as_str()) && asker.shared.seen.has(&folder) {
         return settings.await;
     }
@@ -142,7 +142,7 @@ pub async fn change(
 
 /// The versioning and lock settings of a bucket, read from a majority.
 pub async fn settings(asker: &Asker, bucket: &str) -> S3Result<Settings> {
-    Ok(futures::try_join!(demand(asker, bucket), versioning::settings(asker, bucket))?.1)
+    Ok(futures::try_join!(demand(asker, bucket), settings::from_majority(asker, bucket))?.1)
 }
 
 /// Changes the versioning and lock settings of a bucket.
@@ -213,7 +213,7 @@ pub async fn create(asker: &Asker, bucket: &str) -> S3Result<CreateBucketOutput>
             settings.lock.get_or_insert(LockSettings { default: None });
         };
         asker.services.change_bucket_settings(&folder, enable).await.map_err(write_error)?;
-    } else if wants_lock && versioning::settings(asker, bucket).await?.lock.is_none() {
+    } else if wants_lock && settings::from_majority(asker, bucket).await?.lock.is_none() {
         return Err(s3_error!(BucketAlreadyOwnedByYou, "The bucket already exists, without object lock."));
     }
     if !exists {

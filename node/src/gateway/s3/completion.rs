@@ -19,9 +19,9 @@ use s3s::{S3Error, S3Result, s3_error};
 use super::access::Asker;
 use super::multipart::{Chosen, find, no_upload, number, tag};
 use super::names::{self, etag};
+use super::settings;
 use super::sums::{self, ALGORITHMS, base64, checksum_type, with_sums};
 use super::tags::TagSet;
-use super::versioning::recent_settings;
 use super::writing::Written;
 use super::{conditions, lifecycle};
 use crate::service::{ChosenPart, Upload, UploadId, UploadPart, WriteError};
@@ -55,7 +55,7 @@ pub async fn complete(
     let (first, now) = (Chosen::of(&upload), Chosen::parse(asked, asker.header("x-amz-checksum-type"))?);
     let chosen =
         Chosen { algorithm: now.algorithm.or(first.algorithm), is_full: now.is_full.or(first.is_full) };
-    let versioning = recent_settings(asker, &input.bucket).await?.versioning;
+    let versioning = settings::recent(asker, &input.bucket).await?.versioning;
     let completion = Completion {
         asker: Arc::clone(asker),
         id,

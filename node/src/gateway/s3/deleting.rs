@@ -17,7 +17,7 @@ use super::access::Asker;
 use super::conditions::{self, Tags};
 use super::error::write_error;
 use super::versioning::{self, Wanted};
-use super::{buckets, names, object_lock};
+use super::{buckets, names, object_lock, settings};
 use crate::service::{Removal, WriteError};
 
 /// The most keys of one DeleteObjects.
@@ -94,8 +94,7 @@ async fn remove(
 
 pub async fn one(asker: &Asker, input: DeleteObjectInput) -> S3Result<DeleteObjectOutput> {
     let bucket = &input.bucket;
-    let ((), settings) =
-        futures::try_join!(buckets::demand(asker, bucket), versioning::recent_settings(asker, bucket))?;
+    let ((), settings) = futures::try_join!(buckets::demand(asker, bucket), settings::recent(asker, bucket))?;
     let wanted = Wanted::under(settings.versioning, input.version_id.as_deref())?;
     let if_match = Tags::read(&asker.headers, "if-match");
     let Deleted { id, is_marker } =

@@ -13,8 +13,8 @@ use warp::http::{HeaderMap, StatusCode};
 
 use super::access::Asker;
 use super::error::custom;
-use super::versioning::{self, Wanted};
-use super::{buckets, names, object};
+use super::versioning::Wanted;
+use super::{buckets, names, object, settings};
 use crate::clock::wall_clock;
 
 const MODE: &str = "x-amz-object-lock-mode";
@@ -63,7 +63,7 @@ pub fn bypasses(asker: &Asker) -> bool {
 async fn demand_enabled(asker: &Asker, bucket: &str) -> S3Result<()> {
     // Object lock is never turned off, so only its absence needs a majority.
     let is_known = asker.caller.touches(names::folder(bucket)?.as_str())
-        && versioning::local_settings(asker, bucket).await?.lock.is_some();
+        && settings::local(asker, bucket).await?.lock.is_some();
     if is_known || buckets::settings(asker, bucket).await?.lock.is_some() {
         return Ok(());
     }

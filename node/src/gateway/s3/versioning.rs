@@ -1,6 +1,5 @@
 //! A bucket's versioning state, and how a request finds the version that it means.
 
-use kepler_protocol::history::bucket::Bucket;
 use kepler_protocol::name::Name;
 use kepler_protocol::object_version::{Entry, VersionId, Versioning};
 use s3s::dto::{BucketVersioningStatus, GetBucketVersioningOutput, MFADelete, VersioningConfiguration};
@@ -10,25 +9,10 @@ use warp::http::{HeaderMap, HeaderValue, header};
 use super::super::headers::http_date;
 use super::access::Asker;
 use super::error::read_error;
-use super::{buckets, names};
+use super::{buckets, names, settings};
 use crate::clock::wall_clock;
 
 pub const VERSION_ID: &str = "x-amz-version-id";
-
-/// The settings of a bucket as this node has them, which costs no round trip.
-pub async fn local_settings(asker: &Asker, bucket: &str) -> S3Result<Bucket> {
-    asker.unchecked().local_bucket_settings(&names::folder(bucket)?).await.map_err(read_error)
-}
-
-/// The settings of a bucket with every acknowledged change, which costs a round trip about once a second.
-pub async fn recent_settings(asker: &Asker, bucket: &str) -> S3Result<Bucket> {
-    asker.unchecked().recent_bucket_settings(&names::folder(bucket)?).await.map_err(read_error)
-}
-
-/// The settings of a bucket, read from a majority.
-pub async fn settings(asker: &Asker, bucket: &str) -> S3Result<Bucket> {
-    asker.unchecked().bucket_settings(&names::folder(bucket)?).await.map_err(read_error)
-}
 
 /// Which version a request means.
 #[derive(Clone, Copy, Debug)]
@@ -44,16 +28,16 @@ pub enum Wanted {
 impl Wanted {
     /// Interprets the version id of a read, if it has one.
     pub async fn for_read(asker: &Asker, bucket: &str, id: Option<&str>) -> S3Result<Self> {
-        let mut versioning = local_settings(asker, bucket).await?.versioning;
+        let mut versioning = settings::local(asker, bucket).await?.versioning;
         if versioning.is_none() && id.is_some_and(|id| id != "null") {
-            versioning = settings(asker, bucket).await?.versioning;
+            versioning = settings::from_majority(asker, bucket).await?.versioning;
         }
         Self::under(versioning, id)
     }
 
     /// Interprets the `?versionId` of a request that changes an object.
     pub async fn for_change(asker: &Asker, bucket: &str) -> S3Result<Self> {
-        Self::under(recent_settings(asker, bucket).await?.versioning, asker.query.get("versionId"))
+        Self::under(settings::recent(asker, bucket).await?.versioning, asker.query.get("versionId"))
     }
 
     /// Interprets a version id under the bucket's state.

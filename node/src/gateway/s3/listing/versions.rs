@@ -15,7 +15,7 @@ use super::super::access::Asker;
 use super::super::answer::Document;
 use super::super::error::read_error;
 use super::super::names::{self, etag, owner};
-use super::super::{buckets, versioning};
+use super::super::{buckets, settings, versioning};
 use super::Asked;
 use crate::service::{VersionPage, VersionQuery, VersionRow};
 
@@ -37,7 +37,7 @@ pub async fn list(
     } = input;
     let asked = Asked::new(bucket, prefix, delimiter, key_marker.clone(), max_keys, encoding_type.as_ref())?;
     let folder = names::folder(&asked.bucket)?;
-    let versioning = versioning::recent_settings(asker, &asked.bucket).await?.versioning;
+    let versioning = settings::recent(asker, &asked.bucket).await?.versioning;
     let page = match versioning {
         Some(versioning) if asker.caller.sees_history() => {
             all_versions(asker, &asked, &folder, &versioning, version_id_marker.as_deref()).await?
