@@ -18,6 +18,7 @@ use kepler_protocol::version::Dot;
 use kepler_protocol::view::{Metadata, View};
 use kepler_protocol::wire::seal::KeyRing;
 use kepler_tests::cluster::{CLUSTER_KEY, Cluster, Node, eventually, random_bytes};
+use kepler_tests::signed::{self, Key};
 use reqwest::{Method, StatusCode};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
@@ -318,6 +319,7 @@ async fn history_is_refused_until_all_members_are_upgraded_and_begins_with_a_pol
     let policy = (Method::PUT, "/v1/history?folder=", r#"{"keep_secs": 86400}"#);
     let snapshot = (Method::POST, "/v1/snapshots", r#"{"folder": ""}"#);
     let purge = (Method::POST, "/v1/purge", r#"{"name": "f"}"#);
+    cluster.nodes[0].put("b/object", "in a bucket").await?;
     cluster.nodes[0].put("f", "f").await?;
 
     cluster.nodes[2].terminate().await?;
@@ -335,6 +337,12 @@ async fn history_is_refused_until_all_members_are_upgraded_and_begins_with_a_pol
         let (status, problem) = send(node, request).await?;
         ensure!(status == StatusCode::CONFLICT && problem.contains(id.as_str()), "{status} {problem}");
     }
+    let root = Key { id: "root".to_owned(), secret: "kepler".to_owned() };
+    let versioning = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
+    let answer = signed::request(node.client(), Method::PUT, &node.url(), "/b", "versioning=", &root);
+    let answer = answer.body(versioning).send().await?;
+    let (status, problem) = (answer.status(), answer.text().await?);
+    ensure!(status == StatusCode::CONFLICT && problem.contains(id.as_str()), "{status} {problem}");
     ensure!(node.get("f").await? == "f");
     older.end().await;
 
