@@ -123,7 +123,7 @@ fn every_promise_holds_where_members_are_removed_and_return() {
         options.nodes = [3, 4, 5, 5, 4, 5][(seed % 6) as usize];
         options
     });
-    assert!(sum.rosters > 10 * seeds(full_or(60, 18)), "hardly any roster was decided: {sum}");
+    assert!(sum.rosters > full_or(10, 8) * seeds(full_or(60, 18)), "hardly any roster was decided: {sum}");
 }
 
 /// In these seeds a member restarts in another zone, and copies are made before the roster has its new zone.

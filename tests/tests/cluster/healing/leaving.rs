@@ -14,7 +14,7 @@ use super::{Load, MIB, exactly_placed, file_size, holders, read_all, wipe, with,
 #[tokio::test]
 async fn a_leaving_node_ends_only_when_everything_has_its_copies_elsewhere() -> Result<()> {
     // In both forms the node drains for over four seconds, so that it crashes in the middle.
-    let (count, size, cap) = full_or((120, MIB, "20"), (48, file_size() / 4, "2"));
+    let (count, size, cap) = full_or((120, MIB, "20"), (48, MIB / 4, "2"));
     let settings = with(&[("REBALANCE_BANDWIDTH_MBPS", cap), ("REPAIR_DELAY_SECS", "20")]);
     let mut cluster = Cluster::start_with(4, &settings).await?;
     let files = write(&cluster, "leave", count, size).await?;
