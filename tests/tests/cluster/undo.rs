@@ -42,7 +42,7 @@ async fn the_commands_list_fetch_restore_and_purge_earlier_versions() -> Result<
 
     let log = run(0, "log d/a")?;
     ensure!(log.lines().count() == 3 && log.contains("current") && log.contains("replaced"), "{log}");
-    ensure!(run(0, "--json log d/a -n 1")?.lines().count() == 1);
+    ensure!(run(0, "--json log d/a --limit 1")?.lines().count() == 1);
     ensure!(
         run(0, "ls --deleted d")? == "d/sub/\n" && run(0, "ls --deleted d/sub/large")? == "d/sub/large\n"
     );
@@ -54,7 +54,7 @@ async fn the_commands_list_fetch_restore_and_purge_earlier_versions() -> Result<
     ensure!(
         fs::read(folder.path().join("old/sub/large"))? == large && !folder.path().join("old/new").exists()
     );
-    let du = run(0, "du d --depth 1 --history")?;
+    let du = run(0, "du d --history --depth 1")?;
     ensure!(du.matches("(+ 5.0 MiB of history)\n").count() == 2 && du.contains("7 B"), "{du}");
     ensure!(run(0, "du d --depth 1")?.trim_start() == "7 B          2  d/\n");
     ensure!(run(3, "du d/sub")?.contains("5.0 MiB") && run(0, "du d/sub --history")?.contains("5.0 MiB"));
@@ -72,6 +72,11 @@ async fn the_commands_list_fetch_restore_and_purge_earlier_versions() -> Result<
     ensure!(
         run(0, "history d --keep 30d")?.contains("30 days") && run(0, "snapshot list")?.contains("second")
     );
+    ensure!(run(0, "history --keep 9d --min 3d d/sub")?.contains("9 days, and 3 days"));
+    ensure!(run(0, "history --inherit d/sub")?.contains("30 days"));
+    writer.put("e/a", "three").await?;
+    run(0, "rm --purge --keep-current e/a")?;
+    ensure!(run(0, "--json log e/a")?.lines().count() == 1 && writer.get("e/a").await? == "three");
     ensure!(run(1, "rm --purge -r d")?.contains("second"), "a snapshot protects its versions");
     run(0, "snapshot delete d second")?;
     user.exits(2, &["rm", "--purge", "-r", ""])?;

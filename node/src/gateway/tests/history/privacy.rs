@@ -1,12 +1,14 @@
 //! Share links, public folders and anonymous readers get no more of replaced files than they do without history.
 
 use kepler_protocol::access::Right;
+use kepler_protocol::past::Fate;
 use serde_json::{Value, json};
 
 use super::{Api, gateway, gateway_with, instant, items, text};
 use crate::config::Anonymous;
 use crate::gateway::tests::client::{Answer, Gateway};
 use crate::gateway::tests::s3_client::S3;
+use crate::gateway::{Access, Config};
 
 /// History is on, and the grace period is over at once.
 const NO_GRACE: [(&str, &str); 2] = [("HISTORY_DAYS", "7"), ("GC_GRACE_SECS", "0")];
@@ -49,7 +51,7 @@ async fn share_links_and_public_folders_give_no_past_version() {
     let root = Api::root(&gateway);
     let [old, new] = replace(&root).await;
     assert_eq!(reads(async |path| root.get(path).await, &old).await, WAYS);
-    for (on, current) in [("d/a", 2), ("d/", 2), ("", 4)] {
+    for (on, current) in [("d/a", 2), ("d/", 2), ("/", 4)] {
         let link = root.with_key("link", &["read"], on).await;
         assert_eq!(reads(async |path| link.get(path).await, &old).await, [""; 0], "a link to {on:?}");
         assert_eq!(reads(async |path| link.get(path).await, &new).await.len(), current, "a link to {on:?}");
@@ -58,7 +60,7 @@ async fn share_links_and_public_folders_give_no_past_version() {
             assert_eq!(gateway.get(url).await.status, 404, "a link to {on:?}");
         }
     }
-    for (on, current) in [("d/", 2), ("", 4)] {
+    for (on, current) in [("d/", 2), ("/", 4)] {
         root.post("/v1/keys", json!({ "kind": "public", "grants": [{ "right": "read", "on": on }] })).await;
         assert_eq!(anonymous_reads(&gateway, &old).await, [""; 0], "{on:?} is public");
         assert_eq!(anonymous_reads(&gateway, &new).await.len(), current, "{on:?} is public");
@@ -70,7 +72,7 @@ async fn a_share_link_archives_and_copies_no_past_version() {
     let gateway = gateway_with(Anonymous::None, &NO_GRACE).await;
     let root = Api::root(&gateway);
     let [old, new] = replace(&root).await;
-    let link = root.with_key("link", &["read", "write"], "").await;
+    let link = root.with_key("link", &["read", "write"], "/").await;
     let url = text(&link.post("/v1/archives", json!({ "folder": "d/" })).await.json()["url"]);
     let zip = gateway.get(&url).await.body;
     let has = |word: &str| zip.windows(word.len()).any(|bytes| bytes == word.as_bytes());
@@ -96,7 +98,7 @@ async fn an_anonymous_reader_gets_a_replaced_version_only_within_the_grace_perio
     assert_eq!(anonymous_reads(&within, &old).await, WAYS);
     // As in a folder without history, where records end at once.
     let dot = text(&old["version"]).parse().unwrap();
-    within.node.services.past.end(vec![dot], kepler_protocol::past::Fate::Expired, None).await.unwrap();
+    within.node.services.past.end(vec![dot], Fate::Expired, None).await.unwrap();
     assert_eq!(anonymous_reads(&within, &old).await, WAYS);
 
     let after = gateway_with(Anonymous::Read, &NO_GRACE).await;
@@ -112,7 +114,8 @@ async fn an_anonymous_reader_gets_a_replaced_version_only_within_the_grace_perio
 
 #[tokio::test]
 async fn an_anonymous_reader_gets_no_noncurrent_s3_version() {
-    let gateway = gateway(Anonymous::Read).await;
+    let access = Access { anonymous: Anonymous::Read, ..Access::default() }.into();
+    let gateway = Gateway::start(Config { access, only_s3: true, ..Config::default() }).await;
     let s3 = S3::with_key(&gateway, &[Right::Admin], "").await;
     s3.ok("PUT /bucket", &[], "").await;
     s3.set_versioning("bucket", "Enabled").await;
