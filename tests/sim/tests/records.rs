@@ -126,7 +126,7 @@ fn history_keeps_a_locked_version_from_every_purge() {
 
 #[test]
 fn history_dropped_by_a_stale_policy_is_found() {
-    found_from(0, Records::Policies, Bug::StalePolicy, &["R1"]);
+    found(Records::Policies, Bug::StalePolicy, &["R1"]);
 }
 
 #[test]
@@ -146,7 +146,7 @@ fn history_held_after_its_removal_is_found() {
 
 #[test]
 fn history_unlocked_by_a_late_mark_is_found() {
-    found(Records::ObjectLock, Bug::CommitsOnce, &["R3"]);
+    found_from(3, Records::ObjectLock, Bug::CommitsOnce, &["R3"]);
 }
 
 #[test]
