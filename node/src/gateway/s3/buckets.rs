@@ -64,6 +64,13 @@ async fn has_contents(asker: &Asker, bucket: &str) -> S3Result<bool> {
         || settings::local(asker, bucket).await?.versioning.is_some())
 }
 
+/// Whether this node knows a name in a bucket. Only an absence needs a complete listing, which busy members may not give
+/// in time.
+async fn has_known_name(asker: &Asker, folder: &Name) -> S3Result<bool> {
+    let query = ListQuery { prefix: folder.to_string(), delimiter: None, after: None, limit: 1 };
+    Ok(!asker.unchecked().list(query).await.map_err(read_error)?.0.files.is_empty())
+}
+
 /// Whether a bucket exists and the caller has any permission in it.
 pub async fn exists(asker: &Asker, bucket: &str) -> S3Result<bool> {
     let folder = names::folder(bucket)?;
@@ -72,7 +79,9 @@ pub async fn exists(asker: &Asker, bucket: &str) -> S3Result<bool> {
     }
     let is_there = match asker.unchecked().head(&folder).await {
         Ok(_) => true,
-        Err(ReadError::NotFound(_)) => has_contents(asker, bucket).await?,
+        Err(ReadError::NotFound(_)) => {
+            has_known_name(asker, &folder).await? || has_contents(asker, bucket).await?
+        }
         Err(error) => return Err(read_error(error)),
     };
     if is_there {
