@@ -23,6 +23,9 @@ use crate::store::{HistoryPage, NameHistory, PastUsage, Select, Store};
 /// Endings that one call writes at the same time.
 const ENDINGS_AT_ONCE: usize = 4;
 
+/// How often a node tries to catch up with a majority. One attempt may fail because a member is busy.
+const SYNC_ATTEMPTS: usize = 3;
+
 /// Access to history.
 pub struct Past {
     store: Store,
@@ -70,10 +73,12 @@ impl Past {
     /// # Errors
     /// Too few members answered.
     pub async fn seen(&self) -> Result<Seen, ReadError> {
-        match self.sync().await? {
-            Consistency::Majority => Ok(self.store.catalog().seen().await?),
-            Consistency::Local => Err(self.names.no_quorum()),
+        for _ in 0..SYNC_ATTEMPTS {
+            if self.sync().await? == Consistency::Majority {
+                return Ok(self.store.catalog().seen().await?);
+            }
         }
+        Err(self.names.no_quorum())
     }
 
     /// The selected versions of a name, with at most `limit` records that are older than `before`.
