@@ -21,6 +21,10 @@ fn run(records: Records, seed: u64) -> Report {
     options.budget.clocks = records != Records::Locks;
     let history = matches!(records, Records::Policies | Records::Snapshots | Records::ObjectLock);
     let mut plan = Plan::new(options);
+    if records == Records::Policies {
+        // A policy does not withstand a clock that changes between a node's storing a version and its sweep (GUARANTEES.md).
+        plan.faults.retain(|(_, fault)| !matches!(fault, Fault::Clock { .. }));
+    }
     if history {
         give_one_node_a_wrong_clock(&mut plan);
     }
