@@ -101,11 +101,29 @@ impl Folding {
                 if canonical_combining_class(part) == 0 {
                     // By way of upper case, ß becomes ss and a final sigma an ordinary one.
                     let upper = part.to_lowercase().flat_map(char::to_uppercase);
-                    folded.extend(upper.flat_map(char::to_lowercase));
+                    for letter in upper.flat_map(char::to_lowercase) {
+                        match without_stroke(letter) {
+                            Some(plain) => folded.push_str(plain),
+                            None => folded.push(letter),
+                        }
+                    }
                 }
             });
         }
         folded
+    }
+}
+
+/// How people type the Latin letters with a stroke or ligature that Unicode does not decompose.
+const fn without_stroke(letter: char) -> Option<&'static str> {
+    match letter {
+        'æ' => Some("ae"),
+        'đ' | 'ð' => Some("d"),
+        'ħ' => Some("h"),
+        'ł' => Some("l"),
+        'ø' => Some("o"),
+        'œ' => Some("oe"),
+        _ => None,
     }
 }
 
@@ -124,6 +142,8 @@ mod tests {
         for spellings in [
             &["Café", "CAFE\u{301}", "cafe"][..],
             &["Straße", "STRASSE", "STRAẞE"],
+            &["Łódź Søren", "ŁÓDŹ SØREN", "lodz soren"],
+            &["Œuvre Đakovo Æbelø", "oeuvre dakovo aebelo"],
             &["ΟΔΟΣ", "οδός"],
             &["İzmir", "izmir", "IZMIR"],
             &["한글", "\u{1112}\u{1161}\u{11ab}\u{1100}\u{1173}\u{11af}"],
