@@ -54,14 +54,14 @@ test('a file is renamed, copied, deleted, and comes back', async () => {
 	await node.put('verbs/a.bin', bytes, 'application/x-thing');
 	const page = await open(browser, `${node.url}/files/verbs`, { allow: [ALLOW.changed] });
 	await act(page, 'verbs/a.bin', 'Rename…');
-	await page.getByLabel('Name, with its folders').fill('verbs/b.bin');
+	await page.getByLabel('Name', { exact: true }).fill('b.bin');
 	await page.keyboard.press('Enter');
 	await row(page, 'verbs/b.bin').waitFor();
 	await row(page, 'verbs/a.bin').waitFor({ state: 'detached' });
 	await act(page, 'verbs/b.bin', 'Copy…');
-	await page.getByLabel('Name, with its folders').fill('verbs/../c');
+	await page.getByLabel('Name', { exact: true }).fill('../c');
 	await page.getByText('A name must not have').waitFor();
-	await page.getByLabel('Name, with its folders').fill('verbs/c.bin');
+	await page.getByLabel('Name', { exact: true }).fill('/verbs/c.bin');
 	await page.getByRole('dialog').getByRole('button', { name: 'Copy' }).click();
 	await row(page, 'verbs/c.bin').waitFor();
 

@@ -35,7 +35,7 @@ test('a folder is renamed with all that is in it, and back', async () => {
 	for (const name of ['a.txt', 'deep/b.txt']) await node.put(`renamed/one/${name}`, name, 'text/plain');
 	const page = await open(browser, `${node.url}/files/renamed`);
 	await act(page, 'renamed/one/', 'Rename…');
-	await dialog(page).getByLabel('Name, with its folders').fill('renamed/two');
+	await dialog(page).getByLabel('Name', { exact: true }).fill('two');
 	await page.keyboard.press('Enter');
 	await row(page, 'renamed/two/').waitFor();
 	await row(page, 'renamed/one/').waitFor({ state: 'detached' });

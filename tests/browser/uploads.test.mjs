@@ -182,6 +182,10 @@ test('what exists is replaced only after a question', async () => {
 	await page.getByRole('dialog').getByRole('button', { name: 'Only the new ones' }).click();
 	await row(page, 'asked/b.txt').waitFor();
 	assert.equal(String(await stored(node, 'asked/a.txt')), 'old');
+	await page.getByTestId('file-input').setInputFiles(files[0]);
+	await page.getByRole('dialog').getByRole('button', { name: 'Keep both' }).click();
+	await row(page, 'asked/a (1).txt').waitFor();
+	assert.deepEqual([String(await stored(node, 'asked/a.txt')), String(await stored(node, 'asked/a (1).txt'))], ['old', 'new']);
 	await page.getByTestId('file-input').setInputFiles(files);
 	await page.getByRole('dialog').getByRole('button', { name: 'Replace' }).click();
 	await eventually('it is replaced', async () => String(await stored(node, 'asked/a.txt')) === 'new');

@@ -91,7 +91,7 @@
 {/if}
 
 {#if uploads.taken.length > 0}
-	<ReplaceDialog names={uploads.taken.map((item) => item.name)} onreplace={() => uploads.answer('replace')} onclose={() => uploads.answer('keep')} />
+	<ReplaceDialog names={uploads.taken.map((item) => item.name)} onreplace={() => uploads.answer('replace')} onboth={() => uploads.answer('both')} onclose={() => uploads.answer('keep')} />
 {/if}
 
 <style>

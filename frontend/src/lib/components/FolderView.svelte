@@ -142,7 +142,8 @@
 		{ label: 'Download', icon: 'download', run: () => void download(file.name) },
 		{ label: 'Share…', icon: 'share', may: session.may('admin', file.name), run: () => (sharing = file.name) },
 		{
-			label: 'Copy link',
+			// Where a token is needed, this URL is of no use to a friend.
+			label: api.isOpen() ? 'Copy link' : 'Copy API URL',
 			icon: 'link',
 			run: () => void copyText(session.publicOrigin + api.filePath(file.name)).then((ok) => ok && toasts.show('Link copied'))
 		},

@@ -71,6 +71,7 @@
 <Dialog title={made ? `The key ${name.trim()}` : 'New key'} {onclose}>
 	{#if made}
 		<p class="notice tone-warn"><Icon name="warn" />Copy it now: the secret is shown only once.</p>
+		<Secret label="Key for the web UI" text="{made.id}.{made.secret ?? ''}" />
 		{#each keySnippets(location.origin, made.id, made.secret ?? '') as { title, code } (title)}<Secret label={title} text={code} />{/each}
 		<p class="muted">{made.expires ? `It expires on ${dateTime(made.expires)}.` : 'It does not expire.'} The id and the secret are also the access key and the secret key of S3 clients.</p>
 	{:else}

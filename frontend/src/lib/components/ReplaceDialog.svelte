@@ -10,9 +10,11 @@
 		/** What it is called to leave them as they are. */
 		keep?: string;
 		onreplace: () => void;
+		/** Offers to store the new files under numbered names. */
+		onboth?: () => void;
 		onclose: () => void;
 	}
-	const { names, keep = 'Cancel', onreplace, onclose }: Props = $props();
+	const { names, keep = 'Cancel', onreplace, onboth, onclose }: Props = $props();
 	const folders = $derived(names.filter(isFolder).length);
 	const what = $derived(folders === names.length ? 'folder' : folders > 0 ? 'name' : 'file');
 </script>
@@ -26,6 +28,7 @@
 	{#if folders < names.length}<p class="muted">Replacing writes a new version over each file. The old version is listed on the file's page for as long as it is kept.</p>{/if}
 	{#snippet actions()}
 		<button class="button" onclick={onclose}>{keep}</button>
+		{#if onboth}<button class="button" onclick={onboth}>Keep both</button>{/if}
 		<button class="button primary" onclick={onreplace}>{folders === names.length ? 'Merge' : 'Replace'}</button>
 	{/snippet}
 </Dialog>

@@ -140,6 +140,7 @@
 		names={uploads.taken.map((item) => item.name)}
 		keep={sums.count > uploads.taken.length ? 'Only the new ones' : 'Cancel'}
 		onreplace={() => uploads.answer('replace')}
+		onboth={() => uploads.answer('both')}
 		onclose={() => uploads.answer('keep')}
 	/>
 {/if}

@@ -9,6 +9,7 @@ import { upload } from '$lib/api/upload';
 import { cidOf } from '$lib/content/cid';
 import { dateAttributes } from '$lib/format/dates';
 import { typeOf } from '$lib/format/kind';
+import { beside } from '$lib/format/names';
 import { settings } from './settings.svelte';
 
 /** `taken`: there is a file of that name, and a person is asked; `kept`: it stays as it is. */
@@ -26,12 +27,17 @@ const RATE_MS = 3_000;
 /** How often all are added up. */
 const SHOW_MS = 250;
 
+/** What to do if a name is taken: replace the stored file, keep only that, or keep both. */
+type Answer = 'replace' | 'keep' | 'both';
+
 /** What was picked or dropped at once, and what a person said of names that are taken. */
 interface Batch {
-	answer: 'replace' | 'keep' | null;
+	answer: Answer | null;
 }
 
 export class Upload {
+	/** `wantedName`, or a numbered one beside it. */
+	name = $state('');
 	state = $state<UploadState>('waiting');
 	sent = $state(0);
 	/** Bytes a second, smoothed. */
@@ -49,10 +55,12 @@ export class Upload {
 	constructor(
 		readonly id: number,
 		readonly file: File,
-		readonly name: string,
+		readonly wantedName: string,
 		readonly durability: Durability,
 		readonly batch: Batch = { answer: null }
-	) {}
+	) {
+		this.name = wantedName;
+	}
 
 	get ended(): boolean {
 		return this.state === 'done' || this.state === 'failed' || this.state === 'cancelled' || this.state === 'kept';
@@ -169,10 +177,10 @@ class Uploads {
 	}
 
 	/** What is to be done with the names that are taken, also with those of the same files that are found later. */
-	answer(answer: 'replace' | 'keep'): void {
+	answer(answer: Answer): void {
 		const items = this.taken;
 		for (const item of items) item.batch.answer = answer;
-		if (answer === 'replace') this.#send(items);
+		if (answer !== 'keep') this.#send(items);
 		else for (const item of items) item.state = 'kept';
 		this.#show();
 	}
@@ -235,11 +243,7 @@ class Uploads {
 
 	/** Sends a file; null where there is another of that name, which nobody has said to replace. */
 	async #write(item: Upload, signal: AbortSignal): Promise<Receipt | null> {
-		const replace = () => item.batch.answer === 'replace';
-		if (!item.there && item.file.size > LOOK_BYTES) {
-			item.there = await look(item, signal);
-			if (item.there && !replace()) return null;
-		}
+		if (!item.there && item.file.size > LOOK_BYTES) item.there = await look(item, signal);
 		const store = item.file.size >= LARGE_BYTES ? uploadInParts : upload;
 		const send = (over: string | null | undefined) =>
 			store({
@@ -253,6 +257,11 @@ class Uploads {
 				signal
 			});
 		for (let changed = 0; ; changed += 1) {
+			for (let number = 1; item.there && item.batch.answer === 'both'; number += 1) {
+				item.name = beside(item.wantedName, number);
+				item.there = await look(item, signal);
+			}
+			if (item.there && item.batch.answer !== 'replace') return null;
 			item.state = 'sending';
 			try {
 				return await send(item.there ? api.versionOf(item.there) : null);
@@ -261,7 +270,6 @@ class Uploads {
 				if (!(error instanceof ApiError && error.status === 412) || changed === MOST_CHANGES) throw error;
 				item.sent = 0;
 				item.there = await look(item, signal);
-				if (item.there && !replace()) return null;
 			}
 		}
 	}

@@ -84,7 +84,7 @@
 				<p class="muted">
 					Deleted files stay here for {period(policy.keep_secs)}.
 					{#if list.byFolder}There are more than {count(PAGE)}, so they are sorted by folder.{/if}
-					For a file that was changed, look in the <a href={historyHref(prefix)}>history</a>.
+					For a file that was changed, or whose name is in use again, look in the <a href={historyHref(prefix)}>history</a>.
 				</p>
 			{:else}
 				<HistoryOff {policy} onchange={reload} />
