@@ -212,7 +212,9 @@
 			{/snippet}
 			{#snippet empty()}
 				<Icon name="upload" size={34} />
-				<strong>{!session.may('read', prefix) && session.may('add', prefix) ? 'You can upload files here, but not list them' : prefix === '' ? 'No files yet' : 'Nothing in this folder'}</strong>
+				{#if session.may('read', prefix)}<strong>{prefix === '' ? 'No files yet' : 'Nothing in this folder'}</strong>
+				{:else if session.may('add', prefix)}<strong>You can upload files here, but not list them</strong>
+				{:else}<strong>There is nothing here that your key may read</strong>{/if}
 				{#if session.may('add', prefix)}<p>Drop files or whole folders anywhere on this page, or press <kbd>U</kbd>.</p>{/if}
 			{/snippet}
 		</FolderContents>

@@ -50,6 +50,9 @@ export const shortName = (name: string): string => visible(base(name).replace(/\
 /** A text without case, accents and differences of Unicode form, as a search compares it. */
 export const folded = (text: string): string => text.normalize('NFKD').replace(/[\u0300-\u036f]/g, '').toLowerCase();
 
+/** Puts `IMG_2` before `IMG_10`, and `apple` before `Pear`. */
+export const NAMES = new Intl.Collator(undefined, { numeric: true });
+
 /** Whether it is that of a folder. */
 export const isFolder = (name: string): boolean => name.endsWith('/');
 

@@ -2,7 +2,7 @@
 import { api, type FileEntry } from '$lib/api';
 import { modified } from '$lib/format/dates';
 import { isVisual, kindOf } from '$lib/format/kind';
-import { base, folded, folder as parentOf, isFolder } from '$lib/format/names';
+import { base, folded, folder as parentOf, isFolder, NAMES } from '$lib/format/names';
 import { Search } from './search.svelte';
 import { settings, type Layout, type SortKey } from './settings.svelte';
 import { Sums, type Sum } from './sums.svelte';
@@ -14,8 +14,6 @@ const PAGE = 1_000;
 /** The layout is chosen from the first files, so that it does not change while further pages load. */
 const SAMPLE = 200;
 const MIN_PHOTOS_FOR_GRID = 4;
-/** Puts `IMG_2` before `IMG_10`, and `apple` before `Pear`. */
-const NAMES = new Intl.Collator(undefined, { numeric: true });
 
 export class Folder {
 	files = $state.raw<FileEntry[]>([]);

@@ -78,6 +78,11 @@ describe('the preview of a restore', () => {
 		expect([examples.create.length, examples.delete[0]?.name, failure?.count]).toEqual([MOST_EXAMPLES, 'a/z', 1]);
 	});
 
+	it('does not call the restored folder deleted', async () => {
+		node([started('now'), change('delete', 'a/'), change('delete', 'a/1'), TOTAL]);
+		expect(await plan({ name: 'a/' }, () => {}, signal)).toMatchObject({ totals: { delete: { files: 1, folders: 0 } }, endsLinks: true });
+	});
+
 	it('is refused if it is incomplete', async () => {
 		node([started('now'), change('create', 'a/1')]);
 		await expect(plan({ name: 'a/' }, () => {}, signal)).rejects.toThrow('interrupted');

@@ -1,6 +1,6 @@
 /** The rows of the trash and of a folder at an earlier time. */
 import { api, type HistoryVersion } from '$lib/api';
-import { folder, isFolder } from '$lib/format/names';
+import { folder, isFolder, NAMES } from '$lib/format/names';
 
 /** A version that can be previewed and downloaded. */
 export type PastFile = Pick<HistoryVersion, 'name' | 'version' | 'cid' | 'size' | 'content_type' | 'created_at' | 'attributes'>;
@@ -36,6 +36,7 @@ const deletedAt = ({ ended }: Entry): number => Date.parse(ended?.at ?? '');
 /** Adds a page of one folder's listing. Folders come first, and the folder's own marker is no entry. */
 function append(before: Entries | undefined, prefixes: string[] | undefined, files: Entry[], next: string | null | undefined): Entries {
 	const all = [...(before?.entries ?? []), ...(prefixes ?? []).map((name) => ({ name })), ...files.filter(({ name }) => !isFolder(name))];
+	all.sort((a, b) => NAMES.compare(a.name, b.name));
 	return { entries: [...all.filter(({ name }) => isFolder(name)), ...all.filter(({ name }) => !isFolder(name))], next: next ?? null };
 }
 

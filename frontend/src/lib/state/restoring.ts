@@ -10,6 +10,8 @@ export interface Plan {
 	examples: Record<RestoreAction, RestoreChange[]>;
 	/** The first name that cannot be restored, and how many there are. */
 	failure: { name: string; problem: string; count: number } | null;
+	/** The folder's own marker is newer and will be deleted. The folder stays, but links to it end. */
+	endsLinks: boolean;
 }
 
 export const MOST_EXAMPLES = 100;
@@ -17,10 +19,11 @@ export const MOST_EXAMPLES = 100;
 /** Asks the node what a restore would change. `onProgress` gets the share of the names that it has examined. */
 export async function plan(restore: RestoreRequest, onProgress: (share: number) => void, signal: AbortSignal): Promise<Plan> {
 	const none = () => ({ files: 0, folders: 0 });
-	const found: Plan = { totals: { create: none(), replace: none(), delete: none() }, examples: { create: [], replace: [], delete: [] }, failure: null };
+	const found: Plan = { totals: { create: none(), replace: none(), delete: none() }, examples: { create: [], replace: [], delete: [] }, failure: null, endsLinks: false };
 	for await (const line of api.restore.preview(restore, signal)) {
 		if (line.type === 'progress') onProgress(line.total > 0 ? line.done / line.total : 0);
 		else if (line.type === 'failed') (found.failure ??= { name: line.name, problem: line.problem, count: 0 }).count += 1;
+		else if (line.type === 'change' && line.action === 'delete' && line.name === restore.name && isFolder(line.name)) found.endsLinks = true;
 		else if (line.type === 'change') {
 			found.totals[line.action][isFolder(line.name) ? 'folders' : 'files'] += 1;
 			if (found.examples[line.action].length < MOST_EXAMPLES) found.examples[line.action].push(line);

@@ -99,7 +99,7 @@
 				<progress aria-label="Checking" value={examined}></progress>
 			</div>
 		{:else}
-			{@const { totals, examples, failure } = preview.value}
+			{@const { totals, examples, failure, endsLinks } = preview.value}
 			{#each kinds as { action, tone, icon, words } (action)}
 				{@const { files, folders } = totals[action]}
 				<details class="tone-{tone}" open={files + folders <= 5}>
@@ -113,6 +113,7 @@
 				{#if !failure}<p role="status">Nothing would change.</p>{/if}
 			{/each}
 			{#if failure}<p class="notice tone-warn break">{plural(failure.count, 'item')} cannot be restored. {visible(`${failure.name}: ${failure.problem}`)}</p>{/if}
+			{#if endsLinks && kinds.length > 0}<p class="notice tone-warn">Share links to this folder will stop working, also if you undo the restore.</p>{/if}
 			{#if isDestructive}<p class="muted">You can undo this: everything that is replaced or deleted stays in the history.</p>{/if}
 		{/if}
 		{#if error}<p class="error break" role="alert">The restore did not finish: {error}. It is safe to start it again.</p>{/if}

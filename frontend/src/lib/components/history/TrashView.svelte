@@ -134,7 +134,8 @@
 		onchange={reload}
 		onclose={() => (purging = null)}
 	>
-		{file ? 'The file and all its earlier versions will be destroyed.' : 'All deleted files and their earlier versions will be destroyed, in subfolders too. Other files are not affected.'}
+		{file ? 'The file and all its earlier versions will be destroyed.' : 'The files in the trash and their earlier versions will be destroyed, in subfolders too.'}
+		Versions that are kept under another name, or under a name that is in use again, stay until you free the space on the History page.
 	</DestroyDialog>
 {/if}
 
