@@ -60,26 +60,40 @@ pub fn time(text: &str, now: SystemTime) -> Result<SystemTime, InvalidTime> {
 }
 
 /// Parses an age (`2d`, `2d ago`), an ISO 8601 or RFC 2822 date, or `@` and Unix seconds. A date without an offset is in
-/// `zone`, and so are `today` and `yesterday`, which mean the start of that day.
+/// `zone`, and so are `today` and `yesterday`, which mean the start of that day unless a time follows. `14:30` alone is today.
 ///
 /// # Errors
 /// It is none of these. `01/02/2026` is refused because it means different days in different countries.
 pub fn time_in(text: &str, now: SystemTime, zone: &TimeZone) -> Result<SystemTime, InvalidTime> {
     let text = value(text);
     let today = Timestamp::try_from(now).ok().map(|now| zone.to_datetime(now).date());
-    let start_of = |day: Date| zone.to_timestamp(day.to_datetime(Time::midnight())).ok();
-    let at = match text.to_ascii_lowercase().as_str() {
-        "now" => return Ok(now),
-        "today" => today.and_then(start_of),
-        "yesterday" => today.and_then(|today| today.yesterday().ok()).and_then(start_of),
-        lower => match duration(&text[..lower.strip_suffix("ago").map_or(text.len(), str::len)]) {
-            Ok(age) => {
-                return Ok(now - age.min(now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()));
-            }
-            Err(InvalidDuration) => timestamp(text, zone),
-        },
+    let lower = text.to_ascii_lowercase();
+    if lower == "now" {
+        return Ok(now);
+    }
+    if let Ok(age) = age(&text[..lower.strip_suffix("ago").map_or(text.len(), str::len)]) {
+        return Ok(now - age.min(now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()));
+    }
+    let on = |day: Option<Date>, clock: &str| zone.to_timestamp(day?.to_datetime(time_of_day(clock)?)).ok();
+    let at = match lower.split_once(' ').unwrap_or((lower.as_str(), "00:00")) {
+        ("today", clock) => on(today, clock),
+        ("yesterday", clock) => on(today.and_then(|today| today.yesterday().ok()), clock),
+        _ => on(today, text).or_else(|| timestamp(text, zone)),
     };
     at.and_then(|at| at.try_into().ok()).ok_or(InvalidTime)
+}
+
+/// A duration, also with an article for its number: `an hour`.
+fn age(text: &str) -> Result<Duration, InvalidDuration> {
+    match text.split_once(' ') {
+        Some(("a" | "an", unit)) => duration(&format!("1 {unit}")),
+        _ => duration(text),
+    }
+}
+
+/// `14:30` or `14:30:15`. jiff's own grammar would also take `14` and `1430`.
+fn time_of_day(text: &str) -> Option<Time> {
+    ["%H:%M", "%H:%M:%S"].into_iter().find_map(|format| Time::strptime(format, text.trim()).ok())
 }
 
 fn timestamp(text: &str, zone: &TimeZone) -> Option<Timestamp> {
@@ -161,6 +175,8 @@ mod tests {
         for (text, utc) in [
             ("today", "2026-03-29T22:00Z"),
             ("yesterday", "2026-03-28T23:00Z"),
+            ("Yesterday 14:00", "2026-03-29T12:00Z"),
+            ("0:15:30", "2026-03-29T22:15:30Z"),
             ("2026-03-01", "2026-02-28T23:00Z"),
             ("2026-03-29 14:30", "2026-03-29T12:30Z"),
             ("2026-03-29 14:30 UTC", "2026-03-29T14:30Z"),
@@ -180,6 +196,7 @@ mod tests {
             ("1d", noon),
             ("1d ago", noon),
             ("24 hours ago", noon),
+            ("a day ago", noon),
             ("yesterday", MARCH_1),
             ("2026-03-01", MARCH_1),
             ("2026-03-01 12:00", noon),
@@ -193,9 +210,18 @@ mod tests {
         ] {
             assert_eq!(time(text, now), Ok(at(secs)), "{text}");
         }
-        for bad in
-            ["", "ago", "01/02/2026", "1.2.2026", "2026-02-30", "2026-03-01T12:00[Europe/Paris]", "soon"]
-        {
+        for bad in [
+            "",
+            "ago",
+            "01/02/2026",
+            "1.2.2026",
+            "2026-02-30",
+            "2026-03-01T12:00[Europe/Paris]",
+            "soon",
+            "14",
+            "25:00",
+            "today 3",
+        ] {
             assert_eq!(time(bad, now), Err(InvalidTime), "{bad}");
         }
     }
