@@ -235,14 +235,22 @@ impl Client {
     pub async fn send(&self, request: RequestBuilder) -> Result<Response> {
         let (http, request) = request.build_split();
         let request = request.map_err(|error| self.unreachable(&error))?;
+        let mut no_quorum = None;
         for _ in 1..self.nodes.count() {
             let Some(copy) = request.try_clone() else { break };
             match self.attempt(&http, copy).await {
+                Err(Failure::Problem(problem)) if problem.kind == "no-quorum" => no_quorum = Some(problem),
                 Err(failure) if failure.can_repeat(request.method().is_safe()) => {}
                 answer => return Ok(answer?),
             }
         }
-        Ok(self.attempt(&http, request).await?)
+        match (self.attempt(&http, request).await, no_quorum) {
+            // The answer of a node that is up says more than the silence of one that is down.
+            (Err(Failure::Unreachable { reached: false, .. }), Some(problem)) => {
+                Err(Failure::Problem(problem).into())
+            }
+            (answer, _) => Ok(answer?),
+        }
     }
 
     /// Sends a request to one node, which is not asked again if it is down.
