@@ -242,6 +242,7 @@ In /etc/fstab:
   kepler restore -r photos                             undelete
   kepler restore -r photos --at '2h ago' --dry-run
   kepler restore -r photos --at before-cleanup --to old-photos")]
+    #[command(alias = "undelete")]
     Restore(Restore),
     /// Create, list and delete snapshots of a folder.
     ///

@@ -56,6 +56,14 @@ fn before_gap<'a>(live: &[Version], past: &'a [PastRecord], time: UnixMillis) ->
     (was_replaced && has_later && gap <= LONGEST_GAP).then_some(&record.version)
 }
 
+/// Whether a file was created under the name after `time`, which proves that the live file is newer than that.
+///
+/// Thinning keeps a file's first version. If that is gone, it was purged or has expired, and may have been written at any time.
+pub fn has_file_created_after(live: &[Version], past: &[PastRecord], time: UnixMillis) -> bool {
+    let mut versions = live.iter().chain(past.iter().map(|record| &record.version));
+    versions.any(|version| version.file() == version.dot && version.created_at > time)
+}
+
 /// The record to bring back when no version is named: the last file that was deleted or overwritten with other content.
 /// A name whose file has moved away has none, because that file is not lost.
 pub fn previous<'a>(live: &[Version], past: &'a [PastRecord]) -> Option<&'a PastRecord> {
@@ -78,7 +86,8 @@ pub fn is_same_file(one: &Version, other: &Version) -> bool {
     })
 }
 
-fn was_moved(record: &PastRecord) -> bool {
+/// Whether the version ended because its file got another name.
+pub fn was_moved(record: &PastRecord) -> bool {
     record.end().is_some_and(|end| matches!(end.why, Why::Moved { .. }))
 }
 
@@ -175,6 +184,17 @@ pub(crate) mod tests {
         let kept = [record(10, 20, "a", Why::Replaced)];
         assert_eq!(at(&[], &kept, [15, 25]), [10, 0]);
         assert_eq!(at(&[version(9 * DAY, "new")], &kept, [2 * DAY]), [0]);
+    }
+
+    #[test]
+    fn only_a_first_version_proves_that_a_file_is_new() {
+        let saved = [Version { first: Some(Box::new(dot(10))), ..version(90, "z") }];
+        let first = [record(10, 20, "a", Why::Replaced)];
+        let is_new = |live: &[Version], past: &[PastRecord], time| {
+            has_file_created_after(live, past, UnixMillis(time))
+        };
+        assert!(is_new(&[version(90, "z")], &[], 5) && is_new(&saved, &first, 5));
+        assert!(!is_new(&saved, &[], 5) && !is_new(&saved, &first, 10));
     }
 
     #[test]

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use kepler_protocol::history::DAY;
+use kepler_protocol::history::policy::MAX_DAYS;
 use kepler_protocol::name::Name;
 use kepler_protocol::typed;
 
@@ -32,7 +34,7 @@ pub struct Restore {
     /// Restore the state at this local time ("2h ago", yesterday, "2026-03-01 14:30") or snapshot.
     #[arg(long, value_name = "TIME")]
     pub at: Option<String>,
-    /// Restore under this name instead. Nothing there is replaced or deleted.
+    /// Restore under this name, which may be the same, and only add what is missing there.
     #[arg(long, value_name = "OTHER", value_parser = prefix::target)]
     pub to: Option<String>,
     /// List what would change, without changing it.
@@ -49,7 +51,7 @@ pub enum Snapshot {
         /// The folder; / is the whole store.
         #[arg(value_parser = prefix::path)]
         folder: String,
-        /// The snapshot's name [default: made from the time].
+        /// The snapshot's name, which must not read as a time [default: made from the time].
         name: Option<String>,
     },
     /// List the snapshots of a folder, of its subfolders and of the folders that contain it.
@@ -75,6 +77,9 @@ pub enum Snapshot {
         folder: String,
         /// The snapshot's name.
         name: String,
+        /// Do not ask.
+        #[arg(short, long)]
+        force: bool,
     },
 }
 
@@ -83,8 +88,8 @@ pub struct History {
     /// The folder [default: everything].
     #[arg(value_parser = prefix::path)]
     pub folder: Option<String>,
-    /// Keep earlier versions for this long, such as 30d; 0 turns history off.
-    #[arg(long, value_name = "DURATION", value_parser = typed::duration)]
+    /// Keep earlier versions for this long, such as 30d or forever; 0 or off keeps none. Older ones are destroyed.
+    #[arg(long, value_name = "DURATION", value_parser = keep)]
     pub keep: Option<Duration>,
     /// Keep them for at least this long even if disks are full [default: 2d, or --keep if that is less].
     #[arg(long, value_name = "DURATION", value_parser = typed::duration, requires = "keep")]
@@ -92,6 +97,17 @@ pub struct History {
     /// Remove the folder's own policy, so that its parent's applies.
     #[arg(long, conflicts_with = "keep")]
     pub inherit: bool,
+    /// Do not ask before shortening the history.
+    #[arg(short, long)]
+    pub force: bool,
+}
+
+fn keep(text: &str) -> Result<Duration, typed::InvalidDuration> {
+    match text {
+        "off" => Ok(Duration::ZERO),
+        "forever" => Ok(DAY * u32::from(MAX_DAYS)),
+        _ => typed::duration(text),
+    }
 }
 
 /// The flags of `kepler rm` that destroy history.
@@ -103,7 +119,7 @@ pub struct Purge {
     /// With --purge: destroy only files that are already deleted, which empties the trash.
     #[arg(long, requires = "purge", conflicts_with_all = ["version", "keep_current"])]
     pub deleted: bool,
-    /// With --purge: destroy only earlier versions, and keep the current files.
+    /// With --purge: destroy earlier versions and deleted files, and keep only the current files.
     #[arg(long, requires = "purge", conflicts_with = "version")]
     pub keep_current: bool,
 }

@@ -19,12 +19,13 @@ use std::time::SystemTime;
 use anyhow::Result;
 use jiff::tz::TimeZone;
 use kepler_protocol::access::CallerId;
-use kepler_protocol::api::{AsOf, FolderHistory};
+use kepler_protocol::api::{AsOf, FolderHistory, Trash};
+use kepler_protocol::name::Name;
 use kepler_protocol::time::UnixMillis;
 use kepler_protocol::typed;
 use reqwest::Method;
 
-use super::target::status;
+use super::target::{explain_folder, explain_missing, status};
 use crate::client::Client;
 use crate::exit::Failure;
 use crate::given::{as_folder, in_folder};
@@ -38,36 +39,56 @@ use crate::output::Output;
 /// It is neither a time nor a snapshot, or history does not reach back that far.
 pub async fn client_at(client: &Client, output: &Output, folder: &str, at: Option<&str>) -> Result<Client> {
     let Some(at) = at else { return Ok(client.clone()) };
-    let AsOf { token, time, snapshot } =
-        resolve(client, folder, &in_local_zone(client, folder, at).await?).await?;
+    let AsOf { token, time, snapshot } = resolve(client, output, folder, at).await?;
     if snapshot.is_none() && token != at {
         output.note(&format!("as of {time}"));
     }
     Ok(client.reading_as_of(token))
 }
 
-/// `at` as it must be sent to a node, which takes a time without an offset for UTC. A snapshot's name stays as it is, even
-/// if it looks like a date.
-async fn in_local_zone(client: &Client, folder: &str, at: &str) -> Result<String> {
-    let now = SystemTime::now();
-    let local = typed::time_in(at, now, &TimeZone::system());
-    let Some(local) = local.ok().filter(|local| typed::time(at, now) != Ok(*local)) else {
-        return Ok(at.to_owned());
-    };
-    let is_snapshot = match resolve(client, folder, at).await {
-        Ok(as_of) => as_of.snapshot.is_some(),
-        // In UTC, the time is in the future or before the history.
-        Err(error) if status(&error) == Some(400) => false,
-        Err(error) => return Err(error),
-    };
-    Ok(if is_snapshot { at.to_owned() } else { UnixMillis::from(local).to_string() })
+/// Asks a node what `at` means in `folder`, and warns of subfolders whose history does not reach back that far.
+async fn resolve(client: &Client, output: &Output, folder: &str, at: &str) -> Result<AsOf> {
+    let query = [("folder", folder_parameter(folder)?), ("as_of", in_local_zone(output, at))];
+    let FolderHistory { as_of, incomplete, .. } =
+        client.fetch(client.request(Method::GET, "/v1/history").query(&query)).await?;
+    for folder in incomplete {
+        output.note(&format!(
+            "warning: files of {folder} may be missing: its history does not reach back that far"
+        ));
+    }
+    Ok(as_of.ok_or_else(|| Failure::Untrusted("its answer has no as_of".to_owned()))?)
 }
 
-async fn resolve(client: &Client, folder: &str, at: &str) -> Result<AsOf> {
-    let query = [("folder", &*folder_parameter(folder)?), ("as_of", at)];
-    let history: FolderHistory =
-        client.fetch(client.request(Method::GET, "/v1/history").query(&query)).await?;
-    Ok(history.as_of.ok_or_else(|| Failure::Untrusted("its answer has no as_of".to_owned()))?)
+/// `at` as it must be sent to a node, which takes a time without an offset for UTC.
+fn in_local_zone(output: &Output, at: &str) -> String {
+    let zone = TimeZone::try_system().unwrap_or_else(|_| {
+        if let Ok(name) = std::env::var("TZ") {
+            output.note(&format!("warning: TZ={name} is not a known time zone, so local time is UTC"));
+        }
+        TimeZone::UTC
+    });
+    let now = SystemTime::now();
+    match typed::time_in(at, now, &zone) {
+        Ok(local) if typed::time(at, now) != Ok(local) => UnixMillis::from(local).to_string(),
+        _ => at.to_owned(),
+    }
+}
+
+/// Like [`explain_folder`], and also for a folder that is only in the trash.
+async fn explain_any_folder(
+    client: &Client,
+    error: anyhow::Error,
+    name: &Name,
+    advice: &str,
+) -> anyhow::Error {
+    let query = [("prefix", in_folder(name.as_str())), ("limit", "1".to_owned())];
+    let trash = client.request(Method::GET, "/v1/trash").query(&query);
+    if status(&error) == Some(404)
+        && client.fetch::<Trash>(trash).await.is_ok_and(|trash| !trash.files.is_empty())
+    {
+        return explain_missing(error, format!("{name} is a folder with deleted files: {advice}"));
+    }
+    explain_folder(client, error, name, advice).await
 }
 
 /// A folder as the API names it: with its slash, which alone is the whole store.

@@ -10,7 +10,7 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::folders;
-use super::target::explain_folder;
+use super::target::{explain_folder, explain_missing};
 use crate::args::Durability;
 use crate::client::Client;
 use crate::given::{as_folder, in_folder, no_such, parse};
@@ -82,7 +82,12 @@ pub async fn rm(
         if let Some(version) = version {
             request = request.query(&[("version", version)]);
         }
-        if let Err(error) = client.send(request).await.with_context(|| format!("rm {name}")) {
+        if let Err(mut error) = client.send(request).await.with_context(|| format!("rm {name}")) {
+            if let Some(version) = version {
+                let detail =
+                    format!("{name} has no current version {version}: --purge destroys an earlier one");
+                error = explain_missing(error, detail);
+            }
             return Err(explain_folder(client, error, &name, "add -r to delete it").await);
         }
         output.print(&json!({ "deleted": name }), |_| format!("deleted {name}"))?;

@@ -29,15 +29,22 @@ pub async fn is_folder(client: &Client, name: &Name) -> Result<bool> {
 /// If `error` says that the file `name` does not exist and it is a folder, makes it say so and give `advice`.
 pub async fn explain_folder(
     client: &Client,
-    mut error: anyhow::Error,
+    error: anyhow::Error,
     name: &Name,
     advice: &str,
 ) -> anyhow::Error {
-    if status(&error) == Some(404)
-        && is_folder(client, name).await.unwrap_or(false)
-        && let Some(Failure::Problem(problem)) = error.downcast_mut()
+    if status(&error) == Some(404) && is_folder(client, name).await.unwrap_or(false) {
+        return explain_missing(error, format!("{name} is a folder: {advice}"));
+    }
+    error
+}
+
+/// If `error` is a node's answer that something does not exist, makes it say `detail`.
+pub fn explain_missing(mut error: anyhow::Error, detail: String) -> anyhow::Error {
+    if let Some(Failure::Problem(problem)) = error.downcast_mut()
+        && problem.status == 404
     {
-        problem.detail = format!("{name} is a folder: {advice}");
+        problem.detail = detail;
     }
     error
 }

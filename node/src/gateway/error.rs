@@ -315,7 +315,7 @@ impl From<ReadError> for Failure {
             ReadError::NotReady(why) => Self::not_ready(&why),
             ReadError::NotFound(_) => Self::not_found(error.to_string()),
             ReadError::NoQuorum { answered, needed } => {
-                Self::no_quorum(answered, needed, "it is unknown whether the file exists")
+                Self::no_quorum(answered, needed, "the latest state is unknown")
             }
             ReadError::ChunkUnavailable(_) | ReadError::FileUnavailable { .. } => {
                 warn!(%error, "a chunk is unavailable");
@@ -346,7 +346,7 @@ impl From<HistoryError> for Failure {
             HistoryError::NoSuchPoint { .. } | HistoryError::Future { .. } | HistoryError::TooManyFolders => {
                 Self::bad_parameter(error.to_string())
             }
-            HistoryError::TooEarly { .. } => {
+            HistoryError::TooEarly { .. } | HistoryError::Forgotten(_) => {
                 Self::new(StatusCode::BAD_REQUEST, "before-history", error.to_string())
             }
             HistoryError::Nothing(what) => Self::not_found(what),

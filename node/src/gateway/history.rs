@@ -1,12 +1,13 @@
 //! Handlers for history: versions, the trash, restores, policies, snapshots and purges.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use kepler_protocol::api::{self, NewPolicy, NewSnapshot, PurgeRequest, PurgeScope, RestoreRequest};
 use kepler_protocol::history::policy::Keep;
 use kepler_protocol::history::snapshot::{Label, Snapshot, SnapshotId};
 use kepler_protocol::history::{Folder, purge};
 use kepler_protocol::name::InvalidName;
+use kepler_protocol::typed;
 use warp::http::{Method, StatusCode};
 use warp::reply::Response;
 
@@ -93,7 +94,7 @@ pub(super) async fn snapshots(mut call: Call) -> Result<Response, Failure> {
         Method::POST => {
             call.query(&[])?;
             let new: NewSnapshot = call.json(MAX_JSON, r#"{"folder": "photos/", "name": "monday"}"#).await?;
-            let label = new.name.as_deref().map(label).transpose()?;
+            let label = new.name.as_deref().map(new_label).transpose()?;
             json(&snapshot_json(call.services.create_snapshot(folder(&new.folder)?, label).await?))
         }
         Method::DELETE => {
@@ -143,6 +144,17 @@ fn folder(text: &str) -> Result<Folder, Failure> {
 
 fn label(text: &str) -> Result<Label, Failure> {
     text.parse().map_err(|error| Failure::bad_parameter(format!("{error}")))
+}
+
+/// The label of a new snapshot. One that reads as a time could never be given as `as_of`.
+fn new_label(text: &str) -> Result<Label, Failure> {
+    let label = label(text)?;
+    if typed::time(text, SystemTime::UNIX_EPOCH).is_ok() {
+        return Err(Failure::bad_parameter(format!(
+            "{text:?} reads as a time, and cannot be a snapshot's name: use one like \"snap-{text}\""
+        )));
+    }
+    Ok(label)
 }
 
 fn snapshot_json((id, snapshot): (SnapshotId, Snapshot)) -> api::SnapshotInfo {

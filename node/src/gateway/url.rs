@@ -148,8 +148,8 @@ pub const VERSION: &str = "a version: an ETag without the quotes";
 
 /// The version that a body names.
 pub fn version_of(text: Option<String>) -> Result<Option<Dot>, Failure> {
-    let version = text.map(|text| text.parse()).transpose();
-    version.map_err(|_| Failure::bad_parameter(format!("the version is not {VERSION}")))
+    let version = text.map(|text| text.parse::<Dot>()).transpose();
+    version.map_err(|error| Failure::bad_parameter(error.to_string()))
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use kepler_protocol::object_version::without_label;
 use kepler_protocol::past::{End, PastRecord, Position, Why};
 use kepler_protocol::time::UnixMillis;
 use kepler_protocol::typed;
-use kepler_protocol::version::{Version, head};
+use kepler_protocol::version::{Dot, Version, head};
 
 use super::history::History;
 use super::past::Past;
@@ -42,7 +42,10 @@ pub enum HistoryError {
     #[error("this cluster keeps no history: an admin can turn it on with `kepler history --keep 7d`")]
     Off,
     /// The text names no point in history.
-    #[error("{text:?} is neither a snapshot of {folder} nor a time: {}", typed::InvalidTime)]
+    #[error(
+        "{text:?} is neither a snapshot of {folder} (see `kepler snapshot list`) nor a time: {}",
+        typed::InvalidTime
+    )]
     NoSuchPoint {
         /// The beginning of the text.
         text: String,
@@ -67,6 +70,9 @@ pub enum HistoryError {
         /// The time that was asked for.
         time: UnixMillis,
     },
+    /// A live file has no version for a time, and its first version is gone.
+    #[error("it may have existed at {0}, but history no longer has a version that old, so it was skipped")]
+    Forgotten(UnixMillis),
     /// History has nothing that matches; the text says what was looked for.
     #[error("{0}")]
     Nothing(String),
@@ -127,20 +133,17 @@ impl HistoryReader {
         self.past.is_on().await
     }
 
-    /// What `text` means for the names that begin with `prefix`: the nearest snapshot of that name, or else a time.
+    /// What `text` means for the names that begin with `prefix`: a time, or else the nearest snapshot of that name.
     pub async fn resolve(&self, prefix: &str, text: &str) -> Result<Moment, HistoryError> {
         if !self.is_on().await? {
             return Err(HistoryError::Off);
         }
         let folder = prefix[..prefix.rfind('/').map_or(0, |at| at + 1)].parse().unwrap_or(Folder::ROOT);
-        // A mount sends the token of a time with every lookup, which is worth sparing the search.
-        let is_time_token = text.parse::<UnixMillis>().is_ok_and(|time| time.to_string() == text);
-        if !is_time_token && let Some(snapshot) = self.snapshot(&folder, text).await? {
-            return Ok(snapshot);
-        }
         let now = wall_clock();
         let Ok(time) = typed::time(text, now.into()).map(UnixMillis::from) else {
-            return Err(HistoryError::NoSuchPoint { text: text.chars().take(100).collect(), folder });
+            let snapshot = self.snapshot(&folder, text).await?;
+            return snapshot
+                .ok_or_else(|| HistoryError::NoSuchPoint { text: text.chars().take(100).collect(), folder });
         };
         if Duration::from_millis(time.0.saturating_sub(now.0)) > CLOCK_SKEW {
             return Err(HistoryError::Future { time, now });
@@ -249,6 +252,43 @@ impl HistoryReader {
             }
         };
         Ok(as_of::version_at(live, &past, point).cloned())
+    }
+
+    /// Whether `selected` only stands in for the version that its name had at `point`.
+    pub async fn is_stand_in(
+        &self,
+        newest: &NameHistory,
+        selected: &Version,
+        point: &Point,
+    ) -> Result<bool, ReadError> {
+        let Point::Time(time) = point else { return Ok(false) };
+        Ok(self.record(newest, selected.dot).await?.is_some_and(|record| !record.was_current_at(*time)))
+    }
+
+    /// Fails if a name that has no version at `point` has a live file that may be older all the same.
+    pub async fn check_absent(&self, newest: &NameHistory, point: &Point) -> Result<(), HistoryError> {
+        let (Point::Time(time), Some(head)) = (point, head(&newest.live)) else { return Ok(()) };
+        let is_newer = as_of::has_file_created_after(&newest.live, &newest.past, *time)
+            || self.record(newest, head.file()).await?.is_some_and(|first| first.version.created_at > *time);
+        if is_newer { Ok(()) } else { Err(HistoryError::Forgotten(*time)) }
+    }
+
+    /// A record of a name, also if it is older than the `newest`.
+    async fn record(&self, newest: &NameHistory, dot: Dot) -> Result<Option<PastRecord>, ReadError> {
+        match newest.past.iter().find(|record| record.dot() == dot) {
+            None if newest.more => self.past.get(&newest.name, dot).await,
+            found => Ok(found.cloned()),
+        }
+    }
+
+    /// The subfolders whose history does not reach back to `point`.
+    pub async fn incomplete(&self, folder: &Folder, point: &Point) -> Result<Vec<Folder>, ReadError> {
+        let policies = &self.history.policies;
+        let Point::Time(time) = *point else { return Ok(Vec::new()) };
+        if policies.is_restore_point(folder.as_str(), time).await? {
+            return Ok(Vec::new());
+        }
+        Ok(policies.all().await?.not_reaching(folder, time, wall_clock())?)
     }
 
     /// A page of the names that existed at `point`.

@@ -55,7 +55,7 @@ pub struct Restore {
     pub subject: Subject,
     /// A time or a snapshot's name.
     pub as_of: Option<String>,
-    /// The file or folder to restore to, if it is another.
+    /// The file or folder to restore to without replacing or deleting anything. It may be the subject itself.
     pub to: Option<Name>,
     /// Only report the changes.
     pub dry_run: bool,
@@ -161,16 +161,20 @@ impl Restorer {
         let (folder, after) = match subject {
             Subject::Folder(folder, after) => (folder, after),
             Subject::File(name, version) => {
-                let (live, wanted) = self.find(&name, version, moment.as_ref()).await?;
-                let change = match to.filter(|to| *to != name) {
-                    Some(to) => self.plan_elsewhere(to, &wanted).await?,
-                    None => Change::plan(name, &live, Some(&wanted)),
+                let (history, wanted) = self.find(&name, version, moment.as_ref()).await?;
+                let is_older = match &moment {
+                    Some(moment) => self.reader.is_stand_in(&history, &wanted, &moment.point).await?,
+                    None => false,
                 };
-                let lines = self.restore_file(change, dry_run, at, by).await?;
+                let change = match to {
+                    Some(to) => self.plan_elsewhere(to, &wanted).await?,
+                    None => Change::plan(name, &history.live, Some(&wanted)),
+                };
+                let counts = RestoreCounts { older: is_older.into(), ..RestoreCounts::default() };
+                let lines = self.restore_file(change, counts, dry_run, at, by).await?;
                 return Ok(Box::pin(stream::iter(std::iter::once(started).chain(lines))));
             }
         };
-        let to = to.filter(|to| to.as_str() != folder.as_str());
         self.check_folder(&folder, moment.as_ref()).await?;
         if to.is_none() && !dry_run {
             self.history.policies.mark_restore_point(folder.as_str(), at).await?;
@@ -195,13 +199,13 @@ impl Restorer {
         Ok(Box::pin(stream::iter([started]).chain(stream::poll_fn(move |cx| receiver.poll_recv(cx)))))
     }
 
-    /// The live versions of a file, and the version to restore.
+    /// The recent history of a file, and the version to restore.
     async fn find(
         &self,
         name: &Name,
         version: Option<Dot>,
         moment: Option<&Moment>,
-    ) -> Result<(Vec<Version>, Version), HistoryError> {
+    ) -> Result<(NameHistory, Version), HistoryError> {
         let history = self.reader.of_name(name, None, RECENT_RECORDS).await?;
         let NameHistory { live, past, .. } = &history;
         let (wanted, missing) = match (version, moment) {
@@ -214,7 +218,10 @@ impl Restorer {
                 (wanted, format!("has no version {dot}"))
             }
             (None, Some(Moment { point, as_of })) => {
-                (self.reader.select(&history, point).await?, format!("did not exist as of {}", as_of.token))
+                (self.reader.select(&history, point).await?, format!("has no version as of {}", as_of.token))
+            }
+            (None, None) if live.is_empty() && past.first().is_some_and(as_of::was_moved) => {
+                (None, "was moved, not deleted".to_owned())
             }
             (None, None) => {
                 let wanted = as_of::previous(live, past).map(|record| record.version.clone());
@@ -222,7 +229,7 @@ impl Restorer {
             }
         };
         match wanted.filter(|version| !version.is_tombstone()) {
-            Some(wanted) => Ok((history.live, wanted)),
+            Some(wanted) => Ok((history, wanted)),
             None => Err(HistoryError::Nothing(format!("{name} {missing}: `kepler log` lists its versions"))),
         }
     }
@@ -235,11 +242,11 @@ impl Restorer {
     async fn restore_file(
         &self,
         change: Option<Change>,
+        mut counts: RestoreCounts,
         dry_run: bool,
         at: UnixMillis,
         by: Option<CallerId>,
     ) -> Result<Vec<RestoreLine>, WriteError> {
-        let mut counts = RestoreCounts::default();
         let Some(change) = change else {
             return Ok(vec![RestoreLine::Total { counts: RestoreCounts { unchanged: 1, ..counts } }]);
         };
@@ -316,7 +323,8 @@ impl Restorer {
                 Some(Err(error)) => return stopped(error.to_string()),
                 Some(Ok(next)) => next,
             };
-            match outcome {
+            counts.older += u64::from(matches!(outcome, Ok((_, true))));
+            match outcome.map(|(outcome, _)| outcome) {
                 Ok(Outcome::Absent) => {}
                 Ok(Outcome::Unchanged) => counts.unchanged += 1,
                 Ok(Outcome::Changed(changed)) => {
@@ -338,14 +346,24 @@ impl Restorer {
         }
     }
 
+    /// Restores one name of a folder. Also returns whether an older version stood in for the wanted one.
     async fn restore_name(
         &self,
         restore: &FolderRestore,
         history: NameHistory,
-    ) -> Result<Outcome, HistoryError> {
-        let wanted = match &restore.point {
-            Some(point) => self.reader.select(&history, point).await?,
-            None => history.head().cloned(),
+    ) -> Result<(Outcome, bool), HistoryError> {
+        let (wanted, is_older) = match &restore.point {
+            None => (history.head().cloned(), false),
+            Some(point) => match self.reader.select(&history, point).await? {
+                Some(wanted) => {
+                    let is_older = self.reader.is_stand_in(&history, &wanted, point).await?;
+                    (Some(wanted), is_older)
+                }
+                None => {
+                    self.reader.check_absent(&history, point).await?;
+                    (None, false)
+                }
+            },
         };
         // If `to` lies in the folder and the time is slightly ahead, the scan meets the restore's own copies.
         let wanted = wanted.filter(|wanted| restore.to.is_none() || restore.seen.contains(&wanted.dot));
@@ -359,7 +377,7 @@ impl Restorer {
             (None, wanted) => Change::plan(name, &live, wanted.as_ref()),
         };
         let Some(change) = change else {
-            return Ok(if wanted.is_some() { Outcome::Unchanged } else { Outcome::Absent });
+            return Ok((if wanted.is_some() { Outcome::Unchanged } else { Outcome::Absent }, is_older));
         };
         change.check_seen(&restore.seen).map_err(WriteError::from)?;
         // In a subfolder with a shorter history, a file without a version at that time may be older than it seems.
@@ -376,7 +394,7 @@ impl Restorer {
         if !restore.dry_run {
             self.apply(change, restore.by.clone()).await?;
         }
-        Ok(Outcome::Changed(changed))
+        Ok((Outcome::Changed(changed), is_older))
     }
 
     async fn apply(&self, mut change: Change, by: Option<CallerId>) -> Result<(), WriteError> {

@@ -194,6 +194,13 @@ pub struct RestoreCounts {
     pub failed: u64,
     /// The size of the created and replaced files.
     pub bytes: u64,
+    /// Names for which an older version stood in, because the one of that time was thinned out or purged; absent if none.
+    #[serde(skip_serializing_if = "is_zero", default)]
+    pub older: u64,
+}
+
+const fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 impl RestoreCounts {
@@ -220,6 +227,7 @@ impl std::ops::Add for RestoreCounts {
             unchanged: self.unchanged.saturating_add(other.unchanged),
             failed: self.failed.saturating_add(other.failed),
             bytes: self.bytes.saturating_add(other.bytes),
+            older: self.older.saturating_add(other.older),
         }
     }
 }
@@ -242,6 +250,9 @@ pub struct FolderHistory {
     /// What the parameter `as_of` means.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub as_of: Option<AsOf>,
+    /// The subfolders whose history does not reach back to `as_of`, so that files may be missing there.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub incomplete: Vec<String>,
 }
 
 /// A point in a folder's history.
@@ -292,7 +303,7 @@ pub struct FolderUsage {
 pub struct NewSnapshot {
     /// The folder; `/` is the whole store.
     pub folder: String,
-    /// Its name; by default one is made from the time.
+    /// Its name, which must not read as a time; by default one is made from the time.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub name: Option<String>,
 }
@@ -339,7 +350,7 @@ pub enum PurgeScope {
     /// Current and earlier versions.
     #[default]
     All,
-    /// Earlier versions; current files stay.
+    /// Earlier versions and deleted files; current files stay.
     History,
     /// All versions of deleted files.
     Trash,

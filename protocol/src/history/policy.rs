@@ -157,6 +157,25 @@ impl Policies {
         Ok(Effective { keep, set_on: set_on.cloned(), reach })
     }
 
+    /// The subfolders of `folder` that have or had a policy because of which their history does not reach back to `time`.
+    ///
+    /// # Errors
+    /// One of their policies cannot be decoded.
+    pub fn not_reaching(
+        &self,
+        folder: &Folder,
+        time: UnixMillis,
+        now: UnixMillis,
+    ) -> Result<Vec<Folder>, Undecodable> {
+        let mut found = Vec::new();
+        for below in self.set.keys().filter(|below| *below != folder && folder.contains(below.as_str())) {
+            if time < self.effective(below.as_str(), now)?.reach {
+                found.push(below.clone());
+            }
+        }
+        Ok(found)
+    }
+
     /// The folders that have a policy of their own.
     pub(super) fn own(&self) -> impl Iterator<Item = (&Folder, Keep)> {
         self.set.iter().filter_map(|(folder, policy)| Some((folder, policy.as_ref().ok()?.keep?)))

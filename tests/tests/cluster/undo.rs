@@ -3,13 +3,14 @@
 mod ransomware;
 
 use std::fs;
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Write as _};
+use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::Versions;
 use kepler_protocol::time::UnixMillis;
-use kepler_tests::cluster::{API_TOKEN, Cluster, client, eventually, is_full, random_bytes};
+use kepler_tests::cluster::{API_TOKEN, Cluster, Node, binary, client, eventually, is_full, random_bytes};
 use kepler_tests::mount::Mount;
 use kepler_tests::programs::demand;
 
@@ -98,16 +99,79 @@ async fn a_deleted_folder_is_restored_to_a_local_time_and_the_printed_time_undoe
     node.put("d/a", "one").await?;
     let local = UnixMillis(instant().parse::<UnixMillis>()?.0 + 5 * 3_600_000).to_string().replace('Z', "");
     node.put("d/a", "two").await?;
-    user.exits(0, &["snapshot", "create", "d", "2020-01-01"])?;
+    user.exits(0, &["snapshot", "create", "d", "monday"])?;
     user.exits(0, &["rm", "-r", "d"])?;
     ensure!(five_hours_east(&["get", "d/a", "-", "--at", &local])?.stdout == b"one");
-    ensure!(five_hours_east(&["get", "d/a", "-", "--at", "2020-01-01"])?.stdout == b"two");
+    ensure!(five_hours_east(&["get", "d/a", "-", "--at", "monday"])?.stdout == b"two");
 
     let restored = five_hours_east(&["restore", "-r", "d", "--at", &local])?;
     ensure!(node.get("d/a").await? == "one");
     let (_, undo) = text(&restored.stderr).trim_end().rsplit_once("--at ").context("no advice on undoing")?;
     five_hours_east(&["restore", "-r", "d", "--at", undo])?;
     ensure!(node.list().await?.is_empty());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_commands_say_what_is_missing_and_what_to_type_instead() -> Result<()> {
+    let (mut cluster, folder) = (Cluster::start(3).await?, tempfile::tempdir()?);
+    let node = &cluster.nodes[0];
+    let old = node.put("d/a", "one").await?.version;
+    for name in ["d/a", "d/cache/c", "gone/a", "moved", "out/other"] {
+        node.put(name, "two").await?;
+    }
+    let says = |node: &Node, code, line: &str, part: &str| {
+        let out = user(node, folder.path()).exits(code, &line.split(' ').collect::<Vec<_>>())?;
+        let said = format!("{}{}", text(&out.stdout), text(&out.stderr));
+        ensure!(said.contains(part), "kepler {line}: {said}");
+        anyhow::Ok(())
+    };
+    for (code, line, part) in [
+        (0, "history d/cache --keep off", "off"),
+        (0, &*format!("ls -r d --at {}", instant()), "files of d/cache/ may be missing"),
+        (0, "history typo --keep forever", "there is no folder typo/"),
+        (0, "restore d/a --to out", "restored out/a"),
+        (3, &*format!("rm d/a --version {old}"), "--purge destroys an earlier one"),
+        (3, "rm --purge --deleted d/a", "not in the trash"),
+        (0, "rm -r gone", "gone"),
+        (3, "undelete gone", "add -r"),
+        (3, "log gone", "ls --deleted"),
+        (0, "mv moved there", "there"),
+        (3, "restore moved", "was moved"),
+    ] {
+        says(node, code, line, part)?;
+    }
+    cluster.nodes[1].kill();
+    cluster.nodes[2].kill();
+    says(&cluster.nodes[0], 5, "restore d/a", "when more nodes are up")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_person_is_asked_before_history_is_shortened_or_a_snapshot_is_deleted() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let node = &cluster.nodes[0];
+    node.put("d/a", "one").await?;
+    node.put("d/a", "two").await?;
+    // `script` gives the command a terminal.
+    for (line, answer, is_asked, is_done) in [
+        ("history d --keep 30d", "n", false, true),
+        ("history d --keep 0", "n", true, false),
+        ("history d --inherit", "n", true, false),
+        ("history d --keep 20d", "y", true, true),
+        ("history d --keep 10d --force", "n", false, true),
+        ("snapshot create d first", "n", false, true),
+        ("snapshot delete d first", "n", true, false),
+        ("snapshot delete d first --force", "n", false, true),
+    ] {
+        let mut script = Command::new("script");
+        script.args(["-qec", &format!("\"$KEPLER\" {line}"), "/dev/null"]);
+        script.env("KEPLER", binary("kepler")).env("KEPLER_URL", node.url()).env_remove("KEPLER_TOKEN");
+        let mut script = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        writeln!(script.stdin.as_mut().context("it is piped")?, "{answer}")?;
+        let out = script.wait_with_output()?;
+        let said = text(&out.stdout);
+        ensure!((said.contains("[y/N]"), out.status.success()) == (is_asked, is_done), "{line}: {said}");
+    }
     Ok(())
 }
 

@@ -4,10 +4,9 @@ use anyhow::Result;
 use kepler_protocol::api::{EndReason, HistoryVersion, Versions};
 use reqwest::Method;
 
-use super::caller;
+use super::{caller, explain_any_folder};
 use crate::args::Log;
 use crate::client::Client;
-use crate::command::target::explain_folder;
 use crate::exit::Failure;
 use crate::output::{Output, size, table};
 
@@ -27,7 +26,7 @@ pub async fn run(client: &Client, output: &Output, Log { name, limit }: Log) -> 
             Ok(page) => page,
             Err(error) => {
                 let advice = "`kepler ls --deleted` and `kepler ls --at` show its history";
-                return Err(explain_folder(client, error, &name, advice).await);
+                return Err(explain_any_folder(client, error, &name, advice).await);
             }
         };
         for version in &page.versions {

@@ -1,5 +1,7 @@
 //! `kepler history`: shows or sets how long a folder keeps earlier versions.
 
+use std::time::Duration;
+
 use anyhow::Result;
 use kepler_protocol::api::{FolderHistory, FolderUsage, HistoryUsages, NewPolicy};
 use reqwest::Method;
@@ -8,6 +10,9 @@ use serde::Serialize;
 use super::folder_parameter;
 use crate::args::History;
 use crate::client::Client;
+use crate::command::folders::is_there;
+use crate::confirm::{is_interactive, require_yes};
+use crate::given::as_folder;
 use crate::output::{Output, count, size};
 
 /// What the command prints.
@@ -22,21 +27,62 @@ struct Shown {
 /// Changes the policy if the flags ask for that, and prints it with the folder's usage.
 ///
 /// # Errors
-/// As [`Client::send`].
+/// A shorter policy is not confirmed; or as [`Client::send`].
 pub async fn run(client: &Client, output: &Output, flags: History) -> Result<()> {
-    let History { folder, keep, min, inherit } = flags;
+    let History { folder, keep, min, inherit, force } = flags;
     let folder = folder_parameter(&folder.unwrap_or_default())?;
     let request = |method| client.request(method, "/v1/history").query(&[("folder", &folder)]);
+    if (keep.is_some() || inherit) && !force && is_interactive(output.is_json()) {
+        confirm_if_shorter(client, &folder, keep).await?;
+    }
     if let Some(keep) = keep {
         let policy = NewPolicy { keep_secs: keep.as_secs(), min_secs: min.map(|min| min.as_secs()) };
         client.send(request(Method::PUT).json(&policy)).await?;
     } else if inherit {
         client.send(request(Method::DELETE)).await?;
     }
-    let history = client.fetch(request(Method::GET)).await?;
+    let history = policy_of(client, &folder).await?;
+    // The policy is set, so a listing that fails or is not permitted must not fail the command.
+    if keep.is_some()
+        && folder != "/"
+        && is_there(client, &as_folder(&folder)?).await.is_ok_and(|is_there| !is_there)
+    {
+        output.note(&format!("warning: there is no folder {folder} yet; --inherit removes this policy"));
+    }
     let FolderUsage { versions, bytes, .. } =
         usage(client, &folder, 0).await?.into_iter().next().unwrap_or_default();
     output.print(&Shown { history, versions, bytes }, describe)
+}
+
+async fn policy_of(client: &Client, folder: &str) -> Result<FolderHistory> {
+    client.fetch(client.request(Method::GET, "/v1/history").query(&[("folder", folder)])).await
+}
+
+/// Asks before a folder's history is shortened to `keep`, or with `None` to what the folder inherits.
+async fn confirm_if_shorter(client: &Client, folder: &str, keep: Option<Duration>) -> Result<()> {
+    let old = policy_of(client, folder).await?;
+    let new_secs = match keep {
+        Some(keep) => keep.as_secs(),
+        None if old.set_on.as_deref() != Some(folder) => old.keep_secs,
+        // No route shows the cluster's default while the root has a policy.
+        None if folder == "/" => 0,
+        None => {
+            let parent = folder.trim_end_matches('/').rsplit_once('/').map_or("", |(parent, _)| parent);
+            policy_of(client, &folder_parameter(parent)?).await?.keep_secs
+        }
+    };
+    if new_secs >= old.keep_secs {
+        return Ok(());
+    }
+    let FolderUsage { versions, bytes, .. } =
+        usage(client, folder, 0).await?.into_iter().next().unwrap_or_default();
+    require_yes(&format!(
+        "shorten the history of {folder} from {}? Up to {} ({}), including deleted files, are destroyed. This cannot be undone.",
+        period(old.keep_secs),
+        count(versions, "earlier version"),
+        size(bytes),
+    ))
+    .await
 }
 
 /// The history in a folder, and then in its subfolders down to `depth`.
@@ -52,10 +98,10 @@ pub async fn usage(client: &Client, folder: &str, depth: usize) -> Result<Vec<Fo
 fn describe(Shown { history, versions, bytes }: &Shown) -> String {
     let FolderHistory { folder, keep_secs, min_secs, set_on, reaches_back_to, .. } = history;
     let keeps = match keep_secs {
-        0 => "off: earlier versions stay only for GC_GRACE_SECS; turn it on with --keep 30d".to_owned(),
+        0 => "off: earlier versions stay only for GC_GRACE_SECS (an hour by default); turn it on with --keep 30d".to_owned(),
         _ => format!("{}, and {} even if disks are full", period(*keep_secs), period(*min_secs)),
     };
-    let set_on = set_on.as_deref().unwrap_or("no folder");
+    let set_on = set_on.as_deref().unwrap_or("no folder: this is the cluster's default");
     let reach = reaches_back_to.map_or_else(|| "-".to_owned(), |at| at.to_string());
     let holds = format!("{}, {}", count(*versions, "earlier version"), size(*bytes));
     format!("{folder}\n  keeps    {keeps}\n  set on   {set_on}\n  back to  {reach}\n  holds    {holds}")
@@ -63,7 +109,8 @@ fn describe(Shown { history, versions, bytes }: &Shown) -> String {
 
 /// Seconds in the largest unit that divides them.
 fn period(secs: u64) -> String {
-    let units = [(86_400, "day"), (3_600, "hour"), (60, "minute")];
+    let units =
+        [(31_557_600, "year"), (2_630_016, "month"), (86_400, "day"), (3_600, "hour"), (60, "minute")];
     let (length, unit) =
         units.into_iter().find(|(length, _)| secs.is_multiple_of(*length)).unwrap_or((1, "second"));
     let number = secs / length;
@@ -76,9 +123,13 @@ mod tests {
 
     #[test]
     fn a_period_is_shown_exactly_in_its_largest_unit() {
-        for (secs, shown) in
-            [(2_592_000, "30 days"), (86_400, "1 day"), (129_600, "36 hours"), (61, "61 seconds")]
-        {
+        for (secs, shown) in [
+            (31_557_600, "1 year"),
+            (2_592_000, "30 days"),
+            (86_400, "1 day"),
+            (129_600, "36 hours"),
+            (61, "61 seconds"),
+        ] {
             assert_eq!(period(secs), shown);
         }
     }

@@ -5,10 +5,10 @@ use kepler_protocol::api::{FolderLine, PurgeRequest, PurgeScope};
 use reqwest::Method;
 use serde_json::json;
 
-use super::folder_parameter;
+use super::{explain_any_folder, folder_parameter};
 use crate::args::Purge;
 use crate::client::{Client, read_json};
-use crate::command::target::explain_folder;
+use crate::command::target::explain_missing;
 use crate::confirm::{is_interactive, require_yes};
 use crate::exit::{Cause, Failure};
 use crate::given::{no_such, parse};
@@ -35,8 +35,10 @@ pub async fn run(client: &Client, output: &Output, names: &[String], flags: Flag
     let (scope, what) = match (purge, &version) {
         (_, Some(version)) => (PurgeScope::All, format!("version {version} of")),
         (Purge { deleted: true, .. }, _) => (PurgeScope::Trash, "the deleted files in".to_owned()),
-        (Purge { keep_current: true, .. }, _) => (PurgeScope::History, "all earlier versions in".to_owned()),
-        _ => (PurgeScope::All, "all current and earlier versions in".to_owned()),
+        (Purge { keep_current: true, .. }, _) => {
+            (PurgeScope::History, "all earlier versions and deleted files in".to_owned())
+        }
+        _ => (PurgeScope::All, "all current, earlier and deleted files in".to_owned()),
     };
     // An unset shell variable must not stand for everything.
     if names.iter().any(String::is_empty) {
@@ -66,7 +68,12 @@ pub async fn run(client: &Client, output: &Output, names: &[String], flags: Flag
             }
             Err(error) if is_folder => return Err(error),
             Err(error) => {
-                return Err(explain_folder(client, error, &parse(given)?, "add -r to purge it").await);
+                let error = match scope {
+                    PurgeScope::All => error,
+                    PurgeScope::History => explain_missing(error, format!("{given} has no earlier versions")),
+                    PurgeScope::Trash => explain_missing(error, format!("{given} is not in the trash")),
+                };
+                return Err(explain_any_folder(client, error, &parse(given)?, "add -r to purge it").await);
             }
             Ok(_) => {}
         }

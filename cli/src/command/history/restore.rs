@@ -12,10 +12,10 @@ use kepler_protocol::time::UnixMillis;
 use reqwest::Method;
 use serde_json::json;
 
-use super::{folder_parameter, in_local_zone};
+use super::{explain_any_folder, folder_parameter, in_local_zone, resolve};
 use crate::args::Restore;
 use crate::client::{Client, read_json};
-use crate::command::target::{explain_folder, last_segment};
+use crate::command::target::{is_folder, last_segment};
 use crate::exit::{Cause, Failure};
 use crate::given::{as_folder, in_folder, parse};
 use crate::output::{Output, count, size};
@@ -34,10 +34,10 @@ pub async fn run(client: &Client, output: &Output, flags: Restore) -> Result<()>
     let Restore { name, recursive, version, at, to, dry_run } = flags;
     let client = &client.clone().with_members().await.watchful()?;
     let mut request = RestoreRequest { version, dry_run, ..RestoreRequest::default() };
-    if let Some(at) = at {
-        request.as_of = Some(in_local_zone(client, &name, &at).await?);
-    }
     if recursive {
+        if let Some(at) = at {
+            request.as_of = Some(resolve(client, output, &name, &at).await?.token);
+        }
         request.name = folder_parameter(&name)?;
         request.to = to.as_deref().map(as_folder).transpose()?;
         return Run::new(client, output, request).finish().await;
@@ -46,11 +46,13 @@ pub async fn run(client: &Client, output: &Output, flags: Restore) -> Result<()>
         return Err(Failure::Usage(format!("{name:?} is a folder: add -r to restore its contents")).into());
     }
     let file = parse(&name)?;
-    let target = |to: String| match to.ends_with('/') {
-        true => parse(&format!("{}{}", in_folder(&to), last_segment(&name))),
-        false => parse(&to),
-    };
-    (request.name, request.to) = (file.to_string(), to.map(target).transpose()?);
+    (request.name, request.as_of) = (file.to_string(), at.map(|at| in_local_zone(output, &at)));
+    if let Some(to) = to {
+        request.to = Some(match to.ends_with('/') || is_folder(client, &parse(&to)?).await? {
+            true => parse(&format!("{}{}", in_folder(&to), last_segment(&name)))?,
+            false => parse(&to)?,
+        });
+    }
     let restored = async {
         if request.version.is_none() && request.as_of.is_none() && !dry_run {
             request.version = previous_version(client, &request).await?;
@@ -58,7 +60,7 @@ pub async fn run(client: &Client, output: &Output, flags: Restore) -> Result<()>
         Run::new(client, output, request).finish().await
     };
     match restored.await {
-        Err(error) => Err(explain_folder(client, error, &file, "add -r to restore its contents").await),
+        Err(error) => Err(explain_any_folder(client, error, &file, "add -r to restore its contents").await),
         done => done,
     }
 }
@@ -118,6 +120,12 @@ impl<'a> Run<'a> {
             true => summary(&request, counts),
             false => String::new(),
         })?;
+        if counts.older > 0 {
+            output.note(&format!(
+                "warning: for {}, the version of that time was thinned out or purged, and an older one stands in",
+                count(counts.older, "file")
+            ));
+        }
         if let Some(at) =
             started_at.filter(|_| is_folder && has_changes && request.to.is_none() && !request.dry_run)
         {
@@ -197,7 +205,7 @@ const fn verb(action: RestoreAction, dry_run: bool) -> &'static str {
 }
 
 fn summary(request: &RestoreRequest, counts: RestoreCounts) -> String {
-    let RestoreCounts { created, replaced, deleted, unchanged, failed, bytes } = counts;
+    let RestoreCounts { created, replaced, deleted, unchanged, failed, bytes, .. } = counts;
     let name = request.to.as_ref().map_or(request.name.as_str(), |to| to.as_str());
     let as_of = request.as_of.as_ref().map(|as_of| format!(" as of {as_of}")).unwrap_or_default();
     if created + replaced + deleted + failed == 0 {

@@ -8,6 +8,7 @@ use serde_json::json;
 use super::{caller, folder_parameter};
 use crate::args::Snapshot;
 use crate::client::Client;
+use crate::confirm::{is_interactive, require_yes};
 use crate::output::{Output, table};
 
 const PATH: &str = "/v1/snapshots";
@@ -15,7 +16,7 @@ const PATH: &str = "/v1/snapshots";
 /// Creates, lists or deletes snapshots.
 ///
 /// # Errors
-/// As [`Client::send`].
+/// A delete is not confirmed; or as [`Client::send`].
 pub async fn run(client: &Client, output: &Output, command: Snapshot) -> Result<()> {
     match command {
         Snapshot::Create { folder, name } => {
@@ -33,8 +34,11 @@ pub async fn run(client: &Client, output: &Output, command: Snapshot) -> Result<
                 snapshots => table(["TAKEN", "BY", "FOLDER", "NAME"], snapshots.iter().map(row)),
             })
         }
-        Snapshot::Delete { folder, name } => {
+        Snapshot::Delete { folder, name, force } => {
             let folder = folder_parameter(&folder)?;
+            if !force && is_interactive(output.is_json()) {
+                require_yes(&format!("delete snapshot {name} of {folder}? This cannot be undone.")).await?;
+            }
             let query = [("folder", &folder), ("name", &name)];
             client.send(client.request(Method::DELETE, PATH).query(&query)).await?;
             let deleted = json!({ "folder": folder, "deleted": name });

@@ -314,7 +314,7 @@ async fn a_request_that_names_no_point_in_history_is_refused_with_the_reason() {
         (json!({ "name": "d/", "as_of": "2999-01-01" }), p(400, "bad-parameter"), "future"),
         (json!({ "name": "d/", "as_of": "monday" }), p(400, "bad-parameter"), "neither a snapshot"),
         (json!({ "name": "d/", "as_of": empty }), p(404, "not-found"), "had no files"),
-        (json!({ "name": "d/a", "as_of": empty }), p(404, "not-found"), "did not exist"),
+        (json!({ "name": "d/a", "as_of": empty }), p(404, "not-found"), "has no version as of"),
         (json!({ "name": "d/a" }), p(404, "not-found"), "no deleted or overwritten version"),
         (json!({ "name": "d/b", "version": version }), p(404, "not-found"), "has no version"),
         (json!({ "name": "d/", "version": version }), p(400, "bad-parameter"), "single file"),
@@ -339,10 +339,85 @@ async fn a_subfolder_with_a_shorter_history_loses_no_file_to_a_restore() {
     api.put("d/a", "one").await;
     let then = instant().await;
     api.put("d/scratch/a", "of unknown age").await;
+    assert_eq!(
+        api.get(&format!("/v1/history?folder=d/&as_of={then}")).await.json()["incomplete"],
+        json!(["d/scratch/"])
+    );
     assert_eq!(api.restore(json!({ "name": "d/", "as_of": then })).await, [0, 0, 0, 1, 1]);
     assert_eq!(gateway.node.names().await, ["d/a", "d/scratch/a"]);
     assert_eq!(api.send("DELETE /v1/history?folder=d/scratch/", "").await.status, 204);
     assert_eq!(api.get("/v1/history?folder=d/scratch/").await.json()["keep_secs"], 7 * 86_400);
+}
+
+#[tokio::test]
+async fn a_restore_with_its_source_as_the_target_only_adds_what_is_missing() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    api.put("d/changed", "old").await;
+    api.put("d/gone", "old").await;
+    let then = instant().await;
+    api.put("d/changed", "newer").await;
+    api.put("d/new", "new").await;
+    api.delete("d/gone").await;
+    assert_eq!(api.restore(json!({ "name": "d/", "as_of": then, "to": "d/" })).await, [1, 0, 0, 0, 1]);
+    let onto_itself = api.post("/v1/restore", json!({ "name": "d/changed", "to": "d/changed" })).await;
+    assert_eq!(onto_itself.problem(), p(409, "conflict"));
+    assert_eq!(gateway.node.names().await, ["d/changed", "d/gone", "d/new"]);
+    assert_eq!(gateway.node.text("d/changed").await, "newer");
+}
+
+#[tokio::test]
+async fn a_file_whose_old_versions_are_gone_is_reported_and_only_a_new_one_is_deleted() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    api.put("d/purged", "old").await;
+    api.put("d/same", "old").await;
+    let then = instant().await;
+    api.put("d/purged", "newer").await;
+    api.lines("/v1/purge", json!({ "name": "d/", "scope": "history" })).await;
+    for round in 0..15 {
+        api.put("d/ransom-note", &round.to_string()).await;
+    }
+    assert_eq!(api.restore(json!({ "name": "d/", "as_of": then, "to": "e/" })).await, [1, 0, 0, 0, 1]);
+    assert_eq!(api.restore(json!({ "name": "d/", "as_of": then })).await, [0, 0, 1, 1, 1]);
+    assert_eq!(gateway.node.names().await, ["d/purged", "d/same", "e/same"]);
+}
+
+#[tokio::test]
+async fn a_restore_counts_the_older_versions_that_stand_in() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    api.put("d/a", "draft").await;
+    let exact = instant().await;
+    let lost = api.put("d/a", "final").await;
+    let then = instant().await;
+    api.put("d/a", "damaged").await;
+    api.lines("/v1/purge", json!({ "name": "d/a", "version": lost })).await;
+    for name in ["d/", "d/a"] {
+        for (as_of, older) in [(exact, Value::Null), (then, json!(1))] {
+            let lines =
+                api.lines("/v1/restore", json!({ "name": name, "as_of": as_of, "dry_run": true })).await;
+            assert_eq!(lines.last().unwrap()["counts"]["older"], older, "{name}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_snapshot_needs_a_folder_that_exists_and_a_name_that_is_no_time() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    api.put("d/a", "one").await;
+    for (folder, name, problem) in [
+        ("nothing/", "first", p(404, "not-found")),
+        ("d/a/", "first", p(404, "not-found")),
+        ("d/", "yesterday", p(400, "bad-parameter")),
+        ("d/", "2h", p(400, "bad-parameter")),
+        ("d/", "2026-03-01", p(400, "bad-parameter")),
+    ] {
+        let answer = api.post("/v1/snapshots", json!({ "folder": folder, "name": name })).await;
+        assert_eq!(answer.problem(), problem, "{folder} {name}");
+    }
+    assert_eq!(api.get("/v1/snapshots").await.json()["snapshots"], json!([]));
 }
 
 #[tokio::test]
@@ -367,9 +442,9 @@ async fn the_name_of_a_snapshot_works_wherever_a_time_does() {
     let gateway = gateway(Anonymous::None).await;
     let api = Api::root(&gateway);
     api.put("d/sub/a", "outer").await;
-    api.post("/v1/snapshots", json!({ "folder": "d/", "name": "yesterday" })).await;
+    api.post("/v1/snapshots", json!({ "folder": "d/", "name": "monday" })).await;
     api.put("d/sub/a", "inner").await;
-    api.post("/v1/snapshots", json!({ "folder": "d/sub/", "name": "yesterday" })).await;
+    api.post("/v1/snapshots", json!({ "folder": "d/sub/", "name": "monday" })).await;
     api.delete("d/sub/a").await;
     api.put("d/b", "new").await;
 
@@ -378,14 +453,14 @@ async fn the_name_of_a_snapshot_works_wherever_a_time_does() {
         items(&listed["snapshots"]).iter().map(|one| text(&one["folder"])).collect::<Vec<_>>(),
         ["d/", "d/sub/"]
     );
-    let token = text(&api.get("/v1/history?folder=d/&as_of=yesterday").await.json()["as_of"]["token"]);
-    assert_eq!(api.get("/v1/files/d/sub/a?as_of=yesterday").await.body, b"inner");
+    let token = text(&api.get("/v1/history?folder=d/&as_of=monday").await.json()["as_of"]["token"]);
+    assert_eq!(api.get("/v1/files/d/sub/a?as_of=monday").await.body, b"inner");
     assert_eq!(api.get(&format!("/v1/files/d/sub/a?as_of={token}")).await.body, b"outer");
-    assert_eq!(api.names("/v1/files?prefix=d/&as_of=yesterday").await, ["d/sub/a"]);
-    assert_eq!(api.restore(json!({ "name": "d/", "as_of": "yesterday" })).await, [1, 0, 1, 0, 0]);
+    assert_eq!(api.names("/v1/files?prefix=d/&as_of=monday").await, ["d/sub/a"]);
+    assert_eq!(api.restore(json!({ "name": "d/", "as_of": "monday" })).await, [1, 0, 1, 0, 0]);
     assert_eq!(gateway.node.text("d/sub/a").await, "outer");
 
-    assert_eq!(api.send("DELETE /v1/snapshots?folder=d/&name=yesterday", "").await.status, 204);
+    assert_eq!(api.send("DELETE /v1/snapshots?folder=d/&name=monday", "").await.status, 204);
     assert_eq!(
         api.get(&format!("/v1/files?prefix=d/&as_of={token}")).await.problem(),
         p(400, "bad-parameter")

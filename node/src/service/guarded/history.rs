@@ -169,10 +169,14 @@ impl Guarded {
         let file = prefix.strip_suffix('/').filter(|_| !self.caller.touches(prefix));
         self.enter_history(file.unwrap_or(prefix)).await?;
         let reader = &self.services.history_reader;
-        let as_of = match as_of {
-            Some(text) => Some(reader.resolve(prefix, text).await?.as_of),
-            None => None,
+        let (as_of, mut incomplete) = match as_of {
+            Some(text) => {
+                let moment = reader.resolve(prefix, text).await?;
+                (Some(moment.as_of), reader.incomplete(folder, &moment.point).await?)
+            }
+            None => (None, Vec::new()),
         };
+        incomplete.retain(|below| self.caller.touches(below.as_str()));
         let policy = self.services.history.policies.effective(folder).await?;
         Ok(api::FolderHistory {
             folder: folder.to_string(),
@@ -181,6 +185,7 @@ impl Guarded {
             set_on: policy.set_on.map(|folder| folder.to_string()),
             reaches_back_to: reader.is_on().await?.then_some(policy.reach),
             as_of,
+            incomplete: incomplete.iter().map(Folder::to_string).collect(),
         })
     }
 

@@ -1,6 +1,7 @@
 //! The permissions for what history keeps. Whatever can shorten or destroy it needs an admin of its folder.
 
 use kepler_protocol::access::Right;
+use kepler_protocol::catalog::command::Consistency;
 use kepler_protocol::history::Folder;
 use kepler_protocol::history::bucket::Bucket;
 use kepler_protocol::history::lifecycle::Lifecycle;
@@ -12,7 +13,7 @@ use kepler_protocol::name::Name;
 use kepler_protocol::object_version::Protection;
 
 use super::Guarded;
-use crate::service::{FolderStream, Missing, ReadError, WriteError};
+use crate::service::{FolderStream, ListQuery, Missing, ReadError, WriteError};
 
 impl Guarded {
     /// The policy that applies to a folder.
@@ -36,7 +37,7 @@ impl Guarded {
         Ok(snapshots)
     }
 
-    /// Takes a snapshot of a folder. Without a label it is named after the time.
+    /// Takes a snapshot of a folder that exists. Without a label it is named after the time.
     pub async fn create_snapshot(
         &self,
         folder: Folder,
@@ -48,6 +49,15 @@ impl Guarded {
                 "{} may not take a snapshot of {folder}",
                 self.caller.id
             )));
+        }
+        let (names, prefix) = (&self.services.names, folder.as_str().to_owned());
+        let first = ListQuery { prefix: prefix.clone(), delimiter: None, after: None, limit: 1 };
+        let (page, consistency) = names.list(first).await?;
+        if page.files.is_empty() && folder != Folder::ROOT {
+            return Err(match consistency {
+                Consistency::Majority => WriteError::NotFound(Missing::Prefix(prefix)),
+                Consistency::Local => names.no_quorum().into(),
+            });
         }
         self.services.history.snapshots.create(folder, label, self.by.clone()).await
     }
