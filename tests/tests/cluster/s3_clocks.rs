@@ -30,12 +30,25 @@ fn clock_file(node: &Node) -> PathBuf {
     node.data.with_extension("clock")
 }
 
+fn write_clock(node: &Node, days_ahead: i32) -> Result<()> {
+    let new = node.data.with_extension("new-clock");
+    fs::write(&new, format!("{days_ahead:+}d"))?;
+    Ok(fs::rename(new, clock_file(node))?)
+}
+
 impl<'a> Clocked<'a> {
-    fn set(node: &'a Node, days_ahead: i32) -> Result<Self> {
-        let new = node.data.with_extension("new-clock");
-        fs::write(&new, format!("{days_ahead:+}d"))?;
-        fs::rename(new, clock_file(node))?;
-        Ok(Self { node, days_ahead })
+    /// libfaketime notices a new time within a second. Until then the node refuses the client's signatures.
+    async fn set(node: &'a Node, days_ahead: i32) -> Result<Self> {
+        write_clock(node, days_ahead)?;
+        let client = Self { node, days_ahead };
+        let is_set = async || {
+            client
+                .send(Method::HEAD, "", "")
+                .await
+                .is_ok_and(|answer| answer.status() != StatusCode::FORBIDDEN)
+        };
+        eventually("the node has its new time", PATIENCE, is_set).await?;
+        Ok(client)
     }
 
     /// `target` is a path below the bucket `b`, with at most one parameter.
@@ -76,13 +89,13 @@ async fn one_wrong_clock_ends_no_lock_and_lifecycle_rules_follow_the_majority() 
     let mut cluster = Cluster::start_with(0, &faked).await?;
     for _ in 0..3 {
         let node = cluster.prepare()?;
-        Clocked::set(node, 0)?;
+        write_clock(node, 0)?;
         let file = clock_file(node).display().to_string();
         node.set("FAKETIME_TIMESTAMP_FILE", &file);
         node.start()?;
     }
     cluster.settle().await?;
-    let s3 = Clocked::set(&cluster.nodes[0], 0)?;
+    let s3 = Clocked::set(&cluster.nodes[0], 0).await?;
     s3.ok(Method::PUT, "", "").await?;
     s3.ok(Method::PUT, "?versioning=", VERSIONING).await?;
     let unlocked = s3.put("/plain", "old").await?;
@@ -91,20 +104,21 @@ async fn one_wrong_clock_ends_no_lock_and_lifecycle_rules_follow_the_majority() 
     s3.ok(Method::PUT, "?lifecycle=", LIFECYCLE).await?;
 
     // The other node has just used the settings without a lock, and its clock would give a retention that has ended.
-    let behind = Clocked::set(&cluster.nodes[2], -100)?;
+    let behind = Clocked::set(&cluster.nodes[2], -100).await?;
     behind.put("/early", "").await?;
     s3.ok(Method::PUT, "?object-lock=", LOCK).await?;
     let locked = format!("/locked?versionId={}", behind.node.put("b/locked", "evidence").await?.version);
     s3.put("/locked", "newer").await?;
-    let ahead = Clocked::set(&cluster.nodes[2], 100)?;
+    let ahead = Clocked::set(&cluster.nodes[2], 100).await?;
     for client in [&s3, &ahead] {
         ensure!(client.send(Method::DELETE, &locked, "").await?.status() == StatusCode::FORBIDDEN);
     }
     ensure!(s3.ok(Method::GET, &unlocked, "").await? == "old");
 
-    let later: Vec<Clocked<'_>> =
-        cluster.nodes.iter().map(|node| Clocked::set(node, 3)).collect::<Result<_>>()?;
-    let s3 = &later[1];
+    for node in &cluster.nodes {
+        write_clock(node, 3)?;
+    }
+    let s3 = Clocked::set(&cluster.nodes[1], 3).await?;
     let is_aborted =
         async || s3.ok(Method::GET, "?uploads=", "").await.is_ok_and(|xml| !xml.contains("unfinished"));
     eventually("the upload is aborted", PATIENCE, is_aborted).await.inspect_err(|_| cluster.print_logs())?;
