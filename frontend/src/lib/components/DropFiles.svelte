@@ -69,7 +69,7 @@
 		<VirtualList items={uploads.ordered} height={60} key={(item) => item.id} role="list" label="Files that you send">
 			{#snippet row(item)}
 				{@const [icon, tone] = sign(item)}
-				{@const name = visible(base(item.name))}
+				{@const name = visible(base(item.receipt?.name ?? item.name))}
 				<div class="item" role="listitem" data-state={item.state} data-name={item.name}>
 					<span class="tone-{tone} sign"><Icon name={icon} /></span>
 					<div class="what">

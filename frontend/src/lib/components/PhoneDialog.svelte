@@ -68,7 +68,8 @@
 	}
 </script>
 
-<Dialog title="Sign in a phone" {onclose}>
+<!-- An unused code is listed nowhere, so it outlives the dialog only on request. -->
+<Dialog title="Sign in a phone" onclose={() => (isWaiting ? void cancel() : onclose())}>
 	{#if isSignedIn}
 		<p class="notice tone-good" role="status"><Icon name="check" />{name.trim()} is signed in. To sign it out from here, revoke its key on the Access page.</p>
 	{:else if isWaiting}
@@ -79,7 +80,7 @@
 			<button class="button" onclick={async () => (copied = await copyText(address))}><Icon name={copied ? 'check' : 'copy'} />{copied ? 'Copied' : 'Copy'}</button>
 		</div>
 		{#if isLoopback(new URL(address).hostname)}
-			<p class="notice tone-warn"><Icon name="warn" />A phone cannot reach {new URL(address).host}. Open this page by the machine's network address, or set PUBLIC_URL.</p>
+			<p class="notice tone-warn"><Icon name="warn" />A phone cannot reach {new URL(address).host}. Set HTTP_BIND_ADDR on the node and open this page by its network address, or set PUBLIC_URL.</p>
 		{/if}
 		<p class="muted number">It works once, for another {duration(secondsLeft)}. Keep it private until it is used.</p>
 	{:else}
@@ -97,7 +98,7 @@
 			<button class="button primary" onclick={onclose}>Done</button>
 		{:else if isWaiting}
 			<button class="button" onclick={() => void cancel()}>Cancel the code</button>
-			<button class="button primary" onclick={onclose}>Done</button>
+			<button class="button primary" onclick={onclose}>Close and keep it valid</button>
 		{:else}
 			<button class="button" onclick={onclose}>Cancel</button>
 			<button class="button primary" form="{id}-form" disabled={busy}>{busy ? 'Creating…' : 'Show the code'}</button>

@@ -135,3 +135,7 @@ describe('kinds', () => {
 		expect(typeOf('a', 'nonsense')).toBe('application/octet-stream');
 	});
 });
+
+it('names are matched as people type them', () => {
+	expect(names.folded('Straße Łódź Søren')).toBe('strasse lodz soren');
+});

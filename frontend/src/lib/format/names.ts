@@ -48,7 +48,11 @@ export function visible(name: string): string {
 export const shortName = (name: string): string => visible(base(name).replace(/\/$/, ''));
 
 /** A text without case, accents and differences of Unicode form, as a search compares it. */
-export const folded = (text: string): string => text.normalize('NFKD').replace(/[\u0300-\u036f]/g, '').toLowerCase();
+export const folded = (text: string): string =>
+	text.normalize('NFKD').replace(/[\u0300-\u036f]/g, '').toLowerCase().replace(/[ßæđðħłøœ]/g, (letter) => PLAIN_LETTERS[letter] ?? letter);
+
+/** How people type the letters that Unicode does not decompose. The node's search has the same list. */
+const PLAIN_LETTERS: Record<string, string> = { ß: 'ss', æ: 'ae', đ: 'd', ð: 'd', ħ: 'h', ł: 'l', ø: 'o', œ: 'oe' };
 
 /** Puts `IMG_2` before `IMG_10`, and `apple` before `Pear`. */
 export const NAMES = new Intl.Collator(undefined, { numeric: true });

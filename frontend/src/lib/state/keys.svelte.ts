@@ -32,7 +32,7 @@ export class KeyList {
 
 	/** What people call whoever made a key. */
 	maker({ made_by }: KeyInfo): string {
-		return this.#names.get(made_by) || made_by;
+		return made_by === 'root' ? 'the administrator' : this.#names.get(made_by) || made_by;
 	}
 
 	/** Reads all anew: keys, then links. */

@@ -48,7 +48,7 @@
 		{#if session.signsInDevices}<button class="button" onclick={() => (signingIn = true)}><Icon name="phone" />Sign in a phone</button>{/if}
 		{#if session.managesKeys}<button class="button primary" onclick={() => (making = true)}><Icon name="plus" />New key</button>{/if}
 	</header>
-	<p class="muted intro">Keys give devices and programs access. {#if session.managesKeys}To create a link, use <strong>Share…</strong> on a file or folder.{/if} Each has only the permissions listed here.</p>
+	<p class="muted intro">Keys give devices and programs access. {#if session.managesKeys}To create a link, use <strong>Share…</strong> on a file or folder.{:else}Your key may not create share links or other keys; an administrator can give you one that may.{/if} Each has only the permissions listed here.</p>
 
 	<section class="card">
 		{#if list.items.length > 0}
@@ -75,8 +75,13 @@
 			<div class="empty"><p>Loading…</p></div>
 		{:else}
 			<div class="empty" data-testid="no-keys">
-				<Icon name="key" size={34} /><strong>No keys and no links yet</strong>
-				<p>Create a key for each device or program, so that you can revoke one without affecting the others.</p>
+				<Icon name="key" size={34} />
+				{#if session.managesKeys}
+					<strong>No keys and no links yet</strong>
+					<p>Create a key for each device or program, so that you can revoke one without affecting the others.</p>
+				{:else}
+					<strong>You have not signed in another device</strong>
+				{/if}
 			</div>
 		{/if}
 	</section>
