@@ -12,6 +12,7 @@ use super::object_lock::{
 };
 use super::rules::Mandate;
 use crate::access::{Caller, Right};
+use crate::as_of::is_same_file;
 use crate::catalog::command::Precondition;
 use crate::name::Name;
 use crate::object_version::Protection;
@@ -280,17 +281,24 @@ impl Arrivals {
         })
     }
 
-    /// A moved version under its old name and, `with_history`, the versions that it had replaced there.
+    /// A moved version under its old name and, `with_history`, the versions that it had replaced there. A file that was
+    /// deleted and came back unchanged is the same file.
     fn before(moved: &PastRecord, origin: &Timeline, with_history: bool) -> Self {
         let mut arrivals = Self { name: origin.name.clone(), dots: [moved.dot()].into(), between: None };
         if with_history {
-            let mut since = UnixMillis(0);
+            let (mut since, mut next) = (UnixMillis(0), &moved.version);
             for record in origin.past.iter().skip_while(|record| record.position() >= moved.position()) {
-                if record.end().is_none_or(|end| end.why != Why::Replaced) {
+                let is_continued = record.end().is_some_and(|end| match end.why {
+                    Why::Replaced => true,
+                    Why::Deleted => is_same_file(&record.version, next),
+                    Why::Moved { .. } => false,
+                });
+                if !is_continued {
                     since = record.ended_at();
                     break;
                 }
                 arrivals.dots.insert(record.dot());
+                next = &record.version;
             }
             arrivals.between = Some((since, moved.version.created_at));
         }

@@ -411,7 +411,10 @@ fn lifecycle_rules_remove_noncurrent_versions_and_abort_uploads() {
 #[test]
 fn a_purge_follows_moves_backwards_where_the_caller_is_an_admin() {
     let mut world = World::new(7);
-    let unrelated = world.trash("a/draft");
+    let mut different = Attributes::default();
+    different.insert("mode", "600").unwrap();
+    let unrelated = world.put_with("a/draft", different);
+    world.delete("a/draft");
     let [first, second] = [(); 2].map(|()| world.put("a/draft"));
     let middle = world.rename("a/draft", "b/middle");
     let last = world.rename("b/middle", "b/final");

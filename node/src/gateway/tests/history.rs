@@ -490,6 +490,20 @@ async fn usage_is_summed_by_folder_and_a_purge_ends_it() {
 }
 
 #[tokio::test]
+async fn emptying_the_trash_destroys_a_file_that_was_undeleted_and_moved_under_both_names() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    api.put("old/a", "secret").await;
+    api.delete("old/a").await;
+    api.restore(json!({ "name": "old/a" })).await;
+    api.rename("old/a", "new/a").await;
+    api.delete("new/a").await;
+    api.lines("/v1/purge", json!({ "name": "new/", "scope": "trash" })).await;
+    assert!(api.names("/v1/trash?prefix=").await.is_empty());
+    assert_eq!(api.get("/v1/versions/old/a").await.status, 404);
+}
+
+#[tokio::test]
 async fn a_key_sees_and_restores_only_the_history_of_its_folder() {
     let gateway = gateway(Anonymous::Read).await;
     let root = Api::root(&gateway);
