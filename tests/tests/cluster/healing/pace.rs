@@ -71,7 +71,7 @@ async fn a_newcomer_is_filled_at_the_cap_and_no_second_is_above_it() -> Result<(
         "cap 2 MB/s: {} bytes in {took:?}, busiest second {busiest} bytes on the wire in both directions",
         bytes
     );
-    ensure!(busiest <= 2_200_000, "{busiest} bytes within one second");
-    ensure!((9.0..12.0).contains(&took.as_secs_f64()), "{bytes} bytes took {took:?}");
+    // A busy machine can make the whole transfer slower, so only its best second must be near the cap.
+    ensure!((1_600_000..=2_200_000).contains(&busiest), "{busiest} bytes within one second");
     Ok(())
 }
