@@ -1,7 +1,7 @@
 //! Finds files and folders by words in their names.
 //!
 //! Every node has all names, so a search reads the local index of names from front to back. A full-text index would make
-//! each write slower, to save less than a second on a million names.
+//! each write slower, to save a second or two on a million names.
 
 mod matcher;
 
