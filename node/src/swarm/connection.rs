@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::convert::Infallible;
 use std::future::{Ready, ready};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
@@ -147,16 +148,24 @@ impl Members {
     pub(super) fn maintain(&mut self, now: Instant, me: PeerId) {
         let mut again = Vec::new();
         for (peer_id, link) in &mut self.links {
-            self.events.extend(closing(*peer_id, link.expire(now)));
-            again.extend((leads(me, *peer_id) && link.retries_direct(now)).then_some(*peer_id));
+            let is_leading = leads(me, *peer_id);
+            self.events.extend(closing(*peer_id, link.expire(now, is_leading)));
+            again.extend((is_leading && link.retries_direct(now)).then_some(*peer_id));
         }
         again.into_iter().for_each(|peer_id| self.dial(peer_id));
     }
 
-    /// This node's NAT has a new address, so the holes that were punched in it are gone.
-    pub(super) fn close_punched(&mut self) {
+    /// Records the address at which a member sees this node on a connection.
+    pub(super) fn observed(&mut self, by: PeerId, connection: ConnectionId, ip: IpAddr) {
+        if let Some(link) = self.links.get_mut(&by) {
+            link.observed(connection, ip);
+        }
+    }
+
+    /// This node's NAT has moved to `current`, so the holes that were punched at its old address are gone.
+    pub(super) fn close_stale_holes(&mut self, current: IpAddr) {
         for (peer_id, link) in &mut self.links {
-            self.events.extend(closing(*peer_id, link.take_punched()));
+            self.events.extend(closing(*peer_id, link.take_punched_elsewhere(current)));
         }
     }
 

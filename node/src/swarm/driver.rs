@@ -15,15 +15,15 @@ use kepler_protocol::view::View;
 use libp2p::connection_limits::{self, ConnectionLimits};
 use libp2p::core::transport::ListenerId;
 use libp2p::core::upgrade::Version;
-use libp2p::identity::Keypair;
+use libp2p::identity::{Keypair, PeerId};
 use libp2p::swarm::{ConnectionId, NetworkBehaviour, SwarmEvent};
-use libp2p::{Swarm, TransportError, dcutr, identify, memory_connection_limits, ping, relay};
+use libp2p::{Multiaddr, Swarm, TransportError, dcutr, identify, memory_connection_limits, ping, relay};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
-use super::addresses::{multiaddr, transfer_addr};
+use super::addresses::{direct_ip, multiaddr, transfer_addr};
 use super::connection::Members;
 use super::handle::Handle;
 use super::join::{JoinCall, JoinListener};
@@ -36,6 +36,7 @@ use super::relays::{self, Relays};
 use super::tls::Tls;
 use super::{ChunkStore, Inbound, Open, transport};
 use crate::config::UseRelay;
+use crate::interfaces;
 
 /// Requests for streams that the driver has not taken yet.
 const OPEN_QUEUE: usize = 256;
@@ -371,14 +372,9 @@ impl Driver {
             SwarmEvent::Behaviour(BehaviourEvent::Ping(event)) => self.on_ping(&event),
             SwarmEvent::Behaviour(BehaviourEvent::Identify(identify::Event::Received {
                 peer_id,
+                connection_id,
                 info,
-                ..
-            })) => {
-                let has_moved = self.relays.observed(peer_id, &info.observed_addr);
-                if has_moved {
-                    self.swarm.behaviour_mut().members.close_punched();
-                }
-            }
+            })) => self.on_observed(peer_id, connection_id, &info.observed_addr),
             SwarmEvent::Behaviour(BehaviourEvent::HolePunching(dcutr::Event { remote_peer_id, result })) => {
                 debug!(peer = %remote_peer_id, ?result, "hole punching ended");
             }
@@ -386,6 +382,16 @@ impl Driver {
         }
         let connections = self.swarm.network_info().connection_counters().num_established();
         self.server.counters.connections.store(connections, Ordering::Relaxed);
+    }
+
+    /// A member says from which address it sees this node. One that is not this machine's belongs to a NAT.
+    fn on_observed(&mut self, by: PeerId, connection: ConnectionId, addr: &Multiaddr) {
+        let Some(ip) = direct_ip(addr).filter(|ip| !interfaces::is_local(*ip)) else { return };
+        let members = &mut self.swarm.behaviour_mut().members;
+        members.observed(by, connection, ip);
+        if self.relays.observed(by, ip) {
+            members.close_stale_holes(ip);
+        }
     }
 
     /// A peer that vanished without a word leaves a connection behind that would swallow requests for

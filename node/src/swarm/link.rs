@@ -1,9 +1,10 @@
 //! The connections to one member: which carries the next stream, which to close, and when to try for a better one.
 //!
 //! A direct connection always wins over a relayed one. A round of hole punching needs a new relayed connection, so
-//! one end dials a link that is only relayed again from time to time.
+//! the leading end dials a link that is only relayed again: soon at first, and then ever less often.
 
 use std::collections::VecDeque;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,8 +25,11 @@ const HANDOVER: Duration = Duration::from_secs(5);
 const PUNCHING: Duration = Duration::from_secs(40);
 
 /// The first wait before a relayed link is dialled again; doubled [`RETRY_DOUBLINGS`] times.
-const RETRY_DIRECT: Duration = Duration::from_secs(60);
-const RETRY_DOUBLINGS: u32 = 4;
+const RETRY_DIRECT: Duration = Duration::from_secs(1);
+const RETRY_DOUBLINGS: u32 = 10;
+
+/// A direct connection that has lasted this long resets that wait. One that breaks sooner counts as a failed attempt.
+const STABLE: Duration = Duration::from_secs(60);
 
 /// How a connection came about.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -43,6 +47,8 @@ pub(super) struct Connected {
     remote: Remote,
     opened: Opened,
     since: Instant,
+    /// This node's address as the peer reports it on this connection.
+    seen_at: Option<IpAddr>,
     /// For a relayed connection that is not needed: when to close it.
     close_at: Option<Instant>,
 }
@@ -78,6 +84,7 @@ pub(super) struct Link {
     pub connections: Vec<Connected>,
     pub dialing: Option<ConnectionId>,
     pub waiting: VecDeque<Open>,
+    /// The earliest time of the next attempt at a direct connection; `None` is now.
     retry_at: Option<Instant>,
     retries: u32,
 }
@@ -113,47 +120,68 @@ impl Link {
         let spare = direct.is_none() && opened == Opened::Dialed && !self.connections.is_empty();
         let (remote, close_at) =
             (direct.map_or(Remote::Relayed, Remote::Direct), spare.then(|| now + PUNCHING));
-        let new = Connected { id, load: Arc::new(()), remote, opened, since: now, close_at };
+        let new = Connected { id, load: Arc::new(()), remote, opened, since: now, seen_at: None, close_at };
         let dead = self.take(|old| opened == Opened::Accepted && old.is_outdated_by(&new));
+        if self.connections.is_empty() {
+            // Either end may be at another address now, so earlier failures say nothing.
+            (self.retry_at, self.retries) = (None, 0);
+        }
         self.connections.push(new);
         match (remote, opened) {
-            // A connection from the other end has started no hole punching.
-            (Remote::Relayed, Opened::Accepted) if self.connections.len() == 1 => self.retry_at = Some(now),
-            (Remote::Relayed, Opened::Dialed) => self.retry_at = None,
-            _ => {}
+            // A connection from the other end starts no hole punching.
+            (Remote::Relayed, Opened::Accepted) => {}
+            // A round begins, and a second one would disturb it.
+            (Remote::Relayed, _) => self.retry_at = Some(now + self.backoff().max(PUNCHING)),
+            (Remote::Direct(_), _) => self.retry_at = Some(now + self.backoff()),
         }
         dead
     }
 
-    /// Takes out the connections that depend on a hole in a NAT.
-    pub fn take_punched(&mut self) -> Vec<ConnectionId> {
-        self.take(|connection| connection.opened == Opened::Punched)
+    /// Records the address at which the peer sees this node on a connection.
+    pub fn observed(&mut self, id: ConnectionId, ip: IpAddr) {
+        if let Some(connection) = self.connections.iter_mut().find(|connection| connection.id == id) {
+            connection.seen_at = Some(ip);
+        }
+    }
+
+    /// Takes out the connections through a hole in this node's NAT, except those through its `current` address.
+    pub fn take_punched_elsewhere(&mut self, current: IpAddr) -> Vec<ConnectionId> {
+        self.take(|connection| connection.opened == Opened::Punched && connection.seen_at != Some(current))
     }
 
     /// Takes out the relayed connections that are to be closed now.
-    pub fn expire(&mut self, now: Instant) -> Vec<ConnectionId> {
+    ///
+    /// Without a direct connection only the end that `leads` closes any. When both dial at once, each may take its own
+    /// connection for the spare one, and none would be left.
+    pub fn expire(&mut self, now: Instant, leads: bool) -> Vec<ConnectionId> {
         if self.is_direct() {
             for relayed in self.connections.iter_mut().filter(|c| c.is_relayed()) {
                 relayed.close_at = Some(relayed.close_at.map_or(now + HANDOVER, |at| at.min(now + HANDOVER)));
             }
-        } else if let Some(in_use) = self.connections.first_mut() {
-            in_use.close_at = None;
+        } else {
+            let kept = if leads { 1 } else { usize::MAX };
+            self.connections.iter_mut().take(kept).for_each(|connection| connection.close_at = None);
         }
         self.take(|connection| connection.close_at.is_some_and(|at| at <= now))
     }
 
-    /// Whether it is time to try again for a direct connection.
+    /// Whether it is time to dial again for a direct connection.
     pub fn retries_direct(&mut self, now: Instant) -> bool {
-        if self.remote() != Some(Remote::Relayed) {
+        if self.connections.iter().any(|c| !c.is_relayed() && c.since + STABLE <= now) {
             (self.retry_at, self.retries) = (None, 0);
-            return false;
         }
-        let wait = RETRY_DIRECT * (1 << self.retries.min(RETRY_DOUBLINGS));
-        let due = *self.retry_at.get_or_insert(now + wait) <= now;
-        if due {
-            (self.retry_at, self.retries) = (None, self.retries.saturating_add(1));
+        let is_due = self.remote() == Some(Remote::Relayed)
+            && self.dialing.is_none()
+            && self.retry_at.is_none_or(|at| at <= now);
+        if is_due {
+            self.retries = self.retries.saturating_add(1);
+            self.retry_at = Some(now + self.backoff());
         }
-        due
+        is_due
+    }
+
+    fn backoff(&self) -> Duration {
+        RETRY_DIRECT * (1 << self.retries.min(RETRY_DOUBLINGS))
     }
 
     fn take(&mut self, is_taken: impl Fn(&Connected) -> bool) -> Vec<ConnectionId> {
@@ -181,6 +209,17 @@ mod tests {
         ConnectedPoint::Listener { local_addr: parse("/ip4/192.0.2.9/tcp/1"), send_back_addr: parse(from) }
     }
 
+    fn accepted_by_relay() -> ConnectedPoint {
+        let local_addr = RELAYED.parse().expect("an address");
+        ConnectedPoint::Listener { local_addr, send_back_addr: libp2p::Multiaddr::empty() }
+    }
+
+    fn punched() -> ConnectedPoint {
+        let address = DIRECT.parse().expect("an address");
+        ConnectedPoint::Dialer { address, role_override: Endpoint::Dialer, port_use: PortUse::Reuse }
+    }
+
+    const SECOND: Duration = Duration::from_secs(1);
     const DIRECT: &str = "/ip4/192.0.2.1/tcp/1";
     const RELAYED: &str = "/ip4/192.0.2.2/tcp/1/p2p-circuit";
 
@@ -191,28 +230,98 @@ mod tests {
         assert_eq!(link.remote(), Some(Remote::Relayed));
         link.add(now, id(2), &dialed(DIRECT));
         assert_eq!(link.best().map(|best| best.id), Some(id(2)));
-        assert_eq!(link.expire(now), []);
-        assert_eq!(link.expire(now + HANDOVER), [id(1)]);
+        assert_eq!(link.expire(now, false), []);
+        assert_eq!(link.expire(now + HANDOVER, false), [id(1)]);
         assert!(!link.retries_direct(now + RETRY_DIRECT * 100));
     }
 
     #[test]
-    fn a_relayed_link_is_dialled_again_ever_less_often_and_keeps_its_first_connection() {
+    fn a_relayed_link_is_punched_again_ever_less_often_and_keeps_its_first_connection() {
         let (mut link, start) = (Link::default(), Instant::now());
-        link.add(start, id(1), &dialed(RELAYED));
-        let minute = |minutes: &u32| start + Duration::from_secs(60) * *minutes;
-        let retried: Vec<u32> = (0..60).filter(|at| link.retries_direct(minute(at))).collect();
-        assert_eq!(retried, [1, 4, 9, 18, 35, 52]);
-        link.add(start, id(2), &dialed(RELAYED));
-        assert_eq!(link.best().map(|best| best.id), Some(id(1)));
-        assert_eq!(link.expire(start + PUNCHING), [id(2)]);
+        link.add(start, id(0), &dialed(RELAYED));
+        let mut rounds = Vec::new();
+        for second in 0..3600 {
+            let now = start + SECOND * second;
+            assert!(!link.expire(now, true).contains(&id(0)));
+            if link.retries_direct(now) {
+                assert_eq!(link.connections.len(), 1, "the previous round is over");
+                link.add(now, id(second as usize), &dialed(RELAYED));
+                rounds.push(second);
+            }
+        }
+        assert_eq!(rounds, [40, 80, 120, 160, 200, 240, 304, 432, 688, 1200, 2224, 3248]);
+        assert_eq!(link.best().map(|best| best.id), Some(id(0)));
+    }
+
+    #[test]
+    fn a_dial_that_starts_no_round_is_repeated_within_seconds() {
+        let (mut link, start) = (Link::default(), Instant::now());
+        link.add(start, id(1), &accepted_by_relay());
+        link.dialing = Some(id(2));
+        assert!(!link.retries_direct(start), "an earlier dial is under way");
+        link.dialing = None;
+        // As while gossip has not brought the peer's relays yet.
+        let dials: Vec<u32> =
+            (0..20).filter(|second| link.retries_direct(start + SECOND * *second)).collect();
+        assert_eq!(dials, [0, 2, 6, 14]);
+    }
+
+    #[test]
+    fn a_punched_connection_that_breaks_is_punched_again_within_seconds() {
+        let (mut link, mut now) = (Link::default(), Instant::now());
+        link.add(now, id(1), &dialed(RELAYED));
+        let mut wait_after = |lifetime: Duration| {
+            link.add(now, id(2), &punched());
+            now += lifetime;
+            assert!(!link.retries_direct(now));
+            link.connections.retain(Connected::is_relayed);
+            let wait = (0..100).find(|second| link.retries_direct(now + SECOND * *second)).expect("a retry");
+            now += SECOND * wait;
+            wait
+        };
+        let lifetimes =
+            [Duration::ZERO, Duration::ZERO, Duration::ZERO, Duration::ZERO, STABLE, Duration::ZERO];
+        assert_eq!(lifetimes.map(&mut wait_after), [1, 2, 4, 8, 0, 2]);
+    }
+
+    #[test]
+    fn the_backoff_ends_with_the_last_connection() {
+        let (mut link, now) = (Link::default(), Instant::now());
+        link.add(now, id(1), &dialed(RELAYED));
+        link.connections.clear();
+        link.add(now, id(2), &accepted_by_relay());
+        assert!(link.retries_direct(now));
+    }
+
+    #[test]
+    fn ends_that_dial_each_other_at_once_keep_one_of_the_two_connections() {
+        let start = Instant::now();
+        let closed = [true, false].map(|leads| {
+            let mut link = Link::default();
+            link.add(start, id(1), &accepted_by_relay());
+            link.add(start, id(2), &dialed(RELAYED));
+            link.expire(start + PUNCHING, leads)
+        });
+        assert_eq!(closed, [vec![id(2)], vec![]]);
+    }
+
+    #[test]
+    fn a_new_public_address_spares_the_holes_that_were_punched_there() {
+        let (mut link, now) = (Link::default(), Instant::now());
+        let [old, new] = [[192, 0, 2, 8], [192, 0, 2, 9]].map(IpAddr::from);
+        for number in 1..=3 {
+            link.add(now, id(number), &punched());
+        }
+        link.add(now, id(4), &dialed(DIRECT));
+        link.observed(id(1), old);
+        link.observed(id(2), new);
+        assert_eq!(link.take_punched_elsewhere(new), [id(1), id(3)]);
     }
 
     #[test]
     fn a_peer_that_asks_a_relay_again_has_lost_its_direct_connections() {
         let (mut link, start) = (Link::default(), Instant::now());
-        let local_addr = RELAYED.parse().expect("an address");
-        let relayed = ConnectedPoint::Listener { local_addr, send_back_addr: libp2p::Multiaddr::empty() };
+        let relayed = accepted_by_relay();
         link.add(start, id(1), &dialed(DIRECT));
         assert_eq!(link.add(start + HANDSHAKE, id(2), &relayed), [], "it dialled before there was one");
         assert_eq!(link.add(start + HANDSHAKE * 2, id(3), &relayed), [id(1)]);

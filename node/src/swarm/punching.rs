@@ -6,9 +6,10 @@
 
 use std::num::NonZeroU8;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use libp2p::core::transport::PortUse;
-use libp2p::core::{Endpoint, Multiaddr};
+use libp2p::core::{ConnectedPoint, Endpoint, Multiaddr};
 use libp2p::dcutr;
 use libp2p::identity::PeerId;
 use libp2p::multiaddr::Protocol as Part;
@@ -17,6 +18,7 @@ use libp2p::swarm::{
     ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, NewExternalAddrCandidate, THandler,
     THandlerInEvent, THandlerOutEvent, ToSwarm, dummy,
 };
+use tracing::debug;
 
 /// Addresses that are dialled at once. DCUtR offers the last 20 that a node has had, the current one last.
 pub(super) const ADDRESSES_AT_ONCE: NonZeroU8 = NonZeroU8::new(20).expect("it is not zero");
@@ -24,6 +26,18 @@ pub(super) const ADDRESSES_AT_ONCE: NonZeroU8 = NonZeroU8::new(20).expect("it is
 /// Whether `one` is the member of the pair that dials for hole punching.
 pub(super) fn leads(one: PeerId, other: PeerId) -> bool {
     one < other
+}
+
+/// Makes a punched socket release its pair of ports as soon as it is closed.
+///
+/// The next round needs the same pair. After a change of address the peer acknowledges nothing, and an orderly close would
+/// hold the pair for minutes.
+pub(super) fn release_on_close(socket: &tokio::net::TcpStream, endpoint: &ConnectedPoint) {
+    if matches!(endpoint, ConnectedPoint::Dialer { port_use: PortUse::Reuse, .. })
+        && let Err(error) = socket2::SockRef::from(socket).set_linger(Some(Duration::ZERO))
+    {
+        debug!(%error, "cannot make a socket close at once");
+    }
 }
 
 pub(super) struct Punching {

@@ -6,14 +6,13 @@
 //! A member counts as a relay only after this node has dialled it at the address that it announces. A connection made by
 //! hole punching would carry a reservation as well, but no third node could get there.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use kepler_protocol::level;
 use kepler_protocol::node_id::NodeId;
-use kepler_protocol::view::{MAX_RELAYS, View, key_tag};
-use libp2p::core::Multiaddr;
+use kepler_protocol::view::{MAX_RELAYS, State, View, key_tag};
 use libp2p::core::transport::ListenerId;
 use libp2p::identity::PeerId;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
@@ -22,10 +21,9 @@ use libp2p::{Swarm, relay};
 use tokio::time::Instant;
 use tracing::info;
 
-use super::addresses::{circuit, direct_ip, multiaddr, peer_id, transfer_addr};
+use super::addresses::{circuit, multiaddr, peer_id, transfer_addr};
 use super::limits::CONNECTIONS;
 use crate::config::UseRelay;
-use crate::interfaces;
 
 /// The first wait after a member could not be used as a relay; doubled [`RETRY_DOUBLINGS`] times.
 const RETRY: Duration = Duration::from_secs(1);
@@ -78,7 +76,8 @@ pub(super) struct Relays {
     policy: UseRelay,
     /// A member has seen this node at an address that is not one of this machine's.
     behind_nat: bool,
-    /// That address, by member.
+    /// That address, by member. It is kept while the member is dead, because a move often makes all members seem dead, and
+    /// only their next reports reveal it.
     seen_at: HashMap<PeerId, IpAddr>,
     /// Best first.
     candidates: Vec<Candidate>,
@@ -109,7 +108,9 @@ impl Relays {
             .map(|m| Candidate { peer: peer_id(&m.key), addr: transfer_addr(m), tag: key_tag(&m.key) })
             .collect();
         self.attempts.retain(|candidate, _| self.candidates.contains(candidate));
-        self.seen_at.retain(|peer, _| self.candidates.iter().any(|candidate| candidate.peer == *peer));
+        let staying = view.members().filter(|m| m.state != State::Left);
+        let staying: HashSet<PeerId> = staying.map(|m| peer_id(&m.metadata.key)).collect();
+        self.seen_at.retain(|peer, _| staying.contains(peer));
     }
 
     /// This node is on another network now, so nothing that it found out still holds.
@@ -119,19 +120,15 @@ impl Relays {
         self.attempts.clear();
     }
 
-    /// A member says from which address it sees this node. Returns whether that shows a new address of this node's NAT.
+    /// A member sees this node at the address of a NAT. Returns whether it saw it at another one before.
     ///
     /// Only reports of the same member are compared, since members may be on different sides of a second NAT.
-    pub fn observed(&mut self, by: PeerId, addr: &Multiaddr) -> bool {
-        let Some(ip) = direct_ip(addr).filter(|ip| !interfaces::is_local(*ip)) else { return false };
-        let changed = self.seen_at.get(&by).is_some_and(|before| *before != ip);
-        if changed || !self.behind_nat {
+    pub fn observed(&mut self, by: PeerId, ip: IpAddr) -> bool {
+        if !self.seen_at.values().any(|known| *known == ip) {
             info!(public_address = %ip, "this node is behind a NAT");
-            self.behind_nat = true;
-            self.seen_at.clear();
         }
-        self.seen_at.insert(by, ip);
-        changed
+        self.behind_nat = true;
+        self.seen_at.insert(by, ip).is_some_and(|before| before != ip)
     }
 
     /// Dials the best candidates with which there is no reservation yet.
@@ -220,5 +217,56 @@ const fn is_private(ip: IpAddr) -> bool {
     match ip {
         IpAddr::V4(ip) => ip.is_private() || ip.is_loopback() || ip.is_link_local(),
         IpAddr::V6(ip) => ip.is_unique_local() || ip.is_loopback() || ip.is_unicast_link_local(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kepler_protocol::view::{Member, Metadata};
+
+    use super::*;
+
+    const RELAY: [u8; 32] = [1; 32];
+
+    fn address(last: u8) -> IpAddr {
+        IpAddr::from([192, 0, 2, last])
+    }
+
+    fn view_with_relay(state: State) -> View {
+        let metadata = Metadata {
+            key: RELAY,
+            addr: address(100),
+            gossip_port: 4000,
+            transfer_port: 5000,
+            http_port: 3000,
+            zone: None,
+            clock_unset: None,
+            capacity: 1,
+            version: "0".into(),
+            level: level::CURRENT,
+            host: None,
+            relays: Vec::new(),
+        };
+        View::new(1, [Member { id: "relay".parse().expect("a node id"), state, incarnation: 0, metadata }])
+    }
+
+    #[test]
+    fn a_move_is_noticed_although_the_member_that_reports_it_seemed_dead_meanwhile() {
+        let (mut relays, me) = (Relays::new(UseRelay::Auto), "me".parse().expect("a node id"));
+        assert!(!relays.observed(peer_id(&RELAY), address(1)));
+        relays.set_view(me, &view_with_relay(State::Dead));
+        assert!(relays.observed(peer_id(&RELAY), address(2)));
+        assert!(!relays.observed(peer_id(&RELAY), address(2)));
+        relays.set_view(me, &view_with_relay(State::Left));
+        assert!(relays.seen_at.is_empty());
+    }
+
+    #[test]
+    fn a_move_that_one_member_reports_does_not_hide_the_next_from_another() {
+        let (mut relays, [one, other]) =
+            (Relays::new(UseRelay::Auto), [[1; 32], [2; 32]].map(|key| peer_id(&key)));
+        assert!(!relays.observed(one, address(1)) && !relays.observed(other, address(1)));
+        assert!(relays.observed(one, address(2)));
+        assert!(relays.observed(other, address(3)));
     }
 }

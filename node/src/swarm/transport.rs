@@ -26,6 +26,7 @@ use yamux::{Connection, ConnectionError, Mode};
 
 use super::backlog::{self, Gate};
 use super::limits::{Counters, HANDSHAKE, MAX_CONNECTION_WINDOW, MAX_STREAMS_PER_CONNECTION, PIECE_BYTES};
+use super::punching;
 use super::tls::Tls;
 
 /// What TLS reads from the kernel at once: sixteen records instead of one.
@@ -41,8 +42,9 @@ pub(super) fn build(
     counters: Arc<Counters>,
 ) -> Boxed<(PeerId, StreamMuxerBox)> {
     tcp::tokio::Transport::new(tcp::Config::default().nodelay(true))
-        .map(move |socket, _| {
+        .map(move |socket, endpoint| {
             backlog::limit(&socket.0);
+            punching::release_on_close(&socket.0, &endpoint);
             BufReader::with_capacity(READ_BUFFER_BYTES, Counted { socket, counters: counters.clone() })
         })
         .or_transport(circuits)

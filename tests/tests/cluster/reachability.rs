@@ -245,13 +245,14 @@ async fn change_addresses(routers: [Router; 3], path: Option<LinkPath>) -> Resul
             .await
             .with_context(|| format!("{routers:?}, after {changing:?} moved"))?;
         println!("{routers:?}: all nodes wrote to all {:?} after {changing:?} moved", started.elapsed());
+        if let Some(path) = path {
+            await_path(&cluster, path).await.with_context(|| format!("after {changing:?} moved"))?;
+            println!("{routers:?}: the link was {path:?} after {:?}", started.elapsed());
+        }
     }
     let announced = member(&cluster.nodes[2], "node-a").await.context("node-a is unknown")?;
     ensure!(announced.addr == homes.public_address(0).to_string(), "{announced:?}");
     ensure!(announced.host == Some(Homes::host_name(0)), "{announced:?}");
-    if let Some(path) = path {
-        await_path(&cluster, path).await?;
-    }
     writers.verify(&cluster).await
 }
 
