@@ -43,6 +43,8 @@ struct Memory {
     /// Never returns from writing.
     hangs: AtomicBool,
     hung: Notify,
+    /// Adds no references while this is locked.
+    referring: tokio::sync::Mutex<()>,
     /// Fails to read this chunk when it is offered.
     unreadable: Mutex<Option<ChunkId>>,
 }
@@ -83,6 +85,11 @@ impl ChunkStore for Shared {
             self.0.dots.lock().unwrap().entry(id).or_default().extend(dots);
         }
         Ok(here)
+    }
+
+    async fn refer_known(&self, ids: Vec<ChunkId>, _: Dot) -> Result<Vec<bool>, Refusal> {
+        drop(self.0.referring.lock().await);
+        self.held(ids).await
     }
 
     async fn read(&self, id: ChunkId) -> Result<Option<Chunk>, Refusal> {
@@ -293,6 +300,29 @@ async fn a_chunk_the_peer_has_is_not_sent_but_its_references_are() {
     assert!(after.bytes_out - before.bytes_out < MIB as u64, "references alone are small");
     assert_eq!(b.store.dots.lock().unwrap()[&chunk.id()].len(), 1 + dots.len());
     assert_eq!(b.store.receives.load(Ordering::SeqCst), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reference_is_waited_for_as_long_as_the_link_moves_chunks() {
+    let [a, busy, quiet] = cluster([config("a"), config("b"), config("c")]);
+    let chunk = chunk(100, 1);
+    let refer = |at| a.handle.refer(at, kepler_protocol::level::CURRENT, vec![chunk.id()], dot(1));
+    let (blocked, _blocked) = (busy.store.referring.lock().await, quiet.store.referring.lock().await);
+    let traffic = async {
+        loop {
+            a.handle.push(busy.id, chunk.clone(), &[dot(1)]).await.unwrap();
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    let outlast_a_stall = async {
+        tokio::select! {
+            () = traffic => {}
+            stalled = refer(quiet.id) => assert_eq!(stalled, Err(PeerError::TimedOut)),
+        }
+        drop(blocked);
+    };
+    let (referred, ()) = tokio::join!(refer(busy.id), outlast_a_stall);
+    assert_eq!(referred, Ok(vec![true]));
 }
 
 fn packed(chunks: &[Chunk]) -> Vec<Entry> {

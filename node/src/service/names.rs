@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kepler_protocol::catalog::command::{Command, Consistency, Outcome, Refusal};
+use kepler_protocol::catalog::seen::SeenSet;
 use kepler_protocol::level::{self, Level};
 use kepler_protocol::name::{self, Name};
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::roster::DefaultHistory;
-use kepler_protocol::version::{Dot, Version, head};
+use kepler_protocol::version::{Dot, Origin, Version, head};
 use kepler_protocol::view::View;
 use tokio::sync::watch;
 
@@ -143,6 +144,13 @@ impl Names {
         })
     }
 
+    /// What this node has seen of other members' writes.
+    pub async fn seen_of_others(&self) -> Result<Vec<(Origin, SeenSet)>, ReadError> {
+        let seen = self.store.catalog().seen().await?;
+        let others = seen.iter().filter(|(origin, _)| origin.node != self.me);
+        Ok(others.map(|(origin, dots)| (*origin, dots.clone())).collect())
+    }
+
     /// A [`Names::sync`] before names are listed from this node's catalog.
     pub async fn catch_up(&self) -> Result<Consistency, ReadError> {
         self.check_caught_up()?;
@@ -193,6 +201,11 @@ impl Names {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Fails unless every member supports history. Once history is on they all do, also one whose level is unknown for now.
+    pub async fn requires_history(&self) -> Result<(), WriteError> {
+        if self.keeps_history().await? { Ok(()) } else { self.requires(level::HISTORY).await }
     }
 
     /// The members of the roster.

@@ -3,7 +3,6 @@
 mod listing;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
 use kepler_protocol::access::CallerId;
@@ -16,7 +15,6 @@ use kepler_protocol::object_version::{
     Chain, Entry, Label, Part, Protection, Repair, VersionId, Versioning, Write,
 };
 use kepler_protocol::version::Dot;
-use tokio::time::Instant;
 
 pub use self::listing::{VersionPage, VersionQuery, VersionRow};
 use super::past::Past;
@@ -34,9 +32,6 @@ const REMOVED_AT_ONCE: usize = 16;
 
 /// How many repairs may lose to other writes before a deletion gives up.
 const MAX_LOST_REPAIRS: usize = 16;
-
-/// How long a majority is waited for.
-const SYNCED_WITHIN: Duration = Duration::from_secs(2);
 
 /// What became of one version that was to be deleted; `None` if it did not exist.
 pub type Removal = Result<Option<Entry>, WriteError>;
@@ -213,16 +208,7 @@ impl ObjectVersions {
 
     /// Catches up with a majority. An incomplete list of versions would make a wrong one current.
     async fn sync(&self) -> Result<(), ReadError> {
-        let deadline = Instant::now() + SYNCED_WITHIN;
-        while self.past.sync().await? != Consistency::Majority {
-            if Instant::now() > deadline {
-                return Err(ReadError::NotReady(
-                    "too few members are reachable to list all versions".to_owned(),
-                ));
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        Ok(())
+        self.past.sync_with_majority().await
     }
 
     async fn local_states(&self, name: &Name) -> Result<States, ReadError> {

@@ -3,6 +3,7 @@
 //! Every node holds all records. After [`Past::sync`] the local reads include every acknowledged write.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kepler_protocol::access::CallerId;
@@ -13,6 +14,7 @@ use kepler_protocol::past::{Fate, MAX_ENDED, PastRecord, Position};
 use kepler_protocol::time::UnixMillis;
 use kepler_protocol::version::Dot;
 use kepler_protocol::wire::operations::{MAX_REPLACED, Replaced};
+use tokio::time::Instant;
 
 use super::members::Members;
 use super::names::Names;
@@ -23,8 +25,16 @@ use crate::store::{HistoryPage, NameHistory, PastUsage, Select, Store};
 /// Endings that one call writes at the same time.
 const ENDINGS_AT_ONCE: usize = 4;
 
-/// How often a node tries to catch up with a majority. One attempt may fail because a member is busy.
+/// Catching up with a majority fails once this many attempts in a row, over at least this time, have brought nothing. One
+/// attempt may fail because a member is busy, and takes seconds on a slow link.
 const SYNC_ATTEMPTS: usize = 3;
+const SYNC_STALL: Duration = Duration::from_secs(2);
+
+/// The most attempts in all, since members of a minority can keep sending each other `fast` writes.
+const MAX_SYNC_ATTEMPTS: usize = 64;
+
+/// The pause between two attempts.
+const SYNC_PAUSE: Duration = Duration::from_millis(100);
 
 /// Access to history.
 pub struct Past {
@@ -73,12 +83,23 @@ impl Past {
     /// # Errors
     /// Too few members answered.
     pub async fn seen(&self) -> Result<Seen, ReadError> {
-        for _ in 0..SYNC_ATTEMPTS {
-            if self.sync().await? == Consistency::Majority {
-                return Ok(self.store.catalog().seen().await?);
+        self.sync_with_majority().await?;
+        Ok(self.store.catalog().seen().await?)
+    }
+
+    /// Catches up until this node has every acknowledged write. It keeps trying while writes of other members arrive.
+    ///
+    /// # Errors
+    /// Too few members answered.
+    pub async fn sync_with_majority(&self) -> Result<(), ReadError> {
+        let mut retries = Retries::new(Instant::now());
+        while self.sync().await? != Consistency::Majority {
+            if !retries.allow(Instant::now(), self.names.seen_of_others().await?) {
+                return Err(self.names.no_quorum());
             }
+            tokio::time::sleep(SYNC_PAUSE).await;
         }
-        Err(self.names.no_quorum())
+        Ok(())
     }
 
     /// The selected versions of a name, with at most `limit` records that are older than `before`.
@@ -180,5 +201,49 @@ impl Past {
         replaced.sort_by_key(|one| std::cmp::Reverse((one.gone_at, one.created_at)));
         replaced.truncate(MAX_REPLACED);
         Ok(replaced)
+    }
+}
+
+/// Decides whether to try again to catch up. `P` is a value that changes when there is progress.
+struct Retries<P> {
+    progress: Option<P>,
+    progressed_at: Instant,
+    fruitless: usize,
+    attempts: usize,
+}
+
+impl<P: PartialEq> Retries<P> {
+    const fn new(now: Instant) -> Self {
+        Self { progress: None, progressed_at: now, fruitless: 0, attempts: 0 }
+    }
+
+    /// An attempt has failed; returns whether to make another.
+    fn allow(&mut self, now: Instant, progress: P) -> bool {
+        self.attempts += 1;
+        self.fruitless += 1;
+        if self.progress.as_ref().is_some_and(|before| *before != progress) {
+            (self.progressed_at, self.fruitless) = (now, 0);
+        }
+        self.progress = Some(progress);
+        self.attempts < MAX_SYNC_ATTEMPTS
+            && (self.fruitless < SYNC_ATTEMPTS || now < self.progressed_at + SYNC_STALL)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn catching_up_is_given_up_when_it_stalls_and_not_when_it_is_slow() {
+        let attempts = |each_takes_ms: u64, progress_until: u32| {
+            let (start, each) = (Instant::now(), Duration::from_millis(each_takes_ms));
+            let mut retries = Retries::new(start);
+            (1..1000).find(|attempt| !retries.allow(start + each * *attempt, progress_until.min(*attempt)))
+        };
+        assert_eq!(attempts(100, 0), Some(20), "members refuse at once");
+        assert_eq!(attempts(7000, 0), Some(3), "they are silent");
+        assert_eq!(attempts(7000, 10), Some(13), "a backlog arrives over a slow link");
+        assert_eq!(attempts(100, u32::MAX), Some(64), "a minority keeps writing");
     }
 }

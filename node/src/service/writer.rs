@@ -191,7 +191,7 @@ impl Writer {
         precondition: Precondition,
         by: Option<CallerId>,
     ) -> Result<Version, WriteError> {
-        self.requires_history().await?;
+        self.names.requires_history().await?;
         let command =
             Command::Mark { name: name.clone(), attributes, precondition, created_at: wall_clock(), by };
         match self.backend.catalog.command(command).await? {
@@ -202,16 +202,11 @@ impl Writer {
 
     /// Ends at most [`MAX_ENDED`](kepler_protocol::version::MAX_ENDED) past records in one write. Turns history on.
     pub async fn end_past(&self, dots: Vec<Dot>, fate: Fate, by: Option<CallerId>) -> Result<(), WriteError> {
-        self.requires_history().await?;
+        self.names.requires_history().await?;
         match self.backend.catalog.command(Command::End { dots, fate, created_at: wall_clock(), by }).await? {
             Outcome::Published { .. } => Ok(()),
             other => Err(refused(other, &Name::system("history/")?)),
         }
-    }
-
-    /// Once history is on, every member supports it, also one whose level is unknown for now.
-    async fn requires_history(&self) -> Result<(), WriteError> {
-        if self.names.keeps_history().await? { Ok(()) } else { self.names.requires(level::HISTORY).await }
     }
 
     /// Deletes a name; it is no error if there is none.

@@ -299,8 +299,14 @@ impl Handle {
                 let _turn = turn(self.turns(at).small_chunks).await;
                 self.on_line(at, LineKind::Shared, Question::refer(ids.clone(), dot)).await
             };
-            let answer =
-                tokio::time::timeout(CONNECT, referring).await.map_err(|_| PeerError::TimedOut)??;
+            // The turn and the answer may wait behind chunks, and behind the references of other writes.
+            let link = self.links().to(at);
+            let answer = tokio::select! {
+                biased;
+                answer = referring => answer?,
+                () = link.stalled(CONNECT) => return Err(PeerError::TimedOut),
+            };
+            link.record(|link, now| link.half_mut(Direction::Send).moved = Some(now));
             return Ok((0..ids.len()).map(|index| answer.get(index) == Some(&1)).collect());
         }
         let limits = &self.inner.limits;

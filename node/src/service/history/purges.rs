@@ -9,7 +9,6 @@ use kepler_protocol::api::FolderLine;
 use kepler_protocol::catalog::command::Consistency;
 use kepler_protocol::history::Folder;
 use kepler_protocol::history::purge::{self, Purged, Request, Scope, Target};
-use kepler_protocol::level;
 use kepler_protocol::name::Name;
 use kepler_protocol::procedure::Failure;
 use tokio::sync::mpsc;
@@ -28,9 +27,7 @@ pub struct Purges(pub(super) Base);
 impl Purges {
     /// Purges a name or a version, or starts to purge a folder, which goes on while the stream is read.
     pub async fn start(&self, request: Request, caller: Caller) -> Result<FolderStream, WriteError> {
-        if !self.0.past.is_on().await? {
-            self.0.names.requires(level::HISTORY).await?;
-        }
+        self.0.names.requires_history().await?;
         info!(?request, caller = %caller.id, "a purge was requested");
         let purge = Purge { base: self.0.clone(), request, caller };
         let (name, missing) = match &purge.request.target {
