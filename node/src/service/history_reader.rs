@@ -33,7 +33,7 @@ const FIRST_BATCH: usize = 4;
 const MAX_BATCH: usize = 512;
 
 /// The most folders in one answer about usage.
-const MAX_FOLDERS: usize = 100_000;
+const MAX_FOLDERS: usize = if cfg!(test) { 8 } else { 100_000 };
 
 /// Why a request on history was refused.
 #[derive(Debug, thiserror::Error)]

@@ -468,6 +468,19 @@ async fn the_name_of_a_snapshot_works_wherever_a_time_does() {
 }
 
 #[tokio::test]
+async fn usage_of_too_many_folders_is_refused_and_names_the_remedy() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    api.put("1/2/3/4/5/6/7/8/gone", "12345").await;
+    api.delete("1/2/3/4/5/6/7/8/gone").await;
+    let most = api.get("/v1/history/usage?depth=7").await.json();
+    assert_eq!(most["folders"].as_array().map(Vec::len), Some(8));
+    let refused = api.get("/v1/history/usage?depth=8").await;
+    assert_eq!(refused.status, 400);
+    assert!(refused.json().to_string().contains("more than 8 folders have history: ask for a smaller depth"));
+}
+
+#[tokio::test]
 async fn usage_is_summed_by_folder_and_a_purge_ends_it() {
     let gateway = gateway(Anonymous::None).await;
     let api = Api::root(&gateway);
