@@ -93,10 +93,12 @@ pub fn judge(facts: Facts<'_>, nodes: Vec<NodeHealth>) -> Health {
         findings.degraded(why.to_owned());
     }
     for record in facts.undecodable {
-        findings.degraded(format!(
-            "{record}: upgrade this node if a later release wrote it, or delete it with `kepler cluster discard {}`",
-            record.version
-        ));
+        let fix = match record.is_unavailable {
+            true => "start the nodes that are down; only if it is lost for good,",
+            false => "upgrade this node if a later release wrote it, or",
+        };
+        findings
+            .degraded(format!("{record}: {fix} delete it with `kepler cluster discard {}`", record.version));
     }
     let mut host_findings = Vec::new();
     for (status, finding) in hosts::judge(&nodes, owners) {
@@ -113,6 +115,17 @@ pub fn judge(facts: Facts<'_>, nodes: Vec<NodeHealth>) -> Health {
         network::report(&facts, &nodes, &mut findings);
     }
     findings.conclude(Health { nodes, host_findings, ..health })
+}
+
+/// Adds that `node` failed to read its catalog while it gathered the [`Facts`].
+pub fn with_unreadable_catalog(mut health: Health, node: NodeId, error: &str) -> Health {
+    // It is the first reason unless there is a worse one.
+    let at = usize::from(health.status > HealthStatus::Degraded).min(health.reasons.len());
+    let reason =
+        format!("{node} cannot read its catalog ({error}), so this report may be incomplete: check its disk");
+    health.reasons.insert(at, reason);
+    health.about.insert(at, Some(node));
+    Health { status: health.status.max(HealthStatus::Degraded), ..health }
 }
 
 /// How long the copies that owners lack take, if it goes on like this: as long as the node that takes longest, and no less

@@ -228,9 +228,8 @@ pub enum Reply {
     },
     /// The founder's policy.
     DefaultHistory(Option<DefaultHistory>),
-    /// The heads of records with their bodies, and the `after` of the next page. A body that is unavailable is empty, which
-    /// makes its record undecodable.
-    Scanned(Vec<(Version, Vec<u8>)>, Option<String>),
+    /// The heads of records with their bodies, and the `after` of the next page.
+    Scanned(Vec<(Version, record::Body)>, Option<String>),
     /// Timelines in the order of their names, and the `after` of the next page.
     Timelines(Vec<Timeline>, Option<String>),
     /// Past records.

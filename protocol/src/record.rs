@@ -220,6 +220,15 @@ impl<R: Record> Stored<R> {
         Ok(Self { key, value, version: version.dot, written_at: version.created_at })
     }
 
+    /// The same for a scan, which goes on where a body is unavailable.
+    ///
+    /// # Errors
+    /// The body is unavailable, or cannot be decoded.
+    pub fn decode_scanned(version: &Version, body: Body) -> Result<Self, Undecodable> {
+        let unavailable = |reason| Undecodable { is_unavailable: true, ..Undecodable::new(version, reason) };
+        Self::decode(version, body.map_err(unavailable)?)
+    }
+
     /// The time since it was written, by the wall clock.
     pub const fn age(&self, now: UnixMillis) -> Duration {
         Duration::from_millis(now.0.saturating_sub(self.written_at.0))
@@ -276,9 +285,12 @@ impl From<minicbor::decode::Error> for Malformed {
     }
 }
 
+/// The body of a record, or why it is unavailable.
+pub type Body = Result<Vec<u8>, String>;
+
 /// A record that exists and cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the record {} cannot be decoded ({reason})", self.path())]
+#[error("the record {} cannot be {} ({reason})", self.path(), self.failed_step())]
 pub struct Undecodable {
     /// Its system name.
     pub name: Name,
@@ -286,17 +298,23 @@ pub struct Undecodable {
     pub version: Dot,
     /// What is wrong with it.
     pub reason: String,
+    /// Its body could not be read. The record may be intact, and come back with the members that hold it.
+    pub is_unavailable: bool,
 }
 
 impl Undecodable {
     /// This version cannot be decoded.
     pub fn new(version: &Version, reason: String) -> Self {
-        Self { name: version.name.clone(), version: version.dot, reason }
+        Self { name: version.name.clone(), version: version.dot, reason, is_unavailable: false }
     }
 
     /// Its name as operators read and type it.
     pub fn path(&self) -> &str {
         self.name.as_str().trim_start_matches(OWN)
+    }
+
+    const fn failed_step(&self) -> &'static str {
+        if self.is_unavailable { "read" } else { "decoded" }
     }
 }
 
@@ -372,6 +390,14 @@ mod tests {
         assert_eq!(name_of::<Days>(&3), Ok(written.name.clone()));
         let expected = Stored { key: 3, value: Days(30), version: written.dot, written_at: UnixMillis(7) };
         assert_eq!(Stored::decode(&written, Vec::new()), Ok(expected));
+    }
+
+    #[test]
+    fn an_unavailable_body_is_not_reported_as_damage() {
+        let written = version("keep/3", Encoding::encode(&Days(30)).unwrap().attributes);
+        let error = Stored::<Days>::decode_scanned(&written, Err("no copy is reachable".into())).unwrap_err();
+        assert!(error.is_unavailable);
+        assert_eq!(error.to_string(), "the record keep/3 cannot be read (no copy is reachable)");
     }
 
     #[test]

@@ -338,7 +338,7 @@ impl Cluster {
         asked.insert(self.handles.me);
         let nodes = self.members.health(asked, &view).await;
         let (keys_at_risk, undecodable) = (self.keys.at_risk().await, self.records.undecodable().await);
-        let keeps_history = self.handles.store.catalog().keeps_history().await.unwrap_or(false);
+        let keeps_history = self.handles.store.catalog().keeps_history().await;
         // A halted node's own roster means nothing: it is judged as a node outside any cluster.
         let halted = self.catalog.is_halted().then(|| CommandError::Halted.to_string());
         let (roster, standing) = match &halted {
@@ -353,9 +353,17 @@ impl Cluster {
             standing,
             keys_at_risk,
             undecodable: &undecodable,
-            keeps_history,
+            keeps_history: matches!(keeps_history, Ok(true)),
         };
-        health::judge(facts, nodes)
+        let health = health::judge(facts, nodes);
+        match keeps_history {
+            Ok(_) => health,
+            Err(error) => health::with_unreadable_catalog(
+                health,
+                self.handles.me,
+                &format!("{:#}", anyhow::Error::new(error)),
+            ),
+        }
     }
 
     /// Sends an event whenever the health status changes, until the node stops. Members are asked only while a client

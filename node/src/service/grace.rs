@@ -43,6 +43,6 @@ impl Grace {
     /// Whether a chunk belongs to a version that survives or is within its grace period.
     pub async fn covers_chunk(&self, id: ChunkId) -> Result<bool, ReadError> {
         let Some(cutoff) = self.cutoff().await? else { return Ok(true) };
-        Ok(self.members.was_current_after(id, cutoff).await)
+        self.members.was_current_after(id, cutoff).await
     }
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt as _;
+use futures::{Stream, StreamExt as _};
 use kepler_protocol::api::{self, NodeHealth};
 use kepler_protocol::catalog::seen::Seen;
 use kepler_protocol::chunk::ChunkId;
@@ -19,6 +19,7 @@ use kepler_protocol::view::{Member, State, View};
 use kepler_protocol::wire::operations::{Answer, Copied, MAX_REPLACED, Question, Replaced};
 use tokio::sync::watch;
 
+use super::ReadError;
 use super::responder::Responder;
 use crate::clock::wall_clock;
 use crate::replication::Handles;
@@ -134,21 +135,25 @@ impl Members {
 
     /// Whether a member holds a chunk for a version that survives or ended after `time`. This node is asked first, and then
     /// the others in the order of the chunk's preference list.
-    pub async fn was_current_after(&self, id: ChunkId, time: UnixMillis) -> bool {
+    ///
+    /// # Errors
+    /// No member confirmed it, and some were silent.
+    pub async fn was_current_after(&self, id: ChunkId, time: UnixMillis) -> Result<bool, ReadError> {
         let question = &Question::CurrentAfter(id, time);
-        let confirms = move |node| async move {
-            self.ask_one(node, question, ANSWER_WITHIN).await == Some(Answer::CurrentAfter(true))
+        let ask = move |node| async move {
+            match self.ask_one(node, question, ANSWER_WITHIN).await {
+                Some(Answer::CurrentAfter(confirms)) => Some(confirms),
+                _ => None,
+            }
         };
-        if confirms(self.me).await {
-            return true;
+        let own = ask(self.me).await;
+        if own == Some(true) {
+            return Ok(true);
         }
         let mut others = self.view.borrow().ring().owners(id.key(), SAMPLE);
         others.retain(|node| *node != self.me);
-        futures::stream::iter(others)
-            .map(confirms)
-            .buffer_unordered(HOLDERS_AT_ONCE)
-            .any(std::future::ready)
-            .await
+        let others = futures::stream::iter(others).map(ask).buffer_unordered(HOLDERS_AT_ONCE);
+        any_confirms(futures::stream::iter([own]).chain(others)).await
     }
 
     /// The wall clock of each of `nodes`; `None` for those that are unreachable or silent.
@@ -195,5 +200,34 @@ impl Members {
             None => member.is_some_and(|m| m.state.is_reachable() && m.metadata.clock_unset == Some(true)),
         };
         health
+    }
+}
+
+/// Whether any answer is yes. A silent member (`None`) may be the only holder, so it rules out a no.
+async fn any_confirms(answers: impl Stream<Item = Option<bool>>) -> Result<bool, ReadError> {
+    let mut answers = std::pin::pin!(answers);
+    let (mut answered, mut needed) = (0, 0);
+    while let Some(answer) = answers.next().await {
+        if answer == Some(true) {
+            return Ok(true);
+        }
+        answered += usize::from(answer.is_some());
+        needed += 1;
+    }
+    if answered == needed { Ok(false) } else { Err(ReadError::NoQuorum { answered, needed }) }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::stream::iter;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_silent_member_is_not_taken_for_one_that_denies() {
+        assert!(matches!(any_confirms(iter([Some(false), None, Some(true)])).await, Ok(true)));
+        assert!(matches!(any_confirms(iter([Some(false); 3])).await, Ok(false)));
+        let unknown = any_confirms(iter([Some(false), None, Some(false)])).await;
+        assert!(matches!(unknown, Err(ReadError::NoQuorum { answered: 2, needed: 3 })), "{unknown:?}");
     }
 }

@@ -8,7 +8,7 @@ use futures::{TryStreamExt as _, stream};
 use kepler_protocol::api::Durability;
 use kepler_protocol::catalog::command::Precondition;
 use kepler_protocol::name::Name;
-use kepler_protocol::record::{self, Encoded, MAX_BODY_BYTES, Record, Scan, Stored, Undecodable};
+use kepler_protocol::record::{self, Body, Encoded, MAX_BODY_BYTES, Record, Scan, Stored, Undecodable};
 use kepler_protocol::version::{Dot, Version};
 use parking_lot::Mutex;
 use tracing::warn;
@@ -188,19 +188,18 @@ impl Records {
         Ok(self.writer.write(request, Options::default()).await?.version)
     }
 
-    /// A page of the heads of the system names with a prefix and a suffix, with their bodies, and the `after` of the next page. A body that is
-    /// unavailable is left empty.
+    /// A page of the heads of the system names with a prefix and a suffix, with their bodies, and the `after` of the next page.
     pub(super) async fn page(
         &self,
         prefix: String,
         suffix: &str,
         after: Option<String>,
         limit: usize,
-    ) -> Result<(Vec<(Version, Vec<u8>)>, Option<String>), ReadError> {
+    ) -> Result<(Vec<(Version, Body)>, Option<String>), ReadError> {
         let page = self.store.catalog().list(prefix, None, after, limit).await?;
         let mut heads = Vec::with_capacity(page.files.len());
         for listed in page.files.into_iter().filter(|listed| listed.head.name.as_str().ends_with(suffix)) {
-            let body = self.body(&listed.head).await.unwrap_or_default();
+            let body = self.scanned_body(&listed.head).await;
             heads.push((listed.head, body));
         }
         Ok((heads, page.next))
@@ -232,16 +231,17 @@ impl Records {
             }
         }
         for head in heads {
-            let body = self.body(&head).await.map_err(|error| Undecodable::new(&head, error.to_string()));
-            let decoded = body.and_then(|body| Stored::decode(&head, body));
-            match &decoded {
-                // Its body may have been unavailable before.
-                Ok(_) => drop(self.undecodable.lock().remove(&head.dot)),
-                Err(undecodable) => self.note(undecodable),
-            }
-            scan.push(decoded);
+            let body = self.scanned_body(&head).await;
+            scan.push(Stored::decode_scanned(&head, body).inspect_err(|error| self.note(error)));
         }
         Ok(page.next)
+    }
+
+    /// Reads a body for a scan. One that was unavailable and is back is no longer reported, nor can it be discarded.
+    async fn scanned_body(&self, version: &Version) -> Body {
+        let body = self.body(version).await.map_err(|error| error.to_string())?;
+        self.undecodable.lock().retain(|dot, noted| !(noted.is_unavailable && *dot == version.dot));
+        Ok(body)
     }
 
     async fn body(&self, version: &Version) -> Result<Vec<u8>, ReadError> {

@@ -146,7 +146,7 @@ pub(super) async fn scan_page<R: Record>(
         unreachable!("records were asked for")
     };
     for (head, body) in heads {
-        scan.push(Stored::decode(&head, body));
+        scan.push(Stored::decode_scanned(&head, body));
     }
     Ok(next)
 }

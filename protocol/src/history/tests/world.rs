@@ -175,7 +175,7 @@ impl World {
                 let heads: Vec<&Version> = self.heads(&prefix, after.as_deref()).take(PAGE).collect();
                 let next = heads.last().map(|last| last.name.to_string());
                 let heads = heads.into_iter().filter(|head| head.name.as_str().ends_with(suffix));
-                Reply::Scanned(heads.map(|head| self.with_body(head)).collect(), next)
+                Reply::Scanned(heads.map(|head| (head.clone(), Ok(self.with_body(head).1))).collect(), next)
             }
             Call::Timelines(query) => self.timelines(query),
             Call::Past(query) => Reply::Past(self.records_for(&query)),

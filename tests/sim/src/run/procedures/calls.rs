@@ -97,7 +97,7 @@ impl<P: Process> Run<P> {
                     unreachable!("a listing gives a page")
                 };
                 let heads = heads.into_iter().filter(|head| head.name.as_str().ends_with(suffix));
-                let records = heads.map(|head| (head.clone(), self.body(&head))).collect();
+                let records = heads.map(|head| (head.clone(), Ok(self.body(&head)))).collect();
                 return self.after(Duration::ZERO, move |run| {
                     run.when_thawed(host, |run| then(run, Ok(Reply::Scanned(records, next))));
                 });
