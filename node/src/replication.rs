@@ -95,7 +95,7 @@ impl RosterStatus {
 
     /// The owners of a chunk if every member of the roster were up.
     pub fn owners(&self, key: u64) -> Vec<NodeId> {
-        self.ring.owners(key, self.replicas().map_or(0, |(wanted, _)| wanted))
+        self.ring.owners(key, self.roster.as_ref().map_or(0, |roster| roster.copies()))
     }
 
     /// The roster, once there is one.

@@ -11,6 +11,7 @@ use cid::Cid;
 use multihash::Multihash;
 use sha2::{Digest, Sha256};
 
+use crate::shard::{self, Scheme, Shard};
 use crate::text::text_in_json;
 
 /// Multihash code of sha2-256.
@@ -45,24 +46,64 @@ impl Codec {
 }
 
 /// The name of a chunk: a CIDv1 with sha2-256 and codec raw or dag-pb.
+///
+/// Between nodes and in the store, an id may name one shard of the chunk instead. Its text is the CID followed by k, m and
+/// the index, as in `bafk….4-2.5`, so all pieces of a chunk sort together, the whole one first. Clients never see such an id.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ChunkId {
     codec: Codec,
     digest: [u8; 32],
+    shard: Option<Shard>,
 }
 
 impl ChunkId {
     /// The first of all ids, in their order.
-    pub(crate) const LEAST: Self = Self { codec: Codec::Raw, digest: [0; 32] };
+    pub(crate) const LEAST: Self = Self::from_digest(Codec::Raw, [0; 32]);
 
     /// The id of `bytes`.
     pub fn of(codec: Codec, bytes: &[u8]) -> Self {
-        Self { codec, digest: Sha256::digest(bytes).into() }
+        Self::from_digest(codec, Sha256::digest(bytes).into())
     }
 
     /// The id with this digest, computed elsewhere.
     pub const fn from_digest(codec: Codec, digest: [u8; 32]) -> Self {
-        Self { codec, digest }
+        Self { codec, digest, shard: None }
+    }
+
+    /// The shard that it names; `None` for a whole chunk.
+    pub const fn shard(&self) -> Option<Shard> {
+        self.shard
+    }
+
+    /// The id of a shard of the same chunk, or with `None` of the whole chunk.
+    #[must_use]
+    pub const fn piece(&self, shard: Option<Shard>) -> Self {
+        Self { shard, ..*self }
+    }
+
+    /// The id of the whole chunk.
+    #[must_use]
+    pub const fn whole(&self) -> Self {
+        self.piece(None)
+    }
+
+    /// Whether `bytes` are what it names: a chunk by its hash, a shard by its trailer.
+    pub fn matches(&self, bytes: &[u8]) -> bool {
+        let Some(shard) = self.shard else { return Self::of(self.codec, bytes) == *self };
+        let mut verifier = shard::Verifier::new(shard, &self.digest, bytes.len() as u64);
+        verifier.update(bytes);
+        verifier.is_intact()
+    }
+
+    /// Parses the text of a chunk's or a shard's id. [`FromStr`] accepts only the former.
+    ///
+    /// # Errors
+    /// Anything but the canonical text.
+    pub fn parse_piece(text: &str) -> Result<Self, InvalidChunkId> {
+        let Some((cid, suffix)) = text.split_once('.') else { return text.parse() };
+        let mut shards = Scheme::ALL.into_iter().flat_map(Scheme::shards);
+        let shard = shards.find(|shard| suffix_of(*shard) == suffix).ok_or(InvalidChunkId)?;
+        Ok(cid.parse::<Self>()?.piece(Some(shard)))
     }
 
     /// What the chunk's bytes are.
@@ -105,8 +146,13 @@ impl ChunkId {
             return Err(InvalidChunkId);
         }
         let digest = cid.hash().digest().try_into().map_err(|_| InvalidChunkId)?;
-        Ok(Self { codec, digest })
+        Ok(Self::from_digest(codec, digest))
     }
+}
+
+fn suffix_of(shard: Shard) -> String {
+    let [data, parity, index] = shard.to_bytes();
+    format!("{data}-{parity}.{index}")
 }
 
 /// A CID that names no chunk of this store.
@@ -127,7 +173,11 @@ impl fmt::Display for ChunkId {
             let pair = u16::from_be_bytes([cid[byte], cid[byte + 1]]);
             *digit = DIGITS[usize::from(pair >> (11 - bit) & 31)];
         }
-        f.pad(std::str::from_utf8(&text).map_err(|_| fmt::Error)?)
+        let cid = std::str::from_utf8(&text).map_err(|_| fmt::Error)?;
+        match self.shard {
+            None => f.pad(cid),
+            Some(shard) => f.pad(&format!("{cid}.{}", suffix_of(shard))),
+        }
     }
 }
 
@@ -156,29 +206,32 @@ impl<C> minicbor::Encode<C> for ChunkId {
         e: &mut minicbor::Encoder<W>,
         _: &mut C,
     ) -> Result<(), minicbor::encode::Error<W::Error>> {
-        let mut bytes = [self.codec as u8; 33];
-        bytes[1..].copy_from_slice(&self.digest);
-        e.bytes(&bytes)?;
-        Ok(())
+        let mut bytes = [self.codec as u8; 36];
+        bytes[1..33].copy_from_slice(&self.digest);
+        let Some(shard) = self.shard else { return e.bytes(&bytes[..33])?.ok() };
+        bytes[33..].copy_from_slice(&shard.to_bytes());
+        e.bytes(&bytes)?.ok()
     }
 }
 
 impl<'b, C> minicbor::Decode<'b, C> for ChunkId {
     fn decode(d: &mut minicbor::Decoder<'b>, _: &mut C) -> Result<Self, minicbor::decode::Error> {
         let invalid = || minicbor::decode::Error::message("not a chunk id");
-        let (code, digest) = d.bytes()?.split_first().ok_or_else(invalid)?;
+        let (code, rest) = d.bytes()?.split_first().ok_or_else(invalid)?;
+        let (digest, shard) = rest.split_first_chunk().ok_or_else(invalid)?;
         Ok(Self {
             codec: Codec::from_code(u64::from(*code)).ok_or_else(invalid)?,
-            digest: digest.try_into().map_err(|_| invalid())?,
+            digest: *digest,
+            shard: if shard.is_empty() { None } else { Some(Shard::from_bytes(shard).ok_or_else(invalid)?) },
         })
     }
 }
 
 text_in_json!(ChunkId);
 
-/// Bytes together with the id they hash to.
+/// The bytes of a chunk or a shard, together with their id.
 ///
-/// Invariant: `id` is the hash of `bytes`. Both constructors establish it, so a `Chunk` in hand
+/// Invariant: `id` [matches](ChunkId::matches) `bytes`. Every constructor establishes it, so a `Chunk` in hand
 /// never needs checking again.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Chunk {
@@ -192,13 +245,22 @@ impl Chunk {
         Self { id: ChunkId::of(codec, &bytes), bytes }
     }
 
+    /// Makes a shard of the chunk `whole`, which has `size` bytes, by appending the trailer to its payload.
+    pub fn seal(whole: ChunkId, size: u64, shard: Shard, mut payload: Vec<u8>) -> Self {
+        let trailer = shard.trailer(&whole.digest, &payload, size);
+        payload.extend(trailer);
+        Self { id: whole.piece(Some(shard)), bytes: payload.into() }
+    }
+
     /// Accepts bytes that a disk or a peer claims to be `id`.
     ///
     /// # Errors
     /// [`Corrupt`] if they hash to something else.
     pub fn verify(id: ChunkId, bytes: Bytes) -> Result<Self, Corrupt> {
-        let chunk = Self::new(id.codec, bytes);
-        if chunk.id == id { Ok(chunk) } else { Err(Corrupt { expected: id, actual: chunk.id }) }
+        if id.matches(&bytes) {
+            return Ok(Self { id, bytes });
+        }
+        Err(Corrupt { expected: id, actual: ChunkId::of(id.codec, &bytes) })
     }
 
     /// The chunk's name.
@@ -251,6 +313,21 @@ mod tests {
             assert_eq!(id.to_string().parse(), Ok(id));
             assert_eq!(ChunkId::from_cid_bytes(&id.to_cid_bytes()), Ok(id));
             assert_eq!(minicbor::decode::<ChunkId>(&minicbor::to_vec(id).unwrap()).unwrap(), id);
+        }
+    }
+
+    #[test]
+    fn a_shards_id_has_one_spelling_that_clients_cannot_use() {
+        let whole = ChunkId::of(Codec::Raw, b"kepler");
+        for shard in Scheme::ALL.into_iter().flat_map(Scheme::shards) {
+            let id = whole.piece(Some(shard));
+            assert_eq!(ChunkId::parse_piece(&id.to_string()), Ok(id));
+            assert_eq!(id.to_string().parse::<ChunkId>(), Err(InvalidChunkId));
+            assert_eq!(minicbor::decode::<ChunkId>(&minicbor::to_vec(id).unwrap()).unwrap(), id);
+        }
+        assert_eq!(whole.piece(Scheme::FourPlusTwo.shard(5)).to_string(), format!("{whole}.4-2.5"));
+        for suffix in ["", "4-2", "4-2.6", "4-2.05", "3-1.0", "tmp"] {
+            assert_eq!(ChunkId::parse_piece(&format!("{whole}.{suffix}")), Err(InvalidChunkId), "{suffix}");
         }
     }
 

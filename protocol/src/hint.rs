@@ -43,7 +43,7 @@ impl Aims {
             return false;
         }
         self.ring = roster.ring_without(&leaving, &self.ring);
-        self.wanted = roster.replicas().min(self.ring.len());
+        self.wanted = roster.copies().min(self.ring.len());
         self.majority = roster.majority();
         self.by = Some((roster.number, leaving));
         true
@@ -114,7 +114,12 @@ mod tests {
         let seen = states.iter().enumerate();
         let seen = seen.map(|(at, state)| Member::sample(id(at).as_str(), *state));
         let mut aims = Aims::default();
-        assert!(aims.follow(&Roster { number: 1, constants, members }, &View::new(CAPACITY, seen)));
+        assert!(
+            aims.follow(
+                &Roster { number: 1, constants, redundancy: None, members },
+                &View::new(CAPACITY, seen)
+            )
+        );
         aims
     }
 

@@ -14,9 +14,10 @@
 pub type Level = u16;
 
 /// What this program understands.
-pub const CURRENT: Level = HISTORY;
+pub const CURRENT: Level = CODING;
 
-/// What every newcomer must understand. A cluster that keeps history or has bound a share link requires level 5.
+/// What every newcomer must understand. A cluster that keeps history or has bound a share link requires level 5, and one
+/// that has ever been coded level 6.
 pub const REQUIRED: Level = FOLDERS;
 
 /// Small chunks go many at a time.
@@ -45,3 +46,6 @@ pub const REFER_BY_LINE: Level = 5;
 
 /// A version names the first version of its file, to which share links are bound.
 pub const FILE_IDENTITY: Level = 5;
+
+/// The roster names an erasure coding scheme, and chunk ids may name shards.
+pub const CODING: Level = 6;

@@ -37,6 +37,7 @@
 //! | [`forwarding`] | when owners fetch a new chunk from each other, to spare the writer's uplink |
 //! | [`throttle`] | when how many bytes of background traffic may pass |
 //! | [`quorum`] | when enough replicas have acknowledged, and whom to try instead |
+//! | [`shard`], [`coding`] | erasure coding: schemes, the format of a shard, and what a chunk's shards need |
 //! | [`upload`] | what a write has left to do, from its first chunk to its end |
 //! | [`wire`] | frames and sealed datagrams, with their limits |
 //! | [`api`] | the JSON shapes of the HTTP API |
@@ -51,6 +52,7 @@ pub mod attributes;
 pub mod catalog;
 pub mod chunk;
 pub mod chunker;
+pub mod coding;
 pub mod explain;
 pub mod folder;
 pub mod forwarding;
@@ -85,6 +87,7 @@ pub mod replicator;
 pub mod restore;
 pub mod ring;
 pub mod roster;
+pub mod shard;
 pub mod space;
 #[cfg(test)]
 mod stored_records;

@@ -120,6 +120,13 @@ pub enum Bug {
     NoFolderSync,
     /// Who is drained does not ask whether the others know all that its catalog knows.
     LeavesUnshared,
+    // In erasure coding.
+    /// A copy is released as soon as its shards are on their way.
+    ReleasedBeforeShards,
+    /// Two owners that hold the same index count as two.
+    EqualShardsCount,
+    /// A deduplication hit counts although only k shard holders have recorded its reference.
+    ReferenceMissesHolder,
     // In moves.
     /// The home replicas are told that the old name has ended before they are told of the new one.
     TombstoneEarly,

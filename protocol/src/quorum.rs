@@ -67,10 +67,12 @@ impl Config {
     /// the members that stay are enough.
     pub fn of(durability: Durability, roster: &Roster, view: &View) -> Self {
         let wanted = match durability {
-            Durability::All => roster.replicas(),
+            Durability::All => roster.copies(),
             Durability::Quorum | Durability::Fast => roster.replicas_now(view),
         };
-        Self { majority: roster.majority().min(wanted), ..Self::new(durability, wanted) }
+        // A coded cluster survives a lost disk, whatever its replication factor.
+        let least = if roster.redundancy().scheme().is_some() { 2 } else { 1 };
+        Self { majority: roster.majority().max(least).min(wanted), ..Self::new(durability, wanted) }
     }
 
     /// Acknowledgements without which there is no success.

@@ -22,6 +22,8 @@
 //! | [`Action::Ask`] | [`Input::Answer`] | sends a [`Question`] to a peer; [`Unreachable`] after the deadline |
 //! | [`Action::Answer`] | nothing | answers a peer's question |
 //! | [`Action::Look`] | [`Done::Looked`] | looks up chunks and the digests of their references |
+//! | [`Action::Inspect`] | [`Done::Inspected`] | looks up the shards and copies of chunks |
+//! | [`Action::Mend`] | [`Done::Mended`] | sends a piece that is here as it is. For any other it decodes the chunk, checks the CID, encodes it and test-decodes; paced |
 //! | [`Action::Promise`] | [`Done::Promised`] | hashes the file, then in one transaction: [`rules::promise`], adopt the references, record the promise for [`rules::PROMISE`] from the commit on |
 //! | [`Action::References`] | [`Done::References`] | reads the references that have not ended |
 //! | [`Action::Send`] | [`Done::Sent`] for each | pushes chunks with their references (only these, where they are held), paced by the throttle |
@@ -44,6 +46,8 @@
 //! | [`plan`] | what is sent next |
 //! | [`fetches`] | which chunks that should be here are fetched, and which are lost |
 //! | [`deletion`] | whose promises a superfluous copy needs; which chunks without references are collected |
+//! | [`stripes`] | which coded chunks a round surveys, and their margin |
+//! | [`mending`] | how a stripe is converted, repaired and handed off |
 //! | [`resume`] | what there is no room to remember, and is counted; when a list that was full goes on |
 //! | [`calls`] | what follows from answers and from what was done; what peers are answered |
 //! | [`holding`], [`message`] | what the disk holds, and how two nodes compare it; the wire |
@@ -54,7 +58,7 @@
 //!
 //! # Invariants
 //!
-//! A copy goes only against promises of all N owners or because all its references have ended;
+//! A copy or shard goes only against promises of all N owners of copies or all k+m owners of shards, or because all its references have ended;
 //! nothing goes while too many members are dead; every queue here has a cap, and what does
 //! not fit is found again by a later pass.
 
@@ -66,6 +70,7 @@ mod fetches;
 pub mod health;
 pub mod holding;
 pub mod memory;
+mod mending;
 pub mod message;
 mod pass;
 mod plan;
@@ -74,6 +79,7 @@ mod rings;
 mod rounds;
 pub mod rules;
 mod scrub;
+mod stripes;
 mod survey;
 #[cfg(test)]
 mod tests;
@@ -95,6 +101,7 @@ use calls::{Call, Calls};
 use deletion::{Collection, Releases};
 use fetches::Fetches;
 use health::Rate;
+use mending::Mending;
 use message::{Held, Item, Question, without_references};
 use pass::Pass;
 use plan::{Plan, Step};
@@ -102,6 +109,7 @@ use resume::Resume;
 use rings::Rings;
 use rounds::Rounds;
 use scrub::{Scrub, Search, Unreadable};
+use stripes::Stripes;
 use survey::Survey;
 
 /// How long a question may take.
@@ -117,6 +125,8 @@ pub struct Replicator {
     rings: Rings,
     rounds: Rounds,
     survey: Survey,
+    stripes: Stripes,
+    mending: Mending,
     resume: Resume,
     plan: Plan,
     releases: Releases,
@@ -147,6 +157,8 @@ impl Replicator {
             rings: Rings::new(config.node, delay, config.handoff_grace, now),
             rounds: Rounds::new(now, config.inventory_interval),
             survey: Survey::default(),
+            stripes: Stripes::default(),
+            mending: Mending::default(),
             resume: Resume::default(),
             plan: Plan::default(),
             releases: Releases::default(),
@@ -188,6 +200,7 @@ impl Replicator {
             Input::Answer { id, result } => self.answer(now, id, result.ok()),
             Input::Done { id, done } => self.done(now, id, done),
             Input::Lost(chunk) => self.lost(now, chunk),
+            Input::Review(piece) => self.review(now, piece),
             Input::Unreadable(chunk) => self.unreadable(now, chunk),
             Input::Repair(action) => {
                 self.paused = action == api::Action::Pause;
@@ -215,10 +228,11 @@ impl Replicator {
             return None;
         }
         let plan = self.plan.poll_timeout().filter(|_| !self.waits_for_peers());
-        let work = [plan, self.fetches.poll_timeout()].into_iter().flatten();
+        let work = [plan, self.fetches.poll_timeout(), self.mending.poll_timeout()].into_iter().flatten();
         let work = work.filter(|_| !self.paused);
         let search = self.search.poll_timeout().filter(|_| self.ready);
-        let rest = [self.rings.poll_timeout(), self.rounds.poll_timeout(), self.scrub.poll_timeout(), search];
+        let rounds = self.rounds.poll_timeout().filter(|_| self.stripes.is_idle() || !self.rounds.is_idle());
+        let rest = [self.rings.poll_timeout(), rounds, self.scrub.poll_timeout(), search];
         work.chain(rest.into_iter().flatten()).min()
     }
 
@@ -290,11 +304,15 @@ impl Replicator {
         while let Some(node) = self.rings.ask(now) {
             self.ask_held(node, Vec::new(), Call::Presence(node));
         }
-        if self.rounds.is_idle() && self.survey.is_idle() {
+        if self.rounds.is_idle() && self.rounds.ended && self.stripes.is_idle() {
+            self.end_stripe_round(now);
+        }
+        if self.rounds.is_idle() && self.survey.is_idle() && self.stripes.is_idle() {
             self.plan.overflow.end_round(self.rounds.settle());
         }
         self.rounds.held = self.resume.copies_go_on();
-        if self.rounds.begin(now, self.rings.epoch()) {
+        if self.stripes.is_idle() && self.rounds.begin(now, self.rings.epoch()) {
+            self.stripes.begin_round(now, self.rings.epoch());
             self.plan.overflow.begin_round();
             self.begin_pass();
         }
@@ -311,10 +329,8 @@ impl Replicator {
                 let from = self.rings.reachable_owners(&chunk);
                 self.act(Call::Fetch(chunk), |id| Action::Fetch { id, chunk, from });
             }
-            // Whom the others removed while it was leaving is never ready again. The promises it needs are theirs.
-            let last = self.rings.is_leaving() && self.rings.is_removed();
-            let may = self.ready || last || Bug::CollectWhenCutOff.is_planted();
-            if may && (!self.breaker() || Bug::BreakerIgnored.is_planted()) {
+            self.mend_some(now);
+            if self.may_delete() {
                 self.release_some();
                 self.collect_some();
             }
@@ -334,10 +350,17 @@ impl Replicator {
         if let Some((restart, limit)) = self.scrub.next(now) {
             self.act(Call::Scrub, |id| Action::Scrub { id, restart, limit });
         }
-        if self.plan.is_empty() && self.repaired.0 > 0 {
+        if self.plan.is_empty() && self.mending.is_idle() && self.repaired.0 > 0 {
             let (chunks, bytes) = std::mem::take(&mut self.repaired);
             self.events.push_back(Event::Repaired { chunks, bytes });
         }
+    }
+
+    fn may_delete(&self) -> bool {
+        // A node that was removed while it was leaving is never ready again. It relies on the others' promises.
+        let last = self.rings.is_leaving() && self.rings.is_removed();
+        let may = self.ready || last || Bug::CollectWhenCutOff.is_planted();
+        may && !self.paused && (!self.breaker() || Bug::BreakerIgnored.is_planted())
     }
 
     /// After members died together nothing is sent before all peers have said what they lack: only then

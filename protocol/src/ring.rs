@@ -136,6 +136,31 @@ impl Ring {
         owners
     }
 
+    /// The `n` nodes that hold the shards of `key`; fewer if the ring has fewer. They are spread over the zones as evenly
+    /// as the zones' sizes allow: no zone gets a further one while another that has room has fewer.
+    pub fn spread(&self, key: u64, n: usize) -> Vec<NodeId> {
+        let (inner, n) = (&*self.inner, n.min(self.len()));
+        if inner.zones >= n {
+            return self.owners(key, n);
+        }
+        let mut sizes = vec![0; inner.zones];
+        inner.nodes.iter().for_each(|node| sizes[node.zone as usize] += 1);
+        let mut picks: Vec<&Token> = Vec::with_capacity(n);
+        for per_zone in 1..=n {
+            let room = sizes.iter().map(|size: &usize| per_zone.min(*size)).sum::<usize>().min(n);
+            for token in inner.clockwise(key) {
+                if picks.len() == room {
+                    break;
+                }
+                let in_zone = picks.iter().filter(|pick| pick.zone == token.zone).count();
+                if in_zone < per_zone && picks.iter().all(|pick| pick.node != token.node) {
+                    picks.push(token);
+                }
+            }
+        }
+        picks.into_iter().map(|pick| inner.nodes[pick.node as usize].id).collect()
+    }
+
     /// Replaces what is in `owners` by [`Ring::owners`]: no allocation where it has the room.
     pub fn owners_into(&self, key: u64, n: usize, owners: &mut Vec<NodeId>) {
         owners.clear();

@@ -16,6 +16,7 @@ use crate::identity::{ClusterId, DatabaseId};
 use crate::level::Level;
 use crate::node_id::NodeId;
 use crate::ring::{Ring, Weighted};
+use crate::shard::Redundancy;
 use crate::time::UnixMillis;
 use crate::view::View;
 
@@ -93,7 +94,7 @@ impl Entry {
     }
 }
 
-/// One decided list. Number n+1 differs from n by one member.
+/// One decided list. Number n+1 differs from n by one member, or by its redundancy.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Roster {
@@ -106,6 +107,9 @@ pub struct Roster {
     /// The members.
     #[n(2)]
     pub members: BTreeMap<NodeId, Entry>,
+    /// How large chunks are stored. `None` as long as the cluster has never been coded, so that no shard exists.
+    #[n(3)]
+    pub redundancy: Option<Redundancy>,
 }
 
 impl Roster {
@@ -119,6 +123,17 @@ impl Roster {
     /// N: the replication factor, or the number of members where that is less.
     pub fn replicas(&self) -> usize {
         usize::from(self.constants.replication_factor).min(self.members.len())
+    }
+
+    /// How large chunks are stored.
+    pub fn redundancy(&self) -> Redundancy {
+        self.redundancy.unwrap_or_default()
+    }
+
+    /// The copies of a chunk that is not coded: N, but m+1 at least, so that manifests survive what shards do.
+    pub fn copies(&self) -> usize {
+        let least = self.redundancy().scheme().map_or(0, |scheme| scheme.parity() + 1);
+        self.replicas().max(least.min(self.members.len()))
     }
 
     /// Whether silent members stay on the roster however long they are away.
@@ -140,12 +155,12 @@ impl Roster {
         self.members.keys().filter(|id| !leaves(id)).count()
     }
 
-    /// N for a chunk that is written now. Who leaves takes no copies: those who stay have what they will have without it.
-    /// Where all are told to leave, somebody will stay, and nothing changes before it is known who.
+    /// The copies of a chunk that is written now. Leaving members take none, so it is what the others will keep without them.
+    /// If all are told to leave, one will stay, and nothing changes until it is known which.
     pub fn replicas_now(&self, view: &View) -> usize {
         match self.staying(view) {
-            0 => self.replicas(),
-            staying => self.replicas().min(staying),
+            0 => self.copies(),
+            staying => self.copies().min(staying),
         }
     }
 

@@ -24,7 +24,7 @@ use super::error::DatabaseError;
 use super::references::{Judge, References};
 use super::schema::in_snapshot;
 use super::{catalog, chunks};
-use crate::clock::elapsed;
+use crate::clock::{elapsed, wall_millis};
 
 /// The inventory of chunks.
 pub struct Holdings {
@@ -150,7 +150,8 @@ const AFTER_ALL: &str = "~";
 fn read_page(db: &Connection, after: Option<ChunkId>, now: i64, live: &Seen) -> Result<Read, DatabaseError> {
     let after = after.map_or_else(String::new, |id| id.to_string());
     let sql =
-        "SELECT id, size, recovered, packed NOTNULL, unreferenced.since, surplus.since, owners FROM chunks
+        "SELECT id, size, recovered, packed NOTNULL, unreferenced.since, surplus.since, owners, created_at
+         FROM chunks
          LEFT JOIN unreferenced ON unreferenced.chunk_id = id LEFT JOIN surplus ON surplus.chunk_id = id
          WHERE id > ?1 AND gone = 0 ORDER BY id LIMIT ?2";
     let mut holdings = all(db, sql, params![after, saturate(PAGE)], |row| holding(row, now))?;
@@ -160,15 +161,16 @@ fn read_page(db: &Connection, after: Option<ChunkId>, now: i64, live: &Seen) -> 
     let last = holdings.last().filter(|_| more).map(|last| last.chunk.to_string());
     let mut references = references_in(db, &after, last.as_deref().unwrap_or(AFTER_ALL), live)?;
     for holding in &mut holdings {
-        let Referrers { kept, lost } = references.remove(&holding.chunk).unwrap_or_default();
+        let Referrers { kept, lost, live } = references.remove(&holding.chunk).unwrap_or_default();
         holding.kept |= !kept.is_empty();
+        holding.live |= live;
         (holding.lost, holding.references) = (lost, digest_of(&kept));
     }
     // References without a row: the chunk was lost here, and is not back yet. One that is being deleted
     // still has its row.
     let mut deleting = db.prepare_cached("SELECT 1 FROM chunks WHERE id = ?1")?;
     let (with_row, mut over) = (holdings.len(), Vec::new());
-    for (chunk, Referrers { kept, lost }) in references {
+    for (chunk, Referrers { kept, lost, live }) in references {
         if deleting.exists([chunk.to_string()])? {
             continue;
         }
@@ -183,6 +185,8 @@ fn read_page(db: &Connection, after: Option<ChunkId>, now: i64, live: &Seen) -> 
             kept: true,
             recovered: false,
             lost: false,
+            live,
+            age: Duration::MAX,
             references: digest_of(&kept),
             unreferenced_for: None,
             surplus: None,
@@ -217,6 +221,8 @@ fn holding(row: &Row<'_>, now: i64) -> Result<Holding, DatabaseError> {
         kept: recovered,
         recovered,
         lost: false,
+        live: recovered,
+        age: elapsed(wall_millis(), row.get(7)?),
         references: 0,
         unreferenced_for: since(4)?,
         surplus,
@@ -229,6 +235,8 @@ struct Referrers {
     kept: Vec<Dot>,
     /// Whether there is one that is lost.
     lost: bool,
+    /// Whether a version has one of them.
+    live: bool,
 }
 
 fn references_in(
@@ -248,7 +256,10 @@ fn references_in(
         let dot = parse(row, 1, "a dot")?;
         let of_chunk = found.entry(parse(row, 0, "a chunk id")?).or_default();
         match judge.judge(&dot)? {
-            Reference::Live | Reference::Unseen => of_chunk.kept.push(dot),
+            worth @ (Reference::Live | Reference::Unseen) => {
+                of_chunk.live |= worth == Reference::Live;
+                of_chunk.kept.push(dot);
+            }
             Reference::Lost => of_chunk.lost = true,
             Reference::Ended => {}
         }

@@ -17,6 +17,7 @@ fn roster(members: usize, factor: u8) -> Roster {
     };
     Roster {
         number: 1,
+        redundancy: None,
         constants: Constants {
             cluster: ClusterId([1; 16]),
             reference_capacity: 1 << 30,

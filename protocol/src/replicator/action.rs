@@ -8,6 +8,7 @@ use super::message::{Answer, Holds, Item, Question, Vouch};
 use super::rules::{Claim, Databases, GcGrace, Kept};
 use crate::api;
 use crate::chunk::ChunkId;
+use crate::coding::stripe::Piece;
 use crate::node_id::NodeId;
 use crate::roster::Roster;
 use crate::throttle::Pace;
@@ -84,6 +85,8 @@ pub enum Input {
     },
     /// Somebody found that this node's copy is gone or rotten, and set it aside: fetch it.
     Lost(ChunkId),
+    /// A reader or writer found that the stripe of this piece lacks a shard or a reference.
+    Review(ChunkId),
     /// The disk failed to give a chunk that is here, and failed again.
     Unreadable(ChunkId),
     /// An operator steers repair. Paused, nothing is sent, fetched or deleted; to start it begins a pass over the disk now.
@@ -128,6 +131,27 @@ pub enum Action {
         id: ActionId,
         /// With the references that the asker knows.
         items: Vec<Item>,
+    },
+    /// Look up the pieces that are here of these chunks.
+    Inspect {
+        /// The action.
+        id: ActionId,
+        /// Ids of whole chunks.
+        chunks: Vec<ChunkId>,
+    },
+    /// Bring pieces of a chunk to their owners, each with the references of all pieces that are here.
+    Mend {
+        /// The action.
+        id: ActionId,
+        /// The whole chunk.
+        chunk: ChunkId,
+        /// The pieces that exist, with their holders. This node is one.
+        holders: Vec<(NodeId, ChunkId)>,
+        /// The pieces to bring, with their owners, of which this node may be one. An owner that holds its piece gets only the
+        /// references.
+        targets: Vec<(NodeId, ChunkId)>,
+        /// How fast.
+        pace: Pace,
     },
     /// Promise to keep chunks.
     Promise {
@@ -213,6 +237,11 @@ pub enum Done {
     /// Of [`Action::Look`]: one for each, [`Holds::Lacks`] where the chunk is not here, is marked gone,
     /// or has no file. ([`Holds::NotMine`] is said by the machine.)
     Looked(Vec<Holds>),
+    /// Of [`Action::Inspect`]: for each chunk its pieces that have their bytes and are not marked gone; `None` if the store
+    /// failed.
+    Inspected(Option<Vec<Vec<Piece>>>),
+    /// Of [`Action::Mend`]: one for each target. A piece that was stored on this node counts with its size.
+    Mended(Vec<Sent>),
     /// Of [`Action::Promise`]: one for each chunk.
     Promised(Vec<bool>),
     /// Of [`Action::References`]: one for each chunk; `None` if it is not here or the store failed.

@@ -48,6 +48,14 @@ pub(super) enum Call {
     Scrub,
     Look(u64, Vec<Item>),
     Promise(Asker),
+    /// For a survey of stripes.
+    Pieces(Asked),
+    /// For a peer's survey, whose question has this token.
+    Inspect(u64),
+    /// The present step of the job on a stripe with this number.
+    Job(u64),
+    /// A peer was told to look at a stripe; its answer changes nothing.
+    Told,
 }
 
 /// A question about chunks of a sheet.
@@ -129,6 +137,12 @@ impl Replicator {
             }
             Call::Vouch(batch, chunks, owner) => self.vouched(batch, &chunks, owner, answer),
             Call::Known(asked) => self.known(&asked, held(answer, asked.len())),
+            Call::Pieces(asked) => {
+                let pieces = if let Some(Answer::Pieces(pieces)) = answer { Some(pieces) } else { None };
+                self.pieces_told(now, &asked, pieces);
+            }
+            Call::Job(job) => self.job_vouched(now, job, answer == Some(Answer::Vouched(true))),
+            Call::Told => {}
             // Not a question's id: the executor is confused, the action is still awaited.
             other => drop(self.calls.under_way.insert(id, other)),
         }
@@ -152,6 +166,18 @@ impl Replicator {
             (Call::Collect(decided), Done::Collected { chunks, bytes }) => {
                 self.collected(&decided, chunks, bytes);
             }
+            (Call::Pieces(asked), Done::Inspected(pieces)) => self.pieces_told(now, &asked, pieces),
+            (Call::Inspect(token), Done::Inspected(pieces)) => {
+                self.serving -= 1;
+                self.actions.push_back(Action::Answer {
+                    token,
+                    answer: pieces.map_or(Answer::Later, Answer::Pieces),
+                });
+            }
+            (Call::Job(job), Done::Mended(sent)) => self.job_made(now, job, &sent),
+            (Call::Job(job), Done::References(mut dots)) => self.job_read(now, job, dots.pop().flatten()),
+            (Call::Job(job), Done::Promised(given)) => self.job_vouched(now, job, given == [true]),
+            (Call::Job(job), Done::Released(result)) => self.job_released(now, job, result),
             // What it could not do is found by the next pass.
             (Call::Recount, Done::Recounted) => self.recounting = false,
             (Call::Search, Done::Searched(whole)) => self.search.ended(now, whole),
@@ -215,6 +241,15 @@ impl Replicator {
                     return;
                 }
                 Answer::Holds(Vec::new())
+            }
+            Question::Pieces(chunks) if self.serving < MAX_SERVING => {
+                self.serving += 1;
+                return self.act(Call::Inspect(token), |id| Action::Inspect { id, chunks });
+            }
+            Question::Pieces(_) => Answer::Later,
+            Question::Review(piece) => {
+                self.review(now, piece);
+                Answer::Noted
             }
             Question::Vouch(vouch) => return self.promise(token, vec![vouch], false),
             Question::VouchAll(vouches) => return self.promise(token, vouches, true),

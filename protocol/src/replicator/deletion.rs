@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::calls::{Batch, Call};
 use super::message::{Answer, Holds, MAX_CHUNKS, MAX_DOTS, Question, Vouch, without_references};
 use super::rules::Claim;
+use super::stripes::{Purpose, Subject};
 use super::{Action, Event, Replicator, VOUCH_DEADLINE};
 use crate::chunk::ChunkId;
 use crate::level::PROMISES;
@@ -119,6 +120,7 @@ impl Releases {
             owners: owners.iter().copied().collect(),
             promises: BTreeSet::new(),
             references: dots.into_iter().collect(),
+            shards: Vec::new(),
         };
         if let Some(old) = self.old.remove(&chunk).filter(|old| old.owners == claim.owners) {
             (claim.promises, claim.asked_at) = (old.promises, old.asked_at);
@@ -333,12 +335,17 @@ impl Replicator {
         }
         let chunks: BTreeSet<ChunkId> = candidates.drain(..candidates.len().min(COLLECT)).collect();
         let mut questions: BTreeMap<NodeId, Vec<ChunkId>> = BTreeMap::new();
-        for chunk in &chunks {
+        let (shards, copies): (Vec<ChunkId>, Vec<ChunkId>) =
+            chunks.iter().partition(|chunk| chunk.shard().is_some());
+        for chunk in &copies {
             for owner in self.rings.reachable_owners(chunk) {
                 questions.entry(owner).or_default().push(*chunk);
             }
         }
-        self.collection.batch = Collecting::Asking(chunks, questions.len());
+        self.collection.batch = Collecting::Asking(chunks, questions.len() + usize::from(!shards.is_empty()));
+        if !shards.is_empty() {
+            self.survey_stripes(Purpose::Collection, shards.into_iter().map(Subject::of).collect());
+        }
         for (owner, chunks) in questions {
             self.ask_held(owner, without_references(&chunks), Call::Known(chunks));
         }
@@ -354,6 +361,14 @@ impl Replicator {
         for (chunk, _) in asked.iter().zip(holds).filter(|(_, holds)| *holds == Holds::Other) {
             chunks.remove(chunk);
         }
+        self.decide();
+    }
+
+    /// The holders of the batch's shards have answered: those of these chunks stay.
+    pub(super) fn stripes_known(&mut self, kept: &BTreeSet<ChunkId>) {
+        let Collecting::Asking(chunks, outstanding) = &mut self.collection.batch else { return };
+        *outstanding -= 1;
+        chunks.retain(|chunk| chunk.shard().is_none() || !kept.contains(&chunk.whole()));
         self.decide();
     }
 

@@ -270,7 +270,7 @@ mod tests {
         let members: BTreeMap<NodeId, Entry> =
             ids[..states.len()].iter().map(|id| (id.parse().expect("an id"), entry.clone())).collect();
         let seen = ids.iter().zip(states).map(|(id, state)| view::Member::sample(id, *state));
-        (View::new(1, seen), Roster { number: 1, constants, members })
+        (View::new(1, seen), Roster { number: 1, constants, redundancy: None, members })
     }
 
     fn departure(me: &str) -> (Departure, Instant) {

@@ -36,6 +36,13 @@ pub struct Health {
     pub fetching: BTreeSet<ChunkId>,
     /// How many more there are that are to be fetched once these are here.
     pub to_fetch: u64,
+    /// The fewest lost nodes that any coded chunk survives, among those that this node surveys; below zero one is unreadable.
+    /// `None` if it had no reason to survey any. It counts only while [`Health::comparing`] is `None` on all nodes.
+    pub margin: Option<i8>,
+    /// Shards and copies here that are to be converted to the cluster's redundancy.
+    pub unconverted: u64,
+    /// Their bytes.
+    pub unconverted_bytes: u64,
     /// Copies here that others own.
     pub surplus: u64,
     /// Copies being sent.
@@ -107,7 +114,7 @@ impl Replicator {
         if let Some(at) = self.rounds.poll_timeout().filter(|at| self.rounds.is_idle() && *at > now) {
             wait("the next comparison with peers", Some(at));
         }
-        Health {
+        let mut health = Health {
             comparing: self.rounds.incomplete.map(|since| now.since(since)),
             searching: self.ready && !self.search.is_over(),
             copies_per_second,
@@ -122,7 +129,10 @@ impl Replicator {
             scrub: self.scrub.health,
             waiting,
             ..self.plan.health()
-        }
+        };
+        self.stripes.report(&mut health);
+        health.moving += self.mending.moving();
+        health
     }
 }
 

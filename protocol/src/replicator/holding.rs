@@ -40,6 +40,10 @@ pub struct Holding {
     pub recovered: bool,
     /// Whether one of its references is [lost](super::rules::Reference::Lost).
     pub lost: bool,
+    /// Whether a version that this node knows refers to it, or may have in a lost database.
+    pub live: bool,
+    /// How long ago it was stored. A wall clock may tell, so no deletion rests on it.
+    pub age: Duration,
     /// [`digest_of`] its references that have not ended.
     pub references: u64,
     /// For how much running time it is noted as [`Note::unreferenced`].
@@ -57,7 +61,7 @@ pub struct Surplus {
     pub held_for: Duration,
 }
 
-/// Holdings in the order of the store, which may be any that does not change.
+/// Holdings in the order of the store, which may be any that does not change and keeps the pieces of a chunk together.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page {
     /// At most [`PAGE`].
@@ -150,11 +154,14 @@ impl Fingerprint {
 }
 
 fn hash_of(chunk: &ChunkId, references: u64) -> u128 {
-    let hash = Sha256::new()
+    let mut hash = Sha256::new()
         .chain_update([chunk.codec() as u8])
         .chain_update(chunk.digest())
-        .chain_update(references.to_be_bytes())
-        .finalize();
+        .chain_update(references.to_be_bytes());
+    if let Some(shard) = chunk.shard() {
+        hash.update(shard.to_bytes());
+    }
+    let hash = hash.finalize();
     u128::from_be_bytes(*hash.first_chunk().expect("a hash has 32 bytes"))
 }
 

@@ -11,6 +11,7 @@ use super::holding::{Holding, Note, PAGE, Page, Surplus, digest_of};
 use super::message::{Holds, Item};
 use super::rules::{self, Claim, Facts, GcGrace, Kept, PROMISE, Reference};
 use crate::chunk::ChunkId;
+use crate::coding::stripe::Piece;
 use crate::node_id::NodeId;
 use crate::planted::Bug;
 use crate::time::Instant;
@@ -21,6 +22,8 @@ use crate::version::Dot;
 pub struct Row {
     /// Bytes.
     pub size: u64,
+    /// When it was stored, in running time.
+    pub entered: Duration,
     /// References, ended ones too.
     pub dots: BTreeSet<Dot>,
     /// Whether references may have been lost.
@@ -149,6 +152,9 @@ impl ChunkRows {
             }
         }
         let row = self.rows.entry(chunk).or_default();
+        if row.aside || row.size == 0 {
+            row.entered = self.before;
+        }
         (row.size, row.aside, row.still_held) = (size, false, false);
         row.recovered |= recovered;
         row.dots.extend(dots);
@@ -200,6 +206,9 @@ impl ChunkRows {
                     kept: row.recovered || !alive.is_empty(),
                     recovered: here && row.recovered,
                     lost: here && row.dots.iter().any(|dot| (judge.worth)(dot) == Reference::Lost),
+                    live: (here && row.recovered)
+                        || alive.iter().any(|dot| (judge.worth)(dot) == Reference::Live),
+                    age: running.saturating_sub(row.entered),
                     references: digest_of(alive),
                     unreferenced_for: unreferenced
                         .filter(|_| here)
@@ -255,6 +264,25 @@ impl ChunkRows {
             _ => Holds::Lacks,
         };
         items.iter().map(of).collect()
+    }
+
+    /// Carries out [`Action::Inspect`](super::Action::Inspect) for one chunk.
+    pub fn pieces(
+        &self,
+        worth: &dyn Fn(&Dot) -> Reference,
+        chunk: &ChunkId,
+        file: impl Fn(&ChunkId) -> bool,
+    ) -> Vec<Piece> {
+        let rows = self.rows.range(chunk.whole()..).take_while(|(id, _)| id.whole() == chunk.whole());
+        let piece = |(id, row): (&ChunkId, &Row)| {
+            let alive = row.alive(worth);
+            Piece {
+                shard: id.shard(),
+                kept: row.recovered || !alive.is_empty(),
+                references: digest_of(alive),
+            }
+        };
+        rows.filter(|(id, row)| row.is_here() && (row.still_held || file(id))).map(piece).collect()
     }
 
     /// Carries out [`Action::Promise`](super::Action::Promise), the file being whole.
@@ -325,7 +353,7 @@ impl ChunkRows {
     /// chunk.
     pub fn recount(&mut self, needs: impl Fn(&ChunkId) -> Vec<Dot>) {
         for (chunk, row) in self.rows.iter_mut().filter(|(_, row)| row.recovered) {
-            let needs = if Bug::RecountsNothing.is_planted() { Vec::new() } else { needs(chunk) };
+            let needs = if Bug::RecountsNothing.is_planted() { Vec::new() } else { needs(&chunk.whole()) };
             if !needs.is_empty() {
                 row.unreferenced = None;
             }

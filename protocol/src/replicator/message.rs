@@ -7,6 +7,7 @@ use minicbor::{Decode, Encode};
 
 use super::holding::{Fingerprint, MAX_DEPTH, Prefix};
 use crate::chunk::ChunkId;
+use crate::coding::stripe::{MAX_PIECES, Piece};
 use crate::version::Dot;
 use crate::wire::Message;
 
@@ -38,6 +39,12 @@ pub enum Question {
     /// [`PROMISES`](crate::level::PROMISES).
     #[n(3)]
     VouchAll(#[n(0)] Vec<Vouch>),
+    /// Which shards and copies do you hold of these chunks, at most [`MAX_CHUNKS`]? Since [`CODING`](crate::level::CODING).
+    #[n(4)]
+    Pieces(#[n(0)] Vec<ChunkId>),
+    /// Look at the stripe of this piece soon: there is work for you. Since [`CODING`](crate::level::CODING).
+    #[n(5)]
+    Review(#[n(0)] ChunkId),
 }
 
 /// Compares what two nodes hold of the chunks that both should hold.
@@ -105,7 +112,7 @@ pub enum Answer {
     /// To [`Question::Compare`]: the ranges in which something differs.
     #[n(0)]
     Differ(#[n(0)] Vec<Prefix>),
-    /// To [`Question::Compare`]: what is held here is being counted; ask again.
+    /// To [`Question::Compare`] or [`Question::Pieces`]: this node cannot say now; ask again.
     #[n(1)]
     Later,
     /// To [`Question::Held`]: one for each chunk, in the order asked.
@@ -117,6 +124,12 @@ pub enum Answer {
     /// To [`Question::VouchAll`]: the same for each chunk, in the order asked.
     #[n(4)]
     VouchedAll(#[n(0)] Vec<bool>),
+    /// To [`Question::Pieces`]: those of each chunk, in the order asked.
+    #[n(5)]
+    Pieces(#[n(0)] Vec<Vec<Piece>>),
+    /// To [`Question::Review`].
+    #[n(6)]
+    Noted,
 }
 
 /// What a node has of a chunk that it was asked after.
@@ -143,7 +156,8 @@ impl Question {
         match self {
             Self::Held(held) => !held.chunks.is_empty(),
             Self::VouchAll(_) => true,
-            Self::Compare(_) | Self::Vouch(_) => false,
+            Self::Pieces(chunks) => chunks.len() > 1,
+            Self::Compare(_) | Self::Vouch(_) | Self::Review(_) => false,
         }
     }
 }
@@ -159,6 +173,8 @@ impl Message for Question {
                     && compare.ranges.iter().all(|range| range.prefix.depth <= MAX_DEPTH)
             }
             Self::Held(held) => held.chunks.len() <= MAX_CHUNKS,
+            Self::Pieces(chunks) => chunks.len() <= MAX_CHUNKS,
+            Self::Review(_) => true,
             Self::Vouch(vouch) => vouch.dots.len() <= MAX_DOTS && valid(vouch),
             Self::VouchAll(all) => {
                 all.len() <= MAX_CHUNKS
@@ -180,7 +196,10 @@ impl Message for Answer {
             }
             Self::Holds(holds) => holds.len() <= MAX_CHUNKS,
             Self::VouchedAll(vouched) => vouched.len() <= MAX_CHUNKS,
-            Self::Later | Self::Vouched(_) => true,
+            Self::Pieces(all) => {
+                all.len() <= MAX_CHUNKS && all.iter().all(|pieces| pieces.len() <= MAX_PIECES)
+            }
+            Self::Later | Self::Vouched(_) | Self::Noted => true,
         };
         if bounded { Ok(self) } else { Err("the response is too large") }
     }

@@ -29,12 +29,12 @@ pub(super) struct Counts {
 /// The pass under way, and what the last one found.
 #[derive(Debug, Default)]
 pub(super) struct Pass {
-    counting: Counts,
+    pub(super) counting: Counts,
     pub(super) counted: Counts,
     /// What owners are to be asked about next.
     sheet: Sheet,
     /// The last chunk that was looked at.
-    last: Option<ChunkId>,
+    pub(super) last: Option<ChunkId>,
     /// Where the pass goes on once fewer answers are awaited.
     held_back: Option<ChunkId>,
     /// The last pass found nothing that who leaves has still to hand over.
@@ -69,11 +69,15 @@ impl Replicator {
 
     /// Goes on with the pass, if it waited for answers.
     pub(super) fn read_on(&mut self) {
-        if !self.survey.is_busy()
+        if !self.awaits_answers()
             && let Some(last) = self.pass.held_back.take()
         {
             self.read(Call::Page, Some(last));
         }
+    }
+
+    fn awaits_answers(&self) -> bool {
+        self.survey.is_busy() || self.stripes.is_busy()
     }
 
     pub(super) fn page(&mut self, now: Instant, page: Option<Page>) {
@@ -93,10 +97,11 @@ impl Replicator {
         if !page.more {
             let sheet = std::mem::take(&mut self.pass.sheet);
             self.survey(sheet);
+            self.survey_sheet();
         }
         match self.pass.last.filter(|_| page.more) {
             // The pass goes on when owners have answered.
-            last @ Some(_) if self.survey.is_busy() => self.pass.held_back = last,
+            last @ Some(_) if self.awaits_answers() => self.pass.held_back = last,
             last @ Some(_) => self.read(Call::Page, last),
             None => self.end_of_pass(now),
         }
@@ -127,6 +132,9 @@ impl Replicator {
                 }
             }
             (true, None) => {}
+        }
+        if self.rings.is_striped(holding) {
+            return self.piece(now, holding, note);
         }
         // What nothing refers to is not sent any more: else two nodes that delete it bring it back to each other.
         if !kept && !Bug::OffersTheDead.is_planted() {
@@ -169,7 +177,9 @@ impl Replicator {
 
     /// A chunk that should be here was found to be gone; if there is no room for it, the next round finds it again.
     pub(super) fn lost(&mut self, now: Instant, chunk: ChunkId) {
-        if self.rings.is_mine(&chunk) && !self.fetches.lost(now, chunk) {
+        if chunk.shard().is_some() {
+            self.review(now, chunk);
+        } else if self.rings.is_mine(&chunk) && !self.fetches.lost(now, chunk) {
             self.rounds.undone(now);
         }
     }
@@ -182,10 +192,17 @@ impl Replicator {
 
     /// A copy that belongs elsewhere is to be released once its grace is over. Whether there was room for it.
     pub(super) fn release(&mut self, now: Instant, holding: &Holding, note: &mut Note) -> bool {
+        !self.is_past_grace(now, holding, note)
+            || self.rings.present_owners(&holding.chunk).len() < self.rings.promises_needed()
+            || self.releases.candidate(holding.chunk, holding.size)
+    }
+
+    /// Whether a copy or shard that belongs elsewhere has waited for its grace, which begins here if it has not yet.
+    pub(super) fn is_past_grace(&mut self, now: Instant, holding: &Holding, note: &mut Note) -> bool {
         let chunk = holding.chunk;
         if holding.lost && !holding.kept && !self.is_over(holding) {
             // It waits for a member that was given up. Owners who are asked about theirs would keep it as long.
-            return true;
+            return false;
         }
         let owners = self.rings.present_owners(&chunk);
         let same = |surplus: &&Surplus| surplus.owners == owners || Bug::GraceNotReset.is_planted();
@@ -197,15 +214,15 @@ impl Replicator {
             let waited = known.unwrap_or_default();
             if waited < self.config.handoff_grace {
                 self.grace(now, self.config.handoff_grace.saturating_sub(waited));
-                return true;
+                return false;
             }
             let after = self.rings.grace_after_death(now, &owners);
             if let Some(at) = after.filter(|_| !Bug::GraceNotReset.is_planted()) {
                 self.grace(now, at.since(now));
-                return true;
+                return false;
             }
         }
-        owners.len() < self.rings.promises_needed() || self.releases.candidate(chunk, holding.size)
+        true
     }
 
     /// Something that was seen in this pass may go after so long.

@@ -149,6 +149,7 @@ impl Replicator {
             let (kept, file, mine) = (holding.kept, holding.file, self.rings.is_mine(&holding.chunk));
             match list {
                 List::Collection => self.collect(holding),
+                _ if self.rings.is_striped(holding) => true,
                 List::Releases => mine || !file || self.release(now, holding, &mut note),
                 List::Fetches => !mine || file || !kept || self.fetches.takes_up(now, holding.chunk),
             }
@@ -174,6 +175,9 @@ impl Replicator {
         };
         let mut sheet = Sheet::default();
         for holding in page.holdings.iter().filter(|holding| holding.kept && holding.file) {
+            if self.rings.is_striped(holding) {
+                continue;
+            }
             let item = Item { chunk: holding.chunk, references: holding.references };
             let mine = self.rings.is_mine(&holding.chunk);
             for owner in self.rings.reachable_owners(&holding.chunk) {

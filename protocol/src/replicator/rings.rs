@@ -12,12 +12,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::holding::Holding;
 use super::rules;
 use crate::chunk::ChunkId;
+use crate::coding::stripe::Layout;
+use crate::coding::{FORMER_OWNERS, is_codable};
 use crate::level::Level;
 use crate::node_id::NodeId;
 use crate::ring::{Ring, Weighted};
 use crate::roster::Roster;
+use crate::shard::{Redundancy, Scheme};
 use crate::time::Instant;
 use crate::view::{Member, State, View};
 
@@ -108,6 +112,7 @@ impl Rings {
     /// Takes a roster.
     pub fn handle_roster(&mut self, now: Instant, roster: Roster) -> Change {
         let (replicas, needed) = (self.replicas(), self.promises_needed());
+        let is_recoded = self.redundancy() != roster.redundancy();
         // A member with another database has lost its disk, or cannot say what is on it.
         let replaced = self.roster.as_ref().is_some_and(|before| {
             let before = |id| before.members.get(id).map(|entry| entry.database);
@@ -119,7 +124,7 @@ impl Rings {
         self.known.retain(|id| roster.members.contains_key(id) || on_ring(id));
         self.roster = Some(roster);
         // N may be another, or what N will be without those who leave.
-        let moved = replaced || self.replicas() != replicas || self.promises_needed() != needed;
+        let moved = replaced || is_recoded || self.replicas() != replicas || self.promises_needed() != needed;
         self.moved(now, moved)
     }
 
@@ -225,14 +230,59 @@ impl Rings {
         self.epoch
     }
 
-    /// N, by the roster.
+    /// The number of copies, by the roster.
     pub fn replicas(&self) -> usize {
-        self.roster.as_ref().map_or(0, Roster::replicas)
+        self.roster.as_ref().map_or(0, Roster::copies)
     }
 
-    /// Who should hold a chunk, in order, for healing.
+    /// How large chunks are to be stored.
+    pub fn redundancy(&self) -> Redundancy {
+        self.roster.as_ref().map(Roster::redundancy).unwrap_or_default()
+    }
+
+    /// The nodes that should hold a chunk, or the shards of a shard's scheme, in order, for healing.
     pub fn owners(&self, chunk: &ChunkId) -> Vec<NodeId> {
-        self.repair.owners(chunk.key(), self.replicas())
+        self.owners_on(&self.repair, chunk, Redundancy::of(chunk.shard()))
+    }
+
+    fn owners_on(&self, ring: &Ring, chunk: &ChunkId, redundancy: Redundancy) -> Vec<NodeId> {
+        match redundancy {
+            Redundancy::Copies => ring.owners(chunk.key(), self.replicas()),
+            Redundancy::Coded(scheme) => ring.spread(chunk.key(), scheme.width()),
+        }
+    }
+
+    /// Where the pieces of a chunk belong under a redundancy, for healing.
+    pub fn layout(&self, chunk: &ChunkId, redundancy: Redundancy) -> Layout {
+        let wanted = redundancy.scheme().map_or_else(|| self.promises_needed(), Scheme::width);
+        Layout { redundancy, owners: self.owners_on(&self.repair, chunk, redundancy), wanted }
+    }
+
+    /// Whether a holding is healed as part of a stripe: a shard, or a copy for whose shards there are enough nodes.
+    pub fn is_striped(&self, holding: &Holding) -> bool {
+        let fits = |scheme: Scheme| self.repair.len() >= scheme.width();
+        holding.chunk.shard().is_some()
+            || (self.redundancy().scheme().is_some_and(fits) && is_codable(&holding.chunk, holding.size))
+    }
+
+    /// Whether this node is the first owner of a shard's stripe that can be asked.
+    pub fn leads(&self, shard: &ChunkId) -> bool {
+        self.owners(shard).into_iter().find(|owner| *owner == self.me || self.is_reachable(owner))
+            == Some(self.me)
+    }
+
+    /// This node, and the reachable ones that may hold pieces of a chunk that is or was stored in `form`.
+    pub fn possible_holders(&self, chunk: &ChunkId, form: Redundancy) -> BTreeSet<NodeId> {
+        let forms = [Redundancy::Copies, form, self.redundancy()];
+        let mut nodes: BTreeSet<NodeId> =
+            forms.into_iter().flat_map(|form| self.owners_on(&self.repair, chunk, form)).collect();
+        nodes.extend(self.repair.candidates(chunk.key(), self.replicas(), nodes.len() + FORMER_OWNERS));
+        // A leaving member is on no ring, and holds its pieces until they have moved.
+        let members = self.view.iter().flat_map(|view| view.members());
+        nodes.extend(members.filter(|member| member.state == State::Leaving).map(|member| member.id));
+        nodes.retain(|node| self.is_reachable(node));
+        nodes.insert(self.me);
+        nodes
     }
 
     /// Those of them that can be asked: not this node.
@@ -242,7 +292,9 @@ impl Rings {
 
     /// Who owns a chunk now, in order.
     pub fn present_owners(&self, chunk: &ChunkId) -> Vec<NodeId> {
-        self.view.as_ref().map_or_else(Vec::new, |view| view.ring().owners(chunk.key(), self.replicas()))
+        self.view
+            .as_ref()
+            .map_or_else(Vec::new, |view| self.owners_on(view.ring(), chunk, Redundancy::of(chunk.shard())))
     }
 
     /// The others that chunks belong to and that can be asked.
@@ -253,13 +305,20 @@ impl Rings {
 
     /// Whether this node owns the chunk by either ring.
     pub fn is_mine(&self, chunk: &ChunkId) -> bool {
-        self.is_owner(chunk) || self.repair.is_owner(chunk.key(), self.replicas(), &self.me)
+        self.is_owner(chunk) || self.is_owner_on(&self.repair, chunk)
     }
 
     /// Whether this node owns the chunk in its present ring.
     pub fn is_owner(&self, chunk: &ChunkId) -> bool {
-        let view = self.view.as_ref();
-        view.is_some_and(|view| view.ring().is_owner(chunk.key(), self.replicas(), &self.me))
+        self.view.as_ref().is_some_and(|view| self.is_owner_on(view.ring(), chunk))
+    }
+
+    /// A shard has owners only while its scheme is the cluster's.
+    fn is_owner_on(&self, ring: &Ring, chunk: &ChunkId) -> bool {
+        match Redundancy::of(chunk.shard()) {
+            Redundancy::Copies => ring.is_owner(chunk.key(), self.replicas(), &self.me),
+            coded => coded == self.redundancy() && self.owners_on(ring, chunk, coded).contains(&self.me),
+        }
     }
 
     /// How many nodes come before this one clockwise from a chunk, owners not counted; at most `limit`.
@@ -274,9 +333,9 @@ impl Rings {
     pub fn promises_needed(&self) -> usize {
         let (Some(view), Some(roster)) = (&self.view, &self.roster) else { return usize::MAX };
         if !self.is_leaving() {
-            return roster.replicas();
+            return roster.copies();
         }
-        roster.replicas().min(roster.staying(view)).max(1)
+        roster.copies().min(roster.staying(view)).max(1)
     }
 
     /// Whether a member can be asked.

@@ -171,6 +171,11 @@ impl Rounds {
         self.ended && self.missed.is_empty()
     }
 
+    /// Whether the last round has seen everything.
+    pub const fn is_sure(&self) -> bool {
+        !self.unsure
+    }
+
     /// Something came of the work that rounds have found: what is still undone is worth a look soon.
     pub fn progress(&mut self) {
         self.backoff = BACKOFF.min(self.interval);

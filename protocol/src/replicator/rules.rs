@@ -8,7 +8,8 @@
 //! given after hashing its copy and sent less than [`PROMISE_VALID`] after the question; whoever gave
 //! one releases and collects nothing for [`PROMISE`], which is longer, and gives none for a chunk that
 //! is marked. So at the instant of a release N other copies exist, none of which can be released or
-//! collected before the release is over.
+//! collected before the release is over. The same holds of k+m distinct shards in place of N copies, whatever form is
+//! released.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,6 +20,7 @@ use crate::identity::DatabaseId;
 use crate::node_id::NodeId;
 use crate::planted::Bug;
 use crate::roster::Roster;
+use crate::shard::Shard;
 use crate::time::Instant;
 use crate::version::{Dot, Origin};
 use crate::view::{State, View};
@@ -210,12 +212,24 @@ pub struct Claim {
     pub chunk: ChunkId,
     /// When the first of the questions was *sent*; of this process.
     pub asked_at: Instant,
-    /// All N owners.
+    /// All owners: N of copies, or k+m of shards.
     pub owners: BTreeSet<NodeId>,
-    /// Who of them gave a promise.
+    /// Those that gave a promise.
     pub promises: BTreeSet<NodeId>,
     /// The references that the questions carried.
     pub references: BTreeSet<Dot>,
+    /// The shard that each owner was asked for; empty if they were asked for copies.
+    pub shards: Vec<Shard>,
+}
+
+impl Claim {
+    /// Whether the promised shards are all those of one scheme, each on a node of its own.
+    fn covers_scheme(&self) -> bool {
+        let Some(first) = self.shards.first() else { return true };
+        let scheme = first.scheme();
+        let is_promised = |shard| self.shards.contains(&shard) || Bug::EqualShardsCount.is_planted();
+        self.owners.len() == scheme.width() && scheme.shards().all(is_promised)
+    }
 }
 
 /// Whether a copy may be marked gone because its owners vouched for theirs. `breaker` is
@@ -225,7 +239,7 @@ pub struct Claim {
 /// Why it stays.
 pub fn release(claim: &Claim, facts: &Facts, now: Instant, breaker: bool) -> Result<(), Kept> {
     facts.free(now, breaker)?;
-    if claim.owners.is_empty() || claim.promises != claim.owners {
+    if claim.owners.is_empty() || claim.promises != claim.owners || !claim.covers_scheme() {
         return Err(Kept::NoPromise);
     }
     if now.since(claim.asked_at) >= PROMISE_VALID && !Bug::StalePromises.is_planted() {
@@ -233,7 +247,8 @@ pub fn release(claim: &Claim, facts: &Facts, now: Instant, breaker: bool) -> Res
     }
     let told = |dot: &Dot, worth: &Reference| worth.has_ended() || claim.references.contains(dot);
     let carried = facts.references.iter().all(|(dot, worth)| told(dot, worth));
-    if carried || Bug::ReferencesLeftBehind.is_planted() { Ok(()) } else { Err(Kept::Referenced) }
+    let is_ignored = Bug::ReferencesLeftBehind.is_planted() || Bug::ReleasedBeforeShards.is_planted();
+    if carried || is_ignored { Ok(()) } else { Err(Kept::Referenced) }
 }
 
 /// Whether a copy may be marked gone because nothing refers to it. `ready`: the catalog is ready and

@@ -224,7 +224,7 @@ impl Council {
             replication_factor: self.config.replication_factor,
             history,
         };
-        let empty = Roster { number: 0, constants, members: BTreeMap::new() };
+        let empty = Roster { number: 0, constants, redundancy: None, members: BTreeMap::new() };
         let change = Change { node: self.config.node, entry: Some(self.entry()), reason: Reason::Founded };
         self.adopt(storage, Decided::after(&empty, &change), None)
     }

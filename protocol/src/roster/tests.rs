@@ -387,7 +387,7 @@ fn the_level_of_a_roster_is_the_least_that_its_members_announced_last() {
         history: None,
     };
     let members = BTreeMap::from([(id(0), entry(0)), (id(1), entry(1))]);
-    let roster = Roster { number: 2, constants, members };
+    let roster = Roster { number: 2, constants, redundancy: None, members };
     let member = |index: usize, key: u8, state, level| Member {
         id: id(index),
         state,

@@ -129,7 +129,12 @@ impl World {
             replication_factor: NODES as u8,
             history: None,
         };
-        Roster { number: 1, constants, members: self.ids.iter().copied().zip((0..).map(entry)).collect() }
+        Roster {
+            number: 1,
+            constants,
+            redundancy: None,
+            members: self.ids.iter().copied().zip((0..).map(entry)).collect(),
+        }
     }
 
     fn view(&self) -> View {
@@ -253,6 +258,8 @@ impl World {
             kept: true,
             recovered: false,
             lost: false,
+            live: true,
+            age: Duration::MAX,
             references: 1,
             unreferenced_for: None,
             surplus: None,

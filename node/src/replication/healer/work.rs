@@ -133,6 +133,8 @@ impl Worker {
             Action::Scrub { id, restart, limit } => {
                 self.start(id, async move { Done::Scrubbed(worker.scrub(restart, limit).await) });
             }
+            Action::Inspect { id, .. } => self.start(id, async { Done::Inspected(None) }),
+            Action::Mend { id, .. } => self.start(id, async { Done::Mended(Vec::new()) }),
             // Carried out by who owns the machine.
             Action::Page { .. } | Action::Note(_) | Action::Answer { .. } => {}
         }

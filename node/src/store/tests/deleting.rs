@@ -58,6 +58,7 @@ pub(super) fn claim(store: &Store, id: ChunkId, dots: &[Dot]) -> Claim {
         promises: owners.clone(),
         owners,
         references: dots.iter().copied().collect(),
+        shards: Vec::new(),
     }
 }
 

@@ -44,12 +44,14 @@ fn some<T: Clone>(rng: &mut Rng, of: &[T]) -> Vec<T> {
 
 /// A holding without times: clocks differ by what a step takes.
 fn timeless(holding: Holding) -> (ChunkId, String) {
-    let Holding { chunk, size, file, kept, recovered, lost, references, unreferenced_for, surplus } = holding;
+    let Holding {
+        chunk, size, file, kept, recovered, lost, live, references, unreferenced_for, surplus, ..
+    } = holding;
     let surplus = surplus.map(|surplus| surplus.owners);
     // The size of what is not here is known to one of them alone, and used by none.
     let size = if file { size } else { 0 };
     let marks = (unreferenced_for.is_some(), surplus);
-    (chunk, format!("{:?}", (size, file, kept, recovered, lost, references, marks)))
+    (chunk, format!("{:?}", (size, file, kept, recovered, lost, live, references, marks)))
 }
 
 struct Both {

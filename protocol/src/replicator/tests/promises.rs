@@ -40,6 +40,7 @@ pub fn promises(seed: u64) -> Result<(), String> {
                     owners: others.into_iter().take(needed).map(|other| ids[other]).collect(),
                     promises: BTreeSet::new(),
                     references: BTreeSet::new(),
+                    shards: Vec::new(),
                 });
             }
             3..8 => {

@@ -146,7 +146,7 @@ impl World {
             now: Instant::from_micros(1_000_000),
             random: fastrand::Rng::with_seed(seed),
             nodes: nodes.collect(),
-            roster: Roster { number: 1, constants, members },
+            roster: Roster { number: 1, constants, redundancy: None, members },
             config: quick,
             loss: 0.0,
             slow: false,
@@ -509,7 +509,7 @@ impl World {
             // No chunk loses all its disks here.
             Action::Search { id, .. } => (id, Done::Searched(true), 50),
             // Nothing is unreadable here.
-            Action::SetAside { .. } => return,
+            Action::SetAside { .. } | Action::Inspect { .. } | Action::Mend { .. } => return,
             Action::Scrub { id, restart, limit } => {
                 let (files, rotten) = (&node.files, &node.rotten);
                 let whole = |chunk: &ChunkId| files.contains(chunk) && !rotten.contains(chunk);

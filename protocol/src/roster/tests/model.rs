@@ -133,7 +133,7 @@ fn cases(members: usize, replication_factor: u8, kind: usize, slack: usize) -> V
     let constants =
         Constants { cluster: ClusterId([0; 16]), reference_capacity: 1, replication_factor, history: None };
     let list: BTreeMap<_, _> = (0..members).map(|i| (id(i), entry(i))).collect();
-    let roster = Roster { number: 1, constants, members: list };
+    let roster = Roster { number: 1, constants, redundancy: None, members: list };
     let old = (1u8 << members) - 1;
     let newcomer = 1 << members;
     let (node, bound, new, count) = match kind {

@@ -68,7 +68,7 @@ fn small() -> (Vec<Request>, Vec<Response>) {
         replication_factor: 3,
         history: None,
     };
-    examples(Roster { number: 3, constants, members: BTreeMap::from([(id(0), entry())]) })
+    examples(Roster { number: 3, constants, redundancy: None, members: BTreeMap::from([(id(0), entry())]) })
 }
 
 fn encoded() -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {

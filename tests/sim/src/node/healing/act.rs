@@ -150,6 +150,8 @@ impl Node {
             }
             // No chunk loses all its disks here.
             Action::Search { id, .. } => (id, Done::Searched(true)),
+            Action::Inspect { id, .. } => (id, Done::Inspected(None)),
+            Action::Mend { id, .. } => (id, Done::Mended(Vec::new())),
             Action::SetAside { chunk } => {
                 if room.rows.has(&chunk) && room.is_unreadable(&chunk) {
                     room.give_up(&chunk);

@@ -1,0 +1,284 @@
+//! What follows from the pieces that nodes hold of one chunk.
+//!
+//! An index is not tied to a ring position, because a join shifts positions. Each owner keeps an index that it already holds
+//! where that is possible, so a change of owners moves only the shards that must move. Nodes that see the same pieces reach
+//! the same assignment.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use minicbor::{Decode, Encode};
+
+use crate::chunk::ChunkId;
+use crate::node_id::NodeId;
+use crate::planted::Bug;
+use crate::shard::{Redundancy, Scheme, Shard};
+
+/// The most pieces of one chunk on one node: a copy, and every shard of every scheme.
+pub const MAX_PIECES: usize = 21;
+
+/// A shard or a whole copy that a node holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct Piece {
+    /// `None` for a whole copy.
+    #[n(0)]
+    pub shard: Option<Shard>,
+    /// A digest of its references that have not ended; zero if there is none.
+    #[n(1)]
+    pub references: u64,
+    /// Whether it has such a reference, or may have lost one with a database.
+    #[n(2)]
+    pub kept: bool,
+}
+
+/// Where the pieces of a chunk belong under one redundancy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Layout {
+    /// Copies, or the scheme.
+    pub redundancy: Redundancy,
+    /// In ring order.
+    pub owners: Vec<NodeId>,
+    /// How many owners it takes; a small ring has fewer.
+    pub wanted: usize,
+}
+
+impl Layout {
+    /// Whether the ring has enough nodes.
+    pub fn is_full(&self) -> bool {
+        self.owners.len() >= self.wanted.max(1)
+    }
+
+    /// How many lost nodes a complete stripe survives.
+    pub fn margin(&self) -> i8 {
+        small(self.redundancy.scheme().map_or(self.wanted.saturating_sub(1), Scheme::parity))
+    }
+}
+
+/// An owner with the piece that it is to keep.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Slot {
+    /// The owner.
+    pub node: NodeId,
+    /// The id of the piece.
+    pub piece: ChunkId,
+    /// What the owner said of it, if it holds it.
+    pub held: Option<Piece>,
+}
+
+/// What one node can do about a stripe.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Verdict {
+    /// Pieces to be made, each with the owner that lacks it.
+    pub lacking: Vec<(NodeId, ChunkId)>,
+    /// Pieces whose references differ from those of this node's.
+    pub differing: Vec<(NodeId, ChunkId)>,
+    /// The nodes that can make what is lacking, the one for which it is cheapest first.
+    pub makers: Vec<NodeId>,
+    /// The owners' pieces if all are in place under the cluster's redundancy, else empty.
+    pub complete: Vec<Slot>,
+    /// Pieces beside those of a complete stripe. They may be released against promises for those.
+    pub surplus: Vec<(NodeId, ChunkId)>,
+}
+
+/// The pieces of one chunk on the nodes that answered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Stripe {
+    chunk: ChunkId,
+    answers: BTreeMap<NodeId, Vec<Piece>>,
+}
+
+impl Stripe {
+    /// No node has answered yet.
+    pub fn new(chunk: ChunkId) -> Self {
+        Self { chunk: chunk.whole(), answers: BTreeMap::new() }
+    }
+
+    /// The whole chunk's id.
+    pub const fn chunk(&self) -> ChunkId {
+        self.chunk
+    }
+
+    /// A node says which pieces it holds, if any.
+    pub fn answer(&mut self, node: NodeId, mut pieces: Vec<Piece>) {
+        pieces.sort_by_key(|piece| piece.shard);
+        self.answers.insert(node, pieces);
+    }
+
+    /// Whether a node has answered.
+    pub fn has_answered(&self, node: &NodeId) -> bool {
+        self.answers.contains_key(node)
+    }
+
+    /// Every piece with its holder.
+    pub fn pieces(&self) -> impl Iterator<Item = (NodeId, Piece)> {
+        self.answers.iter().flat_map(|(node, pieces)| pieces.iter().map(|piece| (*node, *piece)))
+    }
+
+    /// The id of every piece with its holder.
+    pub fn holders(&self) -> Vec<(NodeId, ChunkId)> {
+        self.pieces().map(|(node, piece)| (node, self.chunk.piece(piece.shard))).collect()
+    }
+
+    fn of(&self, node: &NodeId) -> &[Piece] {
+        self.answers.get(node).map_or(&[], Vec::as_slice)
+    }
+
+    fn find(&self, node: &NodeId, shard: Option<Shard>) -> Option<Piece> {
+        self.of(node).iter().find(|piece| piece.shard == shard).copied()
+    }
+
+    fn shards_of(&self, node: &NodeId, scheme: Scheme) -> impl Iterator<Item = Shard> {
+        self.of(node).iter().filter_map(|piece| piece.shard).filter(move |shard| shard.scheme() == scheme)
+    }
+
+    /// How many of these nodes may be lost, whichever they are, with the chunk still readable; at least that many, where
+    /// forms are mixed. Below zero it is unreadable, and the number says how many shards are missing.
+    pub fn margin(&self) -> i8 {
+        let (copies, others): (Vec<NodeId>, Vec<NodeId>) =
+            self.answers.keys().copied().partition(|node| self.find(node, None).is_some());
+        let of_scheme = |scheme: Scheme| {
+            let distinct: BTreeSet<Shard> =
+                self.answers.keys().flat_map(|node| self.shards_of(node, scheme)).collect();
+            let spare = small(self.spread(&others, scheme)) - small(scheme.data());
+            // Several shards on one node are readable, but are lost together.
+            let readable = (small(distinct.len()) - small(scheme.data())).min(0);
+            (!distinct.is_empty()).then(|| match spare >= 0 {
+                true => spare.saturating_add(small(copies.len())),
+                false => readable,
+            })
+        };
+        let by_copies = (!copies.is_empty()).then(|| small(copies.len() - 1));
+        Scheme::ALL.into_iter().filter_map(of_scheme).chain(by_copies).max().unwrap_or(-1)
+    }
+
+    /// The greatest number of these nodes that hold distinct shards of a scheme.
+    pub fn spread(&self, nodes: &[NodeId], scheme: Scheme) -> usize {
+        self.matching(nodes, scheme).into_iter().flatten().count()
+    }
+
+    /// For each of `nodes` a shard that it holds, none twice, for as many as possible (Kuhn's bipartite matching).
+    fn matching(&self, nodes: &[NodeId], scheme: Scheme) -> Vec<Option<Shard>> {
+        if Bug::EqualShardsCount.is_planted() {
+            return nodes.iter().map(|node| self.shards_of(node, scheme).next()).collect();
+        }
+        let mut matched = vec![None; nodes.len()];
+        for at in 0..nodes.len() {
+            self.augment(nodes, scheme, at, &mut matched, &mut BTreeSet::new());
+        }
+        matched
+    }
+
+    fn augment(
+        &self,
+        nodes: &[NodeId],
+        scheme: Scheme,
+        at: usize,
+        matched: &mut [Option<Shard>],
+        tried: &mut BTreeSet<Shard>,
+    ) -> bool {
+        for shard in self.shards_of(&nodes[at], scheme) {
+            if !tried.insert(shard) {
+                continue;
+            }
+            let rival = matched.iter().position(|taken| *taken == Some(shard));
+            if rival.is_none_or(|rival| self.augment(nodes, scheme, rival, matched, tried)) {
+                matched[at] = Some(shard);
+                return true;
+            }
+        }
+        false
+    }
+
+    /// The piece of each owner. An owner without a usable shard gets the index of its position if that is free, which is
+    /// where readers look first.
+    pub fn assign(&self, layout: &Layout) -> Vec<Slot> {
+        let mut shards = vec![None; layout.owners.len()];
+        if let Some(scheme) = layout.redundancy.scheme() {
+            shards = self.matching(&layout.owners, scheme);
+            for (at, own) in scheme.shards().enumerate().take(shards.len()) {
+                if shards[at].is_none() && !shards.contains(&Some(own)) {
+                    shards[at] = Some(own);
+                }
+            }
+            let free: Vec<Shard> = scheme.shards().filter(|shard| !shards.contains(&Some(*shard))).collect();
+            for (open, shard) in shards.iter_mut().filter(|shard| shard.is_none()).zip(free) {
+                *open = Some(shard);
+            }
+        }
+        let slot = |(node, shard): (&NodeId, Option<Shard>)| Slot {
+            node: *node,
+            piece: self.chunk.piece(shard),
+            held: self.find(node, shard),
+        };
+        layout.owners.iter().zip(shards).map(slot).collect()
+    }
+
+    /// What `me` can do to bring the stripe to `goal`, the cluster's redundancy. `layout` gives the owners under any.
+    ///
+    /// A chunk is coded only if all owners can take their shards, because a partial stripe frees no copy. Otherwise, and
+    /// with `fall_back` after an attempt has failed, the form that `me` holds is repaired if the chunk has too little margin.
+    pub fn judge(
+        &self,
+        me: NodeId,
+        goal: Redundancy,
+        fall_back: bool,
+        layout: impl Fn(Redundancy) -> Layout,
+    ) -> Verdict {
+        let (wanted, margin) = (layout(goal), self.margin());
+        let all_answer = wanted.is_full() && wanted.owners.iter().all(|owner| self.has_answered(owner));
+        let advances = !fall_back && margin >= 0 && (all_answer || goal == Redundancy::Copies);
+        let held = self.of(&me).iter().filter(|piece| piece.kept).map(|piece| Redundancy::of(piece.shard));
+        let form = held.min_by_key(|form| (*form == goal) == fall_back).filter(|_| !advances);
+        let used = form.map_or_else(|| wanted.clone(), &layout);
+        let slots = self.assign(&used);
+
+        let mut verdict = Verdict::default();
+        if advances || margin < used.margin().min(wanted.margin()) {
+            // Without enough shards to decode, a holder can still move its own to where others will find it.
+            let can_make = |slot: &&Slot| margin >= 0 || self.find(&me, slot.piece.shard()).is_some();
+            let lacking = slots.iter().filter(|slot| slot.held.is_none() && self.has_answered(&slot.node));
+            verdict.lacking = lacking.filter(can_make).map(|slot| (slot.node, slot.piece)).collect();
+            verdict.makers = self.makers(&verdict.lacking, &used.owners);
+        }
+        let own = slots.iter().find(|slot| slot.node == me).and_then(|slot| slot.held);
+        if let Some(own) = own.filter(|own| own.kept) {
+            let differs = |slot: &&Slot| slot.held.is_some_and(|held| held.references != own.references);
+            verdict.differing = slots.iter().filter(differs).map(|slot| (slot.node, slot.piece)).collect();
+        }
+        if advances && all_answer && slots.iter().all(|slot| slot.held.is_some()) {
+            verdict.surplus = self.surplus(&slots, goal);
+            verdict.complete = slots;
+        }
+        verdict
+    }
+
+    /// Holders whose pieces are still needed. Sending a piece as it is costs least, and coding a local copy less than
+    /// fetching k shards.
+    fn makers(&self, lacking: &[(NodeId, ChunkId)], owners: &[NodeId]) -> Vec<NodeId> {
+        let holds = |node: &&NodeId| self.of(node).iter().any(|piece| piece.kept);
+        let mut makers: Vec<NodeId> = self.answers.keys().filter(holds).copied().collect();
+        makers.sort_by_key(|node| {
+            let has_all = lacking.iter().all(|(_, piece)| self.find(node, piece.shard()).is_some());
+            let position = owners.iter().position(|owner| owner == node).unwrap_or(owners.len());
+            (!has_all, self.find(node, None).is_none(), position)
+        });
+        makers
+    }
+
+    /// The pieces outside `slots`. Surplus copies in a cluster of copies are left to the handoff of copies, and a stripe that
+    /// nothing refers to is left to collection.
+    fn surplus(&self, slots: &[Slot], goal: Redundancy) -> Vec<(NodeId, ChunkId)> {
+        let is_needed = slots.iter().all(|slot| slot.held.is_some_and(|held| held.kept));
+        self.pieces()
+            .filter(|(_, piece)| {
+                (piece.kept || is_needed) && (piece.shard.is_some() || goal.scheme().is_some())
+            })
+            .map(|(node, piece)| (node, self.chunk.piece(piece.shard)))
+            .filter(|held| slots.iter().all(|slot| (slot.node, slot.piece) != *held))
+            .collect()
+    }
+}
+
+fn small(count: usize) -> i8 {
+    i8::try_from(count).unwrap_or(i8::MAX)
+}
