@@ -73,7 +73,11 @@ impl Spool {
             is_kept: false,
             attempts: Attempts::default(),
         };
-        spool.file.set_len(size)?;
+        // ext4 writes a file that was truncated to 0 to the disk when it is closed, even if it was empty before. A spool is
+        // usually deleted before it needs to get there.
+        if size > 0 {
+            spool.file.set_len(size)?;
+        }
         Ok(spool)
     }
 
