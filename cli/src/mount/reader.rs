@@ -1,12 +1,12 @@
 //! Bytes of versions: from memory, from the cache on this disk, or from a node.
 //!
-//! Who reads on and on gets whole chunks, fetched ahead and checked against their CIDs. Who reads here and there gets just those
+//! Sequential reads get whole chunks, which are fetched ahead and checked against their CIDs. Random reads get just their
 //! bytes, which the node checks. A key that may not name chunks reads in windows of the same size, and none is kept on disk.
 
 use std::ops::Range;
 use std::sync::Arc;
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Result, anyhow, bail, ensure};
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
@@ -33,7 +33,7 @@ const LEAST: u64 = 64 << 10;
 /// A chunk up to this size, in bytes, is fetched whole whatever is read of it.
 const SMALL: u64 = 256 << 10;
 
-/// Who has read so many bytes in a row is expected to go on.
+/// A reader that has read so many bytes in a row is expected to go on.
 const RUN: u64 = 256 << 10;
 
 /// How far ahead of such a reader bytes are fetched at most; never further than eight times what was read.
@@ -47,6 +47,9 @@ const AT_ONCE: usize = 16;
 
 /// How many versions are remembered as collected.
 const MOST_COLLECTED: usize = 64;
+
+/// Files of which the extent that was read last is remembered.
+const MOST_FILES: usize = 64;
 
 /// How a file is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,8 +89,25 @@ enum Key {
 /// A leaf or a window, and where it lies in its file.
 type Extent = (Key, Range<u64>);
 
-/// What is in memory or on its way there; all who want it wait for the same. A window is a chunk of its own bytes.
-type Fetching = Shared<BoxFuture<'static, Result<Chunk, Arc<anyhow::Error>>>>;
+/// The bytes of a [`Key`].
+#[derive(Clone)]
+enum Fetched {
+    Chunk(Chunk),
+    /// It has no CID, and so is not hashed.
+    Window(Bytes),
+}
+
+impl Fetched {
+    fn into_bytes(self) -> Bytes {
+        match self {
+            Self::Chunk(chunk) => chunk.into_bytes(),
+            Self::Window(bytes) => bytes,
+        }
+    }
+}
+
+/// What is in memory or on its way there; all its readers wait for the same request.
+type Fetching = Shared<BoxFuture<'static, Result<Fetched, Arc<anyhow::Error>>>>;
 
 struct Memory {
     held: LruCache<Key, (Fetching, u64)>,
@@ -103,6 +123,8 @@ pub struct Reader {
     memory: Mutex<Memory>,
     /// The entity tags of versions whose chunks are not waited for.
     collected: Mutex<LruCache<String, ()>>,
+    /// By a file's root. The kernel reads a chunk in up to 32 pieces, and each would decode the manifest again.
+    last_read: Mutex<LruCache<ChunkId, Extent>>,
     fetching: Semaphore,
     caching: Arc<Semaphore>,
 }
@@ -113,7 +135,8 @@ impl Reader {
         let memory = Mutex::new(Memory { held: LruCache::new_unbounded(), bytes: 0 });
         let (fetching, caching) = (Semaphore::new(AT_ONCE), Arc::new(Semaphore::new(AT_ONCE)));
         let collected = Mutex::new(LruCache::new(MOST_COLLECTED));
-        Self { client, cache, names_chunks, memory, collected, fetching, caching }
+        let last_read = Mutex::new(LruCache::new(MOST_FILES));
+        Self { client, cache, names_chunks, memory, collected, last_read, fetching, caching }
     }
 
     /// The store no longer has this version: a chunk of it that cannot be fetched at once will not come back.
@@ -148,6 +171,7 @@ impl Reader {
         }
         let mut pieces = Vec::new();
         for (key, place) in self.extents(file, range.clone()).await? {
+            self.last_read.lock().insert(file.cid, (key, place.clone()));
             let (wanted, size) =
                 (range.start.max(place.start)..range.end.min(place.end), place.end - place.start);
             let is_whole = pattern != Pattern::Random
@@ -159,12 +183,10 @@ impl Reader {
                 pieces.push(bytes);
                 continue;
             }
-            let whole = self.get(file, key, Some(place.clone())).await?;
-            ensure!(whole.bytes().len() as u64 == size, "a chunk of {} has an unexpected size", file.name);
+            let whole = self.get(file, key, Some(place.clone())).await?.into_bytes();
+            ensure!(whole.len() as u64 == size, "a chunk of {} has an unexpected size", file.name);
             pieces.push(
-                whole
-                    .bytes()
-                    .slice((wanted.start - place.start) as usize..(wanted.end - place.start) as usize),
+                whole.slice((wanted.start - place.start) as usize..(wanted.end - place.start) as usize),
             );
         }
         Ok(pieces)
@@ -187,6 +209,10 @@ impl Reader {
         if range.is_empty() {
             return Ok(Vec::new());
         }
+        let last = self.last_read.lock().get(&file.cid).cloned();
+        if let Some(last) = last.filter(|(_, place)| place.start <= range.start && range.end <= place.end) {
+            return Ok(vec![last]);
+        }
         if !self.names_chunks && file.cid.codec() != Codec::Raw {
             let starts = (range.start / WINDOW * WINDOW..range.end).step_by(WINDOW as usize);
             return Ok(starts
@@ -198,12 +224,15 @@ impl Reader {
             let leaves = std::iter::from_fn(|| walk.poll_leaf());
             extents.extend(leaves.map(|leaf| (Key::Chunk(leaf.id), leaf.offset..leaf.offset + leaf.size)));
             let Some(node) = walk.poll_wanted() else { return Ok(extents) };
-            walk.handle_node(&self.get(file, Key::Chunk(node), None).await?)?;
+            let Fetched::Chunk(node) = self.get(file, Key::Chunk(node), None).await? else {
+                bail!("manifest node {node} was not fetched as a chunk");
+            };
+            walk.handle_node(&node)?;
         }
     }
 
     /// A chunk or window of a file; a manifest node has no `place`.
-    async fn get(self: &Arc<Self>, file: &Entry, key: Key, place: Option<Range<u64>>) -> Result<Chunk> {
+    async fn get(self: &Arc<Self>, file: &Entry, key: Key, place: Option<Range<u64>>) -> Result<Fetched> {
         self.begin(file, key, place).await.map_err(|error| anyhow!("{error:#}"))
     }
 
@@ -231,19 +260,24 @@ impl Reader {
         fetching
     }
 
-    async fn fetch(self: &Arc<Self>, file: &FileEntry, key: Key, place: Option<Range<u64>>) -> Result<Chunk> {
+    async fn fetch(
+        self: &Arc<Self>,
+        file: &FileEntry,
+        key: Key,
+        place: Option<Range<u64>>,
+    ) -> Result<Fetched> {
         let (_turn, reader) = (self.fetching.acquire().await?, Arc::clone(self));
         if let Key::Chunk(id) = key
             && self.cache.has(id)
             && let Some(chunk) = spawn_blocking(move || reader.cache.read(id)).await?
         {
-            return Ok(chunk);
+            return Ok(Fetched::Chunk(chunk));
         }
         let download = || self.download(file, key, place.clone());
         let is_collected = self.collected.lock().contains_key(&file.etag);
-        let chunk = if is_collected { download().await } else { Retry::default().ask(download).await }?;
+        let fetched = if is_collected { download().await } else { Retry::default().ask(download).await }?;
         // A file that is too large would push all else out, and its own beginning before that is read again.
-        if matches!(key, Key::Chunk(_))
+        if let Fetched::Chunk(chunk) = &fetched
             && file.size <= self.cache.most / 2
             && let Ok(turn) = Arc::clone(&self.caching).try_acquire_owned()
         {
@@ -253,21 +287,24 @@ impl Reader {
                 drop(turn);
             });
         }
-        Ok(chunk)
+        Ok(fetched)
     }
 
     /// By its CID a node hashes a chunk; by its file it asks a majority for the name. So that is for the large ones.
-    async fn download(&self, file: &FileEntry, key: Key, place: Option<Range<u64>>) -> Result<Chunk> {
+    async fn download(&self, file: &FileEntry, key: Key, place: Option<Range<u64>>) -> Result<Fetched> {
         let place = place.filter(|place| place.end - place.start > SMALL || !self.names_chunks);
         let by_name = match place {
             Some(place) => Some(self.by_name(file, place).await),
             None => None,
         };
         match (key, by_name) {
-            (Key::Chunk(id), Some(Ok(bytes))) => Ok(Chunk::verify(id, bytes)?),
+            (Key::Chunk(id), Some(Ok(bytes))) => {
+                // Hashing takes milliseconds, in which the runtime's threads receive the next chunks and answer the kernel.
+                Ok(Fetched::Chunk(spawn_blocking(move || Chunk::verify(id, bytes)).await??))
+            }
             (Key::Chunk(_), Some(Err(error))) if !self.names_chunks || status(&error).is_none() => Err(error),
-            (Key::Chunk(id), _) => self.client.chunk(id).await,
-            (Key::Window(..), bytes) => Ok(Chunk::new(Codec::Raw, bytes.transpose()?.unwrap_or_default())),
+            (Key::Chunk(id), _) => self.client.chunk(id).await.map(Fetched::Chunk),
+            (Key::Window(..), bytes) => Ok(Fetched::Window(bytes.transpose()?.unwrap_or_default())),
         }
     }
 
@@ -288,7 +325,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_who_reads_on_and_on_is_read_ahead_of() {
+    fn only_sequential_reads_are_prefetched() {
         let (mut run, step) = (Run::default(), 128 << 10);
         let seen: Vec<Pattern> = (0..80).map(|n| run.follow((1 << 30) + n * u64::from(step), step)).collect();
         assert_eq!(seen[..3], [Pattern::Random, Pattern::Random, Pattern::Sequential]);
