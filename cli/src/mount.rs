@@ -3,7 +3,7 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `kernel`, `replies` | what the kernel asks by FUSE |
-//! | [`drive`], `listing`, `names`, `opened` | what programs do: find, list, make and move, read and write |
+//! | [`drive`], `scans`, `listing`, `names`, `opened` | what programs do: find, list, make and move, read and write |
 //! | `publish`, `descriptors` | what was written, on its way into the store, and when it goes |
 //! | `waiting`, `unfinished`, `socket` | what did not get there, and how `--status` learns of it |
 //! | `tree`, `inode`, `numbers`, `paths`, `locks` | what is known here, by number and by path |
@@ -28,6 +28,7 @@ mod ranges;
 mod reader;
 mod replies;
 mod retry;
+mod scans;
 mod socket;
 mod spool;
 mod state;

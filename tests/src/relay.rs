@@ -24,6 +24,7 @@ struct State {
     nodes: Vec<String>,
     requests: usize,
     bytes: (u64, u64),
+    heads: Vec<String>,
     /// What the next request that is lost begins with.
     losing: Option<(&'static str, Loss)>,
     delayed: Vec<u8>,
@@ -67,6 +68,11 @@ impl Relay {
         std::mem::take(&mut self.state.lock().bytes)
     }
 
+    /// The request lines with their headers since this was last called.
+    pub fn take_heads(&self) -> Vec<String> {
+        std::mem::take(&mut self.state.lock().heads)
+    }
+
     /// Runs `work`, of whose requests the first that begins so is lost.
     pub fn losing<T>(&self, request: &'static str, loss: Loss, work: impl FnOnce() -> T) -> Result<T> {
         self.state.lock().losing = Some((request, loss));
@@ -107,10 +113,12 @@ async fn serve(client: TcpStream, state: Arc<Mutex<State>>) -> Result<()> {
         request.extend(line.bytes());
     }
     request.extend(b"Connection: close\r\n\r\n");
+    let head = String::from_utf8_lossy(&request).into_owned();
     (&mut client).take(length).read_to_end(&mut request).await?;
     let (node, loss) = {
         let mut state = state.lock();
         state.requests += 1;
+        state.heads.push(head);
         state.bytes.0 += request.len() as u64;
         let lost = state.losing.take_if(|(begins, _)| request.starts_with(begins.as_bytes()));
         (state.nodes[state.requests % state.nodes.len()].clone(), lost.map(|(_, loss)| loss))

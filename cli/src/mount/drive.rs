@@ -1,6 +1,6 @@
 //! A mounted folder: what its parts share, and how something is found in it.
 //!
-//! Locks are taken in this order: a path, a spool, the tree. Only the tree's is never held while anything is waited for.
+//! Locks are taken in this order: a path, a spool, the tree, the scans. The last two are never held during a wait.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,16 +11,14 @@ use hashlink::LruCache;
 use parking_lot::Mutex;
 
 use super::deadline::Deadlines;
-use super::inode::Stat;
+use super::inode::{FRESH, Stat};
 use super::locks::{Access, PathGuard, PathLocks};
 use super::paths::{LONGEST_PART, join};
 use super::reader::Reader;
-use super::store::Store;
+use super::scans::{Answer, Page, Scans};
+use super::store::{Found, Store};
 use super::tree::{STATUS, Tree};
 use super::unfinished::Unfinished;
-
-/// How long the kernel relies on what it was told: others' changes are seen after this.
-pub const FRESH: Duration = Duration::from_secs(1);
 
 /// Bytes that programs are advised to read and write at a time: each write is a question of the kernel.
 const BLOCK: u32 = 128 << 10;
@@ -41,6 +39,7 @@ pub struct Drive {
     /// Threads that were told `ESTALE` and have not come back yet: of which path, unless that is one of a conflict copy which the
     /// kernel does not know, and when they were last heard of.
     sent_back: Mutex<LruCache<u32, (Option<String>, Instant)>>,
+    scans: Mutex<Scans>,
     /// To whom all files belong: user and group.
     pub(super) owner: (u32, u32),
 }
@@ -57,6 +56,7 @@ impl Drive {
             tree: Mutex::new(Tree::new()),
             paths: PathLocks::default(),
             sent_back: Mutex::new(LruCache::new(MOST_SENT_BACK)),
+            scans: Mutex::default(),
             owner,
         }
     }
@@ -89,20 +89,50 @@ impl Drive {
         self.paths.lock(access, || Ok([self.child(parent, name)?])).await
     }
 
-    /// Finds a name in a folder for a thread; the kernel knows its number from then on.
+    /// Finds a name in a folder for a thread; the kernel knows its number from then on. Also returns how long the kernel may rely
+    /// on the answer.
     ///
     /// # Errors
     /// `ENOENT`, or nobody answers.
-    pub async fn lookup(&self, parent: u64, name: &str, thread: u32) -> Result<FileAttr, Errno> {
-        // Who finds nothing does not come back: what it opens next, it has found at another time.
+    pub async fn lookup(&self, parent: u64, name: &str, thread: u32) -> Result<(FileAttr, Duration), Errno> {
+        // A thread that finds nothing does not come back: what it opens next, it has found at another time.
         let on_its_way = self.take_sent_back(thread);
         let ([path], _held) = self.hold_child(Access::Shared, parent, name).await?;
         let missing = if name.len() > LONGEST_PART { Errno::ENAMETOOLONG } else { Errno::ENOENT };
+        let mut ahead = None;
+        // The `open` of a thread that was sent back is not checked again, so only the store may answer it.
+        if on_its_way.is_none() {
+            let tree = &mut *self.tree.lock();
+            match self.follow_scan(tree, &path) {
+                Some((number, Answer::Confirmed(fresh))) => return Ok((self.tell(tree, number)?, fresh)),
+                Some((_, Answer::AskAhead(names))) => ahead = Some(names),
+                Some((_, Answer::Ask)) | None => {}
+            }
+        }
+        // First, so that the answer does not age while a slow page is awaited.
+        if let Some(names) = ahead {
+            self.look_ahead(&path, names).await;
+        }
         let found = self.refresh(&path, |tree, number| self.tell(tree, number.ok_or(missing)?)).await?;
         if let Some(from) = on_its_way {
             self.sent_back.lock().insert(thread, (from, Instant::now()));
         }
-        Ok(found)
+        Ok((found, FRESH))
+    }
+
+    /// Notes a lookup in its folder's scan, if the path is that of a known file without unpublished changes.
+    fn follow_scan(&self, tree: &Tree, path: &str) -> Option<(u64, Answer)> {
+        let number = tree.number(path).filter(|number| !tree.is_dirty(*number))?;
+        let Found::File(known) = tree.found(path)? else { return None };
+        Some((number, self.scans.lock().follow(path, &known.etag, Instant::now())))
+    }
+
+    /// Fetches a page of so many names after `path` for the next lookups. Without it they ask the store, and report its errors.
+    async fn look_ahead(&self, path: &str, names: u16) {
+        let asked = Instant::now();
+        if let Some(etags) = self.store.etags_after(path, names).await {
+            self.scans.lock().keep(path, Page { asked, etags });
+        }
     }
 
     fn take_sent_back(&self, thread: u32) -> Option<Option<String>> {

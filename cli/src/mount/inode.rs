@@ -1,7 +1,7 @@
 //! One file, link or folder, as programs on this machine see it.
 
 use std::sync::Arc;
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Result;
 use fuser::{Errno, FileType};
@@ -11,6 +11,9 @@ use super::ranges::Ranges;
 use super::spool::Spool;
 use super::store::{Entry, Found};
 use crate::item::{Item, Kind, Time};
+
+/// How long the kernel relies on what it was told: others' changes are seen after this.
+pub const FRESH: Duration = Duration::from_secs(1);
 
 /// What `stat` says.
 #[derive(Clone, Copy, Debug)]

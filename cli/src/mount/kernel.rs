@@ -21,8 +21,8 @@ use rustix::fs::OFlags;
 use tokio::runtime::Handle;
 
 use super::deadline;
-use super::drive::{Drive, FRESH};
-use super::inode::Stat;
+use super::drive::Drive;
+use super::inode::{FRESH, Stat};
 use super::listing::{Listed, Listing};
 use super::opened::Change;
 use super::reader::Run;
@@ -92,10 +92,8 @@ impl Kernel {
     fn make(&self, parent: INodeNo, name: &OsStr, stat: Stat, target: Option<Vec<u8>>, reply: ReplyEntry) {
         let name = text(name);
         self.run(|drive| async move {
-            replies::entry(
-                reply,
-                async { drive.make(parent.0, &name?, stat, target.as_deref()).await }.await,
-            );
+            let made = async { drive.make(parent.0, &name?, stat, target.as_deref()).await };
+            replies::entry(reply, made.await.map(|made| (made, FRESH)));
         });
     }
 }

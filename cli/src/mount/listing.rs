@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use fuser::{Errno, FileAttr, FileType};
 
-use super::drive::{Drive, FRESH};
-use super::inode::Stat;
+use super::drive::Drive;
+use super::inode::{FRESH, Stat};
 use super::paths::{join, split};
 use super::store::Found;
 use super::tree::{STATUS_NAME, TOP, Tree};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use fuser::{Errno, FileAttr, Generation, ReplyAttr, ReplyData, ReplyEmpty, ReplyEntry, ReplyStatfs};
 
-use super::drive::FRESH;
+use super::inode::FRESH;
 use super::paths::LONGEST_PART;
 use super::tree::STATUS;
 
@@ -24,11 +24,11 @@ pub fn text(name: &OsStr) -> Result<String, Errno> {
     name.to_str().map(str::to_owned).ok_or(Errno::EILSEQ)
 }
 
-/// Answers with what something new or found is.
-pub fn entry(reply: ReplyEntry, found: Result<FileAttr, Errno>) {
+/// Answers with what something new or found is, and how long the kernel may rely on that.
+pub fn entry(reply: ReplyEntry, found: Result<(FileAttr, Duration), Errno>) {
     match found {
-        Ok(found) => {
-            reply.entry(if found.ino.0 == STATUS { &FOR_EVER } else { &FRESH }, &found, Generation(0))
+        Ok((found, fresh)) => {
+            reply.entry(if found.ino.0 == STATUS { &FOR_EVER } else { &fresh }, &found, Generation(0))
         }
         Err(error) => reply.error(error),
     }

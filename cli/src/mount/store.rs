@@ -3,6 +3,7 @@
 mod change;
 mod strays;
 
+use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,6 +18,7 @@ use reqwest::Method;
 pub use self::change::{Attempts, Write};
 use self::strays::Strays;
 use super::deadline;
+use super::paths::split;
 use super::retry::{Retry, errno, status};
 use crate::client::Client;
 use crate::exit::Failure;
@@ -137,6 +139,23 @@ impl Store {
                 && says("kepler-consistency", "majority")
                 && !answer.headers().contains_key("kepler-conflicts")
         })
+    }
+
+    /// What [`Store::is_head`] would confirm of up to `limit` names that follow `path` in its folder: entity tags by path.
+    /// `None` unless the first node that answers knows all names.
+    pub async fn etags_after(&self, path: &str, limit: u16) -> Option<HashMap<String, String>> {
+        // The past is confirmed without a request.
+        if self.client.as_of.is_some() {
+            return None;
+        }
+        let after = self.name(path).ok()?;
+        let prefix = after.as_str().strip_suffix(split(path).1)?;
+        let page = self.client.page(prefix, Some("/"), Some(after.as_str()), limit);
+        let (page, is_whole) = deadline::limit(Duration::ZERO, page).await.ok()?;
+        let files = page.files.into_iter().take(limit.into()).filter(|entry| entry.conflicts == 0);
+        let etag =
+            |entry: FileEntry| Some((entry.name.as_str().strip_prefix(&self.top)?.to_owned(), entry.etag));
+        is_whole.then(|| files.filter_map(etag).collect())
     }
 
     /// Whether the store still has a version: as a live one, or in history.

@@ -12,6 +12,7 @@ use kepler_tests::mount::Mount;
 
 mod faults;
 mod programs;
+mod requests;
 mod sizes;
 mod unfinished;
 

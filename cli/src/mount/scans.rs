@@ -1,0 +1,143 @@
+//! Read-ahead for lookups. Programs such as `rm -r`, `ls -l` and `du` list a folder and then visit its files in order, for longer
+//! than the kernel trusts the listing. One page of the folder then confirms the next files, which would cost a request each.
+//!
+//! A page only confirms a version that is already known here. It answers each name once, and only while it is [`FRESH`].
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use hashlink::LruCache;
+
+use super::inode::FRESH;
+use super::paths::split;
+
+/// Lookups in ascending order that make a scan, and that lie between two pages at least. Random order rarely has so many.
+const RUN: u16 = 8;
+
+/// Names in a page: twice as many as were looked up since the last one, within these bounds.
+const SMALLEST_PAGE: u16 = 32;
+const LARGEST_PAGE: u16 = 1000;
+
+/// Folders that are followed at a time.
+const MOST_FOLDERS: usize = 16;
+
+/// The entity tags of the files that a majority listed, by path.
+pub struct Page {
+    /// When the request was sent.
+    pub asked: Instant,
+    pub etags: HashMap<String, String>,
+}
+
+/// How a lookup is answered.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Answer {
+    /// By the known version, which the kernel may trust for so long.
+    Confirmed(Duration),
+    /// By the store.
+    Ask,
+    /// By the store, which is also asked for a page of so many following names.
+    AskAhead(u16),
+}
+
+#[derive(Default)]
+struct Scan {
+    /// The path that was looked up last.
+    last: String,
+    /// Lookups in ascending order since the last page was requested.
+    run: u16,
+    page: Option<Page>,
+}
+
+/// The latest lookups of known files, by folder.
+pub struct Scans(LruCache<String, Scan>);
+
+impl Default for Scans {
+    fn default() -> Self {
+        Self(LruCache::new(MOST_FOLDERS))
+    }
+}
+
+impl Scans {
+    /// Notes the lookup of a file whose known version has this entity tag.
+    pub fn follow(&mut self, path: &str, etag: &str, now: Instant) -> Answer {
+        let folder = split(path).0;
+        let mut scan = self.0.remove(folder).unwrap_or_default();
+        let answer = scan.follow(path, etag, now);
+        self.0.insert(folder.to_owned(), scan);
+        answer
+    }
+
+    /// Keeps the page that was requested at the lookup of `path`.
+    pub fn keep(&mut self, path: &str, page: Page) {
+        if let Some(scan) = self.0.get_mut(split(path).0) {
+            scan.page = Some(page);
+        }
+    }
+}
+
+impl Scan {
+    fn follow(&mut self, path: &str, etag: &str, now: Instant) -> Answer {
+        self.run = if path > self.last.as_str() { self.run.saturating_add(1) } else { 1 };
+        path.clone_into(&mut self.last);
+        if let Some(page) = &mut self.page
+            && page.etags.remove(path).is_some_and(|listed| listed == etag)
+            && now < page.asked + FRESH
+        {
+            return Answer::Confirmed(page.asked + FRESH - now);
+        }
+        if self.run < RUN {
+            return Answer::Ask;
+        }
+        Answer::AskAhead(std::mem::take(&mut self.run).saturating_mul(2).clamp(SMALLEST_PAGE, LARGEST_PAGE))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn path(number: u32) -> String {
+        format!("folder/{number:05}")
+    }
+
+    /// Looks up these files, one every `step`; how many lookups and how many pages the store was asked for.
+    fn requests(numbers: impl IntoIterator<Item = u32>, step: Duration) -> (u32, u32) {
+        let (mut scans, mut now, mut lookups, mut pages) = (Scans::default(), Instant::now(), 0, 0);
+        for number in numbers {
+            now += step;
+            let answer = scans.follow(&path(number), "same", now);
+            lookups += u32::from(!matches!(answer, Answer::Confirmed(_)));
+            if let Answer::AskAhead(names) = answer {
+                let etags = (1..=names).map(|next| (path(number + u32::from(next)), "same".to_owned()));
+                scans.keep(&path(number), Page { asked: now, etags: etags.collect() });
+                pages += 1;
+            }
+        }
+        (lookups, pages)
+    }
+
+    #[test]
+    fn a_scan_costs_a_page_a_second_and_another_order_next_to_no_pages() {
+        let step = Duration::from_millis(5);
+        assert_eq!(requests(0..10_000, step), (59, 52), "in 50 seconds");
+        let mut shuffled: Vec<u32> = (0..10_000).collect();
+        fastrand::Rng::with_seed(1).shuffle(&mut shuffled);
+        assert!(requests(shuffled, step).1 < 5);
+        assert_eq!(requests([7; 100], step), (100, 0));
+        assert_eq!(requests(0..80, FRESH), (80, 10), "pages that do not help stay rare");
+    }
+
+    #[test]
+    fn a_page_confirms_only_the_listed_version_once_and_within_its_second() {
+        let (mut scans, asked) = (Scans::default(), Instant::now());
+        assert_eq!(scans.follow(&path(0), "old", asked), Answer::Ask);
+        let etags = (1..=3).map(|number| (path(number), "old".to_owned())).collect();
+        scans.keep(&path(0), Page { asked, etags });
+        let later = asked + FRESH / 4;
+        assert_eq!(scans.follow(&path(1), "old", later), Answer::Confirmed(FRESH * 3 / 4));
+        assert_eq!(scans.follow(&path(1), "old", later), Answer::Ask, "a program that retries a lock");
+        assert_eq!(scans.follow(&path(2), "new", later), Answer::Ask);
+        assert_eq!(scans.follow(&path(3), "old", asked + FRESH), Answer::Ask);
+        assert_eq!(scans.follow(&path(4), "old", later), Answer::Ask);
+    }
+}
