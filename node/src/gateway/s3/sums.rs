@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use futures::future::{BoxFuture, Shared};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
@@ -194,6 +195,7 @@ macro_rules! with_sums {
 
 pub(super) use with_sums;
 
+/// Computes every sum of a body but SHA-256.
 struct Hasher {
     md5: Md5,
     others: ChecksumHasher,
@@ -201,7 +203,7 @@ struct Hasher {
 
 impl Hasher {
     fn new(algorithms: &[&str]) -> Self {
-        Self { md5: Md5::new(), others: hasher(algorithms) }
+        Self { md5: Md5::new(), others: ChecksumHasher { sha256: None, ..hasher(algorithms) } }
     }
 
     fn update(&mut self, pieces: &[Bytes]) {
@@ -234,8 +236,8 @@ enum At {
 struct Passing {
     body: Body,
     at: At,
-    /// Runs on this thread, in parallel with the MD5.
-    sha256: Option<Sha256>,
+    /// Serves both the signature and the checksum `sha256`. It runs on this thread, in parallel with the MD5.
+    sha256: Option<Context>,
     waiting: Vec<Bytes>,
     bytes: usize,
     received: u64,
@@ -270,9 +272,14 @@ impl Passing {
     async fn end(self) -> Result<(), BodyError> {
         let mut hasher = Self::hasher(self.at).await?;
         hasher.update(&self.waiting);
-        let (md5, others) = hasher.finish();
-        if self.sha256.map(|sha256| sha256.finalize().to_vec()) != self.announced.sha256 {
-            return Err(BodyError::Mismatch("SHA-256"));
+        let (md5, mut others) = hasher.finish();
+        if let Some(sha256) = self.sha256.map(Context::finish) {
+            if self.announced.sha256.as_deref().is_some_and(|signed| signed != sha256.as_ref()) {
+                return Err(BodyError::Mismatch("SHA-256"));
+            }
+            if self.announced.algorithms.contains(&"sha256") {
+                others.insert("sha256".to_owned(), base64(sha256.as_ref()));
+            }
         }
         self.announced.check(self.received, &md5, &others)?;
         let _ = self.done.send(Sums { etag: hex::encode(md5), others, parts: None });
@@ -287,7 +294,8 @@ pub type Known = Shared<BoxFuture<'static, Option<Sums>>>;
 pub fn summed(body: Body, announced: Announced) -> (Body, Known) {
     let (done, known) = oneshot::channel();
     let at = At::Here(Box::new(Hasher::new(&announced.algorithms)));
-    let sha256 = announced.sha256.is_some().then(Sha256::new);
+    let needs_sha256 = announced.sha256.is_some() || announced.algorithms.contains(&"sha256");
+    let sha256 = needs_sha256.then(|| Context::new(&SHA256));
     let passing = Passing { body, at, sha256, waiting: Vec::new(), bytes: 0, received: 0, announced, done };
     let passed = stream::try_unfold(Some(passing), async |passing| {
         let Some(mut passing) = passing else { return Ok(None) };
@@ -335,6 +343,18 @@ mod tests {
         let sums = sums.unwrap_or_else(|| panic!("{passed:?}"));
         assert_eq!((passed.unwrap(), sums.etag.as_str()), (1_000_000, "7707d6ae4e027c70eea2a935c2296f21"));
         assert_eq!(sums.others["crc32"], "3CW/vA==");
+    }
+
+    #[tokio::test]
+    async fn sha256_serves_as_checksum_with_and_without_a_signed_payload() {
+        let signed = ("x-amz-content-sha256", "cdc76e5c9914fb9281a1c7e284d73e67f1809a48a497200e046d39ccc7112cd0");
+        let checksum = ("x-amz-checksum-sha256", "zcduXJkU+5KBocfihNc+Z/GAmkiklyAOBG05zMcRLNA=");
+        for given in [&[signed, checksum][..], &[checksum], &[signed]] {
+            let (_, sums) = pass(1_000_000, Announced::read(&headers(given), None).unwrap()).await;
+            let expected = given.contains(&checksum).then_some(checksum.1);
+            assert_eq!(sums.unwrap().others.get("sha256").map(String::as_str), expected);
+            assert!(pass(5, Announced::read(&headers(given), None).unwrap()).await.0.is_err());
+        }
     }
 
     #[tokio::test]
