@@ -195,9 +195,18 @@ pub trait ChunkStore: Send + Sync + 'static {
     /// Takes a small chunk that came whole; makes it and its references durable.
     ///
     /// # Errors
-    /// [`Refusal::Corrupt`] if the bytes do not hash to the id, or whatever failed.
-    async fn store(&self, id: ChunkId, bytes: Bytes, dots: Vec<Dot>) -> Result<(), Refusal> {
+    /// [`Refusal::Corrupt`] if the bytes fail the checksum or, without one, do not match the id; or whatever failed.
+    async fn store(
+        &self,
+        id: ChunkId,
+        bytes: Bytes,
+        checksum: Option<u64>,
+        dots: Vec<Dot>,
+    ) -> Result<(), Refusal> {
         let mut incoming = self.receive(id, bytes.len() as u64).await?;
+        if let Some(checksum) = checksum {
+            incoming.expect_checksum(checksum);
+        }
         incoming.write(bytes).await?;
         incoming.finish(dots).await
     }
@@ -210,7 +219,7 @@ pub trait ChunkStore: Send + Sync + 'static {
         let mut stored = Vec::with_capacity(pack.len());
         for Entry { chunk, dots, recovered } in pack {
             let id = chunk.id();
-            let kept = self.store(id, chunk.into_bytes(), dots).await.is_ok();
+            let kept = self.store(id, chunk.into_bytes(), None, dots).await.is_ok();
             stored.push(kept && (!recovered || self.mark_recovered(id).await.is_ok()));
         }
         Ok(stored)
@@ -226,6 +235,10 @@ pub trait ChunkStore: Send + Sync + 'static {
 /// A chunk on its way in. Dropping it before [`Incoming::finish`] throws away what was written.
 #[async_trait]
 pub trait Incoming: Send {
+    /// Gives the sender's [checksum](kepler_protocol::chunk::Chunk::checksum), before the first piece. The store may check
+    /// that instead of the hash.
+    fn expect_checksum(&mut self, _checksum: u64) {}
+
     /// Takes the next piece, of 256 KiB or, at the end, less.
     ///
     /// It should return as soon as a bounded queue to a blocking writer has room, so that hashing and
@@ -238,7 +251,7 @@ pub trait Incoming: Send {
     /// Makes the chunk and its references durable.
     ///
     /// # Errors
-    /// [`Refusal::Corrupt`] if the bytes do not hash to the id, or whatever failed.
+    /// [`Refusal::Corrupt`] if the bytes fail the checksum or, without one, do not match the id; or whatever failed.
     async fn finish(self: Box<Self>, dots: Vec<Dot>) -> Result<(), Refusal>;
 }
 

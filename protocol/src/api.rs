@@ -184,7 +184,7 @@ pub struct ChunkInfo {
     pub owners: Vec<NodeId>,
     /// Who said just now that it holds the chunk.
     pub holders: Vec<NodeId>,
-    /// When the answering node last hashed its own copy, RFC 3339.
+    /// When the answering node last checked its own copy, on arrival or by hashing it, RFC 3339.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub verified_at: Option<UnixMillis>,
 }
@@ -301,7 +301,7 @@ pub struct WalkStep {
 pub struct Holder {
     /// The node.
     pub node: NodeId,
-    /// When it last hashed its copy, RFC 3339; null if it did not say.
+    /// When it last checked its copy, on arrival or by hashing it, RFC 3339; null if it did not say.
     pub verified_at: Option<UnixMillis>,
 }
 

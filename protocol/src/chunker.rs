@@ -121,9 +121,9 @@ impl Leaf {
         joined.freeze()
     }
 
-    /// The chunk: joins and hashes all bytes, which takes 2 ms for 4 MiB.
+    /// The chunk, with a checksum for its copies. Joining and hashing 4 MiB takes 2 ms with SHA extensions and 20 ms without.
     pub fn into_chunk(self) -> Chunk {
-        Chunk::new(Codec::Raw, self.into_bytes())
+        Chunk::with_checksum(Codec::Raw, self.into_bytes())
     }
 }
 

@@ -178,9 +178,15 @@ impl swarm::ChunkStore for PeerStore {
         Some(self.store.chunks().read_part(id, size, part).await?.concat().into())
     }
 
-    async fn store(&self, id: ChunkId, bytes: Bytes, dots: Vec<Dot>) -> Result<(), Refusal> {
+    async fn store(
+        &self,
+        id: ChunkId,
+        bytes: Bytes,
+        checksum: Option<u64>,
+        dots: Vec<Dot>,
+    ) -> Result<(), Refusal> {
         self.stays()?;
-        let chunk = Chunk::verify(id, bytes).map_err(|_| Refusal::Corrupt)?;
+        let chunk = Chunk::receive(id, bytes, checksum).map_err(|_| Refusal::Corrupt)?;
         self.store.chunks().put(chunk, &dots).await.map_err(refuse)
     }
 
@@ -208,6 +214,10 @@ struct Arriving {
 
 #[async_trait::async_trait]
 impl swarm::Incoming for Arriving {
+    fn expect_checksum(&mut self, checksum: u64) {
+        self.incoming.expect_checksum(checksum);
+    }
+
     async fn write(&mut self, piece: Bytes) -> Result<(), Refusal> {
         self.incoming.write(piece).await.map_err(refuse)
     }

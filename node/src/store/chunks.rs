@@ -6,6 +6,7 @@
 //! A large chunk's row is written after its file is durable, under the chunk's lock. A row marked *gone* counts as absent
 //! until the chunk is stored again.
 
+mod caching;
 mod incoming;
 
 use std::ops::Range;
@@ -19,6 +20,7 @@ use rusqlite::{Connection, Row, params};
 use tokio::sync::OwnedMutexGuard;
 use tracing::warn;
 
+use self::caching::Caching;
 pub use self::incoming::Incoming;
 use super::blobs::{self, Blobs, Sink, Stored, Written, stored};
 use super::columns::{all, forget_chunk, one, parse, saturate, time_at, unsigned_at};
@@ -29,7 +31,7 @@ use super::schema::in_snapshot;
 use super::space::Space;
 use crate::clock::{wall_clock, wall_millis};
 
-/// For this long after it was hashed, a copy gets a new reference without being read. The scrub is far more frequent.
+/// For this long after it arrived or was hashed, a copy gets a new reference without being read. The scrub is far more frequent.
 const TRUSTED_FOR: Duration = Duration::from_secs(30 * 86_400);
 
 /// A chunk that is stored here.
@@ -37,7 +39,7 @@ const TRUSTED_FOR: Duration = Duration::from_secs(30 * 86_400);
 pub struct Held {
     /// Bytes.
     pub size: u64,
-    /// When its file was last hashed, by the wall clock.
+    /// When it was last checked, on arrival or by hashing it since, by the wall clock.
     pub verified_at: Option<UnixMillis>,
     /// Whether it has a file of its own.
     pub in_file: bool,
@@ -116,11 +118,12 @@ pub struct StoredChunks {
     blobs: Arc<Blobs>,
     space: Space,
     references: References,
+    caching: Arc<Caching>,
 }
 
 impl StoredChunks {
-    pub(super) const fn new(db: Database, blobs: Arc<Blobs>, space: Space, references: References) -> Self {
-        Self { db, blobs, space, references }
+    pub(super) fn new(db: Database, blobs: Arc<Blobs>, space: Space, references: References) -> Self {
+        Self { db, blobs, space, references, caching: Arc::new(Caching::new()) }
     }
 
     #[cfg(test)]
@@ -202,6 +205,7 @@ impl StoredChunks {
     /// Stores a chunk as a file of its own.
     async fn put_file(&self, Entry { chunk, dots, recovered }: Entry) -> Result<(), WriteError> {
         let (id, size) = (chunk.id(), chunk.bytes().len() as u64);
+        let is_cached = dots.first().is_none_or(|dot| self.caching.admit(*dot, size));
         let store = self.clone();
         let write = move || -> Result<Written, WriteError> {
             // A file without a row may not be durable, so it is written again.
@@ -212,6 +216,9 @@ impl StoredChunks {
                 return Ok(Written::default());
             }
             let mut sink = store.create_sink(id, size, true)?;
+            if !is_cached {
+                sink.leave_uncached();
+            }
             sink.write(&[chunk.bytes()])?;
             store.blobs.finish(sink)
         };

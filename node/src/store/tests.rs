@@ -176,6 +176,32 @@ async fn an_incoming_chunk_is_kept_only_if_it_is_what_was_announced() {
     assert_eq!(temporary_files(dir.path()), 0);
 }
 
+#[tokio::test]
+async fn an_incoming_chunk_is_kept_only_if_it_has_the_senders_checksum() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path());
+    // Without a file, written at the end, and written while it arrives.
+    for size in [1_000, 200_000, 1_500_000] {
+        let chunk = Chunk::with_checksum(Codec::Raw, vec![7; size].into());
+        let receive = async |bytes: &[u8], checksum: u64| {
+            let mut incoming = store.chunks().receive(chunk.id(), size as u64).await.unwrap();
+            incoming.expect_checksum(checksum);
+            for piece in bytes.chunks(256 << 10) {
+                incoming.write(Bytes::copy_from_slice(piece)).await.unwrap();
+            }
+            incoming.finish(&[dot(1)]).await
+        };
+        let (mut flipped, checksum) = (chunk.bytes().to_vec(), chunk.checksum().unwrap());
+        flipped[size / 2] ^= 1;
+        assert!(matches!(receive(&flipped, checksum).await, Err(WriteError::Corrupt(_))), "{size}");
+        assert!(matches!(receive(chunk.bytes(), !checksum).await, Err(WriteError::Corrupt(_))), "{size}");
+        assert!(matches!(store.chunks().read(chunk.id()).await, Err(ReadError::Missing(_))));
+        receive(chunk.bytes(), checksum).await.unwrap();
+        assert_eq!(store.chunks().read(chunk.id()).await.unwrap(), chunk);
+    }
+    assert_eq!(temporary_files(dir.path()), 0);
+}
+
 fn temporary_files(dir: &Path) -> usize {
     let entries = std::fs::read_dir(dir.join("data/chunks")).unwrap();
     entries.filter(|entry| entry.as_ref().unwrap().path().extension().is_some()).count()

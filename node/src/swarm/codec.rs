@@ -257,6 +257,9 @@ pub(super) struct Offer {
     /// Whether the sender wants [`Reply::Receiving`]. Earlier releases neither ask for it nor send it.
     #[n(5)]
     pub progress: Option<bool>,
+    /// See [`Chunk::checksum`]. Earlier releases ignore it and hash the bytes.
+    #[n(6)]
+    pub checksum: Option<u64>,
 }
 
 impl Offer {
@@ -269,6 +272,7 @@ impl Offer {
             background: how.pace.is_some(),
             recovered: how.recovered,
             progress: Some(true),
+            checksum: chunk.checksum(),
         }
     }
 }
@@ -447,11 +451,19 @@ mod tests {
         let id = ChunkId::of(Codec::Raw, b"kepler");
         let origin = Origin { node: "a".parse().expect("a node id"), generation: 1 };
         let dots = vec![Dot { origin, sequence: 1 }];
-        let offer =
-            Offer { id, size: 6, dots: dots.clone(), background: true, recovered: false, progress: None };
+        let offer = Offer {
+            id,
+            size: 6,
+            dots: dots.clone(),
+            background: true,
+            recovered: false,
+            progress: None,
+            checksum: None,
+        };
         let requests = [
             Request::Push(offer.clone()),
             Request::Push(Offer { progress: Some(true), ..offer.clone() }),
+            Request::Push(Offer { progress: Some(true), checksum: Some(1 << 63), ..offer.clone() }),
             Request::Fetch(Fetch { id, background: false, part: None }),
             Request::Fetch(Fetch { id, background: false, part: Some(Part { size: 6, skip: 1, take: 2 }) }),
             Request::Pull(Pull { id, size: 6, dots: dots.clone(), source: "b".parse().expect("a node id") }),

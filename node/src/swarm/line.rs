@@ -290,7 +290,7 @@ async fn take(mut body: Bytes, server: &Server) -> Result<(), Refusal> {
     if length > body.len() {
         return Err(Refusal::Malformed);
     }
-    let Offer { id, size, dots, .. } =
+    let Offer { id, size, dots, checksum, .. } =
         minicbor::decode(&body.split_to(length)).map_err(|_| Refusal::Malformed)?;
     if size != body.len() as u64 {
         return Err(Refusal::Malformed);
@@ -300,7 +300,7 @@ async fn take(mut body: Bytes, server: &Server) -> Result<(), Refusal> {
     }
     server.limits.throttle.serves_client();
     server.counters.chunk_bytes_in.fetch_add(size, Ordering::Relaxed);
-    server.ask(server.chunks.store(id, body, dots)).await
+    server.ask(server.chunks.store(id, body, checksum, dots)).await
 }
 
 struct Frame {

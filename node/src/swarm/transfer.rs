@@ -369,7 +369,7 @@ async fn receive(
     from: NodeId,
     server: &Server,
 ) -> Result<Reply, StreamError> {
-    let Offer { id, size, dots, background, recovered, progress } = offer;
+    let Offer { id, size, dots, background, recovered, progress, checksum } = offer;
     let limits = &server.limits;
     if size > MAX_CHUNK_BYTES as u64 || dots.len() > MAX_DOTS {
         return Err(Refusal::TooLarge.into());
@@ -384,6 +384,9 @@ async fn receive(
         return Ok(Reply::Have);
     }
     let mut incoming = server.ask(server.chunks.receive(id, size)).await?;
+    if let Some(checksum) = checksum {
+        incoming.expect_checksum(checksum);
+    }
     within(limits.stall, write_message(io, &Reply::Send)).await?;
     let hop = Hop::of(from, server);
     let intake = Intake::new(&hop, size, background.then_some(Pace::Full), progress == Some(true));

@@ -36,7 +36,7 @@ pub enum Question {
     /// traffic at most.
     #[n(2)]
     Repair(#[n(0)] Action, #[n(1)] Option<u64>),
-    /// When it last hashed its copies of these; at most [`MAX_CHUNKS`].
+    /// When it last checked its copies of these; at most [`MAX_CHUNKS`].
     #[n(3)]
     Verified(#[n(0)] Vec<ChunkId>),
     /// To hash what follows this chunk in the order of their texts, for as long as a call may take.
@@ -165,7 +165,7 @@ pub struct Copied {
     /// Whether it holds it.
     #[n(0)]
     pub held: bool,
-    /// When it last hashed it.
+    /// When it last checked it, on arrival or by hashing it.
     #[n(1)]
     pub verified_at: Option<UnixMillis>,
 }

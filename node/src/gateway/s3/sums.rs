@@ -347,7 +347,8 @@ mod tests {
 
     #[tokio::test]
     async fn sha256_serves_as_checksum_with_and_without_a_signed_payload() {
-        let signed = ("x-amz-content-sha256", "cdc76e5c9914fb9281a1c7e284d73e67f1809a48a497200e046d39ccc7112cd0");
+        let signed =
+            ("x-amz-content-sha256", "cdc76e5c9914fb9281a1c7e284d73e67f1809a48a497200e046d39ccc7112cd0");
         let checksum = ("x-amz-checksum-sha256", "zcduXJkU+5KBocfihNc+Z/GAmkiklyAOBG05zMcRLNA=");
         for given in [&[signed, checksum][..], &[checksum], &[signed]] {
             let (_, sums) = pass(1_000_000, Announced::read(&headers(given), None).unwrap()).await;

@@ -1,7 +1,7 @@
 //! Block checksums, which let a range of a chunk file be verified without hashing all of it.
 //!
-//! Hashing a chunk takes ten times as long as checking all its blocks. The checksums are computed from bytes that matched the
-//! CID, on arrival or during a scrub. If a block fails its checksum, the reader falls back to the whole chunk and its CID.
+//! Hashing a chunk takes ten times as long as checking all its blocks. The checksums are computed from bytes that were
+//! verified, on arrival or during a scrub. If a block fails its checksum, the reader falls back to the whole chunk and its CID.
 
 use std::fs::File;
 use std::io::{self, IoSliceMut};

@@ -12,8 +12,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use aws_lc_rs::digest::{self, SHA256};
-use kepler_protocol::chunk::{Chunk, ChunkId, Corrupt, MAX_CHUNK_BYTES};
+use kepler_protocol::chunk::{Chunk, ChunkId, MAX_CHUNK_BYTES, Verifier};
 
 use super::blocks::{Summing, read_at};
 use super::direct::Appender;
@@ -35,8 +34,10 @@ pub struct Sink {
     appender: Appender,
     path: PathBuf,
     kept: bool,
-    /// The hash of the bytes so far, unless they are already verified.
-    hash: Option<digest::Context>,
+    /// `None` if the bytes are already verified.
+    verifier: Option<Verifier>,
+    /// Whether the file stays in the page cache.
+    is_cached: bool,
     blocks: Summing,
     room: Arriving,
 }
@@ -54,7 +55,7 @@ impl Sink {
         self.id
     }
 
-    /// Begins a file of `expected` bytes, for which there is `room`, to be hashed as it is written unless they are `verified`.
+    /// Begins a file of `expected` bytes, for which there is `room`, to be checked as it is written unless they are `verified`.
     pub(super) fn create(
         layout: &Layout,
         id: ChunkId,
@@ -69,10 +70,22 @@ impl Sink {
             .mode(0o600)
             .open(&path)
             .map_err(DiskError::when("create", &path))?;
-        let hash = (!verified).then(|| digest::Context::new(&SHA256));
+        let (verifier, is_cached) = ((!verified).then(|| Verifier::new(id, expected, None)), verified);
         let appender = if verified { Appender::buffered(file) } else { Appender::direct(file) };
         let blocks = Summing::default();
-        Ok(Self { id, expected, written: 0, appender, path, kept: false, hash, blocks, room })
+        Ok(Self { id, expected, written: 0, appender, path, kept: false, verifier, is_cached, blocks, room })
+    }
+
+    /// Checks the bytes by the sender's checksum instead of hashing them. It has no effect after the first byte.
+    pub fn expect_checksum(&mut self, checksum: Option<u64>) {
+        if self.written == 0 && checksum.is_some() {
+            self.verifier = Some(Verifier::new(self.id, self.expected, checksum));
+        }
+    }
+
+    /// Drops the file from the page cache once it is durable.
+    pub const fn leave_uncached(&mut self) {
+        self.is_cached = false;
     }
 
     /// Appends bytes.
@@ -82,8 +95,8 @@ impl Sink {
             if self.written > self.expected {
                 return Err(self.wrong_size());
             }
-            if let Some(hash) = &mut self.hash {
-                hash.update(bytes);
+            if let Some(verifier) = &mut self.verifier {
+                verifier.update(bytes);
             }
             self.blocks.update(bytes);
         }
@@ -95,19 +108,10 @@ impl Sink {
         if self.written != self.expected {
             return Err(self.wrong_size());
         }
-        let hash = self.hash.take();
-        let from_peer = hash.is_some();
-        if let Some(hash) = hash {
-            let mut digest = [0; 32];
-            digest.copy_from_slice(hash.finish().as_ref());
-            let actual = ChunkId::from_digest(self.id.codec(), digest);
-            if actual != self.id {
-                return Err(Corrupt { expected: self.id, actual }.into());
-            }
-        }
+        self.verifier.take().map_or(Ok(()), Verifier::finish)?;
         self.appender.file.sync_all().map_err(DiskError::when("sync", &self.path))?;
-        if from_peer {
-            // Drop the pages that were not written directly. Reusing them at once costs a fifth of the CPU time of fresh
+        if !self.is_cached {
+            // Drop the pages that were not written directly. Reusing them at once costs a third of the CPU time of fresh
             // pages, and evicts none that readers need.
             let _ = rustix::fs::fadvise(&self.appender.file, 0, None, rustix::fs::Advice::DontNeed);
         }

@@ -12,15 +12,16 @@ use crate::store::error::WriteError;
 /// Smaller writes are gathered until they have this size.
 const PIECE: usize = 256 << 10;
 
-/// Pieces that are hashed and written in one go.
+/// Pieces that are checked and written in one go.
 const AT_ONCE: usize = 4;
 
-/// A chunk whose bytes are on their way in. They are hashed and written while more arrive; dropped
+/// A chunk whose bytes are on their way in. They are checked and written while more arrive; dropped
 /// before [`Incoming::finish`], it leaves nothing.
 pub struct Incoming {
     store: StoredChunks,
     id: ChunkId,
     size: u64,
+    checksum: Option<u64>,
     taken: u64,
     /// Pieces that wait to be written; `gathered` follows them.
     pieces: Vec<Bytes>,
@@ -44,7 +45,22 @@ impl Incoming {
             }
         };
         let gathered = BytesMut::new();
-        Ok(Self { store, id, size, taken: 0, pieces: Vec::new(), gathered, sink, writing: None })
+        Ok(Self {
+            store,
+            id,
+            size,
+            checksum: None,
+            taken: 0,
+            pieces: Vec::new(),
+            gathered,
+            sink,
+            writing: None,
+        })
+    }
+
+    /// Checks the bytes by the sender's [checksum](Chunk::checksum) instead of hashing them. Call it before the first write.
+    pub const fn expect_checksum(&mut self, checksum: u64) {
+        self.checksum = Some(checksum);
     }
 
     /// Appends bytes. Waits while what came before is being written, so at most eight pieces of 256 KiB
@@ -80,14 +96,15 @@ impl Incoming {
         }
         let sink = self.settle().await?;
         let rest = self.gathered.split().freeze();
-        let (id, size) = (self.id, self.size);
+        let (id, size, checksum) = (self.id, self.size, self.checksum);
         if size <= SMALL_BYTES as u64 {
-            return self.store.put(Chunk::verify(id, rest)?, dots).await;
+            return self.store.put(Chunk::receive(id, rest, checksum)?, dots).await;
         }
         self.pieces.push(rest);
         let (store, pieces) = (self.store.clone(), self.pieces);
         let write = move || {
             let mut sink = sink.map_or_else(|| store.create_sink(id, size, false), Ok)?;
+            sink.expect_checksum(checksum);
             sink.write(&pieces)?;
             store.blobs.finish(sink)
         };
@@ -98,9 +115,10 @@ impl Incoming {
     async fn pass_on(&mut self) -> Result<(), WriteError> {
         let pieces = std::mem::take(&mut self.pieces);
         let sink = self.settle().await?;
-        let (store, id, size) = (self.store.clone(), self.id, self.size);
+        let (store, id, size, checksum) = (self.store.clone(), self.id, self.size, self.checksum);
         self.writing = Some(tokio::task::spawn_blocking(move || {
             let mut sink = sink.map_or_else(|| store.create_sink(id, size, false), Ok)?;
+            sink.expect_checksum(checksum);
             sink.write(&pieces)?;
             Ok(sink)
         }));

@@ -24,6 +24,8 @@ use crate::swarm::codec::{Pull, encode};
 pub(in crate::swarm) struct Counting {
     pub begun: AtomicUsize,
     pub finished: AtomicUsize,
+    /// The checksums that senders offered.
+    pub checksums: parking_lot::Mutex<Vec<u64>>,
 }
 
 struct Sink(Arc<Counting>, ChunkId, Vec<u8>);
@@ -50,6 +52,10 @@ impl ChunkStore for Arc<Counting> {
 
 #[async_trait]
 impl Incoming for Sink {
+    fn expect_checksum(&mut self, checksum: u64) {
+        self.0.checksums.lock().push(checksum);
+    }
+
     async fn write(&mut self, piece: Bytes) -> Result<(), Refusal> {
         self.2.extend_from_slice(&piece);
         Ok(())
@@ -86,7 +92,15 @@ fn offer(size: u64, dots: usize) -> Request {
     let id = ChunkId::of(Codec::Raw, b"kepler");
     let origin = kepler_protocol::version::Origin { node: "a".parse().expect("a node id"), generation: 1 };
     let dots = vec![Dot { origin, sequence: 1 }; dots];
-    Request::Push(Offer { id, size, dots, background: false, recovered: false, progress: None })
+    Request::Push(Offer {
+        id,
+        size,
+        dots,
+        background: false,
+        recovered: false,
+        progress: None,
+        checksum: None,
+    })
 }
 
 fn peer() -> NodeId {
@@ -113,6 +127,21 @@ async fn a_sender_of_other_bytes_is_told_and_nothing_is_kept() {
 }
 
 #[tokio::test]
+async fn only_a_chunk_that_was_cut_here_is_offered_with_a_checksum() {
+    let (mut server, store) = server();
+    server.limits = Limits::default();
+    let cut = Chunk::with_checksum(Codec::Raw, Bytes::from_static(b"kepler"));
+    let read_back = Chunk::verify(cut.id(), cut.bytes().clone()).expect("it is intact");
+    for chunk in [&cut, &read_back] {
+        let ((io, theirs), hop) = (pipe(), Hop::of(peer(), &server));
+        let (_, pushed) =
+            tokio::join!(serve(theirs, peer(), &server), push(io, chunk, &[], How::default(), &hop));
+        assert!(pushed.expect("it is stored"));
+    }
+    assert_eq!(*store.checksums.lock(), [cut.checksum().expect("it has one")]);
+}
+
+#[tokio::test]
 async fn one_chunk_of_a_pack_that_is_not_what_was_announced_costs_the_others_nothing() {
     let (server, store) = server();
     let offers = ["first", "other", "third"].map(|text| Offer {
@@ -122,6 +151,7 @@ async fn one_chunk_of_a_pack_that_is_not_what_was_announced_costs_the_others_not
         background: true,
         recovered: false,
         progress: None,
+        checksum: None,
     });
     let (mut io, theirs) = pipe();
     let sending = async {
