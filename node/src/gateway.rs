@@ -364,6 +364,7 @@ async fn handle(route: Option<Route>, call: Call) -> Result<Response, Failure> {
         Route::Repair => cluster::repair(call).boxed(),
         Route::Leave => cluster::leave(call).boxed(),
         Route::Forget => cluster::forget(call).boxed(),
+        Route::Redundancy => cluster::redundancy(call).boxed(),
         Route::Invitations => invitations::answer(call).boxed(),
         Route::Me => keys::me(call).boxed(),
         Route::Keys => keys::keys(call).boxed(),

@@ -11,6 +11,7 @@ mod host;
 mod invitation;
 mod link;
 mod operations;
+mod redundancy;
 mod writing;
 
 use schemars::JsonSchema;
@@ -31,6 +32,7 @@ pub use host::*;
 pub use invitation::*;
 pub use link::*;
 pub use operations::*;
+pub use redundancy::*;
 pub use writing::*;
 
 /// What a write must have reached before it is answered with success.

@@ -202,6 +202,7 @@ impl Replica {
         Ok(match word {
             Operator::Forget(node) => self.council.forget(storage, now, node)?,
             Operator::ForgetLost(lost) => self.council.forget_lost(storage, now, &lost)?,
+            Operator::Recode(redundancy) => self.council.recode(storage, now, redundancy)?,
             Operator::Stay => {
                 self.catalog.set_closed(false);
                 self.leaving = None;

@@ -5,6 +5,7 @@ pub mod council;
 mod floor;
 pub mod message;
 pub mod paxos;
+pub mod recoding;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -250,13 +251,16 @@ pub enum Reason {
     /// A majority was lost for good, and an operator made the survivors the roster.
     #[n(5)]
     Lost,
+    /// An operator changed the redundancy; from [`level::CODING`](crate::level::CODING) on.
+    #[n(6)]
+    Recoded,
 }
 
-/// The one member in which roster n+1 differs from n: the value that Paxos decides.
+/// How roster n+1 differs from n, in one member or in its redundancy: the value that Paxos decides.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Change {
-    /// The member.
+    /// The member; the proposer, where the redundancy changes.
     #[n(0)]
     pub node: NodeId,
     /// What it is bound to, or `None` where it is removed.
@@ -265,11 +269,28 @@ pub struct Change {
     /// Why.
     #[n(2)]
     pub reason: Reason,
+    /// The new redundancy. If it is set, no member changes.
+    #[n(3)]
+    pub redundancy: Option<Redundancy>,
 }
 
 impl Change {
+    /// Binds a member to `entry`, or removes it.
+    pub const fn member(node: NodeId, entry: Option<Entry>, reason: Reason) -> Self {
+        Self { node, entry, reason, redundancy: None }
+    }
+
+    /// Sets the redundancy.
+    pub const fn recode(proposer: NodeId, redundancy: Redundancy) -> Self {
+        Self { node: proposer, entry: None, reason: Reason::Recoded, redundancy: Some(redundancy) }
+    }
+
     /// Checks what was decoded as part of something else.
     fn check(&self) -> Result<(), &'static str> {
+        let recodes = self.reason == Reason::Recoded;
+        if recodes != self.redundancy.is_some() || recodes && self.entry.is_some() {
+            return Err("a change concerns either a member or the redundancy");
+        }
         self.entry.iter().try_for_each(Entry::check)
     }
 }
@@ -303,7 +324,9 @@ impl Decided {
     pub fn after(roster: &Roster, change: &Change) -> Self {
         let mut next = roster.clone();
         next.number = roster.number.saturating_add(1);
+        next.redundancy = change.redundancy.or(roster.redundancy);
         let before = match &change.entry {
+            _ if change.redundancy.is_some() => next.members.get(&change.node).cloned(),
             Some(entry) => next.members.insert(change.node, entry.clone()),
             None => next.members.remove(&change.node),
         };
@@ -327,7 +350,8 @@ impl Decided {
         removed.then_some(self.changed).into_iter().chain(self.lost.keys().copied())
     }
 
-    /// The roster before this one; without members before the first.
+    /// The roster before this one; without members before the first. It serves votes on names, so it keeps this roster's
+    /// redundancy.
     pub fn previous(&self) -> Roster {
         let mut previous = self.roster.clone();
         let step = if self.reason == Reason::Lost { LOST_STEP } else { 1 };

@@ -12,7 +12,7 @@ use kepler_protocol::api::{self, Event};
 use kepler_protocol::node_id::NodeId;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::MissedTickBehavior;
-use warp::http::{StatusCode, header};
+use warp::http::{Method, StatusCode, header};
 use warp::reply::{Reply, Response};
 
 use super::error::Failure;
@@ -159,6 +159,16 @@ pub(super) async fn forget(call: Call) -> Result<Response, Failure> {
         return Err(Failure::bad_parameter(format!("name at most {MOST_FORGOTTEN} members")));
     }
     accepted(&call.services.forget(nodes, lost).await?)
+}
+
+/// `GET` and `PUT /v1/cluster/redundancy`
+pub(super) async fn redundancy(mut call: Call) -> Result<Response, Failure> {
+    call.query(&[])?;
+    if call.method == Method::PUT {
+        let request: api::NewRedundancy = call.json(MAX_JSON, r#"{"redundancy": "4+2"}"#).await?;
+        return json(&call.services.recode(request.redundancy).await?);
+    }
+    json(&call.services.redundancy()?)
 }
 
 /// 202: begun, not done.

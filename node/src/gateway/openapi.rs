@@ -312,6 +312,15 @@ fn operations(s: &mut SchemaGenerator) -> Vec<Operation> {
         Operation(Route::Repair, "post", "", &[], of::<api::RepairRequest>(s), of::<api::Accepted>(s)),
         Operation(Route::Leave, "post", "", &["cancel", "fewer_copies"], Nothing, of::<api::Accepted>(s)),
         Operation(Route::Forget, "post", "", &["lost"], Nothing, of::<api::Accepted>(s)),
+        Operation(Route::Redundancy, "get", "", &[], Nothing, of::<api::RedundancyStatus>(s)),
+        Operation(
+            Route::Redundancy,
+            "put",
+            "",
+            &[],
+            of::<api::NewRedundancy>(s),
+            of::<api::RedundancyStatus>(s),
+        ),
         Operation(
             Route::Invitations,
             "post",

@@ -53,6 +53,7 @@ pub enum Route {
     Repair,
     Leave,
     Forget,
+    Redundancy,
     Invitations,
     Me,
     Keys,
@@ -146,6 +147,12 @@ static ROUTES: &[(Route, &str, &str, &str)] = &[
         "POST",
         "remove a member that will not return from the roster",
     ),
+    (
+        Route::Redundancy,
+        "/v1/cluster/redundancy",
+        "GET, HEAD, PUT",
+        "show or change the erasure coding scheme",
+    ),
     (Route::Invitations, "/v1/invitations", "POST, DELETE", "invite a machine; revoke all open invitations"),
     (Route::Me, "/v1/me", READ, "the caller's identity and permissions"),
     (Route::Keys, "/v1/keys", "GET, HEAD, POST", "list keys; create a key or a share link"),
@@ -213,8 +220,8 @@ impl Route {
     /// Whether it tells of the machines, and not of the files: friends with a link have no business there.
     pub const fn tells_of_cluster(self) -> bool {
         use Route::{
-            Cluster, Events, Forget, Health, Leave, Locate, Metrics, Recent, Repair, Ring, Scrub, Status,
-            Verify,
+            Cluster, Events, Forget, Health, Leave, Locate, Metrics, Recent, Redundancy, Repair, Ring, Scrub,
+            Status, Verify,
         };
         matches!(
             self,
@@ -226,6 +233,7 @@ impl Route {
                 | Locate
                 | Metrics
                 | Recent
+                | Redundancy
                 | Repair
                 | Ring
                 | Scrub

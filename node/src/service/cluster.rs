@@ -1,5 +1,7 @@
 //! The cluster's members, status and health, and the operator's commands that change its membership.
 
+mod redundancy;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -325,7 +327,7 @@ impl Cluster {
             }
             Ok(())
         });
-        forgetting.await?.map_err(not_forgotten)?;
+        forgetting.await?.map_err(not_followed)?;
         Ok(self.accepted())
     }
 
@@ -415,8 +417,8 @@ impl Cluster {
     }
 }
 
-/// Why a member is not forgotten; `None` if the catalog has stopped.
-fn not_forgotten(refused: Option<OperatorRefused>) -> OperatorError {
+/// Why the council refused an operator's command; `None` if the catalog has stopped.
+fn not_followed(refused: Option<OperatorRefused>) -> OperatorError {
     match refused {
         None => OperatorError::Stopping,
         Some(OperatorRefused::NotYet(reason) | OperatorRefused::NotReady(reason)) => {
@@ -426,7 +428,9 @@ fn not_forgotten(refused: Option<OperatorRefused>) -> OperatorError {
         Some(alive @ OperatorRefused::Alive(_)) => {
             OperatorError::Conflict(format!("{alive}; decommission a live member with: kepler cluster leave"))
         }
-        Some(left @ OperatorRefused::MajorityLeft { .. }) => OperatorError::Conflict(left.to_string()),
+        Some(refused @ (OperatorRefused::MajorityLeft { .. } | OperatorRefused::Unfit(_))) => {
+            OperatorError::Conflict(refused.to_string())
+        }
     }
 }
 

@@ -27,6 +27,7 @@ use kepler_protocol::name::Name;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::object_version::Protection;
 use kepler_protocol::quota::Quota;
+use kepler_protocol::shard::Redundancy;
 use kepler_protocol::sums::Sums;
 use kepler_protocol::time::UnixMillis;
 use kepler_protocol::version::{Dot, Version};
@@ -634,6 +635,17 @@ impl Guarded {
     pub async fn forget(&self, nodes: BTreeSet<NodeId>, lost: bool) -> Result<api::Accepted, OperatorError> {
         self.check_operator().await?;
         self.services.cluster.forget(nodes, lost).await
+    }
+
+    /// The cluster's redundancy.
+    pub fn redundancy(&self) -> Result<api::RedundancyStatus, OperatorError> {
+        self.services.cluster.redundancy()
+    }
+
+    /// Changes the cluster's redundancy. The members convert their chunks afterwards.
+    pub async fn recode(&self, to: Redundancy) -> Result<api::RedundancyStatus, OperatorError> {
+        self.check_operator().await?;
+        self.services.cluster.recode(to).await
     }
 
     /// Deletes the undecodable record with this version, and returns whether this node knows one.

@@ -12,6 +12,7 @@ use crate::name::Name;
 use crate::node_id::NodeId;
 use crate::roster::Roster;
 use crate::roster::council::{OperatorRefused, Peer};
+use crate::shard::Redundancy;
 use crate::swim::Announcement;
 use crate::time::UnixMillis;
 use crate::version::Dot;
@@ -43,6 +44,9 @@ pub enum Operator {
     Leave,
     /// This node is to leave no more. Where it is off the roster already, it joins again as a newcomer.
     Stay,
+    /// The members decide on this redundancy. `Ok` says that the roster has it or the vote is under way;
+    /// [`Output::Roster`] shows when it is done.
+    Recode(Redundancy),
 }
 
 /// What a replica is told.

@@ -10,6 +10,8 @@
 //! are to be copies. But somebody stays. A leave is refused where nobody else owns anything. Where all that are here
 //! began at once nobody could ever take what they hold: then the one with the smallest id calls its own leave off once
 //! that has been so for a while, and the others leave.
+//!
+//! A coded cluster keeps k+m members in the same way, and no confirmation lifts that: a shard would have no node to go to.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,6 +19,7 @@ use std::time::Duration;
 use crate::node_id::NodeId;
 use crate::planted::Bug;
 use crate::roster::Roster;
+use crate::shard::Scheme;
 use crate::time::Instant;
 use crate::view::{State as Member, View};
 
@@ -43,6 +46,18 @@ pub enum Stays {
         /// `REPLICATION_FACTOR`.
         wanted: u8,
     },
+    /// Its shards would have no node to go to.
+    #[error(
+        "{scheme} needs {} members, and without this node {staying} would remain: add a node first, or \
+         convert to copies or a narrower scheme with `kepler cluster redundancy`",
+        scheme.width()
+    )]
+    Shards {
+        /// The cluster's scheme.
+        scheme: Scheme,
+        /// The members that would remain.
+        staying: usize,
+    },
 }
 
 /// What is to be done.
@@ -60,8 +75,8 @@ pub enum Step {
 enum State {
     #[default]
     Stays,
-    /// Looks at that time whether others than these were told to leave as well.
-    Told(Instant, BTreeSet<NodeId>),
+    /// Looks at that time whether others than these were told to leave as well. The flag says that fewer copies are accepted.
+    Told(Instant, BTreeSet<NodeId>, bool),
     /// Until all is handed over.
     Drains,
     /// The catalog is being asked.
@@ -86,6 +101,12 @@ fn leaving(view: &View) -> BTreeSet<NodeId> {
     view.members().filter(|member| member.state.is_departing()).map(|member| member.id).collect()
 }
 
+/// How many members must remain.
+fn members_needed(fewer_copies: bool, roster: &Roster) -> usize {
+    let copies = if fewer_copies { 0 } else { usize::from(roster.constants.replication_factor) };
+    copies.max(roster.redundancy().scheme().map_or(0, Scheme::width))
+}
+
 impl Departure {
     /// Of a node that stays. `patience`: how long nobody may be left before one of those that leave stays.
     pub const fn new(me: NodeId, patience: Duration) -> Self {
@@ -107,13 +128,11 @@ impl Departure {
         if !view.ring().nodes().any(|node| node != self.me) {
             return Err(Stays::Alone);
         }
-        if !fewer_copies {
-            self.keeps_copies(view, roster)?;
-        }
+        self.keeps_redundancy(fewer_copies, view, roster)?;
         if self.state == State::Stays {
-            self.state = match fewer_copies {
-                true => State::Drains,
-                false => State::Told(now + HEARD_WITHIN, leaving(view)),
+            self.state = match members_needed(fewer_copies, roster) {
+                0 => State::Drains,
+                _ => State::Told(now + HEARD_WITHIN, leaving(view), fewer_copies),
             };
         }
         Ok(())
@@ -162,13 +181,13 @@ impl Departure {
         view: &View,
         roster: Option<&Roster>,
     ) -> Option<Step> {
-        if let State::Told(at, before) = &self.state {
+        if let State::Told(at, before, fewer_copies) = &self.state {
             if *at > now {
                 return None;
             }
             if let Some(roster) = roster
-                && self.gives_way(before, view, roster)
-                && let Err(stays) = self.keeps_copies(view, roster)
+                && self.gives_way(before, members_needed(*fewer_copies, roster), view, roster)
+                && let Err(stays) = self.keeps_redundancy(*fewer_copies, view, roster)
             {
                 self.stay();
                 return Some(Step::Stay(stays));
@@ -212,7 +231,7 @@ impl Departure {
     pub fn poll_timeout(&self) -> Option<Instant> {
         let waits = match self.state {
             State::Stays | State::Ends => return None,
-            State::Told(at, _) | State::Waits(at) => Some(at),
+            State::Told(at, ..) | State::Waits(at) => Some(at),
             State::Drains | State::Asks => None,
         };
         let deserted =
@@ -220,21 +239,25 @@ impl Departure {
         waits.into_iter().chain(deserted).min()
     }
 
-    /// Whether there are as many copies of everything once this node has left as there are to be. Who leaves already is
-    /// not counted; who is dead is: it may return.
-    fn keeps_copies(&self, view: &View, roster: &Roster) -> Result<(), Stays> {
+    /// Whether enough members remain for all shards and copies once this node has left. Leaving members are not counted;
+    /// dead ones are, because they may return.
+    fn keeps_redundancy(&self, fewer_copies: bool, view: &View, roster: &Roster) -> Result<(), Stays> {
         let (leaving, wanted) = (leaving(view), roster.constants.replication_factor);
         let copies = roster.members.keys().filter(|id| **id != self.me && !leaving.contains(id)).count();
-        if copies < usize::from(wanted) { Err(Stays::FewerCopies { copies, wanted }) } else { Ok(()) }
+        match roster.redundancy().scheme() {
+            Some(scheme) if copies < scheme.width() => Err(Stays::Shards { scheme, staying: copies }),
+            _ if !fewer_copies && copies < usize::from(wanted) => Err(Stays::FewerCopies { copies, wanted }),
+            _ => Ok(()),
+        }
     }
 
     /// Whether this node is one of those that stay, of all that were told since it saw these leave.
-    fn gives_way(&self, before: &BTreeSet<NodeId>, view: &View, roster: &Roster) -> bool {
+    fn gives_way(&self, before: &BTreeSet<NodeId>, needed: usize, view: &View, roster: &Roster) -> bool {
         let mut leaving = leaving(view);
         leaving.insert(self.me);
         let (told, staying): (Vec<&NodeId>, Vec<&NodeId>) =
             roster.members.keys().filter(|id| !before.contains(id)).partition(|id| leaving.contains(id));
-        let lacking = usize::from(roster.constants.replication_factor).saturating_sub(staying.len());
+        let lacking = needed.saturating_sub(staying.len());
         told.into_iter().take(lacking).any(|id| *id == self.me)
     }
 
@@ -298,6 +321,27 @@ mod tests {
         assert_eq!(look(&mut departure, again, true), Some(Step::Ask));
         assert_eq!(departure.answered(again, true, true), Some(Step::End));
         assert!(!departure.cancel() && !departure.takes_copies(), "too late");
+    }
+
+    #[test]
+    fn a_coded_cluster_keeps_a_member_for_each_shard_whatever_is_confirmed() {
+        let (now, scheme) = (Instant::ZERO + SECOND, Scheme::TwoPlusOne);
+        let coded = |states: &[Member]| {
+            let (view, roster) = cluster(states);
+            (view, Roster { redundancy: Some(crate::shard::Redundancy::Coded(scheme)), ..roster })
+        };
+        let new = |me: &str| Departure::new(me.parse().expect("an id"), 30 * SECOND);
+        let too_few = Stays::Shards { scheme, staying: 2 };
+        let (three, roster) = coded(&[Member::Alive; 3]);
+        assert_eq!(new("a").tell(now, true, &three, &roster), Err(too_few));
+
+        let (four, roster) = coded(&[Member::Alive; 4]);
+        let (both, _) = coded(&[Member::Alive, Member::Leaving, Member::Alive, Member::Leaving]);
+        for (me, step) in [("b", Step::Stay(too_few)), ("d", Step::Ask)] {
+            let mut departure = new(me);
+            assert_eq!(departure.tell(now, true, &four, &roster), Ok(()));
+            assert_eq!(departure.look(now + HEARD_WITHIN, true, true, &both, Some(&roster)), Some(step));
+        }
     }
 
     #[test]

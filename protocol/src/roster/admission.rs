@@ -8,10 +8,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::recoding::{self, Announced};
 use super::{Change, Entry, MAX_MEMBERS, Reason, Roster};
 use crate::identity::DatabaseId;
-use crate::level::Level;
+use crate::level::{self, Level};
 use crate::node_id::NodeId;
+use crate::shard::Redundancy;
 use crate::time::Instant;
 use crate::view::{State, View};
 
@@ -181,9 +183,29 @@ impl Presence {
         replaced || self.is_silent(now, node, entry)
     }
 
+    fn judge_redundancy(&self, roster: &Roster, redundancy: Redundancy) -> Result<(), String> {
+        if roster.redundancy() == redundancy {
+            return Err(format!("the redundancy is already {redundancy}"));
+        }
+        let announced = |node: &NodeId, key: &[u8; 32]| {
+            let seen = self.seen(node, key)?;
+            Some(Announced { level: seen.level, is_departing: seen.state.is_departing() })
+        };
+        recoding::check_by(roster, redundancy, announced).map_err(|unfit| unfit.to_string())
+    }
+
     /// Whether this node agrees that `change` should follow `roster`, else why not.
     pub fn judge(&self, now: Instant, roster: &Roster, change: &Change) -> Result<(), String> {
+        if let Some(redundancy) = change.redundancy {
+            return self.judge_redundancy(roster, redundancy);
+        }
         let node = change.node;
+        // The node may have asked to join before the cluster was coded.
+        if let Some(entry) = change.entry.as_ref().filter(|_| roster.redundancy.is_some() && node != self.me)
+            && self.level(&node, &entry.key).is_none_or(|theirs| theirs < level::CODING)
+        {
+            return Err(format!("{node} is not known to run a release with erasure coding"));
+        }
         let bound = roster.members.get(&node);
         match (&change.entry, bound, change.reason) {
             (Some(_), None, Reason::Admitted) if roster.members.len() >= MAX_MEMBERS => {

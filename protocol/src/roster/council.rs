@@ -53,7 +53,7 @@ use held::{
 use propose::Proposing;
 use tell::{Flights, News};
 
-pub use propose::OperatorRefused;
+pub use propose::{OperatorRefused, RECODE_TRIES};
 
 /// How this node comes by its first roster; a roster on disk goes before.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -225,7 +225,7 @@ impl Council {
             history,
         };
         let empty = Roster { number: 0, constants, redundancy: None, members: BTreeMap::new() };
-        let change = Change { node: self.config.node, entry: Some(self.entry()), reason: Reason::Founded };
+        let change = Change::member(self.config.node, Some(self.entry()), Reason::Founded);
         self.adopt(storage, Decided::after(&empty, &change), None)
     }
 

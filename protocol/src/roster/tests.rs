@@ -5,6 +5,7 @@ mod away;
 mod duel;
 mod lost;
 mod model;
+mod recoding;
 mod wire;
 pub(crate) mod world;
 

@@ -53,7 +53,11 @@ impl Council {
             }
             Question::Join { entry, replication_factor, ring_version } => {
                 let is_in_use = self.has_default_history() || tracks_files(storage)?;
-                let required = if is_in_use { level::FILE_IDENTITY } else { level::REQUIRED };
+                let required = match self.roster().and_then(|roster| roster.redundancy) {
+                    Some(_) => level::CODING,
+                    None if is_in_use => level::FILE_IDENTITY,
+                    None => level::REQUIRED,
+                };
                 Ok(self.answer_join(from, entry, replication_factor, ring_version, required))
             }
             Question::Learn => Ok(match &self.held {
@@ -122,7 +126,11 @@ impl Council {
             return learned(held);
         }
         // What all members understand may have been written already: it must not become less.
-        if self.presence.level(&from.node, &from.key).is_some_and(|theirs| theirs < required) {
+        let theirs = self.presence.level(&from.node, &from.key);
+        if theirs.is_none() && held.roster().redundancy.is_some() {
+            return Answer::later("gossip has not shown which release it runs yet");
+        }
+        if theirs.is_some_and(|theirs| theirs < required) {
             return Answer::refused(
                 "its version is older than this member's: upgrade it to the same or a newer version",
             );
@@ -130,7 +138,7 @@ impl Council {
         if let Err(why) = self.standing() {
             return Answer::later(why);
         }
-        let change = Change { node: from.node, entry: Some(entry), reason: Reason::Admitted };
+        let change = Change::member(from.node, Some(entry), Reason::Admitted);
         if let Err(why) = self.judge(&change) {
             return Answer::refused(why);
         }

@@ -98,6 +98,8 @@ impl Council {
         self.remembered.retain(|id, _| held.knows(id));
         let phase = held.phase();
         self.events.push_back(Event::Adopted(held.roster().clone()));
+        // A redundancy that was granted must not be proposed again over a later operator's choice.
+        self.proposing.forget_redundancy(held.roster().redundancy());
         // Whatever is still wanted is proposed for this one.
         (self.proposing.attempt, self.proposing.lost, self.proposing.rests_until) = (None, 0, self.now);
         self.news.adopted(self.now, phase);
@@ -185,8 +187,7 @@ impl Council {
         let Some(held) = &self.held else { return Ok(()) };
         let own = held.roster().members.get(&self.config.node).filter(|_| held.roster().members.len() == 1);
         if own.is_some_and(|own| own.database == self.database && own.key != self.config.key) {
-            let change =
-                Change { node: self.config.node, entry: Some(self.entry()), reason: Reason::Admitted };
+            let change = Change::member(self.config.node, Some(self.entry()), Reason::Admitted);
             return self.adopt(storage, Decided::after(held.roster(), &change), None);
         }
         let removed = !held.roster().members.contains_key(&self.config.node);
@@ -201,6 +202,9 @@ impl Council {
 
     /// Another cluster of the same key: a founder alone joins the one with more members, or of
     /// two that are alone the one with the greater id joins the other.
+    ///
+    /// The last member of a coded cluster stays apart until an operator switches it to copies: its shards are readable only
+    /// with those of the lost members, which could not return once it had taken another cluster's id.
     pub(super) fn take_foreign(
         &mut self,
         storage: &mut dyn Storage,
@@ -210,7 +214,8 @@ impl Council {
         let Some(own) = self.held.as_ref().map(Held::roster) else { return Ok(()) };
         let alone = own.members.len() == 1 && own.members.contains_key(&self.config.node);
         let joins = members > 1 || members == 1 && own.constants.cluster > theirs.cluster;
-        if !alone || !joins || own.constants.replication_factor != theirs.replication_factor {
+        let is_coded = own.redundancy().scheme().is_some();
+        if !alone || !joins || is_coded || own.constants.replication_factor != theirs.replication_factor {
             return Ok(());
         }
         self.held = None;

@@ -20,6 +20,7 @@ use crate::node_id::NodeId;
 use crate::roster::message::{Answer, Question};
 use crate::roster::paxos::{Ballot, Progress, Proposer};
 use crate::roster::{Change, Decided, Reason, Roster};
+use crate::shard::Redundancy;
 use crate::time::Instant;
 
 /// The most changes waiting to be proposed.
@@ -28,6 +29,8 @@ pub(super) const MAX_WANTED: usize = 256;
 pub(super) const JOIN_TRIES: Duration = Duration::from_secs(10);
 /// How long an operator's forget is tried.
 pub(super) const FORGET_TRIES: Duration = Duration::from_secs(60);
+/// How long an operator's change of the redundancy is proposed.
+pub const RECODE_TRIES: Duration = Duration::from_secs(20);
 /// An attempt to have a change decided ends after this.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The first random back-off after a lost attempt; doubled up to [`MAX_BACK_OFF`].
@@ -78,6 +81,11 @@ impl Proposing {
             && self.wanted.values().any(|want| want.change.reason == Reason::Dead);
         let mut due = self.wanted.values().filter(|want| want.after <= now);
         due.find(|want| !(makes_room && is_newcomer(roster, &want.change)))
+    }
+
+    /// Drops the wish for this redundancy.
+    pub(super) fn forget_redundancy(&mut self, granted: Redundancy) {
+        self.wanted.retain(|_, want| want.change.redundancy != Some(granted));
     }
 
     pub(super) fn is_idle(&self) -> bool {
@@ -134,11 +142,11 @@ impl Council {
             } else {
                 continue;
             };
-            changes.push(Change { node: *id, entry: None, reason });
+            changes.push(Change::member(*id, None, reason));
         }
         let own = self.entry();
         if self.is_bound(held.roster()) && held.roster().members.get(&me) != Some(&own) {
-            changes.push(Change { node: me, entry: Some(own), reason: Reason::Admitted });
+            changes.push(Change::member(me, Some(own), Reason::Admitted));
         }
         let spread = (self.config.forget_after / 8).min(Duration::from_secs(2));
         for change in changes {
@@ -250,6 +258,9 @@ pub enum OperatorRefused {
     /// It is too early to leave; ask again.
     #[error("this node cannot leave yet: {0}")]
     NotYet(String),
+    /// The members cannot hold the scheme.
+    #[error("{0}")]
+    Unfit(String),
 }
 
 impl Council {
@@ -272,8 +283,35 @@ impl Council {
         if let Some(held) = &mut self.held {
             held.floor.give_up(node);
         }
-        let change = Change { node, entry: None, reason: Reason::Forgotten };
+        let change = Change::member(node, None, Reason::Forgotten);
         self.want(change, Duration::ZERO, FORGET_TRIES);
+        self.drive(storage)?;
+        Ok(Ok(()))
+    }
+
+    /// An operator sets the redundancy. Inner `Ok`: the roster has it, or the vote is under way.
+    ///
+    /// # Errors
+    /// The storage failed.
+    pub fn recode(
+        &mut self,
+        storage: &mut dyn Storage,
+        now: Instant,
+        redundancy: Redundancy,
+    ) -> Result<Result<(), OperatorRefused>> {
+        self.advance(now);
+        if let Err(why) = self.standing() {
+            return Ok(Err(OperatorRefused::NotReady(why)));
+        }
+        if self.roster().is_some_and(|roster| roster.redundancy() == redundancy) {
+            self.proposing.wanted.retain(|_, want| want.change.redundancy.is_none());
+            return Ok(Ok(()));
+        }
+        let change = Change::recode(self.config.node, redundancy);
+        if let Err(why) = self.judge(&change) {
+            return Ok(Err(OperatorRefused::Unfit(why)));
+        }
+        self.want(change, Duration::ZERO, RECODE_TRIES);
         self.drive(storage)?;
         Ok(Ok(()))
     }
@@ -307,7 +345,7 @@ impl Council {
         if !self.is_member() || !self.presence.leaving() {
             return Ok(());
         }
-        let change = Change { node: self.config.node, entry: None, reason: Reason::Left };
+        let change = Change::member(self.config.node, None, Reason::Left);
         self.want(change, Duration::ZERO, FORGET_TRIES);
         self.drive(storage)
     }
@@ -353,7 +391,7 @@ impl Council {
         if !self.roster().is_some_and(|roster| roster.members.contains_key(&node)) {
             return Err(OperatorRefused::NotAMember(node));
         }
-        let change = Change { node, entry: None, reason: Reason::Forgotten };
+        let change = Change::member(node, None, Reason::Forgotten);
         self.judge(&change).map_err(OperatorRefused::Alive)
     }
 

@@ -27,7 +27,7 @@ fn schedule(seed: u64, members: usize, durable: bool) -> Vec<Change> {
             let me = rng.usize(..members);
             let ballot = Ballot { counter: counters[me] + rng.u64(1..3), node: id(me) };
             counters[me] = ballot.counter;
-            let change = Change { node: id(100 + me), entry: None, reason: Reason::Dead };
+            let change = Change::member(id(100 + me), None, Reason::Dead);
             let ids = (0..members).map(id).collect();
             proposers[me] = Some(Proposer::new(1, ballot, change, ids, Instant::ZERO));
             letters.extend((0..members).map(|to| (me, to, Message::Prepare(ballot))));

@@ -145,7 +145,7 @@ fn cases(members: usize, replication_factor: u8, kind: usize, slack: usize) -> V
         return Vec::new();
     }
     let reason = if bound.is_some() { Reason::Admitted } else { Reason::Dead };
-    let decided = Decided::after(&roster, &Change { node, entry: bound, reason });
+    let decided = Decided::after(&roster, &Change::member(node, bound, reason));
     let floor = Floor::new(&decided);
     let enough = (0..1u8 << count).map(|set| {
         let confirmed: BTreeSet<_> = (0..members).filter(|i| set >> i & 1 == 1).map(id).collect();

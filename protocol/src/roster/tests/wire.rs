@@ -34,7 +34,7 @@ fn examples(roster: Roster) -> (Vec<Request>, Vec<Response>) {
     let lost = BTreeMap::from([(id(5), entry())]);
     let decided = Decided { roster, changed: id(2), before: Some(entry()), reason: Reason::Lost, lost };
     let ballot = Ballot { counter: 6, node: id(1) };
-    let change = Change { node: id(2), entry: Some(entry()), reason: Reason::Admitted };
+    let change = Change::member(id(2), Some(entry()), Reason::Admitted);
     let (base, floor) = (3, Some(seen.clone()));
     let questions = vec![
         Question::Hello { nonce: u64::MAX },
