@@ -30,6 +30,7 @@ mod file_system;
 mod holdings;
 mod layout;
 mod open;
+mod pieces;
 mod queue;
 mod quotas;
 mod references;

@@ -5,11 +5,13 @@
 //!
 //! | module | decides |
 //! | --- | --- |
+//! | [`codec`] | the bytes of the shards |
 //! | [`stripe`] | how many lost nodes a stripe survives, which owner keeps which index, and what is left to do |
 //! | [`placement`] | whether a write is stored as shards or falls back to copies |
 //!
 //! The replicator converts and repairs stripes. [`crate::shard`] has the schemes and the stored format.
 
+pub mod codec;
 pub mod placement;
 pub mod stripe;
 

@@ -232,7 +232,7 @@ impl Chunks {
     /// Tells people that a copy here was set aside.
     pub fn note_quarantined(&self, id: ChunkId) {
         self.handles.metrics.disk.quarantined.inc();
-        let _ = self.handles.events.send(api::Event::Quarantined { cid: id });
+        let _ = self.handles.events.send(api::Event::Quarantined { cid: id.whole() });
     }
 
     /// Which reachable members hold each of `ids`, this node included, in the order of `ids`. A member that does not

@@ -6,8 +6,8 @@
 //! | up to [`SMALL_BYTES`] | a pack | `packs` |
 //! | larger | a file of its own | `files`, `direct`, `blocks`, `open_files` |
 //!
-//! Callers pass and get plain bytes that match the chunk's CID, and never open a chunk's path. So another stored form, such as
-//! shards or ciphertext, concerns only this module and its children. The `chunks` table belongs to the callers; its column
+//! Callers pass and get plain bytes that match the id of a chunk or shard, and never open its path. So another stored form, such as
+//! ciphertext, concerns only this module and its children. The `chunks` table belongs to the callers; its column
 //! `packed` holds the number that [`Blobs::write_small`] returns, or NULL for a file.
 
 mod blocks;
@@ -271,7 +271,7 @@ impl Blobs {
             Stored::Row(bytes) => bytes.clone(),
         };
         let Some(bytes) = bytes else { return Ok(true) };
-        if ChunkId::of(id.codec(), &bytes) == id {
+        if id.matches(&bytes) {
             return Ok(false);
         }
         files::quarantine_bytes(&self.layout, id, &bytes)

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_protocol::chunk::{Chunk, ChunkId, SMALL_BYTES};
+use kepler_protocol::shard::{Scheme, Shard};
 use kepler_protocol::time::UnixMillis;
 use kepler_protocol::version::Dot;
 use rusqlite::{Connection, Row, params};
@@ -23,9 +24,10 @@ use tracing::warn;
 use self::caching::Caching;
 pub use self::incoming::Incoming;
 use super::blobs::{self, Blobs, Sink, Stored, Written, stored};
-use super::columns::{all, forget_chunk, one, parse, saturate, time_at, unsigned_at};
+use super::columns::{all, chunk_at, forget_chunk, one, saturate, time_at, unsigned_at};
 use super::database::Database;
 use super::error::{DatabaseError, ReadError, WriteError};
+use super::pieces::Pieces;
 use super::references::{Judge, Kept, References, insert_references};
 use super::schema::in_snapshot;
 use super::space::Space;
@@ -311,6 +313,31 @@ impl StoredChunks {
             .await
     }
 
+    /// Like [`StoredChunks::refer_known`] for every shard of these chunks that is here under `scheme`. Returns for each chunk
+    /// the shards that got the reference. Nothing is written if there is no such shard.
+    ///
+    /// # Errors
+    /// The database failed; no reference is recorded.
+    pub async fn refer_shards(
+        &self,
+        ids: Vec<ChunkId>,
+        scheme: Scheme,
+        dot: Dot,
+    ) -> Result<Vec<Vec<Shard>>, DatabaseError> {
+        let list = move |db: &Connection| ids.iter().map(|id| Pieces::Stored.of(db, id)).collect();
+        let mut stored: Vec<Vec<ChunkId>> = self.db.query(move |db| in_snapshot(db, list)).await?;
+        for pieces in &mut stored {
+            pieces.retain(|piece| piece.shard().is_some_and(|shard| shard.scheme() == scheme));
+        }
+        let shards = stored.concat();
+        let known = if shards.is_empty() { Vec::new() } else { self.refer_known(shards, dot).await? };
+        let mut known = known.into_iter();
+        let referred = stored.iter().map(|pieces| {
+            pieces.iter().filter(|_| known.next() == Some(true)).filter_map(ChunkId::shard).collect()
+        });
+        Ok(referred.collect())
+    }
+
     /// Verifies a chunk, and returns its lock. `None` if it is not here.
     pub(super) async fn hash(&self, id: ChunkId) -> Result<Option<OwnedMutexGuard<()>>, ReadError> {
         let store = self.clone();
@@ -343,9 +370,7 @@ impl StoredChunks {
                 let sql = "SELECT size, verified_at, packed, id FROM chunks WHERE id > ?1 AND gone = 0
                  ORDER BY id LIMIT ?2";
                 let after = after.map_or_else(String::new, |id| id.to_string());
-                all(db, sql, params![after, saturate(limit)], |row| {
-                    Ok((parse(row, 3, "a chunk id")?, held_at_0(row)?))
-                })
+                all(db, sql, params![after, saturate(limit)], |row| Ok((chunk_at(row, 3)?, held_at_0(row)?)))
             })
             .await
     }

@@ -48,6 +48,12 @@ pub(super) fn parse<T: FromStr>(row: &Row<'_>, column: usize, what: &str) -> Res
     text.parse().map_err(|_| damaged(what))
 }
 
+/// The id of a chunk or of a shard.
+pub(super) fn chunk_at(row: &Row<'_>, column: usize) -> Result<ChunkId, DatabaseError> {
+    let text = row.get_ref(column)?.as_str().map_err(|_| damaged("a chunk id"))?;
+    ChunkId::parse_piece(text).map_err(|_| damaged("a chunk id"))
+}
+
 /// A name, which may be one of the store's own.
 pub(super) fn name_at(row: &Row<'_>, column: usize) -> Result<Name, DatabaseError> {
     let text = row.get_ref(column)?.as_str().map_err(|_| damaged("a name"))?;

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use kepler_protocol::catalog::seen::Seen;
 use kepler_protocol::chunk::ChunkId;
+use kepler_protocol::coding::stripe::Piece;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::replicator::holding::{Holding, Note, PAGE, Page, Surplus, digest_of};
 use kepler_protocol::replicator::message::{Holds, Item};
@@ -18,10 +19,11 @@ use parking_lot::Mutex;
 use rusqlite::{Connection, Row, params};
 
 use super::blobs::Blobs;
-use super::columns::{all, damaged, forget_chunk, parse, saturate, unsigned_at};
+use super::columns::{all, chunk_at, damaged, forget_chunk, parse, saturate, unsigned_at};
 use super::database::Database;
 use super::error::DatabaseError;
-use super::references::{Judge, References};
+use super::pieces::Pieces;
+use super::references::{Judge, Kept, References};
 use super::schema::in_snapshot;
 use super::{catalog, chunks};
 use crate::clock::{elapsed, wall_millis};
@@ -97,6 +99,35 @@ impl Holdings {
             }
         }
         Ok(holds)
+    }
+
+    /// For each of these chunks, the copy and the shards that have their bytes here and are not being deleted.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn pieces(&self, ids: Vec<ChunkId>) -> Result<Vec<Vec<Piece>>, DatabaseError> {
+        let read = move |db: &Connection| {
+            let (mut judge, mut found) = (Judge::new(db), Vec::with_capacity(ids.len()));
+            for id in &ids {
+                let mut pieces = Vec::new();
+                for id in Pieces::Stored.of(db, id)? {
+                    let Some(Kept { dots, recovered, .. }) = judge.kept(&id)? else { continue };
+                    let kept = recovered || !dots.is_empty();
+                    let file = chunks::find(db, &id)?.filter(|held| held.in_file).map(|_| id);
+                    pieces.push((Piece { shard: id.shard(), references: digest_of(&dots), kept }, file));
+                }
+                found.push(pieces);
+            }
+            Ok(found)
+        };
+        let found: Vec<Vec<(Piece, Option<ChunkId>)>> =
+            self.db.query(move |db| in_snapshot(db, read)).await?;
+        let files = found.iter().flatten().filter_map(|(_, file)| *file).collect();
+        let present = self.blobs.files_present(files).await;
+        let with_bytes = |(piece, file): (Piece, Option<ChunkId>)| {
+            file.is_none_or(|file| present.contains(&file)).then_some(piece)
+        };
+        Ok(found.into_iter().map(|pieces| pieces.into_iter().filter_map(with_bytes).collect()).collect())
     }
 
     /// Keeps marks, in one transaction; none of what was deleted since it was read: it may come back, and would be old then.
@@ -215,7 +246,7 @@ fn holding(row: &Row<'_>, now: i64) -> Result<Holding, DatabaseError> {
     };
     let recovered = row.get(2)?;
     Ok(Holding {
-        chunk: parse(row, 0, "a chunk id")?,
+        chunk: chunk_at(row, 0)?,
         size: unsigned_at(row, 1)?,
         file: row.get(3)?,
         kept: recovered,
@@ -254,7 +285,7 @@ fn references_in(
     let mut rows = statement.query([after, last])?;
     while let Some(row) = rows.next()? {
         let dot = parse(row, 1, "a dot")?;
-        let of_chunk = found.entry(parse(row, 0, "a chunk id")?).or_default();
+        let of_chunk = found.entry(chunk_at(row, 0)?).or_default();
         match judge.judge(&dot)? {
             worth @ (Reference::Live | Reference::Unseen) => {
                 of_chunk.live |= worth == Reference::Live;

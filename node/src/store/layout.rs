@@ -95,7 +95,7 @@ impl Layout {
 
     /// The chunk that a file holds, if it has the name and the place of one.
     pub(super) fn parse(&self, path: &Path) -> Option<ChunkId> {
-        let id = path.file_name()?.to_str()?.parse().ok()?;
+        let id = ChunkId::parse_piece(path.file_name()?.to_str()?).ok()?;
         (path == self.chunk(&id)).then_some(id)
     }
 }

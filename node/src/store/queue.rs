@@ -16,7 +16,7 @@ use kepler_protocol::version::Dot;
 use parking_lot::Mutex;
 use rusqlite::{Connection, params};
 
-use super::columns::{all, one, parse, saturate, unsigned_at};
+use super::columns::{all, chunk_at, one, parse, saturate, unsigned_at};
 use super::database::Database;
 use super::error::DatabaseError;
 use super::references::Judge;
@@ -123,7 +123,7 @@ impl Queue {
                 let mut rows = statement.query(params![target.as_str(), now])?;
                 while found.len() < limit {
                     let Some(row) = rows.next()? else { break };
-                    let chunk: ChunkId = parse(row, 0, "a chunk id")?;
+                    let chunk = chunk_at(row, 0)?;
                     if leases.contains_key(&(chunk, target)) {
                         continue;
                     }
@@ -214,7 +214,7 @@ impl Queue {
                 let sql =
                     "SELECT chunk_id, target_node_id FROM replication_queue_dots WHERE dot = ?1 LIMIT ?2";
                 all(db, sql, params![dot.to_string(), saturate(MAX_DUE)], |row| {
-                    let (chunk, target) = (parse(row, 0, "a chunk id")?, parse(row, 1, "a node id")?);
+                    let (chunk, target) = (chunk_at(row, 0)?, parse(row, 1, "a node id")?);
                     Ok(DueRow { chunk, target, attempts: 0, dots: vec![dot] })
                 })
             });

@@ -23,6 +23,7 @@ use rusqlite::{Connection, params};
 use super::columns::{all, forget_chunk, meta, one, parse, saturate, set_meta, unsigned_at};
 use super::database::Database;
 use super::error::DatabaseError;
+use super::pieces::Pieces;
 use super::schema::in_snapshot;
 use super::{catalog, cluster};
 
@@ -136,32 +137,39 @@ impl References {
             .await
     }
 
-    /// Whether a chunk that cannot be read here should be here: references to it have not ended, or may have
+    /// The copy and the shards of a chunk that are stored here, with their references.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn of_pieces(&self, id: ChunkId) -> Result<Vec<(ChunkId, Kept)>, DatabaseError> {
+        let read = move |db: &Connection| {
+            let (mut judge, mut found) = (Judge::new(db), Vec::new());
+            for piece in Pieces::Stored.of(db, &id)? {
+                found.extend(judge.kept(&piece)?.map(|kept| (piece, kept)));
+            }
+            Ok(found)
+        };
+        self.db.query(move |db| in_snapshot(db, read)).await
+    }
+
+    /// Whether a chunk or shard that cannot be read here should be here: references to it have not ended, or may have
     /// been lost with a database. Then its bytes were lost or set aside. One that this node never had, has
-    /// collected or is deleting is not.
+    /// collected or is deleting is not. A chunk also counts as lost if one of its shards was set aside.
     ///
     /// # Errors
     /// The database failed.
     pub async fn is_lost(&self, id: ChunkId) -> Result<bool, DatabaseError> {
         self.db
             .query(move |db| {
-                let sql = "SELECT gone, recovered FROM chunks WHERE id = ?1";
-                match one(db, sql, [id.to_string()], |row| Ok((row.get(0)?, row.get(1)?)))? {
-                    Some((true, _)) => return Ok(false),
-                    Some((false, true)) => return Ok(true),
-                    Some((false, false)) | None => {}
-                }
-                let lost = "SELECT 1 FROM lost_references WHERE chunk_id = ?1";
-                if db.prepare_cached(lost)?.exists([id.to_string()])? {
-                    return Ok(true);
-                }
-                let judged = Judge::new(db).references(&id)?;
-                Ok(!judged.values().all(|worth| worth.has_ended()))
+                let mut pieces =
+                    if id.shard().is_none() { Pieces::WithoutRow.of(db, &id)? } else { Vec::new() };
+                pieces.push(id);
+                pieces.iter().try_fold(false, |found, piece| Ok(found || is_needed(db, piece)?))
             })
             .await
     }
 
-    /// Whether a chunk is here for a version that survives, is not known yet, or ended after `time`.
+    /// Whether a chunk or a shard of it is here for a version that survives, is not known yet, or ended after `time`.
     ///
     /// # Errors
     /// The database failed.
@@ -169,14 +177,16 @@ impl References {
         let examine = move |db: &Connection| -> Result<bool, DatabaseError> {
             let (mut judge, mut ended) = (Judge::new(db), Vec::new());
             let mut references = db.prepare_cached(OF_CHUNK)?;
-            let mut rows = references.query([id.to_string()])?;
-            while let Some(row) = rows.next()? {
-                let dot: Dot = parse(row, 0, "a dot")?;
-                match catalog::past_by_dot(db, &dot)? {
-                    Some(record) if record.ended_at() > time => return Ok(true),
-                    Some(_) => {}
-                    None if judge.judge(&dot)?.has_ended() => ended.push(format!("\"{dot}\"")),
-                    None => return Ok(true),
+            for piece in Pieces::Known.of(db, &id)? {
+                let mut rows = references.query([piece.to_string()])?;
+                while let Some(row) = rows.next()? {
+                    let dot: Dot = parse(row, 0, "a dot")?;
+                    match catalog::past_by_dot(db, &dot)? {
+                        Some(record) if record.ended_at() > time => return Ok(true),
+                        Some(_) => {}
+                        None if judge.judge(&dot)?.has_ended() => ended.push(format!("\"{dot}\"")),
+                        None => return Ok(true),
+                    }
                 }
             }
             let sql =
@@ -233,20 +243,16 @@ impl References {
         self.doubts.load(Ordering::Relaxed)
     }
 
-    /// Records which versions need which chunks, for chunks whose references are in doubt.
+    /// Records which versions need which chunks, for the copies and shards whose references are in doubt.
     ///
     /// # Errors
     /// The database failed.
     pub async fn refer(&self, needs: Vec<(ChunkId, Dot)>) -> Result<(), DatabaseError> {
         self.db
             .execute(move |db| {
-                let mut in_doubt = db.prepare_cached(
-                    "SELECT 1 FROM chunks WHERE id = ?1 AND recovered = 1 AND gone = 0
-                 UNION ALL SELECT 1 FROM lost_references WHERE chunk_id = ?1",
-                )?;
                 for (chunk, dot) in &needs {
-                    if in_doubt.exists([chunk.to_string()])? {
-                        insert_references(db, chunk, &[*dot])?;
+                    for piece in Pieces::InDoubt.of(db, chunk)? {
+                        insert_references(db, &piece, &[*dot])?;
                     }
                 }
                 Ok(())
@@ -254,7 +260,7 @@ impl References {
             .await
     }
 
-    /// Those of these chunks that are not known here, each with the version that needs it.
+    /// Those of these chunks of which no copy or shard is stored here, each with the version that needs it.
     ///
     /// # Errors
     /// The database failed.
@@ -262,10 +268,9 @@ impl References {
         self.db
             .query(move |db| {
                 in_snapshot(db, |db| {
-                    let mut row = db.prepare_cached("SELECT 1 FROM chunks WHERE id = ?1")?;
                     let mut unknown = Vec::new();
                     for need in needs {
-                        if !row.exists([need.0.to_string()])? {
+                        if Pieces::Stored.of(db, &need.0)?.is_empty() {
                             unknown.push(need);
                         }
                     }
@@ -346,6 +351,21 @@ impl References {
             }
         }
     }
+}
+
+/// Whether a chunk or shard is not being deleted, and has references that have not ended or may have lost some.
+fn is_needed(db: &Connection, id: &ChunkId) -> Result<bool, DatabaseError> {
+    let sql = "SELECT gone, recovered FROM chunks WHERE id = ?1";
+    match one(db, sql, [id.to_string()], |row| Ok((row.get(0)?, row.get(1)?)))? {
+        Some((true, _)) => return Ok(false),
+        Some((false, true)) => return Ok(true),
+        Some((false, false)) | None => {}
+    }
+    if db.prepare_cached("SELECT 1 FROM lost_references WHERE chunk_id = ?1")?.exists([id.to_string()])? {
+        return Ok(true);
+    }
+    let judged = Judge::new(db).references(id)?;
+    Ok(!judged.values().all(|worth| worth.has_ended()))
 }
 
 /// Records references beside the one that may be in the chunk's row.

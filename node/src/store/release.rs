@@ -231,7 +231,7 @@ fn gone(db: &Connection, after: Option<ChunkId>, limit: usize) -> Result<Vec<Chu
     let sql = "SELECT id FROM chunks WHERE gone = 1 AND id > ?1 ORDER BY id LIMIT ?2";
     let after = after.map_or_else(String::new, |id| id.to_string());
     let texts: Vec<String> = all(db, sql, params![after, saturate(limit)], |row| Ok(row.get(0)?))?;
-    Ok(texts.iter().filter_map(|text| text.parse().ok()).collect())
+    Ok(texts.iter().filter_map(|text| ChunkId::parse_piece(text).ok()).collect())
 }
 
 fn is_gone(db: &Connection, id: &ChunkId) -> rusqlite::Result<bool> {

@@ -17,7 +17,7 @@ use tracing::{info, warn};
 
 use super::blobs::Blobs;
 use super::chunks::insert_row;
-use super::columns::{all, damaged, dot_at, dot_params, meta, origin_at, parse, unsigned_at, value_of};
+use super::columns::{all, chunk_at, damaged, dot_at, dot_params, meta, origin_at, unsigned_at, value_of};
 use super::error::{DatabaseError, DiskError};
 use super::layout::{Layout, if_there, sync_folder};
 use super::{catalog, check, cluster, schema};
@@ -199,7 +199,7 @@ fn small_chunks(blobs: &Blobs, old: &Connection, new: &Connection) -> Result<u64
         let sql =
             format!("SELECT id, packed, size FROM chunks WHERE id > ?1 AND id < '{prefix}~' ORDER BY id");
         around_damage(old, &sql, key, |row| {
-            let id: ChunkId = parse(row, 0, "a chunk id")?;
+            let id = chunk_at(row, 0)?;
             if let Ok(Some(packed)) = row.get::<_, Option<i64>>(1)
                 && let Some(size) = blobs.recover_small(old, new, id, packed, unsigned_at(row, 2)?)?
             {

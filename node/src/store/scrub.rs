@@ -121,7 +121,7 @@ impl Scrubber {
             true => None,
             false => self.db.query(|db| meta(db, CURSOR)).await?,
         };
-        let after = cursor.and_then(|text| text.parse().ok());
+        let after = cursor.and_then(|text| ChunkId::parse_piece(&text).ok());
         let limit = limit.max(1);
         let page = self.chunks.after(after, limit).await?;
         let finished = page.len() < limit;

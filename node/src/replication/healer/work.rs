@@ -133,7 +133,10 @@ impl Worker {
             Action::Scrub { id, restart, limit } => {
                 self.start(id, async move { Done::Scrubbed(worker.scrub(restart, limit).await) });
             }
-            Action::Inspect { id, .. } => self.start(id, async { Done::Inspected(None) }),
+            Action::Inspect { id, chunks } => self.start(id, async move {
+                let pieces = worker.handles.store.holdings().pieces(chunks).await;
+                Done::Inspected(or_warn(pieces.map(Some), "could not look up shards", None))
+            }),
             Action::Mend { id, .. } => self.start(id, async { Done::Mended(Vec::new()) }),
             // Carried out by who owns the machine.
             Action::Page { .. } | Action::Note(_) | Action::Answer { .. } => {}
