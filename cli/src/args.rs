@@ -2,6 +2,7 @@
 
 mod access;
 mod cluster;
+mod disk;
 mod files;
 mod groups;
 mod history;
@@ -20,6 +21,7 @@ use kepler_protocol::node_id::NodeId;
 
 pub use self::access::{Create, Key, Share};
 pub use self::cluster::{Cluster, Dev, Steer};
+pub use self::disk::Disk;
 pub use self::files::{Append, Copy, Durability, Find, Get, Most, Put, Replace};
 pub use self::groups::parse;
 pub use self::history::{History, Log, Purge, Restore, Snapshot};
@@ -424,6 +426,9 @@ In /etc/fstab:
         #[arg(short, long, value_name = "MBPS")]
         bandwidth: Option<f64>,
     },
+    /// List a node's disks; drain, replace or give up one.
+    #[command(subcommand)]
+    Disk(Disk),
     /// Print a node's events until interrupted.
     ///
     /// Prints text on a terminal, and JSON lines in a pipe or with --json.

@@ -3,6 +3,7 @@
 mod append;
 mod cluster;
 mod dev;
+mod disk;
 mod doctor;
 mod du;
 mod events;
@@ -137,6 +138,7 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Locate { name, if_down } => locate::run(&client, output, &name, if_down).await,
         Command::Health { watch: false } => health::run(&client, output).await,
         Command::Health { watch: true } => health::watch(&client, output).await,
+        Command::Disk(command) => disk::run(&client, output, command).await,
         Command::Doctor => doctor::run(&client, output).await,
         Command::Verify { all } => verify::run(&client, output, all).await,
         Command::Scrub { steer } => operate::scrub(&client, output, steer).await,

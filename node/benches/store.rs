@@ -32,6 +32,7 @@ fn main() {
 async fn measure(dir: &std::path::Path, clients: u64, time: Duration, size: usize, streamed: bool) {
     let config = Config {
         data_dir: dir.join("data"),
+        chunk_dirs: Vec::new(),
         min_free: 0,
         capacity: None,
         node: "bench".parse().expect("a valid id"),

@@ -7,6 +7,7 @@
 
 mod args;
 mod certificate;
+mod chunk_dirs;
 mod host;
 mod manual;
 mod parse;
@@ -61,11 +62,13 @@ pub struct NodeConfig {
     pub id: NodeId,
     /// `DATA_DIR`; relative to the working folder unless absolute.
     pub data_dir: PathBuf,
+    /// `CHUNK_DIRS`, as absolute paths. None of them is, contains or lies in another one or the data directory.
+    pub chunk_dirs: Vec<PathBuf>,
     /// `CLUSTER_ID`: the only cluster that this node may belong to. With it, the node never founds one.
     pub cluster: Option<ClusterId>,
     /// `ZONE`.
     pub zone: Option<String>,
-    /// `CAPACITY` in bytes; without one the size of the disk counts.
+    /// `CAPACITY` in bytes; without one the size of the disks counts.
     pub capacity: Option<u64>,
 }
 

@@ -362,6 +362,7 @@ async fn handle(route: Option<Route>, call: Call) -> Result<Response, Failure> {
         Route::Verify => cluster::verify(call).boxed(),
         Route::Scrub => cluster::scrub(call).boxed(),
         Route::Repair => cluster::repair(call).boxed(),
+        Route::Disks => cluster::disks(call).boxed(),
         Route::Leave => cluster::leave(call).boxed(),
         Route::Forget => cluster::forget(call).boxed(),
         Route::Redundancy => cluster::redundancy(call).boxed(),

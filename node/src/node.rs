@@ -6,6 +6,7 @@
 
 mod addresses;
 mod connect;
+mod disks;
 mod founding;
 mod inbound;
 mod link_metrics;
@@ -157,6 +158,8 @@ impl Node {
         tasks.spawn_vital("addresses", addresses::follow(handles.clone(), config.network.clone()));
         tasks.spawn_vital("measure", measure::gauges(handles.clone(), catalog.clone()));
 
+        disks::keep(&handles, &healer);
+
         let sender = Sender::new(&handles, chunks.clone(), catalog.clone(), queue_grew);
         tasks.spawn_vital("sender", sender.run());
         let left = CancellationToken::new();
@@ -279,6 +282,7 @@ impl Disk {
         let served_before = tokio::fs::try_exists(config.node.data_dir.join(ADDRESSES)).await.unwrap_or(true);
         let settings = store::Config {
             data_dir: config.node.data_dir.clone(),
+            chunk_dirs: config.node.chunk_dirs.clone(),
             min_free: config.storage.min_free,
             capacity: config.node.capacity,
             node: config.node.id,
@@ -286,8 +290,8 @@ impl Disk {
         let (store, opened) = tokio::task::spawn_blocking(move || Store::open(settings))
             .await?
             .context("DATA_DIR: open the data directory")?;
-        let usage = store.space().usage().await.context("measure the disk")?;
-        let capacity = config.node.capacity.unwrap_or(usage.capacity);
+        let of_disks = store.disks().default_capacity().await.context("measure the disk")?;
+        let capacity = config.node.capacity.unwrap_or(of_disks);
         let remembered = store.cluster().load_peers().await.context("read the peer table")?;
         let is_new = remembered.is_empty() && !served_before;
         Ok(Self { store, opened, remembered, capacity, is_new })

@@ -3,7 +3,7 @@
 //! [`Store`] only holds the parts together. Each part owns its state, and two lie under all others:
 //!
 //! - `database`: one thread writes, in transactions that many callers share, and read-only connections answer queries.
-//! - `blobs`: the bytes of chunks, in rows, packs or files. No other module reads or writes them.
+//! - `blobs`: the bytes of chunks, in rows, packs or files, the files on any disk of `disk_set`. No other module reads or writes them.
 //!
 //! No async thread waits for a file or runs SQL. Invariants:
 //!
@@ -25,10 +25,13 @@ mod columns;
 mod commit_times;
 mod database;
 mod disk_quota;
+mod disk_set;
+mod disks;
 mod error;
 mod file_system;
 mod holdings;
 mod layout;
+mod mounts;
 mod open;
 mod pieces;
 mod queue;
@@ -59,7 +62,8 @@ pub use self::catalog::{CatalogTables, HistoryPage, Listed, NameHistory, Page, P
 pub use self::chunks::{Entry, Held, Incoming, StoredChunks};
 pub use self::cluster::ClusterState;
 pub use self::database::Database;
-pub use self::error::{DatabaseError, DiskError, OpenError, ReadError, WriteError};
+pub use self::disks::{Disks, Worked};
+pub use self::error::{DatabaseError, DiskCommandError, DiskError, OpenError, ReadError, WriteError};
 pub use self::file_system::FileSystem;
 pub use self::holdings::Holdings;
 pub use self::layout::replace_file;
@@ -89,6 +93,7 @@ struct Parts {
     quotas: Quotas,
     cluster: ClusterState,
     space: Space,
+    disks: Disks,
     meters: Meters,
 }
 
@@ -101,12 +106,22 @@ impl Store {
     /// See [`OpenError`]. A damaged database is no error.
     pub fn open(config: Config) -> Result<(Self, Opened), OpenError> {
         let meters = Meters::default();
-        let open::Directory { layout, database, blobs, space, has_quotas, was_unclean, opened } =
+        let open::Directory { layout, database, blobs, mounts, space, has_quotas, was_unclean, opened } =
             open::directory(config, &meters)?;
         let references = References::new(database.clone());
         let chunks = StoredChunks::new(database.clone(), blobs.clone(), space.clone(), references.clone());
         let scrubber = Scrubber::new(database.clone(), blobs.clone(), chunks.clone());
-        if was_unclean {
+        let disks = Disks {
+            db: database.clone(),
+            blobs: blobs.clone(),
+            mounts,
+            space: space.clone(),
+            chunks: chunks.clone(),
+            references: references.clone(),
+            scrubber: scrubber.clone(),
+        };
+        // Several disks are scanned after every start.
+        if was_unclean && !blobs.disks().has_others() {
             let (scrubber, failed) =
                 (scrubber.clone(), "the search for chunk files without a database row failed");
             threads::in_background("store-strays", failed, move || scrubber.adopt_strays());
@@ -123,6 +138,7 @@ impl Store {
             references,
             scrubber,
             space,
+            disks,
             meters,
         };
         Ok((Self(Arc::new(parts)), opened))
@@ -181,6 +197,11 @@ impl Store {
     /// Free and used space.
     pub fn space(&self) -> &Space {
         &self.0.space
+    }
+
+    /// The data directory and the folders of `CHUNK_DIRS`.
+    pub fn disks(&self) -> &Disks {
+        &self.0.disks
     }
 
     /// The store's metrics.

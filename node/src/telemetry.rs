@@ -336,7 +336,7 @@ impl DiskMetrics {
         Self {
             chunks: zero(registry, "disk_chunks", "Chunks stored here"),
             bytes: zero(registry, "disk_used_bytes", "Bytes of chunks stored here"),
-            free_bytes: zero(registry, "disk_free_bytes", "Bytes free on the disk"),
+            free_bytes: zero(registry, "disk_free_bytes", "Bytes free on the disks"),
             quarantined: zero(registry, "disk_quarantined", "Chunks that failed their hash"),
         }
     }

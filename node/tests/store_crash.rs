@@ -16,7 +16,13 @@ const SEED: &str = "STORE_CRASH_SEED";
 const ROUNDS: u64 = 36;
 
 fn config(dir: &Path) -> Config {
-    Config { data_dir: dir.to_owned(), min_free: 0, capacity: None, node: "node-a".parse().unwrap() }
+    Config {
+        data_dir: dir.to_owned(),
+        chunk_dirs: Vec::new(),
+        min_free: 0,
+        capacity: None,
+        node: "node-a".parse().unwrap(),
+    }
 }
 
 fn dot(sequence: u64) -> Dot {

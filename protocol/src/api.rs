@@ -5,6 +5,7 @@
 mod access;
 mod archive;
 mod cluster;
+mod disks;
 mod events;
 mod history;
 mod host;
@@ -26,6 +27,7 @@ pub use crate::view::State as Status;
 pub use access::*;
 pub use archive::*;
 pub use cluster::*;
+pub use disks::*;
 pub use events::*;
 pub use history::*;
 pub use host::*;

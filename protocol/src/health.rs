@@ -7,17 +7,19 @@
 //! | --- | --- |
 //! | `unavailable` | chunks without a reachable copy; names whose home replicas have no majority that can vote; no majority of the roster; the asked node is not admitted |
 //! | `at-risk` | chunks with one reachable copy where there should be more; a cluster of one that should keep several |
-//! | `degraded` | a member away, silent, not ready, or not compared with yet; an owner without its copy; fewer members than copies; copies owed for long; a disk that is full; repair or scrub paused; a wrong clock; nodes on one machine without a common `ZONE`; members without a common API token |
+//! | `degraded` | a member away, silent, not ready, or not compared with yet; an owner without its copy; fewer members than copies; copies owed for long; a node that is full; a disk that is missing or has failed; repair or scrub paused; a wrong clock; nodes on one machine without a common `ZONE`; members without a common API token |
 //! | `ok` | none of it. Chunks that move after a join or a farewell are no fault |
 //!
 //! A member counts as up if it answered the question, whatever the view says of it: that is what a
 //! client's request would meet.
 
+mod disks;
 mod hosts;
 mod network;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use self::disks::describe as describe_disk;
 use crate::api::{Health, HealthStatus, NodeHealth, RepairProgress};
 use crate::chunk::ChunkId;
 use crate::node_id::NodeId;
@@ -111,6 +113,7 @@ pub fn judge(facts: Facts<'_>, nodes: Vec<NodeHealth>) -> Health {
         data(&facts, &health, &nodes, &mut findings);
         voting(&facts, &nodes, &mut findings);
         presence(&facts, &nodes, &mut findings);
+        disks::report(&nodes, &mut findings);
         work(&nodes, &health, &mut findings);
         network::report(&facts, &nodes, &mut findings);
     }

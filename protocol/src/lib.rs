@@ -42,6 +42,7 @@
 //! | [`wire`] | frames and sealed datagrams, with their limits |
 //! | [`api`] | the JSON shapes of the HTTP API |
 //! | [`space`] | how many bytes of files a cluster can still store |
+//! | [`disks`] | which of a node's disks gets a chunk, and which disk is in which folder |
 //! | [`typed`] | settings, small files, durations and dates as people type them |
 //! | [`planted`] | bugs that tests plant to show that they find them |
 
@@ -53,6 +54,7 @@ pub mod catalog;
 pub mod chunk;
 pub mod chunker;
 pub mod coding;
+pub mod disks;
 pub mod explain;
 pub mod folder;
 pub mod forwarding;

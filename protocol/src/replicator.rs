@@ -27,7 +27,7 @@
 //! | [`Action::Promise`] | [`Done::Promised`] | hashes the file, then in one transaction: [`rules::promise`], adopt the references, record the promise for [`rules::PROMISE`] from the commit on |
 //! | [`Action::References`] | [`Done::References`] | reads the references that have not ended |
 //! | [`Action::Send`] | [`Done::Sent`] for each | pushes chunks with their references (only these, where they are held), paced by the throttle |
-//! | [`Action::Fetch`] | [`Done::Fetched`] | fetches a chunk from one of these, else from anyone; paced |
+//! | [`Action::Fetch`] | [`Done::Fetched`], [`Done::NoRoom`] | fetches a chunk from one of these, else from anyone; paced |
 //! | [`Action::Release`] | [`Done::Released`] | in one transaction: [`rules::release`], mark gone; then unlink, folder fsync, drop the row |
 //! | [`Action::Collect`] | [`Done::Collected`] | the same for each chunk by [`rules::collect`] |
 //! | [`Action::Recount`] | [`Done::Recounted`] | walks all surviving versions and records their references to chunks whose own were in doubt |
@@ -202,6 +202,11 @@ impl Replicator {
             Input::Lost(chunk) => self.lost(now, chunk),
             Input::Review(piece) => self.review(now, piece),
             Input::Unreadable(chunk) => self.unreadable(now, chunk),
+            Input::DiskChanged => {
+                self.resume = Resume::default();
+                self.rounds.restart(now);
+                self.rounds.unsure(now);
+            }
             Input::Repair(action) => {
                 self.paused = action == api::Action::Pause;
                 if action == api::Action::Start {

@@ -3,10 +3,12 @@
 //! Environment files are read by systemd, Docker, Compose and shells, and each leaves something else in the value: quotes, a
 //! carriage return, a trailing comment, an unexpanded `~`. Editors add a byte order mark or save UTF-16.
 
+mod folders;
 mod time;
 
 use std::path::{Path, PathBuf};
 
+pub use self::folders::folders;
 pub use self::time::{InvalidDuration, InvalidTime, duration, time, time_in};
 
 /// Pairs of quotes, including those that word processors substitute.
@@ -201,7 +203,7 @@ mod tests {
     proptest! {
         #[test]
         fn no_text_panics(text in "[ \"'“”#,~$/\r\nä0-9.:TZdh+-]{0,24}") {
-            let _ = (entries(&text), path(&text, None), duration(&text), time(&text, std::time::UNIX_EPOCH));
+            let _ = (entries(&text), folders(&text, None), path(&text, None), duration(&text), time(&text, std::time::UNIX_EPOCH));
         }
     }
 }

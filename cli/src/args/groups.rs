@@ -16,7 +16,10 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("History commands", &["log", "restore", "snapshot", "history"]),
     ("Access commands", &["login", "logout", "share", "key", "quota"]),
     ("Setup commands", &["init", "invite", "join", "start", "stop", "node", "dev"]),
-    ("Operator commands", &["health", "doctor", "cluster", "verify", "scrub", "repair", "locate", "events"]),
+    (
+        "Operator commands",
+        &["health", "doctor", "cluster", "disk", "verify", "scrub", "repair", "locate", "events"],
+    ),
 ];
 const OTHER: &str = "Other commands";
 

@@ -206,7 +206,8 @@ impl Draft {
             );
             return Err(Failure::Usage(why).into());
         }
-        self.service.create_data_dir(&path)
+        self.service.create_data_dir(&path)?;
+        self.service.hand_over_chunk_dirs(&self.settings)
     }
 
     /// Saves the settings and runs the node with them. A running node that fails with them gets its old ones back.

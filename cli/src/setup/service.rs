@@ -139,13 +139,28 @@ impl Service {
         let Manager::Systemd(user) = &self.manager else {
             return files::create_private_folder(path).with_context(failed);
         };
-        if let Some(hidden) = SANDBOXED.iter().find(|folder| path.starts_with(folder)) {
-            let why = format!(
-                "{UNIT} may not write below {hidden}: choose a --data-dir below /srv, /mnt or /var/lib"
-            );
-            return Err(Failure::Usage(why).into());
-        }
+        check_sandbox(path, "a --data-dir")?;
         fs::create_dir_all(path).and_then(|()| user.take_over(path)).with_context(failed)
+    }
+
+    /// Gives the empty folders of `CHUNK_DIRS` to the unit's user. None is created, since its disk may not be mounted.
+    ///
+    /// # Errors
+    /// The unit could not reach one, or its owner cannot be changed.
+    pub fn hand_over_chunk_dirs(&self, settings: &Settings) -> Result<()> {
+        let (Manager::Systemd(user), Some(text)) = (&self.manager, settings.get("CHUNK_DIRS")) else {
+            return Ok(());
+        };
+        // The node reports a list that is invalid.
+        for path in kepler_protocol::typed::folders(&text, None).into_iter().flatten() {
+            check_sandbox(&path, "CHUNK_DIRS")?;
+            let is_empty = fs::read_dir(&path)
+                .is_ok_and(|entries| entries.flatten().all(|entry| entry.file_name() == "lost+found"));
+            if is_empty {
+                user.take_over(&path).with_context(|| format!("change the owner of {}", path.display()))?;
+            }
+        }
+        Ok(())
     }
 
     /// Has systemd start the node at boot, once its data directory is mounted.
@@ -250,6 +265,16 @@ impl Service {
                 format!("the node has exited; {}", log_tail(&state.join("node.log")))
             }
         }
+    }
+}
+
+/// Refuses a folder that the unit cannot write. `setting` is where it was given.
+fn check_sandbox(path: &Path, setting: &str) -> Result<(), Failure> {
+    match SANDBOXED.iter().find(|folder| path.starts_with(folder)) {
+        Some(hidden) => Err(Failure::Usage(format!(
+            "{UNIT} may not write below {hidden}: choose {setting} below /srv, /mnt or /var/lib"
+        ))),
+        None => Ok(()),
     }
 }
 

@@ -38,6 +38,11 @@ pub struct NodeArgs {
     #[arg(long, env = "DATA_DIR", hide_env_values = true)]
     pub data_dir: Option<String>,
 
+    /// Further folders for chunks, one on each disk, separated by commas or colons. They must exist. The database stays
+    /// in DATA_DIR.
+    #[arg(long, env = "CHUNK_DIRS", hide_env_values = true)]
+    pub chunk_dirs: Option<String>,
+
     /// Id of the cluster that this node belongs to, as `kepler cluster status` shows it. With it, a node that finds its data
     /// directory empty waits for that cluster instead of founding a new one.
     #[arg(long, env = "CLUSTER_ID", hide_env_values = true)]
@@ -48,7 +53,7 @@ pub struct NodeArgs {
     pub zone: Option<String>,
 
     /// Storage that this node offers, such as 500GB or 2TiB; sets its share of the data and its limit
-    /// [default: size of the disk].
+    /// [default: size of the disks].
     #[arg(long, env = "CAPACITY", hide_env_values = true)]
     pub capacity: Option<String>,
 }

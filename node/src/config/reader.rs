@@ -18,7 +18,7 @@ use super::args::{Arguments, LogArgs, NetworkArgs, NodeArgs, SecurityArgs, Stora
 use super::{
     Anonymous, ApiTokens, Authority, Certificate, ClusterKey, Config, Fault, Faults, Host, LogConfig,
     NetworkConfig, NodeConfig, PublicUrl, SecurityConfig, Seed, Setting, Source, StorageConfig, TimingConfig,
-    TrustedProxies, UseRelay, parse,
+    TrustedProxies, UseRelay, chunk_dirs, parse,
 };
 use crate::telemetry::LogFormat;
 
@@ -105,6 +105,12 @@ impl Reader {
             None => PathBuf::from("kepler-data").join(id.as_str()),
         };
         self.show("DATA_DIR", &data_dir.to_string_lossy());
+        let home = self.home.clone();
+        let chunk_dirs = self
+            .read("CHUNK_DIRS", args.chunk_dirs.as_deref(), |text| {
+                chunk_dirs::parse(text, home.as_deref(), &data_dir)
+            })
+            .unwrap_or_default();
         let cluster = self.read("CLUSTER_ID", args.cluster_id.as_deref(), |text| {
             // The value is not repeated: it may be the cluster key, pasted into the wrong line.
             text.parse().map_err(|_| "is not 32 hex digits: `kepler cluster status` shows the id".to_owned())
@@ -114,7 +120,7 @@ impl Reader {
             let bytes = parse::size(text)?;
             if bytes < 1 << 20 { Err("is less than 1 MiB".to_owned()) } else { Ok(bytes) }
         });
-        NodeConfig { id, data_dir, cluster, zone, capacity }
+        NodeConfig { id, data_dir, chunk_dirs, cluster, zone, capacity }
     }
 
     /// Earlier releases took the text literally, quotes and all. A node that was stored there keeps its directory.

@@ -133,6 +133,16 @@ pub(super) async fn repair(mut call: Call) -> Result<Response, Failure> {
     accepted(&call.services.repair(request).await?)
 }
 
+/// `GET /v1/disks`, `POST /v1/disks`
+pub(super) async fn disks(mut call: Call) -> Result<Response, Failure> {
+    call.query(&[])?;
+    if call.method != Method::POST {
+        return json(&call.services.disks().await?);
+    }
+    let request = call.json(MAX_JSON, r#"{"action": "drain", "disk": "/mnt/disk2"}"#).await?;
+    json(&call.services.change_disk(request).await?)
+}
+
 /// `POST /v1/cluster/leave`; with `cancel=1` it is called off, with `fewer_copies=1` it may take copies along.
 pub(super) async fn leave(call: Call) -> Result<Response, Failure> {
     let query = call.query(&["cancel", "fewer_copies"])?;

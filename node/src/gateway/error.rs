@@ -362,6 +362,8 @@ impl From<OperatorError> for Failure {
         match error {
             OperatorError::NotReady(why) => Self::not_ready(&why),
             OperatorError::NotAMember(_) => Self::not_found(format!("{error}: GET /v1/cluster lists them")),
+            OperatorError::NoSuchDisk(why) => Self::not_found(why),
+            OperatorError::Store(cause) => Self::internal(cause),
             OperatorError::Conflict(why) => Self::new(StatusCode::CONFLICT, "conflict", why),
             OperatorError::Denied(_) => Self::forbidden(error.to_string()),
             OperatorError::Busy => Self::too_many(format!("{error}: wait for it, or use another node")),

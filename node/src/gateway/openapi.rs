@@ -310,6 +310,8 @@ fn operations(s: &mut SchemaGenerator) -> Vec<Operation> {
         Operation(Route::Verify, "get", "", &["all"], Nothing, lines::<api::VerifyLine>(s)),
         Operation(Route::Scrub, "post", "", &[], of::<api::ScrubRequest>(s), of::<api::Accepted>(s)),
         Operation(Route::Repair, "post", "", &[], of::<api::RepairRequest>(s), of::<api::Accepted>(s)),
+        Operation(Route::Disks, "get", "", &[], Nothing, of::<api::NodeDisks>(s)),
+        Operation(Route::Disks, "post", "", &[], of::<api::DiskRequest>(s), of::<api::NodeDisks>(s)),
         Operation(Route::Leave, "post", "", &["cancel", "fewer_copies"], Nothing, of::<api::Accepted>(s)),
         Operation(Route::Forget, "post", "", &["lost"], Nothing, of::<api::Accepted>(s)),
         Operation(Route::Redundancy, "get", "", &[], Nothing, of::<api::RedundancyStatus>(s)),

@@ -51,6 +51,7 @@ pub enum Route {
     Verify,
     Scrub,
     Repair,
+    Disks,
     Leave,
     Forget,
     Redundancy,
@@ -140,6 +141,7 @@ static ROUTES: &[(Route, &str, &str, &str)] = &[
     (Route::Verify, "/v1/verify", "GET", "verify all checksums; progress as JSON lines"),
     (Route::Scrub, "/v1/scrub", "POST", "start, pause or resume the scrub"),
     (Route::Repair, "/v1/repair", "POST", "start, pause or resume repair; set its bandwidth limit"),
+    (Route::Disks, "/v1/disks", "GET, HEAD, POST", "list this node's disks; drain, replace or give up one"),
     (Route::Leave, "/v1/cluster/leave", "POST", "decommission this node"),
     (
         Route::Forget,
@@ -220,12 +222,13 @@ impl Route {
     /// Whether it tells of the machines, and not of the files: friends with a link have no business there.
     pub const fn tells_of_cluster(self) -> bool {
         use Route::{
-            Cluster, Events, Forget, Health, Leave, Locate, Metrics, Recent, Redundancy, Repair, Ring, Scrub,
-            Status, Verify,
+            Cluster, Disks, Events, Forget, Health, Leave, Locate, Metrics, Recent, Redundancy, Repair, Ring,
+            Scrub, Status, Verify,
         };
         matches!(
             self,
             Cluster
+                | Disks
                 | Events
                 | Forget
                 | Health

@@ -9,6 +9,7 @@ use kepler_protocol::node_id::NodeId;
 use kepler_protocol::swim;
 use kepler_protocol::wire::Load;
 
+use super::disks::DiskMetrics;
 use super::link_metrics::LinkMetrics;
 use crate::replication::Handles;
 use crate::replication::catalog::CatalogHandle;
@@ -71,7 +72,11 @@ pub(super) async fn gauges(handles: Handles, catalog: CatalogHandle) {
     // What the gossip thread had dropped when it was last asked.
     let mut dropped = 0;
     let links = LinkMetrics::register(&metrics);
+    let disks = DiskMetrics::register(&metrics);
     loop {
+        if let Ok(status) = store.disks().status().await {
+            disks.set(&status);
+        }
         if let Ok(usage) = store.space().usage().await {
             metrics.disk.set(usage.chunks, usage.bytes, usage.free);
         }

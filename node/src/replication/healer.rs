@@ -46,7 +46,7 @@ const TIDY_EVERY: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 enum Command {
     Health(oneshot::Sender<NodeHealth>),
-    /// An operator steers repair or the scrub.
+    /// An operator steers repair or the scrub, or the disks have changed.
     Steer(Input, oneshot::Sender<()>),
     Leave {
         fewer_copies: bool,
@@ -96,6 +96,11 @@ impl Handle {
     /// Hurries or pauses repair.
     pub async fn repair(&self, action: api::Action) -> Option<()> {
         self.ask(|done| Command::Steer(Input::Repair(action), done)).await
+    }
+
+    /// A disk was lost or came back: all chunks are compared with the other owners now.
+    pub async fn report_disk_change(&self) -> Option<()> {
+        self.ask(|done| Command::Steer(Input::DiskChanged, done)).await
     }
 
     /// Begins to drain this node, durably; says why not if it stays. `fewer_copies`: also where there are fewer of

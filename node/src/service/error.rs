@@ -309,6 +309,12 @@ pub enum OperatorError {
     /// There is no such member.
     #[error("{0} is not a member of the cluster")]
     NotAMember(NodeId),
+    /// There is no such disk.
+    #[error("{0}")]
+    NoSuchDisk(String),
+    /// A disk or the database failed.
+    #[error(transparent)]
+    Store(anyhow::Error),
     /// The command would do harm in the present state.
     #[error("{0}")]
     Conflict(String),
@@ -321,6 +327,19 @@ pub enum OperatorError {
     /// This node is stopping.
     #[error("this node is shutting down")]
     Stopping,
+}
+
+impl From<crate::store::DiskCommandError> for OperatorError {
+    fn from(error: crate::store::DiskCommandError) -> Self {
+        use crate::store::DiskCommandError::{Io, Refused, Store, Unknown};
+        match error {
+            Unknown { .. } => Self::NoSuchDisk(error.to_string()),
+            Refused(why) => Self::Conflict(why),
+            // The operator needs the cause, such as a new disk that cannot be written.
+            Io(_) => Self::Conflict(format!("{:#}", anyhow::Error::new(error))),
+            Store(_) => Self::Store(error.into()),
+        }
+    }
 }
 
 /// The caller's key was revoked, or its token replaced.

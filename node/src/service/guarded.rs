@@ -599,6 +599,9 @@ impl Guarded {
                 Ok(status) => health.history = status,
                 Err(error) => debug!(%error, "health lacks the status of history"),
             }
+        } else {
+            // Their counts reveal as much as those of the status.
+            health.nodes.iter_mut().for_each(|node| node.disks.clear());
         }
         health
     }
@@ -670,6 +673,18 @@ impl Guarded {
     pub async fn repair(&self, request: api::RepairRequest) -> Result<api::Accepted, OperatorError> {
         self.check_operator().await?;
         Ok(self.services.operations.repair(request).await)
+    }
+
+    /// The disks of this node.
+    pub async fn disks(&self) -> Result<api::NodeDisks, OperatorError> {
+        self.check_operator().await?;
+        self.services.operations.disks().await
+    }
+
+    /// Drains, resumes, replaces or gives up a disk of this node.
+    pub async fn change_disk(&self, request: api::DiskRequest) -> Result<api::NodeDisks, OperatorError> {
+        self.check_operator().await?;
+        self.services.operations.change_disk(request).await
     }
 
     /// Verifies every checksum on this node or on `all` members. It ends when the stream is dropped.

@@ -1,4 +1,4 @@
-//! Locates and verifies chunks, and controls scrub and repair. Healing does not depend on any of it.
+//! Locates and verifies chunks, and controls scrub, repair and disks. Healing does not depend on any of it.
 
 mod copies;
 mod verify;
@@ -21,6 +21,7 @@ use super::reader::Reader;
 use super::{OperatorError, ReadError, VerifyStream};
 use crate::replication::Handles;
 use crate::replication::chunks::Chunks;
+use crate::store::DiskCommandError;
 
 /// The most leaves of a file whose chunks are located: the answer is built in memory.
 const MAX_LOCATED: u64 = 16_384;
@@ -103,6 +104,16 @@ impl Operations {
         // The gateway has checked the range; the cast saturates.
         let cap = request.bandwidth_mbps.map(|mbps| (mbps * 1e6) as u64);
         self.members.command(request.all, &Question::Repair(request.action, cap)).await
+    }
+
+    pub async fn disks(&self) -> Result<api::NodeDisks, OperatorError> {
+        let disks = self.handles.store.disks().status().await.map_err(DiskCommandError::from)?;
+        Ok(api::NodeDisks { node: self.handles.me, disks })
+    }
+
+    pub async fn change_disk(&self, request: api::DiskRequest) -> Result<api::NodeDisks, OperatorError> {
+        self.handles.store.disks().command(request).await?;
+        self.disks().await
     }
 
     pub fn verify(&self, all: bool) -> Result<VerifyStream, OperatorError> {

@@ -109,6 +109,12 @@ impl Responder {
             }
             Err(error) => warn!(%error, "health lacks the state of the replication queue"),
         }
+        if self.store.disks().has_several() {
+            match self.store.disks().status().await {
+                Ok(disks) => health.disks = disks,
+                Err(error) => warn!(%error, "health lacks the state of the disks"),
+            }
+        }
         health.host = Some(self.own_host());
         health.slow_commit_ms =
             self.store.meters().commit_times.lock().slow().map(|took| took.as_millis() as u64);

@@ -8,7 +8,9 @@
 //!
 //! Callers pass and get plain bytes that match the id of a chunk or shard, and never open its path. So another stored form, such as
 //! ciphertext, concerns only this module and its children. The `chunks` table belongs to the callers; its column
-//! `packed` holds the number that [`Blobs::write_small`] returns, or NULL for a file.
+//! `packed` holds the number that [`Blobs::write_small`] returns, or NULL for a file, and its column `disk`
+//! says on which disk that file is. Rows and packs are always in the data directory. A file on a disk that cannot be read is
+//! missing.
 
 mod blocks;
 mod direct;
@@ -16,7 +18,7 @@ mod files;
 mod open_files;
 mod packs;
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fs::{self, File};
 use std::io;
 use std::ops::Range;
@@ -24,10 +26,12 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
+use kepler_protocol::api::DiskId;
 use kepler_protocol::chunk::{Chunk, ChunkId, SMALL_BYTES};
 use prometheus_client::metrics::histogram::Histogram;
 use rusqlite::{Connection, params};
-use tokio::sync::{Mutex, OwnedMutexGuard};
+use tokio::sync::{Mutex, MutexGuard, OwnedMutexGuard};
+use tracing::warn;
 
 pub(super) use self::blocks::{block_sums, note_block_sums};
 pub use self::direct::ALIGNMENT;
@@ -37,6 +41,7 @@ pub(super) use self::packs::{FIRST, IN_DATABASE, Packs, forget_bytes};
 use super::capacity::Arriving;
 use super::columns::{one, unsigned_at};
 use super::database::Database;
+use super::disk_set::{Claim, DiskSet};
 use super::error::{DatabaseError, DiskError, OpenError, ReadError, WriteError};
 use super::layout::{Layout, sync_folder};
 use super::threads::Slots;
@@ -50,8 +55,8 @@ const STRIPES: usize = 1_024;
 /// Where a chunk's bytes are.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Stored {
-    /// In a file of this size.
-    File(u64),
+    /// In a file on this disk, with this size.
+    File(DiskId, u64),
     /// At this place in the packs, with this size.
     Pack(i64, u64),
     /// In a row, which was read; `None` if the row is lost.
@@ -60,19 +65,19 @@ pub(super) enum Stored {
 
 /// Looks a chunk's bytes up; `None` if the chunk is not stored here.
 pub(super) fn stored(db: &Connection, id: &ChunkId) -> Result<Option<Stored>, DatabaseError> {
-    let sql = "SELECT size, packed, bytes FROM chunks LEFT JOIN packed_chunks ON number = packed
+    let sql = "SELECT size, packed, bytes, disk FROM chunks LEFT JOIN packed_chunks ON number = packed
          WHERE id = ?1 AND gone = 0";
     one(db, sql, [id.to_string()], |row| {
         let size = unsigned_at(row, 0)?;
         Ok(match row.get::<_, Option<i64>>(1)? {
-            None => Stored::File(size),
+            None => Stored::File(DiskId(row.get(3)?), size),
             Some(place) if place >= packs::FIRST => Stored::Pack(place, size),
             Some(_) => Stored::Row(row.get::<_, Option<Vec<u8>>>(2)?.map(Bytes::from)),
         })
     })
 }
 
-/// The path of a chunk's bytes below the data directory, for people who read the database.
+/// The path of a chunk's bytes below the folder of their disk, for people who read the database.
 pub(super) fn path_of(id: &ChunkId, packed: Option<i64>) -> String {
     match packed {
         None => Layout::relative(id),
@@ -81,9 +86,21 @@ pub(super) fn path_of(id: &ChunkId, packed: Option<i64>) -> String {
     }
 }
 
-/// The chunk bytes of one data directory. Methods that are not async block.
+fn stripe_of(id: &ChunkId) -> usize {
+    usize::try_from(id.key() % STRIPES as u64).expect("fewer stripes than addresses")
+}
+
+fn by_disk(files: impl IntoIterator<Item = (ChunkId, DiskId)>) -> BTreeMap<DiskId, Vec<ChunkId>> {
+    let mut disks = BTreeMap::<_, Vec<_>>::new();
+    files.into_iter().for_each(|(id, disk)| disks.entry(disk).or_default().push(id));
+    disks
+}
+
+/// The chunk bytes of one node. Methods that are not async block.
 pub(super) struct Blobs {
+    /// Of the data directory.
     layout: Layout,
+    disks: Arc<DiskSet>,
     packs: Packs,
     open_files: OpenFiles,
     slots: Slots,
@@ -93,10 +110,11 @@ pub(super) struct Blobs {
 
 /// Scheduling.
 impl Blobs {
-    pub fn new(layout: Layout, sync_seconds: Histogram) -> Self {
+    pub fn new(layout: Layout, disks: Arc<DiskSet>, sync_seconds: Histogram) -> Self {
         Self {
             packs: Packs::new(&layout),
             layout,
+            disks,
             open_files: OpenFiles::default(),
             slots: Slots::new(DISK_SLOTS),
             stripes: (0..STRIPES).map(|_| Arc::default()).collect(),
@@ -109,9 +127,13 @@ impl Blobs {
         &self.packs
     }
 
-    #[cfg(test)]
+    /// The paths of the data directory.
     pub const fn layout(&self) -> &Layout {
         &self.layout
+    }
+
+    pub fn disks(&self) -> &DiskSet {
+        &self.disks
     }
 
     /// Runs file work off the async threads.
@@ -121,8 +143,13 @@ impl Blobs {
 
     /// The lock for changes to a chunk's file.
     pub fn lock_of(&self, id: &ChunkId) -> Arc<Mutex<()>> {
-        let at = usize::try_from(id.key() % STRIPES as u64).expect("fewer stripes than addresses");
-        self.stripes[at].clone()
+        self.stripes[stripe_of(id)].clone()
+    }
+
+    /// Takes the locks of several chunks, always in the same order. Blocks.
+    pub fn lock_all(&self, ids: &[ChunkId]) -> Vec<MutexGuard<'_, ()>> {
+        let stripes: BTreeSet<usize> = ids.iter().map(stripe_of).collect();
+        stripes.into_iter().map(|at| self.stripes[at].blocking_lock()).collect()
     }
 
     /// Like [`Blobs::run`] under the chunk's lock, which is returned so that the caller can update the row under it.
@@ -151,14 +178,21 @@ impl Blobs {
     }
 
     /// Starts a chunk's file. Its bytes are hashed as they are written, unless they are already `verified`.
-    pub fn create(&self, id: ChunkId, size: u64, verified: bool, room: Arriving) -> Result<Sink, WriteError> {
-        Sink::create(&self.layout, id, size, verified, room)
+    pub fn create(
+        &self,
+        claim: Claim,
+        id: ChunkId,
+        size: u64,
+        verified: bool,
+        room: Arriving,
+    ) -> Result<Sink, WriteError> {
+        Sink::create(claim, id, size, verified, room)
     }
 
     /// Checks a file's size and hash, and makes it durable under the chunk's name.
     pub fn finish(&self, sink: Sink) -> Result<Written, WriteError> {
         let (begun, id) = (Instant::now(), sink.id());
-        let written = sink.keep(&self.layout)?;
+        let written = sink.keep()?;
         // It may have replaced a file.
         self.open_files.forget(&id);
         self.sync_seconds.observe(begun.elapsed().as_secs_f64());
@@ -171,7 +205,14 @@ impl Blobs {
     /// Reads a chunk and verifies it against its CID.
     pub fn read(&self, id: ChunkId, stored: &Stored) -> Result<Chunk, ReadError> {
         match stored {
-            Stored::File(size) => files::read(&self.layout, id, *size),
+            Stored::File(disk, size) => {
+                let layout = self.disks.readable(*disk).ok_or(ReadError::Missing(id))?;
+                let read = files::read(&layout, id, *size);
+                if let (Err(ReadError::Io(_)), Some(disk)) = (&read, self.disks.get(*disk)) {
+                    disk.suspect();
+                }
+                read
+            }
             Stored::Pack(place, size) => {
                 Ok(Chunk::verify(id, packs::read(&self.layout, *place, *size)?.into())?)
             }
@@ -210,8 +251,9 @@ impl Blobs {
                 }
                 this.open_files.forget(&id);
             }
-            let sums = db.read_now(|db| blocks::load(db, &id, size)).ok()??;
-            let open = Arc::new(OpenChunk { id, file: File::open(this.layout.chunk(&id)).ok()?, sums });
+            let (sums, disk) = db.read_now(|db| blocks::load(db, &id, size)).ok()??;
+            let file = File::open(this.disks.readable(disk)?.chunk(&id)).ok()?;
+            let open = Arc::new(OpenChunk { id, file, sums });
             let pieces = read(&open)?;
             this.open_files.keep(&open);
             Some(pieces)
@@ -231,42 +273,88 @@ impl Blobs {
     }
 
     /// Whether the chunk's file has exactly its bytes. An unreadable one does not.
-    pub fn is_same_file(&self, chunk: &Chunk) -> bool {
-        files::is_same(&self.layout, chunk).unwrap_or(false)
+    pub fn is_same_file(&self, chunk: &Chunk, disk: DiskId) -> bool {
+        self.disks.readable(disk).is_some_and(|layout| files::is_same(&layout, chunk).unwrap_or(false))
     }
 
     /// Whether a chunk's file or pack exists and is long enough, without reading it.
-    pub fn exists(&self, id: &ChunkId, packed: Option<i64>, size: u64) -> bool {
+    pub fn exists(&self, id: &ChunkId, packed: Option<i64>, disk: DiskId, size: u64) -> bool {
         match packed {
-            None => fs::metadata(self.layout.chunk(id)).is_ok_and(|file| file.len() == size),
+            None => self.file_size(id, disk) == Some(size),
             Some(place) if place >= FIRST => packs::has(&self.layout, place, size),
             Some(_) => true,
         }
     }
 
-    /// Those of `ids` whose file exists.
-    pub async fn files_present(self: &Arc<Self>, ids: Vec<ChunkId>) -> HashSet<ChunkId> {
-        if ids.is_empty() {
+    fn file_size(&self, id: &ChunkId, disk: DiskId) -> Option<u64> {
+        Some(fs::metadata(self.disks.readable(disk)?.chunk(id)).ok()?.len())
+    }
+
+    /// Those of these chunks whose file exists.
+    pub async fn files_present(self: &Arc<Self>, files: Vec<(ChunkId, DiskId)>) -> HashSet<ChunkId> {
+        if files.is_empty() {
             return HashSet::new();
         }
         let this = self.clone();
-        self.run(move || files::present(&this.layout, ids)).await
+        self.run(move || {
+            by_disk(files).into_iter().flat_map(|(disk, ids)| this.present_on(disk, ids)).collect()
+        })
+        .await
+    }
+
+    fn present_on(&self, disk: DiskId, ids: Vec<ChunkId>) -> HashSet<ChunkId> {
+        let Some(layout) = self.disks.readable(disk) else { return HashSet::new() };
+        let mut present = files::present(&layout, &ids);
+        if self.disks.get(disk).is_some_and(|disk| disk.state().is_being_emptied()) {
+            // A file may have moved since its row was read.
+            let all = self.disks.all();
+            let has_moved = |id: &ChunkId| all.iter().any(|other| self.file_size(id, other.id).is_some());
+            let moved: Vec<ChunkId> =
+                ids.into_iter().filter(|id| !present.contains(id) && has_moved(id)).collect();
+            present.extend(moved);
+        }
+        present
+    }
+
+    /// Closes the files that are kept open for range reads.
+    pub fn close_files(&self) {
+        self.open_files.clear();
     }
 }
 
 /// Removing and recovering.
 impl Blobs {
     /// Unlinks chunk files durably. The bytes of small chunks go with [`forget_bytes`].
-    pub fn unlink(&self, ids: &[ChunkId]) -> io::Result<()> {
-        let unlinked = files::unlink(&self.layout, ids);
-        ids.iter().for_each(|id| self.open_files.forget(id));
+    pub fn unlink(&self, files: &[(ChunkId, DiskId)]) -> io::Result<()> {
+        let unlinked = by_disk(files.iter().copied())
+            .into_iter()
+            .try_for_each(|(disk, ids)| self.remove_from(disk, |layout| files::unlink(layout, &ids)));
+        files.iter().for_each(|(id, _)| self.open_files.forget(id));
         unlinked
+    }
+
+    /// Unlinks a file whose chunk the database places elsewhere. If that fails, the scan at the next start tries again.
+    pub fn remove_second_file(&self, id: ChunkId, disk: DiskId) {
+        if let Err(error) = self.unlink(&[(id, disk)]) {
+            warn!(chunk = %id, %disk, %error, "could not unlink a second file of a chunk");
+        }
+    }
+
+    /// Takes files away from a disk. One that cannot be written keeps them, and is scanned once it can.
+    fn remove_from(&self, disk: DiskId, remove: impl FnOnce(&Layout) -> io::Result<()>) -> io::Result<()> {
+        let Some(disk) = self.disks.get(disk) else { return Ok(()) };
+        let state = disk.state();
+        if state.is_writable() {
+            remove(&state.layout).inspect_err(|_| disk.suspect())?;
+            disk.confirm_mounted();
+        }
+        Ok(())
     }
 
     /// Copies a small chunk's bytes into the quarantine, if they can be read. Returns `false` if they turn out to be intact.
     pub fn quarantine_small(&self, id: ChunkId, stored: &Stored) -> Result<bool, DiskError> {
         let bytes = match stored {
-            Stored::File(_) => None,
+            Stored::File(..) => None,
             Stored::Pack(place, size) => packs::read(&self.layout, *place, *size).ok().map(Bytes::from),
             Stored::Row(bytes) => bytes.clone(),
         };
@@ -279,20 +367,34 @@ impl Blobs {
         Ok(true)
     }
 
-    /// Moves a chunk's file into the quarantine, if it has one.
-    pub fn quarantine_file(&self, id: ChunkId) -> Result<(), DiskError> {
-        files::quarantine_file(&self.layout, id)
-            .map_err(DiskError::when("quarantine", &self.layout.chunk(&id)))?;
+    /// Moves a chunk's file into the quarantine of its disk, if it has one.
+    pub fn quarantine_file(&self, id: ChunkId, disk: DiskId) -> Result<(), DiskError> {
+        let path = self.disks.readable(disk).map(|layout| layout.chunk(&id)).unwrap_or_default();
+        self.remove_from(disk, |layout| files::quarantine_file(layout, id))
+            .map_err(DiskError::when("quarantine", &path))?;
         self.open_files.forget(&id);
         Ok(())
     }
 
-    /// Visits all chunk files with their sizes.
-    pub fn scan(&self, visit: impl FnMut(ChunkId, u64) -> Result<(), OpenError>) -> Result<(), OpenError> {
-        files::scan(&self.layout, visit)
+    /// Visits the chunk files of a disk, each with a function that looks up its size.
+    pub fn scan(
+        &self,
+        disk: DiskId,
+        visit: impl FnMut(ChunkId, &dyn Fn() -> Option<u64>) -> Result<(), OpenError>,
+    ) -> Result<(), OpenError> {
+        self.disks.readable(disk).map_or(Ok(()), |layout| files::scan(&layout, visit))
     }
 
-    /// Verifies a file that a crash left without a row, and makes its name durable. Returns whether it may get a row.
+    /// The size of a file that has no row, once its name is durable. Its bytes were synced before it got that name.
+    pub fn durable_size(&self, id: &ChunkId, disk: DiskId) -> Option<u64> {
+        let state = self.disks.get(disk)?.state();
+        if state.is_writable() {
+            sync_folder(&state.layout.folder(id)).ok()?;
+        }
+        self.file_size(id, disk)
+    }
+
+    /// Verifies a file that a crash left in the data directory without a row, and makes its name durable. Returns whether it may get a row.
     pub fn recover_file(&self, id: ChunkId, size: u64) -> bool {
         files::read(&self.layout, id, size).is_ok() && sync_folder(&self.layout.folder(&id)).is_ok()
     }

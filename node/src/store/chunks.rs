@@ -13,6 +13,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kepler_protocol::api::DiskId;
 use kepler_protocol::chunk::{Chunk, ChunkId, SMALL_BYTES};
 use kepler_protocol::shard::{Scheme, Shard};
 use kepler_protocol::time::UnixMillis;
@@ -26,11 +27,13 @@ pub use self::incoming::Incoming;
 use super::blobs::{self, Blobs, Sink, Stored, Written, stored};
 use super::columns::{all, chunk_at, forget_chunk, one, saturate, time_at, unsigned_at};
 use super::database::Database;
+use super::disk_set::Claim;
 use super::error::{DatabaseError, ReadError, WriteError};
 use super::pieces::Pieces;
 use super::references::{Judge, Kept, References, insert_references};
 use super::schema::in_snapshot;
 use super::space::Space;
+use super::threads::joined;
 use crate::clock::{wall_clock, wall_millis};
 
 /// For this long after it arrived or was hashed, a copy gets a new reference without being read. The scrub is far more frequent.
@@ -47,16 +50,24 @@ pub struct Held {
     pub in_file: bool,
     /// The row or place of its bytes, if it has no file.
     packed: Option<i64>,
+    /// The disk of its file.
+    pub(super) disk: DiskId,
 }
 
 fn held_at_0(row: &Row<'_>) -> Result<Held, DatabaseError> {
-    let packed: Option<i64> = row.get(2)?;
-    Ok(Held { size: unsigned_at(row, 0)?, verified_at: time_at(row, 1)?, in_file: packed.is_none(), packed })
+    let (packed, disk): (Option<i64>, _) = (row.get(2)?, DiskId(row.get(3)?));
+    Ok(Held {
+        size: unsigned_at(row, 0)?,
+        verified_at: time_at(row, 1)?,
+        in_file: packed.is_none(),
+        packed,
+        disk,
+    })
 }
 
 /// A chunk that is stored here; `None` where it is not, or is being deleted.
 pub(super) fn find(db: &Connection, id: &ChunkId) -> Result<Option<Held>, DatabaseError> {
-    let sql = "SELECT size, verified_at, packed FROM chunks WHERE id = ?1 AND gone = 0";
+    let sql = "SELECT size, verified_at, packed, disk FROM chunks WHERE id = ?1 AND gone = 0";
     one(db, sql, [id.to_string()], held_at_0)
 }
 
@@ -104,6 +115,27 @@ pub(super) fn insert_row(
         dots => insert_references(db, id, dots)?,
     }
     Ok(inserted > 0)
+}
+
+/// Places a chunk's file on `disk`, where it is durable. Returns the disk whose file of this chunk is superfluous after the
+/// commit: the previous one, or `disk` itself if the chunk is packed or has no row.
+pub(super) fn set_disk(db: &Connection, id: &ChunkId, disk: DiskId) -> Result<Option<DiskId>, DatabaseError> {
+    let (text, sql) = (id.to_string(), "SELECT disk FROM chunks WHERE id = ?1 AND packed ISNULL");
+    let Some(before) = one(db, sql, [&text], |row| Ok(DiskId(row.get(0)?)))? else { return Ok(Some(disk)) };
+    if before == disk {
+        return Ok(None);
+    }
+    db.prepare_cached("UPDATE chunks SET disk = ?2 WHERE id = ?1")?.execute(params![text, disk.0])?;
+    Ok(Some(before))
+}
+
+/// Drops the row of a chunk whose bytes are lost. Its references stay, and hold again once it is fetched anew.
+pub(super) fn forget_lost(db: &Connection, id: &ChunkId) -> rusqlite::Result<()> {
+    // References that were lost with a database are still lost then.
+    let lost = "INSERT INTO lost_references SELECT id FROM chunks WHERE id = ?1 AND recovered = 1
+                ON CONFLICT DO NOTHING";
+    db.prepare_cached(lost)?.execute([id.to_string()])?;
+    delete_row(db, id)
 }
 
 /// Drops the row of a chunk, with the bytes unless they are in a file of its own.
@@ -168,7 +200,8 @@ impl StoredChunks {
         self.db.execute(move |db| entries.iter().map(|entry| store.pack(db, entry)).collect()).await
     }
 
-    /// Stores a small chunk with its references. `false` if it is large, or already has a file that must be checked.
+    /// Stores a small chunk with its references. `false` if it is large, already has a file that must be checked, or fits
+    /// only on another disk.
     fn pack(&self, db: &Connection, entry: &Entry) -> Result<Result<bool, WriteError>, DatabaseError> {
         let (id, bytes) = (entry.chunk.id(), entry.chunk.bytes().as_ref());
         if bytes.len() > SMALL_BYTES {
@@ -185,7 +218,11 @@ impl StoredChunks {
                 let size = bytes.len() as u64;
                 // A chunk that is rewritten is already counted.
                 let hold = || if before.is_none() { self.space.hold(size) } else { Ok(()) };
-                if let Err(refused) = self.space.check_reserve_in(db, size)?.and_then(|()| hold()) {
+                let room = self.space.check_reserve_in(db, size)?;
+                if room.is_err() && before.is_none() && self.space.has_room_elsewhere(size) {
+                    return Ok(Ok(false));
+                }
+                if let Err(refused) = room.and_then(|()| hold()) {
                     return Ok(Err(refused));
                 }
                 if before.is_some() {
@@ -211,21 +248,23 @@ impl StoredChunks {
         let store = self.clone();
         let write = move || -> Result<Written, WriteError> {
             // A file without a row may not be durable, so it is written again.
-            if store.blobs.exists(&id, None, size)
-                && store.db.read_now(|db| find(db, &id))?.is_some()
-                && store.blobs.is_same_file(&chunk)
+            if (store.blobs.disks().has_others() || store.blobs.exists(&id, None, DiskId::DATA_DIR, size))
+                && let Some(held) = store.db.read_now(|db| find(db, &id))?
+                && store.blobs.is_same_file(&chunk, held.disk)
             {
-                return Ok(Written::default());
+                return Ok(Written::earlier(held.disk));
             }
-            let mut sink = store.create_sink(id, size, true)?;
-            if !is_cached {
-                sink.leave_uncached();
-            }
-            sink.write(&[chunk.bytes()])?;
-            store.blobs.finish(sink)
+            store.space.on_a_disk(&id, size, |claim| {
+                let mut sink = store.sink_on(claim, id, size, true)?;
+                if !is_cached {
+                    sink.leave_uncached();
+                }
+                sink.write(&[chunk.bytes()])?;
+                store.blobs.finish(sink)
+            })
         };
-        let (_lock, written) = self.blobs.run_locked(&id, write).await;
-        self.enter(id, size, dots, recovered, written?).await
+        let (lock, written) = self.blobs.run_locked(&id, write).await;
+        self.enter(lock, id, size, dots, recovered, written?).await
     }
 
     /// Starts to store a chunk whose bytes are still arriving.
@@ -239,12 +278,17 @@ impl StoredChunks {
 
     /// Starts a chunk's file if there is room for it. Blocks.
     fn create_sink(&self, id: ChunkId, size: u64, verified: bool) -> Result<Sink, WriteError> {
-        self.blobs.create(id, size, verified, self.space.reserve_file(size)?)
+        self.space.on_a_disk(&id, size, |claim| self.sink_on(claim, id, size, verified))
     }
 
-    /// Writes the row and the references of a chunk whose file is durable.
+    fn sink_on(&self, claim: Claim, id: ChunkId, size: u64, verified: bool) -> Result<Sink, WriteError> {
+        self.blobs.create(claim, id, size, verified, self.space.reserve_file(size)?)
+    }
+
+    /// Writes the row and the references of a chunk whose file is durable, and removes its earlier file from another disk.
     async fn enter(
         &self,
+        lock: OwnedMutexGuard<()>,
         id: ChunkId,
         size: u64,
         dots: Vec<Dot>,
@@ -252,12 +296,29 @@ impl StoredChunks {
         mut written: Written,
     ) -> Result<(), WriteError> {
         let (references, sums) = (self.references.clone(), std::mem::take(&mut written.sums));
-        let entered = self.db.execute(move |db| {
-            insert_row(db, &id, size, None, false, &dots)?;
+        let disk = written.disk;
+        let insert = move |db: &Connection| -> Result<Option<DiskId>, DatabaseError> {
+            let is_new = insert_row(db, &id, size, None, false, &dots)?;
+            // A new row places its chunk in the data directory.
+            let superfluous =
+                if is_new && disk == DiskId::DATA_DIR { None } else { set_disk(db, &id, disk)? };
             blobs::note_block_sums(db, &id, &sums)?;
-            if recovered { references.doubt(db, &id) } else { Ok(()) }
-        });
-        Ok(entered.await?)
+            if recovered {
+                references.doubt(db, &id)?;
+            }
+            Ok(superfluous.filter(|_| !is_new))
+        };
+        let (db, blobs) = (self.db.clone(), self.blobs.clone());
+        let entering = async move {
+            let _held = (lock, written);
+            if let Some(other) = db.execute(insert).await? {
+                let remover = blobs.clone();
+                blobs.run(move || remover.remove_second_file(id, other)).await;
+            }
+            Ok::<_, WriteError>(())
+        };
+        // A caller that gives up must not leave a second file behind, nor unlock the chunk for a drain before the commit.
+        if self.blobs.disks().has_others() { joined(tokio::spawn(entering)).await } else { entering.await }
     }
 
     /// Records references of a chunk that is here already, after hashing its file again. `false` if it
@@ -292,7 +353,8 @@ impl StoredChunks {
                 db.read_now(|db| in_snapshot(db, |db| ids.iter().map(|id| find(db, id)).collect()))?;
             let is_known = |(id, held): (&ChunkId, &Option<Held>)| {
                 held.is_some_and(|held| {
-                    held.verified_at.is_some_and(|at| at > since) && blobs.exists(id, held.packed, held.size)
+                    held.verified_at.is_some_and(|at| at > since)
+                        && blobs.exists(id, held.packed, held.disk, held.size)
                 })
             };
             let known = ids.iter().zip(&held).map(is_known).collect::<Vec<bool>>();
@@ -367,10 +429,10 @@ impl StoredChunks {
     ) -> Result<Vec<(ChunkId, Held)>, DatabaseError> {
         self.db
             .query(move |db| {
-                let sql = "SELECT size, verified_at, packed, id FROM chunks WHERE id > ?1 AND gone = 0
+                let sql = "SELECT size, verified_at, packed, disk, id FROM chunks WHERE id > ?1 AND gone = 0
                  ORDER BY id LIMIT ?2";
                 let after = after.map_or_else(String::new, |id| id.to_string());
-                all(db, sql, params![after, saturate(limit)], |row| Ok((chunk_at(row, 3)?, held_at_0(row)?)))
+                all(db, sql, params![after, saturate(limit)], |row| Ok((chunk_at(row, 4)?, held_at_0(row)?)))
             })
             .await
     }
@@ -404,6 +466,11 @@ impl StoredChunks {
                     && self.db.read_now(|db| stored(db, &id))?.as_ref() != Some(&found) =>
             {
                 Err(ReadError::Missing(id))
+            }
+            // Or its file may have moved to another disk.
+            Err(ReadError::Missing(_)) if self.blobs.disks().has_others() => {
+                let moved = self.db.read_now(|db| stored(db, &id))?.filter(|now| *now != found);
+                self.blobs.read(id, &moved.ok_or(ReadError::Missing(id))?)
             }
             read => read,
         }

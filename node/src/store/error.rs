@@ -72,6 +72,12 @@ pub enum OpenError {
     /// The identity key is not 64 hex digits.
     #[error("{0} is not an identity key: restore it, or start with an empty DATA_DIR")]
     Identity(PathBuf),
+    /// The list of disks is not what the node wrote.
+    #[error(
+        "{0} is damaged: mount all disks of CHUNK_DIRS and delete this file. A disk that is not mounted then would be \
+         taken for a new one"
+    )]
+    Inventory(PathBuf),
     /// A file or folder could not be used.
     #[error(transparent)]
     Io(#[from] DiskError),
@@ -100,6 +106,11 @@ impl DiskError {
     pub(super) fn when(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_owned();
         move |source| Self { action, path, source }
+    }
+
+    /// See [`is_transient`].
+    pub(super) fn is_transient(&self) -> bool {
+        is_transient(&self.source)
     }
 }
 
@@ -205,6 +216,33 @@ impl From<DiskError> for WriteError {
 /// Whether a write failed for lack of space, on the disk or within a quota.
 pub(super) fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
+/// Whether this process lacked descriptors or memory, which is no fault of the disk.
+pub(super) fn is_transient(error: &io::Error) -> bool {
+    matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE | libc::ENOMEM))
+}
+
+/// Why an operator's command for a disk was not carried out.
+#[derive(Debug, thiserror::Error)]
+pub enum DiskCommandError {
+    /// It names no disk.
+    #[error("{wanted} is not a disk of this node, which has {known}")]
+    Unknown {
+        /// The folder or id that was given.
+        wanted: String,
+        /// The folders of all disks.
+        known: String,
+    },
+    /// It makes no sense in the disk's state, or would lose chunks.
+    #[error("{0}")]
+    Refused(String),
+    /// A marker or the list of disks could not be written.
+    #[error(transparent)]
+    Io(#[from] DiskError),
+    /// The disks could not be measured.
+    #[error(transparent)]
+    Store(#[from] WriteError),
 }
 
 /// Why a chunk was not read.

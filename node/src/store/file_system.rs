@@ -56,6 +56,18 @@ impl FileSystem {
         ))
     }
 
+    /// The same for a folder of `CHUNK_DIRS`, which needs no locks.
+    pub(super) fn chunk_warning(&self) -> Option<String> {
+        let risk = match self.name {
+            "tmpfs" => "which loses everything at a reboot",
+            "fat" | "exfat" | "ntfs" | "nfs" | "smb" | "9p" | "fuse" => {
+                "where a power cut can damage acknowledged data"
+            }
+            _ => return None,
+        };
+        Some(format!("the folder is on {}, {risk}: use a local ext4, XFS, Btrfs or ZFS disk", self.name))
+    }
+
     /// Refuses a file system that cannot keep a file private. The identity key needs that at every later start.
     pub(super) fn check(&self, layout: &Layout) -> Result<(), OpenError> {
         let path = layout.root.join("probe.tmp");

@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kepler_protocol::api::DiskId;
 use kepler_protocol::catalog::seen::Seen;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::coding::stripe::Piece;
@@ -27,6 +28,9 @@ use super::references::{Judge, Kept, References};
 use super::schema::in_snapshot;
 use super::{catalog, chunks};
 use crate::clock::{elapsed, wall_millis};
+
+/// A chunk that has a file, and the disk of that file.
+type File = (ChunkId, DiskId);
 
 /// The inventory of chunks.
 pub struct Holdings {
@@ -81,7 +85,7 @@ impl Holdings {
             let mut look = |(at, item): (usize, &Item)| {
                 let Some(held) = chunks::find(db, &item.chunk)? else { return Ok(Holds::Lacks) };
                 if held.in_file {
-                    files.push((at, item.chunk));
+                    files.push((at, (item.chunk, held.disk)));
                 }
                 let kept = judge.references(&item.chunk)?;
                 let kept = kept.iter().filter(|(_, worth)| !worth.has_ended());
@@ -92,8 +96,8 @@ impl Holdings {
             Ok((holds, files))
         });
         let (mut holds, files) = looked.await?;
-        let present = self.blobs.files_present(files.iter().map(|(_, id)| *id).collect()).await;
-        for (at, id) in files {
+        let present = self.blobs.files_present(files.iter().map(|(_, file)| *file).collect()).await;
+        for (at, (id, _)) in files {
             if !present.contains(&id) {
                 holds[at] = Holds::Lacks;
             }
@@ -113,19 +117,18 @@ impl Holdings {
                 for id in Pieces::Stored.of(db, id)? {
                     let Some(Kept { dots, recovered, .. }) = judge.kept(&id)? else { continue };
                     let kept = recovered || !dots.is_empty();
-                    let file = chunks::find(db, &id)?.filter(|held| held.in_file).map(|_| id);
+                    let file = chunks::find(db, &id)?.filter(|held| held.in_file).map(|held| (id, held.disk));
                     pieces.push((Piece { shard: id.shard(), references: digest_of(&dots), kept }, file));
                 }
                 found.push(pieces);
             }
             Ok(found)
         };
-        let found: Vec<Vec<(Piece, Option<ChunkId>)>> =
-            self.db.query(move |db| in_snapshot(db, read)).await?;
+        let found: Vec<Vec<(Piece, Option<File>)>> = self.db.query(move |db| in_snapshot(db, read)).await?;
         let files = found.iter().flatten().filter_map(|(_, file)| *file).collect();
         let present = self.blobs.files_present(files).await;
-        let with_bytes = |(piece, file): (Piece, Option<ChunkId>)| {
-            file.is_none_or(|file| present.contains(&file)).then_some(piece)
+        let with_bytes = |(piece, file): (Piece, Option<File>)| {
+            file.is_none_or(|(id, _)| present.contains(&id)).then_some(piece)
         };
         Ok(found.into_iter().map(|pieces| pieces.into_iter().filter_map(with_bytes).collect()).collect())
     }
@@ -170,7 +173,7 @@ impl Holdings {
 struct Read {
     page: Page,
     /// Chunks on it that are to have files, which are not looked for yet.
-    files: Vec<ChunkId>,
+    files: Vec<File>,
     /// Chunks that are not here and that nothing needs any more.
     over: Vec<ChunkId>,
 }
@@ -181,13 +184,20 @@ const AFTER_ALL: &str = "~";
 fn read_page(db: &Connection, after: Option<ChunkId>, now: i64, live: &Seen) -> Result<Read, DatabaseError> {
     let after = after.map_or_else(String::new, |id| id.to_string());
     let sql =
-        "SELECT id, size, recovered, packed NOTNULL, unreferenced.since, surplus.since, owners, created_at
+        "SELECT id, size, recovered, packed NOTNULL, unreferenced.since, surplus.since, owners, created_at, disk
          FROM chunks
          LEFT JOIN unreferenced ON unreferenced.chunk_id = id LEFT JOIN surplus ON surplus.chunk_id = id
          WHERE id > ?1 AND gone = 0 ORDER BY id LIMIT ?2";
-    let mut holdings = all(db, sql, params![after, saturate(PAGE)], |row| holding(row, now))?;
+    let rows = all(db, sql, params![after, saturate(PAGE)], |row| {
+        Ok((holding(row, now)?, DiskId(row.get("disk")?)))
+    })?;
+    let files = rows
+        .iter()
+        .filter(|(holding, _)| !holding.file)
+        .map(|(holding, disk)| (holding.chunk, *disk))
+        .collect();
+    let mut holdings: Vec<Holding> = rows.into_iter().map(|(holding, _)| holding).collect();
     let more = holdings.len() == PAGE;
-    let files = holdings.iter().filter(|holding| !holding.file).map(|holding| holding.chunk).collect();
     // On the last page come those too that are beyond the last row.
     let last = holdings.last().filter(|_| more).map(|last| last.chunk.to_string());
     let mut references = references_in(db, &after, last.as_deref().unwrap_or(AFTER_ALL), live)?;

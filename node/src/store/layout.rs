@@ -1,4 +1,4 @@
-//! The paths of a data directory, and durable operations on small files and folders.
+//! The paths of a data directory or a folder of `CHUNK_DIRS`, and durable operations on small files and folders.
 //!
 //! Below `chunks/`, a name belongs to a chunk only if it is the canonical CID for that very folder. Names from the network
 //! never become paths.
@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use kepler_protocol::chunk::ChunkId;
 
-/// The paths of one data directory.
+/// The paths of one data directory. A folder of `CHUNK_DIRS` has only the marker, the chunks and the quarantine.
 #[derive(Clone, Debug)]
 pub(super) struct Layout {
     pub(super) root: PathBuf,
@@ -29,6 +29,16 @@ impl Layout {
     /// Names the cluster that the chunks belong to. It survives a lost database.
     pub(super) fn cluster(&self) -> PathBuf {
         self.root.join("cluster")
+    }
+
+    /// Lists the disks beside the data directory. It survives a lost database too.
+    pub(super) fn inventory(&self) -> PathBuf {
+        self.root.join("disks.json")
+    }
+
+    /// Says which disk of which node a folder of `CHUNK_DIRS` is.
+    pub(super) fn marker(&self) -> PathBuf {
+        self.root.join("kepler-disk.json")
     }
 
     pub(super) fn database(&self) -> PathBuf {
@@ -111,6 +121,17 @@ pub(super) fn if_there<T>(result: io::Result<T>) -> io::Result<Option<T>> {
 /// Makes the entries of a folder durable.
 pub(super) fn sync_folder(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
+}
+
+/// Removes what unfinished writes left in a folder.
+pub(super) fn remove_temporary_files(folder: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(folder)? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|extension| extension == "tmp") {
+            if_there(fs::remove_file(&path))?;
+        }
+    }
+    Ok(())
 }
 
 /// Creates or replaces a small file, durably and atomically.

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use kepler_protocol::api::DiskId;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::typed;
 use rusqlite::{Connection, ErrorCode};
@@ -22,9 +23,12 @@ use super::chunks::insert_row;
 use super::cluster::find_home;
 use super::columns::{meta, saturate, set_meta};
 use super::database::{Database, open_readers};
+use super::disk_set::DiskSet;
+use super::disks::index_unknown_disks;
 use super::error::{DatabaseError, DiskError, OpenError};
 use super::file_system::FileSystem;
-use super::layout::{Layout, create_folders, if_there, replace_file, sync_folder};
+use super::layout::{Layout, create_folders, if_there, remove_temporary_files, replace_file, sync_folder};
+use super::mounts::Mounts;
 use super::release::finish_deletions;
 use super::space::Space;
 use super::writer::{Parts, Writer};
@@ -36,7 +40,9 @@ use crate::clock::Clock;
 pub struct Config {
     /// The data directory; created if there is none.
     pub data_dir: PathBuf,
-    /// Bytes kept free: a chunk that would go below is refused.
+    /// Further folders for chunk files, as absolute paths; never created.
+    pub chunk_dirs: Vec<PathBuf>,
+    /// Bytes kept free on each disk: a chunk that would go below is refused.
     pub min_free: u64,
     /// Bytes of chunks held at most: one more is refused. Without it only the disk is a limit.
     pub capacity: Option<u64>,
@@ -60,6 +66,7 @@ pub(super) struct Directory {
     pub layout: Layout,
     pub database: Database,
     pub blobs: Arc<Blobs>,
+    pub mounts: Arc<Mounts>,
     pub space: Space,
     pub has_quotas: bool,
     /// The last process did not close the store, so there may be chunk files without a row.
@@ -77,7 +84,9 @@ pub(super) fn directory(config: Config, meters: &Meters) -> Result<Directory, Op
     let lock = lock(&layout)?;
     create(&layout.chunks())?;
     create(&layout.quarantine())?;
-    sweep(&layout)?;
+    for folder in [layout.root.clone(), layout.chunks()] {
+        remove_temporary_files(&folder).map_err(DiskError::when("remove temporary files from", &folder))?;
+    }
     room::make_way(&layout);
     disk_quota::treat_as_full_disk();
     let file_system = FileSystem::of(&layout)?;
@@ -86,11 +95,15 @@ pub(super) fn directory(config: Config, meters: &Meters) -> Result<Directory, Op
         warn!("{warning}");
     }
     let suspect = layout.suspect().exists().then(|| "it was found damaged while in use".to_owned());
-    let blobs = Arc::new(Blobs::new(layout.clone(), meters.sync_seconds.clone()));
+    let disks = Arc::new(DiskSet::new(layout.clone()));
+    let blobs = Arc::new(Blobs::new(layout.clone(), disks.clone(), meters.sync_seconds.clone()));
+    let mounts = Arc::new(Mounts::new(layout.clone(), config.node, disks.clone()));
     let taken =
-        take_over(&config, &layout, &blobs, noted, suspect).or_else(|error| match damage(&error) {
-            Some(damage) => take_over(&config, &layout, &blobs, noted, Some(damage)),
-            None => Err(error),
+        take_over(&config, &layout, &blobs, &mounts, noted, suspect).or_else(|error| {
+            match damage(&error) {
+                Some(damage) => take_over(&config, &layout, &blobs, &mounts, noted, Some(damage)),
+                None => Err(error),
+            }
         })?;
     note_epoch(&lock, taken.epoch).map_err(DiskError::when("write", &layout.lock()))?;
     sync_folder(&layout.root).map_err(DiskError::when("sync", &layout.root))?;
@@ -110,9 +123,10 @@ pub(super) fn directory(config: Config, meters: &Meters) -> Result<Directory, Op
         .map_err(DiskError::when("start the writer of", &layout.root))?;
     let database = Database::new(layout.database(), clock, readers, writer, checking);
     check::afterwards(&database, layout.database(), open);
-    let space = Space::new(database.clone(), layout.root.clone(), file_system, config.min_free, capacity);
+    let space =
+        Space::new(database.clone(), layout.root.clone(), disks, file_system, config.min_free, capacity);
     let opened = Opened { fresh: taken.fresh, identity, epoch: taken.epoch };
-    Ok(Directory { layout, database, blobs, space, has_quotas, was_unclean: taken.unclean, opened })
+    Ok(Directory { layout, database, blobs, mounts, space, has_quotas, was_unclean: taken.unclean, opened })
 }
 
 /// Keeps other users of the machine out of a directory that existed before the first start.
@@ -167,19 +181,6 @@ fn note_epoch(lock: &File, epoch: u64) -> io::Result<()> {
     lock.sync_all()
 }
 
-/// Removes what unfinished writes left.
-fn sweep(layout: &Layout) -> Result<(), DiskError> {
-    for folder in [layout.root.clone(), layout.chunks()] {
-        for entry in fs::read_dir(&folder).map_err(DiskError::when("read", &folder))? {
-            let path = entry.map_err(DiskError::when("read", &folder))?.path();
-            if path.extension().is_some_and(|extension| extension == "tmp") {
-                fs::remove_file(&path).map_err(DiskError::when("remove", &path))?;
-            }
-        }
-    }
-    Ok(())
-}
-
 /// Reads the node's secret key, or makes one.
 fn identity(layout: &Layout, file_system: FileSystem) -> Result<[u8; 32], OpenError> {
     let path = layout.identity();
@@ -223,6 +224,7 @@ fn take_over(
     config: &Config,
     layout: &Layout,
     blobs: &Blobs,
+    mounts: &Mounts,
     noted: u64,
     damage: Option<String>,
 ) -> Result<Taken, OpenError> {
@@ -243,10 +245,15 @@ fn take_over(
     let clock = Clock::start(Duration::from_millis(u64::try_from(before).unwrap_or(0)));
     let last: i64 = meta(&transaction, "epoch")?.unwrap_or(0);
     let epoch = noted.max(u64::try_from(last).unwrap_or(0)) + 1;
+    // Only now that the directory is known to be this node's may disks be marked with its name.
+    mounts.open(&config.chunk_dirs)?;
     if found != Found::Whole {
         rebuild(blobs, &transaction)?;
     }
-    if fresh {
+    index_unknown_disks(&transaction, blobs)?;
+    // A disk that is away may bring chunks of the cluster that is on record.
+    let awaits_chunks = !mounts.report().absent.is_empty() && layout.cluster().exists();
+    if fresh && !awaits_chunks {
         find_home(layout, &transaction).map_err(DiskError::when("write", &layout.cluster()))?;
     }
     let unfinished = finish_deletions(&transaction, blobs)?;
@@ -261,10 +268,11 @@ fn take_over(
     Ok(Taken { connection, clock, fresh, anew: found != Found::Whole, epoch, unclean })
 }
 
-/// Inserts a row for each chunk file into a new database.
+/// Inserts a row for each chunk file of the data directory into a new database.
 fn rebuild(blobs: &Blobs, db: &Connection) -> Result<(), OpenError> {
     let mut found = 0;
-    blobs.scan(|id, size| {
+    blobs.scan(DiskId::DATA_DIR, |id, size| {
+        let Some(size) = size() else { return Ok(()) };
         found += u64::from(insert_row(db, &id, size, None, true, &[])?);
         Ok(())
     })?;

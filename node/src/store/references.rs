@@ -211,9 +211,14 @@ impl References {
     pub(super) fn doubt(&self, db: &Connection, id: &ChunkId) -> Result<(), DatabaseError> {
         let sql = "UPDATE chunks SET recovered = 1 WHERE id = ?1 AND recovered = 0";
         if db.prepare_cached(sql)?.execute([id.to_string()])? > 0 {
-            self.doubts.fetch_add(1, Ordering::Relaxed);
+            self.count_doubt();
         }
         Ok(())
+    }
+
+    /// Notes that the present transaction has marked a chunk as recovered, so that no recount in progress clears the mark.
+    pub(super) fn count_doubt(&self) {
+        self.doubts.fetch_add(1, Ordering::Relaxed);
     }
 
     /// The roster binds this node to a database. If that is another than before, this one was found to be from

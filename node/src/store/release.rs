@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use kepler_protocol::api::DiskId;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::replicator::rules::{self, Facts, Kept};
 use kepler_protocol::time::Instant;
@@ -136,8 +137,8 @@ impl Release {
             let _lock = store.blobs.lock_of(&id).lock_owned().await;
             let clock = store.db.clock();
             let marked = store.db.execute(move |db| mark_gone(db, clock, &id, rule)).await?;
-            if marked.as_ref().is_ok_and(|held| held.in_file) {
-                store.finish_deletion(id).await?;
+            if let Ok(Held { in_file: true, disk, .. }) = marked {
+                store.finish_deletion(id, disk).await?;
             }
             Ok(marked.map(|held| held.size))
         });
@@ -145,15 +146,15 @@ impl Release {
     }
 
     /// Unlinks a chunk that is marked gone and drops its row. The caller holds the chunk's lock.
-    async fn finish_deletion(&self, id: ChunkId) -> Result<(), DatabaseError> {
+    async fn finish_deletion(&self, id: ChunkId, disk: DiskId) -> Result<(), DatabaseError> {
         let blobs = self.blobs.clone();
-        let unlinked = self.blobs.run(move || blobs.unlink(&[id])).await;
+        let unlinked = self.blobs.run(move || blobs.unlink(&[(id, disk)])).await;
         if let Err(error) = unlinked {
             // It stays marked, and is tried again.
             warn!(chunk = %id, %error, "could not unlink a deleted chunk");
             return Ok(());
         }
-        self.db.execute(move |db| Ok(forget_gone(db, &id)?)).await
+        self.db.execute(move |db| forget_gone(db, &id)).await
     }
 
     /// Tries deletions again that the disk failed: until then this node neither has such a chunk nor takes it. A
@@ -162,13 +163,13 @@ impl Release {
     /// # Errors
     /// The database failed.
     pub async fn retry_deletions(&self, after: Option<ChunkId>) -> Result<Option<ChunkId>, DatabaseError> {
-        let gone: Vec<ChunkId> = self.db.query(move |db| gone(db, after, RETRIED)).await?;
-        let next = gone.last().filter(|_| gone.len() == RETRIED).copied();
-        for id in gone {
+        let gone = self.db.query(move |db| gone(db, after, RETRIED)).await?;
+        let next = gone.last().filter(|_| gone.len() == RETRIED).map(|(id, _)| *id);
+        for (id, _) in gone {
             // Waits for a deletion that is in progress.
             let _lock = self.blobs.lock_of(&id).lock_owned().await;
-            if self.db.query(move |db| Ok(is_gone(db, &id)?)).await? {
-                self.finish_deletion(id).await?;
+            if let Some(disk) = self.db.query(move |db| disk_if_gone(db, &id)).await? {
+                self.finish_deletion(id, disk).await?;
             }
         }
         Ok(next)
@@ -216,26 +217,36 @@ fn mark_gone(
 
 /// Drops what is known of a chunk that is marked gone and has no file. A small one that was stored anew meanwhile
 /// stays.
-fn forget_gone(db: &Connection, id: &ChunkId) -> rusqlite::Result<()> {
-    if !is_gone(db, id)? {
+fn forget_gone(db: &Connection, id: &ChunkId) -> Result<(), DatabaseError> {
+    if disk_if_gone(db, id)?.is_none() {
         return Ok(());
     }
     delete_row(db, id)?;
     // Lost references too: a chunk that the rule lets go has copies elsewhere, or is not needed.
     let tables = ["chunk_references", "surplus", "unreferenced", "promises", "lost_references"];
-    tables.iter().try_for_each(|table| forget_chunk(db, table, id))
+    Ok(tables.iter().try_for_each(|table| forget_chunk(db, table, id))?)
 }
 
-/// Chunks marked gone, those after `after`, at most `limit`. What does not parse was not written by us; it is never served either.
-fn gone(db: &Connection, after: Option<ChunkId>, limit: usize) -> Result<Vec<ChunkId>, DatabaseError> {
-    let sql = "SELECT id FROM chunks WHERE gone = 1 AND id > ?1 ORDER BY id LIMIT ?2";
+/// Chunks marked gone with their disks, those after `after`, at most `limit`. What does not parse was not written by us; it is never served either.
+fn gone(
+    db: &Connection,
+    after: Option<ChunkId>,
+    limit: usize,
+) -> Result<Vec<(ChunkId, DiskId)>, DatabaseError> {
+    let sql = "SELECT id, disk FROM chunks WHERE gone = 1 AND id > ?1 ORDER BY id LIMIT ?2";
     let after = after.map_or_else(String::new, |id| id.to_string());
-    let texts: Vec<String> = all(db, sql, params![after, saturate(limit)], |row| Ok(row.get(0)?))?;
-    Ok(texts.iter().filter_map(|text| ChunkId::parse_piece(text).ok()).collect())
+    let rows: Vec<(String, u32)> =
+        all(db, sql, params![after, saturate(limit)], |row| Ok((row.get(0)?, row.get(1)?)))?;
+    Ok(rows
+        .iter()
+        .filter_map(|(text, disk)| Some((ChunkId::parse_piece(text).ok()?, DiskId(*disk))))
+        .collect())
 }
 
-fn is_gone(db: &Connection, id: &ChunkId) -> rusqlite::Result<bool> {
-    db.prepare_cached("SELECT 1 FROM chunks WHERE id = ?1 AND gone = 1")?.exists([id.to_string()])
+fn disk_if_gone(db: &Connection, id: &ChunkId) -> Result<Option<DiskId>, DatabaseError> {
+    one(db, "SELECT disk FROM chunks WHERE id = ?1 AND gone = 1", [id.to_string()], |row| {
+        Ok(DiskId(row.get(0)?))
+    })
 }
 
 /// Finishes deletions that a crash cut short. For the opening of the store.
@@ -245,7 +256,7 @@ pub(super) fn finish_deletions(db: &Connection, blobs: &Blobs) -> Result<usize, 
         warn!(%error, "could not unlink deleted chunks; retrying later");
         return Ok(0);
     }
-    for id in &gone {
+    for (id, _) in &gone {
         forget_gone(db, id)?;
     }
     Ok(gone.len())

@@ -6,9 +6,10 @@
 
 use std::fs::{self, OpenOptions};
 use std::io;
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
+use kepler_protocol::disks::{LITTLE, Volume};
 use rusqlite::Connection;
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 
@@ -16,13 +17,16 @@ use super::columns::unsigned_at;
 use super::error::is_full;
 use super::layout::Layout;
 
-/// A node with less free space than this, one chunk of the default size, counts as full.
-pub(super) const LITTLE: u64 = 4 << 20;
-
 /// Bytes free on the disk of a folder, and in all.
 pub(super) fn space(folder: &Path) -> io::Result<(u64, u64)> {
     let disk = statvfs(folder)?;
     Ok((disk.f_bavail.saturating_mul(disk.f_frsize), disk.f_blocks.saturating_mul(disk.f_frsize)))
+}
+
+/// The file system of a folder.
+pub(super) fn volume(folder: &Path) -> io::Result<Volume> {
+    let (free, size) = space(folder)?;
+    Ok(Volume { device: fs::metadata(folder)?.dev(), free, size })
 }
 
 /// More than one transaction writes.

@@ -228,6 +228,20 @@ const MIGRATIONS: &[&str] = &["
         AND NOT EXISTS (SELECT 1 FROM files WHERE deleted = 0 AND name = old.name) BEGIN
         UPDATE totals SET names = names - 1;
     END;
+", "
+    -- The disk that has a chunk's file, by the id in its marker; 0 for the data directory. `path` is relative to that disk.
+    -- A row is inserted with 0 and then updated, so a node with one disk runs no further trigger for it.
+    ALTER TABLE chunks ADD COLUMN disk INTEGER NOT NULL DEFAULT 0;
+    CREATE INDEX chunks_on_disks ON chunks (disk) WHERE disk > 0;
+    CREATE TABLE disks (id INTEGER PRIMARY KEY, chunks INTEGER NOT NULL, bytes INTEGER NOT NULL);
+    CREATE TRIGGER chunk_moved AFTER UPDATE OF disk ON chunks BEGIN
+        UPDATE disks SET chunks = chunks - 1, bytes = bytes - old.size WHERE id = old.disk;
+        INSERT INTO disks SELECT new.disk, 1, new.size WHERE new.disk > 0
+            ON CONFLICT DO UPDATE SET chunks = chunks + 1, bytes = bytes + excluded.bytes;
+    END;
+    CREATE TRIGGER chunk_left_disk AFTER DELETE ON chunks WHEN old.disk > 0 BEGIN
+        UPDATE disks SET chunks = chunks - 1, bytes = bytes - old.size WHERE id = old.disk;
+    END;
 "];
 
 /// The newest schema this version knows.
@@ -326,6 +340,9 @@ mod tests {
             Ok([row.get::<_, i64>(0)?, row.get(1)?, row.get(2)?])
         });
         assert_eq!(totals.unwrap(), [2, 12, 2]);
+        let elsewhere =
+            db.query_row("SELECT count(*) FROM chunks WHERE disk <> 0", [], |row| row.get::<_, i64>(0));
+        assert_eq!(elsewhere.unwrap(), 0, "all are in the data directory");
     }
 
     #[test]

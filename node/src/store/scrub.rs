@@ -3,13 +3,14 @@
 
 use std::sync::Arc;
 
+use kepler_protocol::api::DiskId;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::time::UnixMillis;
 use rusqlite::params;
 use tracing::info;
 
-use super::blobs::{Blobs, block_sums, note_block_sums, stored};
-use super::chunks::{StoredChunks, delete_row, insert_row};
+use super::blobs::{Blobs, Stored, block_sums, note_block_sums, stored};
+use super::chunks::{StoredChunks, forget_lost, insert_row};
 use super::columns::{meta, set_meta};
 use super::database::Database;
 use super::error::{DatabaseError, ReadError, WriteError};
@@ -92,22 +93,19 @@ impl Scrubber {
         if !self.blobs.quarantine_small(id, &found)? {
             return Ok(Looked::Intact);
         }
+        let disk = if let Stored::File(disk, _) = found { disk } else { DiskId::DATA_DIR };
         let forgotten = self.db.execute_now(move |db| {
             // Storing a small chunk takes no lock, so it may have been replaced by now.
             if stored(db, &id)?.as_ref() != Some(&found) {
                 return Ok(false);
             }
-            // References that were lost with a database are still lost once it is fetched anew.
-            let lost = "INSERT INTO lost_references SELECT id FROM chunks WHERE id = ?1 AND recovered = 1
-                        ON CONFLICT DO NOTHING";
-            db.prepare_cached(lost)?.execute([id.to_string()])?;
-            delete_row(db, &id)?;
+            forget_lost(db, &id)?;
             Ok(true)
         })?;
         if !forgotten {
             return Ok(Looked::Intact);
         }
-        self.blobs.quarantine_file(id)?;
+        self.blobs.quarantine_file(id, disk)?;
         Ok(Looked::SetAside)
     }
 
@@ -170,11 +168,11 @@ impl Scrubber {
     /// After a crash: gives chunk files that were renamed but not yet entered a row. Blocks.
     pub(super) fn adopt_strays(&self) -> anyhow::Result<()> {
         let mut strays = Vec::new();
-        self.blobs.scan(|id, size| {
+        self.blobs.scan(DiskId::DATA_DIR, |id, size| {
             // A row that is *gone* is one too.
             let known = "SELECT 1 FROM chunks WHERE id = ?1";
             if !self.db.read_now(|db| Ok(db.prepare_cached(known)?.exists([id.to_string()])?))? {
-                strays.push((id, size));
+                strays.extend(size().map(|size| (id, size)));
             }
             Ok(())
         })?;

@@ -1,8 +1,11 @@
-//! Free and used space, and the checks that refuse a chunk for lack of it.
+//! Free and used space, the choice of a disk for a chunk, and the checks that refuse one for lack of space.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use kepler_protocol::chunk::ChunkId;
+use kepler_protocol::disks::{self, LITTLE, Volume};
 use kepler_protocol::wire::Load;
 use rusqlite::Connection;
 
@@ -10,10 +13,11 @@ use super::blobs::IN_DATABASE;
 use super::capacity::{Arriving, Capacity};
 use super::columns::unsigned_at;
 use super::database::Database;
+use super::disk_set::{Claim, Disk, DiskSet};
 use super::error::{DiskError, WriteError};
 use super::file_system::FileSystem;
-use super::room::{ENOUGH_BYTES, LITTLE, Room, space, spare_bytes};
-use super::threads::joined;
+use super::room::{ENOUGH_BYTES, Room, space, spare_bytes};
+use super::threads::blocking;
 use crate::machine;
 
 /// Disk use.
@@ -25,11 +29,11 @@ pub struct Usage {
     pub bytes: u64,
     /// Live names.
     pub files: u64,
-    /// Bytes free on the disk, and in the database; or below the node's `CAPACITY`, where that is less.
+    /// Bytes free on the disks that take chunks, and in the database; or below the node's `CAPACITY`, where that is less.
     pub free: u64,
     /// Bytes kept free.
     pub reserve: u64,
-    /// Bytes of the disk.
+    /// Bytes of those disks.
     pub capacity: u64,
 }
 
@@ -54,11 +58,12 @@ impl Usage {
 /// those that are split for it.
 const ROWS_OF_A_CHUNK: u64 = 64 << 10;
 
-/// The space of the data directory; cheap to clone.
+/// The space of all disks; cheap to clone.
 #[derive(Clone)]
 pub struct Space {
     db: Database,
     root: Arc<PathBuf>,
+    disks: Arc<DiskSet>,
     file_system: FileSystem,
     /// `MIN_FREE_MB`, in bytes.
     min_free: u64,
@@ -69,11 +74,12 @@ impl Space {
     pub(super) fn new(
         db: Database,
         root: PathBuf,
+        disks: Arc<DiskSet>,
         file_system: FileSystem,
         min_free: u64,
         capacity: Capacity,
     ) -> Self {
-        Self { db, root: Arc::new(root), file_system, min_free, capacity }
+        Self { db, root: Arc::new(root), disks, file_system, min_free, capacity }
     }
 
     /// `CAPACITY`, if it is set.
@@ -87,9 +93,12 @@ impl Space {
     /// The disk or the database failed.
     pub async fn usage(&self) -> Result<Usage, WriteError> {
         let this = self.clone();
-        let (free, capacity) = joined(tokio::task::spawn_blocking(move || this.measure())).await?;
-        let reserve = self.reserve();
-        // Under a user quota the disk reports free space that this node may not use.
+        let mut volumes = vec![blocking(move || this.measure()).await?];
+        volumes.extend(self.other_volumes());
+        let total = disks::total(&volumes, self.reserve());
+        let (free, capacity) = (total.free, total.size);
+        let reserve = if volumes.len() == 1 { self.reserve() } else { free - total.room };
+        // Under a user quota the disk reports free space that this node may not use. And no disk helps a database without room.
         let free = if self.db.room() == Room::Enough { free } else { free.min(reserve) };
         let usage = self.db.query(move |db| {
             let free = free.saturating_add(spare_bytes(db)?);
@@ -110,7 +119,12 @@ impl Space {
     pub async fn load(&self) -> Result<Load, WriteError> {
         let usage = self.usage().await?;
         let room = usage.free.saturating_sub(usage.reserve);
-        let disk = machine::kernel().map(|kernel| kernel ^ self.file_system.device);
+        // Nodes on the same set of file systems report the same number.
+        let devices: BTreeSet<u64> =
+            self.other_volumes().map(|other| other.device).chain([self.file_system.device]).collect();
+        let devices =
+            devices.into_iter().fold(0_u64, |all, device| all.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ device);
+        let disk = machine::kernel().map(|kernel| kernel ^ devices);
         let is_disk_the_limit = self.capacity.left().is_none_or(|left| left > room + LITTLE);
         Ok(Load { used: usage.bytes, room: Some(room), disk: disk.filter(|_| is_disk_the_limit) })
     }
@@ -120,14 +134,21 @@ impl Space {
         self.file_system
     }
 
-    /// Bytes free and in all.
-    fn measure(&self) -> Result<(u64, u64), DiskError> {
+    /// Measures the data directory. Blocks.
+    pub(super) fn measure(&self) -> Result<Volume, DiskError> {
         let root = &self.root;
-        space(root).map_err(DiskError::when("measure the disk of", root))
+        let (free, size) = space(root).map_err(DiskError::when("measure the disk of", root))?;
+        Ok(Volume { device: self.file_system.device, free, size })
     }
 
-    /// Bytes that are kept free.
-    fn reserve(&self) -> u64 {
+    /// The other disks that take chunks, as last measured: one that hangs must not hold up a report.
+    fn other_volumes(&self) -> impl Iterator<Item = Volume> + use<> {
+        let states = self.disks.others().into_iter().map(|disk| disk.state());
+        states.filter(|state| state.takes_chunks()).map(|state| state.volume)
+    }
+
+    /// Bytes that are kept free on each disk.
+    pub(super) fn reserve(&self) -> u64 {
         match self.db.room() {
             Room::Enough => self.min_free,
             // The space of the deleted ballast is for the database alone.
@@ -135,10 +156,62 @@ impl Space {
         }
     }
 
-    /// Takes room for a chunk's file, within both the disk's reserve and `CAPACITY`. Blocks.
+    /// Takes room within `CAPACITY` for a chunk's file.
     pub(super) fn reserve_file(&self, bytes: u64) -> Result<Arriving, WriteError> {
-        self.check_reserve(bytes)?;
         self.capacity.reserve(bytes)
+    }
+
+    /// Calls `write` with a disk that has room for a chunk's file, and with the next one as long as it fails for a fault of
+    /// the disk. Blocks.
+    pub(super) fn on_a_disk<T>(
+        &self,
+        id: &ChunkId,
+        bytes: u64,
+        mut write: impl FnMut(Claim) -> Result<T, WriteError>,
+    ) -> Result<T, WriteError> {
+        if !self.disks.has_others() || self.db.room() != Room::Enough {
+            self.check_reserve(bytes)?;
+            return write(self.disks.data_dir().claim().expect("the data directory always takes chunks"));
+        }
+        let reserve = self.reserve();
+        let (mut trusted, mut suspect) = (vec![(self.disks.data_dir().clone(), self.measure()?)], Vec::new());
+        for disk in self.disks.others() {
+            match disk.state() {
+                state if !state.takes_chunks() => {}
+                state if state.is_suspect => suspect.push((disk, state.volume)),
+                state => trusted.push((disk, state.volume)),
+            }
+        }
+        let free = trusted.iter().map(|(_, volume)| volume.free).max().unwrap_or(0);
+        let mut failure = WriteError::DiskFull { free, reserve };
+        for mut candidates in [trusted, suspect] {
+            loop {
+                let volumes: Vec<Volume> = candidates.iter().map(|(_, volume)| *volume).collect();
+                let Some(chosen) = disks::choose(&volumes, reserve, id, bytes) else { break };
+                let Some(claim) = self.claim(&candidates.swap_remove(chosen).0, bytes) else { continue };
+                match write(claim) {
+                    Err(error @ (WriteError::Io(_) | WriteError::DiskFull { .. })) => failure = error,
+                    written => return written,
+                }
+            }
+        }
+        Err(failure)
+    }
+
+    /// Claims a disk, if it is still mounted and still has the room that was last measured. Blocks.
+    fn claim(&self, disk: &Arc<Disk>, bytes: u64) -> Option<Claim> {
+        let claim = disk.claim()?;
+        if !disk.confirm_mounted() {
+            return None;
+        }
+        let (free, _) = space(&claim.layout.root).inspect_err(|_| disk.suspect()).ok()?;
+        disk.update(|state| state.volume.free = free);
+        (free >= self.reserve().saturating_add(bytes)).then_some(claim)
+    }
+
+    /// Whether a small chunk that the data directory has no room for can get a file on another disk.
+    pub(super) fn has_room_elsewhere(&self, bytes: u64) -> bool {
+        self.db.room() == Room::Enough && self.other_volumes().any(|other| other.room(self.min_free) >= bytes)
     }
 
     /// Counts a small chunk against `CAPACITY`, in the transaction that stores it.
@@ -146,9 +219,9 @@ impl Space {
         self.capacity.hold(bytes)
     }
 
-    /// Fails if writing `bytes` would leave less than the reserve.
+    /// Fails if writing `bytes` would leave less than the reserve in the data directory.
     fn check_reserve(&self, bytes: u64) -> Result<(), WriteError> {
-        let (free, _) = self.measure()?;
+        let free = self.measure()?.free;
         let reserve = self.reserve();
         if free < reserve.saturating_add(bytes) {
             return Err(WriteError::DiskFull { free, reserve });

@@ -4,6 +4,7 @@
 mod capacity;
 mod damaged;
 mod deleting;
+mod disks;
 mod full;
 mod listing;
 mod opening;
@@ -62,7 +63,13 @@ impl Meters {
 }
 
 fn config(dir: &Path) -> Config {
-    Config { data_dir: dir.join("data"), min_free: 0, capacity: None, node: "node-a".parse().unwrap() }
+    Config {
+        data_dir: dir.join("data"),
+        chunk_dirs: Vec::new(),
+        min_free: 0,
+        capacity: None,
+        node: "node-a".parse().unwrap(),
+    }
 }
 
 fn open(dir: &Path) -> (Store, Opened) {

@@ -37,6 +37,11 @@ pub(super) fn in_background(
     }
 }
 
+/// Runs `work` on a blocking thread. Once started, it runs to its end even if the caller gives up.
+pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    joined(tokio::task::spawn_blocking(work)).await
+}
+
 /// A task's result. A panic is passed on.
 pub(super) async fn joined<T>(task: JoinHandle<T>) -> T {
     match task.await {

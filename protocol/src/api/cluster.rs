@@ -162,7 +162,7 @@ pub struct StorageStatus {
     pub chunks: u64,
     /// Their bytes.
     pub bytes: u64,
-    /// Bytes free on the disk, or below `capacity` where that is less.
+    /// Bytes free on the disks that take new chunks, or below `capacity` where that is less.
     pub free: u64,
     /// Bytes kept free: writes that would go below are refused.
     pub reserve: u64,
@@ -370,6 +370,11 @@ pub struct NodeHealth {
     #[cbor(default, skip_if = "Vec::is_empty")]
     #[serde(skip)]
     pub lagging: Vec<NodeId>,
+    /// Its disks, the data directory first; absent if that is the only one.
+    #[n(50)]
+    #[cbor(default, skip_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub disks: Vec<super::DiskStatus>,
 }
 
 impl NodeHealth {
@@ -406,6 +411,7 @@ impl NodeHealth {
             slow_commit_ms: None,
             relays: Vec::new(),
             lagging: Vec::new(),
+            disks: Vec::new(),
         }
     }
 }

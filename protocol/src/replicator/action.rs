@@ -89,6 +89,8 @@ pub enum Input {
     Review(ChunkId),
     /// The disk failed to give a chunk that is here, and failed again.
     Unreadable(ChunkId),
+    /// One of the node's disks was lost or came back with its chunks: what the last pass counted is void.
+    DiskChanged,
     /// An operator steers repair. Paused, nothing is sent, fetched or deleted; to start it begins a pass over the disk now.
     Repair(api::Action),
     /// The same of the scrub. Paused, nothing is hashed; to start it hashes all chunks now, as fast as the disk gives.
@@ -250,6 +252,8 @@ pub enum Done {
     Sent(Sent),
     /// Of [`Action::Fetch`]: its size, if it is here now.
     Fetched(Option<u64>),
+    /// Of [`Action::Fetch`]: a peer has the chunk, but this node has no room for it.
+    NoRoom,
     /// Of [`Action::Release`]: the bytes freed, or why it stays.
     Released(Result<u64, Kept>),
     /// Of [`Action::Collect`]: what was freed.

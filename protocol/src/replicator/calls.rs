@@ -162,6 +162,7 @@ impl Replicator {
             }
             (Call::Send(chunk, to), Done::Sent(sent)) => self.sent(now, chunk, to, sent),
             (Call::Fetch(chunk), Done::Fetched(size)) => self.fetches.fetched(now, chunk, size.is_some()),
+            (Call::Fetch(chunk), Done::NoRoom) => self.fetches.postpone(now, chunk),
             (Call::Release(chunk), Done::Released(result)) => self.released(now, chunk, result),
             (Call::Collect(decided), Done::Collected { chunks, bytes }) => {
                 self.collected(&decided, chunks, bytes);

@@ -168,6 +168,13 @@ impl Fetches {
         }
     }
 
+    /// It can be had, but there is no room for it: it is lacking, not lost.
+    pub fn postpone(&mut self, now: Instant, chunk: ChunkId) {
+        let Some(fetch) = self.wanted.get_mut(&chunk) else { return };
+        (fetch.tries, fetch.under_way, fetch.due) = (0, false, now + Duration::from_secs(1 << MAX_TRIES));
+        self.in_vain.remove(&chunk);
+    }
+
     /// When [`Fetches::next`] has something.
     pub fn poll_timeout(&self) -> Option<Instant> {
         if self.busy() >= MAX_FETCHING {
@@ -179,5 +186,25 @@ impl Fetches {
     /// Which were tried in vain, so that nobody who answers seems to have them; or the others.
     pub fn which(&self, in_vain: bool) -> BTreeSet<ChunkId> {
         self.wanted.keys().filter(|chunk| self.in_vain.contains(chunk) == in_vain).copied().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::chunk::Codec;
+
+    #[test]
+    fn a_chunk_that_does_not_fit_is_not_reported_as_lost() {
+        let (mut fetches, chunk, mut now) =
+            (Fetches::default(), ChunkId::of(Codec::Raw, b"a"), Instant::ZERO);
+        fetches.want(now, chunk);
+        for _ in 0..=MAX_TRIES {
+            assert_eq!(fetches.next(now), Some(chunk));
+            fetches.postpone(now, chunk);
+            assert_eq!(fetches.next(now), None);
+            now = fetches.poll_timeout().expect("it is tried again");
+        }
+        assert_eq!((fetches.which(true), fetches.which(false)), ([].into(), [chunk].into()));
     }
 }

@@ -7,6 +7,7 @@ mod addresses;
 mod bad_input;
 mod basics;
 mod capacity;
+mod chunk_dirs;
 mod cli;
 mod clients;
 mod conditional;

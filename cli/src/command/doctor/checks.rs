@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kepler_protocol::api::{HealthStatus, HostFindingKind, HostStatus, MIN_OPEN_FILES, MemberInfo, Status};
+use kepler_protocol::health::describe_disk;
 use kepler_protocol::invitation::is_private;
 use kepler_protocol::node_id::NodeId;
 use serde::Serialize;
@@ -56,6 +57,7 @@ pub fn run(survey: &Survey) -> Vec<Check> {
         ("peers", peers(survey)),
         ("clocks", clocks(survey)),
         ("file-system", file_systems(survey)),
+        ("disks", disks(survey)),
         ("limits", limits(survey)),
         ("free-space", free_space(survey)),
         ("certificates", certificates(survey)),
@@ -248,6 +250,23 @@ fn file_systems(survey: &Survey) -> Vec<Finding> {
     unsupported.chain(unreported(survey, "file system")).collect()
 }
 
+fn disks(survey: &Survey) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (id, disk) in
+        survey.health.nodes.iter().flat_map(|node| node.disks.iter().map(move |disk| (node.node, disk)))
+    {
+        if let Some((problem, fix)) = describe_disk(id, disk) {
+            let severity = if disk.state.is_fault() { Severity::Problem } else { Severity::Note };
+            findings.push(finding(severity, &[id], problem, fix));
+        }
+        if let Some(warning) = &disk.warning {
+            let problem = format!("{} of {id} is a poor place for chunks", disk.path);
+            findings.push(finding(Severity::Warning, &[id], problem, warning));
+        }
+    }
+    findings
+}
+
 fn limits(survey: &Survey) -> Vec<Finding> {
     let low = hosts(survey).filter(|(_, host)| host.open_files_limit < MIN_OPEN_FILES);
     low.map(|(id, host)| {
@@ -260,7 +279,7 @@ fn limits(survey: &Survey) -> Vec<Finding> {
 }
 
 fn free_space(survey: &Survey) -> Vec<Finding> {
-    const FIX: &str = "delete files, free its disk, raise its CAPACITY, or add a node";
+    const FIX: &str = "delete files, free its disk, raise its CAPACITY, or add a disk or a node";
     let low = survey.health.nodes.iter().filter_map(|node| {
         let id = node.node;
         if node.room_left.is_some() {

@@ -59,6 +59,20 @@ async fn commands_are_accepted_by_name_and_take_effect() {
 }
 
 #[tokio::test]
+async fn the_data_directory_is_listed_as_a_disk_and_cannot_be_drained() {
+    let gateway = gateway().await;
+    let listed: api::NodeDisks = serde_json::from_value(gateway.get("/v1/disks").await.json()).unwrap();
+    assert_eq!(listed.disks.iter().map(|disk| disk.id).collect::<Vec<_>>(), [Some(api::DiskId::DATA_DIR)]);
+    for (body, problem) in [
+        (r#"{"action": "drain", "disk": "00000000"}"#, p(409, "conflict")),
+        (r#"{"action": "forget", "disk": "/nowhere"}"#, p(404, "not-found")),
+        (r#"{"action": "eject", "disk": "/nowhere"}"#, p(400, "bad-parameter")),
+    ] {
+        assert_eq!(gateway.post("/v1/disks", body).await.problem(), problem, "{body}");
+    }
+}
+
+#[tokio::test]
 async fn the_only_member_neither_leaves_nor_forgets_anybody() {
     let gateway = gateway().await;
     for (path, problem) in [

@@ -22,6 +22,7 @@ async fn whoever_asks_a_catalog_without_room_is_refused_at_once() {
     let dir = tempfile::tempdir().unwrap();
     let config = Config {
         data_dir: dir.path().join("data"),
+        chunk_dirs: Vec::new(),
         min_free: 0,
         capacity: None,
         node: "node-a".parse().unwrap(),
@@ -71,6 +72,7 @@ async fn a_dot_is_closed_however_busy_the_catalog_was_when_its_upload_failed() {
     let dir = tempfile::tempdir().unwrap();
     let config = Config {
         data_dir: dir.path().join("data"),
+        chunk_dirs: Vec::new(),
         min_free: 0,
         capacity: None,
         node: "node-a".parse().unwrap(),

@@ -10,6 +10,7 @@ use std::os::unix::fs::MetadataExt as _;
 
 use crc_fast::CrcAlgorithm::Crc64Nvme;
 use crc_fast::Digest;
+use kepler_protocol::api::DiskId;
 use kepler_protocol::chunk::ChunkId;
 use rusqlite::{Connection, params};
 use rustix::buffer::spare_capacity;
@@ -72,11 +73,14 @@ pub fn note_block_sums(db: &Connection, id: &ChunkId, sums: &[u8]) -> rusqlite::
     db.prepare_cached(sql)?.execute(params![id.to_string(), sums]).map(drop)
 }
 
-/// The stored checksums of a chunk of `size` bytes.
-pub(super) fn load(db: &Connection, id: &ChunkId, size: u64) -> Result<Option<Vec<u8>>, DatabaseError> {
-    let sql =
-        "SELECT sums FROM blocks JOIN chunks ON id = chunk_id WHERE chunk_id = ?1 AND gone = 0 AND size = ?2";
-    one(db, sql, params![id.to_string(), saturate(size)], |row| Ok(row.get(0)?))
+/// The stored checksums of a chunk of `size` bytes, and the disk of its file.
+pub(super) fn load(
+    db: &Connection,
+    id: &ChunkId,
+    size: u64,
+) -> Result<Option<(Vec<u8>, DiskId)>, DatabaseError> {
+    let sql = "SELECT sums, disk FROM blocks JOIN chunks ON id = chunk_id WHERE chunk_id = ?1 AND gone = 0 AND size = ?2";
+    one(db, sql, params![id.to_string(), saturate(size)], |row| Ok((row.get(0)?, DiskId(row.get(1)?))))
 }
 
 /// Reads `part` in pieces; `None` if the file has another size or was unlinked, or a block fails its checksum.

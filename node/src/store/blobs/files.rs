@@ -1,6 +1,6 @@
 //! Chunks that have a file of their own.
 //!
-//! A file is written under a temporary name, synced and renamed, and then its folder is synced. So a file under a chunk's
+//! A file is written under a temporary name on the disk that it stays on, synced and renamed, and then its folder is synced. So a file under a chunk's
 //! name is complete after any crash. After a failed fsync the file is removed, because the kernel may have dropped its pages
 //! and forgotten the error.
 
@@ -10,13 +10,16 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use kepler_protocol::api::DiskId;
 use kepler_protocol::chunk::{Chunk, ChunkId, MAX_CHUNK_BYTES, Verifier};
 
 use super::blocks::{Summing, read_at};
 use super::direct::Appender;
 use crate::store::capacity::Arriving;
+use crate::store::disk_set::Claim;
 use crate::store::error::{DiskError, OpenError, ReadError, WriteError};
 use crate::store::layout::{Layout, if_there, sync_folder};
 
@@ -40,14 +43,23 @@ pub struct Sink {
     is_cached: bool,
     blocks: Summing,
     room: Arriving,
+    claim: Arc<Claim>,
 }
 
 /// A durable file. It holds its share of `CAPACITY`, so keep it until the chunk's row is committed.
-#[derive(Default)]
 pub struct Written {
+    /// The disk that it is on.
+    pub disk: DiskId,
     /// The checksums of its blocks; empty if the file already existed.
     pub sums: Vec<u8>,
-    _room: Arriving,
+    _held: Option<(Arriving, Arc<Claim>)>,
+}
+
+impl Written {
+    /// A file that already existed.
+    pub const fn earlier(disk: DiskId) -> Self {
+        Self { disk, sums: Vec::new(), _held: None }
+    }
 }
 
 impl Sink {
@@ -57,23 +69,36 @@ impl Sink {
 
     /// Begins a file of `expected` bytes, for which there is `room`, to be checked as it is written unless they are `verified`.
     pub(super) fn create(
-        layout: &Layout,
+        claim: Claim,
         id: ChunkId,
         expected: u64,
         verified: bool,
         room: Arriving,
     ) -> Result<Self, WriteError> {
-        let path = layout.chunks().join(format!("{}.tmp", COUNTER.fetch_add(1, Ordering::Relaxed)));
+        let path = claim.layout.chunks().join(format!("{}.tmp", COUNTER.fetch_add(1, Ordering::Relaxed)));
         let file = OpenOptions::new()
             .write(true)
             .create_new(true)
             .mode(0o600)
             .open(&path)
+            .inspect_err(|_| claim.disk.suspect())
             .map_err(DiskError::when("create", &path))?;
         let (verifier, is_cached) = ((!verified).then(|| Verifier::new(id, expected, None)), verified);
         let appender = if verified { Appender::buffered(file) } else { Appender::direct(file) };
-        let blocks = Summing::default();
-        Ok(Self { id, expected, written: 0, appender, path, kept: false, verifier, is_cached, blocks, room })
+        let (blocks, claim) = (Summing::default(), Arc::new(claim));
+        Ok(Self {
+            id,
+            expected,
+            written: 0,
+            appender,
+            path,
+            kept: false,
+            verifier,
+            is_cached,
+            blocks,
+            room,
+            claim,
+        })
     }
 
     /// Checks the bytes by the sender's checksum instead of hashing them. It has no effect after the first byte.
@@ -100,22 +125,29 @@ impl Sink {
             }
             self.blocks.update(bytes);
         }
-        Ok(self.appender.append(pieces).map_err(DiskError::when("write", &self.path))?)
+        let appended = self.appender.append(pieces).inspect_err(|_| self.claim.disk.suspect());
+        Ok(appended.map_err(DiskError::when("write", &self.path))?)
     }
 
     /// Checks size and hash, and makes the file durable under the chunk's name.
-    pub(super) fn keep(mut self, layout: &Layout) -> Result<Written, WriteError> {
+    pub(super) fn keep(mut self) -> Result<Written, WriteError> {
         if self.written != self.expected {
             return Err(self.wrong_size());
         }
         self.verifier.take().map_or(Ok(()), Verifier::finish)?;
+        self.make_durable().inspect_err(|_| self.claim.disk.suspect())?;
+        let (sums, room) = (std::mem::take(&mut self.blocks).finish(), std::mem::take(&mut self.room));
+        Ok(Written { disk: self.claim.disk.id, sums, _held: Some((room, self.claim.clone())) })
+    }
+
+    fn make_durable(&mut self) -> Result<(), DiskError> {
         self.appender.file.sync_all().map_err(DiskError::when("sync", &self.path))?;
         if !self.is_cached {
             // Drop the pages that were not written directly. Reusing them at once costs a third of the CPU time of fresh
             // pages, and evicts none that readers need.
             let _ = rustix::fs::fadvise(&self.appender.file, 0, None, rustix::fs::Advice::DontNeed);
         }
-        let (folder, path) = (layout.folder(&self.id), layout.chunk(&self.id));
+        let (folder, path) = (self.claim.layout.folder(&self.id), self.claim.layout.chunk(&self.id));
         match fs::rename(&self.path, &path) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 create_folder(&folder)?;
@@ -130,9 +162,7 @@ impl Sink {
             // Whether the entry will survive is unknown, and a second sync may wrongly say yes.
             let _ = fs::remove_file(&path);
         }
-        synced.map_err(DiskError::when("sync", &folder))?;
-        let sums = std::mem::take(&mut self.blocks).finish();
-        Ok(Written { sums, _room: std::mem::take(&mut self.room) })
+        synced.map_err(DiskError::when("sync", &folder))
     }
 
     fn wrong_size(&self) -> WriteError {
@@ -194,10 +224,10 @@ pub(super) fn is_same(layout: &Layout, chunk: &Chunk) -> io::Result<bool> {
 }
 
 /// Those of `ids` whose file exists.
-pub(super) fn present(layout: &Layout, ids: Vec<ChunkId>) -> HashSet<ChunkId> {
+pub(super) fn present(layout: &Layout, ids: &[ChunkId]) -> HashSet<ChunkId> {
     let mut folders: HashMap<PathBuf, Vec<ChunkId>> = HashMap::new();
     for id in ids {
-        folders.entry(layout.folder(&id)).or_default().push(id);
+        folders.entry(layout.folder(id)).or_default().push(*id);
     }
     let mut present = HashSet::new();
     for (folder, ids) in folders {
@@ -225,10 +255,10 @@ pub(super) fn unlink(layout: &Layout, ids: &[ChunkId]) -> io::Result<()> {
     folders.iter().try_for_each(|folder| sync_folder(folder))
 }
 
-/// Visits the chunk files with their sizes.
+/// Visits the chunk files. A file's size is looked up only on demand, and is `None` if it was removed meanwhile.
 pub(super) fn scan(
     layout: &Layout,
-    mut visit: impl FnMut(ChunkId, u64) -> Result<(), OpenError>,
+    mut visit: impl FnMut(ChunkId, &dyn Fn() -> Option<u64>) -> Result<(), OpenError>,
 ) -> Result<(), OpenError> {
     let mut folders = vec![layout.chunks()];
     while let Some(folder) = folders.pop() {
@@ -239,9 +269,7 @@ pub(super) fn scan(
             if kind.is_dir() {
                 folders.push(path);
             } else if let Some(id) = layout.parse(&path).filter(|_| kind.is_file()) {
-                // It may have been removed since the folder was read.
-                let Ok(found) = entry.metadata() else { continue };
-                visit(id, found.len())?;
+                visit(id, &|| Some(entry.metadata().ok()?.len()))?;
             }
         }
     }

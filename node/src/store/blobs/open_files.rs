@@ -55,6 +55,12 @@ impl OpenFiles {
         };
         drop(forgotten);
     }
+
+    /// Closes all files, each after its last reader.
+    pub fn clear(&self) {
+        let all = std::mem::take(&mut *self.0.lock());
+        drop(all);
+    }
 }
 
 /// Whether a file still has a name.

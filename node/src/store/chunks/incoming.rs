@@ -108,8 +108,8 @@ impl Incoming {
             sink.write(&pieces)?;
             store.blobs.finish(sink)
         };
-        let (_lock, kept) = self.store.blobs.run_locked(&id, write).await;
-        self.store.enter(id, size, dots.to_vec(), false, kept?).await
+        let (lock, kept) = self.store.blobs.run_locked(&id, write).await;
+        self.store.enter(lock, id, size, dots.to_vec(), false, kept?).await
     }
 
     async fn pass_on(&mut self) -> Result<(), WriteError> {

@@ -1,0 +1,46 @@
+//! `kepler disk`: flags and help texts.
+
+use clap::Subcommand;
+
+#[derive(Subcommand, Debug)]
+pub enum Disk {
+    /// Show the data directory and the folders of CHUNK_DIRS, with their state and usage.
+    #[command(visible_alias = "ls")]
+    List,
+    /// Move a disk's chunks to the node's other disks.
+    ///
+    /// The node keeps serving, and goes on after a restart. The command is refused if the chunks do not fit.
+    /// Interrupting it does not stop the drain; --cancel does. Afterwards take the folder out of CHUNK_DIRS.
+    #[command(after_help = "Examples:
+  kepler --url http://10.0.0.4:3000 disk drain /mnt/disk2
+  kepler disk drain --cancel /mnt/disk2")]
+    Drain {
+        /// The disk's folder on the node, or its id.
+        disk: String,
+        /// Do not wait until it is empty.
+        #[arg(long)]
+        no_wait: bool,
+        /// Use a draining or drained disk again.
+        #[arg(long, conflicts_with = "no_wait")]
+        cancel: bool,
+    },
+    /// Use the empty disk that is now mounted at a folder of CHUNK_DIRS.
+    ///
+    /// The disk that was there before is given up. The folder must be writable by the node's user.
+    #[command(after_help = "Example:
+  kepler disk replace /mnt/disk2")]
+    Replace {
+        /// The folder on the node.
+        disk: String,
+        /// Accept a folder that looks like an empty mount point.
+        #[arg(long)]
+        force: bool,
+    },
+    /// Give up a disk that is missing or has failed, so that health stops reporting it.
+    #[command(after_help = "Example:
+  kepler disk forget /mnt/disk2")]
+    Forget {
+        /// The disk's folder on the node, or its id.
+        disk: String,
+    },
+}

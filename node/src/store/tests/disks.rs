@@ -1,0 +1,419 @@
+//! Several disks in one node. Folders stand for disks, and are unmounted by renaming them.
+
+use std::fs;
+
+use kepler_protocol::api::{DiskAction, DiskRequest, DiskState, DiskStatus};
+
+use super::*;
+
+/// A data directory with the folders `a` and `b` beside it, and the chunks that were stored.
+struct Machine {
+    dir: tempfile::TempDir,
+    chunks: Vec<Chunk>,
+}
+
+impl Machine {
+    fn new() -> Self {
+        let machine = Self { dir: tempfile::tempdir().unwrap(), chunks: Vec::new() };
+        ["a", "b"].iter().for_each(|name| fs::create_dir(machine.path(name)).unwrap());
+        machine
+    }
+
+    /// A store on `a` and `b` with chunks on every disk.
+    async fn filled() -> (Self, Store) {
+        let mut machine = Self::new();
+        let store = machine.open(&["a", "b"]).await;
+        machine.fill(&store, &["data", "a", "b"]).await;
+        (machine, store)
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    fn config(&self, listed: &[&str]) -> Config {
+        Config { chunk_dirs: listed.iter().map(|name| self.path(name)).collect(), ..config(self.dir.path()) }
+    }
+
+    async fn open(&self, listed: &[&str]) -> Store {
+        let store = Store::open(self.config(listed)).unwrap().0;
+        settle(&store).await;
+        store
+    }
+
+    async fn put(&mut self, store: &Store) {
+        let chunk = large(&format!("chunk {} ", self.chunks.len()));
+        store.chunks().put(chunk.clone(), &[dot(1)]).await.unwrap();
+        self.chunks.push(chunk);
+    }
+
+    /// Stores chunks until each of these folders has got two more.
+    async fn fill(&mut self, store: &Store, names: &[&str]) {
+        let wanted: Vec<usize> = names.iter().map(|name| self.on(name).len() + 2).collect();
+        while names.iter().zip(&wanted).any(|(name, wanted)| self.on(name).len() < *wanted) {
+            assert!(self.chunks.len() < 500, "a disk gets no chunks");
+            self.put(store).await;
+        }
+    }
+
+    fn file(&self, name: &str, chunk: &Chunk) -> PathBuf {
+        self.path(name).join(Layout::relative(&chunk.id()))
+    }
+
+    /// The chunks that have a file in a folder.
+    fn on(&self, name: &str) -> Vec<Chunk> {
+        self.chunks.iter().filter(|chunk| self.file(name, chunk).exists()).cloned().collect()
+    }
+
+    fn copy(&self, chunk: &Chunk, name: &str) {
+        fs::create_dir_all(self.file(name, chunk).parent().unwrap()).unwrap();
+        fs::write(self.file(name, chunk), chunk.bytes()).unwrap();
+    }
+
+    fn unmount(&self, name: &str) {
+        fs::rename(self.path(name), self.path(&format!("{name}.away"))).unwrap();
+        fs::create_dir(self.path(name)).unwrap();
+    }
+
+    /// Fails if anything was written to the mount point.
+    fn mount(&self, disk: &str, at: &str) {
+        fs::remove_dir(self.path(at)).unwrap();
+        fs::rename(self.path(&format!("{disk}.away")), self.path(at)).unwrap();
+    }
+
+    fn lose_database(&self) {
+        fs::remove_file(self.path("data/kepler.db")).unwrap();
+    }
+
+    async fn command(&self, store: &Store, action: DiskAction, name: &str) -> Result<(), DiskCommandError> {
+        let disk = format!("{}/", self.path(name).display());
+        store.disks().command(DiskRequest { action, disk, force: false }).await
+    }
+
+    /// Every chunk is read back and has one file, and the counts of the disks agree with their files.
+    async fn assert_whole(&self, store: &Store) {
+        for chunk in &self.chunks {
+            assert_eq!(&store.chunks().read(chunk.id()).await.unwrap(), chunk);
+        }
+        let mut files = 0;
+        for disk in status(store).await.iter().filter(|disk| disk.state.is_readable()) {
+            assert_eq!(self.on(&disk.path).len() as u64, disk.chunks, "{disk:?}");
+            files += disk.chunks;
+        }
+        assert_eq!(files, self.chunks.len() as u64);
+    }
+}
+
+/// Checks the disks and does all background work. Returns whether the replicator would be told.
+async fn settle(store: &Store) -> bool {
+    let mut has_changed = store.disks().check().await.unwrap();
+    loop {
+        let worked = store.disks().work().await.unwrap();
+        has_changed |= worked.holdings_changed;
+        if !worked.has_more {
+            return has_changed;
+        }
+    }
+}
+
+async fn status(store: &Store) -> Vec<DiskStatus> {
+    store.disks().status().await.unwrap()
+}
+
+/// The states of the disks beside the data directory.
+async fn states(store: &Store) -> Vec<DiskState> {
+    status(store).await[1..].iter().map(|disk| disk.state).collect()
+}
+
+/// The chunks that the replicator would fetch.
+async fn lacking(store: &Store) -> usize {
+    store.holdings().page(None).await.unwrap().holdings.iter().filter(|held| held.kept && !held.file).count()
+}
+
+const OK: DiskState = DiskState::Ok;
+
+#[tokio::test]
+async fn one_disk_leaves_no_trace_and_further_ones_are_used_from_the_next_start() {
+    let mut machine = Machine::new();
+    let store = machine.open(&[]).await;
+    machine.fill(&store, &["data"]).await;
+    assert!(!store.disks().has_several() && !machine.path("data/disks.json").exists());
+    let alone = store.disks().default_capacity().await.unwrap();
+    store.close().await;
+
+    let store = machine.open(&["a", "b", "typo"]).await;
+    assert_eq!(states(&store).await, [OK, OK, DiskState::Missing]);
+    assert!(!machine.path("typo").exists());
+    assert!(status(&store).await[1].warning.as_ref().unwrap().contains("file system of the data directory"));
+    let usage = store.space().usage().await.unwrap();
+    assert!(usage.capacity < 2 * alone && usage.free <= usage.capacity, "one file system counts once");
+    machine.fill(&store, &["a", "b"]).await;
+    machine.assert_whole(&store).await;
+    let chunk = &machine.on("b")[0];
+    let part = store.chunks().read_part(chunk.id(), chunk.bytes().len() as u64, 3..9).await.unwrap();
+    assert_eq!(part.concat(), chunk.bytes().slice(3..9));
+}
+
+#[tokio::test]
+async fn a_disk_that_is_unmounted_costs_only_its_chunks_and_is_used_again_without_doubles() {
+    let (mut machine, store) = Machine::filled().await;
+    let lost = machine.on("a");
+    machine.unmount("a");
+    // Before any check has noticed it.
+    machine.fill(&store, &["data", "b"]).await;
+    assert!(settle(&store).await);
+    assert_eq!(states(&store).await, [DiskState::Missing, OK]);
+    assert_eq!(lacking(&store).await, lost.len());
+    assert_eq!(store.space().usage().await.unwrap().chunks, (machine.chunks.len() - lost.len()) as u64);
+    assert!(!settle(&store).await, "the replicator is told once");
+
+    // One is repaired meanwhile, and the others come back with the disk.
+    store.chunks().put(lost[0].clone(), &[]).await.unwrap();
+    machine.mount("a", "a");
+    assert!(settle(&store).await);
+    assert_eq!((states(&store).await, lacking(&store).await), (vec![OK, OK], 0));
+    machine.assert_whole(&store).await;
+    assert_eq!(store.dots_of(lost[1].id()).await.unwrap(), [dot(1)]);
+    machine.fill(&store, &["a"]).await;
+}
+
+#[tokio::test]
+async fn an_empty_mount_point_stays_empty_after_a_lost_database() {
+    let (mut machine, store) = Machine::filled().await;
+    let on_b = machine.on("b");
+    store.close().await;
+    machine.unmount("a");
+    machine.lose_database();
+    let store = Store::open(machine.config(&["a", "b"])).unwrap().0;
+    assert_eq!(
+        store.chunks().read(on_b[0].id()).await.unwrap(),
+        on_b[0],
+        "it is indexed by the start itself"
+    );
+    assert_eq!(states(&store).await, [DiskState::Missing, OK]);
+    machine.fill(&store, &["data", "b"]).await;
+    machine.mount("a", "a");
+    settle(&store).await;
+    machine.assert_whole(&store).await;
+    let found = store.references().kept(vec![machine.on("a")[0].id()]).await.unwrap().remove(0).unwrap();
+    assert!(found.recovered, "its references went with the database, so it must not be collected");
+}
+
+#[tokio::test]
+async fn disks_are_recognised_at_other_paths() {
+    let (machine, store) = Machine::filled().await;
+    ["a", "b"].iter().for_each(|name| machine.unmount(name));
+    machine.mount("a", "b");
+    machine.mount("b", "a");
+    settle(&store).await;
+    machine.assert_whole(&store).await;
+    store.close().await;
+    fs::rename(machine.path("a"), machine.path("c")).unwrap();
+    let store = machine.open(&["b", "c"]).await;
+    assert_eq!(states(&store).await, [OK, OK]);
+    machine.assert_whole(&store).await;
+}
+
+#[tokio::test]
+async fn a_disk_of_another_node_or_cluster_is_refused_and_left_alone() {
+    let (machine, store) = Machine::filled().await;
+    fs::write(machine.path("data/cluster"), "one\n").unwrap();
+    settle(&store).await;
+    fs::write(machine.path("a/chunks/1.tmp"), "being written").unwrap();
+    for (node, expected) in [("node-b", "belongs to node node-a"), ("node-a", "of another cluster")] {
+        let other =
+            Config { data_dir: machine.path(node), node: node.parse().unwrap(), ..machine.config(&[]) };
+        let first = Store::open(other.clone()).unwrap().0;
+        first.close().await;
+        fs::write(other.data_dir.join("cluster"), "two\n").unwrap();
+        let chunk_dirs = vec![machine.path("a"), machine.path("data")];
+        let other = Store::open(Config { chunk_dirs, ..other }).unwrap().0;
+        settle(&other).await;
+        assert_eq!(states(&other).await, [DiskState::Refused; 2]);
+        assert!(status(&other).await[1].detail.as_ref().unwrap().contains(expected));
+        assert!(machine.command(&other, DiskAction::Replace, "a").await.is_err());
+        assert_eq!(other.space().usage().await.unwrap().chunks, 0);
+    }
+    assert!(machine.path("a/chunks/1.tmp").exists());
+    machine.assert_whole(&store).await;
+}
+
+#[tokio::test]
+async fn the_disks_outlive_their_data_directory_with_the_cluster_of_their_chunks() {
+    let (mut machine, store) = Machine::filled().await;
+    fs::write(machine.path("data/cluster"), "one\n").unwrap();
+    settle(&store).await;
+    store.close().await;
+    machine.chunks = [machine.on("a"), machine.on("b")].concat();
+    fs::remove_dir_all(machine.path("data")).unwrap();
+    fs::write(machine.path("a/chunks/1.tmp"), "half").unwrap();
+    machine.assert_whole(&machine.open(&["a", "b"]).await).await;
+    assert_eq!(fs::read_to_string(machine.path("data/cluster")).unwrap(), "one\n");
+    assert!(!machine.path("a/chunks/1.tmp").exists());
+}
+
+#[tokio::test]
+async fn writes_go_around_a_disk_that_fails_and_its_unreadable_chunks_are_refetched() {
+    let (mut machine, store) = Machine::filled().await;
+    let lost = machine.on("a");
+    fs::remove_dir_all(machine.path("a/chunks")).unwrap();
+    fs::write(machine.path("a/chunks"), "no folder").unwrap();
+    machine.fill(&store, &["data", "b"]).await;
+    assert!(matches!(store.chunks().read(lost[0].id()).await, Err(ReadError::Io(_))));
+    assert!(settle(&store).await);
+    assert_eq!(states(&store).await, [DiskState::ReadOnly, OK]);
+    assert_eq!((status(&store).await[1].chunks, lacking(&store).await), (0, lost.len()));
+}
+
+#[tokio::test]
+async fn a_disk_that_takes_no_writes_is_copied_away_and_cleaned_when_it_recovers() {
+    let (machine, store) = Machine::filled().await;
+    store.close().await;
+    let files = machine.on("a").len();
+    // Neither the test write nor the removal of temporary files gets past this.
+    fs::create_dir(machine.path("a/chunks/probe.tmp")).unwrap();
+    let store = machine.open(&["a", "b"]).await;
+    assert_eq!(states(&store).await, [DiskState::ReadOnly, OK]);
+    assert_eq!((status(&store).await[1].chunks, machine.on("a").len(), lacking(&store).await), (0, files, 0));
+    fs::remove_dir(machine.path("a/chunks/probe.tmp")).unwrap();
+    settle(&store).await;
+    assert_eq!((states(&store).await, machine.on("a").len()), (vec![OK, OK], 0));
+    machine.assert_whole(&store).await;
+}
+
+#[tokio::test]
+async fn a_drain_survives_a_crash_and_the_drained_disk_leaves_unreported() {
+    let (mut machine, store) = Machine::filled().await;
+    let [first, second] = [0, 1].map(|at| machine.on("a")[at].clone());
+    machine.command(&store, DiskAction::Drain, "a").await.unwrap();
+    assert_eq!(states(&store).await, [DiskState::Draining, OK]);
+    store.close().await;
+    // Copied, but its row was not changed yet.
+    machine.copy(&first, "b");
+    let store = machine.open(&["a", "b"]).await;
+    assert_eq!(states(&store).await, [DiskState::Drained, OK]);
+    store.close().await;
+    // Its row was changed, but the old file not removed.
+    machine.copy(&second, "a");
+    let store = machine.open(&["a", "b"]).await;
+    machine.fill(&store, &["data", "b"]).await;
+    assert!(machine.on("a").is_empty());
+    machine.assert_whole(&store).await;
+
+    machine.command(&store, DiskAction::Resume, "a").await.unwrap();
+    machine.fill(&store, &["a"]).await;
+    machine.command(&store, DiskAction::Drain, "a").await.unwrap();
+    settle(&store).await;
+    store.close().await;
+    let store = machine.open(&["b"]).await;
+    assert_eq!(states(&store).await, [OK]);
+    machine.assert_whole(&store).await;
+}
+
+#[tokio::test]
+async fn a_drain_waits_for_a_chunk_that_is_still_arriving() {
+    let mut machine = Machine::new();
+    let store = machine.open(&["a"]).await;
+    let chunk = loop {
+        let chunk = chunk(&format!("{:8}", machine.chunks.len()).repeat(40_000));
+        let mut incoming = store.chunks().receive(chunk.id(), 320_000).await.unwrap();
+        let is_on_a = fs::read_dir(machine.path("a/chunks")).unwrap().next().is_some();
+        if is_on_a {
+            machine.command(&store, DiskAction::Drain, "a").await.unwrap();
+            settle(&store).await;
+            assert_eq!(states(&store).await, [DiskState::Draining]);
+        }
+        incoming.write(chunk.bytes().clone()).await.unwrap();
+        incoming.finish(&[dot(1)]).await.unwrap();
+        machine.chunks.push(chunk.clone());
+        if is_on_a {
+            break chunk;
+        }
+    };
+    settle(&store).await;
+    assert_eq!(states(&store).await, [DiskState::Drained]);
+    assert!(machine.file("data", &chunk).exists());
+    machine.assert_whole(&store).await;
+}
+
+#[tokio::test]
+async fn commands_that_would_lose_chunks_are_refused_with_the_reason() {
+    let (machine, store) = Machine::filled().await;
+    store.close().await;
+    machine.unmount("b");
+    let store = Store::open(Config { min_free: u64::MAX / 2, ..machine.config(&["a", "b"]) }).unwrap().0;
+    for (action, name, expected) in [
+        (DiskAction::Drain, "a", "does not fit"),
+        (DiskAction::Drain, "b", "cannot be read"),
+        (DiskAction::Drain, "data", "is the data directory"),
+        (DiskAction::Drain, "c", "is not a disk of this node"),
+        (DiskAction::Forget, "a", "can still be read"),
+        (DiskAction::Replace, "a", "still holds a disk"),
+    ] {
+        let error = machine.command(&store, action, name).await.unwrap_err().to_string();
+        assert!(error.contains(expected), "{action:?} {name}: {error}");
+    }
+    assert_eq!(states(&store).await, [DiskState::Full, DiskState::Missing]);
+}
+
+#[tokio::test]
+async fn a_dead_disk_is_replaced_or_given_up() {
+    let (mut machine, store) = Machine::filled().await;
+    ["a", "b"].iter().for_each(|name| machine.unmount(name));
+    settle(&store).await;
+    machine.command(&store, DiskAction::Replace, "a").await.unwrap();
+    machine.command(&store, DiskAction::Forget, "b").await.unwrap();
+    store.close().await;
+    let store = machine.open(&["a", "b"]).await;
+    assert_eq!(states(&store).await, [OK, DiskState::Unused]);
+    machine.fill(&store, &["data", "a"]).await;
+    assert!(fs::read_dir(machine.path("b")).unwrap().next().is_none());
+}
+
+#[tokio::test]
+async fn a_disk_that_is_no_longer_listed_is_reported_until_it_is_listed_again() {
+    let (machine, store) = Machine::filled().await;
+    store.close().await;
+    for _ in 0..2 {
+        let store = machine.open(&[]).await;
+        assert_eq!(states(&store).await, [DiskState::Unlisted; 2]);
+        assert_eq!(lacking(&store).await, machine.on("a").len() + machine.on("b").len());
+        store.close().await;
+    }
+    machine.assert_whole(&machine.open(&["a", "b"]).await).await;
+}
+
+#[tokio::test]
+async fn rewriting_quarantine_and_deletion_act_on_the_disk_of_the_file() {
+    let (mut machine, store) = Machine::filled().await;
+    let [rotten, rescued] = [0, 1].map(|at| machine.on("a")[at].clone());
+    fs::write(machine.file("a", &rotten), "rot").unwrap();
+    assert_eq!(store.scrubber().quarantine(rotten.id(), Unreadable::Stays).await.unwrap(), Looked::SetAside);
+    assert_eq!(fs::read_dir(machine.path("a/quarantine")).unwrap().count(), 1);
+    store.chunks().put(rotten, &[]).await.unwrap();
+
+    // Of two files the intact one stays, whichever the database names.
+    store.close().await;
+    machine.copy(&rescued, "b");
+    fs::write(machine.file("a", &rescued), "rot").unwrap();
+    let store = machine.open(&["a", "b"]).await;
+    machine.assert_whole(&store).await;
+
+    // A rewrite that has to go to another disk removes the earlier file.
+    machine.command(&store, DiskAction::Drain, "b").await.unwrap();
+    let [rewritten, deleted] = [0, 1].map(|at| machine.on("b")[at].clone());
+    fs::write(machine.file("b", &rewritten), "rot").unwrap();
+    store.chunks().put(rewritten, &[]).await.unwrap();
+    store.release().delete(deleted.id(), |_, _| Ok(())).await.unwrap().unwrap();
+    assert!(!machine.file("b", &deleted).exists());
+    machine.chunks.retain(|chunk| *chunk != deleted);
+    machine.assert_whole(&store).await;
+}
+
+#[tokio::test]
+async fn a_damaged_list_of_disks_is_never_taken_for_an_empty_one() {
+    let machine = Machine::new();
+    machine.open(&["a"]).await.close().await;
+    fs::write(machine.path("data/disks.json"), "{").unwrap();
+    assert!(matches!(Store::open(machine.config(&["a"])), Err(OpenError::Inventory(_))));
+}
