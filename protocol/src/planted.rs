@@ -121,7 +121,7 @@ pub enum Bug {
     /// Who is drained does not ask whether the others know all that its catalog knows.
     LeavesUnshared,
     // In erasure coding.
-    /// A copy is released as soon as its shards are on their way.
+    /// A copy is released once its first shard is stored, whether or not the others are.
     ReleasedBeforeShards,
     /// Two owners that hold the same index count as two.
     EqualShardsCount,

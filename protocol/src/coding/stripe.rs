@@ -245,7 +245,8 @@ impl Stripe {
             let differs = |slot: &&Slot| slot.held.is_some_and(|held| held.references != own.references);
             verdict.differing = slots.iter().filter(differs).map(|slot| (slot.node, slot.piece)).collect();
         }
-        if advances && all_answer && slots.iter().all(|slot| slot.held.is_some()) {
+        let needed = if Bug::ReleasedBeforeShards.is_planted() { 1 } else { slots.len() };
+        if advances && all_answer && slots.iter().filter(|slot| slot.held.is_some()).count() >= needed {
             verdict.surplus = self.surplus(&slots, goal);
             verdict.complete = slots;
         }
@@ -266,12 +267,12 @@ impl Stripe {
     }
 
     /// The pieces outside `slots`. Surplus copies in a cluster of copies are left to the handoff of copies, and a stripe that
-    /// nothing refers to is left to collection.
+    /// nothing refers to is left to collection. A piece whose references were lost stays until all owners keep theirs.
     fn surplus(&self, slots: &[Slot], goal: Redundancy) -> Vec<(NodeId, ChunkId)> {
         let is_needed = slots.iter().all(|slot| slot.held.is_some_and(|held| held.kept));
         self.pieces()
             .filter(|(_, piece)| {
-                (piece.kept || is_needed) && (piece.shard.is_some() || goal.scheme().is_some())
+                (piece.references != 0 || is_needed) && (piece.shard.is_some() || goal.scheme().is_some())
             })
             .map(|(node, piece)| (node, self.chunk.piece(piece.shard)))
             .filter(|held| slots.iter().all(|slot| (slot.node, slot.piece) != *held))

@@ -34,6 +34,10 @@ const MAX_RUNNING: usize = 4;
 const TURN: Duration = Duration::from_secs(15);
 const MAX_TURNS: usize = 2;
 
+/// For how long nothing is converted for an owner that failed to take its piece while others took theirs. Each such attempt
+/// leaves a partial stripe beside the old form, so one full disk would otherwise fill the others.
+const REFUSAL: Duration = Duration::from_secs(5);
+
 /// The order of jobs: margin, turn, this node's own shuffle, and the whole chunk.
 type Key = (i8, usize, u64, ChunkId);
 
@@ -77,16 +81,18 @@ pub(super) struct Mending {
     delayed: BTreeSet<(Instant, Key)>,
     running: BTreeMap<u64, Job>,
     last: u64,
+    /// Owners that have lately failed to take a piece, and until when that counts.
+    refusing: BTreeMap<NodeId, Instant>,
     /// Stripes have changed since the last round: health is due for another once the jobs have run out.
     has_progressed: bool,
 }
 
 impl Mending {
     /// Remembers a job in place of an earlier one for the stripe, or of the least urgent one if there is no room.
-    fn want(&mut self, key: Key, mut due: Instant, mut subject: Subject) {
+    fn want(&mut self, mut key: Key, mut due: Instant, mut subject: Subject) {
         if let Some(before) = self.forget(&key.3) {
-            due = due.min(before.due);
-            subject.handed_off |= before.subject.handed_off;
+            (key, due) = (key.min(before.key), due.min(before.due));
+            subject.merge(&before.subject);
         }
         if self.waiting.len() >= MAX_WAITING {
             let latest = self.delayed.last().map(|(_, key)| *key);
@@ -213,9 +219,13 @@ impl Replicator {
 
     /// A job's survey is complete.
     pub(super) fn job_surveyed(&mut self, now: Instant, number: u64, stripe: &Stripe) {
+        self.mending.refusing.retain(|_, until| now < *until);
         let Some(job) = self.mending.running.get(&number) else { return };
         let (me, chunk) = (self.config.node, stripe.chunk());
-        let verdict = self.judge_stripe(stripe, job.has_failed);
+        let mut verdict = self.judge_stripe(stripe, job.has_failed);
+        if verdict.lacking.iter().any(|(owner, _)| self.mending.refusing.contains_key(owner)) {
+            verdict = self.judge_stripe(stripe, true);
+        }
         let releasable = self.releasable(&job.subject, &verdict).filter(|_| self.may_delete());
         let may_attempt = job.attempts <= u8::from(job.has_failed);
         if job.has_progressed && job.attempts > 0 {
@@ -235,11 +245,6 @@ impl Replicator {
             self.set_step(number, Step::Reading(piece, complete));
             return self.act(Call::Job(number), |id| Action::References { id, chunks: vec![piece] });
         } else if may_attempt && !(lacking.is_empty() && differing.is_empty()) {
-            if Bug::ReleasedBeforeShards.is_planted()
-                && lacking.iter().any(|(_, piece)| piece.shard().is_some())
-            {
-                self.release_unpromised(now, chunk);
-            }
             lacking.extend(differing);
             let is_slow = self.rings.died_together() && stripe.margin() > 0;
             let pace = if is_slow { Pace::Tenth } else { Pace::Full };
@@ -254,14 +259,6 @@ impl Replicator {
             });
         }
         self.end_job(now, number);
-    }
-
-    /// Planted: the copy goes as soon as its shards are on their way.
-    fn release_unpromised(&mut self, now: Instant, chunk: ChunkId) {
-        let owners = BTreeSet::from([self.config.node]);
-        let (references, shards) = Default::default();
-        let claim = Claim { chunk, asked_at: now, promises: owners.clone(), owners, references, shards };
-        self.act(Call::Release(chunk), |id| Action::Release { id, claim });
     }
 
     fn tell(&mut self, node: NodeId, piece: ChunkId) {
@@ -281,17 +278,20 @@ impl Replicator {
         job.attempts += 1;
         job.has_failed =
             sent.len() != targets.len() || sent.iter().any(|sent| !matches!(sent, Sent::Stored(_)));
-        let stored = targets.into_iter().zip(sent).filter_map(|((to, piece), sent)| match sent {
-            Sent::Stored(bytes @ 1..) => Some((to, piece, *bytes)),
-            _ => None,
-        });
-        let stored: Vec<_> = stored.collect();
-        job.has_progressed |= !stored.is_empty();
+        let has_stored = sent.iter().any(|sent| matches!(sent, Sent::Stored(1..)));
+        job.has_progressed |= has_stored;
         let subject = job.subject.clone();
-        for (to, piece, bytes) in stored {
-            self.repaired = (self.repaired.0 + 1, self.repaired.1 + bytes);
-            self.rate.add(now, bytes);
-            self.events.push_back(Event::Moved { chunk: piece.whole(), to, bytes });
+        for ((to, piece), sent) in targets.into_iter().zip(sent) {
+            match *sent {
+                Sent::Stored(bytes @ 1..) => {
+                    self.repaired = (self.repaired.0 + 1, self.repaired.1 + bytes);
+                    self.rate.add(now, bytes);
+                    self.events.push_back(Event::Moved { chunk: piece.whole(), to, bytes });
+                }
+                // If no target took its piece, the cause may be this one chunk, which must not hold up the others.
+                Sent::Failed if has_stored => drop(self.mending.refusing.insert(to, now + REFUSAL)),
+                _ => {}
+            }
         }
         self.survey_stripes(Purpose::Job(number), vec![subject]);
     }
@@ -331,7 +331,7 @@ impl Replicator {
         else {
             return;
         };
-        if !is_promised {
+        if !is_promised && !Bug::ReleasedBeforeShards.is_planted() {
             return self.end_job(now, number);
         }
         *awaited -= 1;

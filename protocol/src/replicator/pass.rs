@@ -35,6 +35,8 @@ pub(super) struct Pass {
     sheet: Sheet,
     /// The last chunk that was looked at.
     pub(super) last: Option<ChunkId>,
+    /// The chunk of the last piece of a stripe that had its file.
+    pub(super) last_stripe: Option<ChunkId>,
     /// Where the pass goes on once fewer answers are awaited.
     held_back: Option<ChunkId>,
     /// The last pass found nothing that who leaves has still to hand over.
@@ -51,7 +53,7 @@ impl Pass {
 
 impl Replicator {
     pub(super) fn begin_pass(&mut self) {
-        (self.pass.counting, self.pass.last) = Default::default();
+        (self.pass.counting, self.pass.last, self.pass.last_stripe) = Default::default();
         self.fetches.begin_pass();
         self.releases.counted.clear();
         self.collection.candidates.clear();
@@ -133,6 +135,7 @@ impl Replicator {
             }
             (true, None) => {}
         }
+        self.count_unconverted(holding);
         if self.rings.is_striped(holding) {
             return self.piece(now, holding, note);
         }

@@ -247,8 +247,7 @@ pub fn release(claim: &Claim, facts: &Facts, now: Instant, breaker: bool) -> Res
     }
     let told = |dot: &Dot, worth: &Reference| worth.has_ended() || claim.references.contains(dot);
     let carried = facts.references.iter().all(|(dot, worth)| told(dot, worth));
-    let is_ignored = Bug::ReferencesLeftBehind.is_planted() || Bug::ReleasedBeforeShards.is_planted();
-    if carried || is_ignored { Ok(()) } else { Err(Kept::Referenced) }
+    if carried || Bug::ReferencesLeftBehind.is_planted() { Ok(()) } else { Err(Kept::Referenced) }
 }
 
 /// Whether a copy may be marked gone because nothing refers to it. `ready`: the catalog is ready and

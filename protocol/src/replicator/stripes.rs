@@ -14,6 +14,7 @@ use super::holding::{Holding, Note};
 use super::message::{Item, MAX_CHUNKS, Question};
 use super::{Action, DEADLINE, Replicator};
 use crate::chunk::ChunkId;
+use crate::coding::is_codable;
 use crate::coding::stripe::{Piece, Stripe, Verdict};
 use crate::node_id::NodeId;
 use crate::shard::Redundancy;
@@ -23,7 +24,7 @@ use crate::time::Instant;
 const MAX_OPEN: usize = 4;
 
 /// Unreadable chunks that health lists by id; further ones are counted.
-const MAX_LISTED: usize = if cfg!(test) { 16 } else { 1024 };
+pub(super) const MAX_LISTED: usize = if cfg!(test) { 16 } else { 1024 };
 
 /// A piece that no version refers to yet is left alone for this long: its upload is still storing the others.
 const SETTLING: Duration = Duration::from_secs(60);
@@ -50,6 +51,14 @@ impl Subject {
     pub(super) fn of(piece: ChunkId) -> Self {
         let form = Redundancy::of(piece.shard());
         Self { stripe: Stripe::new(piece), size: 0, live: false, handed_off: false, form }
+    }
+
+    /// Adds what is known from another piece of the stripe.
+    pub(super) fn merge(&mut self, other: &Self) {
+        self.size = self.size.max(other.size);
+        self.live |= other.live;
+        self.handed_off |= other.handed_off;
+        self.form = self.form.max(other.form);
     }
 }
 
@@ -159,12 +168,28 @@ impl Stripes {
 }
 
 impl Replicator {
+    /// Counts a holding that is not in the cluster's form, also if too few nodes are up to convert it.
+    pub(super) fn count_unconverted(&mut self, holding: &Holding) {
+        let Holding { chunk, size, file, kept, .. } = *holding;
+        let form = Redundancy::of(chunk.shard());
+        let is_due = form != self.rings.redundancy() && (form.scheme().is_some() || is_codable(&chunk, size));
+        if is_due
+            && kept
+            && file
+            && self.rounds.is_counting()
+            && let Some(Round { tally, .. }) = &mut self.stripes.round
+        {
+            tally.unconverted += 1;
+            tally.unconverted_bytes += size;
+        }
+    }
+
     /// The pass meets a shard, or a copy that is to be coded.
     pub(super) fn piece(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
         let Holding { chunk, size, file, kept, live, age, references, .. } = *holding;
-        let form = Redundancy::of(chunk.shard());
-        let is_converted = form == self.rings.redundancy();
-        let is_second = self.pass.last.is_some_and(|last| last.whole() == chunk.whole());
+        let is_converted = Redundancy::of(chunk.shard()) == self.rings.redundancy();
+        // The row of a lost piece can stay for good, and must not make the piece after it look like a second one.
+        let is_second = file && self.pass.last_stripe.replace(chunk.whole()) == Some(chunk.whole());
         let is_in_place = is_converted && self.rings.is_mine(&chunk);
         let is_surplus = file && (!is_in_place || is_second);
         if !kept && !is_surplus {
@@ -177,30 +202,24 @@ impl Replicator {
             is_listed = is_in_place && !is_second && self.count_shard(chunk, references);
         }
         let handed_off = is_converted && !is_in_place && file && self.is_past_grace(now, holding, note);
-        let is_counting = self.rounds.is_counting();
-        let Some(round) = &mut self.stripes.round else { return };
-        if is_counting && !is_converted && kept && file {
-            round.tally.unconverted += 1;
-            round.tally.unconverted_bytes += size;
-        }
+        let Some(round) = &self.stripes.round else { return };
         let is_new = age <= now.since(self.stripes.checked_to) + 2 * SETTLING;
         let is_suspect = is_surplus || !file || is_new || (round.surveys_all && self.rings.leads(&chunk));
         // The pass that lists differences leaves out what the pass that counted has surveyed.
-        let is_due = if is_counting { is_suspect } else { is_listed && !is_suspect };
+        let is_due = if self.rounds.is_counting() { is_suspect } else { is_listed && !is_suspect };
         let is_uploading = kept && !live && age < SETTLING && !self.rings.is_leaving();
         if !is_due || is_uploading {
             return;
         }
-        match self.stripes.sheet.last_mut().filter(|last| last.stripe.chunk() == chunk.whole()) {
-            Some(last) => {
-                (last.live, last.handed_off) = (last.live || live, last.handed_off || handed_off);
-                last.form = last.form.max(form);
-            }
-            None => self.stripes.sheet.push(Subject { size, live, handed_off, ..Subject::of(chunk) }),
+        let subject = Subject { size, live, handed_off, ..Subject::of(chunk) };
+        if let Some(last) = self.stripes.sheet.last_mut().filter(|last| last.stripe.chunk() == chunk.whole())
+        {
+            return last.merge(&subject);
         }
         if self.stripes.sheet.len() >= MAX_CHUNKS {
             self.survey_sheet();
         }
+        self.stripes.sheet.push(subject);
     }
 
     /// Counts a shard for the other owners, under one id for all indexes. Whether it is listed for any of them.
@@ -289,7 +308,8 @@ impl Replicator {
         let has_work = self.plan_job(now, subject, margin, &verdict);
         let wanted = self.rings.layout(&chunk, self.rings.redundancy()).margin();
         let Some(Round { tally, .. }) = &mut self.stripes.round else { return };
-        tally.troubled |= has_work || verdict.complete.is_empty();
+        let is_needed = stripe.pieces().any(|(_, piece)| piece.kept);
+        tally.troubled |= has_work || (is_needed && verdict.complete.is_empty());
         if !subject.live {
             return;
         }
