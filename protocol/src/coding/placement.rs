@@ -181,3 +181,6 @@ pub fn hit_needs(scheme: Scheme, durability: Durability) -> usize {
         Durability::Quorum | Durability::Fast => scheme.data() + 1,
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -283,3 +283,6 @@ impl Stripe {
 fn small(count: usize) -> i8 {
     i8::try_from(count).unwrap_or(i8::MAX)
 }
+
+#[cfg(test)]
+mod tests;

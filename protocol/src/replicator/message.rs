@@ -210,6 +210,7 @@ mod tests {
     use super::*;
     use crate::chunk::Codec;
     use crate::fuzz;
+    use crate::shard::Scheme;
     use crate::version::Origin;
 
     fn question(bytes: &[u8]) -> Option<Question> {
@@ -226,11 +227,14 @@ mod tests {
         let dot = Dot { origin: Origin { node: "eu.a".parse().unwrap(), generation: 7 }, sequence: 3 };
         let prefix = Prefix::of(u64::MAX, MAX_DEPTH);
         let fingerprint = Fingerprint::default();
+        let shard = Scheme::FourPlusTwo.shard(5);
         let questions = [
             Question::Compare(Compare { ranges: vec![Range { prefix: Prefix::ROOT, fingerprint }] }),
             Question::Held(Held { chunks: vec![Item { chunk, references: u64::MAX }] }),
             Question::Vouch(Vouch { chunk, dots: vec![dot, dot] }),
             Question::VouchAll(vec![Vouch { chunk, dots: vec![dot] }, Vouch { chunk, dots: vec![] }]),
+            Question::Pieces(vec![chunk]),
+            Question::Review(chunk.piece(shard)),
         ];
         let answers = [
             Answer::Differ(vec![Prefix::ROOT, prefix]),
@@ -238,6 +242,14 @@ mod tests {
             Answer::Holds(vec![Holds::Same, Holds::Other, Holds::Lacks, Holds::NotMine]),
             Answer::Vouched(true),
             Answer::VouchedAll(vec![true, false]),
+            Answer::Pieces(vec![
+                vec![
+                    Piece { shard: None, references: 0, kept: false },
+                    Piece { shard, references: 7, kept: true },
+                ],
+                vec![],
+            ]),
+            Answer::Noted,
         ];
         (questions.map(|q| q.to_bytes()).into(), answers.map(|a| a.to_bytes()).into())
     }
@@ -263,6 +275,19 @@ mod tests {
         let (questions, answers) = examples();
         fuzz::ignores_later_fields(&questions, question);
         fuzz::ignores_later_fields(&answers, answer);
+    }
+
+    #[test]
+    fn the_largest_survey_fits_and_a_larger_one_is_refused() {
+        let chunk = ChunkId::of(Codec::Raw, b"a");
+        let asks = |chunks| question(&Question::Pieces(vec![chunk; chunks]).to_bytes()).is_some();
+        assert!(asks(MAX_CHUNKS) && !asks(MAX_CHUNKS + 1));
+        let piece = Piece { shard: Scheme::EightPlusThree.shard(10), references: u64::MAX, kept: true };
+        let told = |chunks, pieces| Answer::Pieces(vec![vec![piece; pieces]; chunks]).to_bytes();
+        assert!(answer(&told(MAX_CHUNKS, MAX_PIECES)).is_some());
+        assert!(answer(&told(MAX_CHUNKS + 1, 1)).is_none() && answer(&told(1, MAX_PIECES + 1)).is_none());
+        assert!(told(1024, MAX_PIECES).len() <= MAX_MESSAGE_BYTES, "with the limit that ships");
+        assert_eq!(MAX_PIECES, 1 + Scheme::ALL.into_iter().flat_map(Scheme::shards).count());
     }
 
     #[test]

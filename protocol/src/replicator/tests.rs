@@ -1,6 +1,7 @@
 //! The machines together, in a toy cluster.
 
 mod beyond;
+mod coding;
 mod lost;
 mod promises;
 mod wire;

@@ -323,3 +323,30 @@ fn tokens_at_one_position_are_ordered_by_node_id_and_the_walk_wraps() {
     inner.pick_owners(10, &mut picks);
     assert_eq!(picks, [1, 2, 0]);
 }
+
+#[test]
+fn shards_are_spread_evenly_over_zones_and_a_join_displaces_one_holder_at_most() {
+    let mut random = fastrand::Rng::with_seed(1);
+    for _ in 0..30 {
+        let zones = &["a", "b", "c", "d", "e"][..random.usize(1..=5)];
+        let mut nodes = equal_nodes("n", random.usize(3..16));
+        for node in &mut nodes {
+            (node.zone, node.capacity) = (random.choice(zones).copied(), REFERENCE / random.u64(8..32));
+        }
+        let (newcomer, members) = nodes.split_last().unwrap();
+        let (before, after) =
+            (Ring::build(REFERENCE, members.to_vec()), Ring::build(REFERENCE, nodes.clone()));
+        for (key, n) in random_keys(2, 30).into_iter().zip([3, 6, 11].into_iter().cycle()) {
+            let holders: BTreeSet<NodeId> = after.spread(key, n).into_iter().collect();
+            assert_eq!(holders.len(), n.min(nodes.len()));
+            let taken =
+                |zone| nodes.iter().filter(|node| node.zone == zone && holders.contains(&node.id)).count();
+            let most = nodes.iter().map(|node| taken(node.zone)).max().unwrap();
+            // So no zone has more than m shards if any placement allows that.
+            let mut unused = nodes.iter().filter(|node| !holders.contains(&node.id));
+            assert!(unused.all(|node| taken(node.zone) + 1 >= most), "{holders:?} of {nodes:?}");
+            let old = before.spread(key, n);
+            assert!(holders.iter().all(|holder| old.contains(holder) || *holder == newcomer.id));
+        }
+    }
+}

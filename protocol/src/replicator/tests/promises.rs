@@ -1,12 +1,13 @@
 //! Promises and releases alone, without the machine that asks for them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::world::chunk;
 use crate::node_id::NodeId;
 use crate::replicator::memory::{ChunkRows, Judge};
-use crate::replicator::rules::{Claim, GcGrace, PROMISE, PROMISE_VALID, Reference};
+use crate::replicator::rules::{self, Claim, Facts, GcGrace, Kept, PROMISE, PROMISE_VALID, Reference};
+use crate::shard::Scheme;
 use crate::time::Instant;
 use crate::version::Dot;
 
@@ -99,5 +100,40 @@ pub fn promises(seed: u64) -> Result<(), String> {
 fn whoever_releases_leaves_enough_copies_in_any_order_of_steps() {
     for seed in 0..1000 {
         assert_eq!(promises(seed), Ok(()), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_release_against_shards_needs_every_index_of_one_scheme_from_a_node_of_its_own() {
+    let ids =
+        |count: usize| -> BTreeSet<NodeId> { (0..count).map(|i| format!("n{i}").parse().unwrap()).collect() };
+    let facts = Facts {
+        here: true,
+        promised_until: None,
+        references: BTreeMap::new(),
+        recovered: false,
+        unreferenced_for: None,
+    };
+    let release = |owners, promises, shards: [(Scheme, usize); 3]| {
+        let claim = Claim {
+            chunk: chunk(1),
+            asked_at: Instant::ZERO,
+            owners: ids(owners),
+            promises: ids(promises),
+            references: BTreeSet::new(),
+            shards: shards.iter().filter_map(|(scheme, index)| scheme.shard(*index)).collect(),
+        };
+        rules::release(&claim, &facts, Instant::ZERO, false)
+    };
+    let (two, four) = (Scheme::TwoPlusOne, Scheme::FourPlusTwo);
+    assert_eq!(release(3, 3, [(two, 2), (two, 0), (two, 1)]), Ok(()));
+    for (owners, promises, shards) in [
+        (3, 2, [(two, 0), (two, 1), (two, 2)]),
+        (2, 2, [(two, 0), (two, 1), (two, 2)]),
+        (3, 3, [(two, 0), (two, 1), (two, 1)]),
+        (3, 3, [(two, 0), (two, 1), (four, 2)]),
+        (3, 3, [(four, 0), (four, 1), (four, 2)]),
+    ] {
+        assert_eq!(release(owners, promises, shards), Err(Kept::NoPromise), "{owners} {promises} {shards:?}");
     }
 }

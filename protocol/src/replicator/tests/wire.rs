@@ -1,9 +1,11 @@
 //! Questions and answers on the wire.
 
 use crate::chunk::{ChunkId, Codec};
+use crate::coding::stripe::Piece;
 use crate::recorded::{self, MESSAGES};
 use crate::replicator::holding::{Fingerprint, MAX_DEPTH, Prefix};
 use crate::replicator::message::{Answer, Compare, Held, Holds, Item, Question, Range, Vouch};
+use crate::shard::Scheme;
 use crate::version::{Dot, Origin};
 use crate::wire::Message;
 
@@ -12,11 +14,14 @@ fn questions_and_answers_are_written_and_read_as_recorded() {
     let chunk = ChunkId::of(Codec::Raw, b"a");
     let dot = Dot { origin: Origin { node: "eu.a".parse().unwrap(), generation: 7 }, sequence: 3 };
     let prefix = Prefix::of(u64::MAX, MAX_DEPTH);
+    let shard = Scheme::FourPlusTwo.shard(5);
     let questions = [
         Question::Compare(Compare { ranges: vec![Range { prefix, fingerprint: Fingerprint::default() }] }),
         Question::Held(Held { chunks: vec![Item { chunk, references: u64::MAX }] }),
         Question::Vouch(Vouch { chunk, dots: vec![dot] }),
         Question::VouchAll(vec![Vouch { chunk, dots: vec![dot] }, Vouch { chunk, dots: vec![] }]),
+        Question::Pieces(vec![chunk]),
+        Question::Review(chunk.piece(shard)),
     ];
     let (kind, read) = (|q: &Question| format!("{q:?}"), |bytes: &[u8]| Question::from_bytes(bytes).ok());
     recorded::hold(MESSAGES, "replicator.question", &questions, kind, Question::to_bytes, read);
@@ -26,6 +31,14 @@ fn questions_and_answers_are_written_and_read_as_recorded() {
         Answer::Holds(vec![Holds::Same, Holds::Other, Holds::Lacks, Holds::NotMine]),
         Answer::Vouched(true),
         Answer::VouchedAll(vec![true, false]),
+        Answer::Pieces(vec![
+            vec![
+                Piece { shard: None, references: 0, kept: false },
+                Piece { shard, references: 7, kept: true },
+            ],
+            vec![],
+        ]),
+        Answer::Noted,
     ];
     let (kind, read) = (|a: &Answer| format!("{a:?}"), |bytes: &[u8]| Answer::from_bytes(bytes).ok());
     recorded::hold(MESSAGES, "replicator.answer", &answers, kind, Answer::to_bytes, read);

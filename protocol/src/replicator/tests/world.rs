@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::chunk::{ChunkId, Codec};
+use crate::coding::stripe::{Piece, Stripe};
 use crate::identity::{ClusterId, DatabaseId};
 use crate::node_id::NodeId;
 use crate::planted::Bug;
@@ -28,6 +29,7 @@ enum Event {
     Input { to: usize, run: u64, input: Input },
     Ask { from: usize, run: u64, id: ActionId, to: usize, question: Question },
     Arrive { from: usize, run: u64, id: ActionId, to: usize, chunk: ChunkId, dots: Vec<Dot>, recovered: bool },
+    Mend { at: usize, run: u64, id: ActionId, chunk: ChunkId, targets: Vec<(NodeId, ChunkId)> },
     Unlink { at: usize, run: u64, chunk: ChunkId, done: Option<(ActionId, Done)> },
     Wake { at: usize, run: u64 },
     Believe { at: usize, about: usize, state: State },
@@ -62,6 +64,16 @@ pub struct World {
     pub roster: Roster,
     pub config: fn(NodeId) -> Config,
     pub loss: f64,
+    /// Of every chunk and shard.
+    pub size: u64,
+    /// The least margin that the release of a stripe's piece may leave.
+    pub least_margin: i8,
+    /// Takes no new pieces.
+    pub full: Option<usize>,
+    /// Looks alive and answers no question.
+    pub silent: Option<usize>,
+    /// Stripes that the stores were asked about.
+    pub inspected: usize,
     /// Questions for promises take up to 15 s, and files are unlinked up to two after they were marked.
     pub slow: bool,
     /// How many times longer each sending takes.
@@ -149,6 +161,11 @@ impl World {
             roster: Roster { number: 1, constants, redundancy: None, members },
             config: quick,
             loss: 0.0,
+            size: SIZE,
+            least_margin: 0,
+            full: None,
+            silent: None,
+            inspected: 0,
             slow: false,
             lag: 1,
             stalled: None,
@@ -309,6 +326,25 @@ impl World {
         (0..self.nodes.len()).filter(|at| whole(&self.nodes[*at])).collect()
     }
 
+    /// The intact pieces of a chunk on the nodes that `counts` picks.
+    pub fn stripe(&self, chunk: &ChunkId, counts: impl Fn(usize) -> bool) -> Stripe {
+        let mut stripe = Stripe::new(*chunk);
+        for at in (0..self.nodes.len()).filter(|at| counts(*at)) {
+            stripe.answer(self.nodes[at].id, self.pieces(at, chunk));
+        }
+        stripe
+    }
+
+    fn pieces(&self, at: usize, chunk: &ChunkId) -> Vec<Piece> {
+        let node = &self.nodes[at];
+        let worth = |dot: &Dot| Self::worth(&self.fates, self.now, at, dot);
+        node.rows.pieces(&worth, chunk, |piece| node.files.contains(piece) && !node.rotten.contains(piece))
+    }
+
+    pub fn place_of(&self, id: &NodeId) -> usize {
+        self.nodes.iter().position(|node| node.id == *id).unwrap()
+    }
+
     /// Who should hold a chunk, as whoever knows all would say.
     pub fn owners(&self, chunk: &ChunkId) -> BTreeSet<usize> {
         let members =
@@ -331,7 +367,7 @@ impl World {
             let mut copies = 0;
             for owner in machine.rings.present_owners(chunk) {
                 let to = self.nodes.iter().position(|n| n.id == owner).unwrap();
-                if self.is_up(to) && self.nodes[to].rows.enter(*chunk, SIZE, &[dot], false) {
+                if self.is_up(to) && self.nodes[to].rows.enter(*chunk, self.size, &[dot], false) {
                     self.nodes[to].files.insert(*chunk);
                     copies += 1;
                 }
@@ -470,12 +506,11 @@ impl World {
             Action::Release { id, claim } => match node.rows.release(&judge, &claim) {
                 Ok(bytes) => {
                     let chunk = claim.chunk;
-                    let others = self.holders(&chunk).into_iter().filter(|other| *other != at).count();
-                    if others < self.roster.replicas() && !self.nodes[at].believes.contains(&State::Leaving) {
-                        let why = format!("I8: n{at} releases {chunk} with {others} copies elsewhere");
-                        self.broken.push(why);
+                    if self.roster.redundancy.is_some() {
+                        self.released_piece(at, &chunk);
+                    } else {
+                        self.released_copy(at, &chunk);
                     }
-                    self.carried(at, &claim.chunk);
                     let done = Some((id, Done::Released(Ok(bytes))));
                     let time = self.some(0, if self.slow { 2000 } else { 60 });
                     self.after(time, Event::Unlink { at, run, chunk, done });
@@ -509,7 +544,17 @@ impl World {
             // No chunk loses all its disks here.
             Action::Search { id, .. } => (id, Done::Searched(true), 50),
             // Nothing is unreadable here.
-            Action::SetAside { .. } | Action::Inspect { .. } | Action::Mend { .. } => return,
+            Action::SetAside { .. } => return,
+            Action::Inspect { id, chunks } => {
+                self.inspected += chunks.len();
+                let of = |chunk| node.rows.pieces(&worth, chunk, |piece| node.files.contains(piece));
+                (id, Done::Inspected(Some(chunks.iter().map(of).collect())), 2)
+            }
+            Action::Mend { .. } if self.stalled == Some(at) => return,
+            Action::Mend { id, chunk, targets, .. } => {
+                let time = self.some(50, 400) * self.lag;
+                return self.after(time, Event::Mend { at, run, id, chunk, targets });
+            }
             Action::Scrub { id, restart, limit } => {
                 let (files, rotten) = (&node.files, &node.rotten);
                 let whole = |chunk: &ChunkId| files.contains(chunk) && !rotten.contains(chunk);
@@ -541,6 +586,44 @@ impl World {
         }
     }
 
+    /// Brings pieces to their owners, with the references of all pieces on `at`.
+    fn mend(&mut self, at: usize, chunk: ChunkId, targets: &[(NodeId, ChunkId)]) -> Vec<Sent> {
+        let is_readable = self.stripe(&chunk, |other| self.is_up(other)).margin() >= 0;
+        let own: Vec<ChunkId> =
+            self.pieces(at, &chunk).iter().map(|piece| chunk.piece(piece.shard)).collect();
+        let rows = own.iter().filter_map(|piece| self.nodes[at].rows.row(piece));
+        let dots: Vec<Dot> = rows.clone().flat_map(|row| row.dots.iter().copied()).collect();
+        let recovered = rows.clone().any(|row| row.recovered);
+        let bring = |(to, piece): &(NodeId, ChunkId)| {
+            let to = self.place_of(to);
+            let is_held = self.holders(piece).contains(&to);
+            let can_store = self.full != Some(to) && (is_readable || own.contains(piece));
+            let is_taken = !own.is_empty() && self.is_up(to) && (is_held || can_store);
+            if !is_taken || !self.nodes[to].rows.enter(*piece, self.size, &dots, recovered) {
+                return Sent::Failed;
+            }
+            self.nodes[to].files.insert(*piece);
+            self.sent += u64::from(!is_held);
+            Sent::Stored(if is_held { 0 } else { self.size })
+        };
+        targets.iter().map(bring).collect()
+    }
+
+    fn released_piece(&mut self, at: usize, piece: &ChunkId) {
+        let margin = self.stripe(piece, |_| true).margin();
+        if margin < self.least_margin {
+            self.broken.push(format!("I8: n{at} releases {piece} and leaves a margin of {margin}"));
+        }
+    }
+
+    fn released_copy(&mut self, at: usize, chunk: &ChunkId) {
+        let others = self.holders(chunk).into_iter().filter(|other| *other != at).count();
+        if others < self.roster.replicas() && !self.nodes[at].believes.contains(&State::Leaving) {
+            self.broken.push(format!("I8: n{at} releases {chunk} with {others} copies elsewhere"));
+        }
+        self.carried(at, chunk);
+    }
+
     /// I7: whatever keeps this copy here keeps one elsewhere.
     fn carried(&mut self, at: usize, chunk: &ChunkId) {
         let row = self.nodes[at].rows.row(chunk).cloned().unwrap_or_default();
@@ -558,7 +641,7 @@ impl World {
     fn step(&mut self, event: Event) {
         match event {
             Event::Input { to, run, input } if run == self.nodes[to].run => self.input(to, input),
-            Event::Ask { from, run, id, to, question } if self.is_up(to) => {
+            Event::Ask { from, run, id, to, question } if self.is_up(to) && self.silent != Some(to) => {
                 self.tokens += 1;
                 let token = self.tokens;
                 self.nodes[to].open.insert(token, (from, run, id));
@@ -568,7 +651,7 @@ impl World {
             Event::Arrive { from, run, id, to, chunk, dots, recovered } => {
                 let mut bytes = 0;
                 let node = &mut self.nodes[to];
-                let stored = node.machine.is_some() && node.rows.enter(chunk, SIZE, &dots, recovered);
+                let stored = node.machine.is_some() && node.rows.enter(chunk, self.size, &dots, recovered);
                 if stored && node.files.insert(chunk) {
                     bytes = SIZE;
                     self.sent += 1;
@@ -577,6 +660,10 @@ impl World {
                 let input = Input::Done { id, done };
                 let time = self.some(1, 40);
                 self.after(time, Event::Input { to: from, run, input });
+            }
+            Event::Mend { at, run, id, chunk, targets } if run == self.nodes[at].run && self.is_up(at) => {
+                let sent = self.mend(at, chunk, &targets);
+                self.done(at, Duration::from_millis(5), id, Done::Mended(sent));
             }
             Event::Unlink { at, run, chunk, done } if run == self.nodes[at].run && self.is_up(at) => {
                 self.nodes[at].files.remove(&chunk);
