@@ -22,6 +22,7 @@ use kepler_protocol::api;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::ring::Ring;
 use kepler_protocol::roster::Roster;
+use kepler_protocol::shard::{Redundancy, Scheme};
 use kepler_protocol::view::View;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, broadcast, watch};
 use tracing::debug;
@@ -96,6 +97,16 @@ impl RosterStatus {
     /// The owners of a chunk if every member of the roster were up.
     pub fn owners(&self, key: u64) -> Vec<NodeId> {
         self.ring.owners(key, self.roster.as_ref().map_or(0, |roster| roster.copies()))
+    }
+
+    /// How large chunks are stored; `None` if the cluster has never been coded, so that no shard exists.
+    pub fn redundancy(&self) -> Option<Redundancy> {
+        self.roster.as_ref()?.redundancy
+    }
+
+    /// The owners of a chunk's shards if every member of the roster were up.
+    pub fn shard_owners(&self, key: u64, scheme: Scheme) -> Vec<NodeId> {
+        self.ring.spread(key, scheme.width())
     }
 
     /// The roster, once there is one.

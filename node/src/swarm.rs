@@ -52,6 +52,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use kepler_protocol::chunk::{Chunk, ChunkId};
 use kepler_protocol::node_id::NodeId;
+use kepler_protocol::shard::{Scheme, Shard};
 use kepler_protocol::version::Dot;
 use libp2p::swarm::Stream;
 use tokio::sync::oneshot;
@@ -171,6 +172,27 @@ pub trait ChunkStore: Send + Sync + 'static {
     /// Recording failed.
     async fn refer_known(&self, ids: Vec<ChunkId>, _dot: Dot) -> Result<Vec<bool>, Refusal> {
         Ok(vec![false; ids.len()])
+    }
+
+    /// Like [`ChunkStore::refer_known`], for every shard of `scheme` that is here; which shards those are.
+    ///
+    /// # Errors
+    /// Recording failed.
+    async fn refer_shards(
+        &self,
+        ids: Vec<ChunkId>,
+        _scheme: Scheme,
+        _dot: Dot,
+    ) -> Result<Vec<Vec<Shard>>, Refusal> {
+        Ok(vec![Vec::new(); ids.len()])
+    }
+
+    /// The shards of each of these chunks that are here, in the order asked; `None` stands for a whole copy.
+    ///
+    /// # Errors
+    /// The index cannot be read.
+    async fn pieces(&self, ids: Vec<ChunkId>) -> Result<Vec<Vec<Option<Shard>>>, Refusal> {
+        Ok(self.held(ids).await?.into_iter().map(|held| Vec::from_iter(held.then_some(None))).collect())
     }
 
     /// Notes that references of a chunk that is here may have been lost with a database elsewhere.

@@ -8,11 +8,13 @@
 //! | [`codec`] | the bytes of the shards |
 //! | [`stripe`] | how many lost nodes a stripe survives, which owner keeps which index, and what is left to do |
 //! | [`placement`] | whether a write is stored as shards or falls back to copies |
+//! | [`retrieval`] | which pieces a reader asks for, and when it decodes |
 //!
 //! The replicator converts and repairs stripes. [`crate::shard`] has the schemes and the stored format.
 
 pub mod codec;
 pub mod placement;
+pub mod retrieval;
 pub mod stripe;
 
 use crate::chunk::{ChunkId, Codec};

@@ -241,9 +241,13 @@ impl Link {
 
     /// When a chunk would have arrived that is asked for now. Reads go to the replica for which this is least.
     pub fn read_time(&self, now: Instant, bytes: u64) -> Duration {
-        let failed_lately = self.read_failed.is_some_and(|at| now.since(at) < PENALTY.1);
-        let penalty = if failed_lately { PENALTY.0 } else { Duration::ZERO };
+        let penalty = if self.has_failed_lately(now) { PENALTY.0 } else { Duration::ZERO };
         penalty + self.shortest_round_trip() + self.receive_time(self.half(Direction::Receive).queued + bytes)
+    }
+
+    /// Whether the peer has failed a read so recently that other holders are preferred.
+    pub fn has_failed_lately(&self, now: Instant) -> bool {
+        self.read_failed.is_some_and(|at| now.since(at) < PENALTY.1)
     }
 
     /// The peer did not deliver a chunk, or another replica delivered it first.

@@ -15,6 +15,7 @@ use crate::api::{Durability, Queued, Replicas};
 use crate::catalog::command::{Outcome, Refusal};
 use crate::chunk::ChunkId;
 use crate::node_id::NodeId;
+use crate::shard::Scheme;
 use crate::version::Dot;
 
 /// A copy that is owed.
@@ -45,7 +46,9 @@ pub struct Progress {
     dot: Dot,
     /// The least number of copies over all chunks.
     least: usize,
-    /// Who acknowledged anything.
+    /// The number of copies that a complete stripe is worth, the least over all coded chunks.
+    most: usize,
+    /// The nodes that acknowledged anything.
     nodes: BTreeSet<NodeId>,
     /// How many chunks each node is owed.
     queued: BTreeMap<NodeId, u64>,
@@ -56,7 +59,8 @@ pub struct Progress {
 impl Progress {
     /// A write has its dot.
     pub fn new(dot: Dot) -> Self {
-        Self { dot, least: usize::MAX, nodes: BTreeSet::new(), queued: BTreeMap::new(), owed: Vec::new() }
+        let (least, most) = (usize::MAX, usize::MAX);
+        Self { dot, least, most, nodes: BTreeSet::new(), queued: BTreeMap::new(), owed: Vec::new() }
     }
 
     /// A chunk is as durable as the write asked.
@@ -66,6 +70,13 @@ impl Progress {
             *self.queued.entry(*target).or_default() += 1;
             self.owed.push(Owed { chunk, target: *target, dot: self.dot });
         }
+    }
+
+    /// A chunk is stored as distinct shards on `holders`. It counts as the number of copies that survive as many lost disks.
+    pub fn coded(&mut self, scheme: Scheme, holders: &[NodeId]) {
+        self.least = self.least.min((holders.len() + 1).saturating_sub(scheme.data()));
+        self.most = self.most.min(scheme.parity() + 1);
+        self.nodes.extend(holders);
     }
 
     fn count(&mut self, acked: &[NodeId]) {
@@ -101,7 +112,7 @@ impl Progress {
     pub fn into_replicas(mut self, acked: &[NodeId], wanted: usize) -> Replicas {
         self.count(acked);
         Replicas {
-            wanted,
+            wanted: wanted.min(self.most),
             acked: self.least,
             nodes: self.nodes.into_iter().collect(),
             queued: self.queued.into_iter().map(|(node, chunks)| Queued { node, chunks }).collect(),

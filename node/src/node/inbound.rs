@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kepler_protocol::chunk::{Chunk, ChunkId};
+use kepler_protocol::shard::{Scheme, Shard};
 use kepler_protocol::version::Dot;
 use kepler_protocol::wire::operations::Question;
 use tokio::sync::mpsc;
@@ -141,6 +142,27 @@ impl swarm::ChunkStore for PeerStore {
             warn!(%error, "could not record references for a peer");
             Refusal::Failed
         })
+    }
+
+    async fn refer_shards(
+        &self,
+        ids: Vec<ChunkId>,
+        scheme: Scheme,
+        dot: Dot,
+    ) -> Result<Vec<Vec<Shard>>, Refusal> {
+        self.stays()?;
+        self.store.chunks().refer_shards(ids, scheme, dot).await.map_err(|error| {
+            warn!(%error, "could not record references for a peer");
+            Refusal::Failed
+        })
+    }
+
+    async fn pieces(&self, ids: Vec<ChunkId>) -> Result<Vec<Vec<Option<Shard>>>, Refusal> {
+        let all = self.store.holdings().pieces(ids).await.map_err(|error| {
+            warn!(%error, "could not look up shards for a peer");
+            Refusal::Failed
+        })?;
+        Ok(all.iter().map(|pieces| pieces.iter().map(|piece| piece.shard).collect()).collect())
     }
 
     async fn mark_recovered(&self, id: ChunkId) -> Result<(), Refusal> {

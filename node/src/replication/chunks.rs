@@ -1,30 +1,47 @@
 //! Chunks by name: placing them on their owners and fetching them from wherever they are.
 //!
-//! This file holds what the parts share: `place` and `forward` write, `fetch` reads, `background` repairs. Every chunk that
-//! leaves here is verified against its id; a part of a remote chunk is checked by its holder.
+//! | module | job |
+//! | --- | --- |
+//! | `place`, `forward`, `place_shards` | write a chunk as copies or as shards |
+//! | `refer` | adds references to stored chunks |
+//! | `fetch`, `fetch_shards` | read a chunk from a copy or from whatever pieces it has |
+//! | `locate` | finds the holders of pieces |
+//! | `background` | repairs |
+//!
+//! This file holds what the parts share. Every chunk that leaves here is verified against its id. Bytes of a data shard are
+//! checked by the shard's checksum, and a part of a piece by its holder's block checksums.
 
 mod background;
 mod fetch;
+mod fetch_shards;
 mod forward;
+mod locate;
 mod place;
+mod place_shards;
 mod refer;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures::future::join_all;
-use kepler_protocol::api;
+use bytes::Bytes;
+use kepler_protocol::api::{self, Durability};
 use kepler_protocol::chunk::{Chunk, ChunkId, SMALL_BYTES};
+use kepler_protocol::coding::MIN_CODED_BYTES;
 use kepler_protocol::node_id::NodeId;
+use kepler_protocol::replicator::message::Question;
+use kepler_protocol::shard::{Redundancy, Scheme};
 use kepler_protocol::time::Instant;
 use kepler_protocol::view::View;
+use kepler_protocol::wire::Message as _;
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, broadcast};
+use tracing::debug;
 
-use super::{Budget, Handles};
+use self::locate::Located;
+use super::{Budget, Handles, Share};
 use crate::store;
-use crate::swarm::PeerError;
+use crate::swarm::{PeerError, Service};
 use crate::telemetry::{Direction, Purpose};
 
 /// Held while one chunk is being sent to one node.
@@ -50,6 +67,15 @@ const STRAGGLING_BYTES: usize = 16 << 20;
 
 /// Bytes of chunks on their way to whom they are owed, over all targets.
 const BACKGROUND_BYTES: usize = 16 << 20;
+
+/// Bytes of chunks that are encoded or decoded at once for clients. They are in memory twice meanwhile.
+const CODING_BYTES: usize = 16 << 20;
+
+/// Requests for a review that wait for the healer; further ones replace the oldest.
+const REVIEWS: usize = 1_024;
+
+/// How long another node has to take a request for a review.
+const REVIEW_WITHIN: Duration = Duration::from_secs(5);
 
 /// How long a busy member may take to say what it holds, where the answer has to be right and not quick.
 pub const HOLDERS_WITHIN: Duration = Duration::from_secs(30);
@@ -116,13 +142,43 @@ pub struct Placed {
     pub id: ChunkId,
     /// The nodes that hold it durably.
     pub acked: Vec<NodeId>,
+    /// The scheme, if each of them holds a distinct shard instead of a copy.
+    pub scheme: Option<Scheme>,
     /// Owners that do not, yet.
     pub owed: Vec<NodeId>,
     /// When a transfer for it last made progress, by the store's clock.
     pub progressed: Option<Instant>,
 }
 
-/// What is to be placed: bytes in hand, or a chunk that somebody should hold already.
+/// Checked bytes of a leaf.
+#[derive(Debug)]
+pub enum Fetched {
+    /// Read from the local disk, in buffers that can go to the client as they are.
+    Pieces(Vec<Vec<u8>>),
+    /// A slice of a chunk or shard, all of which it keeps in memory.
+    InChunk(Bytes),
+}
+
+/// What a read of a leaf gives.
+#[derive(Debug)]
+pub enum Retrieved {
+    /// The wanted bytes, in order.
+    Parts(Vec<Fetched>),
+    /// The whole chunk.
+    Whole(Chunk),
+}
+
+impl Retrieved {
+    /// The result of a read that asked for no part.
+    fn into_whole(self) -> Chunk {
+        match self {
+            Self::Whole(chunk) => chunk,
+            Self::Parts(_) => unreachable!("only a read of a part gives parts"),
+        }
+    }
+}
+
+/// What is to be placed: bytes in hand, or a chunk that is stored already.
 #[derive(Clone, Debug)]
 pub enum Source {
     /// The bytes.
@@ -161,8 +217,11 @@ struct Shared {
     pieces: Budget,
     stragglers: Budget,
     background: Budget,
+    coding: Budget,
     /// Repairs that readers are queueing.
     repairs: Arc<Semaphore>,
+    reviews: broadcast::Sender<ChunkId>,
+    located: Located,
 }
 
 impl Chunks {
@@ -179,7 +238,10 @@ impl Chunks {
             pieces: Budget::new(PIECES_BYTES),
             stragglers: Budget::new(STRAGGLING_BYTES),
             background: Budget::new(BACKGROUND_BYTES),
+            coding: Budget::new(CODING_BYTES),
             repairs: Arc::new(Semaphore::new(REPAIRS_AT_ONCE)),
+            reviews: broadcast::Sender::new(REVIEWS),
+            located: Located::default(),
         };
         Self { handles: handles.clone(), shared: Arc::new(shared) }
     }
@@ -189,9 +251,21 @@ impl Chunks {
         self.handles.view.borrow().clone()
     }
 
-    /// What uploaded chunks of this size share.
-    pub fn uploads(&self, bytes: usize) -> &Budget {
-        if bytes <= SMALL_BYTES { &self.shared.small_uploads } else { &self.shared.uploads }
+    /// Waits for the memory that an uploaded leaf of this size takes until it is placed.
+    pub async fn upload_share(&self, size: usize, durability: Durability) -> Share {
+        let budget = if size <= SMALL_BYTES { &self.shared.small_uploads } else { &self.shared.uploads };
+        budget.take(self.stripe_bytes(size).filter(|_| durability != Durability::Fast).unwrap_or(size)).await
+    }
+
+    /// Whether the shards of a leaf of this size exceed the memory for uploads. The next leaf is then not read meanwhile.
+    pub fn is_coded_alone(&self, size: usize) -> bool {
+        self.stripe_bytes(size).is_some_and(|bytes| bytes > UPLOAD_BYTES)
+    }
+
+    /// The bytes of all shards of a leaf of this size, if it is to be coded.
+    fn stripe_bytes(&self, size: usize) -> Option<usize> {
+        let scheme = self.scheme().filter(|_| size as u64 >= MIN_CODED_BYTES)?;
+        Some(scheme.shard_bytes(size as u64) as usize * scheme.width())
     }
 
     /// What chunks that are held for readers share.
@@ -200,7 +274,7 @@ impl Chunks {
     }
 
     /// What pieces on their way to clients share.
-    pub fn pieces(&self) -> &Budget {
+    pub fn downloads(&self) -> &Budget {
         &self.shared.pieces
     }
 
@@ -235,28 +309,36 @@ impl Chunks {
         let _ = self.handles.events.send(api::Event::Quarantined { cid: id.whole() });
     }
 
-    /// Which reachable members hold each of `ids`, this node included, in the order of `ids`. A member that does not
-    /// answer `within` this time is taken to hold none.
-    pub async fn holders(
-        &self,
-        ids: &[ChunkId],
-        within: Duration,
-    ) -> Result<Vec<Vec<NodeId>>, store::ReadError> {
-        let Handles { me, store, swarm, .. } = &self.handles;
-        let here = store.chunks().held(ids.to_vec()).await?.iter().map(Option::is_some).collect();
-        let view = self.view();
-        let peers = view.members().filter(|m| m.state.is_reachable() && m.id != *me);
-        let asked = peers.map(|m| async {
-            let answer = tokio::time::timeout(within, swarm.held(m.id, ids.to_vec())).await;
-            (m.id, answer.ok().and_then(Result::ok).unwrap_or_default())
-        });
-        let mut holders = vec![Vec::new(); ids.len()];
-        for (node, held) in join_all(asked).await.into_iter().chain([(*me, here)]) {
-            for (list, _) in holders.iter_mut().zip(held).filter(|(_, held)| *held) {
-                list.push(node);
+    /// The pieces whose stripes readers and writers have found incomplete, from now on.
+    pub fn reviews(&self) -> broadcast::Receiver<ChunkId> {
+        self.shared.reviews.subscribe()
+    }
+
+    /// Asks the replicator of one of `holders` to review the stripe of a piece; only a holder can pass on its references. A
+    /// request that is lost is made up for by the replicator's next round.
+    fn review(&self, piece: ChunkId, holders: &[NodeId]) {
+        let Some(&holder) = holders.first().filter(|_| !holders.contains(&self.me())) else {
+            let _ = self.shared.reviews.send(piece);
+            return;
+        };
+        let Ok(permit) = self.shared.repairs.clone().try_acquire_owned() else { return };
+        let swarm = self.handles.swarm.clone();
+        self.handles.tasks.spawn(async move {
+            let (_permit, question) = (permit, Question::Review(piece).to_bytes());
+            if let Err(error) = swarm.call(holder, Service::Replicator, question.into(), REVIEW_WITHIN).await
+            {
+                debug!(peer = %holder, chunk = %piece, %error, "could not ask for a review");
             }
-        }
-        holders.iter_mut().for_each(|list| list.sort());
-        Ok(holders)
+        });
+    }
+
+    /// How large chunks are stored; `None` if the cluster has never been coded.
+    fn redundancy(&self) -> Option<Redundancy> {
+        self.handles.roster_status.borrow().redundancy()
+    }
+
+    /// The scheme that new chunks are coded with.
+    fn scheme(&self) -> Option<Scheme> {
+        self.redundancy()?.scheme()
     }
 }

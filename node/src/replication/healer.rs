@@ -211,6 +211,7 @@ impl Healer {
         self.handles.tasks.spawn_vital("deletions", retry_deletions(self.handles.clone()));
         self.tell_view();
         self.tell_roster().await;
+        let mut reviews = self.worker.chunks.reviews();
         let mut tidy = tokio::time::interval(TIDY_EVERY);
         tidy.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -222,6 +223,10 @@ impl Healer {
             tokio::select! {
                 () = stop.cancelled() => return,
                 Some(input) = self.inputs.recv() => self.machine.handle(self.handles.store.now(), input),
+                // An error means that requests were dropped; a round finds their stripes.
+                piece = reviews.recv() => if let Ok(piece) = piece {
+                    self.machine.handle(self.handles.store.now(), Input::Review(piece));
+                },
                 Some(command) = self.inbox.recv() => self.command(command).await,
                 Ok(()) = self.handles.view.changed() => self.tell_view(),
                 Ok(()) = self.handles.roster_status.changed() => self.tell_roster().await,

@@ -6,6 +6,7 @@
 mod manifests;
 
 use std::borrow::Cow;
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,15 +23,17 @@ use tokio_util::task::AbortOnDropHandle;
 
 use self::manifests::Manifests;
 use super::{ByteStream, Missing, OpenChunk, ReadError};
-use crate::replication::chunks::{Chunks, Unavailable};
+use crate::replication::chunks::{Chunks, Fetched, Retrieved, Unavailable};
 use crate::replication::{Budget, Handles, Share};
-use crate::store::Store;
 use crate::swarm;
 use crate::tasks::Tasks;
 
 /// Chunks that one reader fetches at once, within the read-ahead budget of all readers. Fast links with high latency get
 /// more.
 const READ_AHEAD: usize = 4;
+
+/// Leaves of a file whose holders are looked up together, if one of them is not where it is expected.
+const LOCATED_TOGETHER: usize = 64;
 
 /// How long a reader waits for room for its next chunk while no chunk arrives from a peer. Readers that take nothing
 /// release theirs meanwhile.
@@ -53,7 +56,6 @@ const UNKNOWN_BYTES: usize = 4 << 20;
 
 /// Reads files and chunks from whichever nodes have them.
 pub struct Reader {
-    store: Store,
     swarm: swarm::Handle,
     tasks: Tasks,
     chunks: Chunks,
@@ -63,8 +65,8 @@ pub struct Reader {
 
 impl Reader {
     pub fn new(handles: &Handles, chunks: Chunks, chunk_size: usize) -> Self {
-        let Handles { store, swarm, tasks, .. } = handles.clone();
-        Self { store, swarm, tasks, chunks, chunk_size, manifests: Manifests::default() }
+        let Handles { swarm, tasks, .. } = handles.clone();
+        Self { swarm, tasks, chunks, chunk_size, manifests: Manifests::default() }
     }
 
     /// Fetches a chunk by its id.
@@ -106,7 +108,7 @@ impl Reader {
         F: Future<Output = Result<(), ReadError>> + Send + 'static,
     {
         let (sender, mut receiver) = mpsc::channel(WAITING);
-        let (reading, pieces) = (self.chunks.reading().clone(), self.chunks.pieces().clone());
+        let (reading, pieces) = (self.chunks.reading().clone(), self.chunks.downloads().clone());
         let client = Arc::new(PieceSender { sender, reading, pieces });
         let sending = send(Arc::clone(&client));
         self.tasks.spawn(async move {
@@ -134,11 +136,15 @@ impl Reader {
         let mut at = range.start;
         let mut walk = Walk::new(content.root, content.size, range)?;
         let mut ahead = FuturesOrdered::new();
-        let mut next_leaf = None;
+        let (mut leaves, mut batch) = (VecDeque::new(), Arc::<[ChunkId]>::default());
         let mut most_ahead = if reads_ahead { READ_AHEAD } else { 1 };
         loop {
             while ahead.len() < most_ahead {
-                let Some(leaf) = next_leaf.take().or_else(|| walk.poll_leaf()) else { break };
+                if leaves.is_empty() {
+                    leaves.extend(std::iter::from_fn(|| walk.poll_leaf()).take(LOCATED_TOGETHER));
+                    batch = leaves.iter().map(|leaf| leaf.id).collect();
+                }
+                let Some(leaf) = leaves.pop_front() else { break };
                 if reads_ahead && leaf.take > SMALL_BYTES as u64 {
                     most_ahead = self.swarm.links().download_depth(leaf.size, READ_AHEAD);
                 }
@@ -149,25 +155,21 @@ impl Reader {
                     // A reader that holds nothing waits for its turn; the others go on with what they have.
                     None if ahead.is_empty() => Some(self.turn(leaf.size).await?),
                     None => {
-                        next_leaf = Some(leaf);
+                        leaves.push_front(leaf);
                         break;
                     }
                 };
                 self.swarm.throttle().serves_client();
-                let reader = self.clone();
+                let (reader, batch, following) = (self.clone(), batch.clone(), batch.len() - leaves.len());
                 ahead.push_back(AbortOnDropHandle::new(self.tasks.spawn(async move {
-                    let part = leaf.skip..leaf.skip + leaf.take;
-                    if let Some(pieces) = reader.store.chunks().read_part(leaf.id, leaf.size, part).await {
-                        return Ok((Fetched::Pieces(pieces), leaf.take, share));
-                    }
-                    if let Some(bytes) = reader.chunks.fetch_part(&leaf, dot).await? {
-                        return Ok((Fetched::InChunk(bytes), leaf.take, share));
-                    }
-                    let chunk = reader.chunks.fetch_sized(leaf.id, Some(leaf.size), Some(dot)).await?;
-                    Ok::<_, ReadError>((Fetched::InChunk(leaf.slice(&chunk)?), leaf.take, share))
+                    let parts = match reader.chunks.fetch_leaf(&leaf, dot, &batch[following..]).await? {
+                        Retrieved::Parts(parts) => parts,
+                        Retrieved::Whole(chunk) => vec![Fetched::InChunk(leaf.slice(&chunk)?)],
+                    };
+                    Ok::<_, ReadError>((parts, share))
                 })));
             }
-            if next_leaf.is_none()
+            if leaves.is_empty()
                 && ahead.len() < most_ahead
                 && let Some(node) = walk.poll_wanted()
             {
@@ -175,15 +177,20 @@ impl Reader {
                 continue;
             }
             let Some(next) = ahead.next().await else { return Ok(None) };
-            let (fetched, length, _share) = next.map_err(|e| ReadError::Store(e.into()))??;
-            let passed = match fetched {
-                Fetched::Pieces(pieces) => client.pass_pieces(pieces.into_iter().map(Cow::Owned)).await,
-                Fetched::InChunk(bytes) => client.pass(&bytes).await,
-            };
-            match passed {
-                Passed::All => at += length,
-                Passed::Some(passed) => return Ok(Some(at + passed as u64)),
-                Passed::Gone => return Ok(None),
+            let (parts, _share) = next.map_err(|e| ReadError::Store(e.into()))??;
+            for part in parts {
+                let (length, passed) = match part {
+                    Fetched::Pieces(pieces) => {
+                        let length: usize = pieces.iter().map(Vec::len).sum();
+                        (length, client.pass_pieces(pieces.into_iter().map(Cow::Owned)).await)
+                    }
+                    Fetched::InChunk(bytes) => (bytes.len(), client.pass(&bytes).await),
+                };
+                match passed {
+                    Passed::All => at += length as u64,
+                    Passed::Some(passed) => return Ok(Some(at + passed as u64)),
+                    Passed::Gone => return Ok(None),
+                }
             }
         }
     }
@@ -309,14 +316,6 @@ impl Dag {
 
 fn bytes_of(size: u64) -> usize {
     usize::try_from(size).unwrap_or(usize::MAX)
-}
-
-/// What a reader wants of one leaf.
-enum Fetched {
-    /// Read from the local disk.
-    Pieces(Vec<Vec<u8>>),
-    /// A part of the whole chunk, which it keeps in memory.
-    InChunk(Bytes),
 }
 
 /// Sends pieces to one client.

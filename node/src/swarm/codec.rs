@@ -381,8 +381,13 @@ impl Reply {
         match self {
             Self::Missing => PeerError::Missing,
             Self::Refused(code) => Refusal::from_code(code).into(),
-            _ => PeerError::Unreachable("it sent an unexpected response".into()),
+            _ => Self::unexpected(),
         }
+    }
+
+    /// The error for an answer that does not fit its request.
+    pub(super) fn unexpected() -> PeerError {
+        PeerError::Unreachable("it sent an unexpected response".into())
     }
 }
 

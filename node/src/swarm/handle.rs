@@ -13,6 +13,7 @@ use kepler_protocol::forwarding;
 use kepler_protocol::level::{Level, REFER_BY_LINE};
 use kepler_protocol::link::Direction;
 use kepler_protocol::node_id::NodeId;
+use kepler_protocol::shard::{Scheme, Shard};
 use kepler_protocol::throttle::Pace;
 use kepler_protocol::version::Dot;
 use libp2p::swarm::Stream;
@@ -23,7 +24,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::limits::{BACKGROUND_PER_PEER, CALLS_PER_PEER, CONNECT, Counters, Limits, Stats, semaphore};
-use super::line::{self, LINE_BYTES, LINE_DOTS, LINE_IDS, Line, Question};
+use super::line::{self, LINE_BYTES, LINE_DOTS, LINE_IDS, Line, Question, shards};
 use super::links::{Link, Links};
 use super::proof::ClusterKeys;
 use super::transfer::Hop;
@@ -69,7 +70,7 @@ const SHARED_LINE_BYTES: usize = 96 << 10;
 enum LineKind {
     /// Calls, and small chunks up to [`SHARED_LINE_BYTES`].
     Shared,
-    /// Further small chunks.
+    /// Further small chunks, and questions about many chunks.
     Overflow,
 }
 
@@ -295,18 +296,8 @@ impl Handle {
     ) -> Result<Vec<bool>, PeerError> {
         // Copies and restores of small files come by the thousand, and a stream would cost more than the rest of the write.
         if level >= REFER_BY_LINE && ids.len() <= LINE_IDS {
-            let referring = async {
-                let _turn = turn(self.turns(at).small_chunks).await;
-                self.on_line(at, LineKind::Shared, Question::refer(ids.clone(), dot)).await
-            };
-            // The turn and the answer may wait behind chunks, and behind the references of other writes.
-            let link = self.links().to(at);
-            let answer = tokio::select! {
-                biased;
-                answer = referring => answer?,
-                () = link.stalled(CONNECT) => return Err(PeerError::TimedOut),
-            };
-            link.record(|link, now| link.half_mut(Direction::Send).moved = Some(now));
+            let answer = self.about_chunks(at, ids.len(), Question::refer(ids.clone(), dot)).await?;
+            self.links().to(at).record(|link, now| link.half_mut(Direction::Send).moved = Some(now));
             return Ok((0..ids.len()).map(|index| answer.get(index) == Some(&1)).collect());
         }
         let limits = &self.inner.limits;
@@ -314,6 +305,44 @@ impl Handle {
         for page in ids.chunks(MAX_IDS) {
             let refer = |stream| transfer::refer(stream, page, dot, limits);
             referred.extend(self.transfer(at, false, refer).await?);
+        }
+        Ok(referred)
+    }
+
+    /// Asks a member which shards it holds of each of these chunks; `None` stands for a whole copy. The member must have the
+    /// level [`CODING`](kepler_protocol::level::CODING).
+    ///
+    /// # Errors
+    /// See [`PeerError`].
+    pub async fn pieces(&self, at: NodeId, ids: Vec<ChunkId>) -> Result<Vec<Vec<Option<Shard>>>, PeerError> {
+        let mut pieces = Vec::with_capacity(ids.len());
+        for page in ids.chunks(shards::MAX_IDS) {
+            let answer = self.about_chunks(at, page.len(), shards::pieces(page)).await?;
+            pieces.extend(shards::read_answer(&answer, page.len())?);
+        }
+        Ok(pieces)
+    }
+
+    /// Adds a reference to each shard of `scheme` that a member holds of these chunks and has verified lately. Returns those
+    /// shards, in the order asked.
+    ///
+    /// # Errors
+    /// See [`PeerError`].
+    pub async fn refer_shards(
+        &self,
+        at: NodeId,
+        ids: Vec<ChunkId>,
+        scheme: Scheme,
+        dot: Dot,
+    ) -> Result<Vec<Vec<Shard>>, PeerError> {
+        let mut referred = Vec::with_capacity(ids.len());
+        for page in ids.chunks(shards::MAX_IDS) {
+            let answer = self.about_chunks(at, page.len(), shards::refer(page, scheme, dot)).await?;
+            self.links().to(at).record(|link, now| link.half_mut(Direction::Send).moved = Some(now));
+            let of_scheme = |pieces: Vec<Option<Shard>>| -> Vec<Shard> {
+                pieces.into_iter().flatten().filter(|shard| shard.scheme() == scheme).collect()
+            };
+            referred.extend(shards::read_answer(&answer, page.len())?.into_iter().map(of_scheme));
         }
         Ok(referred)
     }
@@ -388,6 +417,25 @@ impl Handle {
             if !(matches!(result, Err(PeerError::Refused(Refusal::Busy))) && is_queued()) {
                 return result;
             }
+        }
+    }
+
+    /// Asks about so many chunks on a line. Calls do not wait behind a long question.
+    async fn about_chunks(&self, at: NodeId, chunks: usize, question: Question) -> Result<Bytes, PeerError> {
+        let (kind, patience) = match chunks <= LINE_IDS {
+            true => (LineKind::Shared, CONNECT),
+            false => (LineKind::Overflow, self.inner.limits.answer),
+        };
+        let asking = async {
+            let _turn = turn(self.turns(at).small_chunks).await;
+            self.on_line(at, kind, question).await
+        };
+        // The turn and the answer may wait behind chunks, and behind the references of other writes.
+        let link = self.links().to(at);
+        tokio::select! {
+            biased;
+            answer = asking => answer,
+            () = link.stalled(patience) => Err(PeerError::TimedOut),
         }
     }
 

@@ -13,9 +13,13 @@
 //!
 //! The service [`REFER`] adds a reference to a few chunks. Its answer has a byte for each: 1 if that was done, else 0.
 //!
+//! The services of the module `shards` ask which pieces of chunks the peer holds, and add a reference to shards.
+//!
 //! Invariants: no length is trusted before it was compared with its bound; what a line holds for requests
 //! of the peer counts in the budget of calls; a line without requests is closed after a while, so that
 //! idle connections end.
+
+pub(super) mod shards;
 
 use std::collections::HashMap;
 use std::io;
@@ -272,6 +276,8 @@ async fn answer(kind: u8, body: Bytes, from: Peer, server: &Server) -> Result<By
     match kind {
         PUSH => take(body, server).await.map(|()| Bytes::new()),
         REFER => refer(&body, server).await,
+        shards::PIECES => shards::answer_pieces(&body, server).await,
+        shards::REFER => shards::answer_refer(&body, server).await,
         _ => calls::answer(Service::from_code(kind).ok_or(Refusal::Malformed)?, body, from, server).await,
     }
 }

@@ -1,4 +1,5 @@
-//! Fetching: a chunk from this disk, else from the replica that will deliver it soonest, verified.
+//! Fetching: a chunk from this disk, else from the replica that will deliver it soonest, verified. A chunk that may be coded
+//! is handed to `fetch_shards`.
 //!
 //! What a reader finds missing or rotten is owed from then on; the reader does not wait for that.
 
@@ -9,6 +10,7 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use kepler_protocol::chunk::{Chunk, ChunkId, Codec, SMALL_BYTES};
+use kepler_protocol::coding::{self, MIN_CODED_BYTES};
 use kepler_protocol::link::{self, Direction::Receive};
 use kepler_protocol::manifest::LeafRead;
 use kepler_protocol::node_id::NodeId;
@@ -17,18 +19,19 @@ use kepler_protocol::upload::Owed;
 use kepler_protocol::version::Dot;
 use tracing::{debug, warn};
 
-use super::{Chunks, Unavailable};
+use super::fetch_shards::{Failure, Wanted};
+use super::{Chunks, Fetched, Retrieved, Unavailable};
 use crate::replication::Handles;
 use crate::store::{self, Unreadable};
 use crate::swarm::{Link, Part, PeerError};
 use crate::telemetry::{Direction, Purpose};
 
 /// How often a read in progress is checked for whether to hedge it or give it up.
-const CHECK_EVERY: Duration = Duration::from_millis(100);
+pub(super) const CHECK_EVERY: Duration = Duration::from_millis(100);
 
 /// When no replica that was asked has sent a byte for this long, they are frozen or cut off. A reader waits at most twice
 /// this for its first byte: for a manifest node and for a leaf.
-const GIVE_UP_AFTER: Duration = Duration::from_millis(4_500);
+pub(super) const GIVE_UP_AFTER: Duration = Duration::from_millis(4_500);
 
 impl Chunks {
     /// A chunk from here or from another member, verified.
@@ -53,6 +56,83 @@ impl Chunks {
         size: Option<u64>,
         reader: Option<Dot>,
     ) -> Result<Chunk, Unavailable> {
+        if self.expects_shards(id, size)
+            && let Ok(chunk) = self.handles.store.chunks().read(id).await
+        {
+            return Ok(chunk);
+        }
+        let wanted = Wanted { id, size, part: None, following: &[], pace: None };
+        let copy = || self.fetch_copy(id, size, reader);
+        self.fetch_any(&wanted, copy, Retrieved::into_whole).await
+    }
+
+    /// The wanted bytes of a leaf of the version `reader`, or all of it. `following` are the file's next leaves: if this one
+    /// has to be looked up, so are they.
+    ///
+    /// # Errors
+    /// As [`Chunks::fetch`].
+    pub async fn fetch_leaf(
+        &self,
+        leaf: &LeafRead,
+        reader: Dot,
+        following: &[ChunkId],
+    ) -> Result<Retrieved, Unavailable> {
+        let LeafRead { id, size, skip, take, .. } = *leaf;
+        if let Some(pieces) = self.handles.store.chunks().read_part(id, size, skip..skip + take).await {
+            return Ok(Retrieved::Parts(vec![Fetched::Pieces(pieces)]));
+        }
+        let wanted = Wanted { id, size: Some(size), part: Some(skip..skip + take), following, pace: None };
+        let copy = || async {
+            Ok(match self.fetch_part(leaf, reader).await? {
+                Some(bytes) => Retrieved::Parts(vec![Fetched::InChunk(bytes)]),
+                None => Retrieved::Whole(self.fetch_copy(id, Some(size), Some(reader)).await?),
+            })
+        };
+        self.fetch_any(&wanted, copy, |retrieved| retrieved).await
+    }
+
+    /// Reads from a `copy` or from the chunk's pieces, first the way that the cluster's redundancy suggests.
+    async fn fetch_any<T, F: Future<Output = Result<T, Unavailable>>>(
+        &self,
+        wanted: &Wanted<'_>,
+        copy: impl Fn() -> F,
+        convert: fn(Retrieved) -> T,
+    ) -> Result<T, Unavailable> {
+        let Wanted { id, size, .. } = *wanted;
+        let mut without_copy = None;
+        if !self.expects_shards(id, size) {
+            match copy().await {
+                Err(unavailable) if self.may_have_shards(id, size) => without_copy = Some(unavailable),
+                done => return done,
+            }
+        }
+        // Boxed, or every read of a copy would carry the kilobytes of this future along.
+        match Box::pin(self.retrieve(wanted, self.likely_holders(id))).await {
+            Ok(retrieved) => Ok(convert(retrieved)),
+            Err(Failure::TooFew) => Err(Unavailable { id, nowhere: false }),
+            // A member that is asked for a copy also says whether it has lost the chunk.
+            Err(Failure::NoTrace) => match without_copy {
+                Some(unavailable) => Err(unavailable),
+                None => Box::pin(copy()).await,
+            },
+        }
+    }
+
+    fn may_have_shards(&self, id: ChunkId, size: Option<u64>) -> bool {
+        coding::is_codable(&id, size.unwrap_or(MIN_CODED_BYTES)) && self.redundancy().is_some()
+    }
+
+    fn expects_shards(&self, id: ChunkId, size: Option<u64>) -> bool {
+        self.may_have_shards(id, size) && (self.scheme().is_some() || self.was_located(id).is_some())
+    }
+
+    /// A whole copy from this disk or from another member.
+    async fn fetch_copy(
+        &self,
+        id: ChunkId,
+        size: Option<u64>,
+        reader: Option<Dot>,
+    ) -> Result<Chunk, Unavailable> {
         self.handles.swarm.throttle().serves_client();
         let local = self.read_local(id).await;
         let mut lacking = Lacking::default();
@@ -61,8 +141,11 @@ impl Chunks {
             Local::Missing => lacking.missing.push(self.handles.me),
             Local::Damaged | Local::Quarantined => lacking.damaged.push(self.handles.me),
         }
-        let fetch =
-            |peer| self.counted(self.handles.swarm.fetch(peer, id, None), |chunk| chunk.bytes().len());
+        let fetch = |peer| {
+            self.counted(Purpose::Client, self.handles.swarm.fetch(peer, id, None), |chunk| {
+                chunk.bytes().len()
+            })
+        };
         let found = self.fetch_remote(id, size, &mut lacking, fetch).await;
         if let Ok(chunk) = &found {
             if matches!(local, Local::Quarantined) {
@@ -73,7 +156,7 @@ impl Chunks {
                 }
             }
             if let Some(dot) = reader {
-                self.owe(id, dot, &lacking);
+                self.owe(id, chunk.bytes().len() as u64, dot, &lacking);
             }
         }
         found
@@ -81,10 +164,7 @@ impl Chunks {
 
     /// The wanted bytes of a leaf from another member, which reads and checks only the blocks that they touch. `None` where
     /// the whole chunk is the better choice: it is here, small, or wanted whole.
-    ///
-    /// # Errors
-    /// As [`Chunks::fetch`].
-    pub async fn fetch_part(&self, leaf: &LeafRead, reader: Dot) -> Result<Option<Bytes>, Unavailable> {
+    async fn fetch_part(&self, leaf: &LeafRead, reader: Dot) -> Result<Option<Bytes>, Unavailable> {
         let Handles { me, store, swarm, .. } = &self.handles;
         let LeafRead { id, size, skip, take, .. } = *leaf;
         if take == size
@@ -94,15 +174,20 @@ impl Chunks {
             return Ok(None);
         }
         let mut lacking = Lacking { missing: vec![*me], damaged: Vec::new() };
-        let fetch = |peer| self.counted(swarm.fetch_part(peer, id, Part { size, skip, take }), Bytes::len);
+        let fetch = |peer| {
+            self.counted(Purpose::Client, swarm.fetch_part(peer, id, Part { size, skip, take }), Bytes::len)
+        };
         let bytes = self.fetch_remote(id, Some(take), &mut lacking, fetch).await?;
-        self.owe(id, reader, &lacking);
+        self.owe(id, size, reader, &lacking);
         Ok(Some(bytes))
     }
 
-    /// Queues a chunk for the owners among `lacking`. Nobody waits for it, and where much is being
-    /// queued already the next reader finds out again.
-    fn owe(&self, id: ChunkId, dot: Dot, lacking: &Lacking) {
+    /// Queues a chunk of `size` bytes for the owners among `lacking`, unless it is to be coded. The reader does not wait for
+    /// that, and if much is being queued already the next reader finds out again.
+    fn owe(&self, id: ChunkId, size: u64, dot: Dot, lacking: &Lacking) {
+        if self.scheme().is_some() && coding::is_codable(&id, size) {
+            return;
+        }
         let owners = self.handles.roster_status.borrow().owners(id.key());
         let rows: Vec<Owed> = owners
             .into_iter()
@@ -122,7 +207,7 @@ impl Chunks {
         });
     }
 
-    async fn read_local(&self, id: ChunkId) -> Local {
+    pub(super) async fn read_local(&self, id: ChunkId) -> Local {
         match self.handles.store.chunks().read(id).await {
             Ok(chunk) => Local::Intact(chunk),
             Err(store::ReadError::Missing(_)) => match self.handles.store.references().is_lost(id).await {
@@ -135,7 +220,7 @@ impl Chunks {
             },
             Err(store::ReadError::Corrupt(corrupt)) => {
                 warn!(chunk = %id, error = %corrupt, "quarantining chunk");
-                self.note_quarantined(id);
+                self.note_quarantined(id.whole());
                 if let Err(error) = self.handles.store.scrubber().quarantine(id, Unreadable::Stays).await {
                     warn!(chunk = %id, %error, "could not quarantine");
                 }
@@ -232,27 +317,23 @@ impl Chunks {
         }
     }
 
-    /// Waits for a client's read from a peer, and counts it.
-    async fn counted<T>(
+    /// Waits for a read from a peer, and counts it.
+    pub(super) async fn counted<T>(
         &self,
+        purpose: Purpose,
         fetching: impl Future<Output = Result<T, PeerError>>,
         bytes: fn(&T) -> usize,
     ) -> Result<T, PeerError> {
         let started = self.handles.store.now();
         let result = fetching.await;
-        self.count(
-            Direction::In,
-            Purpose::Client,
-            result.as_ref().ok().map(|got| bytes(got) as u64),
-            started,
-        );
+        self.count(Direction::In, purpose, result.as_ref().ok().map(|got| bytes(got) as u64), started);
         result
     }
 
     /// The members to ask for a chunk of so many bytes, best first, without this node.
     fn candidates(&self, id: ChunkId, bytes: u64) -> Vec<NodeId> {
         let Handles { me, swarm, roster_status, .. } = &self.handles;
-        let wanted = roster_status.borrow().replicas().map_or(1, |(wanted, _)| wanted);
+        let wanted = roster_status.borrow().roster().map_or(1, |roster| roster.copies());
         // A snapshot, because the order must not change while it is sorted.
         let (view, now) = (self.view(), swarm.links().now());
         let owners = view.ring().owners(id.key(), wanted).into_iter().filter(|owner| owner != me);
@@ -280,7 +361,8 @@ struct Lacking {
     damaged: Vec<NodeId>,
 }
 
-enum Local {
+/// What this node's disk has of a chunk or shard.
+pub(super) enum Local {
     Intact(Chunk),
     /// It was never here, or nothing refers to it any more.
     Missing,

@@ -44,17 +44,17 @@ enum Phase {
 }
 
 /// A copy that has not ended.
-struct Pending {
+pub(super) struct Pending {
     /// `None` for this node.
     link: Option<Link>,
     phase: Arc<Mutex<Phase>>,
 }
 
 /// How the task of a copy ended.
-type Ended = (NodeId, Result<Result<(), PlaceError>, JoinError>);
+pub(super) type Ended = (NodeId, Result<Result<(), PlaceError>, JoinError>);
 
 impl Chunks {
-    /// Brings a chunk to its owners under `dot`, as `durability` asks. It may take any time, but fails after `within` or
+    /// Brings copies of a chunk to its owners under `dot`, as `durability` asks. It may take any time, but fails after `within` or
     /// [`PLACEMENT_DEADLINE`] without progress.
     ///
     /// Copies to peers that are still under way at the end are given up if it failed, and go on if it succeeded and there
@@ -93,7 +93,13 @@ impl Chunks {
                     if let (Source::Chunk(chunk), Some(due)) = (&source, machine.stragglers_due()) {
                         self.finish_stragglers(pending, copies, chunk.bytes().len(), due);
                     }
-                    return Ok(Placed { id, acked: acked.clone(), owed: owed.clone(), progressed });
+                    return Ok(Placed {
+                        id,
+                        acked: acked.clone(),
+                        scheme: None,
+                        owed: owed.clone(),
+                        progressed,
+                    });
                 }
                 Some(&quorum::Outcome::Failed { answered, needed }) => {
                     return Err(match (local_failure, self.stalled_links(&source, &pending, started)) {
@@ -172,7 +178,7 @@ impl Chunks {
     }
 
     /// Starts a copy in a task of its own. Dropping the returned future ends a copy to a peer.
-    fn start_copy(
+    pub(super) fn start_copy(
         &self,
         target: NodeId,
         source: Source,

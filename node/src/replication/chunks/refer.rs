@@ -1,25 +1,94 @@
 //! References to chunks that are where they belong already: a thousand at a time, and no byte of them is read.
+//!
+//! In a cluster that has been coded, a chunk may be stored in any form. The forms are tried one after another, the cluster's
+//! present one first. Conversion carries a reference over, because a piece is released only after its successors have it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use kepler_protocol::api::Durability;
 use kepler_protocol::chunk::ChunkId;
+use kepler_protocol::coding::is_codable;
+use kepler_protocol::coding::placement::hit_needs;
+use kepler_protocol::coding::stripe::{Layout, Piece, Stripe};
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::quorum::{self, Config};
+use kepler_protocol::shard::{Redundancy, Scheme, Shard};
 use kepler_protocol::version::Dot;
+use kepler_protocol::view::State;
 
 use super::{Chunks, Placed};
 use crate::replication::Handles;
 
+/// The references of one write to a batch of chunks.
+struct Referring<'a> {
+    chunks: &'a Chunks,
+    dot: Dot,
+    durability: Durability,
+    /// Nodes that did not answer, and are not waited for a second time.
+    silent: BTreeSet<NodeId>,
+}
+
 impl Chunks {
-    /// Adds a reference to each of these chunks on all its owners, or for `fast` here. For each where it is then; `None`
-    /// where one of them lacks it, did not answer, or has not hashed it for long: place it.
-    pub async fn refer(&self, ids: &[ChunkId], dot: Dot, durability: Durability) -> Vec<Option<Placed>> {
+    /// Adds a reference to each of these leaves, which come with their sizes. Returns where each is then; `None` if too few
+    /// owners hold it, answered or have verified it lately: place it.
+    pub async fn refer(
+        &self,
+        leaves: &[(ChunkId, usize)],
+        dot: Dot,
+        durability: Durability,
+    ) -> Vec<Option<Placed>> {
+        let mut forms = vec![Redundancy::Copies];
+        if let Some(present) = self.redundancy() {
+            forms.extend(Scheme::ALL.map(Redundancy::Coded));
+            // For `fast`, a copy on this node is enough.
+            let first = if durability == Durability::Fast { Redundancy::Copies } else { present };
+            forms.sort_by_key(|form| (*form != first, *form != present));
+        }
+        let mut referring = Referring { chunks: self, dot, durability, silent: BTreeSet::new() };
+        let mut referred: Vec<Option<Placed>> = vec![None; leaves.len()];
+        for form in forms {
+            let may_have =
+                |(id, size): (ChunkId, usize)| form.scheme().is_none() || is_codable(&id, size as u64);
+            let open: Vec<usize> =
+                (0..leaves.len()).filter(|at| referred[*at].is_none() && may_have(leaves[*at])).collect();
+            if open.is_empty() {
+                continue;
+            }
+            let ids: Vec<ChunkId> = open.iter().map(|at| leaves[*at].0).collect();
+            let found = match form {
+                Redundancy::Copies => referring.copies(&ids).await,
+                Redundancy::Coded(scheme) => referring.shards(&ids, scheme).await,
+            };
+            open.into_iter().zip(found).for_each(|(at, placed)| referred[at] = placed);
+        }
+        referred
+    }
+
+    /// Adds a reference to the shards of `scheme` on one node, which may be this one. `None` if that failed.
+    pub(super) async fn refer_shards_at(
+        &self,
+        node: NodeId,
+        ids: Vec<ChunkId>,
+        scheme: Scheme,
+        dot: Dot,
+    ) -> Option<Vec<Vec<Shard>>> {
         let Handles { me, store, swarm, .. } = &self.handles;
-        let roster_status = self.handles.roster_status.borrow().clone();
+        match node == *me {
+            true => store.chunks().refer_shards(ids, scheme, dot).await.ok(),
+            false => swarm.refer_shards(node, ids, scheme, dot).await.ok(),
+        }
+    }
+}
+
+impl Referring<'_> {
+    /// A chunk counts if all its owners have it, or for `fast` this node.
+    async fn copies(&mut self, ids: &[ChunkId]) -> Vec<Option<Placed>> {
+        let Self { chunks, dot, durability, .. } = *self;
+        let Handles { me, store, swarm, .. } = &chunks.handles;
+        let roster_status = chunks.handles.roster_status.borrow().clone();
         let Some(roster) = roster_status.roster() else { return vec![None; ids.len()] };
-        let view = self.view();
+        let view = chunks.view();
         let wanted = Config::of(durability, roster, &view).wanted;
         let mut asked: BTreeMap<NodeId, Vec<usize>> = BTreeMap::new();
         let mut referred = Vec::with_capacity(ids.len());
@@ -32,20 +101,24 @@ impl Chunks {
             targets.truncate(wanted);
             targets.iter().for_each(|target| asked.entry(*target).or_default().push(at));
             let owed = owners.into_iter().filter(|owner| !targets.contains(owner)).collect();
-            referred.push(Some(Placed { id: *id, acked: targets, owed, progressed: None }));
+            referred.push(Some(Placed { id: *id, acked: targets, scheme: None, owed, progressed: None }));
         }
         let asking = asked.into_iter().map(async |(node, places)| {
             let ids = places.iter().map(|at| ids[*at]).collect();
             let known = match node == *me {
+                _ if self.silent.contains(&node) => None,
                 true => store.chunks().refer_known(ids, dot).await.ok(),
                 false => {
                     let level = view.member(&node).map_or(0, |member| member.metadata.level);
                     swarm.refer(node, level, ids, dot).await.ok()
                 }
             };
-            (places, known.unwrap_or_default())
+            (node, places, known)
         });
-        for (places, known) in join_all(asking).await {
+        let answers = join_all(asking).await;
+        for (node, places, known) in answers {
+            self.silent.extend(known.is_none().then_some(node));
+            let known = known.unwrap_or_default();
             for (at, place) in places.into_iter().enumerate() {
                 if known.get(at) != Some(&true) {
                     referred[place] = None;
@@ -53,5 +126,52 @@ impl Chunks {
             }
         }
         referred
+    }
+
+    /// A chunk counts if [`hit_needs`] owners hold distinct shards of it.
+    async fn shards(&mut self, ids: &[ChunkId], scheme: Scheme) -> Vec<Option<Placed>> {
+        let Self { chunks, dot, durability, .. } = *self;
+        let (view, needed) = (chunks.view(), hit_needs(scheme, durability));
+        if view.ring().len() < needed {
+            return vec![None; ids.len()];
+        }
+        let layout = |id: &ChunkId| Layout {
+            redundancy: Redundancy::Coded(scheme),
+            owners: view.ring().spread(id.key(), scheme.width()),
+            wanted: scheme.width(),
+        };
+        let layouts: Vec<Layout> = ids.iter().map(layout).collect();
+        let mut asked: BTreeMap<NodeId, Vec<usize>> = BTreeMap::new();
+        for (at, layout) in layouts.iter().enumerate() {
+            layout.owners.iter().for_each(|owner| asked.entry(*owner).or_default().push(at));
+        }
+        let is_suspect =
+            |node: &NodeId| view.member(node).is_some_and(|member| member.state == State::Suspect);
+        asked.retain(|node, _| !self.silent.contains(node) && !is_suspect(node));
+        let asking = asked.into_iter().map(async |(node, places)| {
+            let ids = places.iter().map(|at| ids[*at]).collect();
+            (node, places, chunks.refer_shards_at(node, ids, scheme, dot).await)
+        });
+        let mut stripes: Vec<Stripe> = ids.iter().map(|id| Stripe::new(*id)).collect();
+        for (node, places, referred) in join_all(asking).await {
+            self.silent.extend(referred.is_none().then_some(node));
+            for (at, shards) in places.into_iter().zip(referred.unwrap_or_default()) {
+                let piece = |shard| Piece { shard: Some(shard), references: 0, kept: true };
+                stripes[at].answer(node, shards.into_iter().map(piece).collect());
+            }
+        }
+        let placed = |(stripe, layout): (&Stripe, &Layout)| {
+            let slots = stripe.assign(layout).into_iter().filter(|slot| slot.held.is_some());
+            let (id, acked): (_, Vec<NodeId>) = (stripe.chunk(), slots.map(|slot| slot.node).collect());
+            if acked.len() < needed {
+                return None;
+            }
+            if acked.len() < scheme.width() {
+                chunks.review(id.piece(scheme.shard(0)), &acked);
+            }
+            let progressed = Some(chunks.handles.store.now());
+            Some(Placed { id, acked, scheme: Some(scheme), owed: Vec::new(), progressed })
+        };
+        stripes.iter().zip(&layouts).map(placed).collect()
     }
 }

@@ -201,7 +201,10 @@ impl OpenWrite {
                     if let Some(leaf) = leaf {
                         if leaf.len() > SMALL_BYTES && self.durability != Durability::Fast {
                             let links = self.backend.handles.swarm.links();
-                            depth = links.upload_depth(leaf.len() as u64, CHUNKS_IN_FLIGHT);
+                            depth = match self.backend.chunks.is_coded_alone(leaf.len()) {
+                                true => 1,
+                                false => links.upload_depth(leaf.len() as u64, CHUNKS_IN_FLIGHT),
+                            };
                         }
                         in_flight.push_back(self.store_leaf(leaf).await);
                     }
@@ -239,7 +242,7 @@ impl OpenWrite {
 
     /// Hashes a leaf and sends it to its owners.
     async fn store_leaf(&self, leaf: Leaf) -> Storing {
-        let share = self.backend.chunks.uploads(leaf.len()).take(leaf.len()).await;
+        let share = self.backend.chunks.upload_share(leaf.len(), self.durability).await;
         let (backend, dot, durability) = (self.backend.clone(), self.dot.dot, self.durability);
         // Dropping the handle ends the task, so nothing continues for a failed upload.
         AbortOnDropHandle::new(self.backend.handles.tasks.spawn(async move {
@@ -250,7 +253,8 @@ impl OpenWrite {
                 tokio::task::spawn_blocking(move || leaf.into_chunk()).await?
             };
             let size = chunk.bytes().len();
-            let placing = backend.chunks.place(Source::Chunk(chunk), dot, durability, PLACEMENT_DEADLINE);
+            let placing =
+                backend.chunks.place_leaf(Source::Chunk(chunk), size, dot, durability, PLACEMENT_DEADLINE);
             Ok(vec![(placing.await?, size)])
         }))
     }
@@ -271,7 +275,10 @@ impl OpenWrite {
     /// Counts a placed chunk, and queues the owed copies once there is a batch of them.
     async fn note_placed(&mut self, placed: &Placed) -> Result<(), WriteError> {
         self.due = self.due.map(|due| placed.progressed.map_or(due, |at| due.max(at + ANSWER_WITHIN)));
-        self.progress.placed(placed.id, &placed.acked, &placed.owed);
+        match placed.scheme {
+            Some(scheme) => self.progress.coded(scheme, &placed.acked),
+            None => self.progress.placed(placed.id, &placed.acked, &placed.owed),
+        }
         if self.progress.unqueued() >= OWED_BATCH { self.queue_owed().await } else { Ok(()) }
     }
 

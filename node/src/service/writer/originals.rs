@@ -93,7 +93,7 @@ impl Originals {
         Ok(content)
     }
 
-    /// Adds references to stored chunks, and copies a chunk to each owner that lacks it.
+    /// Adds references to stored chunks, and sends a copy or shard to each owner that lacks its own.
     pub async fn refer(
         &self,
         leaves: Vec<StoredLeaf>,
@@ -101,19 +101,20 @@ impl Originals {
         durability: Durability,
         within: Duration,
     ) -> Result<Vec<(Placed, usize)>, WriteError> {
-        let ids: Vec<ChunkId> = leaves.iter().map(|leaf| leaf.id).collect();
-        let referred = self.chunks.refer(&ids, dot, durability).await;
+        let sized: Vec<(ChunkId, usize)> = leaves.iter().map(|leaf| (leaf.id, leaf.size)).collect();
+        let referred = self.chunks.refer(&sized, dot, durability).await;
         let placing =
             leaves.into_iter().zip(referred).map(async |(StoredLeaf { id, size, of }, referred)| {
                 if let Some(placed) = referred {
                     return Ok((placed, size));
                 }
-                let placed = match self.chunks.place(ChunkSource::Id(id), dot, durability, within).await {
-                    Err(error @ (PlaceError::NoQuorum { .. } | PlaceError::Fetch(_))) => {
-                        Err(self.or_collected(id, error.into()).await)
-                    }
-                    placed => placed.map_err(WriteError::from),
-                };
+                let placed =
+                    match self.chunks.place_leaf(ChunkSource::Id(id), size, dot, durability, within).await {
+                        Err(error @ (PlaceError::NoQuorum { .. } | PlaceError::Fetch(_))) => {
+                            Err(self.or_collected(id, error.into()).await)
+                        }
+                        placed => placed.map_err(WriteError::from),
+                    };
                 match (placed, of) {
                     (Err(WriteError::Read(error)), Some(name)) => Err(error.of_file(&name).into()),
                     (placed, _) => Ok((placed?, size)),
