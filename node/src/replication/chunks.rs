@@ -6,16 +6,19 @@
 //! | `refer` | adds references to stored chunks |
 //! | `fetch`, `fetch_shards` | read a chunk from a copy or from whatever pieces it has |
 //! | `locate` | finds the holders of pieces |
-//! | `background` | repairs |
+//! | `background`, `deliver_shards` | repair copies, and deliver owed ones |
+//! | `mend` | repairs and converts stripes |
 //!
 //! This file holds what the parts share. Every chunk that leaves here is verified against its id. Bytes of a data shard are
 //! checked by the shard's checksum, and a part of a piece by its holder's block checksums.
 
 mod background;
+mod deliver_shards;
 mod fetch;
 mod fetch_shards;
 mod forward;
 mod locate;
+mod mend;
 mod place;
 mod place_shards;
 mod refer;

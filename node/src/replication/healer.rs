@@ -58,7 +58,6 @@ enum Command {
     Question(Inbound),
     Bad(ChunkId),
     Lost(ChunkId),
-    Review(ChunkId),
 }
 
 /// The way to the healer; cheap to clone. What it answers is `None` once the node stops.
@@ -127,12 +126,6 @@ impl Handle {
     /// A copy on this disk could not be read: it is looked at again. Where too much waits, the scrub finds it.
     pub fn report_unreadable(&self, id: ChunkId) {
         let _ = self.commands.try_send(Command::Bad(id));
-    }
-
-    /// The stripe of this piece lacks a shard or a reference: it is surveyed and repaired. If too much waits, the inventory
-    /// finds it.
-    pub fn review(&self, piece: ChunkId) {
-        let _ = self.commands.try_send(Command::Review(piece));
     }
 
     /// Hands over a peer's question. One that cannot be taken is dropped: the peer is told so.
@@ -299,7 +292,6 @@ impl Healer {
                 Err(error) => debug!(peer = %call.from.node, %error, "malformed replicator request"),
             },
             Command::Bad(id) => self.worker.look_again(id),
-            Command::Review(piece) => self.machine.handle(now, Input::Review(piece)),
             Command::Lost(id) => {
                 let _ = self.handles.events.send(api::Event::Quarantined { cid: id.whole() });
                 self.machine.handle(now, Input::Lost(id));

@@ -17,6 +17,7 @@ mod quotas;
 mod races;
 mod replica;
 mod rows;
+mod shards;
 mod spare;
 mod unreadable;
 

@@ -121,6 +121,11 @@ impl Owners {
         self.ring.owners(chunk.key(), self.wanted).iter().map(ToString::to_string).collect()
     }
 
+    /// The owners of a chunk's `width` shards.
+    pub fn of_shards(&self, chunk: &ChunkId, width: usize) -> BTreeSet<String> {
+        self.ring.spread(chunk.key(), width).iter().map(ToString::to_string).collect()
+    }
+
     pub fn nodes(&self) -> usize {
         self.ring.len()
     }

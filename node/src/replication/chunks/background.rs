@@ -1,7 +1,8 @@
 //! Chunks that move while nobody waits: copies owed, repair, hand-off. Every byte of them waits for the
 //! throttle, and they have turns and slots of their own, so that no client waits for one of them.
 
-use kepler_protocol::chunk::{Chunk, ChunkId};
+use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
+use kepler_protocol::coding::{MIN_CODED_BYTES, is_codable};
 use kepler_protocol::level::PACKS;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::replicator::Sent;
@@ -9,6 +10,7 @@ use kepler_protocol::throttle::Pace;
 use kepler_protocol::version::Dot;
 use tracing::{debug, warn};
 
+use super::mend::CHUNKS_IN_MEMORY;
 use super::{Chunks, Unavailable};
 use crate::replication::Handles;
 use crate::store::{DueRow, Entry, ReadError};
@@ -32,32 +34,41 @@ impl Chunks {
     }
 
     /// Sends a chunk that is owed to `target`, from here or from wherever it is. What is owed to this
-    /// node is fetched.
+    /// node is fetched. A chunk that is to be coded goes to the owners of its shards instead, if they all take it.
     ///
     /// # Errors
     /// When no copy can be had, or the target does not take it.
     pub async fn deliver(&self, target: NodeId, id: ChunkId, dots: &[Dot]) -> anyhow::Result<()> {
         let Handles { me, store, swarm, .. } = &self.handles;
-        let (background, unknown_bytes) = (&self.shared.background, self.shared.unknown_bytes);
-        if target == *me {
-            if matches!(store.chunks().adopt(id, dots).await, Ok(true)) {
-                return Ok(());
-            }
-            let _share = background.take(unknown_bytes).await;
-            let chunk = self.gather(id, &[]).await?;
-            return Ok(store.chunks().put(chunk, dots).await?);
-        }
-        let _only_copy = self.sending(target, id).lock_owned().await;
-        if swarm.adopt(target, id, dots).await? {
+        let held = store.chunks().held(vec![id]).await?;
+        let size = held.first().copied().flatten().map(|held| held.size);
+        let is_coded = self.scheme().is_some() && is_codable(&id, size.unwrap_or(MIN_CODED_BYTES));
+        // The first delivery of a chunk makes the shards, and those for its other targets find them.
+        let _only_coder = if is_coded { Some(self.sending(*me, id).lock_owned().await) } else { None };
+        if is_coded && self.deliver_shards(id, dots, None).await {
             return Ok(());
         }
-        let held = store.chunks().held(vec![id]).await?;
-        let size = held.first().copied().flatten().and_then(|held| usize::try_from(held.size).ok());
-        let _share = background.take(size.unwrap_or(unknown_bytes)).await;
+        let _only_copy = if target == *me { None } else { Some(self.sending(target, id).lock_owned().await) };
+        let is_adopted = match target == *me {
+            true => matches!(store.chunks().adopt(id, dots).await, Ok(true)),
+            false => swarm.adopt(target, id, dots).await?,
+        };
+        if is_adopted {
+            return Ok(());
+        }
+        let bytes =
+            size.unwrap_or(self.shared.unknown_bytes as u64) * if is_coded { CHUNKS_IN_MEMORY } else { 1 };
+        let _share = self.shared.background.take(usize::try_from(bytes).unwrap_or(usize::MAX)).await;
         let chunk = match store.chunks().read(id).await {
             Ok(chunk) => chunk,
             Err(_) => self.gather(id, &[]).await?,
         };
+        if is_coded && self.deliver_shards(id, dots, Some(&chunk)).await {
+            return Ok(());
+        }
+        if target == *me {
+            return Ok(store.chunks().put(chunk, dots).await?);
+        }
         self.push(target, &chunk, dots, How { pace: Some(Pace::Full), recovered: false }).await?;
         Ok(())
     }
@@ -179,10 +190,10 @@ impl Chunks {
         Some(bytes)
     }
 
-    /// Gets a chunk from one of `first`, else from the other members, one after another.
+    /// Gets a chunk from one of `first`, else from the other members, one after another, else from its shards.
     pub async fn gather(&self, id: ChunkId, first: &[NodeId]) -> Result<Chunk, Unavailable> {
         let Handles { me, store, swarm, roster_status, .. } = &self.handles;
-        let wanted = roster_status.borrow().replicas().map_or(1, |(wanted, _)| wanted);
+        let wanted = roster_status.borrow().roster().map_or(1, |roster| roster.copies());
         let others = self.view().sources(id.key(), wanted, *me, |_| 0.0);
         let others = others.into_iter().filter(|node| !first.contains(node));
         let candidates: Vec<NodeId> = first.iter().copied().filter(|n| n != me).chain(others).collect();
@@ -201,11 +212,20 @@ impl Chunks {
                 }
             }
         }
-        Err(Unavailable { id, nowhere: false })
+        match id.codec() == Codec::Raw && self.redundancy().is_some() {
+            true => Box::pin(self.assemble(id, &[], Some(Pace::Full))).await,
+            false => Err(Unavailable { id, nowhere: false }),
+        }
     }
 
     /// Pushes a chunk, and counts that. How many bytes were sent.
-    async fn push(&self, to: NodeId, chunk: &Chunk, dots: &[Dot], how: How) -> Result<u64, PeerError> {
+    pub(super) async fn push(
+        &self,
+        to: NodeId,
+        chunk: &Chunk,
+        dots: &[Dot],
+        how: How,
+    ) -> Result<u64, PeerError> {
         let started = self.handles.store.now();
         let sent = self.handles.swarm.push_as(to, chunk, dots, how).await;
         let moved = sent.map(|sent| if sent { chunk.bytes().len() as u64 } else { 0 });

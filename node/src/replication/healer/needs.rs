@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::time::Instant;
 
 use kepler_protocol::chunk::{ChunkId, Codec};
+use kepler_protocol::coding::retrieval;
 use kepler_protocol::manifest::Node;
 use kepler_protocol::name::Name;
 use kepler_protocol::replicator::Input;
@@ -134,7 +135,7 @@ impl Worker {
         looked.inspect_err(|error| warn!(%error, "could not check for lost chunks; retrying later")).is_ok()
     }
 
-    /// How many chunks belong here that nobody has. They are noted as needed, and so fetched for as long as they are.
+    /// How many chunks belong here of which the members have neither a copy nor enough shards. They are noted as needed, and so fetched for as long as they are.
     async fn find_lost(&self) -> Result<u64, ReadError> {
         let mut needs = Needs::new(self);
         let mut count = 0;
@@ -161,9 +162,9 @@ impl Worker {
                 continue;
             }
             let ids: Vec<ChunkId> = unknown.iter().map(|(chunk, _)| *chunk).collect();
-            let asking = self.chunks.holders(&ids, HOLDERS_WITHIN);
-            let holders = self.handles.swarm.throttle().beside_clients(asking).await?;
-            let lost = unknown.into_iter().zip(holders).filter(|(_, holders)| holders.is_empty());
+            let asking = self.chunks.pieces(&ids, HOLDERS_WITHIN);
+            let pieces = self.handles.swarm.throttle().beside_clients(asking).await?;
+            let lost = unknown.into_iter().zip(pieces).filter(|(_, pieces)| !retrieval::is_readable(pieces));
             let missed = self.handles.store.references().miss(lost.map(|(need, _)| need).collect()).await?;
             count += missed.len() as u64;
             missed.into_iter().for_each(|chunk| self.tell(Input::Lost(chunk)));

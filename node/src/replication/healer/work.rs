@@ -137,7 +137,13 @@ impl Worker {
                 let pieces = worker.handles.store.holdings().pieces(chunks).await;
                 Done::Inspected(or_warn(pieces.map(Some), "could not look up shards", None))
             }),
-            Action::Mend { id, .. } => self.start(id, async { Done::Mended(Vec::new()) }),
+            Action::Mend { id, chunk, holders, targets, pace } => self.start(id, async move {
+                let mended = worker.chunks.mend(chunk, &holders, &targets, pace).await;
+                for piece in mended.suspects {
+                    worker.set_aside(piece, Unreadable::Stays).await;
+                }
+                Done::Mended(mended.sent)
+            }),
             // Carried out by who owns the machine.
             Action::Page { .. } | Action::Note(_) | Action::Answer { .. } => {}
         }
