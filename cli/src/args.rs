@@ -20,7 +20,7 @@ use kepler_protocol::name::Name;
 use kepler_protocol::node_id::NodeId;
 
 pub use self::access::{Create, Key, Share};
-pub use self::cluster::{Cluster, Dev, Steer};
+pub use self::cluster::{Cluster, Dev, Recode, Steer};
 pub use self::disk::Disk;
 pub use self::files::{Append, Copy, Durability, Find, Get, Most, Put, Replace};
 pub use self::groups::parse;

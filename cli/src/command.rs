@@ -22,6 +22,7 @@ mod names;
 mod operate;
 mod put;
 mod quota;
+mod redundancy;
 mod relocate;
 mod remove;
 mod setup;
@@ -125,6 +126,7 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Cluster(args::Cluster::Status) => cluster::status(&client, output).await,
         Command::Cluster(args::Cluster::Members) => cluster::members(&client, output).await,
         Command::Cluster(args::Cluster::Ring) => cluster::ring(&client, output).await,
+        Command::Cluster(args::Cluster::Redundancy(flags)) => redundancy::run(&client, output, flags).await,
         Command::Cluster(args::Cluster::Leave { cancel: true, .. }) => operate::stay(&client, output).await,
         Command::Cluster(args::Cluster::Leave { no_wait, fewer_copies, .. }) => {
             operate::leave(&client, output, !no_wait, fewer_copies).await

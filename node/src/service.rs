@@ -32,6 +32,7 @@ mod grace;
 mod guarded;
 mod history;
 mod history_reader;
+mod inspection;
 mod invitations;
 mod keys;
 mod local_buckets;

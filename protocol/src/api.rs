@@ -186,8 +186,11 @@ pub struct ChunkInfo {
     pub size: Option<u64>,
     /// Where it belongs, by the ring of the answering node.
     pub owners: Vec<NodeId>,
-    /// Who said just now that it holds the chunk.
+    /// The nodes that said just now that they hold a copy or a shard.
     pub holders: Vec<NodeId>,
+    /// Its shards; absent if it is stored as copies and stays so.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub coding: Option<ChunkCoding>,
     /// When the answering node last checked its own copy, on arrival or by hashing it, RFC 3339.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub verified_at: Option<UnixMillis>,
@@ -277,8 +280,11 @@ pub struct LocatedChunk {
     pub walk: Vec<WalkStep>,
     /// The nodes that take it, in preference order.
     pub owners: Vec<NodeId>,
-    /// Who said just now that it holds the chunk.
+    /// The nodes that said just now that they hold a copy or a shard.
     pub holders: Vec<Holder>,
+    /// Its shards; absent if it is stored as copies and stays so.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub coding: Option<ChunkCoding>,
     /// The owners if the node in question were down.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub owners_if_down: Option<Vec<NodeId>>,

@@ -9,10 +9,14 @@
 //! | [`stripe`] | how many lost nodes a stripe survives, which owner keeps which index, and what is left to do |
 //! | [`placement`] | whether a write is stored as shards or falls back to copies |
 //! | [`retrieval`] | which pieces a reader asks for, and when it decodes |
+//! | [`forecast`] | what a change of the redundancy would cost, and whether it fits |
+//! | [`inspection`] | what `locate`, `stat` and `verify` say of a stripe |
 //!
 //! The replicator converts and repairs stripes. [`crate::shard`] has the schemes and the stored format.
 
 pub mod codec;
+pub mod forecast;
+pub mod inspection;
 pub mod placement;
 pub mod retrieval;
 pub mod stripe;

@@ -5,6 +5,7 @@
 
 use crate::node_id::NodeId;
 use crate::ring::Ring;
+use crate::shard::Scheme;
 use crate::view::{Member, State, View};
 
 /// Why a chunk belongs where it belongs.
@@ -96,7 +97,15 @@ impl<'a> Explainer<'a> {
 
     /// Why a chunk with this key belongs where it belongs; `n` copies are wanted.
     pub fn explain(&self, key: u64, n: usize) -> Explained {
-        let owners = self.owning.owners(key, n);
+        self.walk_to(key, self.owning.owners(key, n))
+    }
+
+    /// Why the shards of a chunk with this key belong where they belong.
+    pub fn explain_shards(&self, key: u64, scheme: Scheme) -> Explained {
+        self.walk_to(key, self.owning.spread(key, scheme.width()))
+    }
+
+    fn walk_to(&self, key: u64, owners: Vec<NodeId>) -> Explained {
         let mut walk: Vec<Step> = Vec::new();
         let mut tokens_walked = 0;
         let start = self.tokens.partition_point(|(token, _)| *token < key);
@@ -167,6 +176,9 @@ mod tests {
             let explainer = Explainer::new(&view, 1 << 30, None);
             for _ in 0..20 {
                 let (key, n) = (rng.u64(..), rng.usize(1..4));
+                let coded = explainer.explain_shards(key, Scheme::FourPlusTwo);
+                assert_eq!(coded.walk.iter().filter(|s| s.why.is_owner()).count(), view.ring().len().min(6));
+                assert!(coded.walk.iter().all(|s| s.why != Why::OffRing(State::Alive)), "seed {seed}");
                 let explained = explainer.explain(key, n);
                 assert_eq!(explained.owners, view.ring().owners(key, n), "seed {seed}");
                 let mut met: Vec<NodeId> =

@@ -10,11 +10,14 @@
 //! | `degraded` | a member away, silent, not ready, or not compared with yet; an owner without its copy; fewer members than copies; copies owed for long; a node that is full; a disk that is missing or has failed; repair or scrub paused; a wrong clock; nodes on one machine without a common `ZONE`; members without a common API token |
 //! | `ok` | none of it. Chunks that move after a join or a farewell are no fault |
 //!
+//! While chunks are coded, a [`margin`] of zero is `at-risk` too, and one below zero `unavailable`.
+//!
 //! A member counts as up if it answered the question, whatever the view says of it: that is what a
 //! client's request would meet.
 
 mod disks;
 mod hosts;
+mod margin;
 mod network;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -78,7 +81,10 @@ pub fn judge(facts: Facts<'_>, nodes: Vec<NodeHealth>) -> Health {
         copies_per_second: sum(|n| n.repair.unwrap_or_default().copies_per_second),
         bytes_per_second: sum(|n| n.repair.unwrap_or_default().bytes_per_second),
     };
-    let health = Health {
+    let mut health = Health {
+        redundancy: facts.roster.map(Roster::redundancy).unwrap_or_default(),
+        unconverted: sum(|n| n.unconverted.unwrap_or(0)),
+        unconverted_bytes: sum(|n| n.unconverted_bytes.unwrap_or(0)),
         under_replicated,
         repair,
         repair_secs_left: time_left(&nodes, under_replicated, repair),
@@ -111,6 +117,7 @@ pub fn judge(facts: Facts<'_>, nodes: Vec<NodeHealth>) -> Health {
     // A node that its own clock cuts off knows nothing about the others, and must not blame them.
     if !hosts::is_cut_off(&nodes) {
         data(&facts, &health, &nodes, &mut findings);
+        health.margin = margin::report(&facts, &health, &nodes, &mut findings);
         voting(&facts, &nodes, &mut findings);
         presence(&facts, &nodes, &mut findings);
         disks::report(&nodes, &mut findings);
@@ -188,8 +195,10 @@ impl Findings {
 }
 
 fn data(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth], findings: &mut Findings) {
+    let is_coded = margin::is_coded(health);
     if health.missing > 0 {
         let chunks_have = count(health.missing, "chunk has|chunks have");
+        let shards = if is_coded { " too few shards and" } else { "" };
         let away = |n: &NodeHealth| !n.answered || facts.states.get(&n.node) == Some(&State::Dead);
         let what = if nodes.iter().any(away) {
             "no reachable copy: start the nodes that are down; `kepler verify --all` lists the \
@@ -200,16 +209,18 @@ fn data(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth], findings: &mut
              files again, or remove them with `kepler rm --purge`. Past versions count too: add `--version` to \
              remove only a damaged one"
         };
-        findings.unavailable(format!("{chunks_have} {what}"));
+        findings.unavailable(format!("{chunks_have}{shards} {what}"));
     }
     if health.single_copy > 0 {
         let chunks_have = count(health.single_copy, "chunk has|chunks have");
-        findings.at_risk(format!("{chunks_have} only one reachable copy"));
+        let what = if is_coded { "no copy or shard to spare" } else { "only one reachable copy" };
+        findings.at_risk(format!("{chunks_have} {what}"));
     }
     let others = health.under_replicated.saturating_sub(health.single_copy);
     if others > 0 {
         let chunks_are = count(others, "chunk is|chunks are");
-        findings.degraded(format!("{chunks_are} not on every node that should have a copy"));
+        let piece = if is_coded { "a copy or shard" } else { "a copy" };
+        findings.degraded(format!("{chunks_are} not on every node that should have {piece}"));
     }
 }
 

@@ -137,6 +137,12 @@ impl Roster {
         self.replicas().max(least.min(self.members.len()))
     }
 
+    /// How many lost disks every chunk survives when all its copies or shards are in place.
+    pub fn tolerates(&self) -> usize {
+        let of_copies = self.copies().saturating_sub(1);
+        self.redundancy().scheme().map_or(of_copies, |scheme| scheme.parity().min(of_copies))
+    }
+
     /// Whether silent members stay on the roster however long they are away.
     ///
     /// Any two of three members are a majority. After removing one, the other two would both be needed for every

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args as ClapArgs, Subcommand};
 use kepler_protocol::api;
 use kepler_protocol::node_id::NodeId;
+use kepler_protocol::shard::Redundancy;
 use kepler_protocol::version::Dot;
 
 #[derive(Subcommand, Debug)]
@@ -15,6 +16,18 @@ pub enum Cluster {
     Members,
     /// Show each member's share of the ring.
     Ring,
+    /// Show or change how large files are stored: as copies, or erasure coded.
+    ///
+    /// A scheme k+m stores each large chunk as k data and m parity shards on k+m members, and survives m lost
+    /// disks. 2+1 and 4+2 take 1.5 times a file's size, 8+3 takes 1.375 times. The command first prints the
+    /// space before and after, the disks that may be lost and the data that will move, and asks if it runs in
+    /// a terminal. The members then convert in the background, while all files stay readable and writable.
+    #[command(after_help = "Examples:
+  kepler cluster redundancy
+  kepler cluster redundancy 4+2 --dry-run
+  kepler cluster redundancy 4+2 --wait
+  kepler cluster redundancy copies")]
+    Redundancy(Recode),
     /// Decommission a node: move its data to other members and remove it.
     ///
     /// The node given by --url or KEPLER_URL leaves. It keeps serving until all its chunks are fully
@@ -63,6 +76,21 @@ pub enum Cluster {
         /// The record's version.
         version: Dot,
     },
+}
+
+#[derive(ClapArgs, Clone, Copy, Debug)]
+pub struct Recode {
+    /// 2+1, 4+2, 8+3 or copies.
+    pub scheme: Option<Redundancy>,
+    /// Only print what the change would do.
+    #[arg(long, requires = "scheme", conflicts_with = "wait")]
+    pub dry_run: bool,
+    /// Wait until the conversion is complete.
+    #[arg(long)]
+    pub wait: bool,
+    /// Do not ask.
+    #[arg(short, long, visible_alias = "yes", requires = "scheme")]
+    pub force: bool,
 }
 
 #[derive(ClapArgs, Debug)]

@@ -90,6 +90,13 @@ fn text(health: &Health) -> String {
     if health.under_replicated > 0 {
         lines.push(format!("  replicas to create: {}{}", size(health.repair.lacking_bytes), left(health)));
     }
+    if health.redundancy.scheme().is_some() || health.unconverted > 0 {
+        lines.push(format!(
+            "redundancy: {}; {}",
+            health.redundancy,
+            super::redundancy::margin(health.margin)
+        ));
+    }
     if let Some(history) = health.history.filter(|history| history.keep_secs > 0 || history.versions > 0) {
         let (bytes, since) = (size(history.bytes), history.reaches_back_to.to_seconds_string());
         lines.push(format!("history: back to {since}; past versions: {}, {bytes}", history.versions));

@@ -1,7 +1,7 @@
 //! `kepler locate`.
 
 use anyhow::Result;
-use kepler_protocol::api::{Located, LocatedChunk};
+use kepler_protocol::api::{ChunkCoding, HeldShard, Located, LocatedChunk};
 use kepler_protocol::name::Name;
 use kepler_protocol::node_id::NodeId;
 use reqwest::Method;
@@ -45,7 +45,11 @@ fn explain(chunk: &LocatedChunk, if_down: Option<NodeId>) -> String {
         let label = if at == 0 { "holders" } else { "" };
         let verified = holder.verified_at.map_or_else(|| "never".to_owned(), |at| at.to_string());
         let surplus = if chunk.owners.contains(&holder.node) { "" } else { "; not an owner" };
-        text.push_str(&format!("  {label:8} {} verified {verified}{surplus}\n", holder.node));
+        let pieces = chunk.coding.as_ref().map_or(String::new(), |coding| pieces(coding, holder.node));
+        text.push_str(&format!("  {label:8} {}{pieces} verified {verified}{surplus}\n", holder.node));
+    }
+    if let Some(ChunkCoding { redundancy, margin, .. }) = &chunk.coding {
+        text.push_str(&format!("  coding   {redundancy}; {}\n", super::redundancy::margin(Some(*margin))));
     }
     let lacking: Vec<NodeId> =
         chunk.owners.iter().filter(|o| chunk.holders.iter().all(|h| h.node != **o)).copied().collect();
@@ -54,14 +58,30 @@ fn explain(chunk: &LocatedChunk, if_down: Option<NodeId>) -> String {
     }
     if let (Some(down), Some(owners)) = (if_down, &chunk.owners_if_down) {
         let fresh: Vec<NodeId> = owners.iter().filter(|o| !chunk.owners.contains(o)).copied().collect();
+        let piece = if chunk.coding.as_ref().is_some_and(|it| it.redundancy.scheme().is_some()) {
+            "shard"
+        } else {
+            "copy"
+        };
         let change = match (chunk.owners.contains(&down), fresh.is_empty()) {
             (false, _) => "nothing changes".to_owned(),
-            (true, true) => format!("no other node takes its copy; owners {}", join(owners)),
-            (true, false) => format!("{} takes its copy; owners {}", join(&fresh), join(owners)),
+            (true, true) => format!("no other node takes its {piece}; owners {}", join(owners)),
+            (true, false) => format!("{} takes its {piece}; owners {}", join(&fresh), join(owners)),
         };
         text.push_str(&format!("  if {down} were down: {change}\n"));
     }
     text
+}
+
+/// What one node holds of a coded chunk, in parentheses.
+fn pieces(coding: &ChunkCoding, node: NodeId) -> String {
+    let shards = coding.shards.iter().filter(|shard| shard.node == node).map(
+        |HeldShard { scheme, index, parity, .. }| {
+            format!("{} shard {index} of {scheme}", if *parity { "parity" } else { "data" })
+        },
+    );
+    let copy = coding.copies.contains(&node).then(|| "whole copy".to_owned());
+    format!(" ({})", copy.into_iter().chain(shards).collect::<Vec<_>>().join(", "))
 }
 
 fn join(nodes: &[NodeId]) -> String {
@@ -96,6 +116,7 @@ mod tests {
                 Holder { node: id("a"), verified_at: None },
                 Holder { node: id("d"), verified_at: "2026-01-01T00:00:00Z".parse().ok() },
             ],
+            coding: None,
             owners_if_down: Some(vec![id("c"), id("e")]),
         };
         let text = explain(&chunk, Some(id("a")));

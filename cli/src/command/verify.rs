@@ -49,10 +49,19 @@ const fn code(total: &VerifyTotal) -> u8 {
 
 fn text(line: &Value) -> String {
     match serde_json::from_value::<VerifyLine>(line.clone()) {
-        Ok(VerifyLine::BadCopy { cid, node, problem }) => {
-            format!("bad copy: chunk {cid} on {node}: {problem}")
+        Ok(VerifyLine::BadCopy { cid, node, problem, shard }) => {
+            let piece = shard.map_or_else(|| "copy".to_owned(), |index| format!("shard {index}"));
+            format!("bad {piece}: chunk {cid} on {node}: {problem}")
         }
-        Ok(VerifyLine::UnderReplicated { cid, intact, wanted, lacking }) => {
+        Ok(VerifyLine::UnderReplicated { cid, intact, wanted, lacking, scheme: Some(scheme) }) => {
+            let place = if lacking.is_empty() {
+                "too few members are up".to_owned()
+            } else {
+                format!("missing on {}", list(&lacking))
+            };
+            format!("too few shards: chunk {cid} has {intact} of {wanted} at {scheme}; {place}")
+        }
+        Ok(VerifyLine::UnderReplicated { cid, intact, wanted, lacking, scheme: None }) => {
             let lacking = list(&lacking);
             format!(
                 "too few replicas: chunk {cid} has {} of {wanted}; missing on {lacking}",
@@ -72,10 +81,13 @@ fn text(line: &Value) -> String {
 }
 
 fn summary(total: &VerifyTotal) -> String {
+    let mut pieces = count(total.copies.saturating_sub(total.shards), "copy");
+    if total.shards > 0 {
+        pieces.push_str(&format!(" and {}", count(total.shards, "shard")));
+    }
     let mut text = format!(
-        "{}: {} of {} hashed ({}) on {}",
+        "{}: {pieces} of {} hashed ({}) on {}",
         if total.ok { "no problems found" } else { "problems found" },
-        count(total.copies, "copy"),
         count(total.chunks, "chunk"),
         size(total.bytes),
         list(&total.nodes),

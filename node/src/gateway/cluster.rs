@@ -10,6 +10,7 @@ use futures::StreamExt as _;
 use kepler_protocol::access::{KeyId, Right};
 use kepler_protocol::api::{self, Event};
 use kepler_protocol::node_id::NodeId;
+use kepler_protocol::shard::Redundancy;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::MissedTickBehavior;
 use warp::http::{Method, StatusCode, header};
@@ -173,12 +174,16 @@ pub(super) async fn forget(call: Call) -> Result<Response, Failure> {
 
 /// `GET` and `PUT /v1/cluster/redundancy`
 pub(super) async fn redundancy(mut call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
     if call.method == Method::PUT {
+        call.query(&[])?;
         let request: api::NewRedundancy = call.json(MAX_JSON, r#"{"redundancy": "4+2"}"#).await?;
         return json(&call.services.recode(request.redundancy).await?);
     }
-    json(&call.services.redundancy()?)
+    // A plus that is not percent-encoded arrives as a blank.
+    let parse = |text: &str| text.parse::<Redundancy>().or_else(|_| text.trim().replace(' ', "+").parse());
+    let to = call.query(&["to"])?.get("to").map(parse).transpose();
+    let to = to.map_err(|error| Failure::bad_parameter(format!("the parameter to is invalid: {error}")))?;
+    json(&call.services.redundancy(to).await?)
 }
 
 /// 202: begun, not done.

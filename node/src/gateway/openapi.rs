@@ -52,6 +52,7 @@ const PARAMETERS: &[(&str, &str)] = &[
     ("selection", "the selected names, as POST /v1/archives encodes them"),
     ("size", "of a file: its new length in bytes; of a thumbnail: small or large"),
     ("ticket", "ticket from a link, instead of a token"),
+    ("to", "also show what a change to this redundancy would do: copies, 2+1, 4+2 or 8+3"),
     ("version", "a version: its ETag without the quotes"),
     ("Content-Type", "the MIME type to store"),
     ("If-Match", "the ETag that the file must have"),
@@ -314,7 +315,7 @@ fn operations(s: &mut SchemaGenerator) -> Vec<Operation> {
         Operation(Route::Disks, "post", "", &[], of::<api::DiskRequest>(s), of::<api::NodeDisks>(s)),
         Operation(Route::Leave, "post", "", &["cancel", "fewer_copies"], Nothing, of::<api::Accepted>(s)),
         Operation(Route::Forget, "post", "", &["lost"], Nothing, of::<api::Accepted>(s)),
-        Operation(Route::Redundancy, "get", "", &[], Nothing, of::<api::RedundancyStatus>(s)),
+        Operation(Route::Redundancy, "get", "", &["to"], Nothing, of::<api::RedundancyStatus>(s)),
         Operation(
             Route::Redundancy,
             "put",

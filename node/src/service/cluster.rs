@@ -158,6 +158,8 @@ impl Cluster {
             forget_after_secs: self.forget_after.as_secs(),
             level: roster.level(&view),
             cluster_id: Some(roster.constants.cluster),
+            redundancy: roster.redundancy(),
+            copies: Some(roster.copies()),
         });
         let load_of = |node: &NodeId| heard.get(node).map(|heard| heard.load).unwrap_or_default();
         let loads = view.members().filter(|member| member.state.is_on_ring()).map(|member| {
@@ -169,9 +171,9 @@ impl Cluster {
                 ..load
             }
         });
-        let space = roster_status
-            .replicas()
-            .and_then(|(replicas, _)| space::of(&loads.collect::<Vec<_>>(), replicas));
+        let space = roster_status.roster().and_then(|roster| {
+            space::of(&loads.collect::<Vec<_>>(), roster.copies(), roster.redundancy().scheme())
+        });
         api::Cluster { members: members.collect(), ring: ring_info(&view, roster_status), roster, space }
     }
 

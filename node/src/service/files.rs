@@ -9,11 +9,13 @@ use kepler_protocol::access::CallerId;
 use kepler_protocol::api::{self, Durability};
 use kepler_protocol::catalog::command::{Consistency, Precondition};
 use kepler_protocol::chunk::ChunkId;
+use kepler_protocol::coding::inspection::owners;
 use kepler_protocol::name::Name;
 use kepler_protocol::object_version::{Protection, without_label};
 use kepler_protocol::version::{Dot, Version};
 use tokio::sync::watch;
 
+use super::inspection::Storing;
 use super::names::{Found, Names};
 use super::past::Past;
 use super::reader::Reader;
@@ -163,25 +165,27 @@ impl Files {
         let (head, found) = self.names.survivor(name, None, Consistency::Local).await?;
         let dag = self.reader.chunks_of(&head, MAX_STAT_CHUNKS).await?;
         let view = self.chunks.view();
-        let wanted = self.roster_status.borrow().replicas().map_or(1, |(wanted, _)| wanted);
+        let storing = Storing::of(&self.roster_status.borrow());
         // All batches at once, so that a silent member costs one timeout.
         let looking = dag.chunks(STAT_BATCH).map(async |batch| {
             let ids: Vec<ChunkId> = batch.iter().map(|(id, _)| *id).collect();
             anyhow::Ok((
                 batch,
-                self.chunks.holders(&ids, LOOK_WITHIN).await?,
+                storing.find(&self.chunks, &ids, LOOK_WITHIN).await?,
                 self.store.chunks().held(ids).await?,
             ))
         });
         let looked = futures::future::try_join_all(looking).await.map_err(ReadError::Store)?;
         let mut chunks = Vec::with_capacity(dag.len());
-        for (batch, holders, here) in looked {
-            for (((id, size), holders), here) in batch.iter().zip(holders).zip(here) {
+        for (batch, pieces, here) in looked {
+            for (((id, size), pieces), here) in batch.iter().zip(pieces).zip(here) {
+                let goal = pieces.goal(*size, storing.redundancy, view.ring());
                 chunks.push(api::ChunkInfo {
                     cid: *id,
                     size: Some(*size),
-                    owners: view.ring().owners(id.key(), wanted),
-                    holders,
+                    owners: owners(view.ring(), id, goal, storing.copies),
+                    holders: pieces.holders(),
+                    coding: pieces.coding(goal),
                     verified_at: here.and_then(|held| held.verified_at),
                 });
             }
@@ -201,9 +205,10 @@ impl Files {
         // A member that is ahead of this node reports versions that still survive here.
         replaced.retain(|one| survivors.iter().all(|survivor| survivor.version.dot != one.dot));
         let roots: Vec<_> = replaced.iter().map(|one| one.content.root).collect();
-        let holders =
-            self.chunks.holders(&roots, LOOK_WITHIN).await.map_err(|e| ReadError::Store(e.into()))?;
-        let versions = replaced.into_iter().zip(holders).map(|(one, holders)| api::EarlierVersion {
+        let storing = Storing::of(&self.roster_status.borrow());
+        let found =
+            storing.find(&self.chunks, &roots, LOOK_WITHIN).await.map_err(|e| ReadError::Store(e.into()))?;
+        let versions = replaced.into_iter().zip(found).map(|(one, found)| api::EarlierVersion {
             version: one.dot.to_string(),
             cid: one.content.root,
             size: one.content.size,
@@ -211,7 +216,7 @@ impl Files {
             content_type: one.content.content_type,
             created_at: one.created_at,
             gone_at: one.gone_at,
-            held: !holders.is_empty(),
+            held: found.margin() >= 0,
         });
         Ok(api::Earlier { name: name.clone(), versions: versions.collect() })
     }

@@ -640,9 +640,12 @@ impl Guarded {
         self.services.cluster.forget(nodes, lost).await
     }
 
-    /// The cluster's redundancy.
-    pub fn redundancy(&self) -> Result<api::RedundancyStatus, OperatorError> {
-        self.services.cluster.redundancy()
+    /// The cluster's redundancy; for an operator also what a change `to` another would do.
+    pub async fn redundancy(&self, to: Option<Redundancy>) -> Result<api::RedundancyStatus, OperatorError> {
+        if to.is_some() {
+            self.check_operator().await?;
+        }
+        self.services.cluster.redundancy(to).await
     }
 
     /// Changes the cluster's redundancy. The members convert their chunks afterwards.

@@ -3,24 +3,28 @@
 mod copies;
 mod verify;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kepler_protocol::api;
 use kepler_protocol::catalog::command::Consistency;
 use kepler_protocol::chunk::ChunkId;
+use kepler_protocol::coding::inspection::Found;
 use kepler_protocol::explain::{Explainer, Step};
 use kepler_protocol::name::Name;
 use kepler_protocol::node_id::NodeId;
+use kepler_protocol::shard::Shard;
 use kepler_protocol::wire::operations::{MAX_CHUNKS, Question};
 use tokio::sync::Semaphore;
 
 use self::verify::Verifier;
+use super::inspection::Storing;
 use super::members::Members;
 use super::names::Names;
 use super::reader::Reader;
 use super::{OperatorError, ReadError, VerifyStream};
 use crate::replication::Handles;
-use crate::replication::chunks::Chunks;
+use crate::replication::chunks::{Chunks, HOLDERS_WITHIN};
 use crate::store::DiskCommandError;
 
 /// The most leaves of a file whose chunks are located: the answer is built in memory.
@@ -56,10 +60,10 @@ impl Operations {
         {
             return Err(ReadError::NotAMember(node));
         }
-        let (reference_capacity, wanted) = {
+        let (reference_capacity, wanted, storing) = {
             let roster_status = self.handles.roster_status.borrow();
             let roster = roster_status.roster().ok_or_else(|| ReadError::NotReady(roster_status.reason()))?;
-            (roster.constants.reference_capacity, roster.replicas())
+            (roster.constants.reference_capacity, roster.replicas(), Storing::of(&roster_status))
         };
         let (head, _) = self.names.survivor(name, None, Consistency::Local).await?;
         let list = self.reader.chunks_of(&head, MAX_LOCATED).await?;
@@ -68,13 +72,20 @@ impl Operations {
         let mut chunks = Vec::with_capacity(list.len());
         for batch in list.chunks(MAX_CHUNKS) {
             let ids: Vec<ChunkId> = batch.iter().map(|(id, _)| *id).collect();
-            let copies = self.members.copies(&ids).await;
-            for (at, (id, size)) in batch.iter().enumerate() {
-                let explained = now.explain(id.key(), wanted);
-                let holders = copies
-                    .iter()
-                    .filter(|(_, copies)| copies[at].held)
-                    .map(|(node, copies)| api::Holder { node: *node, verified_at: copies[at].verified_at });
+            let held = self.held_pieces(ids, storing).await?;
+            for (id, size) in batch {
+                let held = held.get(id).map_or(&[][..], Vec::as_slice);
+                let pieces = held.iter().map(|(holder, shard)| (holder.node, *shard)).collect();
+                let found = Found { chunk: *id, pieces };
+                let goal = found.goal(*size, storing.redundancy, view.ring());
+                let explain = |explainer: &Explainer<'_>| match goal.scheme() {
+                    Some(scheme) => explainer.explain_shards(id.key(), scheme),
+                    None => explainer.explain(id.key(), storing.copies),
+                };
+                let explained = explain(&now);
+                let mut holders: Vec<api::Holder> = held.iter().map(|(holder, _)| holder.clone()).collect();
+                holders.sort_by_key(|holder| (holder.node, holder.verified_at));
+                holders.dedup_by_key(|holder| holder.node);
                 chunks.push(api::LocatedChunk {
                     cid: *id,
                     size: *size,
@@ -82,8 +93,9 @@ impl Operations {
                     tokens_walked: explained.tokens_walked,
                     walk: explained.walk.into_iter().map(step).collect(),
                     owners: explained.owners,
-                    holders: holders.collect(),
-                    owners_if_down: down.as_ref().map(|down| down.explain(id.key(), wanted).owners),
+                    holders,
+                    coding: found.coding(goal),
+                    owners_if_down: down.as_ref().map(|down| explain(down).owners),
                 });
             }
         }
@@ -94,6 +106,35 @@ impl Operations {
             if_down,
             chunks,
         })
+    }
+
+    /// The copies and shards of these chunks by whole chunk, each with when its holder last verified it.
+    async fn held_pieces(
+        &self,
+        ids: Vec<ChunkId>,
+        storing: Storing,
+    ) -> Result<BTreeMap<ChunkId, Vec<(api::Holder, Option<Shard>)>>, ReadError> {
+        let mut pieces: BTreeSet<ChunkId> = ids.iter().copied().collect();
+        if storing.was_coded {
+            let found = storing
+                .find(&self.chunks, &ids, HOLDERS_WITHIN)
+                .await
+                .map_err(|e| ReadError::Store(e.into()))?;
+            for Found { chunk, pieces: held } in found {
+                pieces.extend(held.into_iter().map(|(_, shard)| chunk.piece(shard)));
+            }
+        }
+        let pieces = Vec::from_iter(pieces);
+        let mut held: BTreeMap<ChunkId, Vec<_>> = BTreeMap::new();
+        for batch in pieces.chunks(MAX_CHUNKS) {
+            for (node, copies) in self.members.copies(batch).await {
+                for (piece, copy) in batch.iter().zip(copies).filter(|(_, copy)| copy.held) {
+                    let holder = api::Holder { node, verified_at: copy.verified_at };
+                    held.entry(piece.whole()).or_default().push((holder, piece.shard()));
+                }
+            }
+        }
+        Ok(held)
     }
 
     pub async fn scrub(&self, request: api::ScrubRequest) -> api::Accepted {

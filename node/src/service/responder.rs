@@ -8,7 +8,7 @@ use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::view::View;
 use kepler_protocol::wire::operations::{
-    Answer, Checked, Copied, CopyState, MAX_CHUNKS, MAX_DETAIL_BYTES, Page, Question,
+    Answer, Checked, Copied, CopyState, Forms, MAX_CHUNKS, MAX_DETAIL_BYTES, Page, Question,
 };
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
@@ -92,6 +92,10 @@ impl Responder {
             Question::Seen => {
                 Some(Answer::Seen(minicbor::to_vec(self.store.catalog().seen().await.ok()?).ok()?))
             }
+            Question::Forms => {
+                let large = self.store.holdings().large_bytes().await.ok()?;
+                Some(Answer::Forms(Forms { load: self.store.space().load().await.ok()?, large }))
+            }
             Question::Verify(after) => {
                 let _turn = self.hashing.acquire().await.ok()?;
                 self.hash_page(after).await.map(Answer::Page)
@@ -106,8 +110,15 @@ impl Responder {
             Ok(queue) => {
                 health.queue_depth = queue.depth;
                 health.queue_oldest_secs = queue.oldest.map(|oldest| oldest.as_secs());
+                if let Some(report) = &mut health.margin {
+                    report.owed_to = queue.targets.into_keys().take(api::MAX_LISTED).collect();
+                }
             }
-            Err(error) => warn!(%error, "health lacks the state of the replication queue"),
+            Err(error) => {
+                warn!(%error, "health lacks the state of the replication queue");
+                // Copies may be owed, so the counts may be too low.
+                health.comparing = true;
+            }
         }
         if self.store.disks().has_several() {
             match self.store.disks().status().await {

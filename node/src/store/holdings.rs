@@ -3,7 +3,7 @@
 //! Reading is in pages, in the order of CIDs, each from one snapshot of the database. Marks are
 //! running time, so no downtime and no wall clock shortens a grace.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,10 +11,12 @@ use kepler_protocol::api::DiskId;
 use kepler_protocol::catalog::seen::Seen;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::coding::stripe::Piece;
+use kepler_protocol::coding::{MIN_CODED_BYTES, is_codable};
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::replicator::holding::{Holding, Note, PAGE, Page, Surplus, digest_of};
 use kepler_protocol::replicator::message::{Holds, Item};
 use kepler_protocol::replicator::rules::Reference;
+use kepler_protocol::shard::Redundancy;
 use kepler_protocol::version::Dot;
 use parking_lot::Mutex;
 use rusqlite::{Connection, Row, params};
@@ -131,6 +133,27 @@ impl Holdings {
             file.is_none_or(|(id, _)| present.contains(&id)).then_some(piece)
         };
         Ok(found.into_iter().map(|pieces| pieces.into_iter().filter_map(with_bytes).collect()).collect())
+    }
+
+    /// The bytes of copies that are large enough to be coded, and of the shards of each scheme. It reads every row.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn large_bytes(&self) -> Result<BTreeMap<Redundancy, u64>, DatabaseError> {
+        let read = |db: &Connection| -> Result<_, DatabaseError> {
+            let sql = "SELECT id, size FROM chunks WHERE gone = 0 AND (size >= ?1 OR instr(id, '.'))";
+            let mut statement = db.prepare(sql)?;
+            let mut rows = statement.query([MIN_CODED_BYTES.cast_signed()])?;
+            let mut bytes: BTreeMap<Redundancy, u64> = BTreeMap::new();
+            while let Some(row) = rows.next()? {
+                let (id, size) = (chunk_at(row, 0)?, unsigned_at(row, 1)?);
+                if id.shard().is_some() || is_codable(&id, size) {
+                    *bytes.entry(Redundancy::of(id.shard())).or_default() += size;
+                }
+            }
+            Ok(bytes)
+        };
+        self.db.query(read).await
     }
 
     /// Keeps marks, in one transaction; none of what was deleted since it was read: it may come back, and would be old then.

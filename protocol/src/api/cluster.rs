@@ -9,6 +9,7 @@ use crate::chunk::ChunkId;
 use crate::identity::ClusterId;
 use crate::level::Level;
 use crate::node_id::NodeId;
+use crate::shard::Redundancy;
 use crate::time::UnixMillis;
 
 /// `GET /v1/cluster`.
@@ -104,6 +105,12 @@ pub struct RosterInfo {
     /// The cluster's id, as `CLUSTER_ID` takes it. Releases before 0.2.0 do not report it.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub cluster_id: Option<ClusterId>,
+    /// How large chunks are stored: `copies`, `2+1`, `4+2` or `8+3`.
+    #[serde(default)]
+    pub redundancy: Redundancy,
+    /// The copies of a chunk that is not coded. Releases before 0.2.0 do not report it.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub copies: Option<usize>,
 }
 
 /// `GET /v1/ring`.
@@ -235,6 +242,19 @@ pub struct Health {
     pub repair: RepairProgress,
     /// Seconds until all are made, if it goes on like this; none where nothing is lacking or nothing moves.
     pub repair_secs_left: Option<u64>,
+    /// How large chunks are stored: `copies`, `2+1`, `4+2` or `8+3`.
+    #[serde(default)]
+    pub redundancy: Redundancy,
+    /// Every chunk survives the loss of at least this many further disks; below zero some are unreadable. Null while it is
+    /// unknown, as when a member is still comparing.
+    #[serde(default)]
+    pub margin: Option<i8>,
+    /// Copies and shards that are still to be converted to `redundancy`.
+    #[serde(default)]
+    pub unconverted: u64,
+    /// Their bytes.
+    #[serde(default)]
+    pub unconverted_bytes: u64,
     /// History apart from live data. Absent while the cluster keeps none, and for a caller that may not read everything.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub history: Option<HistoryStatus>,
@@ -360,6 +380,18 @@ pub struct NodeHealth {
     #[n(30)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slow_commit_ms: Option<u64>,
+    /// Its part of the cluster's margin. Sent between nodes only.
+    #[n(60)]
+    #[serde(skip)]
+    pub margin: Option<super::MarginReport>,
+    /// Copies and shards here that are to be converted; absent if there is none.
+    #[n(61)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unconverted: Option<u64>,
+    /// Their bytes.
+    #[n(62)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unconverted_bytes: Option<u64>,
     /// The members that relay for it. Sent between nodes only.
     #[n(40)]
     #[cbor(default, skip_if = "Vec::is_empty")]
@@ -409,6 +441,9 @@ impl NodeHealth {
             comparing_secs: None,
             room_left: None,
             slow_commit_ms: None,
+            margin: None,
+            unconverted: None,
+            unconverted_bytes: None,
             relays: Vec::new(),
             lagging: Vec::new(),
             disks: Vec::new(),

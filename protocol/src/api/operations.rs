@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::chunk::ChunkId;
 use crate::name::Name;
 use crate::node_id::NodeId;
+use crate::shard::Redundancy;
 
 /// Background traffic of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
@@ -104,17 +105,23 @@ pub enum VerifyLine {
         node: NodeId,
         /// What is wrong.
         problem: String,
+        /// The shard's index, if it is a shard.
+        #[serde(skip_serializing_if = "Option::is_none", default)]
+        shard: Option<usize>,
     },
     /// A chunk with fewer intact copies than there should be (`all=1`).
     UnderReplicated {
         /// The chunk.
         cid: ChunkId,
-        /// Intact copies on nodes that answered.
+        /// Intact copies, or distinct shards, on nodes that answered.
         intact: u64,
-        /// N.
+        /// N, or k+m.
         wanted: u64,
-        /// The owners that have no intact copy.
+        /// The owners that have no intact copy, or no shard of their own.
         lacking: Vec<NodeId>,
+        /// The scheme, if shards are counted.
+        #[serde(skip_serializing_if = "Option::is_none", default)]
+        scheme: Option<Redundancy>,
     },
     /// A chunk that is known and of which no intact copy was found (`all=1`).
     Missing {
@@ -150,17 +157,20 @@ pub struct VerifyTotal {
     pub nodes: Vec<NodeId>,
     /// Distinct chunks.
     pub chunks: u64,
-    /// Copies hashed.
+    /// Copies and shards hashed.
     pub copies: u64,
+    /// The shards among them.
+    #[serde(default)]
+    pub shards: u64,
     /// Bytes hashed.
     pub bytes: u64,
     /// Copies that are rotten or gone.
     pub bad_copies: u64,
     /// Chunks that an owner lacks.
     pub under_replicated: u64,
-    /// Chunks with one intact copy, where there should be more.
+    /// Chunks with one intact copy where there should be more, or with no shard to spare.
     pub single_copy: u64,
-    /// Chunks without an intact copy.
+    /// Chunks with neither an intact copy nor enough shards.
     pub missing: u64,
     /// Copies on nodes that do not own them.
     pub surplus: u64,

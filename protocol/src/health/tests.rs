@@ -1,3 +1,5 @@
+mod margin;
+
 use super::*;
 use crate::identity::{ClusterId, DatabaseId};
 use crate::roster::{Constants, Entry};
@@ -30,7 +32,10 @@ fn roster(members: usize, factor: u8) -> Roster {
 
 /// A cluster of `members` of which `down` are dead and silent; `change` alters what the others say.
 fn health(members: usize, down: &[usize], change: impl Fn(usize, &mut NodeHealth)) -> Health {
-    let roster = roster(members, 3);
+    health_of(&roster(members, 3), down, change)
+}
+
+fn health_of(roster: &Roster, down: &[usize], change: impl Fn(usize, &mut NodeHealth)) -> Health {
     let nodes: Vec<NodeHealth> = roster
         .members
         .keys()
@@ -52,7 +57,7 @@ fn health(members: usize, down: &[usize], change: impl Fn(usize, &mut NodeHealth
         .collect();
     judge(
         Facts {
-            roster: Some(&roster),
+            roster: Some(roster),
             states: &states,
             successors: &NOBODY,
             standing: Ok(()),

@@ -6,6 +6,8 @@ use std::time::Duration;
 use super::Replicator;
 use crate::api::Waiting;
 use crate::chunk::ChunkId;
+use crate::node_id::NodeId;
+use crate::shard::Redundancy;
 use crate::time::Instant;
 
 /// What this node knows to be amiss, and what it does about it. Numbers are of the last complete pass
@@ -39,6 +41,12 @@ pub struct Health {
     /// The fewest lost nodes that any coded chunk survives, among those that this node surveys; below zero one is unreadable.
     /// `None` if it had no reason to survey any. It counts only while [`Health::comparing`] is `None` on all nodes.
     pub margin: Option<i8>,
+    /// The redundancy that these counts refer to.
+    pub redundancy: Redundancy,
+    /// The members that are off the ring without leaving.
+    pub absent: Vec<NodeId>,
+    /// Those of them that repair no longer waits for.
+    pub replaced: Vec<NodeId>,
     /// Shards and copies here that are to be converted to the cluster's redundancy.
     pub unconverted: u64,
     /// Their bytes.
@@ -114,7 +122,11 @@ impl Replicator {
         if let Some(at) = self.rounds.poll_timeout().filter(|at| self.rounds.is_idle() && *at > now) {
             wait("the next comparison with peers", Some(at));
         }
+        let (absent, replaced) = self.rings.absences();
         let mut health = Health {
+            redundancy: self.rings.redundancy(),
+            absent,
+            replaced,
             comparing: self.rounds.incomplete.map(|since| now.since(since)),
             searching: self.ready && !self.search.is_over(),
             copies_per_second,

@@ -3,11 +3,15 @@
 //! Whoever holds the cluster key may ask it. A question that a node does not know is answered by an
 //! error of the stream. An answer is bounded by what a call may carry; lists have caps of their own.
 
+use std::collections::BTreeMap;
+
 use minicbor::{Decode, Encode};
 
+use super::Load;
 use crate::api::{Action, NodeHealth, Sample};
 use crate::chunk::ChunkId;
 use crate::name::Name;
+use crate::shard::Redundancy;
 use crate::time::UnixMillis;
 use crate::version::{Content, Context, Dot, Version};
 
@@ -58,6 +62,9 @@ pub enum Question {
     /// The dots that its catalog has seen; from [`level::HISTORY`](crate::level::HISTORY) on.
     #[n(9)]
     Seen,
+    /// How many bytes it stores in each form; from [`level::CODING`](crate::level::CODING) on.
+    #[n(20)]
+    Forms,
 }
 
 /// What is answered.
@@ -93,6 +100,21 @@ pub enum Answer {
     /// To [`Question::Seen`]: the catalog's [`Seen`](crate::catalog::seen::Seen) in CBOR.
     #[n(9)]
     Seen(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
+    /// To [`Question::Forms`].
+    #[n(20)]
+    Forms(#[n(0)] Forms),
+}
+
+/// The bytes on a node that a change of the redundancy concerns. The rest of its load is small chunks and manifests.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct Forms {
+    /// All its bytes, and its room.
+    #[n(0)]
+    pub load: Load,
+    /// The bytes of copies that are large enough to be coded, and of the shards of each scheme.
+    #[n(1)]
+    pub large: BTreeMap<Redundancy, u64>,
 }
 
 /// What a version had that does not survive.

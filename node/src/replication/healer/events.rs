@@ -8,6 +8,7 @@ use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::replicator::Event;
 use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::broadcast;
 use tracing::{debug, info, warn};
@@ -50,6 +51,15 @@ impl Healer {
                 copies_per_second: health.copies_per_second,
                 bytes_per_second: health.bytes_per_second,
             }),
+            margin: Some(api::MarginReport {
+                redundancy: health.redundancy,
+                surveyed: health.margin,
+                absent: health.absent.iter().take(MAX_LISTED).copied().collect(),
+                replaced: health.replaced.iter().take(MAX_LISTED).copied().collect(),
+                owed_to: Vec::new(),
+            }),
+            unconverted: (health.unconverted > 0).then_some(health.unconverted),
+            unconverted_bytes: (health.unconverted > 0).then_some(health.unconverted_bytes),
             missing,
             lost: listed(&health.missing),
             fetching: listed(&health.fetching),
@@ -95,6 +105,9 @@ struct Counts {
     seconds_left: Gauge,
     comparing: Gauge,
     breaker: Gauge,
+    unconverted: Gauge,
+    unconverted_bytes: Gauge,
+    margin: Family<[(&'static str, String); 1], Gauge>,
 }
 
 impl Teller {
@@ -135,9 +148,16 @@ impl Teller {
                 ),
                 ("comparing", "Whether the count of missing chunks may be incomplete", &c.comparing),
                 ("breaker", "Whether deletion is suspended because too many members are dead", &c.breaker),
+                ("unconverted_pieces", "Copies and shards that are still to be converted", &c.unconverted),
+                ("unconverted_bytes", "Their bytes", &c.unconverted_bytes),
             ] {
                 registry.register(name, help, gauge.clone());
             }
+            registry.register(
+                "shard_margin",
+                "Lost disks that the coded chunks surveyed here survive",
+                c.margin.clone(),
+            );
         });
         let long_ago = Instant::now();
         Self { me, events, counts, sent: BTreeMap::new(), told: (long_ago, 0), released: (long_ago, 0) }
@@ -211,6 +231,14 @@ impl Teller {
         self.counts.seconds_left.set(left.map_or(-1, gauge));
         self.counts.comparing.set(i64::from(health.comparing));
         self.counts.breaker.set(i64::from(health.breaker));
+        self.counts.unconverted.set(gauge(health.unconverted.unwrap_or(0)));
+        self.counts.unconverted_bytes.set(gauge(health.unconverted_bytes.unwrap_or(0)));
+        self.counts.margin.clear();
+        if let Some(report) = health.margin.as_ref().filter(|_| !health.comparing)
+            && let Some(margin) = report.of_shards()
+        {
+            self.counts.margin.get_or_create(&[("redundancy", report.redundancy.to_string())]).set(margin);
+        }
         self.flush_released();
     }
 

@@ -1,11 +1,17 @@
-//! Shows and changes the cluster's redundancy.
+//! Shows, plans and changes the cluster's redundancy.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_protocol::api;
+use kepler_protocol::coding::forecast;
+use kepler_protocol::level::CODING;
 use kepler_protocol::replica::Operator;
 use kepler_protocol::roster::council::RECODE_TRIES;
+use kepler_protocol::roster::{Roster, recoding};
 use kepler_protocol::shard::Redundancy;
+use kepler_protocol::view::State;
+use kepler_protocol::wire::operations::{Answer, Question};
 
 use super::{Cluster, not_followed};
 use crate::replication::RosterStatus;
@@ -15,11 +21,33 @@ use crate::service::OperatorError;
 const VOTED_WITHIN: Duration = RECODE_TRIES.saturating_add(Duration::from_secs(4));
 
 impl Cluster {
-    /// The present redundancy.
-    pub(in crate::service) fn redundancy(&self) -> Result<api::RedundancyStatus, OperatorError> {
-        let status = self.handles.roster_status.borrow();
-        let roster = status.roster().ok_or_else(|| OperatorError::NotReady(status.reason()))?;
-        Ok(api::RedundancyStatus { redundancy: roster.redundancy() })
+    /// The present redundancy and the progress of the conversion to it; with `to`, also what a change would do.
+    pub(in crate::service) async fn redundancy(
+        &self,
+        to: Option<Redundancy>,
+    ) -> Result<api::RedundancyStatus, OperatorError> {
+        let roster = self.roster()?;
+        let plan = async { Some(self.plan(&roster, to?).await) };
+        let (health, plan) = tokio::join!(self.health_now(), plan);
+        let view = self.view();
+        // A dead member holds up nothing: its pieces are converted when it returns.
+        let is_dead =
+            |node: &api::NodeHealth| view.member(&node.node).is_none_or(|member| member.state == State::Dead);
+        let complete = health.redundancy == roster.redundancy()
+            && health.margin.is_some()
+            && (health.unconverted, health.under_replicated) == (0, 0)
+            && health.nodes.iter().all(|node| node.answered || is_dead(node))
+            && roster.redundancy().scheme().is_none_or(|scheme| view.ring().len() >= scheme.width());
+        Ok(api::RedundancyStatus {
+            redundancy: roster.redundancy(),
+            copies: roster.copies(),
+            tolerates: roster.tolerates(),
+            margin: health.margin,
+            unconverted: health.unconverted,
+            unconverted_bytes: health.unconverted_bytes,
+            complete,
+            plan,
+        })
     }
 
     /// Has the members vote on a redundancy, and waits until this node's roster has it.
@@ -27,16 +55,47 @@ impl Cluster {
         &self,
         to: Redundancy,
     ) -> Result<api::RedundancyStatus, OperatorError> {
+        let roster = self.roster()?;
+        if roster.redundancy() != to
+            && let Some(why) = self.plan(&roster, to).await.refusal
+        {
+            return Err(OperatorError::Conflict(why));
+        }
         self.catalog.operate(Operator::Recode(to)).await.map_err(not_followed)?;
         let mut status = self.handles.roster_status.clone();
         let has_it = |status: &RosterStatus| status.roster().is_some_and(|roster| roster.redundancy() == to);
         let voted = tokio::time::timeout(VOTED_WITHIN, async { status.wait_for(has_it).await.is_ok() }).await;
         match voted {
-            Ok(true) => self.redundancy(),
+            Ok(true) => self.redundancy(None).await,
             Ok(false) => Err(OperatorError::Stopping),
             Err(_) => Err(OperatorError::NotReady(format!(
                 "the members have not agreed on {to} yet, and may still do so: see `kepler health`, then try again"
             ))),
+        }
+    }
+
+    fn roster(&self) -> Result<Arc<Roster>, OperatorError> {
+        let status = self.handles.roster_status.borrow();
+        status.roster().cloned().ok_or_else(|| OperatorError::NotReady(status.reason()))
+    }
+
+    async fn plan(&self, roster: &Roster, to: Redundancy) -> api::RedundancyPlan {
+        let view = self.view();
+        let mut asked = self.members.reachable();
+        asked.retain(|node| {
+            roster.members.contains_key(node) && view.member(node).is_some_and(|m| m.metadata.level >= CODING)
+        });
+        let answers = self.members.ask(asked, &Question::Forms).await;
+        let stored = answers.into_iter().filter_map(|(node, answer)| match answer {
+            Some(Answer::Forms(forms)) => Some((node, forms)),
+            _ => None,
+        });
+        let plan = forecast::plan(roster, to, &stored.collect());
+        match recoding::check(roster, &view, to) {
+            Err(unfit) if to != roster.redundancy() => {
+                api::RedundancyPlan { refusal: Some(unfit.to_string()), ..plan }
+            }
+            _ => plan,
         }
     }
 }

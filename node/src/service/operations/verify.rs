@@ -1,4 +1,4 @@
-//! Verification: hashes every copy on every node, and compares the copies of each chunk.
+//! Verification: hashes every copy and shard on every node, and compares those of each chunk.
 //!
 //! Each node hashes its chunks in the order of their CIDs and answers in pages. The coordinator merges these streams, so all
 //! copies of a chunk meet while only a few pages per node are in memory. Then it walks all files and past records, because only that shows
@@ -12,8 +12,10 @@ use std::time::{Duration, Instant};
 use kepler_protocol::api::{VerifyLine, VerifyTotal};
 use kepler_protocol::catalog::command::Consistency;
 use kepler_protocol::chunk::ChunkId;
+use kepler_protocol::coding::inspection::{Completeness, Found};
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::ring::Ring;
+use kepler_protocol::shard::Shard;
 use kepler_protocol::version::{Dot, Version};
 use kepler_protocol::wire::operations::{CopyState, MAX_CHUNKS};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
@@ -22,6 +24,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::copies::{Copies, problem};
 use crate::replication::Handles;
 use crate::replication::chunks::{Chunks, HOLDERS_WITHIN};
+use crate::service::inspection::Storing;
 use crate::service::members::Members;
 use crate::service::names::Names;
 use crate::service::reader::{Dag, Reader};
@@ -70,11 +73,14 @@ impl Verifier {
 /// The run cannot continue, usually because the client has disconnected.
 struct Gone;
 
+/// The bad copies and shards of one chunk, by holder.
+type Bad = BTreeMap<(NodeId, Option<Shard>), CopyState>;
+
 /// A chunk that an owner seems to lack.
 struct Suspect {
     id: ChunkId,
-    /// The nodes with a bad copy. They may still report it as held until they have quarantined it.
-    bad: BTreeSet<NodeId>,
+    /// Holders may still report these until they have quarantined them.
+    bad: Bad,
 }
 
 struct Run<'a> {
@@ -82,12 +88,11 @@ struct Run<'a> {
     all: bool,
     lines: mpsc::Sender<VerifyLine>,
     ring: Ring,
-    wanted: usize,
     total: VerifyTotal,
     suspects: Vec<Suspect>,
     missing: BTreeSet<ChunkId>,
     /// Whose copies of these are bad, and how; at most [`MOST_REMEMBERED`] chunks.
-    bad: BTreeMap<ChunkId, BTreeMap<NodeId, CopyState>>,
+    bad: BTreeMap<ChunkId, Bad>,
     /// Chunks that have a fault if a file needs them; at most [`MOST_REMEMBERED`].
     in_doubt: BTreeSet<ChunkId>,
     told: Instant,
@@ -100,7 +105,6 @@ impl<'a> Run<'a> {
             all,
             lines,
             ring: parts.chunks.view().ring().clone(),
-            wanted: parts.handles.roster_status.borrow().replicas().map_or(1, |(wanted, _)| wanted),
             total: VerifyTotal::default(),
             suspects: Vec::new(),
             missing: BTreeSet::new(),
@@ -163,58 +167,68 @@ impl<'a> Run<'a> {
         members.filter(|node| !asked.contains_key(node)).copied().collect()
     }
 
-    /// Merges the streams of all nodes, and judges the copies of each chunk.
+    /// The redundancy may change during the run.
+    fn storing(&self) -> Storing {
+        Storing::of(&self.parts.handles.roster_status.borrow())
+    }
+
+    /// Waits for a node's next copy or its end. The other nodes go on hashing meanwhile.
+    async fn await_next(&mut self, copies: &mut Copies) -> Result<(), Gone> {
+        while tokio::time::timeout(PROGRESS_EVERY, copies.next()).await.is_err() {
+            self.progress().await?;
+        }
+        Ok(())
+    }
+
+    /// Merges the streams of all nodes, and judges the copies and shards of each chunk.
     async fn merge(&mut self, nodes: &mut BTreeMap<NodeId, Copies>) -> Result<(), Gone> {
+        for copies in nodes.values_mut() {
+            self.await_next(copies).await?;
+        }
         loop {
-            for copies in nodes.values_mut() {
-                // Hashing goes on at all nodes while one is waited for.
-                while let Err(_still) = tokio::time::timeout(PROGRESS_EVERY, copies.next()).await {
-                    self.progress().await?;
-                }
-            }
             let fronts = nodes.values().filter_map(|copies| copies.arrived.front());
-            let Some(id) = fronts.min_by(|a, b| a.0.cmp(&b.0)).map(|(_, checked)| checked.id) else {
+            let Some(id) = fronts.min_by(|a, b| a.0.cmp(&b.0)).map(|(_, checked)| checked.id.whole()) else {
                 return Ok(());
             };
-            let mut intact = BTreeSet::new();
-            let mut bad = BTreeMap::new();
+            let (mut intact, mut bad) = (Found { chunk: id, pieces: Vec::new() }, Bad::new());
             self.total.chunks += 1;
             let mut needed = false;
             for (node, copies) in nodes.iter_mut() {
-                let front = copies.arrived.pop_front_if(|(_, checked)| checked.id == id);
-                let Some((_, checked)) = front else { continue };
-                self.total.copies += 1;
-                self.total.bytes += checked.bytes;
-                needed |= checked.unneeded != Some(true);
-                if checked.state == CopyState::Intact {
-                    intact.insert(*node);
-                } else if checked.unneeded != Some(true) {
-                    // Copies of deleted files that a disk has lost are not made again.
-                    bad.insert(*node, checked.state);
+                while let Some((_, checked)) =
+                    copies.arrived.pop_front_if(|(_, checked)| checked.id.whole() == id)
+                {
+                    let piece = (*node, checked.id.shard());
+                    self.total.copies += 1;
+                    self.total.shards += u64::from(piece.1.is_some());
+                    self.total.bytes += checked.bytes;
+                    needed |= checked.unneeded != Some(true);
+                    if checked.state == CopyState::Intact {
+                        intact.pieces.push(piece);
+                    } else if checked.unneeded != Some(true) {
+                        // Copies of deleted files that a disk has lost are not made again.
+                        bad.insert(piece, checked.state);
+                    }
+                    self.await_next(copies).await?;
                 }
             }
-            // What nothing refers to is collected on each node in its time.
+            // Each node collects an unreferenced chunk in its own time.
             if needed {
-                self.judge(id, &intact, bad).await?;
+                self.judge(&intact, bad).await?;
             }
             self.progress().await?;
         }
     }
 
-    /// Judges the copies of a chunk that at least one holder considers needed.
-    async fn judge(
-        &mut self,
-        id: ChunkId,
-        intact: &BTreeSet<NodeId>,
-        bad: BTreeMap<NodeId, CopyState>,
-    ) -> Result<(), Gone> {
+    /// Judges the pieces of a chunk that at least one holder considers needed.
+    async fn judge(&mut self, intact: &Found, bad: Bad) -> Result<(), Gone> {
+        let id = intact.chunk;
         if !self.all {
             return self.bad_copies(id, &bad).await;
         }
-        let owners = self.ring.owners(id.key(), self.wanted);
-        let everywhere = owners.iter().all(|owner| intact.contains(owner));
-        if everywhere {
-            self.total.surplus += (intact.len() - owners.len()) as u64;
+        let complete =
+            intact.completeness(&self.ring, self.storing().copies).filter(Completeness::is_complete);
+        if let Some(complete) = &complete {
+            self.total.surplus += complete.surplus as u64;
             if bad.is_empty() {
                 return Ok(());
             }
@@ -227,7 +241,7 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         self.bad_copies(id, &bad).await?;
-        if everywhere { Ok(()) } else { self.suspect(id, bad.into_keys().collect()).await }
+        if complete.is_some() { Ok(()) } else { self.suspect(id, bad).await }
     }
 
     /// A file needs the chunk: then its bad copies are faults.
@@ -238,18 +252,33 @@ impl<'a> Run<'a> {
         }
     }
 
-    async fn bad_copies(&mut self, cid: ChunkId, bad: &BTreeMap<NodeId, CopyState>) -> Result<(), Gone> {
-        for (node, state) in bad {
+    async fn bad_copies(&mut self, cid: ChunkId, bad: &Bad) -> Result<(), Gone> {
+        for ((node, shard), state) in bad {
             self.total.bad_copies += 1;
-            let problem = problem(*state).to_owned();
-            self.tell(VerifyLine::BadCopy { cid, node: *node, problem }).await?;
+            let (problem, shard) = (problem(*state).to_owned(), shard.map(Shard::index));
+            self.tell(VerifyLine::BadCopy { cid, node: *node, problem, shard }).await?;
         }
         Ok(())
     }
 
-    async fn suspect(&mut self, id: ChunkId, bad: BTreeSet<NodeId>) -> Result<(), Gone> {
+    async fn suspect(&mut self, id: ChunkId, bad: Bad) -> Result<(), Gone> {
         self.suspects.push(Suspect { id, bad });
         if self.suspects.len() >= BATCH { self.settle().await } else { Ok(()) }
+    }
+
+    /// The pieces that the members hold now. Without them there can be no verdict, so the run ends without a total.
+    async fn find(&self, ids: &[ChunkId]) -> Result<Vec<Found>, Gone> {
+        let (storing, chunks) = (self.storing(), &self.parts.chunks);
+        let mut found = storing.find(chunks, ids, HOLDERS_WITHIN).await.map_err(|_| Gone)?;
+        // Nodes answer at different times, so a chunk that is being converted can look unreadable once.
+        let doubted: Vec<&mut Found> =
+            found.iter_mut().filter(|it| storing.was_coded && it.margin() < 0).collect();
+        if !doubted.is_empty() {
+            let ids: Vec<ChunkId> = doubted.iter().map(|it| it.chunk).collect();
+            let again = storing.find(chunks, &ids, HOLDERS_WITHIN).await.map_err(|_| Gone)?;
+            doubted.into_iter().zip(again).for_each(|(first, second)| *first = second);
+        }
+        Ok(found)
     }
 
     /// Looks at the suspects once more: they may have moved, or been deleted, meanwhile.
@@ -259,27 +288,28 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         let ids: Vec<ChunkId> = suspects.iter().map(|suspect| suspect.id).collect();
-        // Without the holders there can be no verdict, so the run ends without a total.
-        let holders = self.parts.chunks.holders(&ids, HOLDERS_WITHIN).await.map_err(|_| Gone)?;
+        let found = self.find(&ids).await?;
         self.ring = self.parts.chunks.view().ring().clone();
-        for (suspect, mut holders) in suspects.into_iter().zip(holders) {
-            // Any other holder either had an intact copy, or has stored and hashed one since.
-            holders.retain(|node| !suspect.bad.contains(node));
-            if holders.is_empty() {
-                if !suspect.bad.is_empty() {
-                    self.missing(suspect.id).await?;
+        for (Suspect { id: cid, bad }, mut found) in suspects.into_iter().zip(found) {
+            // Any other piece either was intact, or has been stored and verified since.
+            found.pieces.retain(|piece| !bad.contains_key(piece));
+            let margin = found.margin();
+            if margin < 0 {
+                if !bad.is_empty() {
+                    self.missing(cid).await?;
                 }
                 continue;
             }
-            let owners = self.ring.owners(suspect.id.key(), self.wanted);
-            let lacking: Vec<NodeId> = owners.into_iter().filter(|node| !holders.contains(node)).collect();
-            if lacking.is_empty() {
+            let completeness = found.completeness(&self.ring, self.storing().copies);
+            let Some(Completeness { form, intact, wanted, lacking, .. }) =
+                completeness.filter(|it| !it.is_complete())
+            else {
                 continue;
-            }
+            };
             self.total.under_replicated += 1;
-            self.total.single_copy += u64::from(holders.len() == 1);
-            let (intact, wanted) = (holders.len() as u64, self.wanted as u64);
-            self.tell(VerifyLine::UnderReplicated { cid: suspect.id, intact, wanted, lacking }).await?;
+            self.total.single_copy += u64::from(margin == 0);
+            let (intact, wanted, scheme) = (intact as u64, wanted as u64, form.scheme().map(|_| form));
+            self.tell(VerifyLine::UnderReplicated { cid, intact, wanted, lacking, scheme }).await?;
         }
         Ok(())
     }
@@ -373,13 +403,14 @@ impl<'a> Run<'a> {
     async fn look(&mut self, batch: &mut Vec<(Arc<Version>, ChunkId)>) -> Result<(), Gone> {
         let batch = std::mem::take(batch);
         let ids: Vec<ChunkId> = batch.iter().map(|(_, id)| *id).collect();
-        let holders = self.parts.chunks.holders(&ids, HOLDERS_WITHIN).await.map_err(|_| Gone)?;
+        let found = self.find(&ids).await?;
         let mut damaged: Option<Dot> = None;
         let mut looked_up: Option<(Dot, bool)> = None;
-        for ((version, id), mut holders) in batch.into_iter().zip(holders) {
+        for ((version, id), mut found) in batch.into_iter().zip(found) {
             let bad = self.bad.get(&id).cloned().unwrap_or_default();
-            holders.retain(|node| !bad.contains_key(node));
-            if !holders.is_empty() && !self.in_doubt.contains(&id) {
+            found.pieces.retain(|piece| !bad.contains_key(piece));
+            let is_readable = found.margin() >= 0;
+            if is_readable && !self.in_doubt.contains(&id) {
                 continue;
             }
             // A file that was deleted since it was listed no longer needs its chunks.
@@ -392,8 +423,8 @@ impl<'a> Run<'a> {
                 continue;
             }
             self.needed(id).await?;
-            if !holders.is_empty() {
-                self.suspect(id, bad.into_keys().collect()).await?;
+            if is_readable {
+                self.suspect(id, bad).await?;
                 continue;
             }
             self.missing(id).await?;

@@ -1,0 +1,125 @@
+//! `kepler cluster redundancy`.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use kepler_protocol::api::{NewRedundancy, RedundancyPlan, RedundancyStatus};
+use kepler_protocol::shard::Redundancy;
+use reqwest::Method;
+
+use crate::args::Recode;
+use crate::client::Client;
+use crate::confirm::{is_interactive, require_yes};
+use crate::output::{Output, count, size, table};
+
+const PATH: &str = "/v1/cluster/redundancy";
+
+/// How often a conversion is looked at.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// Waiting ends when a conversion has made no progress for this long.
+const STALLED_AFTER: Duration = Duration::from_secs(900);
+
+/// How long the node may be away meanwhile, such as for a restart.
+const AWAY: Duration = Duration::from_secs(60);
+
+/// Shows the redundancy, or plans and changes it.
+pub async fn run(client: &Client, output: &Output, flags: Recode) -> Result<()> {
+    let mut status: RedundancyStatus = match flags.scheme {
+        Some(to) => client.fetch(client.request(Method::GET, PATH).query(&[("to", to.to_string())])).await?,
+        None => client.json(PATH).await?,
+    };
+    let plan = status.plan.clone();
+    if let Some(to) = flags.scheme.filter(|to| *to != status.redundancy) {
+        let plan = plan.as_ref().context("the node sent no plan")?;
+        if flags.dry_run || !output.is_json() {
+            output.print(&status, |status| comparison(status, plan))?;
+        }
+        if let Some(why) = &plan.refusal {
+            bail!("{why}");
+        }
+        if flags.dry_run {
+            return Ok(());
+        }
+        if !flags.force && is_interactive(output.is_json()) {
+            require_yes(&format!("convert the cluster to {to}?")).await?;
+        }
+        let request = client.request(Method::PUT, PATH).json(&NewRedundancy { redundancy: to });
+        status = client.parse(client.send(request).await?).await?;
+    }
+    if flags.wait {
+        status = wait(client, output, status).await?;
+    }
+    output.print(&RedundancyStatus { plan, ..status }, text)
+}
+
+/// Follows the conversion until it is complete.
+async fn wait(client: &Client, output: &Output, mut status: RedundancyStatus) -> Result<RedundancyStatus> {
+    let goal = status.redundancy;
+    let bar = output.progress(&format!("converting to {goal}"), Some(0));
+    let (mut most, mut answered, mut progressed) = (0, Instant::now(), Instant::now());
+    while !status.complete {
+        most = most.max(status.unconverted_bytes);
+        bar.set_length(most);
+        bar.set_position(most - status.unconverted_bytes);
+        ensure!(
+            progressed.elapsed() < STALLED_AFTER,
+            "the conversion has made no progress for {} minutes, and resumes when it can: see `kepler health`",
+            STALLED_AFTER.as_secs() / 60
+        );
+        tokio::time::sleep(LOOK_EVERY).await;
+        let next: RedundancyStatus = match client.json(PATH).await {
+            Err(_) if answered.elapsed() < AWAY => continue,
+            other => other?,
+        };
+        answered = Instant::now();
+        ensure!(next.redundancy == goal, "the redundancy was changed to {} meanwhile", next.redundancy);
+        if next.unconverted_bytes != status.unconverted_bytes {
+            progressed = answered;
+        }
+        status = next;
+    }
+    bar.finish_and_clear();
+    Ok(status)
+}
+
+fn comparison(status: &RedundancyStatus, plan: &RedundancyPlan) -> String {
+    let rows = [
+        ["redundancy".to_owned(), status.redundancy.to_string(), plan.redundancy.to_string()],
+        ["space on all disks".to_owned(), size(plan.bytes_before), size(plan.bytes_after)],
+        ["disks that may be lost".to_owned(), status.tolerates.to_string(), plan.tolerates.to_string()],
+    ];
+    let mut lines = vec![table(["", "NOW", "AFTER"], rows)];
+    lines.push(format!("about {} will move between the nodes", size(plan.bytes_to_move)));
+    lines.extend(plan.warnings.iter().map(|warning| format!("warning: {warning}")));
+    lines.join("\n")
+}
+
+fn text(status: &RedundancyStatus) -> String {
+    let (copies, disks) = (count(status.copies as u64, "copy"), count(status.tolerates as u64, "lost disk"));
+    let form = match status.redundancy {
+        Redundancy::Copies => format!("copies: {copies} of every chunk"),
+        Redundancy::Coded(scheme) => {
+            format!("{scheme}: {} shards of each large chunk, {copies} of small ones", scheme.width())
+        }
+    };
+    let progress = match status.unconverted {
+        _ if status.complete => "every chunk is stored this way".to_owned(),
+        0 => "the members have not confirmed yet that every chunk is stored this way: see `kepler health`"
+            .to_owned(),
+        _ => format!(
+            "{} still to convert; `kepler cluster redundancy --wait` follows it",
+            size(status.unconverted_bytes)
+        ),
+    };
+    format!("{form}; designed to survive {disks}\n{}\n{progress}", margin(status.margin))
+}
+
+/// The margin in words.
+pub fn margin(margin: Option<i8>) -> String {
+    match margin.map(u64::try_from) {
+        None => "margin: not known yet".to_owned(),
+        Some(Ok(disks)) => format!("margin: {} may be lost now", count(disks, "disk")),
+        Some(Err(_)) => "margin: below zero, so some chunks are unreadable".to_owned(),
+    }
+}

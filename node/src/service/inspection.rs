@@ -1,0 +1,46 @@
+//! Finds the copies and shards of chunks for `stat`, `locate` and `verify`.
+
+use std::time::Duration;
+
+use kepler_protocol::chunk::ChunkId;
+use kepler_protocol::coding::inspection::Found;
+use kepler_protocol::shard::Redundancy;
+
+use crate::replication::RosterStatus;
+use crate::replication::chunks::Chunks;
+use crate::store::ReadError;
+
+/// How the roster has chunks stored.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Storing {
+    /// Of large chunks.
+    pub redundancy: Redundancy,
+    /// The copies of a chunk that is not coded.
+    pub copies: usize,
+    /// Whether shards may exist.
+    pub was_coded: bool,
+}
+
+impl Storing {
+    pub(super) fn of(status: &RosterStatus) -> Self {
+        let redundancy = status.roster().and_then(|roster| roster.redundancy);
+        let copies = status.roster().map_or(1, |roster| roster.copies());
+        Self { redundancy: redundancy.unwrap_or_default(), copies, was_coded: redundancy.is_some() }
+    }
+
+    /// The pieces of each chunk on the members that answer `within` the time.
+    pub(super) async fn find(
+        self,
+        chunks: &Chunks,
+        ids: &[ChunkId],
+        within: Duration,
+    ) -> Result<Vec<Found>, ReadError> {
+        if !self.was_coded {
+            let holders = chunks.holders(ids, within).await?.into_iter();
+            let pieces = holders.map(|holders| holders.into_iter().map(|node| (node, None)).collect());
+            return Ok(ids.iter().zip(pieces).map(|(id, pieces)| Found { chunk: *id, pieces }).collect());
+        }
+        let pieces = chunks.pieces(ids, within).await?;
+        Ok(ids.iter().zip(pieces).map(|(id, pieces)| Found { chunk: *id, pieces }).collect())
+    }
+}
