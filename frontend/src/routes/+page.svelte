@@ -5,6 +5,7 @@
 	import Ring from '$lib/components/Ring.svelte';
 	import { bytes, count, duration, inUnits, percent, plural, rate } from '$lib/format/format';
 	import { historyHref } from '$lib/format/history';
+	import { marginText, schemeOf } from '$lib/format/shards';
 	import { activity } from '$lib/state/activity.svelte';
 	import { live } from '$lib/state/live.svelte';
 	import { room } from '$lib/state/room';
@@ -17,6 +18,7 @@
 	const present = $derived(live.members.filter((m) => m.status === 'alive' || m.status === 'suspect' || m.status === 'leaving'));
 	const capacity = $derived(room(present, live.status));
 	const used = $derived(present.reduce((sum, m) => sum + m.used, 0));
+	const coded = $derived(schemeOf(live.health?.redundancy) !== null);
 	const away = $derived(onlyAway(live.cluster, live.health));
 	const recent = $derived(
 		activity.entries
@@ -47,10 +49,11 @@
 		if (h && h.under_replicated > 0) {
 			const speed = h.repair?.copies_per_second ? `: ${count(h.repair.copies_per_second)} copies made a second` : '';
 			const left = h.repair_secs_left ? `, ${duration(h.repair_secs_left)} left` : '';
-			said.push({ icon: 'copy', text: `${plural(h.under_replicated, 'chunk')} with fewer copies than wanted${speed}${left}` });
+			said.push({ icon: 'copy', text: `${plural(h.under_replicated, 'chunk')} with fewer ${coded ? 'shards or copies' : 'copies'} than wanted${speed}${left}` });
 		}
-		if (h && h.single_copy > 0) said.push({ icon: 'warn', text: `${plural(h.single_copy, 'chunk')} with a single known copy` });
-		if (h && h.missing > 0) said.push({ icon: 'cross', text: `${plural(h.missing, 'chunk')} without any known copy` });
+		if (h && h.single_copy > 0) said.push({ icon: 'warn', text: `${plural(h.single_copy, 'chunk')} ${coded ? 'with no shard or copy to spare' : 'with a single known copy'}` });
+		if (h && h.missing > 0) said.push({ icon: 'cross', text: `${plural(h.missing, 'chunk')} ${coded ? 'with too few shards and no copy' : 'without any known copy'}` });
+		if (h?.unconverted) said.push({ icon: 'arrow', text: `${bytes(h.unconverted_bytes ?? 0, unit)} to convert to ${h.redundancy}` });
 		const queue = h?.queue_depth ?? live.status?.queue.depth ?? 0;
 		if (queue > 0) said.push({ icon: 'wait', text: `${plural(queue, 'copy', 'copies')} queued for members that were away` });
 		const scrubs = (h?.nodes ?? []).flatMap((n) => (n.scrub?.running ? [{ node: n.node, progress: n.scrub.progress ?? 0 }] : []));
@@ -95,6 +98,7 @@
 				{:else}
 					<p class="muted">{MEANINGS[v.word]}</p>
 				{/if}
+				{#if coded}<p class="muted" data-testid="coding">Erasure coding {live.health?.redundancy}. Margin: {marginText(live.health?.margin)}.</p>{/if}
 			</div>
 			<a class="ring" href="/cluster"><Ring members={live.members} small /></a>
 		</section>
@@ -114,11 +118,12 @@
 				</dd>
 			</div>
 			<div class="card tile">
-				<dt>Stored, all copies</dt>
+				<dt>Stored, all {coded ? 'shards and copies' : 'copies'}</dt>
 				<dd>
 					{bytes(used, unit)}
 					<span class="muted">of {bytes(capacity, unit)}</span>
 					<div class="bar" aria-hidden="true"><span style:width="{capacity > 0 ? Math.min(100, (used / capacity) * 100) : 0}%"></span></div>
+					{#if coded && live.cluster?.space}<span class="hint">Room for {bytes(live.cluster.space.free, unit)} of files</span>{/if}
 				</dd>
 			</div>
 			<div class="card tile">

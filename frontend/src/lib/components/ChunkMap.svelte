@@ -2,6 +2,7 @@
 <script lang="ts">
 	import type { ChunkInfo, Located, Member } from '$lib/api';
 	import { ago, bytes, plural, shortId } from '$lib/format/format';
+	import { isConverting, isLost, isShort, piecesOf, shardsOn } from '$lib/format/shards';
 	import { settings } from '$lib/state/settings.svelte';
 	import Copy from './Copy.svelte';
 	import Icon, { type IconName } from './Icon.svelte';
@@ -39,9 +40,10 @@
 	/** Of the node that is chosen: the answer for the one before may still be shown. */
 	const heirs = $derived(new Map(located?.if_down === down ? located.chunks.map((c) => [c.cid, c.owners_if_down ?? null]) : []));
 	const states = $derived(new Map(members.map((m) => [m.id, m.status])));
-	const copies = (c: ChunkInfo) => c.holders.length;
-	const lacking = $derived(chunks.filter((c) => copies(c) < wanted || c.owners.some((o) => !c.holders.includes(o))).length);
-	const lost = $derived(chunks.filter((c) => c.holders.length === 0).length);
+	const lacking = $derived(chunks.filter((c) => isShort(c, wanted)).length);
+	const lost = $derived(chunks.filter(isLost).length);
+	const coded = $derived(chunks.some((c) => c.coding));
+	const converting = $derived(chunks.filter(isConverting).length);
 
 	interface Cell {
 		tone: string;
@@ -55,6 +57,17 @@
 		const holds = chunk.holders.includes(node);
 		const at = verified.get(chunk.cid)?.get(node) ?? (node === me ? chunk.verified_at : null);
 		const heir = down !== '' && (heirs.get(chunk.cid)?.includes(node) ?? false);
+		const shards = shardsOn(chunk, node);
+		const [shard] = shards;
+		if (shard && down !== node) {
+			const why = `${node} holds ${shards.map((s) => `${s.parity ? 'parity' : 'data'} shard ${s.index} of ${s.scheme}`).join(' and ')}`;
+			const word = `${shard.parity ? 'parity' : 'data'} ${shard.index}`;
+			if (!owns || shard.scheme !== chunk.coding?.redundancy) return { tone: 'info', icon: 'copy', word, why: `${why}, which is deleted once the owners have their pieces` };
+			return { tone: 'good', icon: at ? 'shield' : 'check', word, why: `${why}${at ? `; last verified ${ago(at, now)}` : ''}` };
+		}
+		if (holds && down !== node && chunk.coding && chunk.coding.redundancy !== 'copies') {
+			return { tone: 'info', icon: 'copy', word: 'copy', why: `${node} holds a whole copy, which is to be converted to ${chunk.coding.redundancy}` };
+		}
 		if (holds && owns) {
 			const why = `${node} owns and holds it${at ? `; last verified ${ago(at, now)}` : ''}`;
 			if (down === node) return { tone: 'plain', icon: 'minus', word: 'if down', why: `${node} is assumed to be down` };
@@ -73,11 +86,13 @@
 
 <div class="summary" data-testid="chunk-summary">
 	{#if lost > 0}
-		<span class="badge tone-bad"><Icon name="cross" size={14} />{plural(lost, 'chunk')} without a reachable copy</span>
+		<span class="badge tone-bad"><Icon name="cross" size={14} />{plural(lost, 'chunk')} {coded ? 'with too few reachable shards or copies' : 'without a reachable copy'}</span>
 	{:else if lacking > 0}
-		<span class="badge tone-warn"><Icon name="warn" size={14} />{plural(lacking, 'chunk')} short of a copy</span>
+		<span class="badge tone-warn"><Icon name="warn" size={14} />{plural(lacking, 'chunk')} short of a {coded ? 'shard or copy' : 'copy'}</span>
+	{:else if converting > 0}
+		<span class="badge tone-info"><Icon name="arrow" size={14} />{plural(converting, 'chunk')} to be converted</span>
 	{:else}
-		<span class="badge tone-good"><Icon name="check" size={14} />every owner has every chunk</span>
+		<span class="badge tone-good"><Icon name="check" size={14} />{coded ? 'every owner has its shard or copy' : 'every owner has every chunk'}</span>
 	{/if}
 	<span class="hint grow">{plural(leaves, 'chunk')} of data{chunks.length > leaves ? `, ${plural(chunks.length - leaves, 'manifest node')}` : ''}</span>
 	{#if located && ondown}
@@ -103,7 +118,7 @@
 						><a href="/nodes/{encodeURIComponent(node)}">{node}</a></span
 					>
 				{/each}
-				<span role="columnheader" class="right">Copies</span>
+				<span role="columnheader" class="right">{coded ? 'Pieces' : 'Copies'}</span>
 			</div>
 		</div>
 		<div class="rows">
@@ -124,7 +139,7 @@
 								{:else}<span class="none" title="{node} does not own it"><span class="hidden">not an owner</span></span>{/if}
 							</span>
 						{/each}
-						<span role="cell" class="right number">{copies(chunk)}</span>
+						<span role="cell" class="right number">{piecesOf(chunk)}</span>
 					</div>
 				{/snippet}
 			</VirtualList>

@@ -1,6 +1,7 @@
 /** One word for the cluster and why: the node's own where it says one, else what its members show. */
 import type { Cluster, Health, HealthWord, Member, NodeStatus } from '$lib/api';
 import { duration, plural } from '$lib/format/format';
+import { schemeOf } from '$lib/format/shards';
 
 export interface Verdict {
 	word: HealthWord;
@@ -28,7 +29,9 @@ const copies = (roster: NonNullable<Cluster['roster']>, members: number) => Math
 /** How many copies there are to be: as many as were asked for, or one a member where fewer stay. Those that are dead count. */
 export function copiesWanted({ roster, members }: Cluster): number {
 	const leaving = members.filter((m) => m.status === 'leaving' && roster?.members.includes(m.id));
-	return roster ? copies(roster, roster.members.length - leaving.length) : 1;
+	if (!roster) return 1;
+	const staying = roster.members.length - leaving.length;
+	return Math.min(roster.copies ?? copies(roster, staying), staying);
 }
 
 /** How many of a name's home replicas have to agree to a write: a majority of them. */
@@ -44,7 +47,9 @@ export function onlyAway(cluster: Cluster | null, health: Health | null): Member
 	if (!cluster || !roster || health?.status !== 'degraded') return null;
 	const away = cluster.members.filter((m) => m.status === 'dead' && roster.includes(m.id));
 	const rest = health.nodes.filter((n) => !away.some((m) => m.id === n.node));
-	const settled = health.under_replicated + health.single_copy + health.missing + health.moving === 0;
+	const parity = schemeOf(health.redundancy)?.parity;
+	const rebuilt = parity === undefined || (health.margin ?? 0) >= parity;
+	const settled = rebuilt && health.under_replicated + health.single_copy + health.missing + health.moving === 0;
 	const well = rest.every((n) => n.answered && !n.comparing && !n.paused && !n.breaker && n.room_left == null && !n.scrub?.paused);
 	return away.length > 0 && settled && well ? away : null;
 }
@@ -54,8 +59,9 @@ export function inCalm(away: Member[], cluster: Cluster, now: number): string[] 
 	const roster = cluster.roster;
 	const wanted = roster?.replication_factor || 3;
 	const here = (roster?.members.length ?? 0) - away.length;
-	const first =
-		here >= wanted
+	const first = schemeOf(roster?.redundancy)
+		? 'Every chunk has all its shards or copies again.'
+		: here >= wanted
 			? `Every chunk has its ${plural(wanted, 'copy', 'copies')} again.`
 			: `Every chunk is on each of the ${plural(here, 'member')} that are up. For ${plural(wanted, 'copy', 'copies')}, restart the missing members or add a node.`;
 	const each = away.map((member) => {

@@ -8,6 +8,7 @@
 	import VirtualList from '$lib/components/VirtualList.svelte';
 	import { ago, bytes, count, percent, plural } from '$lib/format/format';
 	import { memberAddress } from '$lib/format/network';
+	import { marginText, schemeOf } from '$lib/format/shards';
 	import { live } from '$lib/state/live.svelte';
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
@@ -26,6 +27,7 @@
 	const health = $derived(new Map((live.health?.nodes ?? []).map((n) => [n.node, n])));
 	const href = (id: string) => `/nodes/${encodeURIComponent(id)}`;
 	const votes = $derived(new Set(live.cluster?.roster?.members ?? []));
+	const scheme = $derived(schemeOf(live.cluster?.roster?.redundancy));
 	const zones = $derived(new Set(live.members.map((m) => m.zone ?? '')).size > 1);
 </script>
 
@@ -112,8 +114,16 @@
 					{#if live.cluster.roster}number {live.cluster.roster.number}, {plural(live.cluster.roster.members.length, 'voting member')}, a write needs {writeMajority(live.cluster.roster)}
 						of the votes of its name's {plural(Math.min(live.cluster.roster.replication_factor || 3, live.cluster.roster.members.length), 'home replica')}{:else}not admitted yet{/if}
 				</dd>
-				<dt>Copies of each chunk</dt>
-				<dd>{live.ring ? live.ring.replication_factor : '–'}</dd>
+				{#if scheme}
+					<dt>Erasure coding</dt>
+					<dd>{live.cluster.roster?.redundancy}: {scheme.data} data and {scheme.parity} parity shards of each large chunk</dd>
+				{/if}
+				<dt>Copies of each {scheme ? 'small ' : ''}chunk</dt>
+				<dd>{live.cluster.roster?.copies ?? live.ring?.replication_factor ?? '–'}</dd>
+				{#if live.health}
+					<dt>Margin</dt>
+					<dd data-testid="margin">{marginText(live.health.margin)}</dd>
+				{/if}
 				<dt>Ring</dt>
 				<dd><code>{live.cluster.ring.version}</code></dd>
 				<dt>Digest of the view</dt>

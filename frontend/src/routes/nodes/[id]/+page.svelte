@@ -79,6 +79,10 @@
 								<dd>{count(health.single_copy ?? 0)}</dd>
 								<dt>Missing</dt>
 								<dd>{count(health.missing ?? 0)}</dd>
+								{#if health.unconverted}
+									<dt>To convert</dt>
+									<dd>{plural(health.unconverted, 'copy or shard', 'copies and shards')}, {bytes(health.unconverted_bytes ?? 0, unit)}</dd>
+								{/if}
 								<dt>Surplus</dt>
 								<dd>{count(health.surplus ?? 0)}</dd>
 								<dt>Sending</dt>
