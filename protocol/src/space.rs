@@ -80,7 +80,8 @@ mod tests {
     #[test]
     fn shards_need_less_room_unless_too_few_members_are_up() {
         let space = |rooms: &[u64]| {
-            let loads: Vec<Load> = rooms.iter().map(|room| Load { used: 30, room: Some(*room), disk: None }).collect();
+            let loads: Vec<Load> =
+                rooms.iter().map(|room| Load { used: 30, room: Some(*room), disk: None }).collect();
             of(&loads, 3, Some(Scheme::TwoPlusOne)).unwrap()
         };
         assert_eq!(space(&[100; 3]), Space { used: 60, free: 200 });

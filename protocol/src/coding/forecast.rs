@@ -16,7 +16,8 @@ use crate::wire::operations::Forms;
 pub fn plan(roster: &Roster, to: Redundancy, stored: &BTreeMap<NodeId, Forms>) -> RedundancyPlan {
     let next = Roster { redundancy: Some(to), ..roster.clone() };
     let total = |bytes: &dyn Fn(&Forms) -> u64| stored.values().map(bytes).fold(0, u64::saturating_add);
-    let content = |form: Redundancy, bytes| Overhead::of(roster.copies(), form.scheme()).content(bytes).unwrap_or(0);
+    let content =
+        |form: Redundancy, bytes| Overhead::of(roster.copies(), form.scheme()).content(bytes).unwrap_or(0);
     let (copied, wanted) = (Overhead::of(next.copies(), None), Overhead::of(next.copies(), to.scheme()));
 
     let bytes_before = total(&|forms| forms.load.used);
@@ -32,8 +33,11 @@ pub fn plan(roster: &Roster, to: Redundancy, stored: &BTreeMap<NodeId, Forms>) -
             bytes_to_move = bytes_to_move.saturating_add(after).saturating_add(gathered);
         }
     }
-    let small_after =
-        if next.copies() == roster.copies() { small } else { copied.stored(content(Redundancy::Copies, small)) };
+    let small_after = if next.copies() == roster.copies() {
+        small
+    } else {
+        copied.stored(content(Redundancy::Copies, small))
+    };
     let bytes_after = bytes_after.saturating_add(small_after);
     let bytes_to_move = bytes_to_move.saturating_add(small_after.saturating_sub(small));
 
@@ -46,13 +50,22 @@ pub fn plan(roster: &Roster, to: Redundancy, stored: &BTreeMap<NodeId, Forms>) -
     });
     let warnings = [weaker(roster, &next), zones(roster, to), silent(roster, stored)];
     let warnings = warnings.into_iter().flatten().collect();
-    RedundancyPlan { redundancy: to, tolerates: next.tolerates(), bytes_before, bytes_after, bytes_to_move, warnings, refusal }
+    RedundancyPlan {
+        redundancy: to,
+        tolerates: next.tolerates(),
+        bytes_before,
+        bytes_after,
+        bytes_to_move,
+        warnings,
+        refusal,
+    }
 }
 
 /// What each member could hold if it were empty. One that did not answer is taken at the capacity that it offers.
 fn capacities(roster: &Roster, stored: &BTreeMap<NodeId, Forms>) -> Vec<u64> {
     let loads: Vec<Load> = stored.values().map(|forms| forms.load).collect();
-    let known = space::rooms(&loads).into_iter().zip(&loads).map(|(room, load)| room.saturating_add(load.used));
+    let known =
+        space::rooms(&loads).into_iter().zip(&loads).map(|(room, load)| room.saturating_add(load.used));
     let silent = roster.members.iter().filter(|(node, _)| !stored.contains_key(node));
     known.chain(silent.map(|(_, entry)| entry.capacity)).collect()
 }
@@ -70,7 +83,8 @@ fn zones(roster: &Roster, to: Redundancy) -> Option<String> {
         *sizes.entry(zone).or_default() += 1;
     }
     let excess: usize = sizes.values().map(|size| size.saturating_sub(scheme.parity())).sum();
-    let crowded: Vec<&str> = sizes.iter().filter(|(_, size)| **size > scheme.parity()).map(|(zone, _)| *zone).collect();
+    let crowded: Vec<&str> =
+        sizes.iter().filter(|(_, size)| **size > scheme.parity()).map(|(zone, _)| *zone).collect();
     (!crowded.is_empty() && roster.members.len() - excess < scheme.width()).then(|| {
         format!(
             "a zone will hold more than {} of a chunk's {} shards, so files are unreadable while it is down ({}): \
@@ -83,8 +97,10 @@ fn zones(roster: &Roster, to: Redundancy) -> Option<String> {
 }
 
 fn silent(roster: &Roster, stored: &BTreeMap<NodeId, Forms>) -> Option<String> {
-    let silent: Vec<&str> = roster.members.keys().filter(|node| !stored.contains_key(node)).map(NodeId::as_str).collect();
-    (!silent.is_empty()).then(|| format!("the sizes leave out members that did not answer: {}", silent.join(", ")))
+    let silent: Vec<&str> =
+        roster.members.keys().filter(|node| !stored.contains_key(node)).map(NodeId::as_str).collect();
+    (!silent.is_empty())
+        .then(|| format!("the sizes leave out members that did not answer: {}", silent.join(", ")))
 }
 
 #[cfg(test)]
@@ -96,12 +112,19 @@ mod tests {
     /// The plan for members with these zones and rooms, each of which has 10 small bytes and 600 large ones in form `from`.
     fn forecast(from: &str, to: &str, members: &[(Option<&str>, u64)]) -> RedundancyPlan {
         let from: Redundancy = from.parse().unwrap();
-        let constants = Constants { cluster: ClusterId([1; 16]), reference_capacity: 1, replication_factor: 3, history: None };
+        let constants = Constants {
+            cluster: ClusterId([1; 16]),
+            reference_capacity: 1,
+            replication_factor: 3,
+            history: None,
+        };
         let mut roster = Roster { number: 1, constants, members: BTreeMap::new(), redundancy: Some(from) };
         let mut stored = BTreeMap::new();
         for (at, (zone, room)) in members.iter().enumerate() {
             let (node, zone) = (format!("n{at}").parse().unwrap(), zone.map(str::to_owned));
-            roster.members.insert(node, Entry { key: [0; 32], database: DatabaseId([0; 16]), zone, capacity: 1 });
+            roster
+                .members
+                .insert(node, Entry { key: [0; 32], database: DatabaseId([0; 16]), zone, capacity: 1 });
             let load = Load { used: 610, room: Some(*room), disk: None };
             stored.insert(node, Forms { load, large: [(from, 600)].into() });
         }
@@ -128,9 +151,13 @@ mod tests {
 
     #[test]
     fn a_zone_with_more_shards_than_may_be_lost_is_named() {
-        let warnings = |zones: [&str; 6]| forecast("copies", "4+2", &zones.map(|zone| (Some(zone), 0))).warnings;
+        let warnings =
+            |zones: [&str; 6]| forecast("copies", "4+2", &zones.map(|zone| (Some(zone), 0))).warnings;
         assert!(warnings(["a", "a", "b", "b", "c", "c"]).is_empty());
         let [warning] = &warnings(["a", "a", "a", "b", "b", "c"])[..] else { panic!("one warning") };
-        assert!(warning.contains("more than 2 of a chunk's 6 shards") && warning.contains("(a)"), "{warning}");
+        assert!(
+            warning.contains("more than 2 of a chunk's 6 shards") && warning.contains("(a)"),
+            "{warning}"
+        );
     }
 }

@@ -86,7 +86,12 @@ impl Found {
     pub fn coding(&self, goal: Redundancy) -> Option<ChunkCoding> {
         let held = |(node, shard): &(NodeId, Option<Shard>)| {
             let (scheme, index) = shard.map(|shard| (shard.scheme(), shard.index()))?;
-            Some(HeldShard { scheme: Redundancy::Coded(scheme), index, parity: index >= scheme.data(), node: *node })
+            Some(HeldShard {
+                scheme: Redundancy::Coded(scheme),
+                index,
+                parity: index >= scheme.data(),
+                node: *node,
+            })
         };
         let mut shards: Vec<HeldShard> = self.pieces.iter().filter_map(held).collect();
         if shards.is_empty() && goal == Redundancy::Copies {
@@ -108,7 +113,8 @@ impl Found {
             };
             let layout = Layout { redundancy: form, owners: owners(ring, &self.chunk, form, copies), wanted };
             let slots = stripe.assign(&layout);
-            let lacking: Vec<NodeId> = slots.iter().filter(|slot| slot.held.is_none()).map(|slot| slot.node).collect();
+            let lacking: Vec<NodeId> =
+                slots.iter().filter(|slot| slot.held.is_none()).map(|slot| slot.node).collect();
             let surplus = self.pieces.len() - (slots.len() - lacking.len());
             Completeness { form, intact, wanted, lacking, surplus }
         };
@@ -156,7 +162,10 @@ mod tests {
             ([("a", Some(0)), ("b", Some(1)), ("c", Some(2)), ("a", None)], CODED),
         ] {
             let completeness = found(&pieces).completeness(&ring, 3).unwrap();
-            assert_eq!((completeness.is_complete(), completeness.form, completeness.surplus), (true, form, 1));
+            assert_eq!(
+                (completeness.is_complete(), completeness.form, completeness.surplus),
+                (true, form, 1)
+            );
         }
     }
 
@@ -168,7 +177,8 @@ mod tests {
         assert_eq!(copies.coding(Redundancy::Copies), None);
         assert_eq!(shards.goal(MIN_CODED_BYTES, CODED, &ring), CODED);
         assert!(!shards.completeness(&ring, 3).unwrap().is_complete());
-        let parity: Vec<bool> = shards.coding(CODED).unwrap().shards.iter().map(|shard| shard.parity).collect();
+        let parity: Vec<bool> =
+            shards.coding(CODED).unwrap().shards.iter().map(|shard| shard.parity).collect();
         assert_eq!(parity, [false, true]);
     }
 }

@@ -26,7 +26,8 @@ pub(super) fn report(
     let down = silent_members(facts, nodes, roster);
     let is_up = |n: &&NodeHealth| roster.members.contains_key(&n.node) && !down.contains(&n.node);
     let up: Vec<&NodeHealth> = nodes.iter().filter(is_up).collect();
-    let is_replaced = |id: &NodeId| up.iter().all(|n| n.margin.as_ref().is_some_and(|m| m.replaced.contains(id)));
+    let is_replaced =
+        |id: &NodeId| up.iter().all(|n| n.margin.as_ref().is_some_and(|m| m.replaced.contains(id)));
     let (replaced, awaited) = down.iter().copied().partition(is_replaced);
     let members = Members { up, down, replaced, awaited };
 
@@ -89,7 +90,8 @@ impl Members<'_> {
                 None => node.unconverted.map(|_| 1),
             }
         };
-        let of_scheme = roster.redundancy().scheme().map(|scheme| signed(scheme.parity()) - signed(self.awaited.len()));
+        let of_scheme =
+            roster.redundancy().scheme().map(|scheme| signed(scheme.parity()) - signed(self.awaited.len()));
         self.up.iter().filter_map(surveyed).chain(of_scheme).min()
     }
 }
@@ -101,7 +103,9 @@ fn explain(roster: &Roster, health: &Health, members: &Members<'_>, margin: i64,
         n => format!(" while {} {} down", listed(down), verb(n, "is", "are")),
     };
     if margin < 0 && health.missing == 0 {
-        findings.unavailable(format!("chunks have too few reachable shards{cause}: start the nodes that are down"));
+        findings.unavailable(format!(
+            "chunks have too few reachable shards{cause}: start the nodes that are down"
+        ));
     } else if margin == 0 {
         findings.at_risk(format!("the margin is 0{cause}: one more lost disk may make chunks unreadable"));
     }

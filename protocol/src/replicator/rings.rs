@@ -58,14 +58,6 @@ pub(super) struct Rings {
     last_death: BTreeMap<NodeId, Instant>,
     /// Since when the whole roster is here, if it is.
     whole_since: Option<Instant>,
-    /// The members that are off the ring without leaving, and those of them that have lost their place for healing.
-    pub fn absences(&self) -> (Vec<NodeId>, Vec<NodeId>) {
-        let (Some(view), Some(roster)) = (&self.view, &self.roster) else { return Default::default() };
-        let is_leaving = |id: &NodeId| view.member(id).is_some_and(|member| member.state == State::Leaving);
-        let absent = roster.members.keys().copied().filter(|id| !view.ring().contains(id) && !is_leaving(id));
-        (absent.clone().collect(), absent.filter(|id| !self.repair.contains(id)).collect())
-    }
-
     /// Counts changes of either ring.
     epoch: u64,
 }
@@ -231,6 +223,14 @@ impl Rings {
     /// Whether a view and a roster are known.
     pub fn is_known(&self) -> bool {
         self.view.is_some() && self.roster.is_some()
+    }
+
+    /// The members that are off the ring without leaving, and those of them that have lost their place for healing.
+    pub fn absences(&self) -> (Vec<NodeId>, Vec<NodeId>) {
+        let (Some(view), Some(roster)) = (&self.view, &self.roster) else { return Default::default() };
+        let is_leaving = |id: &NodeId| view.member(id).is_some_and(|member| member.state == State::Leaving);
+        let absent = roster.members.keys().copied().filter(|id| !view.ring().contains(id) && !is_leaving(id));
+        (absent.clone().collect(), absent.filter(|id| !self.repair.contains(id)).collect())
     }
 
     /// Counts changes of either ring.

@@ -41,7 +41,8 @@ fn each_member_that_is_down_costs_one_disk() {
 fn a_survey_counts_the_members_that_went_down_after_it_and_no_others() {
     let before = coded("4+2", 6, &[5], |_, report| report.surveyed = Some(1));
     assert_eq!(verdict(&before), (Some(0), AtRisk));
-    let after = coded("4+2", 6, &[5], |_, report| (report.surveyed, report.absent) = (Some(1), vec![id("n5")]));
+    let after =
+        coded("4+2", 6, &[5], |_, report| (report.surveyed, report.absent) = (Some(1), vec![id("n5")]));
     assert_eq!(verdict(&after), (Some(1), Degraded));
 }
 
@@ -80,12 +81,16 @@ fn the_margin_is_unknown_until_every_member_has_counted_for_this_redundancy() {
 
 #[test]
 fn a_conversion_is_no_fault_but_too_few_members_are() {
-    let converting = coded("2+1", 3, &[], |node, _| (node.unconverted, node.unconverted_bytes) = (Some(1), Some(5)));
+    let converting =
+        coded("2+1", 3, &[], |node, _| (node.unconverted, node.unconverted_bytes) = (Some(1), Some(5)));
     assert_eq!((converting.status, converting.unconverted), (Healthy, 3));
     assert_eq!(reasons(&converting), "3 copies and shards (15 bytes) are still to be converted to 2+1");
     let few = coded("4+2", 5, &[], |_, report| report.surveyed = Some(1));
     assert_eq!(verdict(&few), (Some(1), Degraded));
-    assert!(reasons(&few).ends_with("add nodes, or convert with `kepler cluster redundancy copies`"), "{few:?}");
+    assert!(
+        reasons(&few).ends_with("add nodes, or convert with `kepler cluster redundancy copies`"),
+        "{few:?}"
+    );
 }
 
 #[test]
