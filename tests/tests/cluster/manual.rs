@@ -47,7 +47,7 @@ async fn the_commands_for_users_work() -> Result<()> {
 
 #[tokio::test]
 async fn the_commands_for_operators_work() -> Result<()> {
-    run_pages(&["UPGRADING.md", "OPERATIONS.md"]).await
+    run_pages(&["UPGRADING.md", "OPERATIONS.md", "CODING.md"]).await
 }
 
 #[tokio::test]

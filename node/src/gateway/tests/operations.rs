@@ -113,6 +113,21 @@ async fn malformed_verbs_are_refused_and_change_nothing() {
     assert_eq!(status(&gateway).await.bandwidth.cap_bytes_per_second, 50_000_000);
 }
 
+#[tokio::test]
+async fn a_scheme_that_the_members_cannot_hold_is_refused_with_the_reason() {
+    let gateway = gateway().await;
+    let path = "/v1/cluster/redundancy";
+    for query in ["to=4+2", "to=4%2B2"] {
+        let plan = &gateway.get(&format!("{path}?{query}")).await.json()["plan"];
+        assert!(plan["refusal"].as_str().unwrap().starts_with("4+2 needs 6 members"), "{plan}");
+    }
+    assert_eq!(gateway.get(&format!("{path}?to=3+1")).await.problem(), p(400, "bad-parameter"));
+    assert_eq!(gateway.put(path, r#"{"redundancy": "3+1"}"#).await.problem(), p(400, "bad-parameter"));
+    assert_eq!(gateway.put(path, r#"{"redundancy": "2+1"}"#).await.problem(), p(409, "conflict"));
+    assert_eq!(gateway.put(path, r#"{"redundancy": "copies"}"#).await.json()["redundancy"], "copies");
+    assert_eq!(gateway.get("/v1/cluster").await.json()["roster"]["number"], 1, "nothing was voted");
+}
+
 #[test]
 fn each_refused_command_has_its_status_and_type() {
     let node = "node-b".parse().unwrap();
