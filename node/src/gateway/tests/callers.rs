@@ -192,3 +192,16 @@ async fn a_quota_is_set_by_who_may_do_everything_with_a_folder_and_seen_by_who_r
         }
     }
 }
+
+#[tokio::test]
+async fn only_an_admin_plans_or_changes_the_redundancy() {
+    let node = node_with(&[]).await;
+    let grants = [Right::Read, Right::Write].map(|right| Grant { right, on: String::new() }).to_vec();
+    let caller = Caller { id: CallerId::Anyone, grants, knows_cluster: true };
+    let user = Guarded::new(node.services.clone(), caller, CancellationToken::new());
+    let copies = kepler_protocol::shard::Redundancy::Copies;
+    assert!(user.redundancy(None).await.is_ok());
+    assert!(matches!(user.redundancy(Some(copies)).await, Err(OperatorError::Denied(_))));
+    assert!(matches!(user.recode(copies).await, Err(OperatorError::Denied(_))));
+    assert!(node.root.recode(copies).await.is_ok());
+}
