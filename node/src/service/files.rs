@@ -15,7 +15,7 @@ use kepler_protocol::object_version::{Protection, without_label};
 use kepler_protocol::version::{Dot, Version};
 use tokio::sync::watch;
 
-use super::inspection::Storing;
+use super::inspection::{Storing, find};
 use super::names::{Found, Names};
 use super::past::Past;
 use super::reader::Reader;
@@ -171,7 +171,7 @@ impl Files {
             let ids: Vec<ChunkId> = batch.iter().map(|(id, _)| *id).collect();
             anyhow::Ok((
                 batch,
-                storing.find(&self.chunks, &ids, LOOK_WITHIN).await?,
+                find(&self.chunks, &ids, LOOK_WITHIN).await?,
                 self.store.chunks().held(ids).await?,
             ))
         });
@@ -205,9 +205,7 @@ impl Files {
         // A member that is ahead of this node reports versions that still survive here.
         replaced.retain(|one| survivors.iter().all(|survivor| survivor.version.dot != one.dot));
         let roots: Vec<_> = replaced.iter().map(|one| one.content.root).collect();
-        let storing = Storing::of(&self.roster_status.borrow());
-        let found =
-            storing.find(&self.chunks, &roots, LOOK_WITHIN).await.map_err(|e| ReadError::Store(e.into()))?;
+        let found = find(&self.chunks, &roots, LOOK_WITHIN).await.map_err(|e| ReadError::Store(e.into()))?;
         let versions = replaced.into_iter().zip(found).map(|(one, found)| api::EarlierVersion {
             version: one.dot.to_string(),
             cid: one.content.root,

@@ -27,20 +27,14 @@ impl Storing {
         let copies = status.roster().map_or(1, |roster| roster.copies());
         Self { redundancy: redundancy.unwrap_or_default(), copies, was_coded: redundancy.is_some() }
     }
+}
 
-    /// The pieces of each chunk on the members that answer `within` the time.
-    pub(super) async fn find(
-        self,
-        chunks: &Chunks,
-        ids: &[ChunkId],
-        within: Duration,
-    ) -> Result<Vec<Found>, ReadError> {
-        if !self.was_coded {
-            let holders = chunks.holders(ids, within).await?.into_iter();
-            let pieces = holders.map(|holders| holders.into_iter().map(|node| (node, None)).collect());
-            return Ok(ids.iter().zip(pieces).map(|(id, pieces)| Found { chunk: *id, pieces }).collect());
-        }
-        let pieces = chunks.pieces(ids, within).await?;
-        Ok(ids.iter().zip(pieces).map(|(id, pieces)| Found { chunk: *id, pieces }).collect())
-    }
+/// The pieces of each chunk on the members that answer `within` the time.
+pub(super) async fn find(
+    chunks: &Chunks,
+    ids: &[ChunkId],
+    within: Duration,
+) -> Result<Vec<Found>, ReadError> {
+    let pieces = chunks.pieces(ids, within).await?;
+    Ok(ids.iter().zip(pieces).map(|(id, pieces)| Found { chunk: *id, pieces }).collect())
 }

@@ -18,7 +18,7 @@ use kepler_protocol::wire::operations::{MAX_CHUNKS, Question};
 use tokio::sync::Semaphore;
 
 use self::verify::Verifier;
-use super::inspection::Storing;
+use super::inspection::{Storing, find};
 use super::members::Members;
 use super::names::Names;
 use super::reader::Reader;
@@ -116,10 +116,8 @@ impl Operations {
     ) -> Result<BTreeMap<ChunkId, Vec<(api::Holder, Option<Shard>)>>, ReadError> {
         let mut pieces: BTreeSet<ChunkId> = ids.iter().copied().collect();
         if storing.was_coded {
-            let found = storing
-                .find(&self.chunks, &ids, HOLDERS_WITHIN)
-                .await
-                .map_err(|e| ReadError::Store(e.into()))?;
+            let found =
+                find(&self.chunks, &ids, HOLDERS_WITHIN).await.map_err(|e| ReadError::Store(e.into()))?;
             for Found { chunk, pieces: held } in found {
                 pieces.extend(held.into_iter().map(|(_, shard)| chunk.piece(shard)));
             }

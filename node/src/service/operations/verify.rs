@@ -24,7 +24,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::copies::{Copies, problem};
 use crate::replication::Handles;
 use crate::replication::chunks::{Chunks, HOLDERS_WITHIN};
-use crate::service::inspection::Storing;
+use crate::service::inspection::{Storing, find};
 use crate::service::members::Members;
 use crate::service::names::Names;
 use crate::service::reader::{Dag, Reader};
@@ -269,13 +269,13 @@ impl<'a> Run<'a> {
     /// The pieces that the members hold now. Without them there can be no verdict, so the run ends without a total.
     async fn find(&self, ids: &[ChunkId]) -> Result<Vec<Found>, Gone> {
         let (storing, chunks) = (self.storing(), &self.parts.chunks);
-        let mut found = storing.find(chunks, ids, HOLDERS_WITHIN).await.map_err(|_| Gone)?;
+        let mut found = find(chunks, ids, HOLDERS_WITHIN).await.map_err(|_| Gone)?;
         // Nodes answer at different times, so a chunk that is being converted can look unreadable once.
         let doubted: Vec<&mut Found> =
             found.iter_mut().filter(|it| storing.was_coded && it.margin() < 0).collect();
         if !doubted.is_empty() {
             let ids: Vec<ChunkId> = doubted.iter().map(|it| it.chunk).collect();
-            let again = storing.find(chunks, &ids, HOLDERS_WITHIN).await.map_err(|_| Gone)?;
+            let again = find(chunks, &ids, HOLDERS_WITHIN).await.map_err(|_| Gone)?;
             doubted.into_iter().zip(again).for_each(|(first, second)| *first = second);
         }
         Ok(found)
