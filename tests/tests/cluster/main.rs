@@ -10,6 +10,7 @@ mod capacity;
 mod chunk_dirs;
 mod cli;
 mod clients;
+mod coding;
 mod conditional;
 mod crashes;
 mod crowds;

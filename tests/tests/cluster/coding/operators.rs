@@ -59,19 +59,27 @@ async fn a_cluster_is_converted_and_its_shards_are_located_and_verified() -> Res
     let refused = run(node, 1, "cluster redundancy 4+2").await?;
     ensure!(refused.contains("4+2 needs 6 members that are not leaving, and the cluster has 3"), "{refused}");
     // A member that answers late is left out of the sizes.
-    let plan = until_it_says(node, 0, "cluster redundancy 2+1 --dry-run --json", r#""bytes_after":900000"#).await?;
+    let plan =
+        until_it_says(node, 0, "cluster redundancy 2+1 --dry-run --json", r#""bytes_after":900000"#).await?;
     let status: RedundancyStatus = serde_json::from_str(&plan)?;
-    ensure!(status.redundancy.scheme().is_none() && status.plan.is_some_and(|plan| plan.tolerates == 1), "{plan}");
+    ensure!(
+        status.redundancy.scheme().is_none() && status.plan.is_some_and(|plan| plan.tolerates == 1),
+        "{plan}"
+    );
 
     let converted = run(node, 0, "cluster redundancy 2+1 --wait").await?;
-    for words in ["warning: fewer disks may be lost than before: 1 instead of 2", "every chunk is stored this way"] {
+    for words in
+        ["warning: fewer disks may be lost than before: 1 instead of 2", "every chunk is stored this way"]
+    {
         ensure!(converted.contains(words), "{converted}");
     }
     eventually("only shards are on the disks", PATIENCE, async || sizes(&cluster) == [150_032; 6]).await?;
     until_health(node, HealthStatus::Ok, 1).await?;
 
     let located = until_it_says(node, 0, "locate a/0 --json", r#""margin":1"#).await?;
-    let [chunk] = &serde_json::from_str::<Vec<LocatedChunk>>(&located)?[..] else { anyhow::bail!("{located}") };
+    let [chunk] = &serde_json::from_str::<Vec<LocatedChunk>>(&located)?[..] else {
+        anyhow::bail!("{located}")
+    };
     let shards = &chunk.coding.as_ref().context("no shards")?.shards;
     ensure!(shards.iter().map(|shard| shard.index).eq(0..3) && chunk.holders.len() == 3, "{located}");
     until_it_says(node, 0, "locate a/0", "(parity shard 2 of 2+1) verified").await?;
@@ -112,7 +120,8 @@ async fn a_cluster_with_too_few_members_for_its_scheme_is_told_the_way_out() -> 
     until_it_says(node, 1, "health", "add nodes, or convert with `kepler cluster redundancy copies`").await?;
 
     until_it_says(node, 0, "cluster redundancy copies --wait", "copies: 2 copies of every chunk").await?;
-    eventually("only copies are on the disks", PATIENCE, async || sizes(&cluster) == [SIZE as u64; 4]).await?;
+    eventually("only copies are on the disks", PATIENCE, async || sizes(&cluster) == [SIZE as u64; 4])
+        .await?;
     until_health(node, HealthStatus::Degraded, 1).await?;
     read_all(&cluster, &files).await.map(drop)
 }

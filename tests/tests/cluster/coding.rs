@@ -1,0 +1,3 @@
+//! Erasure coding.
+
+mod operators;
