@@ -31,7 +31,8 @@ const MARGIN: i64 = 2;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn copies_become_shards_and_copies_again_without_ever_losing_margin() -> Result<()> {
     let mebibytes = std::env::var("CONVERT_MIB").map_or(Ok(full_or(10 << 10, 8)), |text| text.parse());
-    let total = mebibytes.ok().filter(|count| *count > 0).context("CONVERT_MIB is not a positive number")? * MIB;
+    let total =
+        mebibytes.ok().filter(|count| *count > 0).context("CONVERT_MIB is not a positive number")? * MIB;
     // The small form is throttled, so that the faults hit it in the middle.
     let (size, cap) = if total > 64 * MIB { (4 * MIB, "200") } else { (MIB / 2, "1") };
     let settings = with(&[
@@ -118,7 +119,8 @@ struct Watcher {
 impl Watcher {
     fn start(cluster: &Cluster, files: Arc<Vec<Stored>>) -> Self {
         let directories: Vec<PathBuf> = cluster.nodes.iter().map(|node| node.data.clone()).collect();
-        let (client, url) = (cluster.nodes[0].client().clone(), format!("{}/v1/health", cluster.nodes[0].url()));
+        let (client, url) =
+            (cluster.nodes[0].client().clone(), format!("{}/v1/health", cluster.nodes[0].url()));
         let shared = Arc::new(Watched::default());
         let watched = shared.clone();
         let task = tokio::spawn(async move {
@@ -130,7 +132,8 @@ impl Watcher {
                 if watched.scans.load(Ordering::SeqCst).is_multiple_of(4) {
                     let gone = watched.gone.load(Ordering::SeqCst);
                     let health: serde_json::Value = client.get(&url).send().await?.json().await?;
-                    let (reported, gone) = (health["margin"].as_i64(), gone & watched.gone.load(Ordering::SeqCst));
+                    let (reported, gone) =
+                        (health["margin"].as_i64(), gone & watched.gone.load(Ordering::SeqCst));
                     watched.has_full_margin.store(reported == Some(MARGIN), Ordering::SeqCst);
                     if let Some(reported) = reported {
                         let reachable = margin(&mut survey, &directories, &files, ALL & !gone, reported);
@@ -147,7 +150,8 @@ impl Watcher {
 
     /// Waits until the first node knows that `node` is gone, and health has been compared with the other disks.
     async fn see_without(&self, cluster: &Cluster, node: usize) -> Result<()> {
-        let is_dead = async || cluster.nodes[0].sees(&cluster.nodes[node].id).await == Some(api::Status::Dead);
+        let is_dead =
+            async || cluster.nodes[0].sees(&cluster.nodes[node].id).await == Some(api::Status::Dead);
         eventually("the node is seen dead", deadline(), is_dead).await?;
         self.shared.gone.store(1 << node, Ordering::SeqCst);
         let enough = self.shared.scans.load(Ordering::SeqCst) + 6;
@@ -157,7 +161,8 @@ impl Watcher {
     }
 
     async fn until_health_has_full_margin(&self) -> Result<()> {
-        self.until("health has the full margin", |watched| watched.has_full_margin.load(Ordering::SeqCst)).await
+        self.until("health has the full margin", |watched| watched.has_full_margin.load(Ordering::SeqCst))
+            .await
     }
 
     /// A watcher that has found a fault ends every wait; [`Watcher::finish`] reports it.
@@ -240,6 +245,9 @@ async fn body_of(response: reqwest::Response) -> Result<Option<bytes::Bytes>> {
         return Ok(Some(body));
     }
     let text = String::from_utf8_lossy(&body);
-    ensure!(status == StatusCode::SERVICE_UNAVAILABLE && !text.contains("of chunk"), "{url}: {status} {text}");
+    ensure!(
+        status == StatusCode::SERVICE_UNAVAILABLE && !text.contains("of chunk"),
+        "{url}: {status} {text}"
+    );
     Ok(None)
 }

@@ -29,7 +29,9 @@ async fn coded(nodes: usize, count: usize, settings: &[(&str, &str)]) -> Result<
 
 /// The node other than the seed that holds the most shards.
 fn fullest(cluster: &Cluster) -> usize {
-    (1..cluster.nodes.len()).max_by_key(|node| cluster.nodes[*node].chunk_files().len()).expect("several nodes")
+    (1..cluster.nodes.len())
+        .max_by_key(|node| cluster.nodes[*node].chunk_files().len())
+        .expect("several nodes")
 }
 
 #[tokio::test]
@@ -46,7 +48,8 @@ async fn corrupt_truncated_and_removed_shards_are_rebuilt_without_a_reader() -> 
     let (cluster, files) = coded(3, 6, &[("SCRUB_INTERVAL_SECS", "5")]).await?;
     for (turn, file) in files.iter().enumerate() {
         let mut stored = cluster.nodes[turn / 2 % 3].chunk_files().into_iter();
-        let (_, path) = stored.find(|(name, _)| name.starts_with(&file.chunk.to_string())).context("no shard")?;
+        let (_, path) =
+            stored.find(|(name, _)| name.starts_with(&file.chunk.to_string())).context("no shard")?;
         let mut bytes = std::fs::read(&path)?;
         bytes[SIZE / 5] ^= 4;
         match turn % 3 {
@@ -116,7 +119,12 @@ async fn a_leaving_node_hands_its_shards_over_and_a_joining_one_gets_its_share()
 async fn writes_that_owe_copies_end_as_shards_with_nothing_owed() -> Result<()> {
     let (mut cluster, mut files) = coded(3, 1, &[("REPAIR_DELAY_SECS", "600")]).await?;
     let bytes = random_bytes(1, SIZE);
-    files.push(Stored { name: "fast".to_owned(), seed: 1, size: SIZE, chunk: ChunkId::of(Codec::Raw, &bytes) });
+    files.push(Stored {
+        name: "fast".to_owned(),
+        seed: 1,
+        size: SIZE,
+        chunk: ChunkId::of(Codec::Raw, &bytes),
+    });
     cluster.nodes[0].try_put("fast", "?durability=fast", bytes).await?.error_for_status()?;
     until_coded(&cluster, &files, SCHEME).await?;
 

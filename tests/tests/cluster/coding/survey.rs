@@ -67,7 +67,9 @@ impl Survey {
     pub fn is_coded(&self, file: &Stored, scheme: Scheme) -> bool {
         let pieces = self.pieces(file);
         let (nodes, shards): (BTreeSet<usize>, BTreeSet<Option<Shard>>) = pieces.iter().copied().unzip();
-        pieces.len() == scheme.width() && nodes.len() == scheme.width() && shards == scheme.shards().map(Some).collect()
+        pieces.len() == scheme.width()
+            && nodes.len() == scheme.width()
+            && shards == scheme.shards().map(Some).collect()
     }
 }
 
