@@ -115,7 +115,7 @@
 						{#if status}
 							<dt>Chunks</dt>
 							<dd>{count(status.storage.chunks)} in {bytes(status.storage.bytes, unit)}</dd>
-							<dt>Free on its disk</dt>
+							<dt>Free on its {health?.disks?.length ? 'disks' : 'disk'}</dt>
 							<dd>{bytes(status.storage.free, unit)}, {bytes(status.storage.reserve, unit)} kept in reserve</dd>
 							<dt>Names</dt>
 							<dd>{count(status.files)}</dd>
@@ -137,6 +137,23 @@
 						{/if}
 					</dl>
 				</section>
+
+				{#if health?.disks?.length}
+					<section class="card">
+						<header><h2>Disks</h2></header>
+						<ul class="body log">
+							{#each health.disks as disk, i (i)}
+								<li>
+									<code class="break">{disk.path}</code>
+									{#if disk.state !== 'ok'}<strong>{disk.state}</strong>{/if}
+									{#if disk.size}<p>{plural(disk.chunks, 'chunk')} in {bytes(disk.bytes, unit)}; {bytes(disk.free, unit)} of {bytes(disk.size, unit)} free</p>{/if}
+									{#if disk.detail}<p class="muted">{disk.detail}</p>{/if}
+									{#if disk.warning}<p class="muted">{disk.warning}</p>{/if}
+								</li>
+							{/each}
+						</ul>
+					</section>
+				{/if}
 
 				{#if session.may('admin', '')}<Farewell {member} {mine} {health} />{/if}
 
