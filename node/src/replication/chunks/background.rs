@@ -5,7 +5,7 @@ use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
 use kepler_protocol::coding::{MIN_CODED_BYTES, is_codable};
 use kepler_protocol::level::PACKS;
 use kepler_protocol::node_id::NodeId;
-use kepler_protocol::replicator::Sent;
+use kepler_protocol::replicator::{Done, Sent};
 use kepler_protocol::throttle::Pace;
 use kepler_protocol::version::Dot;
 use tracing::{debug, warn};
@@ -13,7 +13,7 @@ use tracing::{debug, warn};
 use super::mend::CHUNKS_IN_MEMORY;
 use super::{Chunks, Unavailable};
 use crate::replication::Handles;
-use crate::store::{DueRow, Entry, ReadError};
+use crate::store::{DueRow, Entry, ReadError, WriteError};
 use crate::swarm::{How, MAX_DOTS, MAX_PACK_BYTES, MAX_PACKED, PeerError};
 use crate::telemetry::{Direction, Purpose};
 
@@ -178,16 +178,23 @@ impl Chunks {
     }
 
     /// Fetches a chunk that should be here from one of `from`, else from whoever has it, and stores it
-    /// under the references that are known here. Its size, if it is here now.
-    pub async fn restore(&self, id: ChunkId, from: &[NodeId]) -> Option<u64> {
+    /// under the references that are known here. Returns the answer for the replicator.
+    pub async fn restore(&self, id: ChunkId, from: &[NodeId]) -> Done {
         let _share = self.shared.background.take(self.shared.unknown_bytes).await;
-        let chunk = self.gather(id, from).await;
-        let chunk =
-            chunk.inspect_err(|error| debug!(chunk = %id, %error, "a lost chunk was not found")).ok()?;
+        let chunk = match self.gather(id, from).await {
+            Ok(chunk) => chunk,
+            Err(error) => {
+                debug!(chunk = %id, %error, "a lost chunk was not found");
+                return Done::Fetched(None);
+            }
+        };
         let bytes = chunk.bytes().len() as u64;
         let stored = self.handles.store.chunks().put(chunk, &[]).await;
-        stored.inspect_err(|error| warn!(chunk = %id, %error, "could not store a refetched chunk")).ok()?;
-        Some(bytes)
+        match stored.inspect_err(|error| warn!(chunk = %id, %error, "could not store a refetched chunk")) {
+            Ok(()) => Done::Fetched(Some(bytes)),
+            Err(WriteError::DiskFull { .. } | WriteError::AtCapacity { .. }) => Done::NoRoom,
+            Err(_) => Done::Fetched(None),
+        }
     }
 
     /// Gets a chunk from one of `first`, else from the other members, one after another, else from its shards.

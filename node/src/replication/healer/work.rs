@@ -102,7 +102,7 @@ impl Worker {
                 });
             }
             Action::Fetch { id, chunk, from } => {
-                self.start(id, async move { Done::Fetched(worker.chunks.restore(chunk, &from).await) })
+                self.start(id, async move { worker.chunks.restore(chunk, &from).await })
             }
             Action::Release { id, claim } => self.start(id, async move {
                 let store = worker.handles.store.clone();
