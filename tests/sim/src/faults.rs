@@ -7,6 +7,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use kepler_protocol::shard::Redundancy;
 use kepler_protocol::time::Instant;
 
 use super::network::Place;
@@ -159,6 +160,13 @@ pub enum Fault {
         place: Place,
         /// Bytes a second.
         cap: u64,
+    },
+    /// An operator asks for another redundancy, which the cluster may refuse.
+    Recode {
+        /// The node that is asked.
+        by: Place,
+        /// The new redundancy.
+        redundancy: Redundancy,
     },
     /// A copy of the database is put aside, for a later [`Fault::RestoreDatabase`].
     Backup {
@@ -317,6 +325,22 @@ pub fn plan(
         faults.push((at, fault));
         faults.sort_by_key(|(at, _)| *at);
     }
+}
+
+/// Plans changes of the redundancy from the start to `end`: at once to the first of `forms`, and then to the next one about
+/// every half minute.
+pub fn recodings(
+    forms: &[Redundancy],
+    nodes: usize,
+    end: Instant,
+    random: &mut fastrand::Rng,
+) -> Vec<(Instant, Fault)> {
+    let mut at = Instant::ZERO;
+    let planned = forms.iter().cycle().map(|&redundancy| {
+        let next = at + Duration::from_millis(random.u64(500..60_000));
+        (std::mem::replace(&mut at, next), Fault::Recode { by: random.usize(0..nodes), redundancy })
+    });
+    planned.take_while(|(at, _)| *at < end).collect()
 }
 
 /// A member goes away, an operator has it forgotten, and it returns as if nothing had been.

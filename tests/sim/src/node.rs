@@ -12,8 +12,10 @@
 //! | [`start`] | how a process begins |
 //! | [`inputs`], [`carry`] | which machine an input is handed to; what the machines say, until all are silent |
 //! | [`commands`], [`uploads`], [`reads`] | what clients asked of the catalog; where their chunks go; where they are found |
+//! | [`assembly`] | whether a chunk can be read from a copy or from k distinct shards |
 //! | [`hints`], [`healing`] | delivering what uploads still owe; what the replicator wants done |
 
+mod assembly;
 mod carry;
 mod commands;
 mod healing;
@@ -42,8 +44,10 @@ use kepler_protocol::node_id::NodeId;
 use kepler_protocol::planted::Bugs;
 use kepler_protocol::replica::Replica;
 use kepler_protocol::replicator::departure::Departure;
+use kepler_protocol::replicator::health::Health;
 use kepler_protocol::replicator::rules::{Reference, databases};
 use kepler_protocol::ring::Ring;
+use kepler_protocol::shard::Redundancy;
 use kepler_protocol::swim::Swim;
 use kepler_protocol::time::Instant;
 use kepler_protocol::version::Dot;
@@ -52,6 +56,7 @@ use kepler_protocol::view::View;
 use super::clock_heap::Trace;
 use super::network::Place;
 use super::process::{Broken, Clocks, Input, Output, Process, Seat};
+use assembly::Assemblies;
 use commands::Commands;
 use healing::Healing;
 use hints::Delivery;
@@ -80,6 +85,7 @@ pub struct Node {
     departure: Departure,
     has_left: bool,
     reads: Reads,
+    assemblies: Assemblies,
     requests: Requests,
     commands: Commands,
     uploads: Uploads,
@@ -249,8 +255,19 @@ impl Process for Node {
     }
 
     fn owners(&self, chunk: &ChunkId) -> Vec<Place> {
-        let owners = self.view.ring().owners(chunk.key(), self.replicas());
+        let owners = match chunk.shard() {
+            None => self.view.ring().owners(chunk.key(), self.replicas()),
+            Some(shard) => self.view.ring().spread(chunk.key(), shard.scheme().width()),
+        };
         owners.iter().filter_map(|id| self.place_of(id)).collect()
+    }
+
+    fn redundancy(&self) -> Redundancy {
+        self.replica.council().roster().map(|roster| roster.redundancy()).unwrap_or_default()
+    }
+
+    fn health(&self) -> Health {
+        self.healing.why()
     }
 
     fn uploading(&self) -> Vec<Dot> {

@@ -12,7 +12,9 @@ use kepler_protocol::identity::DatabaseId;
 use kepler_protocol::name::Name;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::past::{Fate, PastRecord};
+use kepler_protocol::replicator::health::Health;
 use kepler_protocol::replicator::rules::Reference;
+use kepler_protocol::shard::Redundancy;
 use kepler_protocol::time::{Instant, UnixMillis};
 use kepler_protocol::version::{Dot, Moved, Version};
 
@@ -131,6 +133,8 @@ pub enum Word {
     Cap(u64),
     /// To have these places forgotten, and a majority with them.
     ForgetLost(u64),
+    /// To change the cluster's redundancy.
+    Recode(Redundancy),
 }
 
 /// What happens to a process.
@@ -325,6 +329,10 @@ pub trait Durable {
     fn set_aside(&self) -> u64 {
         0
     }
+    /// How many chunks it wrote as shards, found as shards when it was to write them, and read from shards.
+    fn coded(&self) -> [u64; 3] {
+        [0; 3]
+    }
     /// How many copies it ever sent in the background.
     fn pushed(&self) -> u64 {
         0
@@ -420,6 +428,14 @@ pub trait Process: Sized + 'static {
     fn owners(&self, chunk: &ChunkId) -> Vec<Place> {
         let _ = chunk;
         Vec::new()
+    }
+    /// How large chunks are stored, as its roster has it.
+    fn redundancy(&self) -> Redundancy {
+        Redundancy::Copies
+    }
+    /// What its replicator reports.
+    fn health(&self) -> Health {
+        Health::default()
     }
     /// Dots of uploads under way here.
     fn uploading(&self) -> Vec<Dot> {

@@ -10,6 +10,7 @@
 //! | [`rosters`] | who was a member, and what becomes of those that are no more |
 //! | [`moves`] | how moves go on, and whether their files are there in the end |
 //! | [`procedures`] | folder jobs, upload completion and locks, and what must hold of them |
+//! | [`stripes`] | how many lost nodes a chunk survives, and whether health claims more |
 //! | [`judge`], [`copies`] | whether a step keeps what was promised; where everything is in the end |
 
 mod copies;
@@ -22,6 +23,7 @@ mod procedures;
 mod report;
 mod rosters;
 mod shrink;
+mod stripes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -39,6 +41,7 @@ use super::world::{Happening, World};
 use harm::Harm;
 use procedures::Procedures;
 use rosters::{Rosters, Thrown};
+use stripes::Margins;
 
 pub use plan::{Options, Plan};
 pub use report::Report;
@@ -68,6 +71,7 @@ pub struct Run<P: Process> {
     deleted: [u64; 2],
     rosters: Rosters,
     thrown: Thrown,
+    margins: Margins,
     /// What members alone knew who were given up since.
     excused: u64,
     /// All is healed: whatever was promised can be read.
@@ -105,6 +109,7 @@ impl<P: Process> Run<P> {
             deleted: [0; 2],
             rosters: Rosters::default(),
             thrown: Thrown::default(),
+            margins: Margins::default(),
             excused: 0,
             verifying: false,
         }
@@ -271,6 +276,8 @@ impl<P: Process> Run<P> {
             moved: self.clients.moved.len() as u64,
             procedures: self.procedures.succeeded,
             delivered,
+            coded: std::array::from_fn(|at| self.world.nodes.iter().map(|n| n.durable.coded()[at]).sum()),
+            margins: self.margins.compared,
             history: history.to_json_lines(),
         }
     }

@@ -6,11 +6,13 @@
 //! | --- | --- |
 //! | [`lanes`] | when which chunk is let through by the throttle |
 //! | [`act`] | what an action does |
+//! | [`mend`] | how the pieces of a stripe are made and sent |
 //! | [`judge`] | whether it may |
 
 mod act;
 mod judge;
 mod lanes;
+mod mend;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -37,7 +39,8 @@ use super::queue::Row;
 use super::requests::Sent;
 use super::room::{CHUNK_BYTES, Room};
 use super::setup::Setup;
-use lanes::{Lanes, Sending};
+use lanes::{Cause, Lanes, Sending};
+use mend::Mend;
 
 /// How long a push waits for its answer.
 const PUSH_DEADLINE: Duration = Duration::from_secs(8);
@@ -63,6 +66,7 @@ pub struct Healing {
     unlinks: VecDeque<Unlink>,
     lanes: Lanes,
     fetches: BTreeMap<u64, (ActionId, ChunkId, VecDeque<NodeId>)>,
+    mends: BTreeMap<ActionId, Mend>,
     next: u64,
     /// Members that died, since when, as this process saw it.
     absent: BTreeMap<NodeId, Instant>,
@@ -103,6 +107,7 @@ impl Healing {
             unlinks,
             lanes: Lanes::new(throttle),
             fetches: BTreeMap::new(),
+            mends: BTreeMap::new(),
             next: 0,
             absent: BTreeMap::new(),
             view: None,
@@ -189,6 +194,19 @@ impl Node {
         self.fetch(now, id, chunk, others);
     }
 
+    /// A chunk that is fetched was assembled from its pieces, or could not be.
+    pub(super) fn heal_assembled(
+        &mut self,
+        room: &mut Room,
+        now: Instant,
+        id: ActionId,
+        chunk: ChunkId,
+        found: bool,
+    ) {
+        let size = (found && room.take(chunk, &[], false).0).then_some(CHUNK_BYTES);
+        self.healing.machine.handle(now, Told::Done { id, done: Done::Fetched(size) });
+    }
+
     fn fetch(&mut self, now: Instant, id: ActionId, chunk: ChunkId, mut from: VecDeque<NodeId>) {
         let Some(next) = from.pop_front() else {
             self.healing.machine.handle(now, Told::Done { id, done: Done::Fetched(None) });
@@ -224,19 +242,20 @@ impl Node {
     fn let_through(&mut self, room: &mut Room, now: Instant) {
         let me = self.seat.id;
         self.healing.lanes.let_tenth_through(now);
-        while let Some(Sending { id, chunk, to }) =
+        while let Some(Sending { cause, chunk, to }) =
             self.healing.lanes.next(now, |bytes| room.witness.sends(now, bytes, me))
         {
-            match id {
-                Some(id) => self.send(room, now, id, chunk, to),
-                None => self.send_owed(room, now, (to, chunk)),
+            match cause {
+                Cause::Repair(id) => self.send(room, now, id, chunk, to),
+                Cause::Mend(id, target) => self.send_piece(room, now, id, target),
+                Cause::Owed => self.send_owed(room, now, (to, chunk)),
             }
         }
     }
 
     /// A copy that is owed waits for the throttle.
     pub(super) fn heal_owed(&mut self, now: Instant, (to, chunk): Row) {
-        self.healing.lanes.wait(now, Pace::Full, Sending { id: None, chunk, to });
+        self.healing.lanes.wait(now, Pace::Full, Sending { cause: Cause::Owed, chunk, to });
     }
 
     /// An operator changes the cap.

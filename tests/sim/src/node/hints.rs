@@ -13,6 +13,7 @@ use kepler_protocol::upload::Owed;
 use kepler_protocol::version::Dot;
 
 use super::Node;
+use super::assembly::Need;
 use super::commands::Issued;
 use super::message::{Question, Reply};
 use super::queue::Row;
@@ -124,6 +125,9 @@ impl Node {
             self.owed_done(room, now, row, taken);
         } else if held {
             self.heal_owed(now, row);
+        } else if self.was_coded() {
+            self.delivery.gathers.insert(row, VecDeque::new());
+            self.assemble(room, now, chunk, Need::Owed(row));
         } else {
             // The target too: it may have got the chunk by another road, and then only has to hear what for.
             let owners = self.delivery.aims.owners(chunk.key()).into_iter();

@@ -25,6 +25,7 @@ const SOUND: &str = "a replica sends what a replica takes";
 pub(super) const OPERATOR: CommandId = CommandId(u64::MAX);
 pub(super) const LEAVE: CommandId = CommandId(u64::MAX - 1);
 const STAY: CommandId = CommandId(u64::MAX - 2);
+const RECODE: CommandId = CommandId(u64::MAX - 3);
 
 impl Node {
     pub(super) fn input(
@@ -63,7 +64,9 @@ impl Node {
     ) -> Result<(), StorageError> {
         match request {
             // Who leaves takes nothing that it would have to hand over at once.
-            Question::Store(..) if self.setup.drains && !self.departure.takes_copies() => {
+            Question::Store(..) | Question::Refer(..)
+                if self.setup.drains && !self.departure.takes_copies() =>
+            {
                 let response = Reply::Stored(false);
                 self.outputs.push_back(Output::Response { token, response });
             }
@@ -88,6 +91,18 @@ impl Node {
                     self.witness_sent(room, &chunk);
                 }
                 let response = Reply::Fetched(given);
+                self.outputs.push_back(Output::Response { token, response });
+            }
+            Question::Pieces(chunk) => {
+                let response = Reply::Pieces(self.intact(room, now, chunk));
+                self.outputs.push_back(Output::Response { token, response });
+            }
+            Question::Refer(chunk, scheme, dot) => {
+                let response = Reply::Referred(room.refer(chunk, scheme, dot));
+                self.outputs.push_back(Output::Response { token, response });
+            }
+            Question::Adopt(piece, dots, recovered) => {
+                let response = Reply::Pushed { stored: room.adopt(piece, &dots, recovered), held: true };
                 self.outputs.push_back(Output::Response { token, response });
             }
             Question::Heal(bytes) => self.heal_asked(now, node, token, &bytes),
@@ -156,6 +171,12 @@ impl Node {
                 self.requests.end(id);
                 self.owed_answered(room, now, row, response);
             }
+            Some(Sent::Shard(key)) => self.shard_answered(room, now, key, node, response),
+            Some(Sent::Pieces(key)) => {
+                self.requests.end(id);
+                self.pieces_came(room, now, key, response);
+            }
+            Some(Sent::Mend(action, target)) => self.mend_answered(room, now, action, target, response),
             Some(Sent::Exchange) => {
                 if let Some(Reply::Exchanged(bytes)) = response {
                     // Another cluster's answer is refused by the machine: nothing to do.
@@ -192,6 +213,10 @@ impl Node {
                 }
             }
             Word::Cap(cap) => self.heal_cap(room, now, cap),
+            Word::Recode(redundancy) => {
+                let word = replica::Input::Operator(RECODE, Operator::Recode(redundancy));
+                self.replica.handle(&mut room.db, now, word)?;
+            }
             Word::Forget(place) => {
                 let word = Operator::Forget(self.seat.ids[place]);
                 self.replica.handle(&mut room.db, now, replica::Input::Operator(OPERATOR, word))?;

@@ -1,6 +1,7 @@
 //! What simulated nodes say to each other on streams, as bytes where the machines have a wire form.
 
 use kepler_protocol::chunk::ChunkId;
+use kepler_protocol::shard::{Scheme, Shard};
 use kepler_protocol::version::Dot;
 
 /// A question to a peer, as bytes where the machines have a wire form.
@@ -21,6 +22,12 @@ pub enum Question {
     },
     /// To the store: have you this chunk?
     Fetch(ChunkId),
+    /// To the store: send every piece that you have of this chunk.
+    Pieces(ChunkId),
+    /// To the store: add an upload's reference to the shards that you have of this chunk.
+    Refer(ChunkId, Scheme, Dot),
+    /// To the store: add references to a piece that you hold, and whether there may be others.
+    Adopt(ChunkId, Vec<Dot>, bool),
     /// To the replicator.
     Heal(Vec<u8>),
     /// To membership: are you there?
@@ -52,6 +59,10 @@ pub enum Reply {
     },
     /// From the store: whether its bytes come with this.
     Fetched(bool),
+    /// From the store: the intact pieces that come with this; `None` is a whole copy.
+    Pieces(Vec<Option<Shard>>),
+    /// From the store: the shards that have the reference now.
+    Referred(Vec<Shard>),
     /// From the replicator.
     Heal(Vec<u8>),
     /// From membership: yes.

@@ -13,6 +13,7 @@ use kepler_protocol::time::Instant;
 use kepler_protocol::version::{Version, head};
 
 use super::Node;
+use super::assembly::Need;
 use super::commands::{Issued, Upload};
 use super::message::Question;
 use super::requests::Sent;
@@ -92,6 +93,9 @@ impl Node {
                 self.read_ends(room, now, key, Found::All);
                 return;
             };
+            if self.was_coded() {
+                return self.assemble(room, now, chunk, Need::Read(key));
+            }
             if !self.hash(room, now, &chunk) {
                 let Some(reading) = self.reads.under_way.get_mut(&key) else { return };
                 let others = self.view.ring().preference(chunk.key(), 3);
@@ -112,6 +116,7 @@ impl Node {
         let Some(chunk) = reading.chunks.first().copied() else { return };
         if found == Some(true) {
             reading.chunks.remove(0);
+            reading.candidates.clear();
             reading.silent = false;
             self.look(room, now, key);
         } else if let Some(next) = reading.candidates.pop_front() {

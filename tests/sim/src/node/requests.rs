@@ -40,6 +40,12 @@ pub enum Sent {
     Gather(Row),
     /// A copy that is owed.
     Owed(Row),
+    /// For the placement of shards.
+    Shard(u64),
+    /// For the assembly of a chunk from its pieces.
+    Pieces(u64),
+    /// A target of the replicator's work on a stripe, by its index.
+    Mend(ActionId, usize),
 }
 
 /// The requests that answers may still come to.

@@ -16,6 +16,7 @@ use kepler_protocol::past::PastRecord;
 use kepler_protocol::planted::Bug;
 use kepler_protocol::replicator::memory::ChunkRows;
 use kepler_protocol::replicator::rules::{Bound, Reference};
+use kepler_protocol::shard::{Scheme, Shard};
 use kepler_protocol::swim;
 use kepler_protocol::version::{Dot, Version};
 
@@ -99,6 +100,16 @@ impl Room {
         (stored && self.rows.enter(chunk, CHUNK_BYTES, dots, recovered), held)
     }
 
+    /// Adds references to a piece if it is here, without reading it. Whether it is.
+    pub(super) fn adopt(&mut self, piece: ChunkId, dots: &[Dot], recovered: bool) -> bool {
+        self.rows.has(&piece) && self.is_named(&piece) && self.rows.enter(piece, CHUNK_BYTES, dots, recovered)
+    }
+
+    /// Adds a reference to the shards of a scheme that are here, and returns them.
+    pub(super) fn refer(&mut self, chunk: ChunkId, scheme: Scheme, dot: Dot) -> Vec<Shard> {
+        scheme.shards().filter(|shard| self.adopt(chunk.piece(Some(*shard)), &[dot], false)).collect()
+    }
+
     /// The version under a dot, wherever it is.
     pub(super) fn version(&self, dot: &Dot) -> Option<Version> {
         self.db.survivor(dot).ok().flatten().map(|survivor| survivor.version)
@@ -112,7 +123,7 @@ impl Room {
     /// The chunks whose files are whole.
     pub(super) fn whole_files(&self) -> Vec<ChunkId> {
         let paths = self.disk.paths();
-        let chunks = paths.iter().filter_map(|path| path.strip_prefix("chunks/")?.parse().ok());
+        let chunks = paths.iter().filter_map(|path| ChunkId::parse_piece(path.strip_prefix("chunks/")?).ok());
         chunks.filter(|chunk| self.is_whole(chunk)).collect()
     }
 
@@ -281,6 +292,10 @@ impl Durable for Room {
 
     fn set_aside(&self) -> u64 {
         self.witness.set_aside
+    }
+
+    fn coded(&self) -> [u64; 3] {
+        [self.witness.coded, self.witness.hits, self.witness.decoded]
     }
 
     fn pushed(&self) -> u64 {

@@ -17,6 +17,7 @@ use kepler_protocol::time::UnixMillis;
 use kepler_protocol::view::{Metadata, View};
 use kepler_protocol::wire::seal::KeyRing;
 
+use super::assembly::Assemblies;
 use super::commands::Commands;
 use super::healing::Healing;
 use super::hints::Delivery;
@@ -115,6 +116,7 @@ impl Node {
             departure: Departure::new(seat.id, setup.repair_delay),
             has_left: false,
             reads: Reads::default(),
+            assemblies: Assemblies::default(),
             key,
             replica,
             swim,

@@ -3,6 +3,8 @@
 //! A write's first chunk, which it may share with others, is durable before its second is placed, and both
 //! are before the version is published.
 
+mod shards;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -23,6 +25,7 @@ use super::requests::Sent;
 use super::room::Room;
 use crate::client::shared_of;
 use crate::process::Clocks;
+use shards::Coding;
 
 /// Between the chunks of a slow upload.
 const SLOW: Duration = Duration::from_secs(34);
@@ -39,6 +42,7 @@ struct Placing {
 #[derive(Default)]
 pub(super) struct Uploads {
     placements: BTreeMap<u64, Placing>,
+    codings: BTreeMap<u64, Coding>,
     last: u64,
     /// Writes whose second chunk is still to come.
     slow: VecDeque<(Instant, Upload, Progress)>,
@@ -48,13 +52,15 @@ impl Uploads {
     /// When [`Node::uploads_timeout`] is due.
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         let placements = self.placements.values().filter_map(|placing| placing.placement.poll_timeout());
-        placements.chain(self.slow.front().map(|(due, ..)| *due)).min()
+        let codings = self.codings.values().filter_map(|coding| coding.placement.poll_timeout());
+        placements.chain(codings).chain(self.slow.front().map(|(due, ..)| *due)).min()
     }
 
     /// The versions whose uploads are not over.
     pub(super) fn dots(&self) -> Vec<Dot> {
         let slow = self.slow.iter().map(|(_, upload, _)| upload.dot);
-        self.placements.values().map(|placing| placing.upload.dot).chain(slow).collect()
+        let codings = self.codings.values().map(|coding| coding.upload.dot);
+        self.placements.values().map(|placing| placing.upload.dot).chain(codings).chain(slow).collect()
     }
 }
 
@@ -64,7 +70,14 @@ impl Node {
         self.place(room, now, upload, Progress::new(upload.dot), shared_of(&upload.value));
     }
 
-    fn place(&mut self, room: &mut Room, now: Instant, upload: Upload, progress: Progress, chunk: ChunkId) {
+    fn place_copies(
+        &mut self,
+        room: &mut Room,
+        now: Instant,
+        upload: Upload,
+        progress: Progress,
+        chunk: ChunkId,
+    ) {
         let roster = self.replica.council().roster();
         let config = roster.map_or_else(
             || quorum::Config::new(upload.durability, 0),
@@ -100,9 +113,10 @@ impl Node {
 
     /// Takes up what placements came to.
     pub(super) fn end_placements(&mut self, room: &mut Room, clocks: Clocks) -> Result<bool, StorageError> {
+        let any = self.end_codings(room, clocks)?;
         let ended = |(id, placing): (&u64, &Placing)| Some((*id, placing.placement.outcome()?.clone()));
         let over: Vec<(u64, quorum::Outcome)> = self.uploads.placements.iter().filter_map(ended).collect();
-        let any = !over.is_empty();
+        let any = any || !over.is_empty();
         for (id, outcome) in over {
             let Some(placing) = self.uploads.placements.remove(&id) else { continue };
             let Placing { upload, mut progress, chunk, .. } = placing;
@@ -112,15 +126,28 @@ impl Node {
                 continue;
             };
             progress.placed(chunk, &acked, &owed);
-            if chunk == upload.value {
-                self.publish(room, clocks, upload, progress)?;
-            } else if self.setup.slow_uploads && upload.value.digest()[1] < 32 {
-                self.uploads.slow.push_back((clocks.now + SLOW, upload, progress));
-            } else {
-                self.place(room, clocks.now, upload, progress, upload.value);
-            }
+            self.after_chunk(room, clocks, upload, progress, chunk)?;
         }
         Ok(any)
+    }
+
+    /// A chunk of a write is durable: the next one follows, or the version.
+    fn after_chunk(
+        &mut self,
+        room: &mut Room,
+        clocks: Clocks,
+        upload: Upload,
+        progress: Progress,
+        chunk: ChunkId,
+    ) -> Result<(), StorageError> {
+        if chunk == upload.value {
+            self.publish(room, clocks, upload, progress)?;
+        } else if self.setup.slow_uploads && upload.value.digest()[1] < 32 {
+            self.uploads.slow.push_back((clocks.now + SLOW, upload, progress));
+        } else {
+            self.place(room, clocks.now, upload, progress, upload.value);
+        }
+        Ok(())
     }
 
     fn publish(
@@ -179,6 +206,7 @@ impl Node {
             }
             self.step_placement(room, now, id);
         }
+        self.uploads.codings.values_mut().for_each(|coding| coding.placement.handle_timeout(now));
         while self.uploads.slow.front().is_some_and(|(due, ..)| *due <= now) {
             if let Some((_, upload, progress)) = self.uploads.slow.pop_front() {
                 self.place(room, now, upload, progress, upload.value);

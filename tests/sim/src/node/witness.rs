@@ -47,6 +47,12 @@ pub struct Witness {
     pub pushed: u64,
     /// Copies delivered that were owed.
     pub delivered: u64,
+    /// Chunks of uploads that it stored as shards.
+    pub coded: u64,
+    /// Chunks of uploads whose shards were there already.
+    pub hits: u64,
+    /// Chunks that it read from shards.
+    pub decoded: u64,
     /// Members it agreed to have forgotten.
     pub forgotten: u64,
     /// What this process sent in the background within the last second, and the caps of that time.

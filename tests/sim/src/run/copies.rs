@@ -16,7 +16,7 @@ impl<P: Process> Run<P> {
     }
 
     /// Who owns a chunk now that all agree.
-    fn owners(&self, chunk: &ChunkId) -> BTreeSet<Place> {
+    pub(super) fn owners(&self, chunk: &ChunkId) -> BTreeSet<Place> {
         let process = self.world.nodes[0].process.as_ref();
         process.map(|process| process.owners(chunk).into_iter().collect()).unwrap_or_default()
     }
@@ -29,6 +29,12 @@ impl<P: Process> Run<P> {
         let roots = live.iter().filter_map(|version| Some((version, version.content.as_ref()?.root)));
         for (version, root) in roots {
             for chunk in [root, shared_of(&root)] {
+                if self.is_coded() {
+                    match self.lacking_piece(version, &chunk) {
+                        None => continue,
+                        lacking => return lacking,
+                    }
+                }
                 let holders: BTreeSet<Place> =
                     (0..nodes.len()).filter(|place| nodes[*place].durable.holds(&chunk)).collect();
                 let owners = self.owners(&chunk);
@@ -62,6 +68,12 @@ impl<P: Process> Run<P> {
                     Reference::Ended => {
                         let row = node.durable.row(&chunk);
                         return Some(format!("nothing refers to {chunk}, which stays on {}: {row}", node.id));
+                    }
+                }
+                if self.is_coded() {
+                    match self.misplaced_piece(place, &chunk) {
+                        None => continue,
+                        misplaced => return misplaced,
                     }
                 }
                 let owners = self.owners(&chunk);

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kepler_protocol::chunk::ChunkId;
+use kepler_protocol::shard::Scheme;
 use kepler_protocol::time::Instant;
 
 use super::{Options, Run, UNDO};
@@ -162,6 +163,7 @@ impl<P: Process> Run<P> {
                 }
             }
             Fault::Forget { place, by } => self.world.operate(by, Word::Forget(place)),
+            Fault::Recode { by, redundancy } => self.world.operate(by, Word::Recode(redundancy)),
             Fault::Cap { place, cap } => self.world.operate(place, Word::Cap(cap)),
             Fault::Backup { place } => self.world.nodes[place].durable.back_up(),
         }
@@ -171,12 +173,16 @@ impl<P: Process> Run<P> {
     fn rot(&mut self, place: Place, pick: u64, count: u32, damage: Damage) {
         let mut random = fastrand::Rng::with_seed(pick);
         let paths = self.world.nodes[place].durable.disk().paths();
-        let chunks = paths.iter().filter_map(|path| path.strip_prefix("chunks/")?.parse().ok());
+        let chunks = paths.iter().filter_map(|path| ChunkId::parse_piece(path.strip_prefix("chunks/")?).ok());
         let mut chunks: Vec<ChunkId> =
             chunks.filter(|chunk| self.world.nodes[place].durable.holds(chunk)).collect();
         random.shuffle(&mut chunks);
         chunks.retain(|chunk| self.stays_elsewhere(place, chunk));
         for chunk in chunks.into_iter().take(count as usize) {
+            // Every scheme survives one rotten piece.
+            if self.is_coded() && self.times_rotted(&chunk) > 0 {
+                continue;
+            }
             let path = format!("chunks/{chunk}");
             let disk = self.world.nodes[place].durable.disk();
             let hit = match damage {
@@ -193,6 +199,9 @@ impl<P: Process> Run<P> {
     /// believes that it owns the chunk. One that lets go of what it does not own relies on copies hashed up to a
     /// minute before, which may have rotted since.
     fn stays_elsewhere(&self, place: Place, chunk: &ChunkId) -> bool {
+        if self.is_coded() {
+            return self.strength(&self.pieces(chunk, None), |_| false) > 1;
+        }
         let loses = |at: Place| {
             self.plan.faults.iter().any(|(_, fault)| match fault {
                 Fault::LoseDatabase { place, .. }
@@ -214,14 +223,26 @@ impl<P: Process> Run<P> {
         self.harm.rotten.get(&(place, *chunk)).is_some_and(|at| *at >= since)
     }
 
-    /// Where who leaves drains, two members stay who do not.
+    /// How many pieces of a chunk were made rotten or lost.
+    pub(super) fn times_rotted(&self, chunk: &ChunkId) -> usize {
+        self.harm.rotten.keys().filter(|(_, piece)| piece.whole() == chunk.whole()).count()
+    }
+
+    /// Whether running nodes may fail to hear each other.
+    pub(super) fn is_disturbed(&self) -> bool {
+        let mut active = self.harm.active.iter().map(|index| &self.plan.faults[*index].1);
+        active.any(|fault| matches!(fault, Fault::Cut { .. } | Fault::Lossy { .. } | Fault::Freeze { .. }))
+    }
+
+    /// Where leaving nodes drain, two members stay, or as many as the widest scheme needs.
     fn may_leave(&self, place: Place) -> bool {
         let stays = |at: &Place| {
             let process = self.world.nodes[*at].process.as_ref();
             *at != place && !self.harm.leaving.contains_key(at) && process.is_none_or(|p| !p.is_leaving())
         };
-        let Options { heal, budget, .. } = self.plan.options;
-        !heal || budget.crowd || self.rosters.members.iter().filter(|at| stays(at)).count() >= 2
+        let Options { heal, budget, forms, .. } = self.plan.options;
+        let least = forms.iter().filter_map(|form| form.scheme()).map(Scheme::width).fold(2, usize::max);
+        !heal || budget.crowd || self.rosters.members.iter().filter(|at| stays(at)).count() >= least
     }
 
     pub(super) fn undo(&mut self, index: usize) {
@@ -243,6 +264,7 @@ impl<P: Process> Run<P> {
             | Fault::Rot { .. }
             | Fault::Backup { .. }
             | Fault::Cap { .. }
+            | Fault::Recode { .. }
             | Fault::Leave { .. }
             | Fault::Stay { .. }
             | Fault::Forget { .. } => {}

@@ -26,7 +26,8 @@ impl<P: Process> Run<P> {
         })
     }
 
-    /// A node decided to delete a copy. I8: N others have theirs, with its references. I7: nothing needs it.
+    /// A node decided to delete a copy. I8: N others have theirs, or what is left survives as many losses as the weakest scheme of the run, with its references.
+    /// I7: nothing needs it.
     fn deleted(&mut self, place: Place, deleted: &Deleted) {
         // Where who leaves does not drain, its disk is not looked at.
         if !self.plan.options.heal && self.harm.leaving.contains_key(&place) {
@@ -36,23 +37,21 @@ impl<P: Process> Run<P> {
         self.deleted[usize::from(*collected)] += 1;
         let now = self.world.now();
         let nodes = &self.world.nodes;
-        let lost = |at: &Place| self.harm.lost.get(at).is_some_and(|when| now.since(*when) <= PROMISE_VALID);
-        let rotted = |at: Place| {
-            self.harm.rotten.get(&(at, *chunk)).is_some_and(|when| now.since(*when) <= PROMISE_VALID)
-        };
-        let others: Vec<Place> = (0..nodes.len())
-            .filter(|at| *at != place && (nodes[*at].durable.holds(chunk) || lost(at) || rotted(*at)))
-            .collect();
+        let recently = Instant::ZERO + now.since(Instant::ZERO).saturating_sub(PROMISE_VALID);
+        let lost = |at: Place| at != place && self.harm.lost.get(&at).is_some_and(|when| *when >= recently);
+        let mut others = self.pieces(chunk, Some(recently));
+        others.retain(|held| *held != (place, *chunk));
+        let (left, needed) = (self.strength(&others, lost), self.weakest(*replicas));
         let id = nodes[place].id;
         let needs = |version: &&Version| {
-            version.content.as_ref().is_some_and(|c| c.root == *chunk || shared_of(&c.root) == *chunk)
+            version.content.as_ref().is_some_and(|c| [c.root, shared_of(&c.root)].contains(&chunk.whole()))
                 && (!self.ledger.superseded.contains(&version.dot)
                     || self.is_history(version)
                     || self.is_retained(&version.dot))
         };
         let mut broken = Vec::new();
-        if !collected && others.len() < *replicas {
-            broken.push(("I8", format!("{id} released {chunk} with copies on {others:?} alone")));
+        if !collected && left < needed {
+            broken.push(("I8", format!("{id} released {chunk} and left only {others:?}")));
         }
         for version in self.ledger.stored.values().filter(needs) {
             let dot = version.dot;
@@ -62,21 +61,18 @@ impl<P: Process> Run<P> {
             if is_lost && !self.is_promised(version) {
                 continue;
             }
-            let refer = |at: &&Place| nodes[**at].durable.references(chunk).contains(&dot) || lost(at);
-            let referring = others.iter().filter(refer).count();
+            let refers = |(at, piece): &(Place, ChunkId)| nodes[*at].durable.references(piece).contains(&dot);
+            let referring = self.strength(&others.iter().copied().filter(refers).collect::<Vec<_>>(), lost);
             if *collected && dots.contains(&dot) {
                 broken.push(("I7", format!("{id} collected {chunk}, which {dot} needs")));
             } else if *collected && self.is_promised(version) && !self.plan.options.budget.crowd {
                 // (Where all but a few leave at once, one copy may be all there is for a while.)
                 // One that lost what it had may have been one of the majority.
                 let majority = replicas / 2 + 1;
-                let rotten = (0..nodes.len()).filter(|at| self.has_rotted(*at, chunk, Instant::ZERO)).count();
-                let had = self.harm.lost.len() + rotten;
-                if others.len() + had < majority {
-                    broken
-                        .push(("I7", format!("{id} collected {chunk} with copies on {others:?}, for {dot}")));
+                if left + self.harm.lost.len() + self.times_rotted(chunk) < majority {
+                    broken.push(("I7", format!("{id} collected {chunk} and left {others:?}, for {dot}")));
                 }
-            } else if !collected && dots.contains(&dot) && referring < *replicas {
+            } else if !collected && dots.contains(&dot) && referring < needed {
                 broken.push(("I7", format!("{id} released {chunk} and left {dot} to {referring}")));
             }
         }
@@ -157,7 +153,7 @@ impl<P: Process> Run<P> {
         let mut needed = majority_of(replicas);
         // Chunks are placed for the N of the time, versions voted over the roster of the end.
         let placed_for = self.began_with.remove(&operation).unwrap_or(replicas).min(replicas);
-        let needed_chunks = majority_of(placed_for.max(1));
+        let needed_chunks = self.weakest(majority_of(placed_for.max(1)));
         // What was durable and is lost since the operation began had been durable all the same, and so
         // had what a node that leaves has given away since.
         let began = self.clients.began(operation);
@@ -190,9 +186,13 @@ impl<P: Process> Run<P> {
         let chunk = version.content.as_ref().map(|c| c.root);
         let hold = chunk.map_or(needed, |root| {
             let of = |chunk: ChunkId| {
-                let nodes = self.world.nodes.iter().enumerate();
-                let had = |place: Place| lost(place) || self.has_rotted(place, &chunk, began);
-                nodes.filter(|(place, node)| node.durable.holds(&chunk) || had(*place)).count()
+                // A hit on shards reads none of them, so it counts one that rotted before.
+                let mut pieces =
+                    self.pieces(&chunk, Some(if self.is_coded() { Instant::ZERO } else { began }));
+                pieces.retain(|(at, piece)| {
+                    piece.shard().is_none() || self.world.nodes[*at].durable.may_refer(piece, &version.dot)
+                });
+                self.strength(&pieces, lost)
             };
             if process.owners(&root).is_empty() { of(root) } else { of(root).min(of(shared_of(&root))) }
         });

@@ -32,6 +32,9 @@ const ROT_FOUND_WITHIN: Duration = Duration::from_secs(60);
 /// How much longer where all but a few left at once and join again with empty disks: until all have heard of all.
 const CROWD_HEARD_WITHIN: Duration = Duration::from_secs(120);
 
+/// How much longer where chunks are coded: the holders of a stripe wait for each other in turn.
+const CODED_WITHIN: Duration = Duration::from_secs(30);
+
 /// How long copies may take to be nowhere else: a promise that was just given holds for two
 /// minutes, and a copy that comes late has its grace before it.
 const PLACED_WITHIN: Duration = Duration::from_secs(360);
@@ -71,7 +74,11 @@ impl<P: Process> Run<P> {
             self.world.mark(at, RESTART + (nodes - late + index) as u64);
         }
         self.start_procedures();
-        self.advance(self.plan.options.chaos);
+        if self.is_coded() {
+            self.advance_judging_margins(chaos);
+        } else {
+            self.advance(chaos);
+        }
         self.heal();
     }
 
@@ -157,6 +164,7 @@ impl<P: Process> Run<P> {
         let budget = self.plan.options.budget;
         let later = if budget.rot { ROT_FOUND_WITHIN } else { Duration::ZERO };
         let later = if budget.crowd { CROWD_HEARD_WITHIN } else { later };
+        let later = if self.is_coded() { later + CODED_WITHIN } else { later };
         let (copied, placed) =
             (healed + (COPIED_WITHIN + later) * budget.scale, healed + PLACED_WITHIN * budget.scale);
         while let Some(misplaced) = self.lacking().or_else(|| self.misplaced()).or_else(|| self.owing()) {

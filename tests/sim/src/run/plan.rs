@@ -4,6 +4,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use kepler_protocol::shard::Redundancy;
 use kepler_protocol::time::Instant;
 
 use crate::client::{self, Planned, Workload};
@@ -32,6 +33,8 @@ pub struct Options {
     pub late: usize,
     /// Whether to wait in the end until every chunk is where it belongs and nowhere else.
     pub heal: bool,
+    /// The redundancies that an operator asks for in turn; empty if the cluster is never coded.
+    pub forms: &'static [Redundancy],
 }
 
 impl Options {
@@ -47,6 +50,7 @@ impl Options {
             clocks: 0,
             late: 0,
             heal: false,
+            forms: &[],
         }
     }
 }
@@ -67,7 +71,7 @@ impl Plan {
     pub fn new(options: Options) -> Self {
         let end = Instant::ZERO + options.chaos;
         let mut random = rng::stream(options.seed, "faults", 0);
-        let faults = faults::plan(&options.budget, options.nodes, Instant::ZERO, end, &mut random);
+        let mut faults = faults::plan(&options.budget, options.nodes, Instant::ZERO, end, &mut random);
         let mut random = rng::stream(options.seed, "questions", 0);
         let mut questions = client::plan(&options.workload, options.nodes, Instant::ZERO, end, &mut random);
         let mut random = rng::stream(options.seed, "moves", 0);
@@ -80,6 +84,9 @@ impl Plan {
         ));
         questions.extend(client::plan_copies(&faults, &options.workload, options.nodes, &mut random));
         questions.sort_by_key(|question| question.at);
+        let mut random = rng::stream(options.seed, "recodings", 0);
+        faults.extend(faults::recodings(options.forms, options.nodes, end, &mut random));
+        faults.sort_by_key(|(at, _)| *at);
         Self { options, faults, questions }
     }
 }

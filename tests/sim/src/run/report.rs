@@ -42,6 +42,10 @@ pub struct Report {
     pub stayed: u64,
     /// Copies delivered that uploads still owed.
     pub delivered: u64,
+    /// Chunks that were written as shards, that were deduplication hits on shards, and that were read from shards.
+    pub coded: [u64; 3],
+    /// How often the reported margin was compared with that of a degraded stripe.
+    pub margins: u64,
     /// The most that a node sent in the background within a second, in percent of its cap.
     pub busiest: u64,
     /// The longest from when everything was healed until all catalogs were equal, every node having been ready and having
@@ -80,6 +84,10 @@ impl Report {
         for (sum, more) in self.rot.iter_mut().zip(other.rot) {
             *sum += more;
         }
+        for (sum, more) in self.coded.iter_mut().zip(other.coded) {
+            *sum += more;
+        }
+        self.margins += other.margins;
         self.rebound += other.rebound;
         self.stayed += other.stayed;
         self.busiest = self.busiest.max(other.busiest);

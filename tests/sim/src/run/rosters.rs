@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::identity::DatabaseId;
 use kepler_protocol::time::Instant;
 use kepler_protocol::version::{Dot, Version};
@@ -121,14 +120,13 @@ impl<P: Process> Run<P> {
         for version in live.filter(|version| self.is_promised(version)) {
             let Some(root) = version.content.as_ref().map(|content| content.root) else { continue };
             // What nothing referred to there was garbage, though others took the same bytes since.
-            let had =
-                |chunk: &&ChunkId| node.durable.holds(chunk) && node.durable.may_refer(chunk, &version.dot);
-            for chunk in [root, shared_of(&root)].iter().filter(had) {
-                let holders: Vec<Place> =
-                    others().filter(|(_, o)| o.durable.holds(chunk)).map(|(other, _)| other).collect();
-                if holders.len() < wanted {
+            for chunk in [root, shared_of(&root)] {
+                let (own, rest): (Vec<_>, Vec<_>) =
+                    self.pieces(&chunk, None).into_iter().partition(|(at, _)| *at == place);
+                let had = own.iter().any(|(_, piece)| node.durable.may_refer(piece, &version.dot));
+                if had && self.strength(&rest, |_| false) < self.weakest(wanted) {
                     let (id, dot) = (node.id, version.dot);
-                    broken.push(("I8", format!("{id} left with {chunk} of {dot}, which {holders:?} have")));
+                    broken.push(("I8", format!("{id} left with {chunk} of {dot}, and others have {rest:?}")));
                 }
             }
         }

@@ -14,9 +14,11 @@ use kepler_protocol::version::Dot;
 use kepler_protocol::wire::Message;
 
 use super::UNLINK_AFTER;
-use super::lanes::Sending;
+use super::lanes::{Cause, Sending};
+use super::mend::Mend;
 use crate::client::shared_of;
 use crate::node::Node;
+use crate::node::assembly::Need;
 use crate::node::message::{Question, Reply};
 use crate::node::requests::Sent;
 use crate::node::room::{CHUNK_BYTES, Room};
@@ -86,13 +88,17 @@ impl Node {
             Action::Send { chunks, to, pace } => {
                 for (id, chunk) in chunks {
                     self.witness_move(room, now, &chunk, to);
-                    self.healing.lanes.wait(now, pace, Sending { id: Some(id), chunk, to });
+                    self.healing.lanes.wait(now, pace, Sending { cause: Cause::Repair(id), chunk, to });
                 }
                 return None;
             }
             Action::Fetch { id, chunk, from } => {
                 if Bug::QuarantinedIsHeld.is_planted() && room.rows.has(&chunk) {
                     return Some((id, Done::Fetched(Some(CHUNK_BYTES))));
+                }
+                if self.was_coded() {
+                    self.assemble(room, now, chunk, Need::Fetch(id));
+                    return None;
                 }
                 let mut all: VecDeque<NodeId> = from.into();
                 let others = self.seat.ids.iter().filter(|other| **other != self.seat.id);
@@ -140,7 +146,7 @@ impl Node {
                 room.rows.recount(needs);
                 for chunk in doubted {
                     let refers = |dot: &Dot| room.rows.row(&chunk).is_some_and(|row| row.dots.contains(dot));
-                    if let Some(dot) = needs(&chunk).into_iter().find(|dot| !refers(dot)) {
+                    if let Some(dot) = needs(&chunk.whole()).into_iter().find(|dot| !refers(dot)) {
                         let me = self.seat.id;
                         let why = || format!("{me} takes {chunk} for unreferenced, which {dot} needs");
                         room.witness.break_if(true, "I7", why);
@@ -150,8 +156,15 @@ impl Node {
             }
             // No chunk loses all its disks here.
             Action::Search { id, .. } => (id, Done::Searched(true)),
-            Action::Inspect { id, .. } => (id, Done::Inspected(None)),
-            Action::Mend { id, .. } => (id, Done::Mended(Vec::new())),
+            Action::Inspect { id, chunks } => {
+                let worth = |dot: &Dot| room.worth(self.replica.catalog().seen(), dot);
+                let of = |chunk| room.rows.pieces(&worth, chunk, |piece| room.is_named(piece));
+                (id, Done::Inspected(Some(chunks.iter().map(of).collect())))
+            }
+            Action::Mend { id, chunk, holders, targets, pace } => {
+                self.mend(room, now, id, Mend::new(chunk, holders, targets, pace));
+                return None;
+            }
             Action::SetAside { chunk } => {
                 if room.rows.has(&chunk) && room.is_unreadable(&chunk) {
                     room.give_up(&chunk);

@@ -71,6 +71,18 @@ impl Node {
 
     pub(super) fn witness_release(&self, room: &mut Room, now: Instant, claim: &Claim) {
         self.witness_breaker(room, &claim.chunk);
+        // A piece in a form that was converted has no grace.
+        if claim.chunk.shard().is_none() && claim.shards.is_empty() {
+            self.witness_grace(room, claim);
+        }
+        let age = now.since(claim.asked_at);
+        room.witness.break_if(age >= PROMISE_VALID, "I8", || {
+            format!("{} released {} against promises it asked for {age:?} ago", self.seat.id, claim.chunk)
+        });
+        self.deleted(room, &claim.chunk, false);
+    }
+
+    fn witness_grace(&self, room: &mut Room, claim: &Claim) {
         let grace = self.healing.config.handoff_grace;
         let me = self.seat.id;
         // Who leaves has no grace.
@@ -86,11 +98,6 @@ impl Node {
         witness.break_if(!died.is_empty(), "I8", || {
             format!("{me} released {} within its grace after the death of {died:?}", claim.chunk)
         });
-        let age = now.since(claim.asked_at);
-        room.witness.break_if(age >= PROMISE_VALID, "I8", || {
-            format!("{me} released {} against promises it asked for {age:?} ago", claim.chunk)
-        });
-        self.deleted(room, &claim.chunk, false);
     }
 
     pub(super) fn witness_collect(&self, room: &mut Room, chunk: &ChunkId) {

@@ -12,11 +12,22 @@ use kepler_protocol::time::Instant;
 
 use crate::node::room::CHUNK_BYTES;
 
+/// Why a chunk is sent.
+#[derive(Clone, Copy, Debug)]
+pub enum Cause {
+    /// The replicator's copy.
+    Repair(ActionId),
+    /// A target of the replicator's work on a stripe, by its index.
+    Mend(ActionId, usize),
+    /// A copy that is owed.
+    Owed,
+}
+
 /// A chunk that is to be sent.
 #[derive(Clone, Copy, Debug)]
 pub struct Sending {
-    /// The replicator's; none for a copy that is owed.
-    pub id: Option<ActionId>,
+    /// Why.
+    pub cause: Cause,
     /// The chunk.
     pub chunk: ChunkId,
     /// To whom.

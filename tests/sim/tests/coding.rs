@@ -1,0 +1,173 @@
+//! Erasure coding under mixed faults: coded writes, deduplication hits, reads from shards, and an operator who changes the
+//! redundancy about every half minute. In the end every needed chunk is exactly one piece on each owner.
+
+use std::env;
+use std::time::Duration;
+
+use kepler_protocol::planted::{Bug, Bugs};
+use kepler_protocol::shard::{Redundancy, Scheme};
+use kepler_protocol::time::Instant;
+use kepler_sim::faults::Fault;
+use kepler_sim::node::Setup;
+use kepler_sim::run::{Options, Plan, Report};
+use kepler_sim::{full_or, run};
+
+const COPIES: Redundancy = Redundancy::Copies;
+const TWO: Redundancy = Redundancy::Coded(Scheme::TwoPlusOne);
+const FOUR: Redundancy = Redundancy::Coded(Scheme::FourPlusTwo);
+const EIGHT: Redundancy = Redundancy::Coded(Scheme::EightPlusThree);
+
+/// Within how many seeds each planted bug is found.
+const BUDGET: u64 = 40;
+
+fn number(name: &str, usual: u64) -> u64 {
+    env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(usual)
+}
+
+fn setup() -> Setup {
+    Setup {
+        slow_uploads: true,
+        gc_grace: Duration::from_secs(8),
+        scrub_interval: Duration::from_secs(20),
+        drains: true,
+        ..Setup::default()
+    }
+}
+
+/// Crashes, partitions, failing disks and a node that loses its state again and again, with absences of up to 90 s.
+fn mixed(seed: u64, nodes: usize, forms: &'static [Redundancy]) -> Options {
+    let mut options =
+        Options { nodes, forms, heal: true, chaos: Duration::from_secs(180), ..Options::new(seed) };
+    (options.budget.long, options.budget.every) = (true, Duration::from_secs(12));
+    (options.workload.every, options.workload.names) = (Duration::from_millis(900), 10);
+    options
+}
+
+/// 2+1 throughout, on three to five nodes.
+fn steady(seed: u64) -> Options {
+    let mut options = mixed(seed, [4, 5, 3][(seed % 3) as usize], &[TWO]);
+    options.workload.moves = Some(Duration::from_secs(10));
+    options
+}
+
+/// Conversions. Without 2+1, no release may leave a margin below two.
+fn converting(seed: u64) -> Options {
+    match seed % 4 {
+        0 => mixed(seed, 4, &[TWO, COPIES]),
+        1 => mixed(seed, 6, &[FOUR, COPIES]),
+        2 => mixed(seed, 7, &[FOUR, TWO]),
+        _ => mixed(seed, 6, &[COPIES, TWO, FOUR]),
+    }
+}
+
+/// Members join late, leave, and are forgotten.
+fn changing(seed: u64) -> Options {
+    let mut options = mixed(seed, 5, if seed.is_multiple_of(2) { &[TWO] } else { &[TWO, COPIES] });
+    (options.late, options.budget.operators, options.budget.drains) = (1, true, true);
+    options.budget.every = Duration::from_secs(8);
+    options
+}
+
+/// Shards and copies rot and vanish, one of each chunk at most, and no disk is lost beside them.
+fn rotting(seed: u64) -> Options {
+    let mut options = converting(seed);
+    (options.budget.rot, options.budget.losses, options.budget.every) = (true, 0, Duration::from_secs(7));
+    options
+}
+
+/// Runs `count` seeds, prints those that break something, and fails if any does.
+fn sweep(title: &str, count: u64, setup: Setup, plan: impl Fn(u64) -> Plan) -> Report {
+    let mut sum = Report::default();
+    let first = number("SEED", 0);
+    for seed in first..first + number("SEEDS", count) {
+        let report = run(&plan(seed), setup);
+        if let Some(violation) = report.violations.first() {
+            println!("{title}, {violation}");
+        }
+        sum.add(&report);
+    }
+    println!("{title}: {sum}; coded, hits and decoded: {:?}; {} margins compared", sum.coded, sum.margins);
+    assert!(sum.violations.is_empty(), "{title}: {}", sum.violations[0]);
+    sum
+}
+
+#[test]
+fn coded_writes_survive_mixed_faults_and_end_as_complete_stripes() {
+    let sum = sweep("2+1", full_or(120, 6), setup(), |seed| Plan::new(steady(seed)));
+    assert!(sum.coded.iter().all(|count| *count > 50), "hardly anything was coded: {:?}", sum.coded);
+}
+
+#[test]
+fn conversions_keep_the_margin_of_the_weaker_scheme_under_mixed_faults() {
+    let sum = sweep("conversions", full_or(120, 8), setup(), |seed| Plan::new(converting(seed)));
+    assert!(sum.coded[0] > 20 && sum.copies.iter().all(|count| *count > 200), "hardly any conversion: {sum}");
+}
+
+#[test]
+fn shards_follow_members_that_join_leave_and_are_forgotten() {
+    let setup = Setup { forget_after: Duration::from_secs(25), ..setup() };
+    let sum = sweep("changing members", full_or(120, 4), setup, |seed| Plan::new(changing(seed)));
+    assert!(sum.gone[0] > 0 && sum.gone[1] + sum.gone[2] > 0, "no member went: {sum}");
+}
+
+#[test]
+fn rotten_shards_are_rebuilt() {
+    let sum = sweep("rot", full_or(80, 2), setup(), |seed| Plan::new(rotting(seed)));
+    assert!(sum.rot.iter().all(|count| *count > 5), "hardly anything rotted: {sum}");
+}
+
+#[test]
+fn health_reports_the_margin_that_is_left_while_members_are_down() {
+    let sum = sweep("members down", full_or(20, 2), setup(), |seed| {
+        let (nodes, forms): (_, &[_]) = if seed.is_multiple_of(2) { (3, &[TWO]) } else { (6, &[FOUR]) };
+        let mut plan = Plan::new(mixed(seed, nodes, forms));
+        plan.faults.retain(|(_, fault)| matches!(fault, Fault::Recode { .. }));
+        let at = |secs| Instant::ZERO + Duration::from_secs(secs);
+        plan.questions.retain(|question| question.at < at(30));
+        for place in 0..nodes / 3 {
+            let kill = Fault::Kill { place, power: true, down: Duration::from_secs(150) };
+            plan.faults.push((at(40 + 60 * place as u64), kill));
+        }
+        plan
+    });
+    assert!(sum.margins > 100, "hardly any margin was compared: {}", sum.margins);
+}
+
+#[test]
+#[ignore = "repeats the conversions with eleven nodes"]
+fn conversions_to_and_from_the_widest_scheme_keep_their_margin() {
+    sweep("8+3", 10, setup(), |seed| Plan::new(mixed(seed, 11, &[EIGHT, FOUR])));
+}
+
+/// The bug breaks one of `invariants` in a seed that passes without it.
+fn found(bug: Bug, invariants: &[&str], options: fn(u64) -> Options) {
+    for seed in 0..BUDGET {
+        let plan = Plan::new(options(seed));
+        let report = {
+            let _planted = Bugs::from([bug]).plant();
+            run(&plan, setup())
+        };
+        if let Some(violation) = report.violations.iter().find(|found| invariants.contains(&found.invariant))
+        {
+            println!("{bug:?}: found at {}", violation.to_string().lines().next().unwrap_or_default());
+            assert_eq!(run(&plan, setup()).violations, [], "seed {seed} fails without {bug:?} too");
+            return;
+        }
+    }
+    panic!("{bug:?} was not found in {BUDGET} seeds");
+}
+
+#[test]
+fn copies_released_before_their_shards_are_durable_are_found() {
+    found(Bug::ReleasedBeforeShards, &["I8"], converting);
+}
+
+#[test]
+fn two_equal_shards_counted_as_two_are_found() {
+    found(Bug::EqualShardsCount, &["I4", "I5", "I8", "I23"], steady);
+}
+
+#[test]
+fn a_reference_that_misses_a_shard_holder_is_found() {
+    found(Bug::ReferenceMissesHolder, &["I4"], steady);
+}
