@@ -274,7 +274,10 @@ impl Mounts {
             let Condition { id, path, state, detail, volume } = condition;
             let is_news =
                 !before.conditions.iter().any(|old| (old.id, &old.path, old.state) == (*id, path, *state));
-            if is_news && state.is_fault() {
+            let is_drained = id
+                .and_then(|id| tracked.inventory.disks.get(&id))
+                .is_some_and(|known| known.role == Role::Drained);
+            if is_news && state.is_fault() && !is_drained {
                 error!(
                     path,
                     ?state,
@@ -314,11 +317,17 @@ impl Mounts {
     }
 
     fn warning(&self, layout: &Layout, found: &Volume) -> Option<String> {
-        if volume(&self.data_dir.root).is_ok_and(|data_dir| data_dir.device == found.device) {
-            let warning = "the folder is on the file system of the data directory, so it adds no space. If a disk should be \
-                           mounted there, run `kepler disk drain` on the folder, mount the disk, and run `kepler disk replace`";
-            return Some(warning.to_owned());
-        }
-        FileSystem::of(layout).ok()?.chunk_warning()
+        let shares = |path: &Path| volume(path).is_ok_and(|other| other.device == found.device);
+        let place = if shares(&self.data_dir.root) {
+            "the file system of the data directory, so it adds no space"
+        } else if shares(Path::new("/")) {
+            "the root file system"
+        } else {
+            return FileSystem::of(layout).ok()?.chunk_warning();
+        };
+        Some(format!(
+            "the folder is on {place}. If a disk should be mounted there, run `kepler disk drain` on the folder, \
+             mount the disk, and run `kepler disk replace`"
+        ))
     }
 }
