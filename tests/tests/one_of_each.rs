@@ -5,11 +5,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The machines, the module each comes from, and how one is made or asked.
-const MACHINES: [(&str, &str, &[&str]); 10] = [
+const MACHINES: [(&str, &str, &[&str]); 11] = [
     ("Swim", "swim", &["Swim::new("]),
     ("Council", "council", &["Council::open("]),
     ("Catalog", "catalog", &["Catalog::open("]),
     ("Placement", "quorum", &["Placement::new("]),
+    ("Placement", "coding::placement", &["Placement::new("]),
     ("Replica", "replica", &["Replica::open("]),
     ("Replicator", "replicator", &["Replicator::new("]),
     // The node's own of this name has tasks wait for what the machine, its `Machine`, lets through.
@@ -102,14 +103,15 @@ fn constructs(folder: &str) {
         if folder == "tests/sim" && NOT_SIMULATED.contains(&name) {
             continue;
         }
-        let made = sources.iter().find(|(_, text)| makers.iter().any(|maker| text.contains(maker)));
+        // Two machines may share a name, so the file must also name the module.
+        let made = sources.iter().any(|(_, text)| {
+            makers.iter().any(|maker| text.contains(maker))
+                && text.contains("kepler_protocol")
+                && text.contains(module)
+        });
         // The composite of council and catalog makes both.
         let composite = ["Council", "Catalog"].contains(&name)
             && sources.iter().any(|(_, text)| text.contains("Replica::open"));
-        assert!(made.is_some() || composite, "{folder} constructs no {name}");
-        if let Some((path, text)) = made {
-            let imported = text.contains("kepler_protocol") && text.contains(module);
-            assert!(imported, "{} does not take {name} from kepler_protocol", path.display());
-        }
+        assert!(made || composite, "{folder} constructs no {name} of kepler_protocol's module {module}");
     }
 }

@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | `place`, `forward`, `place_shards` | write a chunk as copies or as shards |
 //! | `refer` | adds references to stored chunks |
-//! | `fetch`, `fetch_shards` | read a chunk from a copy or from whatever pieces it has |
+//! | `read`, `fetch`, `fetch_shards` | read a chunk from a copy or from whatever pieces it has |
 //! | `locate` | finds the holders of pieces |
 //! | `background`, `deliver_shards` | repair copies, and deliver owed ones |
 //! | `mend` | repairs and converts stripes |
@@ -21,6 +21,7 @@ mod locate;
 mod mend;
 mod place;
 mod place_shards;
+mod read;
 mod refer;
 
 use std::collections::BTreeMap;
