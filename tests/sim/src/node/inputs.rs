@@ -101,8 +101,8 @@ impl Node {
                 let response = Reply::Referred(room.refer(chunk, scheme, dot));
                 self.outputs.push_back(Output::Response { token, response });
             }
-            Question::Adopt(piece, dots, recovered) => {
-                let response = Reply::Pushed { stored: room.adopt(piece, &dots, recovered), held: true };
+            Question::Adopt(piece, dots) => {
+                let response = Reply::Pushed { stored: room.adopt(piece, &dots), held: true };
                 self.outputs.push_back(Output::Response { token, response });
             }
             Question::Heal(bytes) => self.heal_asked(now, node, token, &bytes),

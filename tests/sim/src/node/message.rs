@@ -26,8 +26,8 @@ pub enum Question {
     Pieces(ChunkId),
     /// To the store: add an upload's reference to the shards that you have of this chunk.
     Refer(ChunkId, Scheme, Dot),
-    /// To the store: add references to a piece that you hold, and whether there may be others.
-    Adopt(ChunkId, Vec<Dot>, bool),
+    /// To the store: add references to a piece that you hold.
+    Adopt(ChunkId, Vec<Dot>),
     /// To the replicator.
     Heal(Vec<u8>),
     /// To membership: are you there?

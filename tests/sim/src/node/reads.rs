@@ -116,6 +116,7 @@ impl Node {
         let Some(chunk) = reading.chunks.first().copied() else { return };
         if found == Some(true) {
             reading.chunks.remove(0);
+            // A later chunk may be assembled, which asks all members at once.
             reading.candidates.clear();
             reading.silent = false;
             self.look(room, now, key);

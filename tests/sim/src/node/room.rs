@@ -101,13 +101,13 @@ impl Room {
     }
 
     /// Adds references to a piece if it is here, without reading it. Whether it is.
-    pub(super) fn adopt(&mut self, piece: ChunkId, dots: &[Dot], recovered: bool) -> bool {
-        self.rows.has(&piece) && self.is_named(&piece) && self.rows.enter(piece, CHUNK_BYTES, dots, recovered)
+    pub(super) fn adopt(&mut self, piece: ChunkId, dots: &[Dot]) -> bool {
+        self.rows.has(&piece) && self.is_named(&piece) && self.rows.enter(piece, CHUNK_BYTES, dots, false)
     }
 
     /// Adds a reference to the shards of a scheme that are here, and returns them.
     pub(super) fn refer(&mut self, chunk: ChunkId, scheme: Scheme, dot: Dot) -> Vec<Shard> {
-        scheme.shards().filter(|shard| self.adopt(chunk.piece(Some(*shard)), &[dot], false)).collect()
+        scheme.shards().filter(|shard| self.adopt(chunk.piece(Some(*shard)), &[dot])).collect()
     }
 
     /// The version under a dot, wherever it is.

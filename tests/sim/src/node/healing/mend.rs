@@ -88,13 +88,13 @@ impl Node {
         let is_held = mend.holders.contains(&(to, chunk));
         if to == self.seat.id {
             let (stored, held) = match is_held {
-                true => (room.adopt(chunk, &dots, recovered), true),
+                true => (room.adopt(chunk, &dots), true),
                 false => room.take(chunk, &dots, recovered),
             };
             return self.mend_answered(room, now, id, target, Some(Reply::Pushed { stored, held }));
         }
         let question = match is_held {
-            true => Question::Adopt(chunk, dots, recovered),
+            true => Question::Adopt(chunk, dots),
             false => Question::Push { chunk, dots, recovered },
         };
         self.request(to, question, now + PUSH_DEADLINE, Sent::Mend(id, target));

@@ -100,7 +100,7 @@ impl Node {
             };
             room.witness.hits += u64::from(is_hit);
             room.witness.coded += u64::from(!is_hit);
-            progress.placed(chunk, holders, &[]);
+            progress.coded(placement.scheme(), holders);
             self.after_chunk(room, clocks, upload, progress, chunk)?;
         }
         Ok(any)
