@@ -72,7 +72,7 @@ impl File {
             && self.leaves().into_iter().all(|leaf| {
                 let of_leaf = pieces.iter().filter(|(_, id, _)| id.whole() == leaf);
                 let (nodes, shards): (BTreeSet<_>, BTreeSet<_>) =
-                    of_leaf.map(|(node, id, _)| (node, id.shard())).unzip();
+                    of_leaf.map(|(node, id, _)| (*node, id.shard())).unzip();
                 nodes.len() == scheme.width() && shards == all
             })
     }
