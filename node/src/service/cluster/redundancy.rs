@@ -20,6 +20,9 @@ use crate::service::OperatorError;
 /// How long the members' vote is awaited: the last attempt may end after the council has stopped proposing.
 const VOTED_WITHIN: Duration = RECODE_TRIES.saturating_add(Duration::from_secs(4));
 
+/// How long a change waits for this node, which is briefly not ready after each change of the roster.
+const READY_WITHIN: Duration = Duration::from_secs(5);
+
 impl Cluster {
     /// The present redundancy and the progress of the conversion to it; with `to`, also what a change would do.
     pub(in crate::service) async fn redundancy(
@@ -61,8 +64,11 @@ impl Cluster {
         {
             return Err(OperatorError::Conflict(why));
         }
-        self.catalog.operate(Operator::Recode(to)).await.map_err(not_followed)?;
         let mut status = self.handles.roster_status.clone();
+        // If it is still not ready then, the council says why.
+        let ready = async { status.wait_for(|status| status.standing().is_ok()).await.is_ok() };
+        let _ = tokio::time::timeout(READY_WITHIN, ready).await;
+        self.catalog.operate(Operator::Recode(to)).await.map_err(not_followed)?;
         let has_it = |status: &RosterStatus| status.roster().is_some_and(|roster| roster.redundancy() == to);
         let voted = tokio::time::timeout(VOTED_WITHIN, async { status.wait_for(has_it).await.is_ok() }).await;
         match voted {

@@ -91,7 +91,7 @@ async fn a_cluster_is_converted_and_its_shards_are_located_and_verified() -> Res
     until_it_says(node, 0, "verify --all", sound).await?;
 
     // Otherwise a scrub could find the damage first.
-    run(node, 0, "scrub --pause --all").await?;
+    until_it_says(node, 0, "scrub --pause --all", "node-b: scrubbing pauses").await?;
     let (name, path) = cluster.nodes[1].chunk_files().pop_first().context("no shard")?;
     let mut bytes = std::fs::read(&path)?;
     bytes[7] ^= 1;
