@@ -39,7 +39,7 @@ impl Node {
                 None => entry.weighted(*id),
             });
             let ring = view.ring().rebuild(roster.constants.reference_capacity, nodes);
-            ring.owners(chunk.key(), roster.replicas()).contains(&to)
+            ring.owners(chunk.key(), roster.copies()).contains(&to)
         };
         let early = owns(&|id| view.ring().contains(id)) && !owns(&on);
         room.witness.break_if(early, "I5", || {
