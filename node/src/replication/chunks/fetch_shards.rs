@@ -2,7 +2,7 @@
 //!
 //! A reader repairs nothing. If it finds that a stripe lacks a shard, it asks the replicator for a review.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -79,6 +79,8 @@ struct Reading<'a> {
     work: FuturesUnordered<BoxFuture<'a, Event>>,
     open: BTreeMap<usize, Asked>,
     answers: BTreeMap<usize, Answer>,
+    /// The nodes that have failed a request.
+    failed: BTreeSet<NodeId>,
     /// When the read began, or a piece last arrived.
     moved: Instant,
     /// Whether a member has or had a piece, or did not say.
@@ -117,6 +119,7 @@ impl Chunks {
             work: FuturesUnordered::new(),
             open: BTreeMap::new(),
             answers: BTreeMap::new(),
+            failed: BTreeSet::new(),
             moved: self.handles.swarm.links().now(),
             has_trace: false,
         };
@@ -274,7 +277,11 @@ impl Reading<'_> {
             Err(error) => {
                 debug!(chunk = %self.wanted.id, peer = %node, %error, "fetching a piece failed");
                 link.iter().for_each(|link| link.record(link::Link::handle_failed_read));
-                self.machine.handle_failure(number);
+                // The chunk may have no shard to spare, so a node that still answers a lookup gets a second try.
+                match self.failed.insert(node) {
+                    true => self.machine.handle_missing(number),
+                    false => self.machine.handle_failure(number),
+                }
             }
         }
     }

@@ -18,7 +18,7 @@ use reqwest::StatusCode;
 
 use super::set_redundancy;
 use super::survey::deadline;
-use crate::healing::{FAST, MIB, metric};
+use crate::healing::{MIB, metric, with};
 
 /// Two full chunks, and a third whose last data shard is padded.
 const SIZE: usize = 2 * MIB + 300_001;
@@ -108,7 +108,8 @@ impl File {
 }
 
 async fn start(nodes: usize, scheme: Scheme) -> Result<Cluster> {
-    let cluster = Cluster::start_with(nodes, &FAST).await?;
+    // Without m nodes, one more that is wrongly declared dead makes a chunk unreadable.
+    let cluster = Cluster::start_with(nodes, &with(&[("SWIM_PERIOD_MS", "500")])).await?;
     set_redundancy(&cluster, &scheme.to_string()).await?;
     Ok(cluster)
 }
@@ -307,7 +308,6 @@ async fn a_rotten_shard_is_read_around_and_too_few_shards_are_not_reported_as_ab
     }
     file.until_coded(&cluster, scheme).await?;
     let lost = [shard(2, 0)?.1, shard(2, 2)?.1];
-    post(&cluster.nodes[0], "repair", serde_json::json!({ "action": "pause", "all": true })).await?;
     lost.iter().try_for_each(std::fs::remove_file)?;
     for node in &cluster.nodes {
         let status = chunk(node, file.leaves()[2]).await?.status();
@@ -341,11 +341,10 @@ async fn survives_m_nodes(scheme: Scheme) -> Result<()> {
 }
 
 #[tokio::test]
-async fn four_plus_two_is_read_without_two_nodes() -> Result<()> {
-    survives_m_nodes(Scheme::FourPlusTwo).await
-}
-
-#[tokio::test]
-async fn eight_plus_three_is_read_without_three_nodes() -> Result<()> {
-    if is_full() { survives_m_nodes(Scheme::EightPlusThree).await } else { Ok(()) }
+async fn wide_schemes_are_read_without_m_nodes() -> Result<()> {
+    survives_m_nodes(Scheme::FourPlusTwo).await?;
+    if is_full() {
+        survives_m_nodes(Scheme::EightPlusThree).await?;
+    }
+    Ok(())
 }
