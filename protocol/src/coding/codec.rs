@@ -8,7 +8,7 @@
 use bytes::Bytes;
 use rusty_erasure::{Coder, Matrix};
 
-use crate::chunk::{Chunk, Corrupt, MAX_CHUNK_BYTES};
+use crate::chunk::{Chunk, Corrupt, MAX_CHUNK_BYTES, Verifier};
 use crate::shard::{self, Scheme, TRAILER_BYTES};
 
 /// Bytes of each shard that are coded at a time. The library writes only to initialised memory, so it gets a buffer that
@@ -62,6 +62,22 @@ pub fn encode_checked(chunk: &Chunk, scheme: Scheme) -> Result<Vec<Chunk>, Decod
     let shards = encode(chunk, scheme);
     decode(&shards[scheme.parity()..])?;
     Ok(shards)
+}
+
+/// Checks the data shards from [`encode`] against the chunk's [checksum](Chunk::checksum), or without one its CID. Readers take
+/// data shards without hashing them, so a bit that flipped in memory before a shard was sealed has to be caught here.
+///
+/// # Errors
+/// The data shards are not the chunk.
+pub fn check_data(chunk: &Chunk, shards: &[Chunk]) -> Result<(), Corrupt> {
+    let mut left = chunk.bytes().len();
+    let mut verifier = Verifier::new(chunk.id(), left as u64, chunk.checksum());
+    for (payload, _) in shards.iter().filter_map(|shard| shard::split(shard.bytes())) {
+        let data = &payload[..left.min(payload.len())];
+        verifier.update(data);
+        left -= data.len();
+    }
+    verifier.finish()
 }
 
 /// The chunk of at least k distinct shards in any order, verified against its CID. Data shards are preferred, because they
@@ -148,6 +164,19 @@ mod tests {
             let shards = encode(&sample(fields[1].parse().unwrap()), scheme);
             let parity: Vec<&[u8]> = shards[scheme.data()..].iter().map(payload).collect();
             assert_eq!(hex::encode(Sha256::digest(parity.concat())), fields[2], "{vector}");
+        }
+    }
+
+    #[test]
+    fn a_bit_that_flips_before_a_data_shard_is_sealed_is_caught() {
+        let plain = sample(1_001);
+        for chunk in [Chunk::with_checksum(Codec::Raw, plain.bytes().clone()), plain] {
+            let mut shards = encode(&chunk, Scheme::FourPlusTwo);
+            assert_eq!(check_data(&chunk, &shards), Ok(()));
+            let mut flipped = payload(&shards[3]).to_vec();
+            flipped[0] ^= 1;
+            shards[3] = Chunk::seal(chunk.id(), 1_001, shards[3].id().shard().unwrap(), flipped);
+            assert!(check_data(&chunk, &shards).is_err());
         }
     }
 

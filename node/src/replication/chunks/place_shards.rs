@@ -20,7 +20,7 @@ use kepler_protocol::shard::Shard;
 use kepler_protocol::time::Instant;
 use kepler_protocol::version::Dot;
 use kepler_protocol::view::State;
-use tracing::debug;
+use tracing::{debug, error};
 
 use super::{Chunks, PLACEMENT_DEADLINE, PlaceError, Placed, Source, Unavailable};
 use crate::replication::Share;
@@ -198,8 +198,16 @@ impl Placing<'_> {
             }
         };
         let _share = chunks.shared.coding.take(self.size).await;
-        let encoded = tokio::task::spawn_blocking(move || codec::encode(&chunk, shard.scheme())).await;
-        let shards = encoded.map_err(|_| Unavailable { id, nowhere: false })?;
+        let encode = move || {
+            let shards = codec::encode(&chunk, shard.scheme());
+            let checked = codec::check_data(&chunk, &shards);
+            checked
+                .inspect_err(|error| error!(%error, "new shards are corrupt: check this machine's memory"))
+                .ok()?;
+            Some(shards)
+        };
+        let encoded = tokio::task::spawn_blocking(encode).await;
+        let shards = encoded.ok().flatten().ok_or(Unavailable { id, nowhere: false })?;
         let wanted = shards[shard.index()].clone();
         self.form = Form::Coded(shards);
         Ok(wanted)
