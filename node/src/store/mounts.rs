@@ -210,6 +210,7 @@ impl Mounts {
         Owner {
             node: self.node,
             cluster,
+            data_dir: self.data_dir.clone(),
             disks: tracked.inventory.disks.keys().map(|id| (*id, depth(id))).collect(),
         }
     }

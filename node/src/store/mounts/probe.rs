@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, Read as _, Write as _};
-use std::os::unix::fs::DirBuilderExt as _;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 
 use kepler_protocol::api::DiskId;
 use kepler_protocol::disks::Volume;
@@ -52,6 +52,7 @@ pub(super) enum Depth {
 pub(super) struct Owner {
     pub node: NodeId,
     pub cluster: Option<String>,
+    pub data_dir: Layout,
     /// The disks that it knows.
     pub disks: BTreeMap<DiskId, Depth>,
 }
@@ -79,6 +80,9 @@ pub(super) fn probe(layout: &Layout, owner: &Owner) -> Option<Probed> {
 }
 
 fn examine(layout: &Layout, owner: &Owner) -> io::Result<Probed> {
+    if shares_chunks(layout, &owner.data_dir) {
+        return Ok(Found::Foreign("its folder chunks/ is that of the data directory".to_owned()).into());
+    }
     let Some(file) = if_there(File::open(layout.marker()))? else { return Ok(unmarked(layout)?.into()) };
     let mut bytes = Vec::new();
     file.take(MAX_MARKER_BYTES).read_to_end(&mut bytes)?;
@@ -118,6 +122,12 @@ fn examine(layout: &Layout, owner: &Owner) -> io::Result<Probed> {
         Err(error) => Some(error.to_string()),
     };
     Ok(Probed { found: Found::Disk { id: marker.disk, volume, unwritable }, cluster: marker.cluster })
+}
+
+/// Whether a link or a bind mount gives both the same folder of chunks. A scan would take each file for a second one and remove it.
+fn shares_chunks(one: &Layout, other: &Layout) -> bool {
+    let inode = |layout: &Layout| fs::metadata(layout.chunks()).ok().map(|found| (found.dev(), found.ino()));
+    inode(one).is_some_and(|found| inode(other) == Some(found))
 }
 
 fn unmarked(layout: &Layout) -> io::Result<Found> {

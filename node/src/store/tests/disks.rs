@@ -239,6 +239,18 @@ async fn a_disk_of_another_node_or_cluster_is_refused_and_left_alone() {
 }
 
 #[tokio::test]
+async fn a_folder_that_shares_its_chunks_with_the_data_directory_is_refused() {
+    let mut machine = Machine::new();
+    let store = machine.open(&[]).await;
+    machine.put(&store).await;
+    store.close().await;
+    std::os::unix::fs::symlink(machine.path("data/chunks"), machine.path("a/chunks")).unwrap();
+    let store = machine.open(&["a"]).await;
+    assert_eq!(states(&store).await, [DiskState::Refused]);
+    machine.assert_whole(&store).await;
+}
+
+#[tokio::test]
 async fn the_disks_outlive_their_data_directory_with_the_cluster_of_their_chunks() {
     let (mut machine, store) = Machine::filled().await;
     fs::write(machine.path("data/cluster"), "one\n").unwrap();
