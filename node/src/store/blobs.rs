@@ -22,6 +22,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fs::{self, File};
 use std::io;
 use std::ops::Range;
+use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -335,9 +336,23 @@ impl Blobs {
 
     /// Unlinks a file whose chunk the database places elsewhere. If that fails, the scan at the next start tries again.
     pub fn remove_second_file(&self, id: ChunkId, disk: DiskId) {
+        if self.shares_folder(&id, disk) {
+            return warn!(chunk = %id, %disk, "a link or bind mount gives two disks the same folder of chunks");
+        }
         if let Err(error) = self.unlink(&[(id, disk)]) {
             warn!(chunk = %id, %disk, %error, "could not unlink a second file of a chunk");
         }
+    }
+
+    /// Whether a chunk's folder on `disk` is also its folder on another readable one. Its two files are then one.
+    fn shares_folder(&self, id: &ChunkId, disk: DiskId) -> bool {
+        let inode = |disk: DiskId| {
+            let state = self.disks.get(disk)?.state();
+            let folder = state.condition.is_readable().then(|| state.layout.folder(id))?;
+            fs::metadata(folder).ok().map(|found| (found.dev(), found.ino()))
+        };
+        let Some(own) = inode(disk) else { return false };
+        self.disks.all().iter().any(|other| other.id != disk && inode(other.id) == Some(own))
     }
 
     /// Takes files away from a disk. One that cannot be written keeps them, and is scanned once it can.

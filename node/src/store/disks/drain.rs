@@ -114,6 +114,8 @@ impl Disks {
         })?;
         let to = written.disk;
         match self.db.execute_now(move |db| set_disk(db, &id, to)) {
+            // The old disk was lost meanwhile, and the row with it. A scan gives the new file one.
+            Ok(Some(disk)) if disk == to => self.blobs.disks().update(to, |state| state.needs_scan = true),
             Ok(superfluous) => {
                 superfluous.into_iter().for_each(|disk| self.blobs.remove_second_file(id, disk))
             }

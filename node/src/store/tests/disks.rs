@@ -251,6 +251,19 @@ async fn a_folder_that_shares_its_chunks_with_the_data_directory_is_refused() {
 }
 
 #[tokio::test]
+async fn two_disks_that_share_their_chunks_lose_none() {
+    let mut machine = Machine::new();
+    let store = machine.open(&["a"]).await;
+    machine.fill(&store, &["a"]).await;
+    store.close().await;
+    std::os::unix::fs::symlink(machine.path("a/chunks"), machine.path("b/chunks")).unwrap();
+    let store = machine.open(&["a", "b"]).await;
+    for chunk in &machine.chunks {
+        assert_eq!(&store.chunks().read(chunk.id()).await.unwrap(), chunk);
+    }
+}
+
+#[tokio::test]
 async fn the_disks_outlive_their_data_directory_with_the_cluster_of_their_chunks() {
     let (mut machine, store) = Machine::filled().await;
     fs::write(machine.path("data/cluster"), "one\n").unwrap();
