@@ -20,8 +20,8 @@ use super::set_redundancy;
 use super::survey::deadline;
 use crate::healing::{MIB, metric, with};
 
-/// Two full chunks, and a third whose last data shard is padded.
-const SIZE: usize = 2 * MIB + 300_001;
+/// Two full chunks, and a third whose last data shard is padded. Even at 8+3 its shards are large enough to be files.
+const SIZE: usize = 2 * MIB + 600_001;
 
 struct File {
     name: String,
