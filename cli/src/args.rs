@@ -337,7 +337,7 @@ In /etc/fstab:
   kepler mv docs/a.txt archive/a.txt --durability all
   kepler mv photos/2026 archive/           it becomes archive/2026")]
     Mv(Copy),
-    /// Show the cluster's members, or remove one.
+    /// Show or remove members, or set the redundancy (erasure coding).
     #[command(subcommand)]
     Cluster(Cluster),
     /// Show which nodes own and hold a file's chunks.

@@ -22,6 +22,7 @@ use crate::attributes::Attributes;
 use crate::chunk::ChunkId;
 use crate::name::Name;
 use crate::node_id::NodeId;
+use crate::shard::Redundancy;
 use crate::time::UnixMillis;
 pub use crate::view::State as Status;
 pub use access::*;
@@ -81,10 +82,10 @@ pub struct Receipt {
     pub replicas: Replicas,
 }
 
-/// Who holds a write durably, and what is still owed.
+/// The nodes that hold a write durably, and what is still owed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Replicas {
-    /// N.
+    /// N. Shards count as the copies that survive as many lost disks.
     pub wanted: usize,
     /// The least number of durable copies over all chunks and the version.
     pub acked: usize,
@@ -92,6 +93,9 @@ pub struct Replicas {
     pub nodes: Vec<NodeId>,
     /// What is still queued, and for whom.
     pub queued: Vec<Queued>,
+    /// The scheme, if chunks of this write are stored as shards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub coded: Option<Redundancy>,
 }
 
 /// Chunks waiting for one node.

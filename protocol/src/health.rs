@@ -23,7 +23,7 @@ mod network;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use self::disks::describe as describe_disk;
-use crate::api::{Health, HealthStatus, NodeHealth, RepairProgress};
+use crate::api::{DiskStatus, Health, HealthStatus, NodeHealth, RepairProgress};
 use crate::chunk::ChunkId;
 use crate::node_id::NodeId;
 use crate::record::Undecodable;
@@ -120,7 +120,7 @@ pub fn judge(facts: Facts<'_>, nodes: Vec<NodeHealth>) -> Health {
         health.margin = margin::report(&facts, &health, &nodes, &mut findings);
         voting(&facts, &nodes, &mut findings);
         presence(&facts, &nodes, &mut findings);
-        disks::report(&nodes, &mut findings);
+        disks::report(&nodes, health.missing > 0, &mut findings);
         work(&nodes, &health, &mut findings);
         network::report(&facts, &nodes, &mut findings);
     }
@@ -200,7 +200,11 @@ fn data(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth], findings: &mut
         let chunks_have = count(health.missing, "chunk has|chunks have");
         let shards = if is_coded { " too few shards and" } else { "" };
         let away = |n: &NodeHealth| !n.answered || facts.states.get(&n.node) == Some(&State::Dead);
-        let what = if nodes.iter().any(away) {
+        let is_absent = |disk: &DiskStatus| disk.state.is_fault() && !disk.state.is_readable();
+        let what = if nodes.iter().flat_map(|n| &n.disks).any(is_absent) {
+            "no reachable copy: bring back the disks and nodes that are missing; `kepler verify --all` lists the \
+             affected files"
+        } else if nodes.iter().any(away) {
             "no reachable copy: start the nodes that are down; `kepler verify --all` lists the \
              affected files"
         } else {
@@ -377,7 +381,9 @@ fn work(nodes: &[NodeHealth], health: &Health, findings: &mut Findings) {
     if health.moving > 0 {
         let (chunks, bytes) = (count(health.moving, "chunk"), health.moving_bytes);
         let are = verb(health.moving, "is", "are");
-        findings.note(format!("{chunks} ({bytes} bytes) {are} moving to new owners"));
+        // The size of a shard that is being made is not known.
+        let bytes = if bytes > 0 { format!(" ({bytes} bytes)") } else { String::new() };
+        findings.note(format!("{chunks}{bytes} {are} moving to new owners"));
     }
     for node in nodes.iter().filter(|n| n.scrub.bad > 0) {
         let (id, bad) = (node.node, count(node.scrub.bad, "chunk"));

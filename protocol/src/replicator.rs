@@ -203,6 +203,8 @@ impl Replicator {
             Input::Review(piece) => self.review(now, piece),
             Input::Unreadable(chunk) => self.unreadable(now, chunk),
             Input::DiskChanged => {
+                // A disk that is back may have what was looked for in vain. The next pass finds the rest again.
+                self.fetches = Fetches::default();
                 self.resume = Resume::default();
                 self.rounds.restart(now);
                 self.rounds.unsure(now);

@@ -15,7 +15,7 @@ use crate::api::{Durability, Queued, Replicas};
 use crate::catalog::command::{Outcome, Refusal};
 use crate::chunk::ChunkId;
 use crate::node_id::NodeId;
-use crate::shard::Scheme;
+use crate::shard::{Redundancy, Scheme};
 use crate::version::Dot;
 
 /// A copy that is owed.
@@ -46,8 +46,8 @@ pub struct Progress {
     dot: Dot,
     /// The least number of copies over all chunks.
     least: usize,
-    /// The number of copies that a complete stripe is worth, the least over all coded chunks.
-    most: usize,
+    /// The weakest scheme that a chunk was coded with.
+    scheme: Option<Scheme>,
     /// The nodes that acknowledged anything.
     nodes: BTreeSet<NodeId>,
     /// How many chunks each node is owed.
@@ -59,8 +59,14 @@ pub struct Progress {
 impl Progress {
     /// A write has its dot.
     pub fn new(dot: Dot) -> Self {
-        let (least, most) = (usize::MAX, usize::MAX);
-        Self { dot, least, most, nodes: BTreeSet::new(), queued: BTreeMap::new(), owed: Vec::new() }
+        Self {
+            dot,
+            least: usize::MAX,
+            scheme: None,
+            nodes: BTreeSet::new(),
+            queued: BTreeMap::new(),
+            owed: Vec::new(),
+        }
     }
 
     /// A chunk is as durable as the write asked.
@@ -75,7 +81,7 @@ impl Progress {
     /// A chunk is stored as distinct shards on `holders`. It counts as the number of copies that survive as many lost disks.
     pub fn coded(&mut self, scheme: Scheme, holders: &[NodeId]) {
         self.least = self.least.min((holders.len() + 1).saturating_sub(scheme.data()));
-        self.most = self.most.min(scheme.parity() + 1);
+        self.scheme = Some(self.scheme.map_or(scheme, |other| other.min(scheme)));
         self.nodes.extend(holders);
     }
 
@@ -112,7 +118,8 @@ impl Progress {
     pub fn into_replicas(mut self, acked: &[NodeId], wanted: usize) -> Replicas {
         self.count(acked);
         Replicas {
-            wanted: wanted.min(self.most),
+            wanted: self.scheme.map_or(wanted, |scheme| wanted.min(scheme.parity() + 1)),
+            coded: self.scheme.map(Redundancy::Coded),
             acked: self.least,
             nodes: self.nodes.into_iter().collect(),
             queued: self.queued.into_iter().map(|(node, chunks)| Queued { node, chunks }).collect(),

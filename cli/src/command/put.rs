@@ -312,13 +312,18 @@ fn base_name(path: &Path) -> Result<String> {
 /// The receipt for people: the CID first, then who holds it.
 pub fn describe(receipt: &Receipt) -> String {
     let replicas = &receipt.replicas;
+    let form = match replicas.coded {
+        Some(scheme) => format!(
+            "{scheme} shards that survive {},",
+            count(replicas.acked.saturating_sub(1) as u64, "lost disk")
+        ),
+        None => format!("{} of {} copies", replicas.acked, replicas.wanted),
+    };
     let mut text = format!(
-        "{}  {}  ({}, {} of {} copies durable on {}",
+        "{}  {}  ({}, {form} durable on {}",
         receipt.cid,
         receipt.name,
         size(receipt.size),
-        replicas.acked,
-        replicas.wanted,
         list(&replicas.nodes)
     );
     for queued in &replicas.queued {

@@ -20,6 +20,9 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Waiting ends when a conversion has made no progress for this long.
 const STALLED_AFTER: Duration = Duration::from_secs(900);
 
+/// Without a progress bar, progress is printed this often.
+const NOTE_EVERY: Duration = Duration::from_secs(10);
+
 /// How long the node may be away meanwhile, such as for a restart.
 const AWAY: Duration = Duration::from_secs(60);
 
@@ -32,7 +35,9 @@ pub async fn run(client: &Client, output: &Output, flags: Recode) -> Result<()> 
     let plan = status.plan.clone();
     if let Some(to) = flags.scheme.filter(|to| *to != status.redundancy) {
         let plan = plan.as_ref().context("the node sent no plan")?;
-        if flags.dry_run || !output.is_json() {
+        // The figures of a refused plan describe no possible cluster.
+        let is_shown = if output.is_json() { flags.dry_run } else { plan.refusal.is_none() };
+        if is_shown {
             output.print(&status, |status| comparison(status, plan))?;
         }
         if let Some(why) = &plan.refusal {
@@ -58,7 +63,12 @@ async fn wait(client: &Client, output: &Output, mut status: RedundancyStatus) ->
     let goal = status.redundancy;
     let bar = output.progress(&format!("converting to {goal}"), Some(0));
     let (mut most, mut answered, mut progressed) = (0, Instant::now(), Instant::now());
+    let mut noted = Instant::now();
     while !status.complete {
+        if bar.is_hidden() && noted.elapsed() >= NOTE_EVERY {
+            noted = Instant::now();
+            output.note(&format!("converting to {goal}: {} left", size(status.unconverted_bytes)));
+        }
         most = most.max(status.unconverted_bytes);
         bar.set_length(most);
         bar.set_position(most - status.unconverted_bytes);

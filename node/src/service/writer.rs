@@ -276,7 +276,7 @@ impl Writer {
     /// The receipt of a version that a majority already has.
     pub fn receipt_of(&self, version: &Version, durability: Durability) -> Receipt {
         let (wanted, acked) = self.backend.replicas();
-        let replicas = api::Replicas { wanted, acked, nodes: Vec::new(), queued: Vec::new() };
+        let replicas = api::Replicas { wanted, acked, nodes: Vec::new(), queued: Vec::new(), coded: None };
         Receipt::new(version, durability, replicas)
     }
 }

@@ -5,13 +5,18 @@ use crate::api::{DiskId, DiskState, DiskStatus, HealthStatus, NodeHealth};
 use crate::node_id::NodeId;
 
 /// Names each disk that is not in normal use. A fault degrades the cluster until an operator has dealt with it, also once its
-/// chunks are repaired.
-pub(super) fn report(nodes: &[NodeHealth], findings: &mut Findings) {
+/// chunks are repaired. While `chunks_are_missing`, a disk that cannot be read may hold their last copies.
+pub(super) fn report(nodes: &[NodeHealth], chunks_are_missing: bool, findings: &mut Findings) {
     for node in nodes {
         // A node whose disks are all full is reported as a whole.
         for disk in node.disks.iter().filter(|disk| disk.state != DiskState::Full || node.room_left.is_none())
         {
-            let Some((problem, advice)) = describe(node.node, disk) else { continue };
+            let Some((problem, mut advice)) = describe(node.node, disk) else { continue };
+            let is_absent =
+                matches!(disk.state, DiskState::Missing | DiskState::Failed | DiskState::Unlisted);
+            if chunks_are_missing && is_absent && disk.id.is_some() {
+                advice = "it may hold the last copies of the missing chunks, so try to bring it back before you give it up".to_owned();
+            }
             let is_stalled = disk.state == DiskState::Draining && disk.detail.is_some();
             let status =
                 if disk.state.is_fault() || is_stalled { HealthStatus::Degraded } else { HealthStatus::Ok };
@@ -30,7 +35,7 @@ pub fn describe(node: NodeId, disk: &DiskStatus) -> Option<(String, String)> {
         (DiskState::Full, Some(DiskId::DATA_DIR)) => {
             ("is full", "new chunks go to the other disks, but the database needs room here".to_owned())
         }
-        (DiskState::Full, _) => ("is full", "new chunks go to the other disks".to_owned()),
+        (DiskState::Full, _) => ("is full", "it keeps MIN_FREE_MB free, so new chunks go to the other disks".to_owned()),
         (DiskState::Draining, _) => ("is being drained", format!("{} left", count(disk.chunks, "chunk"))),
         (DiskState::Drained, _) => ("is drained", "take it out of CHUNK_DIRS".to_owned()),
         (DiskState::ReadOnly, _) => (
@@ -43,11 +48,11 @@ pub fn describe(node: NodeId, disk: &DiskStatus) -> Option<(String, String)> {
         ),
         (DiskState::Missing | DiskState::Failed, Some(_)) => (
             if disk.state == DiskState::Missing { "is missing" } else { "has failed" },
-            format!("its chunks are repaired from other nodes. Bring it back, or {replace}, or {forget}"),
+            format!("its chunks are repaired from other nodes that have them. Bring it back, or {replace}, or {forget}"),
         ),
         (DiskState::Unlisted, _) => (
             "was taken out of CHUNK_DIRS without being drained",
-            format!("its chunks are repaired from other nodes. List it again, or {forget}"),
+            format!("its chunks are repaired from other nodes that have them. List it again, or {forget}"),
         ),
         (DiskState::Refused, _) => ("is refused", "mount the right disk there, or correct CHUNK_DIRS".to_owned()),
         (DiskState::Unused, _) => ("is not in use", format!("take it out of CHUNK_DIRS, or {replace}")),
@@ -64,7 +69,11 @@ mod tests {
         let (path, detail) = ("/mnt/b".to_owned(), detail.map(str::to_owned));
         let disk = DiskStatus { id: Some(DiskId(7)), path, state, detail, ..DiskStatus::default() };
         let mut findings = Findings::default();
-        report(&[NodeHealth { disks: vec![disk], ..NodeHealth::idle("a".parse().unwrap()) }], &mut findings);
+        report(
+            &[NodeHealth { disks: vec![disk], ..NodeHealth::idle("a".parse().unwrap()) }],
+            false,
+            &mut findings,
+        );
         findings.0.into_iter().map(|(status, reason, _)| (status, reason)).collect()
     }
 

@@ -74,6 +74,21 @@ fn reasons(health: &Health) -> String {
 }
 
 #[test]
+fn chunks_on_a_missing_disk_are_not_given_up() {
+    use crate::api::{DiskId, DiskState, DiskStatus};
+    let health = health(3, &[], |n, node| {
+        if n == 0 {
+            let (id, path) = (Some(DiskId(7)), "/mnt/b".to_owned());
+            node.disks = vec![DiskStatus { id, path, state: DiskState::Missing, ..DiskStatus::default() }];
+            node.missing = 2;
+        }
+    });
+    let said = reasons(&health);
+    assert!(said.contains("bring back the disks") && said.contains("may hold the last copies"), "{said}");
+    assert!(!said.contains("--purge") && !said.contains("forget"), "{said}");
+}
+
+#[test]
 fn a_whole_cluster_is_ok_and_has_nothing_to_say() {
     let health = health(3, &[], |_, _| ());
     assert_eq!((health.status, health.reasons.len()), (HealthStatus::Ok, 0), "{health:?}");

@@ -269,6 +269,6 @@ fn receipt(version: Version) -> Receipt {
         version: version.dot.to_string(),
         created_at: version.created_at,
         durability: Durability::Quorum,
-        replicas: Replicas { wanted: 0, acked: 0, nodes: Vec::new(), queued: Vec::new() },
+        replicas: Replicas { wanted: 0, acked: 0, nodes: Vec::new(), queued: Vec::new(), coded: None },
     }
 }
