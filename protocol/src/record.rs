@@ -297,7 +297,7 @@ pub struct Undecodable {
     /// The version that cannot be decoded.
     pub version: Dot,
     /// What is wrong with it.
-    pub reason: String,
+    pub reason: Box<str>,
     /// Its body could not be read. The record may be intact, and come back with the members that hold it.
     pub is_unavailable: bool,
 }
@@ -305,7 +305,12 @@ pub struct Undecodable {
 impl Undecodable {
     /// This version cannot be decoded.
     pub fn new(version: &Version, reason: String) -> Self {
-        Self { name: version.name.clone(), version: version.dot, reason, is_unavailable: false }
+        Self {
+            name: version.name.clone(),
+            version: version.dot,
+            reason: reason.into(),
+            is_unavailable: false,
+        }
     }
 
     /// Its name as operators read and type it.

@@ -209,7 +209,7 @@ impl Records {
     pub(super) fn note(&self, record: &Undecodable) {
         let mut noted = self.undecodable.lock();
         if noted.len() < MAX_UNDECODABLE && noted.insert(record.version, record.clone()).is_none() {
-            warn!(record = record.path(), version = %record.version, error = record.reason, "a record cannot be decoded");
+            warn!(record = record.path(), version = %record.version, error = &*record.reason, "a record cannot be decoded");
         }
     }
 
