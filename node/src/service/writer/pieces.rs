@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
-use kepler_protocol::chunk::Codec;
+use kepler_protocol::chunk::{Chunk, Codec};
 use kepler_protocol::chunker::{Chunker, Leaf};
 use kepler_protocol::manifest::{LeafRead, Walk};
 use kepler_protocol::name::Name;
@@ -50,6 +50,8 @@ pub(super) struct Pieces {
     rest: VecDeque<Found>,
     /// What was read and is not cut yet.
     bytes: Bytes,
+    /// The stored leaf that was read last. A patch may take a thousand ranges of one.
+    last_read: Option<Chunk>,
 }
 
 impl Pieces {
@@ -94,6 +96,7 @@ impl Pieces {
             chunker: Some(Chunker::new(chunk_size)),
             rest: rest.into(),
             bytes: Bytes::new(),
+            last_read: None,
         })
     }
 
@@ -172,8 +175,12 @@ impl Pieces {
                             let leaf = StoredLeaf { id: leaf.id, size: leaf.size as usize, of };
                             return Ok(Some(Next::Stored(leaf)));
                         }
-                        let chunk = self.originals.fetch(&part.original, leaf.id).await?;
+                        let chunk = match self.last_read.take().filter(|chunk| chunk.id() == leaf.id) {
+                            Some(chunk) => chunk,
+                            None => self.originals.fetch(&part.original, leaf.id).await?,
+                        };
                         self.bytes = leaf.slice(&chunk).map_err(ReadError::from)?;
+                        self.last_read = Some(chunk);
                     }
                     None => drop(self.rest.pop_front()),
                 },
