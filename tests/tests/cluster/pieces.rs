@@ -38,6 +38,28 @@ async fn sent(cluster: &Cluster) -> Result<f64> {
 }
 
 #[tokio::test]
+async fn a_patch_of_many_ranges_fetches_their_chunk_once() -> Result<()> {
+    const SIZE: usize = 1 << 20;
+    let cluster = Cluster::start_with(2, &[("REPLICATION_FACTOR", "1")]).await?;
+    let places: Vec<usize> = (1..=50).map(|number| number * 10_000).collect();
+    let ranges: Vec<String> = places.iter().map(|at| format!("{at}:1")).collect();
+    for (number, node) in cluster.nodes.iter().enumerate() {
+        // The same bytes each time, so that one of the two nodes lacks their chunk.
+        let (name, mut body) = (format!("file-{number}"), random_bytes(1, SIZE).to_vec());
+        node.put(&name, body.clone()).await?;
+        let fetched = || metric(node, "kepler_transfer_bytes_total", "direction=\"In\",purpose=\"Client\"");
+        let before = fetched().await?;
+        let path = format!("/v1/files/{name}?at={}", ranges.join(","));
+        ask::<Receipt>(node, Method::PATCH, &path, vec![7; places.len()]).await?;
+        let moved = fetched().await? - before;
+        ensure!(moved < (4 * SIZE) as f64, "{moved} bytes were fetched");
+        places.iter().for_each(|at| body[*at] = 7);
+        ensure!(node.get(&name).await? == body);
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn an_append_and_a_write_in_the_middle_send_little_and_give_the_cid_of_one_put() -> Result<()> {
     let cluster = Cluster::start(3).await?;
     let mib = full_or(1024, 20);
