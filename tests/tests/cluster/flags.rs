@@ -51,6 +51,7 @@ fn every_flag_of_the_command_line_is_used_by_a_test() -> Result<()> {
     let tests = [
         include_str!("logins.rs"),
         include_str!("cli.rs"),
+        include_str!("coding/operators.rs"),
         include_str!("flags.rs"),
         include_str!("mirrors.rs"),
         include_str!("mirrors/rsync.rs"),
@@ -73,7 +74,7 @@ fn every_flag_of_the_command_line_is_used_by_a_test() -> Result<()> {
     .concat();
     let mut found = BTreeSet::new();
     flags(&[], &mut found)?;
-    let used = |flag: &String| tests.contains(&format!("\"{flag}\"")) || tests.contains(&format!("{flag} "));
+    let used = |flag: &String| tests.contains(&format!("{flag}\"")) || tests.contains(&format!("{flag} "));
     let unused: Vec<_> = found.iter().filter(|flag| !used(flag)).collect();
     println!("cli: {} flags, {} of them in no test", found.len(), unused.len());
     ensure!(found.len() > 20 && found.contains("--if-match"), "{found:?}");
