@@ -5,6 +5,7 @@
 //! a shard under the wrong id fails the check.
 
 use std::fmt;
+use std::ops::Range;
 use std::str::FromStr;
 
 use crc_fast::CrcAlgorithm::Crc64Nvme;
@@ -81,6 +82,16 @@ impl Scheme {
     /// The payload of each shard of a chunk of `size` bytes. Data shard i has the chunk's bytes from i times this on.
     pub const fn payload_bytes(self, size: u64) -> u64 {
         size.div_ceil(self.data() as u64).next_multiple_of(PADDING)
+    }
+
+    /// The data shards that have the bytes `part` of a chunk of `size` bytes, each with its range of the payload.
+    pub fn spans(self, size: u64, part: Range<u64>) -> impl Iterator<Item = (Shard, Range<u64>)> {
+        let payload = self.payload_bytes(size);
+        self.shards().take(self.data()).filter_map(move |shard| {
+            let first = shard.index() as u64 * payload;
+            let (start, end) = (part.start.max(first), part.end.min(first + payload));
+            (start < end).then(|| (shard, start - first..end - first))
+        })
     }
 
     /// The stored size of each shard of a chunk of `size` bytes.

@@ -9,8 +9,8 @@
 //! | `background`, `deliver_shards` | repair copies, and deliver owed ones |
 //! | `mend` | repairs and converts stripes |
 //!
-//! This file holds what the parts share. Every chunk that leaves here is verified against its id. Bytes of a data shard are
-//! checked by the shard's checksum, and a part of a piece by its holder's block checksums.
+//! This file holds what the parts share. Every chunk that leaves here is verified against its id. Bytes that come from shards are
+//! checked by the shards' checksums, and a part of a piece by its holder's block checksums.
 
 mod background;
 mod deliver_shards;

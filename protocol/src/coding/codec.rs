@@ -5,15 +5,22 @@
 //!
 //! These functions take milliseconds, so async callers run them on a blocking thread.
 
+use std::ops::Range;
+use std::sync::LazyLock;
+
 use bytes::Bytes;
+use rusty_erasure::kernel::Kernels;
 use rusty_erasure::{Coder, Matrix};
 
-use crate::chunk::{Chunk, Corrupt, MAX_CHUNK_BYTES, Verifier};
-use crate::shard::{self, Scheme, TRAILER_BYTES};
+use crate::chunk::{Chunk, ChunkId, Corrupt, MAX_CHUNK_BYTES, Verifier};
+use crate::shard::{self, Scheme, Shard, TRAILER_BYTES};
 
 /// Bytes of each shard that are coded at a time. The library writes only to initialised memory, so it gets a buffer that
 /// stays in the CPU's cache, and no shard is cleared before it is filled.
 const BLOCK: usize = 16 << 10;
+
+/// The best SIMD code for this CPU. It is tested before its first use, because the tests have not run on every kind of CPU.
+static KERNELS: LazyLock<Kernels> = LazyLock::new(|| proven(rusty_erasure::best_kernels()));
 
 /// Why shards did not give their chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -32,7 +39,7 @@ pub enum DecodeError {
 /// All shards of a whole chunk, by index.
 pub fn encode(chunk: &Chunk, scheme: Scheme) -> Vec<Chunk> {
     debug_assert!(chunk.id().shard().is_none(), "a shard is not coded again");
-    let (bytes, coder) = (chunk.bytes().as_ref(), coder(scheme));
+    let (bytes, coder) = (chunk.bytes().as_ref(), coder(scheme, *KERNELS));
     let size = bytes.len() as u64;
     let length = scheme.payload_bytes(size) as usize;
     let mut payloads: Vec<Vec<u8>> =
@@ -54,30 +61,36 @@ pub fn encode(chunk: &Chunk, scheme: Scheme) -> Vec<Chunk> {
     scheme.shards().zip(payloads).map(|(shard, bytes)| Chunk::seal(chunk.id(), size, shard, bytes)).collect()
 }
 
-/// Like [`encode`], for shards that will replace a copy: the last k of them, which include all parity, are decoded again.
+/// Like [`encode`], for shards that will be stored. Clients read shards without hashing them, so a bit that flipped in memory
+/// before a shard was sealed has to be caught here.
 ///
 /// # Errors
-/// They do not give the chunk, so the memory or the CPU is faulty.
+/// The shards do not give the chunk, so the memory or the CPU is faulty.
 pub fn encode_checked(chunk: &Chunk, scheme: Scheme) -> Result<Vec<Chunk>, DecodeError> {
     let shards = encode(chunk, scheme);
-    decode(&shards[scheme.parity()..])?;
+    check(chunk, &shards)?;
     Ok(shards)
 }
 
-/// Checks the data shards from [`encode`] against the chunk's [checksum](Chunk::checksum), or without one its CID. Readers take
-/// data shards without hashing them, so a bit that flipped in memory before a shard was sealed has to be caught here.
-///
-/// # Errors
-/// The data shards are not the chunk.
-pub fn check_data(chunk: &Chunk, shards: &[Chunk]) -> Result<(), Corrupt> {
+/// Checks the data shards against the chunk's [checksum](Chunk::checksum), or without one its CID. Then rebuilds the first m of
+/// them from the other shards, which takes all parity.
+fn check(chunk: &Chunk, shards: &[Chunk]) -> Result<(), DecodeError> {
+    let mut all = Payloads::of(shards)?;
     let mut left = chunk.bytes().len();
     let mut verifier = Verifier::new(chunk.id(), left as u64, chunk.checksum());
-    for (payload, _) in shards.iter().filter_map(|shard| shard::split(shard.bytes())) {
+    for payload in all.by_index.iter().flatten() {
         let data = &payload[..left.min(payload.len())];
         verifier.update(data);
         left -= data.len();
     }
-    verifier.finish()
+    verifier.finish()?;
+    let first: Vec<Bytes> = all.by_index[..all.scheme.parity()].iter_mut().filter_map(Option::take).collect();
+    let mut is_same = true;
+    for (index, payload) in first.iter().enumerate() {
+        let mut expected = payload.chunks(BLOCK);
+        all.rebuild(index, 0..all.length, |block| is_same &= expected.next() == Some(block));
+    }
+    if is_same { Ok(()) } else { Err(Corrupt { expected: chunk.id() }.into()) }
 }
 
 /// The chunk of at least k distinct shards in any order, verified against its CID. Data shards are preferred, because they
@@ -86,53 +99,111 @@ pub fn check_data(chunk: &Chunk, shards: &[Chunk]) -> Result<(), Corrupt> {
 /// # Errors
 /// See [`DecodeError`].
 pub fn decode(shards: &[Chunk]) -> Result<Chunk, DecodeError> {
-    let first = shards.first().ok_or(DecodeError::TooFew)?;
-    let (id, scheme) = (first.id().whole(), first.id().shard().ok_or(DecodeError::Mismatched)?.scheme());
-    let size = shard::split(first.bytes()).map(|(_, size)| size);
-    let size = size.filter(|size| *size <= MAX_CHUNK_BYTES as u64).ok_or(DecodeError::Mismatched)?;
-    let length = scheme.payload_bytes(size) as usize;
-    let mut payloads = vec![None; scheme.width()];
-    for piece in shards {
-        let shard = piece.id().shard().filter(|shard| shard.scheme() == scheme && piece.id().whole() == id);
-        match (shard, shard::split(piece.bytes())) {
-            (Some(shard), Some((payload, of))) if of == size && payload.len() == length => {
-                payloads[shard.index()] = Some(payload);
-            }
-            _ => return Err(DecodeError::Mismatched),
-        }
-    }
-    if payloads.iter().flatten().count() < scheme.data() {
-        return Err(DecodeError::TooFew);
-    }
-    let mut bytes = Vec::with_capacity(scheme.data() * length);
-    for index in 0..scheme.data() {
-        match payloads[index] {
+    let all = Payloads::of(shards)?;
+    let mut bytes = Vec::with_capacity(all.scheme.data() * all.length);
+    for index in 0..all.scheme.data() {
+        match &all.by_index[index] {
             Some(payload) => bytes.extend_from_slice(payload),
-            None => append_rebuilt(&coder(scheme), &payloads, index, length, &mut bytes),
+            None => all.rebuild(index, 0..all.length, |block| bytes.extend_from_slice(block)),
         }
     }
-    bytes.truncate(size as usize);
-    Ok(Chunk::verify(id, Bytes::from(bytes))?)
+    bytes.truncate(all.size as usize);
+    Ok(Chunk::verify(all.id, Bytes::from(bytes))?)
 }
 
-/// Appends the payload of shard `index`, computed from at least k others of `length` bytes.
-fn append_rebuilt(coder: &Coder, payloads: &[Option<&[u8]>], index: usize, length: usize, to: &mut Vec<u8>) {
-    let present: Vec<bool> = payloads.iter().map(Option::is_some).collect();
-    let plan = coder.decode_plan(&present, &[index]).expect("any k rows of a Cauchy code are independent");
-    let mut buffer = vec![0; BLOCK];
-    for start in (0..length).step_by(BLOCK) {
-        let end = length.min(start + BLOCK);
-        let sources: Vec<Option<&[u8]>> =
-            payloads.iter().map(|payload| payload.map(|payload| &payload[start..end])).collect();
-        let block = &mut buffer[..end - start];
-        coder.recover_with(&plan, &sources, &mut [&mut *block]).expect("blocks of one length");
-        to.extend_from_slice(block);
+/// The bytes `part` of a chunk, in order, from at least k distinct shards. Only what is wanted of missing data shards is
+/// computed. Nothing is hashed, so the result is for a client and must not be stored.
+///
+/// # Errors
+/// See [`DecodeError`]. A part that ends after the chunk is [`DecodeError::Mismatched`].
+pub fn decode_part(shards: &[Chunk], part: Range<u64>) -> Result<Vec<Bytes>, DecodeError> {
+    let all = Payloads::of(shards)?;
+    if part.end > all.size {
+        return Err(DecodeError::Mismatched);
+    }
+    let read = |(shard, range): (Shard, Range<u64>)| {
+        let range = range.start as usize..range.end as usize;
+        if let Some(payload) = &all.by_index[shard.index()] {
+            return payload.slice(range);
+        }
+        let mut bytes = Vec::with_capacity(range.len());
+        all.rebuild(shard.index(), range, |block| bytes.extend_from_slice(block));
+        bytes.into()
+    };
+    Ok(all.scheme.spans(all.size, part).map(read).collect())
+}
+
+/// The payloads of at least k shards of one chunk.
+struct Payloads {
+    id: ChunkId,
+    scheme: Scheme,
+    /// The size of the chunk.
+    size: u64,
+    /// The size of each payload.
+    length: usize,
+    by_index: Vec<Option<Bytes>>,
+}
+
+impl Payloads {
+    fn of(shards: &[Chunk]) -> Result<Self, DecodeError> {
+        let first = shards.first().ok_or(DecodeError::TooFew)?;
+        let (id, scheme) = (first.id().whole(), first.id().shard().ok_or(DecodeError::Mismatched)?.scheme());
+        let size = shard::split(first.bytes()).map(|(_, size)| size);
+        let size = size.filter(|size| *size <= MAX_CHUNK_BYTES as u64).ok_or(DecodeError::Mismatched)?;
+        let length = scheme.payload_bytes(size) as usize;
+        let mut by_index = vec![None; scheme.width()];
+        for piece in shards {
+            let shard =
+                piece.id().shard().filter(|shard| shard.scheme() == scheme && piece.id().whole() == id);
+            match (shard, shard::split(piece.bytes())) {
+                (Some(shard), Some((payload, of))) if of == size && payload.len() == length => {
+                    by_index[shard.index()] = Some(piece.bytes().slice(..length));
+                }
+                _ => return Err(DecodeError::Mismatched),
+            }
+        }
+        if by_index.iter().flatten().count() < scheme.data() {
+            return Err(DecodeError::TooFew);
+        }
+        Ok(Self { id, scheme, size, length, by_index })
+    }
+
+    /// Computes `range` of the missing payload `index`, and hands it over block by block.
+    fn rebuild(&self, index: usize, range: Range<usize>, mut take: impl FnMut(&[u8])) {
+        let (coder, mut buffer) = (coder(self.scheme, *KERNELS), vec![0; BLOCK]);
+        let present: Vec<bool> = self.by_index.iter().map(Option::is_some).collect();
+        let plan =
+            coder.decode_plan(&present, &[index]).expect("any k rows of a Cauchy code are independent");
+        for start in range.clone().step_by(BLOCK) {
+            let end = range.end.min(start + BLOCK);
+            let sources: Vec<Option<&[u8]>> =
+                self.by_index.iter().map(|payload| Some(&payload.as_ref()?[start..end])).collect();
+            let block = &mut buffer[..end - start];
+            coder.recover_with(&plan, &sources, &mut [&mut *block]).expect("blocks of one length");
+            take(block);
+        }
     }
 }
 
-/// A coder with the best SIMD instructions that this CPU has.
-fn coder(scheme: Scheme) -> Coder {
-    Matrix::cauchy(scheme.data(), scheme.parity()).and_then(rusty_erasure::coder).expect("a valid scheme")
+fn coder(scheme: Scheme, kernels: Kernels) -> Coder {
+    let matrix = Matrix::cauchy(scheme.data(), scheme.parity());
+    matrix.and_then(|matrix| Coder::with_kernels(matrix, kernels)).expect("a valid scheme")
+}
+
+/// `simd` if it computes the same parity as the portable code, which is the fallback.
+fn proven(simd: Kernels) -> Kernels {
+    let parity = |scheme: Scheme, kernels| {
+        // Every byte value in every shard, and a length that leaves a rest at any vector width.
+        let data: Vec<Vec<u8>> =
+            (0..scheme.data()).map(|index| (0..1_021).map(|at| (at + 37 * index) as u8).collect()).collect();
+        let mut parity = vec![vec![0; data[0].len()]; scheme.parity()];
+        let sources: Vec<&[u8]> = data.iter().map(Vec::as_slice).collect();
+        let mut blocks: Vec<&mut [u8]> = parity.iter_mut().map(Vec::as_mut_slice).collect();
+        coder(scheme, kernels).encode(&sources, &mut blocks).expect("k and m blocks of one length");
+        parity
+    };
+    let agrees = |scheme| parity(scheme, simd) == parity(scheme, Kernels::scalar());
+    if Scheme::ALL.into_iter().all(agrees) { simd } else { Kernels::scalar() }
 }
 
 #[cfg(test)]
@@ -168,15 +239,52 @@ mod tests {
     }
 
     #[test]
-    fn a_bit_that_flips_before_a_data_shard_is_sealed_is_caught() {
+    fn simd_code_is_used_only_if_it_agrees_with_the_portable_code() {
+        let best = rusty_erasure::best_kernels();
+        assert_eq!(proven(best).name, best.name);
+        let faulty = Kernels {
+            name: "wrong in the last byte",
+            encode: |tables, data, parity| {
+                (Kernels::scalar().encode)(tables, data, parity);
+                *parity.last_mut().unwrap().last_mut().unwrap() ^= 1;
+            },
+            ..Kernels::scalar()
+        };
+        assert_eq!(proven(faulty).name, Kernels::scalar().name);
+    }
+
+    #[test]
+    fn a_bit_that_flips_before_any_shard_is_sealed_is_caught() {
         let plain = sample(1_001);
         for chunk in [Chunk::with_checksum(Codec::Raw, plain.bytes().clone()), plain] {
-            let mut shards = encode(&chunk, Scheme::FourPlusTwo);
-            assert_eq!(check_data(&chunk, &shards), Ok(()));
-            let mut flipped = payload(&shards[3]).to_vec();
-            flipped[0] ^= 1;
-            shards[3] = Chunk::seal(chunk.id(), 1_001, shards[3].id().shard().unwrap(), flipped);
-            assert!(check_data(&chunk, &shards).is_err());
+            for shard in Scheme::ALL.into_iter().flat_map(Scheme::shards) {
+                let mut shards = encode(&chunk, shard.scheme());
+                assert_eq!(check(&chunk, &shards), Ok(()));
+                let mut flipped = payload(&shards[shard.index()]).to_vec();
+                flipped[5] ^= 1;
+                shards[shard.index()] = Chunk::seal(chunk.id(), 1_001, shard, flipped);
+                assert!(matches!(check(&chunk, &shards), Err(DecodeError::Corrupt(_))), "{shard:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn any_part_is_decoded_from_any_k_neighbouring_shards() {
+        for scheme in Scheme::ALL {
+            let size = scheme.data() * (BLOCK + 100) - 7;
+            let (chunk, edge) = (sample(size), scheme.payload_bytes(size as u64) as usize);
+            let shards = encode(&chunk, scheme);
+            for first in 0..scheme.width() {
+                let some: Vec<Chunk> =
+                    shards.iter().cycle().skip(first).take(scheme.data()).cloned().collect();
+                for part in [0..size, 0..1, 3..edge, edge - 1..edge + 1, edge + 9..size, size - 1..size, 9..9]
+                {
+                    let bytes = decode_part(&some, part.start as u64..part.end as u64).unwrap().concat();
+                    assert!(bytes == chunk.bytes()[part.clone()], "{scheme} from shard {first}, {part:?}");
+                }
+                assert_eq!(decode_part(&some, 0..size as u64 + 1), Err(DecodeError::Mismatched));
+                assert_eq!(decode_part(&some[1..], 0..1), Err(DecodeError::TooFew));
+            }
         }
     }
 

@@ -156,6 +156,11 @@ impl Retrieval {
         }
     }
 
+    /// The bytes that [`Step::Decode`] has to give; `None` for the whole chunk, verified against its CID.
+    pub fn part(&self) -> Option<Range<u64>> {
+        self.part.as_ref().map(|(_, part)| part.clone())
+    }
+
     /// The other nodes whose pieces were not asked for.
     pub fn spare(&self) -> impl Iterator<Item = NodeId> {
         let is_asked = |holder: &Holder| self.requests.iter().any(|(request, _)| request.holder == *holder);
@@ -304,13 +309,11 @@ impl Retrieval {
             return Some(vec![Span { shard: None, is_all: wanted == (0..size), range: wanted }]);
         };
         let payload = scheme.payload_bytes(size);
-        let span = |shard: Shard| {
-            let first = shard.index() as u64 * payload;
-            let (start, end) = (wanted.start.max(first), wanted.end.min(first + payload));
-            let is_all = (start, end) == (first, size.min(first + payload));
-            (start < end).then(|| Span { shard: Some(shard), range: start - first..end - first, is_all })
+        let span = |(shard, range): (Shard, Range<u64>)| {
+            let held = payload.min(size.saturating_sub(shard.index() as u64 * payload));
+            Span { shard: Some(shard), is_all: range == (0..held), range }
         };
-        Some(scheme.shards().take(scheme.data()).filter_map(span).collect())
+        Some(scheme.spans(size, wanted).map(span).collect())
     }
 }
 

@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use kepler_protocol::chunk::{Chunk, ChunkId};
-use kepler_protocol::coding::codec;
+use kepler_protocol::coding::codec::{self, DecodeError};
 use kepler_protocol::coding::retrieval::{self, Holder, Request, Retrieval, Step};
 use kepler_protocol::link::{self, Direction::Receive};
 use kepler_protocol::node_id::NodeId;
@@ -129,9 +129,23 @@ impl Chunks {
 
     /// The chunk from k shards of one scheme, verified against its CID.
     pub(super) async fn decode(&self, shards: Vec<Chunk>) -> Option<Chunk> {
+        self.decode_by(shards, codec::decode).await
+    }
+
+    /// The bytes `part` of a chunk from k shards of one scheme, checked only by the shards' checksums.
+    async fn decode_part(&self, shards: Vec<Chunk>, part: Range<u64>) -> Option<Vec<Fetched>> {
+        let parts = self.decode_by(shards, |shards| codec::decode_part(shards, part)).await?;
+        Some(parts.into_iter().map(Fetched::InChunk).collect())
+    }
+
+    async fn decode_by<T: Send + 'static>(
+        &self,
+        shards: Vec<Chunk>,
+        decode: impl FnOnce(&[Chunk]) -> Result<T, DecodeError> + Send + 'static,
+    ) -> Option<T> {
         let id = shards.first()?.id().whole();
         let _share = self.shared.coding.take(shards.iter().map(|shard| shard.bytes().len()).sum()).await;
-        let decoded = tokio::task::spawn_blocking(move || codec::decode(&shards)).await.ok()?;
+        let decoded = tokio::task::spawn_blocking(move || decode(&shards)).await.ok()?;
         decoded.inspect_err(|error| warn!(chunk = %id, %error, "could not decode a chunk")).ok()
     }
 
@@ -200,8 +214,12 @@ impl Reading<'_> {
                     let shards: Vec<Chunk> =
                         numbers.into_iter().filter_map(|number| self.whole(number)).collect();
                     let shard = shards.first().and_then(|shard| shard.id().shard()).ok_or(Failure::TooFew)?;
-                    match chunks.decode(shards).await {
-                        Some(chunk) => return self.finish(Some(Retrieved::Whole(chunk))),
+                    let decoded = match self.machine.part() {
+                        Some(part) => chunks.decode_part(shards, part).await.map(Retrieved::Parts),
+                        None => chunks.decode(shards).await.map(Retrieved::Whole),
+                    };
+                    match decoded {
+                        Some(_) => return self.finish(decoded),
                         None => self.machine.handle_undecodable(shard.scheme()),
                     }
                 }

@@ -18,8 +18,8 @@ use super::Chunks;
 use crate::store::{Entry, Kept, ReadError};
 use crate::swarm::How;
 
-/// A chunk and its shards count as this many chunks in the budget. The shards take 1.5 while they are sent; the chunk and
-/// its test decoding are held only during the milliseconds of coding.
+/// A chunk and its shards count as this many chunks in the budget. The shards take 1.5 while they are sent; the chunk
+/// is held only during the milliseconds of coding.
 pub(super) const CHUNKS_IN_MEMORY: u64 = 2;
 
 /// The result of [`Chunks::mend`].

@@ -199,12 +199,9 @@ impl Placing<'_> {
         };
         let _share = chunks.shared.coding.take(self.size).await;
         let encode = move || {
-            let shards = codec::encode(&chunk, shard.scheme());
-            let checked = codec::check_data(&chunk, &shards);
-            checked
+            codec::encode_checked(&chunk, shard.scheme())
                 .inspect_err(|error| error!(%error, "new shards are corrupt: check this machine's memory"))
-                .ok()?;
-            Some(shards)
+                .ok()
         };
         let encoded = tokio::task::spawn_blocking(encode).await;
         let shards = encoded.ok().flatten().ok_or(Unavailable { id, nowhere: false })?;
