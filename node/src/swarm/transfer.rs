@@ -38,7 +38,7 @@ use super::codec::{
     Adopt, Fetch, Held, How, Offer, Part, Refer, Reply, Request, StreamError, converse, read_message,
     unless_stalled, within, write_message,
 };
-use super::limits::{Counters, Limits, PIECE_BYTES, Server};
+use super::limits::{Counters, Limits, Server};
 use super::links::{Flow, Link};
 use super::{Incoming, PeerError, Refusal};
 
@@ -60,6 +60,9 @@ const MAX_REPLY_BYTES: usize = 64 << 10;
 
 /// Chunks below this are hashed where they are: handing them over would take longer.
 const HASH_INLINE_BYTES: usize = 64 << 10;
+
+/// The most memory that is reserved for a chunk before its bytes arrive. A chunk of the default size is then never moved.
+const RESERVED_BYTES: usize = 4 << 20;
 
 /// How often a receiver says that bytes keep arriving.
 const PROGRESS_EVERY: Duration = Duration::from_millis(100);
@@ -303,7 +306,7 @@ impl<'a> Intake<'a> {
     }
 }
 
-/// Reads a whole chunk of a size that has been bounded; memory grows with what comes.
+/// Reads a whole chunk of a size that has been bounded. Beyond [`RESERVED_BYTES`] memory grows with what comes.
 async fn read_chunk(
     io: &mut (impl AsyncRead + AsyncWrite + Unpin),
     size: usize,
@@ -316,7 +319,7 @@ async fn read_chunk(
         let start = bytes.len();
         let piece = hop.limits.piece(pace).min(size - start);
         if bytes.capacity() < start + piece {
-            bytes.reserve_exact((start.max(4 * PIECE_BYTES)).min(size - start));
+            bytes.reserve_exact(start.max(RESERVED_BYTES).min(size - start));
         }
         bytes.resize(start + piece, 0);
         intake.fill(io, &mut bytes[start..]).await?;
