@@ -29,6 +29,7 @@ mod disk_set;
 mod disks;
 mod error;
 mod file_system;
+mod gate;
 mod holdings;
 mod layout;
 mod mounts;

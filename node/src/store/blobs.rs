@@ -24,7 +24,7 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kepler_protocol::api::DiskId;
@@ -43,12 +43,15 @@ use super::capacity::Arriving;
 use super::columns::{one, unsigned_at};
 use super::database::Database;
 use super::disk_set::{Claim, DiskSet};
-use super::error::{DatabaseError, DiskError, OpenError, ReadError, WriteError};
+use super::error::{DatabaseError, DiskError, OpenError, ReadError, Stalled, WriteError};
 use super::layout::{Layout, sync_folder};
 use super::threads::Slots;
 
-/// The most file operations at once.
+/// The most file operations at once, on all disks together. `gate` limits how many of them a disk that hangs can keep.
 const DISK_SLOTS: usize = 32;
+
+/// How often a stalled disk is asked again for its files.
+const ASK_AGAIN_AFTER: Duration = Duration::from_millis(500);
 
 /// The number of locks that serialize operations on one chunk's file. Different chunks rarely share one.
 const STRIPES: usize = 1_024;
@@ -207,7 +210,10 @@ impl Blobs {
     pub fn read(&self, id: ChunkId, stored: &Stored) -> Result<Chunk, ReadError> {
         match stored {
             Stored::File(disk, size) => {
-                let layout = self.disks.readable(*disk).ok_or(ReadError::Missing(id))?;
+                let stalled =
+                    |why: Stalled| DiskError::when("read", Layout::relative(&id).as_ref())(why.into());
+                let (layout, _turn) =
+                    self.disks.enter(*disk).map_err(stalled)?.ok_or(ReadError::Missing(id))?;
                 let read = files::read(&layout, id, *size);
                 if let (Err(ReadError::Io(_)), Some(disk)) = (&read, self.disks.get(*disk)) {
                     disk.suspect();
@@ -247,14 +253,16 @@ impl Blobs {
                 blocks::read(&open.file, size, part.clone(), &open.sums, blocks::read_at).ok()?
             };
             if let Some(open) = this.open_files.find(&id) {
+                let _turn = this.disks.enter(open.disk).ok()?;
                 if let Some(pieces) = read(&open) {
                     return Some(pieces);
                 }
                 this.open_files.forget(&id);
             }
             let (sums, disk) = db.read_now(|db| blocks::load(db, &id, size)).ok()??;
-            let file = File::open(this.disks.readable(disk)?.chunk(&id)).ok()?;
-            let open = Arc::new(OpenChunk { id, file, sums });
+            let (layout, _turn) = this.disks.enter(disk).ok()??;
+            let file = File::open(layout.chunk(&id)).ok()?;
+            let open = Arc::new(OpenChunk { id, disk, file, sums });
             let pieces = read(&open)?;
             this.open_files.keep(&open);
             Some(pieces)
@@ -275,46 +283,56 @@ impl Blobs {
 
     /// Whether the chunk's file has exactly its bytes. An unreadable one does not.
     pub fn is_same_file(&self, chunk: &Chunk, disk: DiskId) -> bool {
-        self.disks.readable(disk).is_some_and(|layout| files::is_same(&layout, chunk).unwrap_or(false))
+        let Ok(Some((layout, _turn))) = self.disks.enter(disk) else { return false };
+        files::is_same(&layout, chunk).unwrap_or(false)
     }
 
-    /// Whether a chunk's file or pack exists and is long enough, without reading it.
+    /// Whether a chunk's file or pack is known to exist and to be long enough, without reading it.
     pub fn exists(&self, id: &ChunkId, packed: Option<i64>, disk: DiskId, size: u64) -> bool {
         match packed {
-            None => self.file_size(id, disk) == Some(size),
+            None => self.file_size(id, disk).is_ok_and(|found| found == Some(size)),
             Some(place) if place >= FIRST => packs::has(&self.layout, place, size),
             Some(_) => true,
         }
     }
 
-    fn file_size(&self, id: &ChunkId, disk: DiskId) -> Option<u64> {
-        Some(fs::metadata(self.disks.readable(disk)?.chunk(id)).ok()?.len())
+    fn file_size(&self, id: &ChunkId, disk: DiskId) -> Result<Option<u64>, Stalled> {
+        let Some((layout, _turn)) = self.disks.enter(disk)? else { return Ok(None) };
+        Ok(fs::metadata(layout.chunk(id)).ok().map(|found| found.len()))
     }
 
-    /// Those of these chunks whose file exists.
+    /// Those of these chunks whose file exists. A stalled disk is awaited, without a slot, until it responds or has failed.
     pub async fn files_present(self: &Arc<Self>, files: Vec<(ChunkId, DiskId)>) -> HashSet<ChunkId> {
-        if files.is_empty() {
-            return HashSet::new();
-        }
-        let this = self.clone();
-        self.run(move || {
-            by_disk(files).into_iter().flat_map(|(disk, ids)| this.present_on(disk, ids)).collect()
-        })
-        .await
-    }
-
-    fn present_on(&self, disk: DiskId, ids: Vec<ChunkId>) -> HashSet<ChunkId> {
-        let Some(layout) = self.disks.readable(disk) else { return HashSet::new() };
-        let mut present = files::present(&layout, &ids);
-        if self.disks.get(disk).is_some_and(|disk| disk.state().is_being_emptied()) {
-            // A file may have moved since its row was read.
-            let all = self.disks.all();
-            let has_moved = |id: &ChunkId| all.iter().any(|other| self.file_size(id, other.id).is_some());
-            let moved: Vec<ChunkId> =
-                ids.into_iter().filter(|id| !present.contains(id) && has_moved(id)).collect();
-            present.extend(moved);
+        let mut present = HashSet::new();
+        for (disk, ids) in by_disk(files) {
+            let ids: Arc<[ChunkId]> = ids.into();
+            loop {
+                let (this, ids) = (self.clone(), ids.clone());
+                if let Ok(found) = self.run(move || this.present_on(disk, &ids)).await {
+                    present.extend(found);
+                    break;
+                }
+                tokio::time::sleep(ASK_AGAIN_AFTER).await;
+            }
         }
         present
+    }
+
+    fn present_on(&self, disk: DiskId, ids: &[ChunkId]) -> Result<HashSet<ChunkId>, Stalled> {
+        let Some((layout, turn)) = self.disks.enter(disk)? else { return Ok(HashSet::new()) };
+        let mut present = files::present(&layout, ids);
+        drop(turn);
+        if self.disks.get(disk).is_some_and(|disk| disk.state().is_being_emptied()) {
+            // A file may have moved since its row was read.
+            for other in self.disks.all() {
+                for id in ids {
+                    if !present.contains(id) && self.file_size(id, other.id)?.is_some() {
+                        present.insert(*id);
+                    }
+                }
+            }
+        }
+        Ok(present)
     }
 
     /// Closes the files that are kept open for range reads.
@@ -336,23 +354,31 @@ impl Blobs {
 
     /// Unlinks a file whose chunk the database places elsewhere. If that fails, the scan at the next start tries again.
     pub fn remove_second_file(&self, id: ChunkId, disk: DiskId) {
-        if self.shares_folder(&id, disk) {
-            return warn!(chunk = %id, %disk, "a link or bind mount gives two disks the same folder of chunks");
-        }
-        if let Err(error) = self.unlink(&[(id, disk)]) {
+        let unlinked = match self.shares_folder(&id, disk) {
+            Ok(true) => {
+                return warn!(chunk = %id, %disk, "a link or bind mount gives two disks the same folder of chunks");
+            }
+            Ok(false) => self.unlink(&[(id, disk)]),
+            Err(stalled) => Err(stalled.into()),
+        };
+        if let Err(error) = unlinked {
             warn!(chunk = %id, %disk, %error, "could not unlink a second file of a chunk");
         }
     }
 
     /// Whether a chunk's folder on `disk` is also its folder on another readable one. Its two files are then one.
-    fn shares_folder(&self, id: &ChunkId, disk: DiskId) -> bool {
-        let inode = |disk: DiskId| {
-            let state = self.disks.get(disk)?.state();
-            let folder = state.condition.is_readable().then(|| state.layout.folder(id))?;
-            fs::metadata(folder).ok().map(|found| (found.dev(), found.ino()))
+    fn shares_folder(&self, id: &ChunkId, disk: DiskId) -> Result<bool, Stalled> {
+        let inode = |disk: DiskId| -> Result<_, Stalled> {
+            let Some((layout, _turn)) = self.disks.enter(disk)? else { return Ok(None) };
+            Ok(fs::metadata(layout.folder(id)).ok().map(|found| (found.dev(), found.ino())))
         };
-        let Some(own) = inode(disk) else { return false };
-        self.disks.all().iter().any(|other| other.id != disk && inode(other.id) == Some(own))
+        let Some(own) = inode(disk)? else { return Ok(false) };
+        for other in self.disks.all() {
+            if other.id != disk && inode(other.id)? == Some(own) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Takes files away from a disk. One that cannot be written keeps them, and is scanned once it can.
@@ -360,6 +386,7 @@ impl Blobs {
         let Some(disk) = self.disks.get(disk) else { return Ok(()) };
         let state = disk.state();
         if state.is_writable() {
+            let _turn = disk.enter()?;
             remove(&state.layout).inspect_err(|_| disk.suspect())?;
             disk.confirm_mounted();
         }
@@ -406,7 +433,7 @@ impl Blobs {
         if state.is_writable() {
             sync_folder(&state.layout.folder(id)).ok()?;
         }
-        self.file_size(id, disk)
+        fs::metadata(self.disks.readable(disk)?.chunk(id)).ok().map(|found| found.len())
     }
 
     /// Verifies a file that a crash left in the data directory without a row, and makes its name durable. Returns whether it may get a row.

@@ -9,6 +9,8 @@ use kepler_protocol::disks::Volume;
 use kepler_protocol::disks::inventory::Role;
 use parking_lot::{Mutex, RwLock};
 
+use super::error::Stalled;
+use super::gate::{Gate, Turn};
 use super::layout::Layout;
 
 /// All disks of a node.
@@ -65,12 +67,20 @@ impl DiskSet {
         let state = self.get(id)?.state();
         state.condition.is_readable().then_some(state.layout)
     }
+
+    /// The paths of a disk with a turn to use them, if it can be read. Blocks.
+    pub fn enter(&self, id: DiskId) -> Result<Option<(Layout, Turn)>, Stalled> {
+        let (Some(disk), Some(layout)) = (self.get(id), self.readable(id)) else { return Ok(None) };
+        Ok(Some((layout, disk.enter()?)))
+    }
 }
 
 /// One disk.
 pub(super) struct Disk {
     pub id: DiskId,
     state: Mutex<State>,
+    /// `None` for the data directory: if that hangs, so does the database.
+    gate: Option<Arc<Gate>>,
 }
 
 /// What is known of a disk at one moment.
@@ -120,7 +130,19 @@ impl Disk {
             writes: 0,
             stalled: None,
         };
-        Arc::new(Self { id, state: Mutex::new(state) })
+        Arc::new(Self { id, state: Mutex::new(state), gate: (id != DiskId::DATA_DIR).then(Gate::new) })
+    }
+
+    /// Waits for a turn to use the disk. A stalled one becomes suspect: its routine check reads only the kernel's cache, and
+    /// would not notice. Blocks.
+    pub fn enter(&self) -> Result<Turn, Stalled> {
+        let Some(gate) = &self.gate else { return Ok(Turn::default()) };
+        gate.enter().ok_or(Stalled).inspect_err(|_| self.suspect())
+    }
+
+    /// A turn without waiting, for a file that is already open.
+    pub fn join(&self) -> Turn {
+        self.gate.as_ref().map(Gate::join).unwrap_or_default()
     }
 
     pub fn state(&self) -> State {

@@ -108,9 +108,20 @@ impl DiskError {
         move |source| Self { action, path, source }
     }
 
-    /// See [`is_transient`].
+    /// Whether the error says nothing about the file: see [`is_transient`] and [`Stalled`].
     pub(super) fn is_transient(&self) -> bool {
-        is_transient(&self.source)
+        is_transient(&self.source) || self.source.get_ref().is_some_and(|cause| cause.is::<Stalled>())
+    }
+}
+
+/// An operation was not started, because earlier ones on its disk do not return.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("the disk does not respond")]
+pub(super) struct Stalled;
+
+impl From<Stalled> for io::Error {
+    fn from(stalled: Stalled) -> Self {
+        Self::other(stalled)
     }
 }
 

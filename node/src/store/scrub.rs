@@ -80,7 +80,9 @@ impl Scrubber {
             // Another task has already replaced it.
             Ok(_) => Ok(Looked::Intact),
             Err(ReadError::Database(error)) => Err(error.into()),
-            Err(ReadError::Io { .. }) if unreadable == Unreadable::Stays => Ok(Looked::Unreadable),
+            Err(ReadError::Io(error)) if unreadable == Unreadable::Stays || error.is_transient() => {
+                Ok(Looked::Unreadable)
+            }
             Err(ReadError::Corrupt(_) | ReadError::Missing(_) | ReadError::Io { .. }) => store.set_aside(id),
         };
         self.blobs.run_locked(&id, look).await.1

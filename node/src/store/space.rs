@@ -188,7 +188,16 @@ impl Space {
             loop {
                 let volumes: Vec<Volume> = candidates.iter().map(|(_, volume)| *volume).collect();
                 let Some(chosen) = disks::choose(&volumes, reserve, id, bytes) else { break };
-                let Some(claim) = self.claim(&candidates.swap_remove(chosen).0, bytes) else { continue };
+                let disk = candidates.swap_remove(chosen).0;
+                let _turn = match disk.enter() {
+                    Ok(turn) => turn,
+                    Err(stalled) => {
+                        failure =
+                            DiskError::when("write to", &disk.state().layout.root)(stalled.into()).into();
+                        continue;
+                    }
+                };
+                let Some(claim) = self.claim(&disk, bytes) else { continue };
                 match write(claim) {
                     Err(error @ (WriteError::Io(_) | WriteError::DiskFull { .. })) => failure = error,
                     written => return written,

@@ -21,6 +21,7 @@ use super::direct::Appender;
 use crate::store::capacity::Arriving;
 use crate::store::disk_set::Claim;
 use crate::store::error::{DiskError, OpenError, ReadError, WriteError};
+use crate::store::gate::Turn;
 use crate::store::layout::{Layout, if_there, sync_folder};
 
 /// A folder is listed where it holds at least so many of the chunks looked for; else each is looked up.
@@ -65,6 +66,16 @@ impl Written {
 impl Sink {
     pub(super) const fn id(&self) -> ChunkId {
         self.id
+    }
+
+    /// The disk that the file is on.
+    pub fn disk(&self) -> DiskId {
+        self.claim.disk.id
+    }
+
+    /// Counts a write to this file among the operations on its disk.
+    pub(in crate::store) fn turn(&self) -> Turn {
+        self.claim.disk.join()
     }
 
     /// Begins a file of `expected` bytes, for which there is `room`, to be checked as it is written unless they are `verified`.

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::fs::File;
 use std::sync::Arc;
 
+use kepler_protocol::api::DiskId;
 use kepler_protocol::chunk::ChunkId;
 use parking_lot::Mutex;
 
@@ -15,6 +16,7 @@ const MOST: usize = 128;
 #[derive(Debug)]
 pub(super) struct OpenChunk {
     pub id: ChunkId,
+    pub disk: DiskId,
     pub file: File,
     /// Of its blocks, one after another.
     pub sums: Vec<u8>,
@@ -83,7 +85,15 @@ mod tests {
         let open = |number: usize| {
             let path = folder.path().join(number.to_string());
             let id = ChunkId::of(Codec::Raw, &number.to_be_bytes());
-            (path.clone(), Arc::new(OpenChunk { id, file: File::create(path).unwrap(), sums: Vec::new() }))
+            (
+                path.clone(),
+                Arc::new(OpenChunk {
+                    id,
+                    disk: DiskId::DATA_DIR,
+                    file: File::create(path).unwrap(),
+                    sums: Vec::new(),
+                }),
+            )
         };
         let chunks: Vec<_> = (0..=MOST).map(open).collect();
         chunks[..MOST].iter().for_each(|(_, chunk)| opened.keep(chunk));

@@ -1,6 +1,7 @@
 //! Chunks whose bytes are still on their way from another node.
 
 use bytes::{Bytes, BytesMut};
+use kepler_protocol::api::DiskId;
 use kepler_protocol::chunk::{Chunk, ChunkId, MAX_CHUNK_BYTES, SMALL_BYTES};
 use kepler_protocol::version::Dot;
 use tokio::task::JoinHandle;
@@ -8,6 +9,7 @@ use tokio::task::JoinHandle;
 use super::StoredChunks;
 use crate::store::blobs::Sink;
 use crate::store::error::WriteError;
+use crate::store::threads::blocking;
 
 /// Smaller writes are gathered until they have this size.
 const PIECE: usize = 256 << 10;
@@ -101,14 +103,21 @@ impl Incoming {
             return self.store.put(Chunk::receive(id, rest, checksum)?, dots).await;
         }
         self.pieces.push(rest);
-        let (store, pieces) = (self.store.clone(), self.pieces);
+        let (store, pieces, disk) = (self.store.clone(), self.pieces, sink.as_ref().map(Sink::disk));
         let write = move || {
             let mut sink = sink.map_or_else(|| store.create_sink(id, size, false), Ok)?;
+            let _turn = sink.turn();
             sink.expect_checksum(checksum);
             sink.write(&pieces)?;
             store.blobs.finish(sink)
         };
-        let (lock, kept) = self.store.blobs.run_locked(&id, write).await;
+        let (lock, kept) = if disk.is_some_and(|disk| disk != DiskId::DATA_DIR) {
+            // The file cannot move to another disk any more, so it must not take a shared slot to one that hangs.
+            let lock = self.store.blobs.lock_of(&id).lock_owned().await;
+            blocking(move || (lock, write())).await
+        } else {
+            self.store.blobs.run_locked(&id, write).await
+        };
         self.store.enter(lock, id, size, dots.to_vec(), false, kept?).await
     }
 
@@ -118,6 +127,7 @@ impl Incoming {
         let (store, id, size, checksum) = (self.store.clone(), self.id, self.size, self.checksum);
         self.writing = Some(tokio::task::spawn_blocking(move || {
             let mut sink = sink.map_or_else(|| store.create_sink(id, size, false), Ok)?;
+            let _turn = sink.turn();
             sink.expect_checksum(checksum);
             sink.write(&pieces)?;
             Ok(sink)

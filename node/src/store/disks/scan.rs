@@ -133,6 +133,7 @@ impl Disks {
         match self.chunks.read_verified(id) {
             Ok(_) => self.blobs.remove_second_file(id, on),
             Err(ReadError::Database(error)) => return Err(error),
+            Err(ReadError::Io(error)) if error.is_transient() => disk.update(|state| state.needs_scan = true),
             Err(_) => {
                 let size = self.blobs.durable_size(&id, on);
                 if size.is_some_and(|size| self.blobs.read(id, &Stored::File(on, size)).is_ok()) {

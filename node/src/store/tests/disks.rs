@@ -2,9 +2,13 @@
 
 use std::fs;
 
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use kepler_protocol::api::{DiskAction, DiskRequest, DiskState, DiskStatus};
+use rustix::fs::{CWD, FileType, Mode, mknodat};
 
 use super::*;
+use crate::store::gate::AT_ONCE;
 
 /// A data directory with the folders `a` and `b` beside it, and the chunks that were stored.
 struct Machine {
@@ -441,4 +445,50 @@ async fn a_damaged_list_of_disks_is_never_taken_for_an_empty_one() {
     machine.open(&["a"]).await.close().await;
     fs::write(machine.path("data/disks.json"), "{").unwrap();
     assert!(matches!(Store::open(machine.config(&["a"])), Err(OpenError::Inventory(_))));
+}
+
+/// A named pipe in place of a file. Opening it blocks, as on a disk that hangs, until this is dropped.
+struct Hang(PathBuf);
+
+impl Hang {
+    fn at(path: PathBuf) -> Self {
+        fs::rename(&path, path.with_extension("kept")).unwrap();
+        mknodat(CWD, &path, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).unwrap();
+        Self(path)
+    }
+}
+
+impl Drop for Hang {
+    fn drop(&mut self) {
+        let _writer = fs::File::options().read(true).write(true).open(&self.0).unwrap();
+        fs::rename(self.0.with_extension("kept"), &self.0).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_disk_that_hangs_keeps_few_slots_and_loses_no_chunk() {
+    const READS: usize = 64;
+    let (mut machine, store) = Machine::filled().await;
+    let on_a = machine.on("a");
+    let hang = Hang::at(machine.file("a", &on_a[0]));
+    let mut reads: FuturesUnordered<_> = (0..READS).map(|_| store.chunks().read(on_a[0].id())).collect();
+    let meanwhile = async {
+        for _ in AT_ONCE..READS {
+            let Some(Err(ReadError::Io(error))) = reads.next().await else { panic!("it is refused") };
+            assert!(error.is_transient(), "{error:?}");
+        }
+        for chunk in [machine.on("data"), machine.on("b")].concat() {
+            assert_eq!(store.chunks().read(chunk.id()).await.unwrap(), chunk);
+        }
+        machine.fill(&store, &["data", "b"]).await;
+        assert_eq!(machine.on("a").len(), on_a.len());
+        let looked = store.scrubber().quarantine(on_a[1].id(), Unreadable::SetAside).await.unwrap();
+        assert_eq!(looked, Looked::Unreadable, "a file that was not read is not given up");
+    };
+    let patience = std::time::Duration::from_secs(120);
+    tokio::time::timeout(patience, meanwhile).await.expect("the other disks keep working");
+
+    drop(hang);
+    assert_eq!(reads.count().await, AT_ONCE);
+    machine.assert_whole(&store).await;
 }
