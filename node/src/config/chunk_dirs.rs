@@ -1,5 +1,6 @@
 //! `CHUNK_DIRS`: further folders for chunks, of which no two may overlap.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use kepler_protocol::typed;
@@ -36,6 +37,20 @@ pub fn parse(text: &str, home: Option<&Path>, data_dir: &Path) -> Result<Vec<Pat
         std::path::absolute(folder).map_err(|error| format!("{}: {error}", quoted(&folder.to_string_lossy())))
     };
     listed.iter().map(absolute).collect()
+}
+
+/// Why a start would leave this folder out of use, as far as its metadata shows. The node starts all the same.
+pub fn warning(folder: &Path) -> Option<String> {
+    let problem = match folder.metadata() {
+        Ok(found) if found.is_dir() => return None,
+        Ok(_) => "is not a folder".to_owned(),
+        Err(error) if error.kind() == ErrorKind::NotFound => "does not exist".to_owned(),
+        Err(error) => format!("cannot be examined ({error})"),
+    };
+    Some(format!(
+        "CHUNK_DIRS: {} {problem}: the node would start without it",
+        quoted(&folder.to_string_lossy())
+    ))
 }
 
 /// A path with the links in its existing part resolved.

@@ -87,6 +87,10 @@ impl Reader {
         self.require_token_for_clients(&network, &security);
         let timing = self.timing(&args.timing);
         let logs = self.logs(&args.logs);
+        if args.print_config {
+            // At a start the store examines the folders and reports them.
+            self.warnings.extend(node.chunk_dirs.iter().filter_map(|folder| chunk_dirs::warning(folder)));
+        }
         let settings = std::mem::take(&mut self.settings);
         let (warnings, print_config) = (std::mem::take(&mut self.warnings), args.print_config);
         Config { node, network, storage, security, timing, logs, print_config, warnings, settings }

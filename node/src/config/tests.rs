@@ -457,3 +457,22 @@ fn no_value_of_any_variable_harms_the_reader() {
     }
     assert!(taken > 10, "only {taken} values were understood");
 }
+
+#[test]
+fn print_config_checks_chunk_dirs_and_creates_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let root = dir.path().to_str().unwrap();
+    std::fs::create_dir(dir.path().join("disk")).unwrap();
+    std::fs::write(dir.path().join("file"), "").unwrap();
+    let printed = |list: &str| {
+        let (data, list) = (format!("{root}/data"), list.replace('@', root));
+        parse(&["--print-config"], &[("NODE_ID", "n"), ("DATA_DIR", &data), ("CHUNK_DIRS", &list)])
+    };
+    for refused in ["@/disk,@/disk", "@/disk,@/disk/inner", "@/data"] {
+        assert!(printed(refused).is_err(), "{refused}");
+    }
+    let warnings = printed("@/disk,@/typo,@/file").unwrap().warnings;
+    let [typo, file] = &warnings[..] else { panic!("{warnings:?}") };
+    assert!(typo.contains("does not exist") && file.contains("is not a folder"), "{warnings:?}");
+    assert_eq!(std::fs::read_dir(root).unwrap().count(), 2);
+}
