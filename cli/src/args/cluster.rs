@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use clap::{Args as ClapArgs, Subcommand};
 use kepler_protocol::api;
 use kepler_protocol::node_id::NodeId;
-use kepler_protocol::shard::Redundancy;
 use kepler_protocol::version::Dot;
 
 #[derive(Subcommand, Debug)]
@@ -78,10 +77,10 @@ pub enum Cluster {
     },
 }
 
-#[derive(ClapArgs, Clone, Copy, Debug)]
+#[derive(ClapArgs, Debug)]
 pub struct Recode {
     /// 2+1, 4+2, 8+3 or copies.
-    pub scheme: Option<Redundancy>,
+    pub scheme: Vec<String>,
     /// Only print what the change would do.
     #[arg(long, requires = "scheme", conflicts_with = "wait")]
     pub dry_run: bool,

@@ -10,6 +10,7 @@ use reqwest::Method;
 use crate::args::Recode;
 use crate::client::Client;
 use crate::confirm::{is_interactive, require_yes};
+use crate::exit::Failure;
 use crate::output::{Output, count, size, table};
 
 const PATH: &str = "/v1/cluster/redundancy";
@@ -28,12 +29,13 @@ const AWAY: Duration = Duration::from_secs(60);
 
 /// Shows the redundancy, or plans and changes it.
 pub async fn run(client: &Client, output: &Output, flags: Recode) -> Result<()> {
-    let mut status: RedundancyStatus = match flags.scheme {
+    let scheme = scheme(&flags.scheme)?;
+    let mut status: RedundancyStatus = match scheme {
         Some(to) => client.fetch(client.request(Method::GET, PATH).query(&[("to", to.to_string())])).await?,
         None => client.json(PATH).await?,
     };
     let plan = status.plan.clone();
-    if let Some(to) = flags.scheme.filter(|to| *to != status.redundancy) {
+    if let Some(to) = scheme.filter(|to| *to != status.redundancy) {
         let plan = plan.as_ref().context("the node sent no plan")?;
         // The figures of a refused plan describe no possible cluster.
         let is_shown = if output.is_json() { flags.dry_run } else { plan.refusal.is_none() };
@@ -56,6 +58,13 @@ pub async fn run(client: &Client, output: &Output, flags: Recode) -> Result<()> 
         status = wait(client, output, status).await?;
     }
     output.print(&RedundancyStatus { plan, ..status }, text)
+}
+
+/// The redundancy that the arguments name. A shell splits `2 + 1` into three.
+fn scheme(words: &[String]) -> Result<Option<Redundancy>, Failure> {
+    let text = words.join(" ");
+    let parsed = (!words.is_empty()).then(|| text.parse::<Redundancy>()).transpose();
+    parsed.map_err(|error| Failure::Usage(format!("invalid scheme {text:?}: {error}")))
 }
 
 /// Follows the conversion until it is complete.
@@ -131,5 +140,35 @@ pub fn margin(margin: Option<i8>) -> String {
         None => "margin: not known yet".to_owned(),
         Some(Ok(disks)) => format!("margin: {} may be lost now", count(disks, "disk")),
         Some(Err(_)) => "margin: below zero, so some chunks are unreadable".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+
+    use super::*;
+    use crate::args::{Args, Cluster, Command};
+
+    fn typed(line: &str) -> Result<Option<String>, String> {
+        let words = ["kepler", "cluster", "redundancy"].into_iter().chain(line.split_whitespace());
+        let args = Args::try_parse_from(words).map_err(|error| error.to_string())?;
+        let Command::Cluster(Cluster::Redundancy(flags)) = args.command else { panic!("another command") };
+        Ok(scheme(&flags.scheme).map_err(|error| error.to_string())?.map(|to| to.to_string()))
+    }
+
+    #[test]
+    fn a_scheme_may_be_typed_with_spaces() {
+        for line in ["2+1", "2 + 1", "2 +1 --wait", "--dry-run 2+ 1"] {
+            assert_eq!(typed(line), Ok(Some("2+1".to_owned())), "{line}");
+        }
+        assert_eq!(typed("--wait"), Ok(None));
+        assert!(typed("--dry-run").is_err());
+        for line in ["2 1", "3 + 1", "2+1 copies"] {
+            assert_eq!(
+                typed(line),
+                Err(format!("invalid scheme {line:?}: expected copies, 2+1, 4+2 or 8+3"))
+            );
+        }
     }
 }
