@@ -1,8 +1,9 @@
 //! What is lost: databases of members, and chunks that nobody has.
 
-use super::SECOND;
 use super::world::chunk;
+use super::{SECOND, filled};
 use crate::identity::{ClusterId, DatabaseId};
+use crate::replicator::Input;
 use crate::replicator::fetches::Fetches;
 use crate::replicator::rules::{self, Bound, Databases, Dropped};
 use crate::roster::{Constants, Entry, Roster};
@@ -99,4 +100,21 @@ fn a_roster_is_noted_once_this_node_has_seen_what_ends_with_it() {
     assert_eq!(noted.follow(&roster(2, [one, two]), true), None, "nothing new");
     let later = noted.follow(&roster(3, [one, three]), true).unwrap();
     assert!(ended(&later, log(b, two)) && !ended(&later, log(b, three)) && !ended(&later, log(a, one)));
+}
+
+#[test]
+fn a_disk_that_returns_ends_the_report_of_its_chunks_as_lost_at_once() {
+    let mut world = filled(1, 3, 2);
+    let (returns, stays_lost) = (chunk(0), chunk(1));
+    world.nodes.iter_mut().for_each(|node| node.files.clear());
+    world.input(0, Input::DiskChanged);
+    world.run(30 * SECOND);
+    assert_eq!(world.health(0).missing, [returns, stays_lost].into());
+
+    // No other node has it, so fetching it would go on failing.
+    world.nodes[0].files.insert(returns);
+    world.input(0, Input::DiskChanged);
+    assert!(!world.health(0).missing.contains(&returns));
+    world.run(30 * SECOND);
+    assert_eq!(world.health(0).missing, [stays_lost].into());
 }

@@ -1,7 +1,10 @@
 //! Changing the redundancy.
 
+use std::collections::BTreeSet;
+
 use super::world::{World, id};
 use super::{MINUTE, all, cluster};
+use crate::identity::ClusterId;
 use crate::level;
 use crate::roster::council::{Founding, OperatorRefused, RECODE_TRIES};
 use crate::roster::{Change, Decided, Reason};
@@ -105,4 +108,32 @@ fn a_change_of_the_redundancy_changes_no_member() {
     assert!(change.check().is_ok());
     assert!(Change { reason: Reason::Dead, ..change }.check().is_err());
     assert!(Change::member(id(1), None, Reason::Recoded).check().is_err());
+}
+
+#[test]
+fn the_last_member_of_a_coded_cluster_joins_another_only_once_it_keeps_copies() {
+    let mut world = coded_cluster(5, 3);
+    (1..3).for_each(|at| world.crash(at));
+    let lost: BTreeSet<_> = [id(1), id(2)].into();
+    world.run_until("the majority is lost", MINUTE, |w| w.council(0).lost_majority() == lost);
+    assert_eq!(
+        world.step(0, |council, disk, now| council.forget_lost(disk, now, &lost).unwrap()),
+        Some(Ok(()))
+    );
+    let cluster_of = |world: &World| world.council(0).constants().map(|constants| constants.cluster);
+    let (own, other) = (cluster_of(&world), ClusterId([1; 16]));
+
+    let others = [world.add(Founding::Found { cluster: other, history: None }), world.add(Founding::Join)];
+    for at in others {
+        world.group[at] = 1;
+        world.start(at);
+    }
+    world.run_until("there is a second cluster", MINUTE, |w| w.settled(&others));
+    world.group.fill(0);
+    world.run(MINUTE);
+    assert_eq!((cluster_of(&world), redundancy(&world, 0)), (own, Some(CODED)));
+
+    assert_eq!(recode(&mut world, 0, Redundancy::Copies), Ok(()));
+    world.run_until("there is one cluster", MINUTE, |w| w.settled(&[0, others[0], others[1]]));
+    assert_eq!(cluster_of(&world), Some(other));
 }
