@@ -7,6 +7,8 @@ pub mod inventory;
 
 use std::collections::BTreeMap;
 
+use bytesize::ByteSize;
+
 use crate::chunk::ChunkId;
 
 /// A file system with less room than this, one chunk of the default size, counts as full.
@@ -90,8 +92,9 @@ pub fn capacity(present: &[Volume], absent: &[Volume]) -> u64 {
 /// A drain needs more room than the other disks have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{needed} bytes have to move, but the node's other disks have room for only {room} above MIN_FREE_MB: add a disk, \
-     or free space first"
+    "{} have to move, but the node's other disks have room for only {} above MIN_FREE_MB: add a disk, or free space first",
+    ByteSize(*needed),
+    ByteSize(*room)
 )]
 pub struct DoesNotFit {
     /// Bytes to move.
@@ -172,6 +175,7 @@ mod tests {
         assert_eq!(check_drain(&[(2, 50 * MIB)], &remaining, 100 * MIB), Ok(()));
         let refused = check_drain(&[(2, 50 * MIB), (3, MIB)], &remaining, 100 * MIB);
         assert_eq!(refused, Err(DoesNotFit { needed: 51 * MIB, room: 50 * MIB }));
+        assert!(refused.unwrap_err().to_string().starts_with("51.0 MiB have to move"));
         assert_eq!(
             check_drain(&[(1, 800 * MIB)], &remaining, 100 * MIB),
             Ok(()),

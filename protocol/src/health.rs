@@ -22,6 +22,8 @@ mod network;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytesize::ByteSize;
+
 pub use self::disks::describe as describe_disk;
 use crate::api::{DiskStatus, Health, HealthStatus, NodeHealth, RepairProgress};
 use crate::chunk::ChunkId;
@@ -382,7 +384,7 @@ fn work(nodes: &[NodeHealth], health: &Health, findings: &mut Findings) {
         let (chunks, bytes) = (count(health.moving, "chunk"), health.moving_bytes);
         let are = verb(health.moving, "is", "are");
         // The size of a shard that is being made is not known.
-        let bytes = if bytes > 0 { format!(" ({bytes} bytes)") } else { String::new() };
+        let bytes = if bytes > 0 { format!(" ({})", ByteSize(bytes)) } else { String::new() };
         findings.note(format!("{chunks}{bytes} {are} moving to new owners"));
     }
     for node in nodes.iter().filter(|n| n.scrub.bad > 0) {

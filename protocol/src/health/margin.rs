@@ -5,6 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use bytesize::ByteSize;
+
 use super::{Facts, Findings, count, listed, silent_members, verb};
 use crate::api::{Health, MarginReport, NodeHealth};
 use crate::node_id::NodeId;
@@ -125,8 +127,8 @@ fn explain(roster: &Roster, health: &Health, members: &Members<'_>, margin: i64,
     }
     if health.unconverted > 0 {
         let pieces = count(health.unconverted, "copy or shard|copies and shards");
-        let (bytes, are) = (health.unconverted_bytes, verb(health.unconverted, "is", "are"));
-        findings.note(format!("{pieces} ({bytes} bytes) {are} still to be converted to {redundancy}"));
+        let (bytes, are) = (ByteSize(health.unconverted_bytes), verb(health.unconverted, "is", "are"));
+        findings.note(format!("{pieces} ({bytes}) {are} still to be converted to {redundancy}"));
     }
 }
 

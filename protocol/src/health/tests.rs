@@ -96,9 +96,9 @@ fn a_whole_cluster_is_ok_and_has_nothing_to_say() {
 
 #[test]
 fn chunks_that_move_are_told_and_no_fault() {
-    let health = health(3, &[], |_, node| (node.moving, node.moving_bytes) = (1, 10));
+    let health = health(3, &[], |_, node| (node.moving, node.moving_bytes) = (1, 10 << 20));
     assert_eq!(health.status, HealthStatus::Ok);
-    assert_eq!(reasons(&health), "3 chunks (30 bytes) are moving to new owners");
+    assert_eq!(reasons(&health), "3 chunks (30.0 MiB) are moving to new owners");
 }
 
 #[test]

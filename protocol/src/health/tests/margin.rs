@@ -84,7 +84,7 @@ fn a_conversion_is_no_fault_but_too_few_members_are() {
     let converting =
         coded("2+1", 3, &[], |node, _| (node.unconverted, node.unconverted_bytes) = (Some(1), Some(5)));
     assert_eq!((converting.status, converting.unconverted), (Healthy, 3));
-    assert_eq!(reasons(&converting), "3 copies and shards (15 bytes) are still to be converted to 2+1");
+    assert_eq!(reasons(&converting), "3 copies and shards (15 B) are still to be converted to 2+1");
     let few = coded("4+2", 5, &[], |_, report| report.surveyed = Some(1));
     assert_eq!(verdict(&few), (Some(1), Degraded));
     assert!(
