@@ -10,11 +10,13 @@
 //! | [`placement`] | whether a write is stored as shards or falls back to copies |
 //! | [`retrieval`] | which pieces a reader asks for, and when it decodes |
 //! | [`forecast`] | what a change of the redundancy would cost, and whether it fits |
+//! | [`conversion`] | whether such a change is complete |
 //! | [`inspection`] | what `locate`, `stat` and `verify` say of a stripe |
 //!
 //! The replicator converts and repairs stripes. [`crate::shard`] has the schemes and the stored format.
 
 pub mod codec;
+pub mod conversion;
 pub mod forecast;
 pub mod inspection;
 pub mod placement;

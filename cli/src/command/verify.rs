@@ -14,12 +14,16 @@ pub async fn run(client: &Client, output: &Output, all: bool) -> Result<()> {
     let path = if all { "/v1/verify?all=1" } else { "/v1/verify" };
     let response = client.send(client.request(Method::GET, path)).await?;
     let bar = output.progress("hashing", None);
-    let mut total = None;
+    let (mut total, mut failure) = (None, None);
     let told = client.lines(response, |line| {
         let value: Value = read_json(line.as_bytes())?;
         match serde_json::from_value::<VerifyLine>(value.clone()) {
             Ok(VerifyLine::Progress { bytes, .. }) => {
                 bar.set_position(bytes);
+                return Ok(());
+            }
+            Ok(VerifyLine::Failed { problem }) => {
+                failure = Some(problem);
                 return Ok(());
             }
             Ok(VerifyLine::Total(last)) => total = Some(last),
@@ -28,8 +32,12 @@ pub async fn run(client: &Client, output: &Output, all: bool) -> Result<()> {
         }
         bar.suspend(|| output.print(&value, text))
     });
-    told.await?;
+    let told = told.await;
     bar.finish_and_clear();
+    if let Some(problem) = failure {
+        return Err(Failure::Unavailable(format!("verification did not finish: {problem}")).into());
+    }
+    told?;
     let Some(total) = total else {
         return Err(client.silent("verification did not finish; run it again").into());
     };
@@ -76,7 +84,7 @@ fn text(line: &Value) -> String {
         }
         Ok(VerifyLine::Silent { node, problem }) => format!("no answer: {node}: {problem}"),
         Ok(VerifyLine::Total(total)) => summary(&total),
-        Ok(VerifyLine::Progress { .. }) | Err(_) => line.to_string(),
+        Ok(VerifyLine::Progress { .. } | VerifyLine::Failed { .. }) | Err(_) => line.to_string(),
     }
 }
 

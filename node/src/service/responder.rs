@@ -8,7 +8,7 @@ use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::view::View;
 use kepler_protocol::wire::operations::{
-    Answer, Checked, Copied, CopyState, Forms, MAX_CHUNKS, MAX_DETAIL_BYTES, Page, Question,
+    Answer, Checked, Copied, CopyState, MAX_CHUNKS, MAX_DETAIL_BYTES, Page, Question,
 };
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
@@ -18,7 +18,7 @@ use super::recorder::Recorder;
 use crate::clock::wall_clock;
 use crate::config::ApiTokens;
 use crate::replication::{Handles, healer};
-use crate::store::{ReadError, Store};
+use crate::store::{DatabaseError, ReadError, Store};
 use crate::{machine, swarm};
 
 /// How long a node hashes for one page of a verification.
@@ -93,12 +93,16 @@ impl Responder {
                 Some(Answer::Seen(minicbor::to_vec(self.store.catalog().seen().await.ok()?).ok()?))
             }
             Question::Forms => {
-                let large = self.store.holdings().large_bytes().await.ok()?;
-                Some(Answer::Forms(Forms { load: self.store.space().load().await.ok()?, large }))
+                let load = self.store.space().load().await.ok()?;
+                Some(Answer::Forms(self.store.holdings().forms(load).await.ok()?))
             }
             Question::Verify(after) => {
                 let _turn = self.hashing.acquire().await.ok()?;
-                self.hash_page(after).await.map(Answer::Page)
+                Some(
+                    self.hash_page(after)
+                        .await
+                        .map_or_else(|error| refused(&error.to_string()), Answer::Page),
+                )
             }
         }
     }
@@ -150,27 +154,20 @@ impl Responder {
     }
 
     /// Hashes the next chunks on this disk after `after`, by id, for at most [`PAGE_FOR`]. Bad copies are
-    /// repaired like those that the scrub finds. `None` if the database fails.
-    async fn hash_page(&self, mut after: Option<ChunkId>) -> Option<Page> {
+    /// repaired like those that the scrub finds.
+    async fn hash_page(&self, mut after: Option<ChunkId>) -> Result<Page, DatabaseError> {
         let (mut chunks, begun) = (Vec::<Checked>::new(), Instant::now());
         loop {
-            let step = self.store.chunks().after(after, STEP).await.ok()?;
+            let step = self.store.chunks().after(after, STEP).await?;
             // A step whose chunks were all deleted since it was listed ends the page as if there were no more.
             let mut last = true;
             for (id, held) in step {
                 let state = match self.store.chunks().read(id).await {
                     Ok(_) => CopyState::Intact,
-                    Err(ReadError::Database(_)) => return None,
+                    Err(ReadError::Database(error)) => return Err(error),
                     // It may have been deleted since the page was read.
                     Err(_)
-                        if self
-                            .store
-                            .chunks()
-                            .held(vec![id])
-                            .await
-                            .ok()?
-                            .first()
-                            .is_none_or(Option::is_none) =>
+                        if self.store.chunks().held(vec![id]).await?.first().is_none_or(Option::is_none) =>
                     {
                         continue;
                     }
@@ -185,25 +182,21 @@ impl Responder {
                 chunks.push(Checked { id, bytes: held.size, state, unneeded: None, in_doubt: None });
             }
             if last || chunks.len() + STEP > MAX_CHUNKS || begun.elapsed() >= PAGE_FOR {
-                let kept = self
-                    .store
-                    .references()
-                    .kept(chunks.iter().map(|checked| checked.id).collect())
-                    .await
-                    .ok()?;
+                let kept =
+                    self.store.references().kept(chunks.iter().map(|checked| checked.id).collect()).await?;
                 for (checked, kept) in chunks.iter_mut().zip(kept) {
                     let (needed, in_doubt) = match checked.state {
                         CopyState::Intact => {
                             kept.map_or((false, false), |kept| (!kept.dots.is_empty(), kept.recovered))
                         }
                         // A quarantined copy has no row any more.
-                        _ => (self.store.references().is_lost(checked.id).await.ok()?, false),
+                        _ => (self.store.references().is_lost(checked.id).await?, false),
                     };
                     checked.in_doubt = (in_doubt && !needed).then_some(true);
                     checked.unneeded = (!in_doubt && !needed).then_some(true);
                 }
                 let total = self.store.space().usage().await.map_or(0, |usage| usage.chunks);
-                return Some(Page { chunks, last, total });
+                return Ok(Page { chunks, last, total });
             }
         }
     }

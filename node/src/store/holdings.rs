@@ -3,7 +3,7 @@
 //! Reading is in pages, in the order of CIDs, each from one snapshot of the database. Marks are
 //! running time, so no downtime and no wall clock shortens a grace.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +18,8 @@ use kepler_protocol::replicator::message::{Holds, Item};
 use kepler_protocol::replicator::rules::Reference;
 use kepler_protocol::shard::Redundancy;
 use kepler_protocol::version::Dot;
+use kepler_protocol::wire::Load;
+use kepler_protocol::wire::operations::Forms;
 use parking_lot::Mutex;
 use rusqlite::{Connection, Row, params};
 
@@ -135,23 +137,29 @@ impl Holdings {
         Ok(found.into_iter().map(|pieces| pieces.into_iter().filter_map(with_bytes).collect()).collect())
     }
 
-    /// The bytes of copies that are large enough to be coded, and of the shards of each scheme. It reads every row.
+    /// How the bytes of this node's `load` divide into forms. It reads every row.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn large_bytes(&self) -> Result<BTreeMap<Redundancy, u64>, DatabaseError> {
-        let read = |db: &Connection| -> Result<_, DatabaseError> {
-            let sql = "SELECT id, size FROM chunks WHERE gone = 0 AND (size >= ?1 OR instr(id, '.'))";
+    pub async fn forms(&self, load: Load) -> Result<Forms, DatabaseError> {
+        let read = move |db: &Connection| -> Result<_, DatabaseError> {
+            let sql = "SELECT id, size, chunk_id NOTNULL FROM chunks LEFT JOIN surplus ON chunk_id = id
+                 WHERE gone = 0 AND (size >= ?1 OR instr(id, '.') OR chunk_id NOTNULL)";
             let mut statement = db.prepare(sql)?;
             let mut rows = statement.query([MIN_CODED_BYTES.cast_signed()])?;
-            let mut bytes: BTreeMap<Redundancy, u64> = BTreeMap::new();
+            let mut forms = Forms { load, ..Forms::default() };
             while let Some(row) = rows.next()? {
-                let (id, size) = (chunk_at(row, 0)?, unsigned_at(row, 1)?);
+                let (id, size, is_surplus) =
+                    (chunk_at(row, 0)?, unsigned_at(row, 1)?, row.get::<_, bool>(2)?);
+                let surplus = if is_surplus { size } else { 0 };
+                forms.surplus += surplus;
                 if id.shard().is_some() || is_codable(&id, size) {
-                    *bytes.entry(Redundancy::of(id.shard())).or_default() += size;
+                    let form = Redundancy::of(id.shard());
+                    *forms.large.entry(form).or_default() += size;
+                    *forms.large_surplus.entry(form).or_default() += surplus;
                 }
             }
-            Ok(bytes)
+            Ok(forms)
         };
         self.db.query(read).await
     }

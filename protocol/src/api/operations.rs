@@ -144,6 +144,11 @@ pub enum VerifyLine {
         /// What happened.
         problem: String,
     },
+    /// The verification cannot go on. This is the last line, and there is no total.
+    Failed {
+        /// The cause.
+        problem: String,
+    },
     /// The end: without this line, the verification was not finished.
     Total(VerifyTotal),
 }

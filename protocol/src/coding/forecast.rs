@@ -1,10 +1,14 @@
 //! What a change of the redundancy would do: the space before and after, the traffic, and what speaks against it.
 //!
-//! The content is estimated from the stored bytes, as if every chunk had all its pieces.
+//! The content is estimated from the stored bytes, as if every chunk had all its pieces. After a join, former owners keep
+//! surplus pieces for the handoff grace; these are left out. While pieces move, no node knows how many each chunk has, and the
+//! plan says so.
 
 use std::collections::BTreeMap;
 
-use crate::api::RedundancyPlan;
+use bytesize::ByteSize;
+
+use crate::api::{Health, RedundancyPlan};
 use crate::node_id::NodeId;
 use crate::roster::Roster;
 use crate::shard::{Redundancy, Scheme};
@@ -13,7 +17,16 @@ use crate::wire::Load;
 use crate::wire::operations::Forms;
 
 /// The plan for converting `roster` to `to`, given what the members that answered store. Its refusal concerns space alone.
-pub fn plan(roster: &Roster, to: Redundancy, stored: &BTreeMap<NodeId, Forms>) -> RedundancyPlan {
+pub fn plan(
+    roster: &Roster,
+    to: Redundancy,
+    stored: &BTreeMap<NodeId, Forms>,
+    health: &Health,
+) -> RedundancyPlan {
+    let unsettled = unsettled(health);
+    // Until its owner has a piece, the surplus one stands for it.
+    let lasting =
+        |bytes: u64, surplus| if unsettled.is_none() { bytes.saturating_sub(surplus) } else { bytes };
     let next = Roster { redundancy: Some(to), ..roster.clone() };
     let total = |bytes: &dyn Fn(&Forms) -> u64| stored.values().map(bytes).fold(0, u64::saturating_add);
     let content =
@@ -21,9 +34,11 @@ pub fn plan(roster: &Roster, to: Redundancy, stored: &BTreeMap<NodeId, Forms>) -
     let (copied, wanted) = (Overhead::of(next.copies(), None), Overhead::of(next.copies(), to.scheme()));
 
     let bytes_before = total(&|forms| forms.load.used);
-    let (mut small, mut bytes_after, mut bytes_to_move) = (bytes_before, 0_u64, 0_u64);
+    let mut small = total(&|forms| lasting(forms.load.used, forms.surplus));
+    let (mut bytes_after, mut bytes_to_move) = (0_u64, 0_u64);
     for form in Scheme::ALL.into_iter().map(Redundancy::Coded).chain([Redundancy::Copies]) {
-        let bytes = total(&|forms| forms.large.get(&form).copied().unwrap_or(0));
+        let of_form = |bytes: &BTreeMap<Redundancy, u64>| bytes.get(&form).copied().unwrap_or(0);
+        let bytes = total(&|forms| lasting(of_form(&forms.large), of_form(&forms.large_surplus)));
         small = small.saturating_sub(bytes);
         let after = if form == to { bytes } else { wanted.stored(content(form, bytes)) };
         bytes_after = bytes_after.saturating_add(after);
@@ -43,12 +58,14 @@ pub fn plan(roster: &Roster, to: Redundancy, stored: &BTreeMap<NodeId, Forms>) -
 
     let usable = wanted.capacity(capacities(roster, stored)).map(|content| wanted.stored(content));
     let refusal = usable.filter(|usable| *usable < bytes_after && to != roster.redundancy()).map(|usable| {
+        let (needed, usable) = (ByteSize(bytes_after), ByteSize(usable));
+        let doubt = unsettled.as_ref().map(|why| format!("; {why}")).unwrap_or_default();
         format!(
-            "{to} would take {bytes_after} bytes, and the disks can hold {usable} bytes in that form: add disks or \
-             nodes, or delete files"
+            "{to} would take {needed}, and the disks can hold {usable} in that form: add disks or nodes, or delete \
+             files{doubt}"
         )
     });
-    let warnings = [weaker(roster, &next), zones(roster, to), silent(roster, stored)];
+    let warnings = [weaker(roster, &next), zones(roster, to), silent(roster, stored), unsettled];
     let warnings = warnings.into_iter().flatten().collect();
     RedundancyPlan {
         redundancy: to,
@@ -68,6 +85,16 @@ fn capacities(roster: &Roster, stored: &BTreeMap<NodeId, Forms>) -> Vec<u64> {
         space::rooms(&loads).into_iter().zip(&loads).map(|(room, load)| room.saturating_add(load.used));
     let silent = roster.members.iter().filter(|(node, _)| !stored.contains_key(node));
     known.chain(silent.map(|(_, entry)| entry.capacity)).collect()
+}
+
+/// A warning if chunks may have more or fewer pieces than the members can account for.
+fn unsettled(health: &Health) -> Option<String> {
+    let is_busy = health.under_replicated > 0 || health.moving > 0 || health.unconverted > 0;
+    (is_busy || health.nodes.iter().any(|node| node.comparing)).then(|| {
+        "the sizes are rough while the members compare, move or repair chunks: ask again once `kepler health` shows no such \
+         work"
+            .to_owned()
+    })
 }
 
 fn weaker(roster: &Roster, next: &Roster) -> Option<String> {
@@ -106,11 +133,17 @@ fn silent(roster: &Roster, stored: &BTreeMap<NodeId, Forms>) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::api::NodeHealth;
     use crate::identity::{ClusterId, DatabaseId};
     use crate::roster::{Constants, Entry};
 
     /// The plan for members with these zones and rooms, each of which has 10 small bytes and 600 large ones in form `from`.
     fn forecast(from: &str, to: &str, members: &[(Option<&str>, u64)]) -> RedundancyPlan {
+        let (roster, stored) = cluster(from, members);
+        plan(&roster, to.parse().unwrap(), &stored, &Health::default())
+    }
+
+    fn cluster(from: &str, members: &[(Option<&str>, u64)]) -> (Roster, BTreeMap<NodeId, Forms>) {
         let from: Redundancy = from.parse().unwrap();
         let constants = Constants {
             cluster: ClusterId([1; 16]),
@@ -126,9 +159,34 @@ mod tests {
                 .members
                 .insert(node, Entry { key: [0; 32], database: DatabaseId([0; 16]), zone, capacity: 1 });
             let load = Load { used: 610, room: Some(*room), disk: None };
-            stored.insert(node, Forms { load, large: [(from, 600)].into() });
+            stored.insert(node, Forms { load, large: [(from, 600)].into(), ..Forms::default() });
         }
-        plan(&roster, to.parse().unwrap(), &stored)
+        (roster, stored)
+    }
+
+    #[test]
+    fn surplus_copies_after_a_join_are_not_taken_for_content() {
+        // The newcomer has its share, and the others still have everything.
+        let (roster, mut stored) = cluster("copies", &[(None, 0); 4]);
+        for forms in stored.values_mut().take(2) {
+            (forms.surplus, forms.large_surplus) = (305, [(Redundancy::Copies, 300)].into());
+        }
+        let to = Redundancy::Coded(Scheme::TwoPlusOne);
+        let settled = plan(&roster, to, &stored, &Health::default());
+        assert_eq!((settled.bytes_before, settled.bytes_after, settled.bytes_to_move), (2440, 930, 900));
+        assert_eq!(settled.warnings.len(), 1);
+
+        let comparing = NodeHealth { comparing: true, ..NodeHealth::idle("n0".parse().unwrap()) };
+        for health in [
+            Health { moving: 1, ..Health::default() },
+            Health { under_replicated: 1, ..Health::default() },
+            Health { unconverted: 1, ..Health::default() },
+            Health { nodes: vec![comparing], ..Health::default() },
+        ] {
+            let rough = plan(&roster, to, &stored, &health);
+            assert_eq!(rough.bytes_after, 1240, "a surplus copy may be the only one");
+            assert!(rough.warnings[1].starts_with("the sizes are rough"), "{rough:?}");
+        }
     }
 
     #[test]
@@ -146,7 +204,7 @@ mod tests {
         let fits = forecast("2+1", "copies", &[(None, 600); 3]);
         assert_eq!((fits.bytes_after, fits.bytes_to_move, fits.refusal), (3630, 4800, None));
         let uneven = forecast("2+1", "copies", &[(None, 599), (None, 9000), (None, 9000)]);
-        assert!(uneven.refusal.is_some_and(|why| why.starts_with("copies would take")));
+        assert!(uneven.refusal.is_some_and(|why| why.starts_with("copies would take 3.5 KiB,")));
     }
 
     #[test]

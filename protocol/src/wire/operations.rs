@@ -115,6 +115,12 @@ pub struct Forms {
     /// The bytes of copies that are large enough to be coded, and of the shards of each scheme.
     #[n(1)]
     pub large: BTreeMap<Redundancy, u64>,
+    /// The part of `load.used` that belongs to other nodes and awaits its handoff.
+    #[n(2)]
+    pub surplus: u64,
+    /// The same part of `large`.
+    #[n(3)]
+    pub large_surplus: BTreeMap<Redundancy, u64>,
 }
 
 /// What a version had that does not survive.
@@ -250,10 +256,11 @@ pub enum CopyState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::RepairProgress;
+    use crate::api::{MarginReport, RepairProgress};
     use crate::chunk::Codec;
     use crate::fuzz;
     use crate::recorded::{self, MESSAGES};
+    use crate::shard::Scheme;
     use crate::wire::MAX_CALL_BYTES;
 
     fn examples() -> (Vec<Question>, Vec<Answer>) {
@@ -303,6 +310,30 @@ mod tests {
         (questions, answers)
     }
 
+    fn answers_about_coding() -> [Answer; 2] {
+        let [b, c] = ["b", "c"].map(|node| node.parse().unwrap());
+        let margin = MarginReport {
+            redundancy: Redundancy::Coded(Scheme::EightPlusThree),
+            surveyed: Some(-1),
+            absent: vec![b],
+            replaced: vec![b],
+            owed_to: vec![c],
+        };
+        let health = NodeHealth {
+            margin: Some(margin),
+            unconverted: Some(2),
+            unconverted_bytes: Some(100),
+            ..NodeHealth::idle("a".parse().unwrap())
+        };
+        let forms = Forms {
+            load: Load { used: 610, room: Some(7), disk: Some(9) },
+            large: [(Redundancy::Copies, 100), (Redundancy::Coded(Scheme::FourPlusTwo), 200)].into(),
+            surplus: 10,
+            large_surplus: [(Redundancy::Copies, 8)].into(),
+        };
+        [Answer::Health(Box::new(health)), Answer::Forms(forms)]
+    }
+
     fn replaced(content_type: Option<String>) -> Replaced {
         let root = ChunkId::of(Codec::Raw, b"a");
         Replaced {
@@ -338,7 +369,9 @@ mod tests {
 
     #[test]
     fn questions_and_answers_are_written_and_read_as_recorded() {
-        let (questions, answers) = examples();
+        let (mut questions, mut answers) = examples();
+        questions.push(Question::Forms);
+        answers.extend(answers_about_coding());
         let (kind, write) = (|q: &Question| format!("{q:?}"), |q: &Question| minicbor::to_vec(q).unwrap());
         recorded::hold(MESSAGES, "operations.question", &questions, kind, write, question);
         let (kind, write) = (|a: &Answer| format!("{a:?}"), |a: &Answer| minicbor::to_vec(a).unwrap());

@@ -78,6 +78,13 @@ impl TestNode {
         file.read(whole).try_collect::<Vec<_>>().await.unwrap().concat()
     }
 
+    /// Runs SQL on the node's database, behind its back.
+    pub fn alter_database(&self, sql: &str) {
+        let db = rusqlite::Connection::open(self.data.path().join("kepler.db")).unwrap();
+        db.busy_timeout(PATIENCE).unwrap();
+        db.execute_batch(sql).unwrap();
+    }
+
     /// Removes the file of the chunk at `index` of a large file from the disk.
     pub async fn lose_chunk(&self, name: &str, index: usize) {
         let stat = self.root.stat(&name.parse().unwrap()).await.unwrap();

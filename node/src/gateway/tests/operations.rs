@@ -159,6 +159,23 @@ async fn a_verification_is_lines_of_json_and_no_foreign_page_can_start_one() {
 }
 
 #[tokio::test]
+async fn a_verification_whose_database_fails_names_the_cause() {
+    let gateway = gateway().await;
+    gateway.node.alter_database("ALTER TABLE past RENAME TO hidden; ALTER TABLE chunks RENAME TO unlisted");
+    let answer = gateway.send("GET /v1/verify?all=1 HTTP/1.1\r\nKepler-Client: test", "").await;
+    let text = String::from_utf8(answer.body).unwrap();
+    let mut lines: Vec<api::VerifyLine> =
+        text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    lines.retain(|line| !matches!(line, api::VerifyLine::Progress { .. }));
+    let [api::VerifyLine::Silent { problem: unlisted, .. }, api::VerifyLine::Failed { problem }] = &lines[..]
+    else {
+        panic!("{text}")
+    };
+    assert!(unlisted.contains("no such table: chunks"), "{text}");
+    assert!(problem.starts_with("list past versions") && problem.contains("no such table: past"), "{text}");
+}
+
+#[tokio::test]
 async fn the_past_is_told_of_this_node_or_of_all_and_of_an_hour_at_most() {
     let gateway = gateway().await;
     let here = gateway.get("/v1/recent").await.json();

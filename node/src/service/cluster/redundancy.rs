@@ -4,13 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_protocol::api;
-use kepler_protocol::coding::forecast;
+use kepler_protocol::coding::{conversion, forecast};
 use kepler_protocol::level::CODING;
 use kepler_protocol::replica::Operator;
 use kepler_protocol::roster::council::RECODE_TRIES;
 use kepler_protocol::roster::{Roster, recoding};
 use kepler_protocol::shard::Redundancy;
-use kepler_protocol::view::State;
 use kepler_protocol::wire::operations::{Answer, Question};
 
 use super::{Cluster, not_followed};
@@ -30,17 +29,13 @@ impl Cluster {
         to: Option<Redundancy>,
     ) -> Result<api::RedundancyStatus, OperatorError> {
         let roster = self.roster()?;
-        let plan = async { Some(self.plan(&roster, to?).await) };
-        let (health, plan) = tokio::join!(self.health_now(), plan);
-        let view = self.view();
-        // A dead member holds up nothing: its pieces are converted when it returns.
-        let is_dead =
-            |node: &api::NodeHealth| view.member(&node.node).is_none_or(|member| member.state == State::Dead);
-        let complete = health.redundancy == roster.redundancy()
-            && health.margin.is_some()
-            && (health.unconverted, health.under_replicated) == (0, 0)
-            && health.nodes.iter().all(|node| node.answered || is_dead(node))
-            && roster.redundancy().scheme().is_none_or(|scheme| view.ring().len() >= scheme.width());
+        let (health, plan) = match to {
+            Some(to) => {
+                let (health, plan) = self.plan(&roster, to).await;
+                (health, Some(plan))
+            }
+            None => (self.health_now().await, None),
+        };
         Ok(api::RedundancyStatus {
             redundancy: roster.redundancy(),
             copies: roster.copies(),
@@ -48,7 +43,7 @@ impl Cluster {
             margin: health.margin,
             unconverted: health.unconverted,
             unconverted_bytes: health.unconverted_bytes,
-            complete,
+            complete: conversion::is_complete(roster.redundancy(), &health, &self.view()),
             plan,
         })
     }
@@ -60,7 +55,7 @@ impl Cluster {
     ) -> Result<api::RedundancyStatus, OperatorError> {
         let roster = self.roster()?;
         if roster.redundancy() != to
-            && let Some(why) = self.plan(&roster, to).await.refusal
+            && let Some(why) = self.plan(&roster, to).await.1.refusal
         {
             return Err(OperatorError::Conflict(why));
         }
@@ -85,23 +80,24 @@ impl Cluster {
         status.roster().cloned().ok_or_else(|| OperatorError::NotReady(status.reason()))
     }
 
-    async fn plan(&self, roster: &Roster, to: Redundancy) -> api::RedundancyPlan {
+    /// The plan for a change, with the health that it is based on.
+    async fn plan(&self, roster: &Roster, to: Redundancy) -> (api::Health, api::RedundancyPlan) {
         let view = self.view();
         let mut asked = self.members.reachable();
         asked.retain(|node| {
             roster.members.contains_key(node) && view.member(node).is_some_and(|m| m.metadata.level >= CODING)
         });
-        let answers = self.members.ask(asked, &Question::Forms).await;
+        let (health, answers) = tokio::join!(self.health_now(), self.members.ask(asked, &Question::Forms));
         let stored = answers.into_iter().filter_map(|(node, answer)| match answer {
             Some(Answer::Forms(forms)) => Some((node, forms)),
             _ => None,
         });
-        let plan = forecast::plan(roster, to, &stored.collect());
-        match recoding::check(roster, &view, to) {
-            Err(unfit) if to != roster.redundancy() => {
-                api::RedundancyPlan { refusal: Some(unfit.to_string()), ..plan }
-            }
-            _ => plan,
+        let mut plan = forecast::plan(roster, to, &stored.collect(), &health);
+        if let Err(unfit) = recoding::check(roster, &view, to)
+            && to != roster.redundancy()
+        {
+            plan.refusal = Some(unfit.to_string());
         }
+        (health, plan)
     }
 }

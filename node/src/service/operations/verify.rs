@@ -18,8 +18,10 @@ use kepler_protocol::ring::Ring;
 use kepler_protocol::shard::Shard;
 use kepler_protocol::version::{Dot, Version};
 use kepler_protocol::wire::operations::{CopyState, MAX_CHUNKS};
+use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio_util::task::AbortOnDropHandle;
+use tracing::warn;
 
 use super::copies::{Copies, problem};
 use crate::replication::Handles;
@@ -60,8 +62,17 @@ impl Verifier {
         let run = AbortOnDropHandle::new(tasks.spawn(async move {
             let _turn = turn;
             let mut run = Run::new(&self, all, lines);
-            // A client that is cut off sees that the total is missing.
-            let _ = self.handles.tasks.stop().run_until_cancelled(run.run()).await;
+            let stop = self.handles.tasks.stop().clone();
+            let problem = match stop.run_until_cancelled(run.run()).await {
+                Some(Ok(()) | Err(Ended::ClientLeft)) => return,
+                Some(Err(Ended::Failed(error))) => format!("{error:#}"),
+                None => "the node is shutting down".to_owned(),
+            };
+            warn!(problem, "a verification did not finish");
+            // A client that does not read must not delay a shutdown.
+            if let Err(TrySendError::Full(line)) = run.lines.try_send(VerifyLine::Failed { problem }) {
+                stop.run_until_cancelled(run.tell(line)).await;
+            }
         }));
         Box::pin(futures::stream::poll_fn(move |cx| {
             let _until_dropped = &run;
@@ -70,8 +81,19 @@ impl Verifier {
     }
 }
 
-/// The run cannot continue, usually because the client has disconnected.
-struct Gone;
+/// Why a run ends without a total.
+enum Ended {
+    ClientLeft,
+    /// This node's store failed.
+    Failed(anyhow::Error),
+}
+
+impl Ended {
+    /// The result of an error in `action`.
+    fn when<E: Into<anyhow::Error>>(action: &'static str) -> impl FnOnce(E) -> Self {
+        move |error| Self::Failed(Into::<anyhow::Error>::into(error).context(action))
+    }
+}
 
 /// The bad copies and shards of one chunk, by holder.
 type Bad = BTreeMap<(NodeId, Option<Shard>), CopyState>;
@@ -114,7 +136,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    async fn run(&mut self) -> Result<(), Gone> {
+    async fn run(&mut self) -> Result<(), Ended> {
         let Verifier { handles, members, .. } = self.parts;
         let asked = if self.all { members.reachable() } else { [handles.me].into() };
         let mut nodes: BTreeMap<NodeId, Copies> =
@@ -126,7 +148,9 @@ impl<'a> Run<'a> {
             if copies.whole {
                 self.total.nodes.push(*node);
             } else {
-                self.silent(*node, "it did not list its chunks: its copies are not counted").await?;
+                let cause = copies.refusal.as_ref().map(|why| format!(" ({why})")).unwrap_or_default();
+                self.silent(*node, &format!("it did not list its chunks{cause}: its copies are not counted"))
+                    .await?;
             }
         }
         if self.all {
@@ -142,16 +166,16 @@ impl<'a> Run<'a> {
         self.tell(total).await
     }
 
-    async fn tell(&self, line: VerifyLine) -> Result<(), Gone> {
-        self.lines.send(line).await.map_err(|_| Gone)
+    async fn tell(&self, line: VerifyLine) -> Result<(), Ended> {
+        self.lines.send(line).await.map_err(|_| Ended::ClientLeft)
     }
 
-    async fn silent(&mut self, node: NodeId, problem: &str) -> Result<(), Gone> {
+    async fn silent(&mut self, node: NodeId, problem: &str) -> Result<(), Ended> {
         self.total.silent += 1;
         self.tell(VerifyLine::Silent { node, problem: problem.to_owned() }).await
     }
 
-    async fn progress(&mut self) -> Result<(), Gone> {
+    async fn progress(&mut self) -> Result<(), Ended> {
         if self.told.elapsed() < PROGRESS_EVERY {
             return Ok(());
         }
@@ -173,7 +197,7 @@ impl<'a> Run<'a> {
     }
 
     /// Waits for a node's next copy or its end. The other nodes go on hashing meanwhile.
-    async fn await_next(&mut self, copies: &mut Copies) -> Result<(), Gone> {
+    async fn await_next(&mut self, copies: &mut Copies) -> Result<(), Ended> {
         while tokio::time::timeout(PROGRESS_EVERY, copies.next()).await.is_err() {
             self.progress().await?;
         }
@@ -181,7 +205,7 @@ impl<'a> Run<'a> {
     }
 
     /// Merges the streams of all nodes, and judges the copies and shards of each chunk.
-    async fn merge(&mut self, nodes: &mut BTreeMap<NodeId, Copies>) -> Result<(), Gone> {
+    async fn merge(&mut self, nodes: &mut BTreeMap<NodeId, Copies>) -> Result<(), Ended> {
         for copies in nodes.values_mut() {
             self.await_next(copies).await?;
         }
@@ -220,7 +244,7 @@ impl<'a> Run<'a> {
     }
 
     /// Judges the pieces of a chunk that at least one holder considers needed.
-    async fn judge(&mut self, intact: &Found, bad: Bad) -> Result<(), Gone> {
+    async fn judge(&mut self, intact: &Found, bad: Bad) -> Result<(), Ended> {
         let id = intact.chunk;
         if !self.all {
             return self.bad_copies(id, &bad).await;
@@ -245,14 +269,14 @@ impl<'a> Run<'a> {
     }
 
     /// A file needs the chunk: then its bad copies are faults.
-    async fn needed(&mut self, id: ChunkId) -> Result<(), Gone> {
+    async fn needed(&mut self, id: ChunkId) -> Result<(), Ended> {
         match self.bad.get(&id).cloned() {
             Some(bad) if self.in_doubt.remove(&id) => self.bad_copies(id, &bad).await,
             _ => Ok(()),
         }
     }
 
-    async fn bad_copies(&mut self, cid: ChunkId, bad: &Bad) -> Result<(), Gone> {
+    async fn bad_copies(&mut self, cid: ChunkId, bad: &Bad) -> Result<(), Ended> {
         for ((node, shard), state) in bad {
             self.total.bad_copies += 1;
             let (problem, shard) = (problem(*state).to_owned(), shard.map(Shard::index));
@@ -261,28 +285,28 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    async fn suspect(&mut self, id: ChunkId, bad: Bad) -> Result<(), Gone> {
+    async fn suspect(&mut self, id: ChunkId, bad: Bad) -> Result<(), Ended> {
         self.suspects.push(Suspect { id, bad });
         if self.suspects.len() >= BATCH { self.settle().await } else { Ok(()) }
     }
 
-    /// The pieces that the members hold now. Without them there can be no verdict, so the run ends without a total.
-    async fn find(&self, ids: &[ChunkId]) -> Result<Vec<Found>, Gone> {
+    /// The pieces that the members hold now.
+    async fn find(&self, ids: &[ChunkId]) -> Result<Vec<Found>, Ended> {
         let (storing, chunks) = (self.storing(), &self.parts.chunks);
-        let mut found = find(chunks, ids, HOLDERS_WITHIN).await.map_err(|_| Gone)?;
+        let mut found = find(chunks, ids, HOLDERS_WITHIN).await.map_err(Ended::when("look up chunks"))?;
         // Nodes answer at different times, so a chunk that is being converted can look unreadable once.
         let doubted: Vec<&mut Found> =
             found.iter_mut().filter(|it| storing.was_coded && it.margin() < 0).collect();
         if !doubted.is_empty() {
             let ids: Vec<ChunkId> = doubted.iter().map(|it| it.chunk).collect();
-            let again = find(chunks, &ids, HOLDERS_WITHIN).await.map_err(|_| Gone)?;
+            let again = find(chunks, &ids, HOLDERS_WITHIN).await.map_err(Ended::when("look up chunks"))?;
             doubted.into_iter().zip(again).for_each(|(first, second)| *first = second);
         }
         Ok(found)
     }
 
     /// Looks at the suspects once more: they may have moved, or been deleted, meanwhile.
-    async fn settle(&mut self) -> Result<(), Gone> {
+    async fn settle(&mut self) -> Result<(), Ended> {
         let suspects = std::mem::take(&mut self.suspects);
         if suspects.is_empty() {
             return Ok(());
@@ -314,7 +338,7 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    async fn missing(&mut self, cid: ChunkId) -> Result<(), Gone> {
+    async fn missing(&mut self, cid: ChunkId) -> Result<(), Ended> {
         if self.missing.contains(&cid) {
             return Ok(());
         }
@@ -326,13 +350,12 @@ impl<'a> Run<'a> {
     }
 
     /// Walks every file: each of its chunks must be somewhere.
-    async fn files(&mut self) -> Result<(), Gone> {
+    async fn files(&mut self) -> Result<(), Ended> {
         let mut batch: Vec<(Arc<Version>, ChunkId)> = Vec::new();
         let mut after = None;
         loop {
             let page = self.parts.handles.store.catalog().list(String::new(), None, after, NAMES).await;
-            // Without a listing nothing can be said of the files; the total then never comes.
-            let page = page.map_err(|_| Gone)?;
+            let page = page.map_err(Ended::when("list the files"))?;
             for listed in page.files {
                 let versions = match listed.conflicts {
                     0 => vec![listed.head],
@@ -357,10 +380,11 @@ impl<'a> Run<'a> {
     }
 
     /// Walks every past record. They do not count as files.
-    async fn past(&mut self, batch: &mut Vec<(Arc<Version>, ChunkId)>) -> Result<(), Gone> {
+    async fn past(&mut self, batch: &mut Vec<(Arc<Version>, ChunkId)>) -> Result<(), Ended> {
         let mut after = None;
         loop {
-            let page = self.parts.handles.store.catalog().past_after(after, NAMES).await.map_err(|_| Gone)?;
+            let page = self.parts.handles.store.catalog().past_after(after, NAMES).await;
+            let page = page.map_err(Ended::when("list past versions"))?;
             let Some(last) = page.last() else { return Ok(()) };
             after = Some(last.dot());
             for record in page {
@@ -374,7 +398,7 @@ impl<'a> Run<'a> {
         &mut self,
         version: Arc<Version>,
         batch: &mut Vec<(Arc<Version>, ChunkId)>,
-    ) -> Result<(), Gone> {
+    ) -> Result<(), Ended> {
         let Some(content) = &version.content else { return Ok(()) };
         let Ok(mut walk) = Dag::new(content, Some(version.dot)) else {
             return self.damaged(&version, content.root).await;
@@ -400,7 +424,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    async fn look(&mut self, batch: &mut Vec<(Arc<Version>, ChunkId)>) -> Result<(), Gone> {
+    async fn look(&mut self, batch: &mut Vec<(Arc<Version>, ChunkId)>) -> Result<(), Ended> {
         let batch = std::mem::take(batch);
         let ids: Vec<ChunkId> = batch.iter().map(|(_, id)| *id).collect();
         let found = self.find(&ids).await?;
@@ -441,7 +465,7 @@ impl<'a> Run<'a> {
         !matches!(found, Err(ReadError::NotFound(_)))
     }
 
-    async fn damaged(&mut self, version: &Version, cid: ChunkId) -> Result<(), Gone> {
+    async fn damaged(&mut self, version: &Version, cid: ChunkId) -> Result<(), Ended> {
         self.total.damaged += 1;
         if version.name.is_system() {
             // A system name means nothing to a user, and the missing chunk is reported anyway.

@@ -2,8 +2,8 @@
 
 use kepler_protocol::coding::codec;
 use kepler_protocol::coding::stripe::Piece;
-use kepler_protocol::replicator::holding::digest_of;
-use kepler_protocol::shard::Scheme;
+use kepler_protocol::replicator::holding::{Note, digest_of};
+use kepler_protocol::shard::{Redundancy, Scheme};
 
 use super::*;
 
@@ -117,4 +117,20 @@ async fn an_interrupted_deletion_of_a_shard_is_finished_at_the_next_start() {
     let (store, _) = open(dir.path());
     assert!(!file_of(dir.path(), &filed).exists());
     assert_eq!(store.space().usage().await.unwrap().chunks, 0);
+}
+
+#[tokio::test]
+async fn bytes_are_counted_by_form_with_their_surplus() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path());
+    let ([whole, filed, _], small) = (stripe(), chunk("small"));
+    for piece in [&whole, &filed, &small, &chunk("owned")] {
+        store.chunks().put(piece.clone(), &[dot(1)]).await.unwrap();
+    }
+    let surplus = [&whole, &small].map(|piece| (piece.id(), vec!["b".parse().unwrap()])).into();
+    store.holdings().note(Note { surplus, ..Note::default() }).await.unwrap();
+    let forms = store.holdings().forms(store.space().load().await.unwrap()).await.unwrap();
+    let (copies, coded) = (Redundancy::Copies, Redundancy::Coded(Scheme::TwoPlusOne));
+    assert_eq!(forms.large, [(copies, 280_000), (coded, filed.bytes().len() as u64)].into());
+    assert_eq!((forms.surplus, forms.large_surplus), (280_005, [(copies, 280_000), (coded, 0)].into()));
 }

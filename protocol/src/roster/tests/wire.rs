@@ -12,6 +12,7 @@ use crate::roster::council::Peer;
 use crate::roster::message::{Answer, MAX_REASON_BYTES, Mark, Question, RING_VERSION, Request, Response};
 use crate::roster::paxos::{Ballot, Vote};
 use crate::roster::{Change, Constants, Decided, Entry, Reason, Roster};
+use crate::shard::{Redundancy, Scheme};
 use crate::version::{Dot, Origin};
 use crate::wire::MAX_CALL_BYTES;
 
@@ -62,13 +63,29 @@ fn examples(roster: Roster) -> (Vec<Request>, Vec<Response>) {
 
 /// The examples of a roster that nobody is on but its founder.
 fn small() -> (Vec<Request>, Vec<Response>) {
+    examples(founded())
+}
+
+/// A change of the redundancy: proposed, accepted and adopted.
+fn recoding() -> [Request; 3] {
+    let (base, ballot) = (3, Ballot { counter: 6, node: id(1) });
+    let change = Change::recode(id(0), Redundancy::Coded(Scheme::FourPlusTwo));
+    let decided = Decided::after(&founded(), &change);
+    [
+        asked(Question::Prepare { base, ballot, change: change.clone() }),
+        asked(Question::Accept { base, ballot, change, fresh: true }),
+        asked(Question::Adopt { decided, floor: None }),
+    ]
+}
+
+fn founded() -> Roster {
     let constants = Constants {
         cluster: ClusterId([1; 16]),
         reference_capacity: 1 << 40,
         replication_factor: 3,
         history: None,
     };
-    examples(Roster { number: 3, constants, redundancy: None, members: BTreeMap::from([(id(0), entry())]) })
+    Roster { number: 3, constants, redundancy: None, members: BTreeMap::from([(id(0), entry())]) }
 }
 
 fn encoded() -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
@@ -92,7 +109,8 @@ pub(super) fn response(bytes: &[u8]) -> Option<Response> {
 
 #[test]
 fn messages_are_written_and_read_as_recorded() {
-    let (requests, responses) = small();
+    let (mut requests, responses) = small();
+    requests.extend(recoding());
     let kind = |request: &Request| format!("{:?}", request.question);
     recorded::hold(MESSAGES, "roster.request", &requests, kind, encode, request);
     let kind = |response: &Response| format!("{:?}", response.answer);
