@@ -322,7 +322,11 @@ impl Reader {
 
 #[cfg(test)]
 mod tests {
+    use kepler_protocol::attributes::Attributes;
+    use kepler_protocol::time::UnixMillis;
+
     use super::*;
+    use crate::login::Login;
 
     #[test]
     fn only_sequential_reads_are_prefetched() {
@@ -331,5 +335,41 @@ mod tests {
         assert_eq!(seen[..3], [Pattern::Random, Pattern::Random, Pattern::Sequential]);
         assert_eq!([seen[7], seen[79]], [Pattern::Ahead(7 << 20), Pattern::Ahead(AHEAD)]);
         assert_eq!(run.follow(4096, 4096), Pattern::Random);
+    }
+
+    #[tokio::test]
+    async fn more_files_than_are_remembered_are_each_read_right() -> Result<()> {
+        // It is never asked: every chunk is in the cache.
+        let node = std::net::TcpListener::bind("127.0.0.1:0")?;
+        let client =
+            Client::new(&Login { url: format!("http://{}", node.local_addr()?), ..Login::default() })?;
+        let place = tempfile::tempdir()?;
+        let reader = Arc::new(Reader::new(client, Cache::new(place.path().to_owned(), u64::MAX), true));
+        let mut files = Vec::new();
+        for number in 0..=MOST_FILES {
+            let text = format!("file {number}");
+            let chunk = Chunk::new(Codec::Raw, text.clone().into());
+            reader.cache.write(&chunk);
+            files.push(Arc::new(FileEntry {
+                name: text.parse()?,
+                cid: chunk.id(),
+                size: text.len() as u64,
+                content_type: None,
+                created_at: UnixMillis(0),
+                etag: format!("\"{number}\""),
+                conflicts: 0,
+                attributes: Attributes::default(),
+            }));
+        }
+        // In the second round each file has just been forgotten.
+        for start in [0_usize, 5] {
+            for file in &files {
+                assert!(!reader.last_read.lock().contains_key(&file.cid));
+                let read = reader.read(file, start as u64..file.size, Pattern::Sequential).await?;
+                assert_eq!(read.concat(), file.name.as_str().as_bytes()[start..]);
+            }
+            assert_eq!(reader.last_read.lock().len(), MOST_FILES);
+        }
+        Ok(())
     }
 }
