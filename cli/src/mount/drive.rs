@@ -103,7 +103,7 @@ impl Drive {
         // The `open` of a thread that was sent back is not checked again, so only the store may answer it.
         if on_its_way.is_none() {
             let tree = &mut *self.tree.lock();
-            match self.follow_scan(tree, &path) {
+            match self.follow_scan(tree, thread, &path) {
                 Some((number, Answer::Confirmed(fresh))) => return Ok((self.tell(tree, number)?, fresh)),
                 Some((_, Answer::AskAhead(names))) => ahead = Some(names),
                 Some((_, Answer::Ask)) | None => {}
@@ -111,7 +111,7 @@ impl Drive {
         }
         // First, so that the answer does not age while a slow page is awaited.
         if let Some(names) = ahead {
-            self.look_ahead(&path, names).await;
+            self.look_ahead(thread, &path, names).await;
         }
         let found = self.refresh(&path, |tree, number| self.tell(tree, number.ok_or(missing)?)).await?;
         if let Some(from) = on_its_way {
@@ -120,18 +120,18 @@ impl Drive {
         Ok((found, FRESH))
     }
 
-    /// Notes a lookup in its folder's scan, if the path is that of a known file without unpublished changes.
-    fn follow_scan(&self, tree: &Tree, path: &str) -> Option<(u64, Answer)> {
+    /// Notes a lookup in the thread's scan of its folder, if the path is that of a known file without unpublished changes.
+    fn follow_scan(&self, tree: &Tree, thread: u32, path: &str) -> Option<(u64, Answer)> {
         let number = tree.number(path).filter(|number| !tree.is_dirty(*number))?;
         let Found::File(known) = tree.found(path)? else { return None };
-        Some((number, self.scans.lock().follow(path, &known.etag, Instant::now())))
+        Some((number, self.scans.lock().follow(thread, path, &known.etag, Instant::now())))
     }
 
     /// Fetches a page of so many names after `path` for the next lookups. Without it they ask the store, and report its errors.
-    async fn look_ahead(&self, path: &str, names: u16) {
+    async fn look_ahead(&self, thread: u32, path: &str, names: u16) {
         let asked = Instant::now();
         if let Some(etags) = self.store.etags_after(path, names).await {
-            self.scans.lock().keep(path, Page { asked, etags });
+            self.scans.lock().keep(thread, path, Page { asked, etags });
         }
     }
 

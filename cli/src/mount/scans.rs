@@ -2,6 +2,9 @@
 //! than the kernel trusts the listing. One page of the folder then confirms the next files, which would cost a request each.
 //!
 //! A page only confirms a version that is already known here. It answers each name once, and only while it is [`FRESH`].
+//!
+//! A page answers only the thread that scans. FUSE does not say whether a lookup precedes an exclusive create, and another
+//! program must not be refused a lock file that was deleted since the page was read.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -18,7 +21,7 @@ const RUN: u16 = 8;
 const SMALLEST_PAGE: u16 = 32;
 const LARGEST_PAGE: u16 = 1000;
 
-/// Folders that are followed at a time.
+/// Folders that are followed at a time. A folder counts once for each thread.
 const MOST_FOLDERS: usize = 16;
 
 /// The entity tags of the files that a majority listed, by path.
@@ -48,8 +51,8 @@ struct Scan {
     page: Option<Page>,
 }
 
-/// The latest lookups of known files, by folder.
-pub struct Scans(LruCache<String, Scan>);
+/// The latest lookups of known files, by thread and folder.
+pub struct Scans(LruCache<(u32, String), Scan>);
 
 impl Default for Scans {
     fn default() -> Self {
@@ -58,18 +61,18 @@ impl Default for Scans {
 }
 
 impl Scans {
-    /// Notes the lookup of a file whose known version has this entity tag.
-    pub fn follow(&mut self, path: &str, etag: &str, now: Instant) -> Answer {
-        let folder = split(path).0;
-        let mut scan = self.0.remove(folder).unwrap_or_default();
+    /// Notes a thread's lookup of a file whose known version has this entity tag.
+    pub fn follow(&mut self, thread: u32, path: &str, etag: &str, now: Instant) -> Answer {
+        let key = (thread, split(path).0.to_owned());
+        let mut scan = self.0.remove(&key).unwrap_or_default();
         let answer = scan.follow(path, etag, now);
-        self.0.insert(folder.to_owned(), scan);
+        self.0.insert(key, scan);
         answer
     }
 
-    /// Keeps the page that was requested at the lookup of `path`.
-    pub fn keep(&mut self, path: &str, page: Page) {
-        if let Some(scan) = self.0.get_mut(split(path).0) {
+    /// Keeps the page that was requested at a thread's lookup of `path`.
+    pub fn keep(&mut self, thread: u32, path: &str, page: Page) {
+        if let Some(scan) = self.0.get_mut(&(thread, split(path).0.to_owned())) {
             scan.page = Some(page);
         }
     }
@@ -96,6 +99,8 @@ impl Scan {
 mod tests {
     use super::*;
 
+    const THREAD: u32 = 7;
+
     fn path(number: u32) -> String {
         format!("folder/{number:05}")
     }
@@ -105,11 +110,11 @@ mod tests {
         let (mut scans, mut now, mut lookups, mut pages) = (Scans::default(), Instant::now(), 0, 0);
         for number in numbers {
             now += step;
-            let answer = scans.follow(&path(number), "same", now);
+            let answer = scans.follow(THREAD, &path(number), "same", now);
             lookups += u32::from(!matches!(answer, Answer::Confirmed(_)));
             if let Answer::AskAhead(names) = answer {
                 let etags = (1..=names).map(|next| (path(number + u32::from(next)), "same".to_owned()));
-                scans.keep(&path(number), Page { asked: now, etags: etags.collect() });
+                scans.keep(THREAD, &path(number), Page { asked: now, etags: etags.collect() });
                 pages += 1;
             }
         }
@@ -130,14 +135,49 @@ mod tests {
     #[test]
     fn a_page_confirms_only_the_listed_version_once_and_within_its_second() {
         let (mut scans, asked) = (Scans::default(), Instant::now());
-        assert_eq!(scans.follow(&path(0), "old", asked), Answer::Ask);
+        assert_eq!(scans.follow(THREAD, &path(0), "old", asked), Answer::Ask);
         let etags = (1..=3).map(|number| (path(number), "old".to_owned())).collect();
-        scans.keep(&path(0), Page { asked, etags });
+        scans.keep(THREAD, &path(0), Page { asked, etags });
         let later = asked + FRESH / 4;
-        assert_eq!(scans.follow(&path(1), "old", later), Answer::Confirmed(FRESH * 3 / 4));
-        assert_eq!(scans.follow(&path(1), "old", later), Answer::Ask, "a program that retries a lock");
-        assert_eq!(scans.follow(&path(2), "new", later), Answer::Ask);
-        assert_eq!(scans.follow(&path(3), "old", asked + FRESH), Answer::Ask);
-        assert_eq!(scans.follow(&path(4), "old", later), Answer::Ask);
+        assert_eq!(scans.follow(THREAD, &path(1), "old", later), Answer::Confirmed(FRESH * 3 / 4));
+        assert_eq!(
+            scans.follow(THREAD, &path(1), "old", later),
+            Answer::Ask,
+            "a program that retries a lock"
+        );
+        assert_eq!(scans.follow(THREAD, &path(2), "new", later), Answer::Ask);
+        assert_eq!(scans.follow(THREAD, &path(3), "old", asked + FRESH), Answer::Ask);
+        assert_eq!(scans.follow(THREAD, &path(4), "old", later), Answer::Ask);
+    }
+
+    /// Looks up `folder/a`, and keeps a page that lists `folder/b`.
+    fn begin(scans: &mut Scans, folder: usize, asked: Instant) {
+        let first = format!("{folder}/a");
+        scans.follow(THREAD, &first, "same", asked);
+        let etags = HashMap::from([(format!("{folder}/b"), "same".to_owned())]);
+        scans.keep(THREAD, &first, Page { asked, etags });
+    }
+
+    #[test]
+    fn a_page_answers_only_the_thread_that_scans() {
+        let (mut scans, now) = (Scans::default(), Instant::now());
+        begin(&mut scans, 0, now);
+        assert_eq!(scans.follow(THREAD + 1, "0/b", "same", now), Answer::Ask);
+        assert_eq!(scans.follow(THREAD, "0/b", "same", now), Answer::Confirmed(FRESH));
+    }
+
+    #[test]
+    fn past_the_limit_the_least_recently_used_folder_asks_the_store_again() {
+        let (mut scans, now) = (Scans::default(), Instant::now());
+        (0..MOST_FOLDERS).for_each(|folder| begin(&mut scans, folder, now));
+        scans.follow(THREAD, "0/a", "same", now);
+        begin(&mut scans, MOST_FOLDERS, now);
+        // The page of the dropped folder arrives late.
+        scans.keep(THREAD, "1/a", Page { asked: now, etags: [("1/b".to_owned(), "same".to_owned())].into() });
+        assert_eq!(scans.0.len(), MOST_FOLDERS);
+        for folder in (0..=MOST_FOLDERS).filter(|folder| *folder != 1) {
+            assert_eq!(scans.follow(THREAD, &format!("{folder}/b"), "same", now), Answer::Confirmed(FRESH));
+        }
+        assert_eq!(scans.follow(THREAD, "1/b", "same", now), Answer::Ask);
     }
 }

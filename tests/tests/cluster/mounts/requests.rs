@@ -42,6 +42,10 @@ async fn a_create_takes_two_requests_and_a_delete_in_a_scan_one() -> Result<()> 
     }
     node.put("020", "changed").await?;
     ensure!(fs::read(path(20))? == b"changed");
+    // Another thread can take a lock file that the page still lists.
+    node.client().delete(node.file_url("021")).send().await?.error_for_status()?;
+    let lock = path(21);
+    std::thread::spawn(move || File::create_new(lock).map(drop)).join().expect("it does not panic")?;
 
     tokio::time::sleep(EXPIRY).await;
     take(&relay);
