@@ -1,5 +1,6 @@
 //! Requests signed as S3 does it: AWS Signature Version 4, with an unsigned body.
 
+use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use reqwest::{Method, RequestBuilder};
@@ -13,6 +14,9 @@ pub struct Key {
     /// Its secret.
     pub secret: String,
 }
+
+/// In the order in which they are signed.
+type Headers = BTreeMap<&'static str, String>;
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
@@ -49,14 +53,44 @@ pub fn request_at(
     query: &str,
     key: &Key,
 ) -> RequestBuilder {
+    let headers = sign(now, &method, url, path, query, None, key);
+    let query = if query.is_empty() { String::new() } else { format!("?{query}") };
+    with_headers(client.request(method, format!("{url}{path}{query}")), headers)
+}
+
+/// A `CopyObject` between two plain paths.
+pub fn copy(client: &reqwest::Client, url: &str, from: &str, to: &str, key: &Key) -> RequestBuilder {
+    let headers = sign(SystemTime::now(), &Method::PUT, url, to, "", Some(from), key);
+    with_headers(client.put(format!("{url}{to}")), headers)
+}
+
+fn with_headers(request: RequestBuilder, headers: Headers) -> RequestBuilder {
+    headers.into_iter().fold(request, |request, (name, value)| request.header(name, value))
+}
+
+/// The signed headers of a request, and its `Authorization`.
+fn sign(
+    now: SystemTime,
+    method: &Method,
+    url: &str,
+    path: &str,
+    query: &str,
+    copy_source: Option<&str>,
+    key: &Key,
+) -> Headers {
     // 2026-03-01T12:00:00.000Z
     let now = kepler_protocol::time::UnixMillis::from(now).to_string();
     let time = now[..19].replace(['-', ':'], "") + "Z";
     let (day, host) = (&time[..8], url.split("//").last().unwrap_or_default());
-    let signed = "host;x-amz-content-sha256;x-amz-date";
-    let canonical = format!(
-        "{method}\n{path}\n{query}\nhost:{host}\nx-amz-content-sha256:UNSIGNED-PAYLOAD\nx-amz-date:{time}\n\n{signed}\nUNSIGNED-PAYLOAD"
-    );
+    let mut headers = Headers::from([
+        ("host", host.to_owned()),
+        ("x-amz-content-sha256", "UNSIGNED-PAYLOAD".to_owned()),
+        ("x-amz-date", time.clone()),
+    ]);
+    headers.extend(copy_source.map(|source| ("x-amz-copy-source", source.to_owned())));
+    let signed = headers.keys().copied().collect::<Vec<_>>().join(";");
+    let lines: Vec<String> = headers.iter().map(|(name, value)| format!("{name}:{value}")).collect();
+    let canonical = format!("{method}\n{path}\n{query}\n{}\n\n{signed}\nUNSIGNED-PAYLOAD", lines.join("\n"));
     let scope = format!("{day}/us-east-1/s3/aws4_request");
     let text = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", hex(&Sha256::digest(canonical)));
     let keys = [day, "us-east-1", "s3", "aws4_request"];
@@ -69,10 +103,8 @@ pub fn request_at(
         "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders={signed}, Signature={signature}",
         key.id
     );
-    let query = if query.is_empty() { String::new() } else { format!("?{query}") };
-    client
-        .request(method, format!("{url}{path}{query}"))
-        .header("authorization", authorization)
-        .header("x-amz-content-sha256", "UNSIGNED-PAYLOAD")
-        .header("x-amz-date", time)
+    headers.insert("authorization", authorization);
+    // The client sends it.
+    headers.remove("host");
+    headers
 }

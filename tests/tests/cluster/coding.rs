@@ -4,6 +4,7 @@ mod clients;
 mod conversion;
 mod operators;
 mod repair;
+mod s3;
 mod survey;
 
 use anyhow::{Result, ensure};

@@ -23,13 +23,13 @@ use crate::healing::{MIB, metric, with};
 /// Two full chunks, and a third whose last data shard is padded. Even at 8+3 its shards are large enough to be files.
 const SIZE: usize = 2 * MIB + 600_001;
 
-struct File {
-    name: String,
-    bytes: Bytes,
+pub(super) struct File {
+    pub name: String,
+    pub bytes: Bytes,
 }
 
 impl File {
-    fn new(name: &str, seed: u64, size: usize) -> Self {
+    pub fn new(name: &str, seed: u64, size: usize) -> Self {
         Self { name: name.to_owned(), bytes: random_bytes(seed, size) }
     }
 
@@ -77,7 +77,7 @@ impl File {
             })
     }
 
-    async fn until_coded(&self, cluster: &Cluster, scheme: Scheme) -> Result<()> {
+    pub async fn until_coded(&self, cluster: &Cluster, scheme: Scheme) -> Result<()> {
         let coded =
             eventually("the file is shards alone", deadline(), async || self.is_coded(cluster, scheme));
         coded
@@ -107,7 +107,7 @@ impl File {
     }
 }
 
-async fn start(nodes: usize, scheme: Scheme) -> Result<Cluster> {
+pub(super) async fn start(nodes: usize, scheme: Scheme) -> Result<Cluster> {
     // Without m nodes, one more that is wrongly declared dead makes a chunk unreadable.
     let cluster = Cluster::start_with(nodes, &with(&[("SWIM_PERIOD_MS", "500")])).await?;
     set_redundancy(&cluster, &scheme.to_string()).await?;
