@@ -351,4 +351,6 @@ pub fn lacks_shards(holders: &[Holder]) -> bool {
 }
 
 #[cfg(test)]
+mod schedules;
+#[cfg(test)]
 mod tests;
