@@ -33,6 +33,27 @@ type Listing = Vec<Vec<Option<Shard>>>;
 #[derive(Default)]
 pub(super) struct Located(Mutex<BTreeMap<ChunkId, (Instant, Vec<Holder>)>>);
 
+impl Located {
+    /// Keeps the holders of the readable chunks among `ids`. At the limit, all earlier results are dropped.
+    fn remember(&self, now: Instant, ids: &[ChunkId], found: Vec<Vec<Holder>>) {
+        let mut located = self.0.lock();
+        if located.len() + ids.len() > MOST_REMEMBERED {
+            located.clear();
+        }
+        for (id, holders) in ids.iter().zip(found).take(MOST_REMEMBERED) {
+            match retrieval::is_readable(&holders) {
+                true => located.insert(*id, (now, holders)),
+                false => located.remove(id),
+            };
+        }
+    }
+
+    fn recall(&self, now: Instant, id: ChunkId) -> Option<Vec<Holder>> {
+        let located = self.0.lock();
+        located.get(&id).filter(|(at, _)| now.since(*at) < REMEMBERED_FOR).map(|(_, holders)| holders.clone())
+    }
+}
+
 /// What a lookup found of one chunk.
 pub(super) struct Lookup {
     pub holders: Vec<Holder>,
@@ -87,8 +108,7 @@ impl Chunks {
 
     /// The holders that a recent lookup has found.
     pub(super) fn was_located(&self, id: ChunkId) -> Option<Vec<Holder>> {
-        let (now, located) = (self.handles.store.now(), self.shared.located.0.lock());
-        located.get(&id).filter(|(at, _)| now.since(*at) < REMEMBERED_FOR).map(|(_, holders)| holders.clone())
+        self.shared.located.recall(self.handles.store.now(), id)
     }
 
     /// Looks up a chunk for a reader, and with it those that the reader wants next. Once the chunk is readable, silent members
@@ -116,21 +136,8 @@ impl Chunks {
             }
         }
         let lookup = Lookup { holders: found[0].clone(), is_complete: is_complete && answers.is_empty() };
-        self.remember(ids, found);
+        self.shared.located.remember(self.handles.store.now(), ids, found);
         lookup
-    }
-
-    fn remember(&self, ids: &[ChunkId], found: Vec<Vec<Holder>>) {
-        let (now, mut located) = (self.handles.store.now(), self.shared.located.0.lock());
-        if located.len() + ids.len() > MOST_REMEMBERED {
-            located.clear();
-        }
-        for (id, holders) in ids.iter().zip(found) {
-            match retrieval::is_readable(&holders) {
-                true => located.insert(*id, (now, holders)),
-                false => located.remove(id),
-            };
-        }
     }
 
     /// The reachable members other than this node.
@@ -165,5 +172,46 @@ fn copies(held: impl Iterator<Item = bool>) -> Listing {
 fn add(found: &mut [Vec<Holder>], node: NodeId, listing: Listing) {
     for (holders, pieces) in found.iter_mut().zip(listing) {
         holders.extend(pieces.into_iter().map(|shard| (node, shard)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kepler_protocol::chunk::Codec;
+
+    use super::*;
+
+    const NOW: Instant = Instant::ZERO;
+
+    fn ids(count: usize) -> Vec<ChunkId> {
+        (0..count).map(|number| ChunkId::of(Codec::Raw, &number.to_le_bytes())).collect()
+    }
+
+    fn copy() -> Vec<Holder> {
+        vec![("a".parse().expect("a node id"), None)]
+    }
+
+    #[test]
+    fn lookups_beyond_the_limit_replace_the_earlier_ones() {
+        let ids = ids(3 * MOST_REMEMBERED);
+        for batch in [1, 65, MOST_REMEMBERED + 1] {
+            let located = Located::default();
+            for ids in ids.chunks(batch) {
+                located.remember(NOW, ids, vec![copy(); ids.len()]);
+                assert!(located.0.lock().len() <= MOST_REMEMBERED, "in batches of {batch}");
+                assert_eq!(located.recall(NOW, ids[0]), Some(copy()), "the latest lookup is kept");
+            }
+            assert_eq!(located.recall(NOW, ids[0]), None);
+        }
+    }
+
+    #[test]
+    fn holders_are_forgotten_after_a_while_or_when_a_lookup_finds_too_few() {
+        let (located, ids) = (Located::default(), ids(1));
+        located.remember(NOW, &ids, vec![copy()]);
+        assert_eq!(located.recall(NOW + REMEMBERED_FOR / 2, ids[0]), Some(copy()));
+        assert_eq!(located.recall(NOW + REMEMBERED_FOR, ids[0]), None);
+        located.remember(NOW, &ids, vec![Vec::new()]);
+        assert_eq!(located.recall(NOW, ids[0]), None);
     }
 }
