@@ -125,6 +125,15 @@ fn explain(roster: &Roster, health: &Health, members: &Members<'_>, margin: i64,
             ));
         }
     }
+    let full: BTreeSet<NodeId> =
+        members.up.iter().filter(|n| n.room_left.is_some()).map(|n| n.node).collect();
+    if redundancy.scheme().is_some() && !full.is_empty() {
+        findings.note(format!(
+            "no other node takes the shards that belong on {}: until there is room, those are not rebuilt, and their \
+             chunks are written as copies and not converted",
+            listed(&full)
+        ));
+    }
     if health.unconverted > 0 {
         let pieces = count(health.unconverted, "copy or shard|copies and shards");
         let (bytes, are) = (ByteSize(health.unconverted_bytes), verb(health.unconverted, "is", "are"));

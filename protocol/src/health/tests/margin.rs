@@ -100,3 +100,13 @@ fn the_margin_of_copies_does_not_change_the_status() {
     assert_eq!(verdict(&health(3, &[2], |_, _| ())), (Some(1), Degraded));
     assert_eq!(health(9, &[6, 7, 8], |_, _| ()).margin, None);
 }
+
+#[test]
+fn a_full_node_of_a_coded_cluster_is_named_with_what_becomes_of_its_shards() {
+    for (redundancy, is_said) in [("2+1", true), ("copies", false)] {
+        let health =
+            coded(redundancy, 4, &[], |node, _| node.room_left = (node.node == id("n2")).then_some(0));
+        let says = |reason: &String| reason.starts_with("no other node takes the shards that belong on n2:");
+        assert_eq!((health.status, health.reasons.iter().any(says)), (Degraded, is_said), "{redundancy}");
+    }
+}
