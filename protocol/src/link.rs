@@ -49,7 +49,7 @@ const PENALTY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_se
 const LATE_COPIES: u32 = 3;
 const LATE_APART: Duration = Duration::from_millis(750);
 
-/// How long a peer counts as lagging after its last late copy.
+/// How long a peer counts as lagging after its last late copy, and gets no shards of writes after a late shard.
 const LAGGING_FOR: Duration = Duration::from_secs(60);
 
 /// Which way bytes go, as seen from this node.
@@ -161,6 +161,8 @@ pub struct Link {
     read_failed: Option<Instant>,
     /// Late copies in a row, and when the last one was counted.
     late: Option<(u32, Instant)>,
+    /// When a write gave up waiting for the peer's shard.
+    late_shard: Option<Instant>,
 }
 
 impl Link {
@@ -275,6 +277,7 @@ impl Link {
 
     /// The peer stored a copy, in time for the write or later than a write waits for a straggler.
     pub fn handle_copy(&mut self, now: Instant, in_time: bool) {
+        self.late_shard = self.late_shard.filter(|_| !in_time);
         self.late = match self.late {
             _ if in_time => None,
             Some((_, last)) if now.since(last) < LATE_APART => self.late,
@@ -287,6 +290,17 @@ impl Link {
     /// its copies, and the first one that is in time ends this.
     pub fn is_lagging(&self, now: Instant) -> bool {
         self.late.is_some_and(|(count, last)| count >= LATE_COPIES && now.since(last) < LAGGING_FOR)
+    }
+
+    /// A write fell back to copies because the peer was too late with its shard.
+    pub const fn handle_late_shard(&mut self, now: Instant) {
+        self.late_shard = Some(now);
+    }
+
+    /// Whether writes go to copies at once instead of waiting for the peer's shard. A copy that is in time ends this. Late
+    /// copies do not cause it: a write can do without a copy, but needs every shard, so it waits much longer for one.
+    pub fn is_left_out_of_stripes(&self, now: Instant) -> bool {
+        self.late_shard.is_some_and(|at| now.since(at) < LAGGING_FOR)
     }
 
     fn bytes_in(&self, direction: Direction, time: Duration) -> u64 {

@@ -27,7 +27,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A straggler that keeps receiving is waited for this many times as long as the majority took. Peers that share an uplink
 /// end within that; a much slower one must not set the pace of the write.
-pub const STRAGGLER_PATIENCE: u32 = 2;
+const STRAGGLER_PATIENCE: u32 = 2;
 
 /// How often a node that failed is tried again where no other is left to try.
 const RETRIES: u32 = 2;

@@ -176,6 +176,13 @@ impl Homes {
         run("tc", &["-n", &self.edge(home), "-batch", "-"], &line).map(drop)
     }
 
+    /// Limits what a home receives in the same way.
+    pub fn limit_downlink(&self, home: usize, megabits: u32) -> Result<()> {
+        let line =
+            format!("qdisc replace dev port{home} root tbf rate {megabits}mbit burst 32k latency 100ms\n");
+        run("tc", &["-n", &self.internet(), "-batch", "-"], &line).map(drop)
+    }
+
     /// Bytes that a home has sent to the internet, headers included.
     pub fn uplink_bytes(&self, home: usize) -> Result<u64> {
         let json = run("ip", &["-n", &self.edge(home), "-s", "-j", "link", "show", "wan"], "")?;

@@ -4,6 +4,9 @@
 //! hold distinct shards, the chunk is a deduplication hit. Otherwise every owner must answer and store its shard. Any other
 //! course ends in [`Outcome::Copies`], and the writer places copies, which the replicator converts later. So a degraded
 //! cluster never writes without redundancy.
+//!
+//! A fallback costs the uplink the chunk once or twice more, so an owner is given up only if it has stalled, or if it is many
+//! times slower than the others.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -12,15 +15,23 @@ use super::is_codable;
 use super::stripe::{Layout, Piece, Stripe};
 use crate::api::Durability;
 use crate::chunk::ChunkId;
+use crate::link::{Direction, Link};
 use crate::node_id::NodeId;
 use crate::planted::Bug;
 use crate::roster::Roster;
-use crate::shard::{Scheme, Shard};
+use crate::shard::{Redundancy, Scheme, Shard};
 use crate::time::Instant;
-use crate::view::View;
+use crate::view::{State, View};
 
 /// How long an owner may make no progress before the write goes on without it.
 const STALL: Duration = Duration::from_secs(2);
+
+/// The same for a distant link, which pauses for seconds when it is full and loses packets, and for this node's disk, where a
+/// shard waits behind other writes and reports no progress.
+const LONG_STALL: Duration = Duration::from_secs(5);
+
+/// How many times slower than the others an owner may be and still set the pace of the write.
+const TOLERATED_SLOWDOWN: u32 = 10;
 
 /// What to send to an owner, which may be this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,52 +51,103 @@ pub enum Outcome {
     Copies,
 }
 
-/// The way of one chunk to its shard owners.
+/// The placement of one chunk on its shard owners.
 ///
 /// It is driven like [`crate::quorum::Placement`]. For a hit no [`Transmit::Shard`] comes, so the chunk's bytes are needed
-/// only with the first one.
+/// only with the first one. A driver without deadlines reports neither links nor time.
 #[derive(Clone, Debug)]
 pub struct Placement {
+    me: NodeId,
     scheme: Scheme,
     layout: Layout,
     durability: Durability,
     stripe: Stripe,
-    /// The owners that are waited for, each with the time of its last progress.
-    open: BTreeMap<NodeId, Instant>,
+    /// The owners that are waited for.
+    open: BTreeMap<NodeId, Awaited>,
+    /// The links to the other owners, as last reported.
+    links: BTreeMap<NodeId, Link>,
     is_sending: bool,
+    /// The owners that have acknowledged a shard.
+    stored: Vec<NodeId>,
+    /// When k of them had.
+    readable_at: Option<Instant>,
+    progressed: Instant,
+    stragglers: Vec<NodeId>,
     transmits: VecDeque<(NodeId, Transmit)>,
     outcome: Option<Outcome>,
 }
 
+/// A request that an owner has not answered.
+#[derive(Clone, Copy, Debug)]
+struct Awaited {
+    /// The time of its last progress.
+    moved: Instant,
+    /// The most bytes that were queued on the link meanwhile. The request shares the link with them.
+    backlog: u64,
+    is_suspect: bool,
+}
+
 impl Placement {
-    /// Begins to place a chunk of `size` bytes. `None` if it is stored as copies in any case.
+    /// Begins to place a chunk of `size` bytes from the node `me`. `None` if it is stored as copies in any case.
     pub fn new(
         now: Instant,
+        me: NodeId,
         chunk: ChunkId,
         size: u64,
         durability: Durability,
         roster: &Roster,
         view: &View,
     ) -> Option<Self> {
-        let redundancy = roster.redundancy();
-        let scheme =
-            redundancy.scheme().filter(|_| durability != Durability::Fast && is_codable(&chunk, size))?;
+        let is_coded = durability != Durability::Fast && is_codable(&chunk, size);
+        let scheme = roster.redundancy().scheme().filter(|_| is_coded)?;
+        Self::with_scheme(now, me, chunk, scheme, durability, view)
+    }
+
+    /// The same under any scheme, to find a hit among the shards of an earlier one. `None` if the ring is too small for a hit.
+    pub fn with_scheme(
+        now: Instant,
+        me: NodeId,
+        chunk: ChunkId,
+        scheme: Scheme,
+        durability: Durability,
+        view: &View,
+    ) -> Option<Self> {
         let owners = view.ring().spread(chunk.key(), scheme.width());
-        (owners.len() > scheme.data()).then(|| Self {
+        let awaited = |owner: &NodeId| {
+            let is_suspect = view.member(owner).is_some_and(|member| member.state == State::Suspect);
+            (*owner, Awaited { moved: now, backlog: 0, is_suspect })
+        };
+        (owners.len() >= hit_needs(scheme, durability)).then(|| Self {
+            me,
             scheme,
             durability,
             stripe: Stripe::new(chunk),
-            open: owners.iter().map(|owner| (*owner, now)).collect(),
+            open: owners.iter().map(awaited).collect(),
+            links: BTreeMap::new(),
             is_sending: false,
+            stored: Vec::new(),
+            readable_at: None,
+            progressed: now,
+            stragglers: Vec::new(),
             transmits: owners.iter().map(|owner| (*owner, Transmit::Refer)).collect(),
-            layout: Layout { redundancy, owners, wanted: scheme.width() },
+            layout: Layout { redundancy: Redundancy::Coded(scheme), owners, wanted: scheme.width() },
             outcome: None,
         })
+    }
+
+    /// The chunk.
+    pub const fn chunk(&self) -> ChunkId {
+        self.stripe.chunk()
     }
 
     /// The scheme that the chunk is coded with.
     pub const fn scheme(&self) -> Scheme {
         self.scheme
+    }
+
+    /// The owners other than this node.
+    pub fn peers(&self) -> Vec<NodeId> {
+        self.layout.owners.iter().copied().filter(|owner| *owner != self.me).collect()
     }
 
     /// The next message to send.
@@ -105,41 +167,114 @@ impl Placement {
     /// An owner has its shard, synced to its disk.
     pub fn handle_ack(&mut self, now: Instant, node: NodeId) {
         if self.is_sending && self.open.remove(&node).is_some() {
+            self.progressed = now;
+            self.stored.push(node);
+            if self.stored.len() == self.scheme.data() {
+                self.readable_at = Some(now);
+            }
             self.decide(now);
         }
     }
 
-    /// An owner did not answer or did not take its shard, or is too slow to be asked.
+    /// An owner did not answer or did not take its shard.
     pub fn handle_failure(&mut self, now: Instant, node: NodeId) {
         if self.open.remove(&node).is_none() {
             return;
         }
+        self.transmits.retain(|(to, _)| *to != node);
         if self.is_sending { self.end(Outcome::Copies) } else { self.decide(now) }
     }
 
-    /// Work for `node` made progress at the instant `at`: on this chunk, or on those that it is queued behind.
-    pub fn handle_progress(&mut self, at: Instant, node: NodeId) {
-        if let Some(moved) = self.open.get_mut(&node) {
-            *moved = at.max(*moved);
+    /// The shard for `node` leaves only now, because the chunk had to be fetched and encoded first.
+    pub fn handle_sent(&mut self, now: Instant, node: NodeId) {
+        self.note_progress(now, node);
+    }
+
+    /// What is known now of the link to one of [`Placement::peers`]. Report each before the first transmit and before
+    /// [`Placement::handle_timeout`]. Any chunk that moves on the link counts as progress, because the request queues behind it.
+    pub fn handle_link(&mut self, now: Instant, node: NodeId, link: &Link) {
+        self.links.insert(node, *link);
+        let half = link.half(Direction::Send);
+        if let Some(awaited) = self.open.get_mut(&node) {
+            awaited.backlog = awaited.backlog.max(half.queued);
+        }
+        if let Some(at) = half.moved {
+            self.note_progress(at, node);
+        }
+        if !self.is_sending && link.is_left_out_of_stripes(now) {
+            self.handle_failure(now, node);
         }
     }
 
     /// Time has passed.
     pub fn handle_timeout(&mut self, now: Instant) {
-        let stalled = self.open.iter().filter(|(_, moved)| **moved + STALL <= now);
-        for node in stalled.map(|(node, _)| *node).collect::<Vec<_>>() {
+        let overdue: Vec<NodeId> =
+            self.deadlines().filter(|(_, due)| *due <= now).map(|(node, _)| node).collect();
+        for node in overdue {
+            if self.readable_at.is_some() && node != self.me {
+                self.stragglers.push(node);
+            }
             self.handle_failure(now, node);
         }
     }
 
     /// When to call [`Placement::handle_timeout`]; `None` once it is over.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.open.values().min().map(|moved| *moved + STALL)
+        self.deadlines().map(|(_, due)| due).min()
     }
 
     /// How it ended, once it has.
     pub const fn outcome(&self) -> Option<&Outcome> {
         self.outcome.as_ref()
+    }
+
+    /// The peers that were given up although k owners had stored their shards. Tell their links
+    /// ([`Link::handle_late_shard`]), so that the next chunks do not wait for them.
+    pub fn stragglers(&self) -> &[NodeId] {
+        &self.stragglers
+    }
+
+    /// Whether an owner has stored a shard. After a fallback that shard is part of an incomplete stripe.
+    pub const fn has_stored(&self) -> bool {
+        !self.stored.is_empty()
+    }
+
+    /// When a request last made progress.
+    pub const fn progressed(&self) -> Instant {
+        self.progressed
+    }
+
+    fn note_progress(&mut self, at: Instant, node: NodeId) {
+        if let Some(awaited) = self.open.get_mut(&node) {
+            awaited.moved = awaited.moved.max(at);
+            self.progressed = self.progressed.max(at);
+        }
+    }
+
+    /// When each owner that is waited for is given up.
+    fn deadlines(&self) -> impl Iterator<Item = (NodeId, Instant)> {
+        self.open.iter().map(|(node, awaited)| {
+            let stalls = awaited.moved + self.patience(*node, awaited);
+            (*node, self.falls_behind(*node, awaited).map_or(stalls, |behind| behind.min(stalls)))
+        })
+    }
+
+    /// How long an owner may make no progress. A suspect is still asked, because a full link delays probes too.
+    fn patience(&self, node: NodeId, awaited: &Awaited) -> Duration {
+        let is_long = node == self.me || self.links.get(&node).is_some_and(Link::is_distant);
+        let patience = if is_long { LONG_STALL } else { STALL };
+        if awaited.is_suspect { patience / 2 } else { patience }
+    }
+
+    /// When a peer that keeps receiving has proved too slow; `None` while there is nothing to compare it with.
+    ///
+    /// The measure is how long the links that are done would need for the backlog on its link. Comparing the times of single
+    /// shards would not do: the queue forms on the slowest link, however little slower that is.
+    fn falls_behind(&self, node: NodeId, awaited: &Awaited) -> Option<Instant> {
+        let readable_at = self.readable_at.filter(|_| node != self.me)?;
+        let needs = |other: &NodeId| self.links.get(other)?.send_time(awaited.backlog);
+        let others_need = self.stored.iter().filter_map(needs).max()?;
+        Some(readable_at + self.patience(node, awaited) + others_need * TOLERATED_SLOWDOWN)
     }
 
     fn decide(&mut self, now: Instant) {
@@ -160,7 +295,7 @@ impl Placement {
         }
         self.is_sending = true;
         for slot in slots.iter().filter(|slot| slot.held.is_none()) {
-            self.open.insert(slot.node, now);
+            self.open.insert(slot.node, Awaited { moved: now, backlog: 0, is_suspect: false });
             self.transmits.extend(slot.piece.shard().map(|shard| (slot.node, Transmit::Shard(shard))));
         }
     }
@@ -174,7 +309,7 @@ impl Placement {
 
 /// How many holders of distinct shards must record a reference for a deduplication hit. With k+1 the chunk survives the
 /// loss of any one disk.
-pub fn hit_needs(scheme: Scheme, durability: Durability) -> usize {
+fn hit_needs(scheme: Scheme, durability: Durability) -> usize {
     match durability {
         _ if Bug::ReferenceMissesHolder.is_planted() => scheme.data(),
         Durability::All => scheme.width(),

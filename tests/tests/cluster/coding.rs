@@ -12,7 +12,7 @@ use kepler_protocol::api::RedundancyStatus;
 use kepler_tests::cluster::{Cluster, eventually};
 
 /// Changes the cluster's redundancy, and waits until every running node knows it.
-async fn set_redundancy(cluster: &Cluster, redundancy: &str) -> Result<()> {
+pub async fn set_redundancy(cluster: &Cluster, redundancy: &str) -> Result<()> {
     let change = async || {
         for node in cluster.nodes.iter().filter(|node| node.pid().is_some()) {
             let status: RedundancyStatus = node.json("/v1/cluster/redundancy").await?;

@@ -1,5 +1,6 @@
 //! Slow uplinks, a slow member and a full one: transfers take their time, and no byte is sent twice.
 
+mod coded;
 mod disks;
 mod distant;
 

@@ -2,6 +2,8 @@
 //!
 //! It runs the writers' [`Placement`], but as background traffic: throttled, and without a client's deadlines.
 
+use std::collections::BTreeSet;
+
 use futures::future::join_all;
 use kepler_protocol::api::Durability;
 use kepler_protocol::chunk::{Chunk, ChunkId};
@@ -29,24 +31,16 @@ impl Chunks {
     }
 
     async fn place_owed(&self, id: ChunkId, dot: Dot, chunk: Option<&Chunk>) -> bool {
-        let (now, roster) = (self.handles.store.now(), self.handles.roster_status.borrow().roster().cloned());
+        let (now, roster) =
+            (self.handles.swarm.links().now(), self.handles.roster_status.borrow().roster().cloned());
         // Without the chunk only existing shards can count, and those prove that it is large enough.
         let size = chunk.map_or(MIN_CODED_BYTES, |chunk| chunk.bytes().len() as u64);
-        let placement = roster
-            .and_then(|roster| Placement::new(now, id, size, Durability::Quorum, &roster, &self.view()));
+        let placement = roster.and_then(|roster| {
+            Placement::new(now, self.me(), id, size, Durability::Quorum, &roster, &self.view())
+        });
         let Some(mut placement) = placement else { return false };
         let scheme = placement.scheme();
-
-        let owners: Vec<NodeId> =
-            std::iter::from_fn(|| placement.poll_transmit()).map(|(node, _)| node).collect();
-        let answers =
-            join_all(owners.iter().map(|node| self.refer_shards_at(*node, vec![id], scheme, dot))).await;
-        for (node, answer) in owners.into_iter().zip(answers) {
-            match answer.and_then(|mut all| all.pop()) {
-                Some(shards) => placement.handle_referred(now, node, &shards),
-                None => placement.handle_failure(now, node),
-            }
-        }
+        self.refer_placements(std::slice::from_mut(&mut placement), dot, &BTreeSet::new()).await;
 
         let mut lacking: Vec<(NodeId, Shard)> = Vec::new();
         while let Some((node, Transmit::Shard(shard))) = placement.poll_transmit() {
@@ -67,9 +61,7 @@ impl Chunks {
             }
         }
         let Some(Outcome::Coded(holders)) = placement.outcome() else { return false };
-        if holders.len() < scheme.width() {
-            self.review(id.piece(scheme.shard(0)), holders);
-        }
+        self.note_coded(id, scheme, holders);
         true
     }
 }

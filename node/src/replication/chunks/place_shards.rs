@@ -1,9 +1,8 @@
 //! Places a leaf as shards. [`Placement`] decides whether that succeeds or the leaf falls back to copies; this file encodes,
-//! sends, and tells it how the owners progress.
+//! sends, and reports the answers and the state of the links.
 //!
 //! The whole chunk is dropped once it is encoded, so an upload holds only its shards. A fallback decodes it again.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -13,13 +12,11 @@ use kepler_protocol::api::Durability;
 use kepler_protocol::chunk::{Chunk, ChunkId};
 use kepler_protocol::coding::codec;
 use kepler_protocol::coding::placement::{Outcome, Placement, Transmit};
-use kepler_protocol::link::Direction;
+use kepler_protocol::link::Link;
 use kepler_protocol::node_id::NodeId;
-use kepler_protocol::quorum::STRAGGLER_PATIENCE;
-use kepler_protocol::shard::Shard;
+use kepler_protocol::shard::{Scheme, Shard};
 use kepler_protocol::time::Instant;
 use kepler_protocol::version::Dot;
-use kepler_protocol::view::State;
 use tracing::{debug, error};
 
 use super::{Chunks, PLACEMENT_DEADLINE, PlaceError, Placed, Source, Unavailable};
@@ -28,10 +25,7 @@ use crate::replication::Share;
 /// How often progress is looked at.
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 
-/// For this long a request to this node's disk counts as progress: under load it waits behind other writes.
-const LOCAL_PATIENCE: Duration = Duration::from_secs(3);
-
-/// The least time that copies get after shards have stalled.
+/// The least time that copies may go without progress after shards have stalled.
 const FALLBACK_WITHIN: Duration = Duration::from_secs(2);
 
 /// How an owner has answered.
@@ -48,7 +42,7 @@ enum Form {
     Coded(Vec<Chunk>),
 }
 
-/// The way of one leaf to the owners of its shards.
+/// One leaf that is being placed.
 struct Placing<'a> {
     chunks: &'a Chunks,
     id: ChunkId,
@@ -59,16 +53,6 @@ struct Placing<'a> {
     /// The memory for a stored chunk that had to be fetched; an upload has its own.
     share: Option<Share>,
     work: FuturesUnordered<BoxFuture<'a, (NodeId, Answer)>>,
-    /// The owners that are waited for.
-    open: BTreeSet<NodeId>,
-    /// The owners that have stored a shard.
-    stored: Vec<NodeId>,
-    /// When the references or the shards were sent.
-    sent: Instant,
-    /// When a request last made progress.
-    moved: Instant,
-    /// When an owner that is still receiving counts as late, once k shards are stored.
-    due: Option<Instant>,
 }
 
 impl Chunks {
@@ -86,8 +70,9 @@ impl Chunks {
     ) -> Result<Placed, PlaceError> {
         let (id, now) = (source.id(), self.handles.swarm.links().now());
         let roster = self.handles.roster_status.borrow().roster().cloned();
-        let machine =
-            roster.and_then(|roster| Placement::new(now, id, size as u64, durability, &roster, &self.view()));
+        let machine = roster.and_then(|roster| {
+            Placement::new(now, self.me(), id, size as u64, durability, &roster, &self.view())
+        });
         let Some(machine) = machine else { return self.place(source, dot, durability, within).await };
         let placing = Placing {
             chunks: self,
@@ -98,14 +83,18 @@ impl Chunks {
             form: Form::Whole(source),
             share: None,
             work: FuturesUnordered::new(),
-            open: BTreeSet::new(),
-            stored: Vec::new(),
-            sent: now,
-            moved: now,
-            due: None,
         };
         // Boxed, or each small chunk would carry the kilobytes of this future along.
         Box::pin(placing.run(durability, within)).await
+    }
+
+    /// The result of a placement that ended as shards on `holders`. If the stripe is incomplete, it asks for a review.
+    pub(super) fn note_coded(&self, id: ChunkId, scheme: Scheme, holders: &[NodeId]) -> Placed {
+        if holders.len() < scheme.width() {
+            self.review(id.piece(scheme.shard(0)), holders);
+        }
+        let progressed = Some(self.handles.store.now());
+        Placed { id, acked: holders.to_vec(), scheme: Some(scheme), owed: Vec::new(), progressed }
     }
 }
 
@@ -113,6 +102,7 @@ impl Placing<'_> {
     async fn run(mut self, durability: Durability, within: Duration) -> Result<Placed, PlaceError> {
         let (chunks, scheme) = (self.chunks, self.machine.scheme());
         chunks.handles.swarm.throttle().serves_client();
+        self.report_links();
         loop {
             while let Some((node, transmit)) = self.machine.poll_transmit() {
                 match transmit {
@@ -120,28 +110,19 @@ impl Placing<'_> {
                     Transmit::Shard(shard) => self.send(node, shard).await?,
                 }
             }
-            match self.machine.outcome().cloned() {
-                Some(Outcome::Coded(acked)) => {
-                    if acked.len() < scheme.width() {
-                        chunks.review(self.id.piece(scheme.shard(0)), &acked);
-                    }
-                    let progressed = Some(chunks.handles.store.now());
-                    return Ok(Placed {
-                        id: self.id,
-                        acked,
-                        scheme: Some(scheme),
-                        owed: Vec::new(),
-                        progressed,
-                    });
-                }
+            match self.machine.outcome() {
+                Some(Outcome::Coded(holders)) => return Ok(chunks.note_coded(self.id, scheme, holders)),
                 Some(Outcome::Copies) => return self.fall_back(durability, within).await,
                 None => {}
             }
             let answer = tokio::time::timeout(CHECK_EVERY, self.work.next()).await.ok().flatten();
-            self.report_progress();
+            self.report_links();
+            let now = self.now();
             match answer {
-                Some((node, answer)) => self.answered(node, answer),
-                None => self.check_owners(),
+                Some((node, Answer::Referred(shards))) => self.machine.handle_referred(now, node, &shards),
+                Some((node, Answer::Stored)) => self.machine.handle_ack(now, node),
+                Some((node, Answer::Failed)) => self.machine.handle_failure(now, node),
+                None => self.machine.handle_timeout(now),
             }
         }
     }
@@ -150,21 +131,13 @@ impl Placing<'_> {
         self.chunks.handles.swarm.links().now()
     }
 
-    /// Asks an owner to add the reference to its shards, unless it would hold the write up.
+    /// Asks an owner to add the reference to its shards.
     fn refer(&mut self, node: NodeId) {
-        let (chunks, now) = (self.chunks, self.now());
-        let is_suspect = chunks.view().member(&node).is_some_and(|member| member.state == State::Suspect);
-        if node != chunks.me()
-            && (is_suspect || chunks.handles.swarm.links().to(node).measured().is_lagging(now))
-        {
-            return self.machine.handle_failure(now, node);
-        }
-        let referring = chunks.refer_shards_at(node, vec![self.id], self.machine.scheme(), self.dot);
+        let referring = self.chunks.refer_shards_at(node, vec![self.id], self.machine.scheme(), self.dot);
         let answer = |referred: Option<Vec<Vec<Shard>>>| {
             referred.and_then(|mut all| all.pop()).map_or(Answer::Failed, Answer::Referred)
         };
         self.work.push(referring.map(move |referred| (node, answer(referred))).boxed());
-        self.open.insert(node);
     }
 
     async fn send(&mut self, node: NodeId, shard: Shard) -> Result<(), Unavailable> {
@@ -179,10 +152,7 @@ impl Placing<'_> {
             }
             (node, Answer::Failed)
         }));
-        self.open.insert(node);
-        // Fetching and encoding do not count against the owner.
-        (self.sent, self.moved) = (self.now(), self.now());
-        self.machine.handle_progress(self.sent, node);
+        self.machine.handle_sent(self.now(), node);
         Ok(())
     }
 
@@ -210,65 +180,20 @@ impl Placing<'_> {
         Ok(wanted)
     }
 
-    fn report_progress(&mut self) {
-        let (me, links, now) = (self.chunks.me(), self.chunks.handles.swarm.links(), self.now());
-        for node in &self.open {
-            if *node == me {
-                self.machine.handle_progress(now.min(self.sent + LOCAL_PATIENCE), me);
-            } else if let Some(at) = links.to(*node).moved(Direction::Send) {
-                self.machine.handle_progress(at, *node);
-                self.moved = self.moved.max(at);
-            }
+    fn report_links(&mut self) {
+        let (links, now) = (self.chunks.handles.swarm.links(), self.now());
+        for peer in self.machine.peers() {
+            self.machine.handle_link(now, peer, &links.to(peer).measured());
         }
-    }
-
-    fn answered(&mut self, node: NodeId, answer: Answer) {
-        let now = self.now();
-        self.open.remove(&node);
-        match answer {
-            Answer::Referred(shards) => self.machine.handle_referred(now, node, &shards),
-            Answer::Failed => self.machine.handle_failure(now, node),
-            Answer::Stored => {
-                if node != self.chunks.me() {
-                    let in_time = self.due.is_none_or(|due| now <= due);
-                    self.chunks
-                        .handles
-                        .swarm
-                        .links()
-                        .to(node)
-                        .record(|link, now| link.handle_copy(now, in_time));
-                }
-                self.moved = now;
-                self.stored.push(node);
-                if self.stored.len() == self.machine.scheme().data() {
-                    let patience =
-                        self.chunks.shared.ack_grace.max(now.since(self.sent) * STRAGGLER_PATIENCE);
-                    self.due = Some(now + patience);
-                }
-                self.machine.handle_ack(now, node);
-            }
-        }
-    }
-
-    /// Gives up on owners that have stalled, and on those that stay far behind the others.
-    fn check_owners(&mut self) {
-        let (me, links, now) = (self.chunks.me(), self.chunks.handles.swarm.links(), self.now());
-        if self.due.is_some_and(|due| due < now) {
-            for node in self.open.iter().filter(|node| **node != me) {
-                let link = links.to(*node);
-                link.record(|link, now| link.handle_copy(now, false));
-                if link.measured().is_lagging(now) {
-                    self.machine.handle_failure(now, *node);
-                }
-            }
-        }
-        self.machine.handle_timeout(now);
     }
 
     /// Places copies in the time that is left. Shards that are on their way to peers are given up.
     async fn fall_back(mut self, durability: Durability, within: Duration) -> Result<Placed, PlaceError> {
         let (chunks, id, scheme) = (self.chunks, self.id, self.machine.scheme());
-        let left = within.min(PLACEMENT_DEADLINE).saturating_sub(self.now().since(self.moved));
+        let left = within.min(PLACEMENT_DEADLINE).saturating_sub(self.now().since(self.machine.progressed()));
+        for node in self.machine.stragglers() {
+            chunks.handles.swarm.links().to(*node).record(Link::handle_late_shard);
+        }
         self.work.clear();
         let source = match self.form {
             Form::Whole(source) => source,
@@ -280,7 +205,7 @@ impl Placing<'_> {
         debug!(chunk = %id, "storing a chunk as copies, because not all owners took their shards");
         let mut placed =
             chunks.place(source, self.dot, durability, left.max(FALLBACK_WITHIN.min(within))).await?;
-        if !self.stored.is_empty() {
+        if self.machine.has_stored() {
             chunks.review(id, &placed.acked);
         }
         // The time that the shards took was no stall of the write.

@@ -9,8 +9,7 @@ use futures::future::join_all;
 use kepler_protocol::api::Durability;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::coding::is_codable;
-use kepler_protocol::coding::placement::hit_needs;
-use kepler_protocol::coding::stripe::{Layout, Piece, Stripe};
+use kepler_protocol::coding::placement::{Outcome, Placement, Transmit};
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::quorum::{self, Config};
 use kepler_protocol::shard::{Redundancy, Scheme, Shard};
@@ -63,6 +62,47 @@ impl Chunks {
             open.into_iter().zip(found).for_each(|(at, placed)| referred[at] = placed);
         }
         referred
+    }
+
+    /// Runs the first step of new placements under one scheme, with one request to each owner for all of them. The `skipped`
+    /// nodes count as failed. Returns those that were asked and did not answer.
+    pub(super) async fn refer_placements(
+        &self,
+        placements: &mut [Placement],
+        dot: Dot,
+        skipped: &BTreeSet<NodeId>,
+    ) -> Vec<NodeId> {
+        let Some(scheme) = placements.first().map(Placement::scheme) else { return Vec::new() };
+        let mut asked: BTreeMap<NodeId, Vec<usize>> = BTreeMap::new();
+        for (at, placement) in placements.iter_mut().enumerate() {
+            while let Some((owner, Transmit::Refer)) = placement.poll_transmit() {
+                asked.entry(owner).or_default().push(at);
+            }
+        }
+        let asking = asked.into_iter().map(|(node, places)| {
+            let ids: Vec<ChunkId> = places.iter().map(|at| placements[*at].chunk()).collect();
+            async move {
+                let referred = if skipped.contains(&node) {
+                    None
+                } else {
+                    self.refer_shards_at(node, ids, scheme, dot).await
+                };
+                (node, places, referred)
+            }
+        });
+        let answers = join_all(asking).await;
+        let (now, mut silent) = (self.handles.swarm.links().now(), Vec::new());
+        for (node, places, referred) in answers {
+            silent.extend((referred.is_none() && !skipped.contains(&node)).then_some(node));
+            let mut referred = referred.unwrap_or_default().into_iter();
+            for at in places {
+                match referred.next() {
+                    Some(shards) => placements[at].handle_referred(now, node, &shards),
+                    None => placements[at].handle_failure(now, node),
+                }
+            }
+        }
+        silent
     }
 
     /// Adds a reference to the shards of `scheme` on one node, which may be this one. `None` if that failed.
@@ -128,50 +168,21 @@ impl Referring<'_> {
         referred
     }
 
-    /// A chunk counts if [`hit_needs`] owners hold distinct shards of it.
+    /// A chunk counts if its [`Placement`] ends as a hit. Suspects are not asked, because nothing here would end the wait soon.
     async fn shards(&mut self, ids: &[ChunkId], scheme: Scheme) -> Vec<Option<Placed>> {
         let Self { chunks, dot, durability, .. } = *self;
-        let (view, needed) = (chunks.view(), hit_needs(scheme, durability));
-        if view.ring().len() < needed {
+        let (view, now) = (chunks.view(), chunks.handles.swarm.links().now());
+        let begin = |id: &ChunkId| Placement::with_scheme(now, chunks.me(), *id, scheme, durability, &view);
+        let Some(mut placements) = ids.iter().map(begin).collect::<Option<Vec<Placement>>>() else {
             return vec![None; ids.len()];
-        }
-        let layout = |id: &ChunkId| Layout {
-            redundancy: Redundancy::Coded(scheme),
-            owners: view.ring().spread(id.key(), scheme.width()),
-            wanted: scheme.width(),
         };
-        let layouts: Vec<Layout> = ids.iter().map(layout).collect();
-        let mut asked: BTreeMap<NodeId, Vec<usize>> = BTreeMap::new();
-        for (at, layout) in layouts.iter().enumerate() {
-            layout.owners.iter().for_each(|owner| asked.entry(*owner).or_default().push(at));
-        }
-        let is_suspect =
-            |node: &NodeId| view.member(node).is_some_and(|member| member.state == State::Suspect);
-        asked.retain(|node, _| !self.silent.contains(node) && !is_suspect(node));
-        let asking = asked.into_iter().map(async |(node, places)| {
-            let ids = places.iter().map(|at| ids[*at]).collect();
-            (node, places, chunks.refer_shards_at(node, ids, scheme, dot).await)
-        });
-        let mut stripes: Vec<Stripe> = ids.iter().map(|id| Stripe::new(*id)).collect();
-        for (node, places, referred) in join_all(asking).await {
-            self.silent.extend(referred.is_none().then_some(node));
-            for (at, shards) in places.into_iter().zip(referred.unwrap_or_default()) {
-                let piece = |shard| Piece { shard: Some(shard), references: 0, kept: true };
-                stripes[at].answer(node, shards.into_iter().map(piece).collect());
-            }
-        }
-        let placed = |(stripe, layout): (&Stripe, &Layout)| {
-            let slots = stripe.assign(layout).into_iter().filter(|slot| slot.held.is_some());
-            let (id, acked): (_, Vec<NodeId>) = (stripe.chunk(), slots.map(|slot| slot.node).collect());
-            if acked.len() < needed {
-                return None;
-            }
-            if acked.len() < scheme.width() {
-                chunks.review(id.piece(scheme.shard(0)), &acked);
-            }
-            let progressed = Some(chunks.handles.store.now());
-            Some(Placed { id, acked, scheme: Some(scheme), owed: Vec::new(), progressed })
+        let suspects = view.members().filter(|member| member.state == State::Suspect).map(|member| member.id);
+        let skipped: BTreeSet<NodeId> = suspects.chain(self.silent.iter().copied()).collect();
+        self.silent.extend(chunks.refer_placements(&mut placements, dot, &skipped).await);
+        let placed = |placement: &Placement| match placement.outcome()? {
+            Outcome::Coded(holders) => Some(chunks.note_coded(placement.chunk(), scheme, holders)),
+            Outcome::Copies => None,
         };
-        stripes.iter().zip(&layouts).map(placed).collect()
+        placements.iter().map(placed).collect()
     }
 }

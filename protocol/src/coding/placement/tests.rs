@@ -3,15 +3,20 @@ use crate::chunk::Codec;
 use crate::coding::MIN_CODED_BYTES;
 use crate::identity::{ClusterId, DatabaseId};
 use crate::roster::{Constants, Entry};
-use crate::shard::Redundancy;
-use crate::view::{Member, State};
+use crate::view::Member;
 
 const SCHEME: Scheme = Scheme::FourPlusTwo;
 const NOW: Instant = Instant::ZERO;
+const SHARD_BYTES: u64 = 2 << 20;
+const TICK: Duration = Duration::from_millis(50);
 
-/// A write in a cluster of six at 4+2, of which `alive` are on the ring.
+fn node(number: usize) -> NodeId {
+    format!("n{number}").parse().unwrap()
+}
+
+/// A write in a cluster of six at 4+2, of which `alive` are on the ring. The writer is no owner.
 fn begin(codec: Codec, size: u64, durability: Durability, alive: usize) -> Option<Placement> {
-    let ids: Vec<NodeId> = (0..6).map(|at| format!("n{at}").parse().unwrap()).collect();
+    let ids: Vec<NodeId> = (0..6).map(node).collect();
     let entry = Entry { key: [0; 32], database: DatabaseId([0; 16]), zone: None, capacity: 1 };
     let roster = Roster {
         number: 1,
@@ -25,7 +30,7 @@ fn begin(codec: Codec, size: u64, durability: Durability, alive: usize) -> Optio
         redundancy: Some(Redundancy::Coded(SCHEME)),
     };
     let view = View::new(1 << 30, ids[..alive].iter().map(|id| Member::sample(id.as_str(), State::Alive)));
-    Placement::new(NOW, ChunkId::of(codec, b"a"), size, durability, &roster, &view)
+    Placement::new(NOW, node(99), ChunkId::of(codec, b"a"), size, durability, &roster, &view)
 }
 
 /// A placement whose owners have answered from a word each: a digit is the shard held, `.` none, and `?` a failure.
@@ -102,16 +107,140 @@ fn a_write_is_coded_only_once_every_owner_has_acknowledged_its_shard() {
     assert_eq!(placement.poll_timeout(), None);
 }
 
+/// A write at 2+1 from n0, which is an owner like n1 and n2. Gossip sees n2 in the given state.
+fn at_home(now: Instant, state: State) -> Placement {
+    let members = [("n0", State::Alive), ("n1", State::Alive), ("n2", state)];
+    let view = View::new(1 << 30, members.map(|(id, state)| Member::sample(id, state)));
+    let chunk = ChunkId::of(Codec::Raw, b"a");
+    Placement::with_scheme(now, node(0), chunk, Scheme::TwoPlusOne, Durability::Quorum, &view).unwrap()
+}
+
+fn link(round_trip_ms: u64) -> Link {
+    let mut link = Link::default();
+    link.handle_ping(NOW, Duration::from_millis(round_trip_ms));
+    link
+}
+
+/// These owners answer that they hold no shard.
+fn hold_nothing(placement: &mut Placement, now: Instant, owners: &[usize]) {
+    owners.iter().for_each(|owner| placement.handle_referred(now, node(*owner), &[]));
+}
+
 #[test]
 fn a_slow_owner_is_waited_for_and_a_stalled_one_is_not() {
-    let (mut placement, sent) = referred(Durability::All, "01234.");
-    let mut now = NOW;
-    for _ in 0..100 {
-        now += STALL / 2;
-        placement.handle_progress(now, sent[0].0);
-        placement.handle_timeout(now);
+    for (round_trip_ms, patience) in [(1, STALL), (40, LONG_STALL), (300, LONG_STALL)] {
+        let (mut placement, sent) = referred(Durability::All, "01234.");
+        let (mut now, mut link) = (NOW, link(round_trip_ms));
+        for _ in 0..100 {
+            link.half_mut(Direction::Send).moved = Some(now);
+            now += patience - TICK;
+            placement.handle_link(now, sent[0].0, &link);
+            placement.handle_timeout(now);
+        }
+        assert_eq!((placement.outcome(), placement.poll_timeout()), (None, Some(now + TICK)));
+        placement.handle_timeout(now + TICK);
+        assert_eq!(placement.outcome(), Some(&Outcome::Copies));
     }
-    assert_eq!((placement.outcome(), placement.poll_timeout()), (None, Some(now + STALL)));
-    placement.handle_timeout(now + STALL);
-    assert_eq!(placement.outcome(), Some(&Outcome::Copies));
+}
+
+#[test]
+fn the_local_disk_is_waited_for_from_when_the_shard_is_encoded_and_is_no_straggler() {
+    let (mut placement, encoded) = (at_home(NOW, State::Alive), NOW + 10 * STALL);
+    hold_nothing(&mut placement, NOW, &[0, 1, 2]);
+    (0..3).for_each(|owner| placement.handle_sent(encoded, node(owner)));
+    (1..3).for_each(|owner| placement.handle_ack(encoded, node(owner)));
+    assert_eq!(placement.poll_timeout(), Some(encoded + LONG_STALL));
+    placement.handle_timeout(encoded + LONG_STALL);
+    assert_eq!((placement.outcome(), placement.stragglers()), (Some(&Outcome::Copies), &[][..]));
+    assert_eq!((placement.has_stored(), placement.progressed()), (true, encoded));
+}
+
+#[test]
+fn a_suspect_is_asked_with_less_patience_and_gets_its_shard_if_it_answers() {
+    let mut placement = at_home(NOW, State::Suspect);
+    assert_eq!(std::iter::from_fn(|| placement.poll_transmit()).count(), 3);
+    hold_nothing(&mut placement, NOW, &[0, 1]);
+    let mut silent = placement.clone();
+    silent.handle_timeout(NOW + STALL / 2);
+    assert_eq!((silent.outcome(), silent.stragglers()), (Some(&Outcome::Copies), &[][..]));
+    hold_nothing(&mut placement, NOW, &[2]);
+    assert_eq!(std::iter::from_fn(|| placement.poll_transmit()).count(), 3);
+    assert_eq!((placement.outcome(), placement.poll_timeout()), (None, Some(NOW + STALL)));
+}
+
+#[test]
+fn a_late_shard_leaves_its_owner_out_for_a_while_and_late_copies_do_not() {
+    let is_asked = |link: &Link, now: Instant| {
+        let mut placement = at_home(now, State::Alive);
+        placement.handle_link(now, node(2), link);
+        std::iter::from_fn(|| placement.poll_transmit()).any(|(owner, _)| owner == node(2))
+    };
+    let (mut link, mut now) = (link(40), NOW);
+    while !link.is_lagging(now) {
+        now += STALL;
+        link.handle_copy(now, false);
+    }
+    assert!(is_asked(&link, now));
+    link.handle_late_shard(now);
+    link.handle_copy(now + STALL, false);
+    assert!(!is_asked(&link, now + STALL));
+    assert!(is_asked(&link, now + Duration::from_secs(60)), "late copies do not prolong it");
+    link.handle_copy(now + STALL, true);
+    assert!(is_asked(&link, now + STALL));
+}
+
+/// Uploads 30 chunks, `depth` at a time, over links to n1 and n2 with these bytes a second. The shards on a link share it
+/// evenly. Returns the stragglers of the first chunk that falls back to copies, if one does.
+fn upload(rates: [u64; 2], round_trip_ms: u64, depth: usize) -> Option<Vec<NodeId>> {
+    let (mut now, mut links, mut chunks) = (NOW, [link(round_trip_ms); 2], 0..30);
+    // Each with the bytes that are still to be sent on the two links.
+    let mut writes: Vec<(Placement, [u64; 2])> = Vec::new();
+    loop {
+        while writes.len() < depth && chunks.next().is_some() {
+            let mut placement = at_home(now, State::Alive);
+            hold_nothing(&mut placement, now, &[0, 1, 2]);
+            placement.handle_ack(now, node(0));
+            links.iter_mut().for_each(|link| link.half_mut(Direction::Send).meter.begin(now));
+            writes.push((placement, [SHARD_BYTES; 2]));
+        }
+        if writes.is_empty() {
+            return None;
+        }
+        now += TICK;
+        for (at, link) in links.iter_mut().enumerate() {
+            let sharing = writes.iter().filter(|(_, left)| left[at] > 0).count() as u64;
+            link.half_mut(Direction::Send).queued = sharing * SHARD_BYTES;
+            for (placement, left) in writes.iter_mut().filter(|(_, left)| left[at] > 0) {
+                let bytes = left[at].min(rates[at] * TICK.as_millis() as u64 / 1000 / sharing);
+                let half = link.half_mut(Direction::Send);
+                half.meter.add(now, bytes);
+                half.moved = Some(now);
+                left[at] -= bytes;
+                if left[at] == 0 {
+                    half.meter.end();
+                    placement.handle_ack(now, node(at + 1));
+                }
+            }
+            writes.iter_mut().for_each(|(placement, _)| placement.handle_link(now, node(at + 1), link));
+        }
+        for (placement, _) in &mut writes {
+            placement.handle_timeout(now);
+            if placement.outcome() == Some(&Outcome::Copies) {
+                return Some(placement.stragglers().to_vec());
+            }
+        }
+        writes.retain(|(placement, _)| placement.outcome().is_none());
+    }
+}
+
+#[test]
+fn an_owner_that_is_a_few_times_slower_sets_the_pace_and_a_far_slower_one_does_not() {
+    for depth in [1, 3, 5, 12] {
+        for rates in [[125_000, 125_000], [1_500_000, 1_000_000], [2_000_000, 500_000], [2_000_000, 250_000]]
+        {
+            assert_eq!(upload(rates, 40, depth), None, "{rates:?}, {depth} at a time");
+        }
+        assert_eq!(upload([2_000_000, 50_000], 40, depth), Some(vec![node(2)]), "{depth} at a time");
+        assert_eq!(upload([500_000, 100_000_000], 1, depth), Some(vec![node(1)]), "{depth} at a time");
+    }
 }

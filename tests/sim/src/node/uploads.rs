@@ -12,6 +12,7 @@ use kepler_protocol::api::Durability;
 use kepler_protocol::catalog::command::Command;
 use kepler_protocol::catalog::storage::StorageError;
 use kepler_protocol::chunk::ChunkId;
+use kepler_protocol::link::Link;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::quorum::{self, Placement};
 use kepler_protocol::time::Instant;
@@ -43,6 +44,8 @@ struct Placing {
 pub(super) struct Uploads {
     placements: BTreeMap<u64, Placing>,
     codings: BTreeMap<u64, Coding>,
+    /// What writes have learnt of their peers. Chunks take no time here, so no throughput is measured.
+    links: BTreeMap<NodeId, Link>,
     last: u64,
     /// Writes whose second chunk is still to come.
     slow: VecDeque<(Instant, Upload, Progress)>,
@@ -183,6 +186,7 @@ impl Node {
     pub(super) fn placed(&mut self, room: &mut Room, now: Instant, id: u64, by: NodeId, stored: bool) {
         if let Some(Placing { placement, .. }) = self.uploads.placements.get_mut(&id) {
             if stored {
+                self.uploads.links.entry(by).or_default().handle_copy(now, true);
                 placement.handle_ack(now, by);
             } else {
                 placement.handle_failure(now, by);

@@ -10,10 +10,10 @@ use kepler_tests::homes::{Homes, Router};
 use super::{MIB, PATIENCE, large_chunks, owes_nothing};
 
 /// The writer is behind a router, whose queue it cannot see. The others can reach each other.
-const CONNECTED: [Router; 3] = [Router::PortForwarding, Router::None, Router::None];
+pub const CONNECTED: [Router; 3] = [Router::PortForwarding, Router::None, Router::None];
 
 /// Starts a node in each home, and then limits the uplinks.
-async fn start(homes: &mut Homes, megabits: u32, round_trip_ms: u64, chunk_mib: &str) -> Result<Cluster> {
+pub async fn start(homes: &mut Homes, megabits: u32, round_trip_ms: u64, chunk_mib: &str) -> Result<Cluster> {
     (0..3).try_for_each(|home| homes.delay(home, Duration::from_millis(round_trip_ms.div_ceil(4))))?;
     let mut cluster = homes.cluster(&[("CHUNK_SIZE_MB", chunk_mib)]).await?;
     cluster.nodes.iter_mut().try_for_each(Node::start)?;

@@ -38,10 +38,15 @@ impl Node {
         progress: Progress,
         chunk: ChunkId,
     ) {
-        let begin = |roster| Placement::new(now, chunk, CHUNK_BYTES, upload.durability, roster, &self.view);
-        let Some(placement) = self.replica.council().roster().and_then(begin) else {
+        let begin = |roster| {
+            Placement::new(now, self.seat.id, chunk, CHUNK_BYTES, upload.durability, roster, &self.view)
+        };
+        let Some(mut placement) = self.replica.council().roster().and_then(begin) else {
             return self.place_copies(room, now, upload, progress, chunk);
         };
+        for peer in placement.peers() {
+            placement.handle_link(now, peer, self.uploads.links.entry(peer).or_default());
+        }
         self.uploads.last += 1;
         let coding = Coding { upload, placement, progress, chunk, is_hit: true };
         self.uploads.codings.insert(self.uploads.last, coding);
@@ -95,6 +100,9 @@ impl Node {
         let any = !over.is_empty();
         for Coding { upload, placement, mut progress, chunk, is_hit } in over {
             let Some(Outcome::Coded(holders)) = placement.outcome() else {
+                for peer in placement.stragglers() {
+                    self.uploads.links.entry(*peer).or_default().handle_late_shard(clocks.now);
+                }
                 self.place_copies(room, clocks.now, upload, progress, chunk);
                 continue;
             };
