@@ -19,6 +19,7 @@ mod records;
 mod retention;
 mod s3_client;
 mod s3_locks;
+mod s3_parts;
 mod s3_versions;
 mod search;
 mod security;

@@ -104,6 +104,8 @@ impl Completion {
         let (asker, name) = (&self.asker, &self.upload.name);
         let tags = self.listed.iter().map(|(_, part)| part.e_tag.as_ref().map_or("", |tag| tag.value()));
         let mut sums = Sums { etag: whole_tag(tags), ..Sums::default() };
+        // Parts may be listed by number alone. Once they are deleted, only their count can be compared.
+        let mut knows_etag = self.listed.iter().all(|(_, part)| part.e_tag.is_some());
         let mut parts: Vec<ChosenPart> = self.listed.iter().map(|(number, _)| (*number, None)).collect();
         let mut precondition = Precondition::None;
         // A finished upload answers as before, whatever has become of the object.
@@ -112,6 +114,7 @@ impl Completion {
             let stored = asker.services.parts(&self.id).await.map_err(no_upload)?;
             if !stored.complete {
                 let mut found = self.find_parts(stored.parts).await?;
+                (sums.etag, knows_etag) = (whole_tag(found.iter().map(tag)), true);
                 sums.others = self.checksum(&mut found).await?.into_iter().collect();
                 sums.parts = Some(PartSizes::new(&found.iter().map(|part| part.size).collect::<Vec<_>>()));
                 parts = found.iter().map(|part| (part.number, Some(part.version))).collect();
@@ -139,7 +142,9 @@ impl Completion {
                 expiration: None,
             });
         };
-        let kept = Sums::read(&content).filter(|kept| kept.etag == sums.etag);
+        let count = format!("-{}", self.listed.len());
+        let ending = if knows_etag { &sums.etag } else { &count };
+        let kept = Sums::read(&content).filter(|kept| kept.etag.ends_with(ending));
         let kept = kept.ok_or_else(|| {
             s3_error!(InvalidPart, "The upload was already completed with different parts.")
         })?;
@@ -236,10 +241,11 @@ fn is_same_sum(ours: &str, announced: &str) -> bool {
 }
 
 /// The object's ETag: the MD5 of the parts' MD5s. It follows from the request alone, so it is known after the parts are gone.
-fn whole_tag<'a>(tags: impl ExactSizeIterator<Item = &'a str>) -> String {
+fn whole_tag(tags: impl ExactSizeIterator<Item = impl AsRef<str>>) -> String {
     let count = tags.len();
     let mut md5 = Md5::new();
     for tag in tags {
+        let tag = tag.as_ref();
         let digits = tag.split('-').next().unwrap_or_default();
         md5.update(hex::decode(digits).unwrap_or_else(|_| tag.as_bytes().to_vec()));
     }
