@@ -352,7 +352,7 @@ impl Blobs {
         unlinked
     }
 
-    /// Unlinks a file whose chunk the database places elsewhere. If that fails, the scan at the next start tries again.
+    /// Unlinks a file whose chunk the database places elsewhere. If that fails, the disk's next scan tries again.
     pub fn remove_second_file(&self, id: ChunkId, disk: DiskId) {
         let unlinked = match self.shares_folder(&id, disk) {
             Ok(true) => {
@@ -362,6 +362,9 @@ impl Blobs {
             Err(stalled) => Err(stalled.into()),
         };
         if let Err(error) = unlinked {
+            if Stalled::is_cause_of(&error) {
+                self.disks.update(disk, |state| state.needs_scan = true);
+            }
             warn!(chunk = %id, %disk, %error, "could not unlink a second file of a chunk");
         }
     }

@@ -140,6 +140,11 @@ impl Disk {
         gate.enter().ok_or(Stalled).inspect_err(|_| self.suspect())
     }
 
+    /// See [`Gate::has_failed`].
+    pub fn hangs(&self) -> bool {
+        self.gate.as_ref().is_some_and(|gate| gate.has_failed())
+    }
+
     /// A turn without waiting, for a file that is already open.
     pub fn join(&self) -> Turn {
         self.gate.as_ref().map(Gate::join).unwrap_or_default()

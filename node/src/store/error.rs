@@ -110,7 +110,7 @@ impl DiskError {
 
     /// Whether the error says nothing about the file: see [`is_transient`] and [`Stalled`].
     pub(super) fn is_transient(&self) -> bool {
-        is_transient(&self.source) || self.source.get_ref().is_some_and(|cause| cause.is::<Stalled>())
+        is_transient(&self.source) || Stalled::is_cause_of(&self.source)
     }
 }
 
@@ -118,6 +118,12 @@ impl DiskError {
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("the disk does not respond")]
 pub(super) struct Stalled;
+
+impl Stalled {
+    pub(super) fn is_cause_of(error: &io::Error) -> bool {
+        error.get_ref().is_some_and(|cause| cause.is::<Self>())
+    }
+}
 
 impl From<Stalled> for io::Error {
     fn from(stalled: Stalled) -> Self {

@@ -13,6 +13,9 @@ pub(super) const AT_ONCE: usize = 8;
 /// A disk is stalled if its gate is full and no operation has ended for this long.
 const STALLED_AFTER: Duration = Duration::from_secs(3);
 
+/// It has failed if that lasts this long. (Short in this crate's tests, which wait for it.)
+pub(super) const FAILED_AFTER: Duration = if cfg!(test) { STALLED_AFTER } else { Duration::from_secs(30) };
+
 /// The operations in progress on one disk.
 pub(super) struct Gate {
     traffic: Mutex<Traffic>,
@@ -50,6 +53,12 @@ impl Gate {
         }
         *traffic = Traffic { running: traffic.running + 1, moved: Instant::now() };
         Some(Turn(Some(self.clone())))
+    }
+
+    /// Whether it has been stalled for so long that the disk counts as failed.
+    pub fn has_failed(&self) -> bool {
+        let traffic = self.traffic.lock();
+        traffic.running >= AT_ONCE && traffic.moved.elapsed() >= FAILED_AFTER
     }
 
     /// Counts an operation that cannot be refused, even if the gate is full.

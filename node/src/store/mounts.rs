@@ -23,6 +23,7 @@ use self::probe::{Depth, Owner, Probed};
 use super::disk_set::{Disk, DiskSet};
 use super::error::{DiskCommandError, DiskError, OpenError};
 use super::file_system::FileSystem;
+use super::gate;
 use super::layout::{Layout, if_there, replace_file};
 use super::room::volume;
 
@@ -249,6 +250,11 @@ impl Mounts {
 
     fn accept(&self, Probed { found, cluster }: Probed, owner: &Owner) -> Found {
         let Found::Disk { id, .. } = found else { return found };
+        // A probe can succeed while other files hang. Without this, waits for the disk would never end.
+        if self.disks.get(id).is_some_and(|disk| disk.hangs()) {
+            let seconds = gate::FAILED_AFTER.as_secs();
+            return Found::Failed(format!("its reads and writes have not returned for {seconds} s"));
+        }
         match (owner.disks.get(&id), cluster) {
             (Some(Depth::Routine), _) => {}
             // The data directory was replaced. Its file `cluster` keeps any other cluster from collecting these chunks.

@@ -34,6 +34,8 @@ pub enum Looked {
     SetAside,
     /// The disk fails to give it; it stays.
     Unreadable,
+    /// It could not be tried, because its disk is stalled or the process lacks resources. Nothing is known of it.
+    Untried,
 }
 
 /// Where the scrub goes on.
@@ -80,9 +82,8 @@ impl Scrubber {
             // Another task has already replaced it.
             Ok(_) => Ok(Looked::Intact),
             Err(ReadError::Database(error)) => Err(error.into()),
-            Err(ReadError::Io(error)) if unreadable == Unreadable::Stays || error.is_transient() => {
-                Ok(Looked::Unreadable)
-            }
+            Err(ReadError::Io(error)) if error.is_transient() => Ok(Looked::Untried),
+            Err(ReadError::Io(_)) if unreadable == Unreadable::Stays => Ok(Looked::Unreadable),
             Err(ReadError::Corrupt(_) | ReadError::Missing(_) | ReadError::Io { .. }) => store.set_aside(id),
         };
         self.blobs.run_locked(&id, look).await.1
@@ -137,6 +138,8 @@ impl Scrubber {
                 Looked::Unreadable => step.unreadable.push(*id),
                 // Or it was deleted since the page was read.
                 Looked::Intact => {}
+                // The next pass reads it.
+                Looked::Untried => step.checked -= 1,
             }
         }
         // The next pass begins at the first chunk.

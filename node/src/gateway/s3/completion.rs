@@ -73,7 +73,7 @@ pub async fn complete(
             bucket: Some(bucket),
             key: Some(key),
             checksum_type: checksum_type(&sums),
-            e_tag: Some(etag(sums.etag.clone())),
+            e_tag: (!sums.etag.is_empty()).then(|| etag(sums.etag.clone())),
             version_id,
             expiration,
             ..CompleteMultipartUploadOutput::default()
@@ -136,6 +136,9 @@ impl Completion {
         let written = asker.unchecked().open(name, Some(receipt.version)).await.ok();
         let written = written.and_then(|file| Write::live(&file.version).zip(file.version.content));
         let Some((written, content)) = written else {
+            if !knows_etag {
+                sums.etag.clear();
+            }
             return Ok(Written {
                 sums,
                 version_id: receipt.version_id.map(|id| id.to_string()),
@@ -240,7 +243,7 @@ fn is_same_sum(ours: &str, announced: &str) -> bool {
     ours == announced || ours.split_once('-').is_some_and(|(sum, _)| sum == announced)
 }
 
-/// The object's ETag: the MD5 of the parts' MD5s. It follows from the request alone, so it is known after the parts are gone.
+/// The object's ETag: the MD5 of the parts' MD5s. A request that lists their ETags gives it after the parts are gone.
 fn whole_tag(tags: impl ExactSizeIterator<Item = impl AsRef<str>>) -> String {
     let count = tags.len();
     let mut md5 = Md5::new();

@@ -24,6 +24,9 @@ async fn parts_that_are_listed_without_etags_give_the_same_etag_as_with_them() {
             etag,
             "a repeat gets the same answer"
         );
+        s3.delete(&format!("/b/{key}")).await;
+        let late = values(&s3.ok(&request, &[], &parts).await, "ETag");
+        assert!(late == etag || late.is_empty() && !lists_etag, "after a delete: {late:?}");
         etag
     };
     let listed = upload("listed", "one", true).await;

@@ -168,7 +168,7 @@ impl Worker {
                 self.tell(Input::Lost(id));
             }
             Ok(Looked::Unreadable) => self.tell(Input::Unreadable(id)),
-            Ok(Looked::Intact) => {}
+            Ok(Looked::Intact | Looked::Untried) => {}
             Err(error) => warn!(chunk = %id, %error, "could not quarantine"),
         }
     }

@@ -483,12 +483,19 @@ async fn a_disk_that_hangs_keeps_few_slots_and_loses_no_chunk() {
         machine.fill(&store, &["data", "b"]).await;
         assert_eq!(machine.on("a").len(), on_a.len());
         let looked = store.scrubber().quarantine(on_a[1].id(), Unreadable::SetAside).await.unwrap();
-        assert_eq!(looked, Looked::Unreadable, "a file that was not read is not given up");
+        assert_eq!(looked, Looked::Untried, "a file that was not read is not given up");
+        store.disks().check().await.unwrap();
+        let failed = status(&store).await.into_iter().filter(|disk| disk.state == DiskState::Failed);
+        assert_eq!(
+            failed.map(|disk| disk.path).collect::<Vec<_>>(),
+            [machine.path("a").display().to_string()]
+        );
     };
     let patience = std::time::Duration::from_secs(120);
     tokio::time::timeout(patience, meanwhile).await.expect("the other disks keep working");
 
     drop(hang);
     assert_eq!(reads.count().await, AT_ONCE);
+    settle(&store).await;
     machine.assert_whole(&store).await;
 }
