@@ -24,6 +24,9 @@ const STALLED_AFTER: Duration = Duration::from_secs(900);
 /// Without a progress bar, progress is printed this often.
 const NOTE_EVERY: Duration = Duration::from_secs(10);
 
+/// After this long without progress, the likeliest cause is named.
+const EXPLAIN_AFTER: Duration = Duration::from_secs(20);
+
 /// How long the node may be away meanwhile, such as for a restart.
 const AWAY: Duration = Duration::from_secs(60);
 
@@ -72,8 +75,14 @@ async fn wait(client: &Client, output: &Output, mut status: RedundancyStatus) ->
     let goal = status.redundancy;
     let bar = output.progress(&format!("converting to {goal}"), Some(0));
     let (mut most, mut answered, mut progressed) = (0, Instant::now(), Instant::now());
-    let mut noted = Instant::now();
+    let (mut noted, mut has_explained) = (Instant::now(), false);
     while !status.complete {
+        if !has_explained && progressed.elapsed() >= EXPLAIN_AFTER {
+            has_explained = true;
+            let why = "pieces that were converted or moved lately are kept for about two minutes; \
+                       `kepler health` shows other causes of delay";
+            bar.suspend(|| output.note(why));
+        }
         if bar.is_hidden() && noted.elapsed() >= NOTE_EVERY {
             noted = Instant::now();
             output.note(&format!("converting to {goal}: {} left", size(status.unconverted_bytes)));
@@ -122,7 +131,11 @@ fn text(status: &RedundancyStatus) -> String {
             format!("{scheme}: {} shards of each large chunk, {copies} of small ones", scheme.width())
         }
     };
+    let is_short = status.margin.is_some_and(|margin| i64::from(margin) < status.tolerates as i64);
     let progress = match status.unconverted {
+        _ if status.complete && is_short => {
+            "nothing is left to convert, but the margin is not full: see `kepler health`".to_owned()
+        }
         _ if status.complete => "every chunk is stored this way".to_owned(),
         0 => "the members have not confirmed yet that every chunk is stored this way: see `kepler health`"
             .to_owned(),
@@ -155,6 +168,24 @@ mod tests {
         let args = Args::try_parse_from(words).map_err(|error| error.to_string())?;
         let Command::Cluster(Cluster::Redundancy(flags)) = args.command else { panic!("another command") };
         Ok(scheme(&flags.scheme).map_err(|error| error.to_string())?.map(|to| to.to_string()))
+    }
+
+    #[test]
+    fn a_conversion_that_ends_with_a_member_down_does_not_sound_like_full_protection() {
+        let with_margin = |margin| {
+            text(&RedundancyStatus {
+                redundancy: "2+1".parse().unwrap(),
+                copies: 3,
+                tolerates: 1,
+                margin: Some(margin),
+                unconverted: 0,
+                unconverted_bytes: 0,
+                complete: true,
+                plan: None,
+            })
+        };
+        assert!(with_margin(1).ends_with("every chunk is stored this way"));
+        assert!(with_margin(0).ends_with("the margin is not full: see `kepler health`"));
     }
 
     #[test]

@@ -65,7 +65,7 @@ fn text(line: &Value) -> String {
             let place = if lacking.is_empty() {
                 "too few members are up".to_owned()
             } else {
-                format!("missing on {}", list(&lacking))
+                format!("to be rebuilt on {}", list(&lacking))
             };
             format!("too few shards: chunk {cid} has {intact} of {wanted} at {scheme}; {place}")
         }
@@ -103,10 +103,14 @@ fn summary(total: &VerifyTotal) -> String {
     if total.files > 0 {
         text.push_str(&format!("; {} looked at", count(total.files, "file")));
     }
+    let (too_few, last) = match total.shards {
+        0 => ("with too few copies", "with a single copy"),
+        _ => ("with too few copies or shards", "with none to spare"),
+    };
     for (number, what) in [
         (total.bad_copies, "bad copies"),
-        (total.under_replicated, "with too few copies"),
-        (total.single_copy, "with a single copy"),
+        (total.under_replicated, too_few),
+        (total.single_copy, last),
         (total.missing, "missing"),
         (total.damaged, "files damaged"),
         (total.silent, "unreachable nodes"),

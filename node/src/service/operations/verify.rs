@@ -112,6 +112,8 @@ struct Run<'a> {
     ring: Ring,
     total: VerifyTotal,
     suspects: Vec<Suspect>,
+    /// The chunks that have been suspects, so that one that files share counts once; at most [`MOST_REMEMBERED`].
+    suspected: BTreeSet<ChunkId>,
     missing: BTreeSet<ChunkId>,
     /// Whose copies of these are bad, and how; at most [`MOST_REMEMBERED`] chunks.
     bad: BTreeMap<ChunkId, Bad>,
@@ -129,6 +131,7 @@ impl<'a> Run<'a> {
             ring: parts.chunks.view().ring().clone(),
             total: VerifyTotal::default(),
             suspects: Vec::new(),
+            suspected: BTreeSet::new(),
             missing: BTreeSet::new(),
             bad: BTreeMap::new(),
             in_doubt: BTreeSet::new(),
@@ -286,6 +289,12 @@ impl<'a> Run<'a> {
     }
 
     async fn suspect(&mut self, id: ChunkId, bad: Bad) -> Result<(), Ended> {
+        if self.suspected.contains(&id) {
+            return Ok(());
+        }
+        if self.suspected.len() < MOST_REMEMBERED {
+            self.suspected.insert(id);
+        }
         self.suspects.push(Suspect { id, bad });
         if self.suspects.len() >= BATCH { self.settle().await } else { Ok(()) }
     }

@@ -68,11 +68,11 @@ async fn a_cluster_is_converted_and_its_shards_are_located_and_verified() -> Res
     );
 
     let converted = run(node, 0, "cluster redundancy 2+1 --wait").await?;
-    for words in
-        ["warning: fewer disks may be lost than before: 1 instead of 2", "every chunk is stored this way"]
-    {
-        ensure!(converted.contains(words), "{converted}");
-    }
+    ensure!(
+        converted.contains("warning: fewer disks may be lost than before: 1 instead of 2"),
+        "{converted}"
+    );
+    until_it_says(node, 0, "cluster redundancy", "every chunk is stored this way").await?;
     eventually("only shards are on the disks", PATIENCE, async || sizes(&cluster) == [150_032; 6]).await?;
     until_health(node, HealthStatus::Ok, 1).await?;
 
@@ -112,10 +112,15 @@ async fn a_cluster_with_too_few_members_for_its_scheme_is_told_the_way_out() -> 
     let way_out = "2+1 needs 3 members, and without this node 2 would remain: add a node first";
     until_it_says(&cluster.nodes[2], 1, "cluster leave --fewer-copies", way_out).await?;
 
+    run(&cluster.nodes[0], 0, "cp a/0 twin").await?;
+
     cluster.nodes[2].kill();
     let node = &cluster.nodes[0];
     until_health(node, HealthStatus::AtRisk, 0).await?;
-    until_it_says(node, 1, "verify --all", "has 2 of 3 at 2+1").await?;
+    // The chunk that two files share counts once.
+    let counts = "3 files looked at; 2 with too few copies or shards; 2 with none to spare";
+    let report = until_it_says(node, 1, "verify --all", counts).await?;
+    ensure!(report.matches("has 2 of 3 at 2+1").count() == 2, "{report}");
     until_it_says(node, 0, "cluster forget node-c", "is being removed").await?;
     until_it_says(node, 1, "health", "add nodes, or convert with `kepler cluster redundancy copies`").await?;
 
