@@ -117,9 +117,11 @@ pub struct Forms {
     pub large: BTreeMap<Redundancy, u64>,
     /// The part of `load.used` that belongs to other nodes and awaits its handoff.
     #[n(2)]
+    #[cbor(default)]
     pub surplus: u64,
     /// The same part of `large`.
     #[n(3)]
+    #[cbor(default)]
     pub large_surplus: BTreeMap<Redundancy, u64>,
 }
 
@@ -332,6 +334,15 @@ mod tests {
             large_surplus: [(Redundancy::Copies, 8)].into(),
         };
         [Answer::Health(Box::new(health)), Answer::Forms(forms)]
+    }
+
+    #[test]
+    fn forms_without_a_surplus_are_read() {
+        let forms = Forms { large: [(Redundancy::Copies, 100)].into(), ..Forms::default() };
+        let mut encoder = minicbor::Encoder::new(Vec::new());
+        encoder.map(2).unwrap();
+        encoder.u8(0).unwrap().encode(&forms.load).unwrap().u8(1).unwrap().encode(&forms.large).unwrap();
+        assert_eq!(minicbor::decode::<Forms>(encoder.writer()).unwrap(), forms);
     }
 
     fn replaced(content_type: Option<String>) -> Replaced {
