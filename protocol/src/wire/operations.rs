@@ -341,7 +341,7 @@ mod tests {
         let forms = Forms { large: [(Redundancy::Copies, 100)].into(), ..Forms::default() };
         let mut encoder = minicbor::Encoder::new(Vec::new());
         encoder.map(2).unwrap();
-        encoder.u8(0).unwrap().encode(&forms.load).unwrap().u8(1).unwrap().encode(&forms.large).unwrap();
+        encoder.u8(0).unwrap().encode(forms.load).unwrap().u8(1).unwrap().encode(&forms.large).unwrap();
         assert_eq!(minicbor::decode::<Forms>(encoder.writer()).unwrap(), forms);
     }
 
