@@ -24,7 +24,7 @@
 //! | [`Action::Look`] | [`Done::Looked`] | looks up chunks and the digests of their references |
 //! | [`Action::Inspect`] | [`Done::Inspected`] | looks up the shards and copies of chunks |
 //! | [`Action::Mend`] | [`Done::Mended`] | sends a piece that is here as it is. For any other it decodes the chunk, checks the CID, encodes it and test-decodes; paced |
-//! | [`Action::Promise`] | [`Done::Promised`] | hashes the file, then in one transaction: [`rules::promise`], adopt the references, record the promise for [`rules::PROMISE`] from the commit on |
+//! | [`Action::Promise`] | [`Done::Promised`] | hashes the file unless it just did and the file is unchanged, then in one transaction: [`rules::promise`], adopt the references, record the promise for [`rules::PROMISE`] from the commit on |
 //! | [`Action::References`] | [`Done::References`] | reads the references that have not ended |
 //! | [`Action::Send`] | [`Done::Sent`] for each | pushes chunks with their references (only these, where they are held), paced by the throttle |
 //! | [`Action::Fetch`] | [`Done::Fetched`], [`Done::NoRoom`] | fetches a chunk from one of these, else from anyone; paced |

@@ -4,7 +4,7 @@
 //! | --- | --- | --- |
 //! | up to 16 KiB | a row of `packed_chunks` | this one |
 //! | up to [`SMALL_BYTES`] | a pack | `packs` |
-//! | larger | a file of its own | `files`, `direct`, `blocks`, `open_files` |
+//! | larger | a file of its own | `files`, `direct`, `blocks`, `open_files`, `hashed` |
 //!
 //! Callers pass and get plain bytes that match the id of a chunk or shard, and never open its path. So another stored form, such as
 //! ciphertext, concerns only this module and its children. The `chunks` table belongs to the callers; its column
@@ -15,6 +15,7 @@
 mod blocks;
 mod direct;
 mod files;
+mod hashed;
 mod open_files;
 mod packs;
 
@@ -37,6 +38,7 @@ use tracing::warn;
 pub(super) use self::blocks::{block_sums, note_block_sums};
 pub use self::direct::ALIGNMENT;
 pub(super) use self::files::{Sink, Written};
+use self::hashed::{FileState, Hashed};
 use self::open_files::{OpenChunk, OpenFiles};
 pub(super) use self::packs::{FIRST, IN_DATABASE, Packs, forget_bytes};
 use super::capacity::Arriving;
@@ -107,6 +109,9 @@ pub(super) struct Blobs {
     disks: Arc<DiskSet>,
     packs: Packs,
     open_files: OpenFiles,
+    hashed: Hashed,
+    #[cfg(test)]
+    pub files_hashed: std::sync::atomic::AtomicU64,
     slots: Slots,
     stripes: Vec<Arc<Mutex<()>>>,
     sync_seconds: Histogram,
@@ -120,6 +125,9 @@ impl Blobs {
             layout,
             disks,
             open_files: OpenFiles::default(),
+            hashed: Hashed::new(),
+            #[cfg(test)]
+            files_hashed: 0.into(),
             slots: Slots::new(DISK_SLOTS),
             stripes: (0..STRIPES).map(|_| Arc::default()).collect(),
             sync_seconds,
@@ -129,6 +137,11 @@ impl Blobs {
     /// The packs, which the database's writer syncs and rolls back with its transactions.
     pub const fn packs(&self) -> &Packs {
         &self.packs
+    }
+
+    /// The files that were just hashed for a promise.
+    pub const fn hashed(&self) -> &Hashed {
+        &self.hashed
     }
 
     /// The paths of the data directory.
@@ -214,7 +227,9 @@ impl Blobs {
                     |why: Stalled| DiskError::when("read", Layout::relative(&id).as_ref())(why.into());
                 let (layout, _turn) =
                     self.disks.enter(*disk).map_err(stalled)?.ok_or(ReadError::Missing(id))?;
-                let read = files::read(&layout, id, *size);
+                #[cfg(test)]
+                self.files_hashed.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+                let read = files::read(&layout, id, *size).inspect_err(|_| self.hashed.forget(&id));
                 if let (Err(ReadError::Io(_)), Some(disk)) = (&read, self.disks.get(*disk)) {
                     disk.suspect();
                 }
@@ -294,6 +309,12 @@ impl Blobs {
             Some(place) if place >= FIRST => packs::has(&self.layout, place, size),
             Some(_) => true,
         }
+    }
+
+    /// The state of a chunk's file; `None` if it is missing or its disk does not respond.
+    pub fn file_state(&self, id: &ChunkId, disk: DiskId) -> Option<FileState> {
+        let (layout, _turn) = self.disks.enter(disk).ok()??;
+        fs::metadata(layout.chunk(id)).ok().map(FileState::from)
     }
 
     fn file_size(&self, id: &ChunkId, disk: DiskId) -> Result<Option<u64>, Stalled> {

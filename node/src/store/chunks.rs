@@ -401,7 +401,7 @@ impl StoredChunks {
     }
 
     /// Verifies a chunk, and returns its lock. `None` if it is not here.
-    pub(super) async fn hash(&self, id: ChunkId) -> Result<Option<OwnedMutexGuard<()>>, ReadError> {
+    async fn hash(&self, id: ChunkId) -> Result<Option<OwnedMutexGuard<()>>, ReadError> {
         let store = self.clone();
         match self.blobs.run_locked(&id, move || store.read_verified(id)).await {
             (lock, Ok(_)) => Ok(Some(lock)),

@@ -50,13 +50,18 @@ impl Release {
         Self { db, blobs, chunks }
     }
 
-    /// Promises to keep a chunk for [`rules::PROMISE`] from the commit on, having hashed its file and
+    /// Promises to keep a chunk for [`rules::PROMISE`] from the commit on, having verified it and
     /// adopted `dots`. `false` if it is not here, or is being deleted.
     ///
     /// # Errors
     /// [`ReadError::Corrupt`] if it is rotten: quarantine it.
     pub async fn promise(&self, id: ChunkId, dots: Vec<Dot>) -> Result<bool, ReadError> {
-        let Some(_lock) = self.chunks.hash(id).await? else { return Ok(false) };
+        let store = self.clone();
+        let (_lock, verified) = self.blobs.run_locked(&id, move || store.verify(id)).await;
+        let is_hashed = match verified {
+            Err(ReadError::Missing(_)) => return Ok(false),
+            verified => verified?,
+        };
         let clock = self.db.clock();
         let promised = self.db.execute(move |db| {
             let text = id.to_string();
@@ -65,8 +70,10 @@ impl Release {
             if !rules::promise(gone.is_some(), gone == Some(true)) {
                 return Ok(false);
             }
-            db.prepare_cached("UPDATE chunks SET verified_at = ?2 WHERE id = ?1")?
-                .execute(params![text, wall_millis()])?;
+            if is_hashed {
+                db.prepare_cached("UPDATE chunks SET verified_at = ?2 WHERE id = ?1")?
+                    .execute(params![text, wall_millis()])?;
+            }
             insert_references(db, &id, &dots)?;
             // A margin for the time until the commit, from which the promise counts.
             let until = to_millis(clock.running() + rules::PROMISE + COMMIT_MARGIN);
@@ -78,6 +85,22 @@ impl Release {
             Ok(true)
         });
         Ok(promised.await?)
+    }
+
+    /// Hashes a chunk unless its file was just hashed for another promise, and returns whether it did. Blocks. The caller
+    /// holds the chunk's lock.
+    fn verify(&self, id: ChunkId) -> Result<bool, ReadError> {
+        let held = self.db.read_now(|db| find(db, &id))?.ok_or(ReadError::Missing(id))?;
+        let state = held.in_file.then(|| self.blobs.file_state(&id, held.disk)).flatten();
+        let (hashed, now) = (self.blobs.hashed(), self.db.now());
+        if state.is_some_and(|state| hashed.is_fresh(&id, state, now)) {
+            return Ok(false);
+        }
+        self.chunks.read_verified(id)?;
+        if let Some(state) = state {
+            hashed.note(id, state, now);
+        }
+        Ok(true)
     }
 
     /// Forgets promises that are over.
@@ -179,6 +202,11 @@ impl Release {
 /// How long a commit may take after its transaction looked at the clock.
 const COMMIT_MARGIN: Duration = Duration::from_secs(10);
 
+/// When a promise ends whose row has this `until`. One of an earlier process starts again with this process.
+pub(super) fn promise_end(clock: Clock, until: i64) -> Instant {
+    clock.instant_of(until).max(Instant::ZERO + rules::PROMISE)
+}
+
 /// Asks the rule, and marks the chunk; returns what it was. Bytes in the database go with it.
 fn mark_gone(
     db: &Connection,
@@ -195,8 +223,7 @@ fn mark_gone(
         noted.query_row([&text], |row| Ok((row.get(0)?, row.get(1)?, row.get(2)?)))?;
     let facts = Facts {
         here: true,
-        // What an earlier process promised begins with this one again.
-        promised_until: until.map(|until| clock.instant_of(until).max(Instant::ZERO + rules::PROMISE)),
+        promised_until: until.map(|until| promise_end(clock, until)),
         references: Judge::new(db).references(id)?,
         recovered,
         unreferenced_for: since.map(|since| elapsed(clock.running_millis(), since)),

@@ -12,6 +12,7 @@ mod owed;
 mod packed;
 mod packs;
 mod parts;
+mod promising;
 mod queueing;
 mod quotas;
 mod races;

@@ -9,7 +9,7 @@
 //! one releases and collects nothing for [`PROMISE`], which is longer, and gives none for a chunk that
 //! is marked. So at the instant of a release N other copies exist, none of which can be released or
 //! collected before the release is over. The same holds of k+m distinct shards in place of N copies, whatever form is
-//! released.
+//! released. Promises that follow each other closely may share one hash of an unchanged file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
