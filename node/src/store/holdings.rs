@@ -29,6 +29,7 @@ use super::database::Database;
 use super::error::DatabaseError;
 use super::pieces::Pieces;
 use super::references::{Judge, Kept, References};
+use super::release::promise_end;
 use super::schema::in_snapshot;
 use super::{catalog, chunks};
 use crate::clock::{elapsed, wall_millis};
@@ -142,9 +143,11 @@ impl Holdings {
     /// # Errors
     /// The database failed.
     pub async fn forms(&self, load: Load) -> Result<Forms, DatabaseError> {
+        let (clock, now) = (self.db.clock(), self.db.now());
         let read = move |db: &Connection| -> Result<_, DatabaseError> {
-            let sql = "SELECT id, size, chunk_id NOTNULL FROM chunks LEFT JOIN surplus ON chunk_id = id
-                 WHERE gone = 0 AND (size >= ?1 OR instr(id, '.') OR chunk_id NOTNULL)";
+            let sql = "SELECT id, size, surplus.chunk_id NOTNULL, until FROM chunks
+                 LEFT JOIN surplus ON surplus.chunk_id = id LEFT JOIN promises ON promises.chunk_id = id
+                 WHERE gone = 0 AND (size >= ?1 OR instr(id, '.') OR surplus.chunk_id NOTNULL)";
             let mut statement = db.prepare(sql)?;
             let mut rows = statement.query([MIN_CODED_BYTES.cast_signed()])?;
             let mut forms = Forms { load, ..Forms::default() };
@@ -157,6 +160,9 @@ impl Holdings {
                     let form = Redundancy::of(id.shard());
                     *forms.large.entry(form).or_default() += size;
                     *forms.large_surplus.entry(form).or_default() += surplus;
+                    if row.get::<_, Option<i64>>(3)?.is_some_and(|until| now < promise_end(clock, until)) {
+                        *forms.large_promised.entry(form).or_default() += size;
+                    }
                 }
             }
             Ok(forms)

@@ -65,7 +65,8 @@ pub fn plan(
              files{doubt}"
         )
     });
-    let warnings = [weaker(roster, &next), zones(roster, to), silent(roster, stored), unsettled];
+    let warnings =
+        [weaker(roster, &next), zones(roster, to), promised(to, stored), silent(roster, stored), unsettled];
     let warnings = warnings.into_iter().flatten().collect();
     RedundancyPlan {
         redundancy: to,
@@ -119,6 +120,19 @@ fn zones(roster: &Roster, to: Redundancy) -> Option<String> {
             scheme.parity(),
             scheme.width(),
             crowded.join(", "),
+        )
+    })
+}
+
+/// A warning if pieces that the change replaces cannot be deleted yet, because their holders have promised to keep them.
+fn promised(to: Redundancy, stored: &BTreeMap<NodeId, Forms>) -> Option<String> {
+    let replaced = stored.values().flat_map(|forms| &forms.large_promised).filter(|(form, _)| **form != to);
+    let bytes = replaced.map(|(_, bytes)| *bytes).fold(0, u64::saturating_add);
+    (bytes > 0).then(|| {
+        format!(
+            "{} that were just converted or moved are kept for up to two minutes more, beside their new form: wait \
+             that long if the disks have no room for both",
+            ByteSize(bytes)
         )
     })
 }
@@ -187,6 +201,20 @@ mod tests {
             assert_eq!(rough.bytes_after, 1240, "a surplus copy may be the only one");
             assert!(rough.warnings[1].starts_with("the sizes are rough"), "{rough:?}");
         }
+    }
+
+    #[test]
+    fn a_change_soon_after_another_warns_of_the_pieces_that_are_kept() {
+        let (roster, mut stored) = cluster("2+1", &[(None, 9000); 3]);
+        let warnings =
+            |to, stored: &BTreeMap<NodeId, Forms>| plan(&roster, to, stored, &Health::default()).warnings;
+        assert!(warnings(Redundancy::Copies, &stored).is_empty());
+        for forms in stored.values_mut() {
+            forms.large_promised = [(roster.redundancy(), 200)].into();
+        }
+        let [warning] = &warnings(Redundancy::Copies, &stored)[..] else { panic!("one warning") };
+        assert!(warning.starts_with("600 B that were just converted or moved are kept"), "{warning}");
+        assert!(warnings(roster.redundancy(), &stored).is_empty(), "pieces of the new form stay anyway");
     }
 
     #[test]

@@ -123,6 +123,10 @@ pub struct Forms {
     #[n(3)]
     #[cbor(default)]
     pub large_surplus: BTreeMap<Redundancy, u64>,
+    /// The part of `large` that a running promise keeps from being deleted.
+    #[n(4)]
+    #[cbor(default, skip_if = "BTreeMap::is_empty")]
+    pub large_promised: BTreeMap<Redundancy, u64>,
 }
 
 /// What a version had that does not survive.
@@ -312,7 +316,7 @@ mod tests {
         (questions, answers)
     }
 
-    fn answers_about_coding() -> [Answer; 2] {
+    fn answers_about_coding() -> [Answer; 3] {
         let [b, c] = ["b", "c"].map(|node| node.parse().unwrap());
         let margin = MarginReport {
             redundancy: Redundancy::Coded(Scheme::EightPlusThree),
@@ -332,8 +336,10 @@ mod tests {
             large: [(Redundancy::Copies, 100), (Redundancy::Coded(Scheme::FourPlusTwo), 200)].into(),
             surplus: 10,
             large_surplus: [(Redundancy::Copies, 8)].into(),
+            large_promised: BTreeMap::new(),
         };
-        [Answer::Health(Box::new(health)), Answer::Forms(forms)]
+        let promised = Forms { large_promised: [(Redundancy::Copies, 5)].into(), ..forms.clone() };
+        [Answer::Health(Box::new(health)), Answer::Forms(forms), Answer::Forms(promised)]
     }
 
     #[test]

@@ -120,7 +120,7 @@ async fn an_interrupted_deletion_of_a_shard_is_finished_at_the_next_start() {
 }
 
 #[tokio::test]
-async fn bytes_are_counted_by_form_with_their_surplus() {
+async fn bytes_are_counted_by_form_with_their_surplus_and_promises() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());
     let ([whole, filed, _], small) = (stripe(), chunk("small"));
@@ -129,8 +129,12 @@ async fn bytes_are_counted_by_form_with_their_surplus() {
     }
     let surplus = [&whole, &small].map(|piece| (piece.id(), vec!["b".parse().unwrap()])).into();
     store.holdings().note(Note { surplus, ..Note::default() }).await.unwrap();
+    for piece in [&filed, &small] {
+        assert!(store.release().promise(piece.id(), Vec::new()).await.unwrap());
+    }
     let forms = store.holdings().forms(store.space().load().await.unwrap()).await.unwrap();
     let (copies, coded) = (Redundancy::Copies, Redundancy::Coded(Scheme::TwoPlusOne));
     assert_eq!(forms.large, [(copies, 280_000), (coded, filed.bytes().len() as u64)].into());
+    assert_eq!(forms.large_promised, [(coded, filed.bytes().len() as u64)].into());
     assert_eq!((forms.surplus, forms.large_surplus), (280_005, [(copies, 280_000), (coded, 0)].into()));
 }
