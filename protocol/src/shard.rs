@@ -144,13 +144,15 @@ impl fmt::Display for Redundancy {
 
 /// Text that names no redundancy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("expected copies, 2+1, 4+2 or 8+3")]
+#[error(
+    "expected 2+1, 4+2 or 8+3 (data+parity shards); for replication without erasure coding, use `copies`"
+)]
 pub struct InvalidRedundancy;
 
 impl FromStr for Redundancy {
     type Err = InvalidRedundancy;
 
-    /// Ignores case and spaces.
+    /// Ignores case and spaces. `off` and `none` are refused, because they could also mean a single copy.
     fn from_str(text: &str) -> Result<Self, InvalidRedundancy> {
         let text: String = text.split_whitespace().collect();
         let mut all = Scheme::ALL.into_iter().map(Self::Coded).chain([Self::Copies]);

@@ -5,6 +5,7 @@
 use std::ffi::OsString;
 use std::fmt::Write as _;
 
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, CommandFactory as _, FromArgMatches as _};
 
 use super::Args;
@@ -30,7 +31,35 @@ const OTHER: &str = "Other commands";
 pub fn parse(arguments: Vec<OsString>) -> Result<Args, clap::Error> {
     let command = Args::command();
     let template = template(&command);
-    Args::from_arg_matches(&command.help_template(template).try_get_matches_from(arguments)?)
+    let matches = command.help_template(template).try_get_matches_from(&arguments);
+    Args::from_arg_matches(&matches.map_err(|error| suggest_parent(error, &arguments))?)
+}
+
+/// Points from a subcommand that was typed without its parent to the whole command, such as `kepler cluster status`.
+fn suggest_parent(mut error: clap::Error, arguments: &[OsString]) -> clap::Error {
+    if error.kind() != ErrorKind::InvalidSubcommand {
+        return error;
+    }
+    // This succeeds only if the unknown word is at the top level.
+    let lenient = Args::command().allow_external_subcommands(true).try_get_matches_from(arguments);
+    let Some(word) = lenient.as_ref().ok().and_then(|matches| matches.subcommand_name()) else {
+        return error;
+    };
+    let mut commands: Vec<String> = Args::command()
+        .get_subcommands()
+        .filter(|parent| parent.find_subcommand(word).is_some())
+        .map(|parent| format!("kepler {} {word}", parent.get_name()))
+        .collect();
+    // A word that several parents have, such as `list`, may as well stand for a similar command, such as `ls`.
+    if commands.len() != 1
+        && let Some(ContextValue::Strings(similar)) = error.get(ContextKind::SuggestedSubcommand)
+    {
+        commands.extend_from_slice(similar);
+    }
+    if !commands.is_empty() {
+        error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(commands));
+    }
+    error
 }
 
 fn template(command: &Command) -> String {
@@ -57,6 +86,24 @@ fn template(command: &Command) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_subcommand_without_its_parent_points_to_the_whole_command() {
+        let refusal =
+            |line: &str| parse(line.split(' ').map(OsString::from).collect()).expect_err(line).to_string();
+        for (line, tip) in [
+            ("kepler redundancy", "exists: 'kepler cluster redundancy'"),
+            ("kepler --json redundancy 4+2 --wait", "exists: 'kepler cluster redundancy'"),
+            ("kepler drain /mnt/a", "exists: 'kepler disk drain'"),
+            ("kepler forget", "'kepler cluster forget', 'kepler disk forget'"),
+            ("kepler list", "'kepler key list'"),
+            ("kepler list", "'ls'"),
+            ("kepler helth", "'health'"),
+        ] {
+            assert!(refusal(line).contains(tip), "{line}: {}", refusal(line));
+        }
+        assert!(!refusal("kepler cluster list").contains("kepler key list"));
+    }
 
     #[test]
     fn help_lists_every_command_once_under_a_heading() {

@@ -195,11 +195,15 @@ mod tests {
         }
         assert_eq!(typed("--wait"), Ok(None));
         assert!(typed("--dry-run").is_err());
-        for line in ["2 1", "3 + 1", "2+1 copies"] {
-            assert_eq!(
-                typed(line),
-                Err(format!("invalid scheme {line:?}: expected copies, 2+1, 4+2 or 8+3"))
-            );
+    }
+
+    #[test]
+    fn other_words_are_refused_with_the_schemes_and_the_way_back_to_copies() {
+        assert_eq!(typed("Copies"), Ok(Some("copies".to_owned())));
+        let advice = "expected 2+1, 4+2 or 8+3 (data+parity shards); for replication without erasure coding, \
+                      use `copies`";
+        for line in ["off", "none", "replication", "3x", "4:2", "EC:2", "2 1", "3 + 1", "2+1 copies"] {
+            assert_eq!(typed(line), Err(format!("invalid scheme {line:?}: {advice}")));
         }
     }
 }
