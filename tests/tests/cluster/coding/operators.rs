@@ -72,7 +72,13 @@ async fn a_cluster_is_converted_and_its_shards_are_located_and_verified() -> Res
         converted.contains("warning: fewer disks may be lost than before: 1 instead of 2"),
         "{converted}"
     );
-    until_it_says(node, 0, "cluster redundancy", "every chunk is stored this way").await?;
+    // A survey that overlaps the conversion can count too few pieces, and its margin stands until the next one.
+    let endings = [
+        "margin: 1 disk may be lost now\nevery chunk is stored this way\n",
+        "margin: 0 disks may be lost now\nnothing is left to convert, but the margin is not full",
+    ];
+    ensure!(endings.iter().any(|ending| converted.contains(ending)), "{converted}");
+    until_it_says(node, 0, "cluster redundancy", endings[0]).await?;
     eventually("only shards are on the disks", PATIENCE, async || sizes(&cluster) == [150_032; 6]).await?;
     until_health(node, HealthStatus::Ok, 1).await?;
 
