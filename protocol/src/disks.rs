@@ -1,9 +1,10 @@
 //! Several disks in one node: which one gets a chunk, how much space they have together, and whether one can be drained.
 //!
 //! Folders on one file system share its space, so every sum here counts a device once. [`inventory`] decides which disk is in
-//! which folder.
+//! which folder, and [`traffic`] when one is stalled.
 
 pub mod inventory;
+pub mod traffic;
 
 use std::collections::BTreeMap;
 

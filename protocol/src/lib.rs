@@ -42,7 +42,7 @@
 //! | [`wire`] | frames and sealed datagrams, with their limits |
 //! | [`api`] | the JSON shapes of the HTTP API |
 //! | [`space`] | how many bytes of files a cluster can still store |
-//! | [`disks`] | which of a node's disks gets a chunk, and which disk is in which folder |
+//! | [`disks`] | which of a node's disks gets a chunk, which disk is in which folder, and when one is stalled |
 //! | [`typed`] | settings, small files, durations and dates as people type them |
 //! | [`planted`] | bugs that tests plant to show that they find them |
 

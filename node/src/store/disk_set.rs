@@ -150,6 +150,12 @@ impl Disk {
         self.gate.as_ref().map(Gate::join).unwrap_or_default()
     }
 
+    /// See [`Gate::advance`].
+    #[cfg(test)]
+    pub fn advance(&self, time: std::time::Duration) {
+        self.gate.as_ref().expect("it is not the data directory").advance(time);
+    }
+
     pub fn state(&self) -> State {
         self.state.lock().clone()
     }

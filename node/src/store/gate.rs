@@ -1,31 +1,29 @@
 //! Limits the operations on one disk of `CHUNK_DIRS`, so that a disk that hangs cannot keep the slots that all disks share.
 //!
-//! A blocked system call cannot be cancelled, so it keeps its slot. Further operations wait only while the disk makes progress.
+//! [`Traffic`] decides which operation runs, waits or is refused. This module has the clock and does the waiting.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
+use kepler_protocol::disks::traffic::{Admission, Traffic};
+use kepler_protocol::time::Instant;
 use parking_lot::{Condvar, Mutex};
-
-/// The most operations that [`Gate::enter`] lets run at once.
-pub(super) const AT_ONCE: usize = 8;
-
-/// A disk is stalled if its gate is full and no operation has ended for this long.
-const STALLED_AFTER: Duration = Duration::from_secs(3);
-
-/// It has failed if that lasts this long. (Short in this crate's tests, which wait for it.)
-pub(super) const FAILED_AFTER: Duration = if cfg!(test) { STALLED_AFTER } else { Duration::from_secs(30) };
 
 /// The operations in progress on one disk.
 pub(super) struct Gate {
-    traffic: Mutex<Traffic>,
+    state: Mutex<State>,
     freed: Condvar,
 }
 
-struct Traffic {
-    running: usize,
-    /// When an operation was last let in or ended.
-    moved: Instant,
+struct State {
+    traffic: Traffic,
+    /// Unlike the store's clock, this one stands still during a suspend, which is no stall of the disk.
+    origin: std::time::Instant,
+}
+
+impl State {
+    fn now(&self) -> Instant {
+        Instant::ZERO + self.origin.elapsed()
+    }
 }
 
 /// An operation in progress. The default belongs to no gate.
@@ -35,48 +33,74 @@ pub(super) struct Turn(Option<Arc<Gate>>);
 
 impl Gate {
     pub fn new() -> Arc<Self> {
-        Arc::new(Self {
-            traffic: Mutex::new(Traffic { running: 0, moved: Instant::now() }),
-            freed: Condvar::new(),
-        })
+        let state = State { traffic: Traffic::default(), origin: std::time::Instant::now() };
+        Arc::new(Self { state: Mutex::new(state), freed: Condvar::new() })
     }
 
     /// Waits for a turn; `None` if the disk is stalled. Blocks.
     pub fn enter(self: &Arc<Self>) -> Option<Turn> {
-        let mut traffic = self.traffic.lock();
-        while traffic.running >= AT_ONCE {
-            let deadline = traffic.moved + STALLED_AFTER;
-            if deadline <= Instant::now() {
-                return None;
+        let mut state = self.state.lock();
+        loop {
+            let now = state.now();
+            match state.traffic.enter(now) {
+                Admission::Granted => return Some(Turn(Some(self.clone()))),
+                Admission::Stalled => return None,
+                Admission::WaitUntil(deadline) => {
+                    self.freed.wait_for(&mut state, deadline - now);
+                }
             }
-            self.freed.wait_until(&mut traffic, deadline);
         }
-        *traffic = Traffic { running: traffic.running + 1, moved: Instant::now() };
-        Some(Turn(Some(self.clone())))
     }
 
-    /// Whether it has been stalled for so long that the disk counts as failed.
+    /// See [`Traffic::has_failed`].
     pub fn has_failed(&self) -> bool {
-        let traffic = self.traffic.lock();
-        traffic.running >= AT_ONCE && traffic.moved.elapsed() >= FAILED_AFTER
+        let state = self.state.lock();
+        state.traffic.has_failed(state.now())
     }
 
     /// Counts an operation that cannot be refused, even if the gate is full.
     pub fn join(self: &Arc<Self>) -> Turn {
-        let mut traffic = self.traffic.lock();
-        if traffic.running < AT_ONCE {
-            traffic.moved = Instant::now();
-        }
-        traffic.running += 1;
+        let mut state = self.state.lock();
+        let now = state.now();
+        state.traffic.join(now);
         Turn(Some(self.clone()))
+    }
+
+    /// Moves the gate's clock forward.
+    #[cfg(test)]
+    pub fn advance(&self, time: std::time::Duration) {
+        self.state.lock().origin -= time;
     }
 }
 
 impl Drop for Turn {
     fn drop(&mut self) {
         let Some(gate) = &self.0 else { return };
-        let mut traffic = gate.traffic.lock();
-        *traffic = Traffic { running: traffic.running - 1, moved: Instant::now() };
+        let mut state = gate.state.lock();
+        let now = state.now();
+        state.traffic.leave(now);
         gate.freed.notify_one();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kepler_protocol::disks::traffic::{AT_ONCE, FAILED_AFTER, STALLED_AFTER};
+
+    use super::*;
+
+    #[test]
+    fn a_joined_turn_is_never_refused_and_counts_until_it_is_dropped() {
+        let gate = Gate::new();
+        let mut turns: Vec<Turn> = (0..AT_ONCE).map(|_| gate.join()).collect();
+        gate.advance(FAILED_AFTER);
+        turns.push(gate.join());
+        assert!(gate.has_failed() && gate.enter().is_none(), "joining hides no stall");
+
+        turns.truncate(AT_ONCE);
+        gate.advance(STALLED_AFTER);
+        assert!(gate.enter().is_none(), "the turn above the limit has freed no place");
+        turns.truncate(AT_ONCE - 1);
+        assert!(!gate.has_failed() && gate.enter().is_some());
     }
 }

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use kepler_protocol::api::{DiskId, DiskState};
 use kepler_protocol::disks::Volume;
 use kepler_protocol::disks::inventory::{Condition, Found, Inventory, Role};
+use kepler_protocol::disks::traffic::FAILED_AFTER;
 use kepler_protocol::node_id::NodeId;
 use parking_lot::Mutex;
 use tracing::{error, info, warn};
@@ -23,7 +24,6 @@ use self::probe::{Depth, Owner, Probed};
 use super::disk_set::{Disk, DiskSet};
 use super::error::{DiskCommandError, DiskError, OpenError};
 use super::file_system::FileSystem;
-use super::gate;
 use super::layout::{Layout, if_there, replace_file};
 use super::room::volume;
 
@@ -252,7 +252,7 @@ impl Mounts {
         let Found::Disk { id, .. } = found else { return found };
         // A probe can succeed while other files hang. Without this, waits for the disk would never end.
         if self.disks.get(id).is_some_and(|disk| disk.hangs()) {
-            let seconds = gate::FAILED_AFTER.as_secs();
+            let seconds = FAILED_AFTER.as_secs();
             return Found::Failed(format!("its reads and writes have not returned for {seconds} s"));
         }
         match (owner.disks.get(&id), cluster) {

@@ -1,14 +1,17 @@
 //! Several disks in one node. Folders stand for disks, and are unmounted by renaming them.
 
 use std::fs;
+use std::sync::Arc;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use kepler_protocol::api::{DiskAction, DiskRequest, DiskState, DiskStatus};
+use kepler_protocol::disks::traffic::{AT_ONCE, FAILED_AFTER, STALLED_AFTER};
 use rustix::fs::{CWD, FileType, Mode, mknodat};
 
 use super::*;
-use crate::store::gate::AT_ONCE;
+use crate::store::disk_set::Disk;
+use crate::store::gate::Turn;
 
 /// A data directory with the folders `a` and `b` beside it, and the chunks that were stored.
 struct Machine {
@@ -83,6 +86,19 @@ impl Machine {
     fn mount(&self, disk: &str, at: &str) {
         fs::remove_dir(self.path(at)).unwrap();
         fs::rename(self.path(&format!("{disk}.away")), self.path(at)).unwrap();
+    }
+
+    fn disk(&self, store: &Store, name: &str) -> Arc<Disk> {
+        let mut disks = store.chunks().blobs().disks().others().into_iter();
+        disks.find(|disk| disk.state().layout.root == self.path(name)).unwrap()
+    }
+
+    /// The disk is stalled until the result is dropped.
+    fn stall(&self, store: &Store, name: &str) -> Vec<Turn> {
+        let disk = self.disk(store, name);
+        let turns = (0..AT_ONCE).map(|_| disk.join()).collect();
+        disk.advance(STALLED_AFTER);
+        turns
     }
 
     fn lose_database(&self) {
@@ -484,6 +500,7 @@ async fn a_disk_that_hangs_keeps_few_slots_and_loses_no_chunk() {
         assert_eq!(machine.on("a").len(), on_a.len());
         let looked = store.scrubber().quarantine(on_a[1].id(), Unreadable::SetAside).await.unwrap();
         assert_eq!(looked, Looked::Untried, "a file that was not read is not given up");
+        machine.disk(&store, "a").advance(FAILED_AFTER);
         store.disks().check().await.unwrap();
         let failed = status(&store).await.into_iter().filter(|disk| disk.state == DiskState::Failed);
         assert_eq!(
@@ -497,5 +514,21 @@ async fn a_disk_that_hangs_keeps_few_slots_and_loses_no_chunk() {
     drop(hang);
     assert_eq!(reads.count().await, AT_ONCE);
     settle(&store).await;
+    machine.assert_whole(&store).await;
+}
+
+#[tokio::test]
+async fn a_second_file_that_a_stalled_disk_kept_is_removed_by_a_rescan() {
+    let (machine, store) = Machine::filled().await;
+    let chunk = machine.on("a")[0].clone();
+    let stall = machine.stall(&store, "a");
+    // Its file cannot be compared now, so it is written to another disk.
+    store.chunks().put(chunk.clone(), &[]).await.unwrap();
+    drop(stall);
+    let files = || ["data", "a", "b"].into_iter().filter(|name| machine.file(name, &chunk).exists()).count();
+    assert_eq!(files(), 2);
+    // Without a check of the disks, which can start a scan too.
+    store.disks().work().await.unwrap();
+    assert!(files() == 1 && !machine.file("a", &chunk).exists());
     machine.assert_whole(&store).await;
 }
