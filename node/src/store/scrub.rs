@@ -41,7 +41,10 @@ pub enum Looked {
 /// Where the scrub goes on.
 const CURSOR: &str = "scrub_cursor";
 
-/// When it last came to the end, by the wall clock.
+/// How many chunks before the cursor it could not try.
+const UNTRIED: &str = "scrub_untried";
+
+/// When it last ended a pass that tried every chunk, by the wall clock.
 const ENDED: &str = "scrub_ended";
 
 /// The result of one step of the scrub.
@@ -53,6 +56,8 @@ pub struct ScrubStep {
     pub bad: Vec<ChunkId>,
     /// Those that the disk failed to give now; they stay.
     pub unreadable: Vec<ChunkId>,
+    /// Chunks that could not be tried since the pass began, also before a restart of the node.
+    pub untried: u64,
     /// Whether there are no more.
     pub finished: bool,
 }
@@ -113,7 +118,8 @@ impl Scrubber {
     }
 
     /// Hashes the next `limit` chunks after where the last call ended, or the first ones. Rotten ones
-    /// are quarantined, and those whose bytes are gone forgotten; their references stay.
+    /// are quarantined, and those whose bytes are gone forgotten; their references stay. A pass
+    /// with a chunk that could not be tried does not count for [`Scrubber::scrubbed_at`].
     ///
     /// # Errors
     /// The database failed.
@@ -123,6 +129,10 @@ impl Scrubber {
             false => self.db.query(|db| meta(db, CURSOR)).await?,
         };
         let after = cursor.and_then(|text| ChunkId::parse_piece(&text).ok());
+        let mut untried: u32 = match after {
+            Some(_) => self.db.query(|db| meta(db, UNTRIED)).await?.unwrap_or(0),
+            None => 0,
+        };
         let limit = limit.max(1);
         let page = self.chunks.after(after, limit).await?;
         let finished = page.len() < limit;
@@ -139,9 +149,13 @@ impl Scrubber {
                 // Or it was deleted since the page was read.
                 Looked::Intact => {}
                 // The next pass reads it.
-                Looked::Untried => step.checked -= 1,
+                Looked::Untried => {
+                    step.checked -= 1;
+                    untried = untried.saturating_add(1);
+                }
             }
         }
+        step.untried = untried.into();
         // The next pass begins at the first chunk.
         let last = page.last().filter(|_| !finished).map_or_else(String::new, |(id, _)| id.to_string());
         self.db
@@ -152,7 +166,8 @@ impl Scrubber {
                     note_block_sums(db, id, sums)?;
                 }
                 set_meta(db, CURSOR, last)?;
-                if finished {
+                set_meta(db, UNTRIED, untried)?;
+                if finished && untried == 0 {
                     set_meta(db, ENDED, wall_millis())?;
                 }
                 Ok(())

@@ -289,6 +289,8 @@ pub struct Scrubbed {
     pub checked: u64,
     /// Rotten ones, set aside.
     pub bad: Vec<ChunkId>,
+    /// Chunks that could not be tried since the pass began, in this step or an earlier one.
+    pub untried: u64,
     /// Whether that was the last.
     pub finished: bool,
 }
@@ -331,12 +333,21 @@ pub enum Event {
         /// Their bytes.
         bytes: u64,
     },
-    /// A pass of the scrub is over.
+    /// A pass of the scrub is over, and has tried every chunk.
     Scrubbed {
         /// Chunks hashed.
         checked: u64,
         /// Rotten ones.
         bad: u64,
+    },
+    /// A pass of the scrub is over, but has left chunks to the next one.
+    ScrubIncomplete {
+        /// Chunks hashed.
+        checked: u64,
+        /// Rotten ones.
+        bad: u64,
+        /// Chunks that could not be tried.
+        untried: u64,
     },
     /// This node is leaving, and so many chunks are left here.
     Leaving {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::message::{Answer, Held, Holds, Item, MAX_CHUNKS, Question, Vouch};
 use super::rules::{Kept, PROMISE};
-use super::{Action, ActionId, Done, Event, Replicator, Scrubbed, Sent};
+use super::{Action, ActionId, Done, Event, Replicator, Sent};
 use crate::chunk::ChunkId;
 use crate::node_id::NodeId;
 use crate::time::Instant;
@@ -182,14 +182,12 @@ impl Replicator {
             // What it could not do is found by the next pass.
             (Call::Recount, Done::Recounted) => self.recounting = false,
             (Call::Search, Done::Searched(whole)) => self.search.ended(now, whole),
-            (Call::Scrub, Done::Scrubbed(Scrubbed { checked, bad, finished })) => {
-                let over = self.scrub.stepped(now, checked, bad.len() as u64, finished);
-                for chunk in bad {
+            (Call::Scrub, Done::Scrubbed(step)) => {
+                let over = self.scrub.stepped(now, &step);
+                for chunk in step.bad {
                     self.lost(now, chunk);
                 }
-                if let Some((checked, bad)) = over {
-                    self.events.push_back(Event::Scrubbed { checked, bad });
-                }
+                self.events.extend(over);
             }
             // Done with something else than was asked: the executor is confused, the action is still awaited.
             (call, _) => drop(self.calls.under_way.insert(id, call)),

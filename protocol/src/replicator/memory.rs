@@ -375,6 +375,6 @@ impl ChunkRows {
         let finished = some.len() < limit;
         self.cursor = if finished { None } else { some.last().copied() };
         let bad = some.iter().filter(|chunk| !whole(chunk)).copied().collect();
-        Scrubbed { checked: some.len() as u64, bad, finished }
+        Scrubbed { checked: some.len() as u64, bad, untried: 0, finished }
     }
 }

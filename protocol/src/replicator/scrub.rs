@@ -14,6 +14,7 @@
 
 use std::time::Duration;
 
+use super::action::{Event, Scrubbed};
 use super::health::Scrub as Health;
 use super::rules::Databases;
 use crate::time::Instant;
@@ -68,18 +69,22 @@ impl Scrub {
     }
 
     /// A step is over; what the pass came to, if that was its last.
-    pub fn stepped(&mut self, now: Instant, checked: u64, bad: u64, finished: bool) -> Option<(u64, u64)> {
+    pub fn stepped(&mut self, now: Instant, step: &Scrubbed) -> Option<Event> {
         self.under_way = false;
-        self.health.checked += checked;
-        self.health.bad += bad;
-        if !finished {
-            self.next = now + if self.hurried && checked > 0 { Duration::ZERO } else { self.gap };
+        self.health.checked += step.checked;
+        self.health.bad += step.bad.len() as u64;
+        if !step.finished {
+            self.next = now + if self.hurried && step.checked > 0 { Duration::ZERO } else { self.gap };
             return None;
         }
         self.health.running = false;
         self.hurried = false;
         self.next = (self.pass_began + self.interval).max(now + Duration::from_secs(1));
-        Some((self.health.checked, self.health.bad))
+        let Health { checked, bad, .. } = self.health;
+        Some(match step.untried {
+            0 => Event::Scrubbed { checked, bad },
+            untried => Event::ScrubIncomplete { checked, bad, untried },
+        })
     }
 
     /// All of it now.
@@ -188,6 +193,20 @@ impl Search {
 mod tests {
     use super::*;
     use crate::identity::DatabaseId;
+
+    #[test]
+    fn a_pass_with_untried_chunks_is_reported_once_as_incomplete() {
+        let mut scrub = Scrub::new(Instant::ZERO, Duration::from_secs(3_600));
+        let mut step = |checked, untried, finished| {
+            let now = scrub.poll_timeout().expect("a step is due");
+            assert!(scrub.next(now).is_some());
+            scrub.stepped(now, &Scrubbed { checked, untried, finished, ..Scrubbed::default() })
+        };
+        assert_eq!(step(14, 2, false), None);
+        assert_eq!(step(3, 2, true), Some(Event::ScrubIncomplete { checked: 17, bad: 0, untried: 2 }));
+        assert_eq!(step(16, 0, false), None);
+        assert_eq!(step(3, 0, true), Some(Event::Scrubbed { checked: 19, bad: 0 }));
+    }
 
     #[test]
     fn a_few_bad_sectors_are_given_up_at_once_and_a_dying_disk_slowly() {

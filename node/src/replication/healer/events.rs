@@ -207,6 +207,16 @@ impl Teller {
                 self.counts.scrub_bad.inc_by(bad);
                 self.send(api::Event::Scrubbed { checked, bad });
             }
+            Event::ScrubIncomplete { checked, bad, untried } => {
+                warn!(
+                    checked,
+                    bad,
+                    untried,
+                    "the scrub is incomplete: a disk was stalled, or the node lacked file descriptors or memory. The next \
+                     pass reads the untried chunks; `kepler scrub` starts it now"
+                );
+                self.counts.scrub_bad.inc_by(bad);
+            }
             Event::Leaving { left } => {
                 self.send(api::Event::Leaving { node: self.me, left_chunks: left });
             }

@@ -532,3 +532,21 @@ async fn a_second_file_that_a_stalled_disk_kept_is_removed_by_a_rescan() {
     assert!(files() == 1 && !machine.file("a", &chunk).exists());
     machine.assert_whole(&store).await;
 }
+
+#[tokio::test]
+async fn a_scrub_that_could_not_try_some_chunks_counts_them_and_is_not_complete() {
+    let (machine, store) = Machine::filled().await;
+    let (all, on_a) = (machine.chunks.len(), machine.on("a").len());
+    let counts = |step: ScrubStep| (step.checked as usize, step.untried as usize, step.finished);
+    let stall = machine.stall(&store, "a");
+    assert_eq!(counts(store.scrubber().scrub(true, all).await.unwrap()), (all - on_a, on_a, false));
+    drop(stall);
+    store.close().await;
+
+    // The pass ends after a restart.
+    let store = machine.open(&["a", "b"]).await;
+    assert_eq!(counts(store.scrubber().scrub(false, all).await.unwrap()), (0, on_a, true));
+    assert_eq!(store.scrubber().scrubbed_at().await.unwrap(), None);
+    assert_eq!(counts(store.scrubber().scrub(false, all + 1).await.unwrap()), (all, 0, true));
+    assert!(store.scrubber().scrubbed_at().await.unwrap().is_some());
+}
