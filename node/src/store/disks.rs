@@ -213,7 +213,11 @@ impl Disks {
             (DiskAction::Replace, _) => blocking(move || mounts.replace(&path, request.force)).await?,
             (_, None) => return refused("holds no disk of this node: take it out of CHUNK_DIRS"),
             (DiskAction::Forget, _) if is_present(disk) => {
-                return refused("can still be read: use `kepler disk drain`, which keeps its chunks");
+                return refused(match disk.state {
+                    DiskState::Drained => "is drained: take it out of CHUNK_DIRS",
+                    DiskState::Draining => "is being drained: wait for that, then take it out of CHUNK_DIRS",
+                    _ => "can still be read: use `kepler disk drain`, which keeps its chunks",
+                });
             }
             (DiskAction::Forget, Some(id)) => blocking(move || mounts.forget(id)).await?,
             (DiskAction::Drain, _) if !is_present(disk) => {

@@ -57,7 +57,7 @@ struct Tracked {
 pub(super) struct Report {
     /// All disks but the data directory, and the listed folders without a disk.
     pub conditions: Vec<Condition>,
-    /// Why the file system of a disk is a poor place for it.
+    /// Why the file system of a disk that is in use is a poor place for it.
     pub warnings: BTreeMap<DiskId, String>,
     /// The file systems of disks that are in use but cannot be read, as last seen.
     pub absent: Vec<Volume>,
@@ -298,8 +298,11 @@ impl Mounts {
                 continue;
             };
             let layout = Layout { root: path.into() };
+            let disk = self.disks.get(id).unwrap_or_else(|| Disk::new(id, layout.clone()));
             let warning = match volume {
-                Some(volume) if is_news => {
+                // The warning is about where new chunks go, and a drain is its remedy.
+                Some(_) if known.role != Role::InUse => None,
+                Some(volume) if is_news || disk.state().role != Role::InUse => {
                     self.warning(&layout, volume).inspect(|warning| warn!(path, "{warning}"))
                 }
                 Some(_) => before.warnings.get(&id).cloned(),
@@ -309,7 +312,6 @@ impl Mounts {
             if volume.is_none() && known.role == Role::InUse {
                 report.absent.push(Volume { device: known.device, free: 0, size: known.size });
             }
-            let disk = self.disks.get(id).unwrap_or_else(|| Disk::new(id, layout.clone()));
             disk.update(|now| {
                 (now.layout, now.condition, now.role) = (layout, *state, known.role);
                 now.volume = volume.unwrap_or_default();

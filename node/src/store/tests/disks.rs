@@ -356,6 +356,29 @@ async fn a_drain_survives_a_crash_and_the_drained_disk_leaves_unreported() {
 }
 
 #[tokio::test]
+async fn a_drain_is_advised_only_for_a_disk_that_is_in_use() {
+    let (machine, store) = Machine::filled().await;
+    // In its warning, since it shares the file system of the data directory, and when `forget` is refused.
+    let advises_drain = async |store: &Store| {
+        let warning = status(store).await.remove(1).warning.unwrap_or_default();
+        let refusal = machine.command(store, DiskAction::Forget, "a").await.unwrap_err().to_string();
+        [warning, refusal].map(|text| text.contains("kepler disk drain"))
+    };
+    assert_eq!(advises_drain(&store).await, [true; 2]);
+    machine.command(&store, DiskAction::Drain, "a").await.unwrap();
+    assert_eq!(advises_drain(&store).await, [false; 2]);
+    settle(&store).await;
+    assert_eq!(states(&store).await, [DiskState::Drained, OK]);
+    assert_eq!(advises_drain(&store).await, [false; 2]);
+    store.close().await;
+
+    let store = machine.open(&["a", "b"]).await;
+    assert_eq!(advises_drain(&store).await, [false; 2]);
+    machine.command(&store, DiskAction::Resume, "a").await.unwrap();
+    assert_eq!(advises_drain(&store).await, [true; 2]);
+}
+
+#[tokio::test]
 async fn a_drain_waits_for_a_chunk_that_is_still_arriving() {
     let mut machine = Machine::new();
     let store = machine.open(&["a"]).await;
