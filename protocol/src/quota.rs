@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use bytesize::ByteSize;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -57,7 +58,7 @@ impl Quota {
 impl fmt::Display for Quota {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { folder, bytes, used } = self;
-        write!(f, "the quota of {folder} is {bytes} bytes, of which {used} are used")
+        write!(f, "the quota of {folder} is {}, of which {} are used", ByteSize(*bytes), ByteSize(*used))
     }
 }
 

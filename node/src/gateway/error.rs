@@ -3,6 +3,7 @@
 //! Each error type of the services has one match here that picks the status. There is no catch-all arm, so a new error
 //! cannot be forgotten. The cause of a 500 is logged and not sent.
 
+use bytesize::ByteSize;
 use headers::{ContentRange, HeaderMapExt as _};
 use kepler_protocol::api::{Problem, Quota};
 use kepler_protocol::version::Dot;
@@ -293,7 +294,7 @@ impl From<WriteError> for Failure {
                 warn!(free, reserve, "refused a write: free disk space is down to the reserve");
                 let why = match (free, reserve) {
                     (0, 0) => "the disk has no room for the database: free at least 32 MiB".to_owned(),
-                    _ => format!("{free} bytes are free and {reserve} are kept in reserve"),
+                    _ => format!("{} are free and {} are kept in reserve", ByteSize(free), ByteSize(reserve)),
                 };
                 Self::disk_full(&why)
             }

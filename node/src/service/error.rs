@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytesize::ByteSize;
 use kepler_protocol::access::{InvalidKey, KeyId};
 use kepler_protocol::attributes::InvalidAttribute;
 use kepler_protocol::catalog::command::{Outcome, Refusal};
@@ -205,7 +206,7 @@ pub enum WriteError {
     #[error("{0} has too many concurrent versions: resolve some first")]
     TooManyConflicts(String),
     /// The disk is at its reserve.
-    #[error("the disk is full: {free} bytes are free and {reserve} are kept in reserve")]
+    #[error("the disk is full: {} are free and {} are kept in reserve", ByteSize(*free), ByteSize(*reserve))]
     DiskFull {
         /// Bytes free.
         free: u64,
@@ -213,7 +214,7 @@ pub enum WriteError {
         reserve: u64,
     },
     /// This node would hold more than it offers.
-    #[error("this node holds {held} of the {capacity} bytes that its CAPACITY allows")]
+    #[error("this node holds {} of the {} that its CAPACITY allows", ByteSize(*held), ByteSize(*capacity))]
     AtCapacity {
         /// Bytes of the chunks that are here, or on their way.
         held: u64,

@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bytesize::ByteSize;
 use kepler_protocol::chunk::{ChunkId, Corrupt};
 use kepler_protocol::node_id::NodeId;
 use rusqlite::ErrorCode;
@@ -188,7 +189,7 @@ impl From<rusqlite::Error> for DatabaseError {
 #[derive(Debug, thiserror::Error)]
 pub enum WriteError {
     /// Writing would go below the reserve.
-    #[error("the disk is full: {free} bytes are free and {reserve} are kept in reserve")]
+    #[error("the disk is full: {} are free and {} are kept in reserve", ByteSize(*free), ByteSize(*reserve))]
     DiskFull {
         /// Bytes free.
         free: u64,
@@ -196,7 +197,7 @@ pub enum WriteError {
         reserve: u64,
     },
     /// The node would hold more than it offers.
-    #[error("this node holds {held} of the {capacity} bytes that its CAPACITY allows")]
+    #[error("this node holds {} of the {} that its CAPACITY allows", ByteSize(*held), ByteSize(*capacity))]
     AtCapacity {
         /// Bytes of the chunks that are here, or on their way.
         held: u64,

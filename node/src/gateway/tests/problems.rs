@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use kepler_protocol::chunk::{ChunkId, Codec};
+use kepler_protocol::quota::Quota;
 
 use super::client::{Answer, Gateway, p};
 use super::node::TestNode;
@@ -51,6 +52,26 @@ fn each_failed_write_has_its_status_and_type() {
             assert_eq!(answer.header("kepler-version"), Some("node-a.00000000000000ab.7"));
         }
     }
+}
+
+#[test]
+fn refusals_for_lack_of_space_give_sizes_with_units_and_exact_numbers_in_json() {
+    let quota = Quota { folder: "a/".parse().unwrap(), bytes: 10 << 30, used: 1_536 << 20 };
+    for (error, expected) in [
+        (
+            WriteError::DiskFull { free: 512 << 10, reserve: 1 << 30 },
+            "512.0 KiB are free and 1.0 GiB are kept in reserve",
+        ),
+        (WriteError::AtCapacity { held: 7 << 20, capacity: 8 << 20 }, "holds 7.0 MiB of the 8.0 MiB that"),
+        (WriteError::OverQuota(Some(quota.clone())), "is 10.0 GiB, of which 1.5 GiB are used"),
+    ] {
+        // S3 sends this text.
+        assert!(error.to_string().contains(expected), "{error}");
+        let json = Answer::of(error).json();
+        assert!(json["detail"].as_str().unwrap().contains(expected), "{json}");
+    }
+    let json = Answer::of(WriteError::OverQuota(Some(quota.clone()))).json();
+    assert_eq!(json["quota"], serde_json::to_value(quota).unwrap());
 }
 
 #[test]
