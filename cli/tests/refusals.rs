@@ -57,3 +57,20 @@ fn a_saved_login_for_another_address_is_named() {
     std::fs::write(home.path().join("kepler/login.json"), login).expect("written");
     assert!(message().contains("your saved login is only for http://127.0.0.1:1:"), "{}", message());
 }
+
+#[test]
+fn a_verification_that_failed_names_the_cause_even_if_the_answer_then_breaks_off() {
+    let home = tempfile::tempdir().expect("a folder");
+    let progress = json!({ "type": "progress", "chunks": 1, "copies": 1, "bytes": 1 });
+    let failed = json!({ "type": "failed", "problem": "list the files: disk I/O error" });
+    for unsent in [0, 100] {
+        let body = format!("{progress}\n{failed}\n");
+        let url = http::start(move |_| Answer {
+            head: format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len() + unsent),
+            body: body.clone().into(),
+        });
+        let error = error(home.path(), &url, "verify");
+        assert_eq!(error["error"], "verification did not finish: list the files: disk I/O error");
+        assert_eq!(error["exit"], 5);
+    }
+}

@@ -468,7 +468,7 @@ fn print_config_checks_chunk_dirs_and_creates_nothing() {
         let (data, list) = (format!("{root}/data"), list.replace('@', root));
         parse(&["--print-config"], &[("NODE_ID", "n"), ("DATA_DIR", &data), ("CHUNK_DIRS", &list)])
     };
-    for refused in ["@/disk,@/disk", "@/disk,@/disk/inner", "@/data"] {
+    for refused in ["@/disk,@/disk", "@/disk,@/disk/inner", "@/data", ",", "@/disk,\"\""] {
         assert!(printed(refused).is_err(), "{refused}");
     }
     let warnings = printed("@/disk,@/typo,@/file").unwrap().warnings;

@@ -1,5 +1,7 @@
 //! Health, placement and the operator's verbs, as HTTP has them.
 
+use std::collections::BTreeSet;
+
 use kepler_protocol::api;
 
 use super::client::{Answer, Gateway, p};
@@ -156,6 +158,26 @@ async fn a_verification_is_lines_of_json_and_no_foreign_page_can_start_one() {
         matches!(lines.last(), Some(api::VerifyLine::Total(total)) if total.ok && total.files == 1),
         "{text}"
     );
+}
+
+#[tokio::test]
+async fn a_verification_reports_more_lost_chunks_than_it_can_remember() {
+    // Four fill the list of chunks in doubt, and four more that of suspects.
+    const LOST: u8 = 12;
+    let gateway = gateway().await;
+    for number in 0..LOST {
+        gateway.put(&format!("/v1/files/{number}"), vec![number; 100_000]).await;
+        gateway.node.lose_chunk(&number.to_string(), 0).await;
+    }
+    let answer = gateway.send("GET /v1/verify?all=1 HTTP/1.1\r\nKepler-Client: test", "").await;
+    let text = String::from_utf8(answer.body).unwrap();
+    let lines: Vec<api::VerifyLine> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let missing: BTreeSet<_> = lines
+        .iter()
+        .filter_map(|line| if let api::VerifyLine::Missing { cid } = line { Some(*cid) } else { None })
+        .collect();
+    assert_eq!(missing.len(), usize::from(LOST), "{text}");
+    assert!(matches!(lines.last(), Some(api::VerifyLine::Total(total)) if !total.ok), "{text}");
 }
 
 #[tokio::test]

@@ -42,8 +42,8 @@ const BATCH: usize = 256;
 const NAMES: usize = 256;
 
 /// The most chunks that are remembered as missing or suspect. Beyond it, a missing chunk may be counted twice and a suspect
-/// one counts as needed.
-const MOST_REMEMBERED: usize = 100_000;
+/// one counts as needed. It is small in this crate's tests, which exceed it.
+const MOST_REMEMBERED: usize = if cfg!(test) { 4 } else { 100_000 };
 
 /// The parts that a verification uses.
 pub(super) struct Verifier {
@@ -105,6 +105,18 @@ struct Suspect {
     bad: Bad,
 }
 
+/// Chunks that were already dealt with; at most [`MOST_REMEMBERED`].
+#[derive(Default)]
+struct Remembered(BTreeSet<ChunkId>);
+
+impl Remembered {
+    /// Remembers a chunk if there is room, and returns whether it was unknown. Above the limit a finding is repeated
+    /// instead of lost.
+    fn insert(&mut self, id: ChunkId) -> bool {
+        if self.0.len() < MOST_REMEMBERED { self.0.insert(id) } else { !self.0.contains(&id) }
+    }
+}
+
 struct Run<'a> {
     parts: &'a Verifier,
     all: bool,
@@ -112,9 +124,9 @@ struct Run<'a> {
     ring: Ring,
     total: VerifyTotal,
     suspects: Vec<Suspect>,
-    /// The chunks that have been suspects, so that one that files share counts once; at most [`MOST_REMEMBERED`].
-    suspected: BTreeSet<ChunkId>,
-    missing: BTreeSet<ChunkId>,
+    /// The chunks that have been suspects, so that one that files share counts once.
+    suspected: Remembered,
+    missing: Remembered,
     /// Whose copies of these are bad, and how; at most [`MOST_REMEMBERED`] chunks.
     bad: BTreeMap<ChunkId, Bad>,
     /// Chunks that have a fault if a file needs them; at most [`MOST_REMEMBERED`].
@@ -131,8 +143,8 @@ impl<'a> Run<'a> {
             ring: parts.chunks.view().ring().clone(),
             total: VerifyTotal::default(),
             suspects: Vec::new(),
-            suspected: BTreeSet::new(),
-            missing: BTreeSet::new(),
+            suspected: Remembered::default(),
+            missing: Remembered::default(),
             bad: BTreeMap::new(),
             in_doubt: BTreeSet::new(),
             told: Instant::now(),
@@ -289,11 +301,8 @@ impl<'a> Run<'a> {
     }
 
     async fn suspect(&mut self, id: ChunkId, bad: Bad) -> Result<(), Ended> {
-        if self.suspected.contains(&id) {
+        if !self.suspected.insert(id) {
             return Ok(());
-        }
-        if self.suspected.len() < MOST_REMEMBERED {
-            self.suspected.insert(id);
         }
         self.suspects.push(Suspect { id, bad });
         if self.suspects.len() >= BATCH { self.settle().await } else { Ok(()) }
@@ -348,11 +357,8 @@ impl<'a> Run<'a> {
     }
 
     async fn missing(&mut self, cid: ChunkId) -> Result<(), Ended> {
-        if self.missing.contains(&cid) {
+        if !self.missing.insert(cid) {
             return Ok(());
-        }
-        if self.missing.len() < MOST_REMEMBERED {
-            self.missing.insert(cid);
         }
         self.total.missing += 1;
         self.tell(VerifyLine::Missing { cid }).await
@@ -482,5 +488,22 @@ impl<'a> Run<'a> {
         }
         let (name, version) = (version.name.clone(), version.dot.to_string());
         self.tell(VerifyLine::Damaged { name, version, cid }).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kepler_protocol::chunk::Codec;
+
+    use super::*;
+
+    #[test]
+    fn above_the_limit_chunks_are_not_remembered_and_still_count_as_new() {
+        let ids: Vec<ChunkId> =
+            (0..MOST_REMEMBERED + 3).map(|number| ChunkId::of(Codec::Raw, &number.to_le_bytes())).collect();
+        let mut remembered = Remembered::default();
+        assert!(ids.iter().all(|id| remembered.insert(*id)));
+        let repeated: Vec<ChunkId> = ids.iter().copied().filter(|id| remembered.insert(*id)).collect();
+        assert_eq!((&repeated[..], remembered.0.len()), (&ids[MOST_REMEMBERED..], MOST_REMEMBERED));
     }
 }
