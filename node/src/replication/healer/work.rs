@@ -199,7 +199,12 @@ impl Worker {
                     warn!(chunk = %id, "cannot read a chunk from disk");
                     self.look_again(id);
                 }
-                Scrubbed { checked: step.checked, bad: step.bad, untried: step.untried, finished: step.finished }
+                Scrubbed {
+                    checked: step.checked,
+                    bad: step.bad,
+                    untried: step.untried,
+                    finished: step.finished,
+                }
             }
             Err(error) => {
                 warn!(%error, "could not scrub chunks");
