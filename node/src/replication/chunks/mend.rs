@@ -188,7 +188,7 @@ pub(super) async fn encode(chunk: Chunk, scheme: Scheme) -> Option<Vec<Chunk>> {
     let id = chunk.id();
     match tokio::task::spawn_blocking(move || codec::encode_checked(&chunk, scheme)).await {
         Ok(Ok(shards)) => return Some(shards),
-        Ok(Err(error)) => error!(chunk = %id, %error, "new shards failed their test decoding"),
+        Ok(Err(error)) => error!(chunk = %id, %error, "new shards are corrupt: check this machine's memory"),
         Err(error) => warn!(chunk = %id, %error, "coding was interrupted"),
     }
     None

@@ -10,15 +10,15 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use kepler_protocol::api::Durability;
 use kepler_protocol::chunk::{Chunk, ChunkId};
-use kepler_protocol::coding::codec;
 use kepler_protocol::coding::placement::{Outcome, Placement, Transmit};
 use kepler_protocol::link::Link;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::shard::{Scheme, Shard};
 use kepler_protocol::time::Instant;
 use kepler_protocol::version::Dot;
-use tracing::{debug, error};
+use tracing::debug;
 
+use super::mend::encode;
 use super::{Chunks, PLACEMENT_DEADLINE, PlaceError, Placed, Source, Unavailable};
 use crate::replication::Share;
 
@@ -168,13 +168,7 @@ impl Placing<'_> {
             }
         };
         let _share = chunks.shared.coding.take(self.size).await;
-        let encode = move || {
-            codec::encode_checked(&chunk, shard.scheme())
-                .inspect_err(|error| error!(%error, "new shards are corrupt: check this machine's memory"))
-                .ok()
-        };
-        let encoded = tokio::task::spawn_blocking(encode).await;
-        let shards = encoded.ok().flatten().ok_or(Unavailable { id, nowhere: false })?;
+        let shards = encode(chunk, shard.scheme()).await.ok_or(Unavailable { id, nowhere: false })?;
         let wanted = shards[shard.index()].clone();
         self.form = Form::Coded(shards);
         Ok(wanted)
