@@ -6,7 +6,7 @@
 //! | module | decides |
 //! | --- | --- |
 //! | [`codec`] | the bytes of the shards |
-//! | [`stripe`] | how many lost nodes a stripe survives, which owner keeps which index, and what is left to do |
+//! | [`stripe`] | how many lost nodes a stripe survives, which owner or stand-in keeps which index, and what is left to do |
 //! | [`placement`] | whether a write is stored as shards or falls back to copies |
 //! | [`retrieval`] | which pieces a reader asks for, and when it decodes |
 //! | [`forecast`] | what a change of the redundancy would cost, and whether it fits |
@@ -28,7 +28,8 @@ use crate::chunk::{ChunkId, Codec};
 /// Smaller chunks stay copies.
 pub const MIN_CODED_BYTES: u64 = 256 << 10;
 
-/// Nodes beyond the owners that are asked for pieces: former owners hold theirs until they have moved.
+/// Nodes beyond the owners that are asked for pieces: former owners hold theirs until they have moved, and stand-ins are
+/// chosen among them.
 pub const FORMER_OWNERS: usize = 8;
 
 /// Whether a whole chunk of this size is coded once the cluster has a scheme. Manifests stay copies.

@@ -22,7 +22,7 @@
 //! | [`Action::Ask`] | [`Input::Answer`] | sends a [`Question`] to a peer; [`Unreachable`] after the deadline |
 //! | [`Action::Answer`] | nothing | answers a peer's question |
 //! | [`Action::Look`] | [`Done::Looked`] | looks up chunks and the digests of their references |
-//! | [`Action::Inspect`] | [`Done::Inspected`] | looks up the shards and copies of chunks |
+//! | [`Action::Inspect`] | [`Done::Inspected`] | looks up the shards and copies of chunks, and whether the node is full |
 //! | [`Action::Mend`] | [`Done::Mended`] | sends a piece that is here as it is. For any other it decodes the chunk, checks the CID, encodes it and test-decodes; paced |
 //! | [`Action::Promise`] | [`Done::Promised`] | hashes the file unless it just did and the file is unchanged, then in one transaction: [`rules::promise`], adopt the references, record the promise for [`rules::PROMISE`] from the commit on |
 //! | [`Action::References`] | [`Done::References`] | reads the references that have not ended |
@@ -58,7 +58,7 @@
 //!
 //! # Invariants
 //!
-//! A copy or shard goes only against promises of all N owners of copies or all k+m owners of shards, or because all its references have ended;
+//! A copy or shard goes only against promises of all N owners of copies or k+m holders of distinct shards, or because all its references have ended;
 //! nothing goes while too many members are dead; every queue here has a cap, and what does
 //! not fit is found again by a later pass.
 

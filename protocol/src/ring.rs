@@ -190,6 +190,12 @@ impl Ring {
         self.inner.position(id).is_some()
     }
 
+    /// Whether both nodes are on the ring and in one zone.
+    pub fn share_zone(&self, one: &NodeId, other: &NodeId) -> bool {
+        let zone = |id| self.inner.position(id).map(|index| self.inner.nodes[index].zone);
+        zone(one).is_some_and(|zone_of_one| zone(other) == Some(zone_of_one))
+    }
+
     /// The nodes on the ring, by id.
     pub fn nodes(&self) -> impl ExactSizeIterator<Item = NodeId> {
         self.inner.nodes.iter().map(|node| node.id)

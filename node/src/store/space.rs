@@ -218,9 +218,16 @@ impl Space {
         (free >= self.reserve().saturating_add(bytes)).then_some(claim)
     }
 
-    /// Whether a small chunk that the data directory has no room for can get a file on another disk.
+    /// Whether a chunk that the data directory has no room for can get a file on another disk.
     pub(super) fn has_room_elsewhere(&self, bytes: u64) -> bool {
         self.db.room() == Room::Enough && self.other_volumes().any(|other| other.room(self.min_free) >= bytes)
+    }
+
+    /// Whether a chunk's file of this size would be taken now. Unlike [`Space::usage`], it leaves out the database's free pages.
+    pub async fn has_room_for(&self, bytes: u64) -> bool {
+        let this = self.clone();
+        self.capacity.left().is_none_or(|left| left >= bytes)
+            && blocking(move || this.has_room_elsewhere(bytes) || this.check_reserve(bytes).is_ok()).await
     }
 
     /// Counts a small chunk against `CAPACITY`, in the transaction that stores it.

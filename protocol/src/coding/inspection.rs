@@ -30,14 +30,15 @@ pub struct Completeness {
     pub wanted: usize,
     /// The owners without a copy, or without a shard that differs from the other owners'.
     pub lacking: Vec<NodeId>,
-    /// The pieces beside those of the owners.
+    /// The pieces beside the owners' copies, or beside the shards that count as intact.
     pub surplus: usize,
 }
 
 impl Completeness {
-    /// Whether nothing is lacking. A small ring has fewer copies by design, but never fewer shards.
+    /// Whether nothing is lacking. A small ring has fewer copies by design, but never fewer shards. A shard counts on any
+    /// node, because a stand-in holds it for as long as its owner is full.
     pub fn is_complete(&self) -> bool {
-        self.lacking.is_empty() && (self.form == Redundancy::Copies || self.intact >= self.wanted)
+        if self.form == Redundancy::Copies { self.lacking.is_empty() } else { self.intact >= self.wanted }
     }
 }
 
@@ -115,7 +116,7 @@ impl Found {
             let slots = stripe.assign(&layout);
             let lacking: Vec<NodeId> =
                 slots.iter().filter(|slot| slot.held.is_none()).map(|slot| slot.node).collect();
-            let surplus = self.pieces.len() - (slots.len() - lacking.len());
+            let surplus = self.pieces.len() - form.scheme().map_or(slots.len() - lacking.len(), |_| intact);
             Completeness { form, intact, wanted, lacking, surplus }
         };
         let spare = |it: &Completeness| it.intact.checked_sub(it.form.scheme().map_or(1, Scheme::data));
@@ -152,6 +153,13 @@ mod tests {
         let completeness = equal.completeness(&ring, 3).unwrap();
         assert_eq!((completeness.intact, completeness.wanted, completeness.lacking.len()), (2, 3, 1));
         assert_eq!((distinct.margin(), equal.margin()), (1, 0));
+    }
+
+    #[test]
+    fn a_shard_counts_on_a_node_that_is_no_owner() {
+        let stood_in = found(&[("a", Some(0)), ("b", Some(1)), ("d", Some(2))]);
+        let completeness = stood_in.completeness(&ring(&["a", "b", "c"]), 3).unwrap();
+        assert_eq!((completeness.is_complete(), completeness.surplus), (true, 0));
     }
 
     #[test]

@@ -3,6 +3,9 @@
 //! An index is not tied to a ring position, because a join shifts positions. Each owner keeps an index that it already holds
 //! where that is possible, so a change of owners moves only the shards that must move. Nodes that see the same pieces reach
 //! the same assignment.
+//!
+//! An owner that is full and lacks its shard is replaced by a *stand-in*, a node with room that holds the shard until the
+//! owner can take it. A node keeps a shard that it holds however full it is, so shards move only towards their owners.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,7 +39,7 @@ pub struct Piece {
 pub struct Layout {
     /// Copies, or the scheme.
     pub redundancy: Redundancy,
-    /// In ring order.
+    /// In ring order; after [`Stripe::with_stand_ins`], a stand-in counts as an owner.
     pub owners: Vec<NodeId>,
     /// How many owners it takes; a small ring has fewer.
     pub wanted: usize,
@@ -85,12 +88,14 @@ pub struct Verdict {
 pub struct Stripe {
     chunk: ChunkId,
     answers: BTreeMap<NodeId, Vec<Piece>>,
+    /// Those that have no room for another piece.
+    full: BTreeSet<NodeId>,
 }
 
 impl Stripe {
     /// No node has answered yet.
     pub fn new(chunk: ChunkId) -> Self {
-        Self { chunk: chunk.whole(), answers: BTreeMap::new() }
+        Self { chunk: chunk.whole(), answers: BTreeMap::new(), full: BTreeSet::new() }
     }
 
     /// The whole chunk's id.
@@ -102,6 +107,11 @@ impl Stripe {
     pub fn answer(&mut self, node: NodeId, mut pieces: Vec<Piece>) {
         pieces.sort_by_key(|piece| piece.shard);
         self.answers.insert(node, pieces);
+    }
+
+    /// A node says that it has no room for another piece.
+    pub fn mark_full(&mut self, node: NodeId) {
+        self.full.insert(node);
     }
 
     /// Whether a node has answered.
@@ -156,13 +166,16 @@ impl Stripe {
         self.matching(nodes, scheme).into_iter().flatten().count()
     }
 
-    /// For each of `nodes` a shard that it holds, none twice, for as many as possible (Kuhn's bipartite matching).
+    /// For each of `nodes` a shard that it holds, none twice, for as many as possible (Kuhn's bipartite matching). Full nodes
+    /// go first, because only the others can take a new shard.
     fn matching(&self, nodes: &[NodeId], scheme: Scheme) -> Vec<Option<Shard>> {
         if Bug::EqualShardsCount.is_planted() {
             return nodes.iter().map(|node| self.shards_of(node, scheme).next()).collect();
         }
         let mut matched = vec![None; nodes.len()];
-        for at in 0..nodes.len() {
+        let (full, others): (Vec<usize>, Vec<usize>) =
+            (0..nodes.len()).partition(|at| self.full.contains(&nodes[*at]));
+        for at in full.into_iter().chain(others) {
             self.augment(nodes, scheme, at, &mut matched, &mut BTreeSet::new());
         }
         matched
@@ -187,6 +200,39 @@ impl Stripe {
             }
         }
         false
+    }
+
+    /// Puts one of `spares` in the place of each owner that is full and lacks a shard, as far as there are any.
+    ///
+    /// A spare that holds a missing shard comes first, so a stand-in stays one. Among those with room, the zone with the fewest
+    /// of the other shards decides, and then the order of `spares`. A spare that has not answered is waited for like an owner.
+    pub fn with_stand_ins(
+        &self,
+        mut layout: Layout,
+        spares: &[NodeId],
+        share_zone: impl Fn(&NodeId, &NodeId) -> bool,
+    ) -> Layout {
+        let Some(scheme) = layout.redundancy.scheme().filter(|_| !self.full.is_empty()) else {
+            return layout;
+        };
+        for (at, shard) in self.matching(&layout.owners, scheme).into_iter().enumerate() {
+            if shard.is_some() || !self.full.contains(&layout.owners[at]) {
+                continue;
+            }
+            let mut others = layout.owners.clone();
+            others.remove(at);
+            let held = self.spread(&others, scheme);
+            let rank = |spare: &NodeId| {
+                let adds_shard = self.spread(&[&others[..], &[*spare]].concat(), scheme) > held;
+                let in_zone = others.iter().filter(|other| share_zone(other, spare)).count();
+                (adds_shard || !self.full.contains(spare)).then_some(((!adds_shard, in_zone), *spare))
+            };
+            let unused = spares.iter().filter(|spare| !layout.owners.contains(spare));
+            if let Some((_, spare)) = unused.filter_map(rank).min_by_key(|(rank, _)| *rank) {
+                layout.owners[at] = spare;
+            }
+        }
+        layout
     }
 
     /// The piece of each owner. An owner without a usable shard gets the index of its position if that is free, which is

@@ -127,12 +127,19 @@ fn explain(roster: &Roster, health: &Health, members: &Members<'_>, margin: i64,
     }
     let full: BTreeSet<NodeId> =
         members.up.iter().filter(|n| n.room_left.is_some()).map(|n| n.node).collect();
-    if redundancy.scheme().is_some() && !full.is_empty() {
-        findings.note(format!(
-            "no other node takes the shards that belong on {}: until there is room, those are not rebuilt, and their \
-             chunks are written as copies and not converted",
-            listed(&full)
-        ));
+    if let Some(scheme) = redundancy.scheme().filter(|_| !full.is_empty()) {
+        let (with_room, full) = (members.up.len() - full.len(), listed(&full));
+        findings.note(if with_room >= scheme.width() {
+            format!(
+                "other members take the shards that belong on {full} until there is room: new chunks with such a shard \
+                 are written as copies first, and then converted"
+            )
+        } else {
+            format!(
+                "too few members have room to take all shards that belong on {full}: until there is room, some are not \
+                 rebuilt, and new chunks with such a shard stay copies"
+            )
+        });
     }
     if health.unconverted > 0 {
         let pieces = count(health.unconverted, "copy or shard|copies and shards");

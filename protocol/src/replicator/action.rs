@@ -4,11 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::holding::{Note, Page};
-use super::message::{Answer, Holds, Item, Question, Vouch};
+use super::message::{Answer, Holds, Inspected, Item, Question, Vouch};
 use super::rules::{Claim, Databases, GcGrace, Kept};
 use crate::api;
 use crate::chunk::ChunkId;
-use crate::coding::stripe::Piece;
 use crate::node_id::NodeId;
 use crate::roster::Roster;
 use crate::throttle::Pace;
@@ -134,7 +133,7 @@ pub enum Action {
         /// With the references that the asker knows.
         items: Vec<Item>,
     },
-    /// Look up the pieces that are here of these chunks.
+    /// Look up the pieces that are here of these chunks, and whether there is room for another.
     Inspect {
         /// The action.
         id: ActionId,
@@ -239,9 +238,8 @@ pub enum Done {
     /// Of [`Action::Look`]: one for each, [`Holds::Lacks`] where the chunk is not here, is marked gone,
     /// or has no file. ([`Holds::NotMine`] is said by the machine.)
     Looked(Vec<Holds>),
-    /// Of [`Action::Inspect`]: for each chunk its pieces that have their bytes and are not marked gone; `None` if the store
-    /// failed.
-    Inspected(Option<Vec<Vec<Piece>>>),
+    /// Of [`Action::Inspect`]; `None` if the store failed.
+    Inspected(Option<Inspected>),
     /// Of [`Action::Mend`]: one for each target. A piece that was stored on this node counts with its size.
     Mended(Vec<Sent>),
     /// Of [`Action::Promise`]: one for each chunk.

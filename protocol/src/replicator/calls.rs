@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::message::{Answer, Held, Holds, Item, MAX_CHUNKS, Question, Vouch};
+use super::rings::Rings;
 use super::rules::{Kept, PROMISE};
 use super::{Action, ActionId, Done, Event, Replicator, Sent};
 use crate::chunk::ChunkId;
@@ -250,8 +251,11 @@ impl Replicator {
                 self.review(now, piece);
                 Answer::Noted
             }
-            Question::Vouch(vouch) => return self.promise(token, vec![vouch], false),
-            Question::VouchAll(vouches) => return self.promise(token, vouches, true),
+            Question::Vouch(vouch) => return self.promise(token, vec![vouch], false, Rings::is_owner),
+            Question::VouchAll(vouches) => return self.promise(token, vouches, true, Rings::is_owner),
+            Question::VouchAsStandIn(vouch) => {
+                return self.promise(token, vec![vouch], false, Rings::may_stand_in);
+            }
         };
         self.actions.push_back(Action::Answer { token, answer: refusal });
     }
@@ -272,8 +276,14 @@ impl Replicator {
     }
 
     /// Has the store promise to keep those of these copies that belong here.
-    fn promise(&mut self, token: u64, vouches: Vec<Vouch>, many: bool) {
-        let mine = |vouch: &Vouch| self.serving < MAX_SERVING && self.rings.is_owner(&vouch.chunk);
+    fn promise(
+        &mut self,
+        token: u64,
+        vouches: Vec<Vouch>,
+        many: bool,
+        belongs: fn(&Rings, &ChunkId) -> bool,
+    ) {
+        let mine = |vouch: &Vouch| self.serving < MAX_SERVING && belongs(&self.rings, &vouch.chunk);
         let mine: Vec<bool> = vouches.iter().map(mine).collect();
         let own = vouches.into_iter().zip(&mine).filter(|(_, mine)| **mine).map(|(vouch, _)| vouch);
         let own: Vec<Vouch> = own.collect();

@@ -1,5 +1,5 @@
 //! Work on stripes: making the pieces that owners lack, and releasing those that a complete stripe makes surplus.
-//! Conversion, repair and handoff are all this one job.
+//! Conversion, repair and handoff are all this one job. A stand-in for a full owner counts as an owner here.
 //!
 //! A job surveys its stripe afresh, makes what is lacking, surveys again, and asks every owner to promise its piece before it
 //! releases one here. Stripes with the least margin go first. The node for which a job is cheapest starts it at once. Other
@@ -305,12 +305,14 @@ impl Replicator {
         let Some(dots) = dots else { return self.end_job(now, number) };
         let parts: Vec<&[Dot]> = if dots.is_empty() { vec![&[]] } else { dots.chunks(MAX_DOTS).collect() };
         for Slot { node, piece, .. } in &slots {
+            let is_stand_in = piece.shard().is_some() && !self.rings.owners(piece).contains(node);
+            let question = if is_stand_in { Question::VouchAsStandIn } else { Question::Vouch };
             for part in &parts {
                 let vouch = Vouch { chunk: *piece, dots: part.to_vec() };
                 if *node == self.config.node {
                     self.act(Call::Job(number), |id| Action::Promise { id, vouches: vec![vouch] });
                 } else {
-                    self.ask(*node, Question::Vouch(vouch), VOUCH_DEADLINE, Call::Job(number));
+                    self.ask(*node, question(vouch), VOUCH_DEADLINE, Call::Job(number));
                 }
             }
         }

@@ -45,6 +45,9 @@ pub enum Question {
     /// Look at the stripe of this piece soon: there is work for you. Since [`CODING`](crate::level::CODING).
     #[n(5)]
     Review(#[n(0)] ChunkId),
+    /// As [`Question::Vouch`], for a shard that you hold in place of a full owner. Since [`CODING`](crate::level::CODING).
+    #[n(6)]
+    VouchAsStandIn(#[n(0)] Vouch),
 }
 
 /// Compares what two nodes hold of the chunks that both should hold.
@@ -118,18 +121,30 @@ pub enum Answer {
     /// To [`Question::Held`]: one for each chunk, in the order asked.
     #[n(2)]
     Holds(#[n(0)] Vec<Holds>),
-    /// To [`Question::Vouch`]: whether it promises to keep its copy.
+    /// To [`Question::Vouch`] or [`Question::VouchAsStandIn`]: whether it promises to keep its copy.
     #[n(3)]
     Vouched(#[n(0)] bool),
     /// To [`Question::VouchAll`]: the same for each chunk, in the order asked.
     #[n(4)]
     VouchedAll(#[n(0)] Vec<bool>),
-    /// To [`Question::Pieces`]: those of each chunk, in the order asked.
+    /// To [`Question::Pieces`].
     #[n(5)]
-    Pieces(#[n(0)] Vec<Vec<Piece>>),
+    Pieces(#[n(0)] Inspected),
     /// To [`Question::Review`].
     #[n(6)]
     Noted,
+}
+
+/// What a node holds of the stripes that it was asked about.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct Inspected {
+    /// For each chunk, in the order asked, its pieces that have their bytes and are not marked gone.
+    #[n(0)]
+    pub pieces: Vec<Vec<Piece>>,
+    /// Whether the node has no room for another piece.
+    #[n(1)]
+    pub is_full: bool,
 }
 
 /// What a node has of a chunk that it was asked after.
@@ -157,7 +172,7 @@ impl Question {
             Self::Held(held) => !held.chunks.is_empty(),
             Self::VouchAll(_) => true,
             Self::Pieces(chunks) => chunks.len() > 1,
-            Self::Compare(_) | Self::Vouch(_) | Self::Review(_) => false,
+            Self::Compare(_) | Self::Vouch(_) | Self::VouchAsStandIn(_) | Self::Review(_) => false,
         }
     }
 }
@@ -175,7 +190,7 @@ impl Message for Question {
             Self::Held(held) => held.chunks.len() <= MAX_CHUNKS,
             Self::Pieces(chunks) => chunks.len() <= MAX_CHUNKS,
             Self::Review(_) => true,
-            Self::Vouch(vouch) => vouch.dots.len() <= MAX_DOTS && valid(vouch),
+            Self::Vouch(vouch) | Self::VouchAsStandIn(vouch) => vouch.dots.len() <= MAX_DOTS && valid(vouch),
             Self::VouchAll(all) => {
                 all.len() <= MAX_CHUNKS
                     && all.iter().map(|vouch| vouch.dots.len()).sum::<usize>() <= MAX_DOTS
@@ -196,7 +211,7 @@ impl Message for Answer {
             }
             Self::Holds(holds) => holds.len() <= MAX_CHUNKS,
             Self::VouchedAll(vouched) => vouched.len() <= MAX_CHUNKS,
-            Self::Pieces(all) => {
+            Self::Pieces(Inspected { pieces: all, .. }) => {
                 all.len() <= MAX_CHUNKS && all.iter().all(|pieces| pieces.len() <= MAX_PIECES)
             }
             Self::Later | Self::Vouched(_) | Self::Noted => true,
@@ -235,6 +250,7 @@ mod tests {
             Question::VouchAll(vec![Vouch { chunk, dots: vec![dot] }, Vouch { chunk, dots: vec![] }]),
             Question::Pieces(vec![chunk]),
             Question::Review(chunk.piece(shard)),
+            Question::VouchAsStandIn(Vouch { chunk: chunk.piece(shard), dots: vec![dot] }),
         ];
         let answers = [
             Answer::Differ(vec![Prefix::ROOT, prefix]),
@@ -242,13 +258,16 @@ mod tests {
             Answer::Holds(vec![Holds::Same, Holds::Other, Holds::Lacks, Holds::NotMine]),
             Answer::Vouched(true),
             Answer::VouchedAll(vec![true, false]),
-            Answer::Pieces(vec![
-                vec![
-                    Piece { shard: None, references: 0, kept: false },
-                    Piece { shard, references: 7, kept: true },
+            Answer::Pieces(Inspected {
+                pieces: vec![
+                    vec![
+                        Piece { shard: None, references: 0, kept: false },
+                        Piece { shard, references: 7, kept: true },
+                    ],
+                    vec![],
                 ],
-                vec![],
-            ]),
+                is_full: true,
+            }),
             Answer::Noted,
         ];
         (questions.map(|q| q.to_bytes()).into(), answers.map(|a| a.to_bytes()).into())
@@ -283,7 +302,9 @@ mod tests {
         let asks = |chunks| question(&Question::Pieces(vec![chunk; chunks]).to_bytes()).is_some();
         assert!(asks(MAX_CHUNKS) && !asks(MAX_CHUNKS + 1));
         let piece = Piece { shard: Scheme::EightPlusThree.shard(10), references: u64::MAX, kept: true };
-        let told = |chunks, pieces| Answer::Pieces(vec![vec![piece; pieces]; chunks]).to_bytes();
+        let told = |chunks, pieces| {
+            Answer::Pieces(Inspected { pieces: vec![vec![piece; pieces]; chunks], is_full: true }).to_bytes()
+        };
         assert!(answer(&told(MAX_CHUNKS, MAX_PIECES)).is_some());
         assert!(answer(&told(MAX_CHUNKS + 1, 1)).is_none() && answer(&told(1, MAX_PIECES + 1)).is_none());
         assert!(told(1024, MAX_PIECES).len() <= MAX_MESSAGE_BYTES, "with the limit that ships");

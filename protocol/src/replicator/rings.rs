@@ -15,7 +15,7 @@ use std::time::Duration;
 use super::holding::Holding;
 use super::rules;
 use crate::chunk::ChunkId;
-use crate::coding::stripe::Layout;
+use crate::coding::stripe::{Layout, Stripe};
 use crate::coding::{FORMER_OWNERS, is_codable};
 use crate::level::Level;
 use crate::node_id::NodeId;
@@ -266,6 +266,15 @@ impl Rings {
         Layout { redundancy, owners: self.owners_on(&self.repair, chunk, redundancy), wanted }
     }
 
+    /// The same for a stripe that was surveyed, with stand-ins for its full owners. They are among the
+    /// [possible holders](Rings::possible_holders).
+    pub fn layout_with_stand_ins(&self, stripe: &Stripe, redundancy: Redundancy) -> Layout {
+        let layout = self.layout(&stripe.chunk(), redundancy);
+        let limit = layout.owners.len() + FORMER_OWNERS;
+        let spares = self.repair.candidates(stripe.chunk().key(), self.replicas(), limit);
+        stripe.with_stand_ins(layout, &spares, |one, other| self.repair.share_zone(one, other))
+    }
+
     /// Whether a holding is healed as part of a stripe: a shard, or a copy for whose shards there are enough nodes.
     pub fn is_striped(&self, holding: &Holding) -> bool {
         let fits = |scheme: Scheme| self.repair.len() >= scheme.width();
@@ -319,6 +328,13 @@ impl Rings {
     /// Whether this node owns the chunk in its present ring.
     pub fn is_owner(&self, chunk: &ChunkId) -> bool {
         self.view.as_ref().is_some_and(|view| self.is_owner_on(view.ring(), chunk))
+    }
+
+    /// Whether this node may keep a piece for a full owner: it is on its present ring, and the piece is a shard of the
+    /// cluster's scheme.
+    pub fn may_stand_in(&self, piece: &ChunkId) -> bool {
+        let is_on_ring = self.view.as_ref().is_some_and(|view| view.ring().contains(&self.me));
+        is_on_ring && piece.shard().is_some_and(|shard| self.redundancy().scheme() == Some(shard.scheme()))
     }
 
     /// A shard has owners only while its scheme is the cluster's.

@@ -9,7 +9,8 @@
 //! one releases and collects nothing for [`PROMISE`], which is longer, and gives none for a chunk that
 //! is marked. So at the instant of a release N other copies exist, none of which can be released or
 //! collected before the release is over. The same holds of k+m distinct shards in place of N copies, whatever form is
-//! released. Promises that follow each other closely may share one hash of an unchanged file.
+//! released, and whether owners or stand-ins hold them. Promises that follow each other closely may share one hash of an
+//! unchanged file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -212,7 +213,7 @@ pub struct Claim {
     pub chunk: ChunkId,
     /// When the first of the questions was *sent*; of this process.
     pub asked_at: Instant,
-    /// All owners: N of copies, or k+m of shards.
+    /// All owners: N of copies, or k+m of shards with the stand-ins for full ones.
     pub owners: BTreeSet<NodeId>,
     /// Those that gave a promise.
     pub promises: BTreeSet<NodeId>,

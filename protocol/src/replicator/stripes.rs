@@ -4,6 +4,9 @@
 //! can happen only when a shard is stored or owners change. So beside what differs, a round surveys new shards and pieces
 //! that are out of place. After a change of the rings, and until a round has found all in order, the first reachable owner
 //! of each stripe surveys it too.
+//!
+//! A stripe with a stand-in is surveyed in every round: by the stand-in, whose shard is out of place, and by the owners, whose
+//! summaries differ from the full owner's. So references reach the stand-in, and the owner gets its shard once it has room.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,11 +14,11 @@ use std::time::Duration;
 use super::calls::{Asked, Call, SheetId};
 use super::health::Health;
 use super::holding::{Holding, Note};
-use super::message::{Item, MAX_CHUNKS, Question};
+use super::message::{Inspected, Item, MAX_CHUNKS, Question};
 use super::{Action, DEADLINE, Replicator};
 use crate::chunk::ChunkId;
 use crate::coding::is_codable;
-use crate::coding::stripe::{Piece, Stripe, Verdict};
+use crate::coding::stripe::{Stripe, Verdict};
 use crate::node_id::NodeId;
 use crate::shard::Redundancy;
 use crate::time::Instant;
@@ -264,12 +267,16 @@ impl Replicator {
     }
 
     /// A node said which pieces it holds, or did not answer.
-    pub(super) fn pieces_told(&mut self, now: Instant, asked: &Asked, pieces: Option<Vec<Vec<Piece>>>) {
+    pub(super) fn pieces_told(&mut self, now: Instant, asked: &Asked, told: Option<Inspected>) {
         let Some(mut survey) = self.stripes.surveys.remove(&asked.sheet) else { return };
-        match pieces.filter(|pieces| pieces.len() == asked.places.len()) {
-            Some(pieces) => {
+        match told.filter(|told| told.pieces.len() == asked.places.len()) {
+            Some(Inspected { pieces, is_full }) => {
                 for (place, pieces) in asked.places.iter().zip(pieces) {
-                    survey.subjects[*place].stripe.answer(asked.owner, pieces);
+                    let stripe = &mut survey.subjects[*place].stripe;
+                    stripe.answer(asked.owner, pieces);
+                    if is_full {
+                        stripe.mark_full(asked.owner);
+                    }
                 }
             }
             None if survey.purpose == Purpose::Round => self.rounds.missed(now, asked.owner),
@@ -298,7 +305,7 @@ impl Replicator {
 
     /// What this node can do about a stripe.
     pub(super) fn judge_stripe(&self, stripe: &Stripe, fall_back: bool) -> Verdict {
-        let layout = |redundancy| self.rings.layout(&stripe.chunk(), redundancy);
+        let layout = |redundancy| self.rings.layout_with_stand_ins(stripe, redundancy);
         stripe.judge(self.config.node, self.rings.redundancy(), fall_back, layout)
     }
 

@@ -278,6 +278,7 @@ impl<P: Process> Run<P> {
             delivered,
             coded: std::array::from_fn(|at| self.world.nodes.iter().map(|n| n.durable.coded()[at]).sum()),
             margins: self.margins.compared,
+            degraded: self.margins.degraded(),
             history: history.to_json_lines(),
         }
     }

@@ -133,6 +133,29 @@ fn health_reports_the_margin_that_is_left_while_members_are_down() {
     assert!(sum.margins > 100, "hardly any margin was compared: {}", sum.margins);
 }
 
+/// One disk fills up, and then another node dies. Both last until the faults end, and clients go on writing for a while.
+fn full_and_dead(seed: u64, nodes: usize, forms: &'static [Redundancy]) -> Plan {
+    let mut plan = Plan::new(mixed(seed, nodes, forms));
+    let (at, long) = (|secs| Instant::ZERO + Duration::from_secs(secs), plan.options.chaos);
+    plan.faults.retain(|(_, fault)| matches!(fault, Fault::Recode { .. }));
+    plan.faults.push((at(40), Fault::DiskFull { place: 1, time: long }));
+    plan.faults.push((at(50), Fault::Kill { place: 2, power: true, down: long }));
+    // The other chunks are not written again after the death, so only repair can restore their margin.
+    plan.questions.retain(|question| question.at < at(45) || (question.at < at(100) && question.name < 3));
+    plan
+}
+
+#[test]
+fn a_member_with_room_stands_in_for_a_full_owner_and_restores_the_margin() {
+    let sum = sweep("stand-ins", full_or(40, 2), setup(), |seed| match seed % 2 {
+        0 => full_and_dead(seed, 5, &[TWO]),
+        _ => full_and_dead(seed, 8, &[FOUR]),
+    });
+    assert!(sum.degraded == 0 && sum.coded[0] > 0, "{} stripes stayed degraded: {sum}", sum.degraded);
+    let sum = sweep("no stand-in", 1, setup(), |seed| full_and_dead(seed, 4, &[TWO]));
+    assert!(sum.degraded > 0, "the full node was to get no shard: {sum}");
+}
+
 #[test]
 #[ignore = "repeats the conversions with eleven nodes"]
 fn conversions_to_and_from_the_widest_scheme_keep_their_margin() {

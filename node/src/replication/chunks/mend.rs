@@ -98,6 +98,11 @@ impl Chunks {
         Mended { sent: join_all(storing).await, suspects }
     }
 
+    /// Whether this node has no room for a chunk of the largest size, so that another node is to take its shards.
+    pub async fn is_full(&self) -> bool {
+        !self.handles.store.space().has_room_for(self.shared.unknown_bytes as u64).await
+    }
+
     /// Adds references to a piece that `node` holds. `None` if it needs the bytes after all.
     async fn add_references(&self, node: NodeId, piece: ChunkId, dots: &[Dot]) -> Option<Sent> {
         let adopted = match node == self.handles.me {

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use futures::future::{BoxFuture, Shared};
 use futures::{StreamExt as _, stream};
 use kepler_protocol::chunk::ChunkId;
-use kepler_protocol::replicator::message::{Answer, Vouch};
+use kepler_protocol::replicator::message::{Answer, Inspected, Vouch};
 use kepler_protocol::replicator::rules::{self, GcGrace, Kept};
 use kepler_protocol::replicator::{self, Action, ActionId, Done, Input, Scrubbed, Sent, Unreachable};
 use kepler_protocol::wire::Message;
@@ -134,8 +134,10 @@ impl Worker {
                 self.start(id, async move { Done::Scrubbed(worker.scrub(restart, limit).await) });
             }
             Action::Inspect { id, chunks } => self.start(id, async move {
+                let is_full = worker.chunks.is_full().await;
                 let pieces = worker.handles.store.holdings().pieces(chunks).await;
-                Done::Inspected(or_warn(pieces.map(Some), "could not look up shards", None))
+                let inspected = pieces.map(|pieces| Some(Inspected { pieces, is_full }));
+                Done::Inspected(or_warn(inspected, "could not look up shards", None))
             }),
             Action::Mend { id, chunk, holders, targets, pace } => self.start(id, async move {
                 let mended = worker.chunks.mend(chunk, &holders, &targets, pace).await;

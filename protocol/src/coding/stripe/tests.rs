@@ -26,7 +26,8 @@ fn stripe_of(held: &Held) -> Stripe {
     stripe
 }
 
-/// A stripe of 2+1 from a word for each node: `c` is a copy, a digit a shard, `.` nothing, and `?` no answer.
+/// A stripe of 2+1 from a word for each node: `c` is a copy, a digit a shard, `.` nothing, and `?` no answer. `!`
+/// marks a full node.
 fn stripe(text: &str) -> Stripe {
     let pieces = |word: &str| {
         let piece = |letter: char| letter.to_digit(10).and_then(|index| SCHEME.shard(index as usize));
@@ -35,6 +36,9 @@ fn stripe(text: &str) -> Stripe {
     let mut stripe = stripe_of(&text.split(' ').map(pieces).collect());
     for (at, _) in text.split(' ').enumerate().filter(|(_, word)| *word == "?") {
         stripe.answers.remove(&node(at));
+    }
+    for (at, _) in text.split(' ').enumerate().filter(|(_, word)| word.contains('!')) {
+        stripe.mark_full(node(at));
     }
     stripe
 }
@@ -157,6 +161,48 @@ fn a_verdict_names_what_is_lacking_and_frees_pieces_only_beside_a_complete_strip
         let found = (words(&verdict.lacking), words(&verdict.surplus));
         assert_eq!(found, (lacking.into(), surplus.into()), "{text} to {goal}, fall back: {fall_back}");
     }
+}
+
+#[test]
+fn a_spare_with_room_stands_in_for_a_full_owner_that_lacks_its_shard() {
+    for (text, lacking, surplus) in [
+        ("0 1 ! . .", "n3:2", ""),
+        ("0 1 ! ! .", "n4:2", ""),
+        ("0 1 ! ! !", "n2:2", ""),
+        ("0 1 ! ? .", "", ""),
+        ("c c ! . .", "n0:0 n1:1 n3:2", ""),
+        ("c0 c1 ! 2 .", "", "n0:c n1:c"),
+        ("c ! ! . .", "n0:0 n3:1 n4:2", ""),
+        // A holder keeps its shard however full it is.
+        ("0 1 2! . .", "", ""),
+        ("0 1 ! . 2!", "", ""),
+        ("0 1 ! 2 2", "", "n4:2"),
+        // Of two nodes with equal shards, the one with room gets another.
+        ("0 1 1! . .", "n1:2", ""),
+        ("! 1! 2 1 .", "n3:0", ""),
+        // The owner has room again, or has just used it up.
+        ("0 1 . 2 .", "n2:2", ""),
+        ("0 1 2! 2 .", "", "n3:2"),
+    ] {
+        let (stripe, nodes) = (stripe(text), [0, 1, 2, 3, 4].map(node));
+        let with_stand_ins = |form| stripe.with_stand_ins(layout(form), &nodes, NodeId::eq);
+        let verdict = stripe.judge(node(0), CODED, false, with_stand_ins);
+        assert_eq!(
+            (words(&verdict.lacking), words(&verdict.surplus)),
+            (lacking.into(), surplus.into()),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn a_stand_in_is_in_the_zone_with_the_fewest_shards_and_copies_get_none() {
+    let (stripe, spares) = (stripe("0 1 ! . ."), [3, 4].map(node));
+    let share_zone =
+        |one: &NodeId, other: &NodeId| [one, other].iter().all(|id| [0, 3].map(node).contains(id));
+    let owners = |form| stripe.with_stand_ins(layout(form), &spares, share_zone).owners;
+    assert_eq!(owners(CODED), [0, 1, 4].map(node));
+    assert_eq!(owners(Redundancy::Copies), [0, 1, 2].map(node));
 }
 
 #[test]

@@ -103,10 +103,15 @@ fn the_margin_of_copies_does_not_change_the_status() {
 
 #[test]
 fn a_full_node_of_a_coded_cluster_is_named_with_what_becomes_of_its_shards() {
-    for (redundancy, is_said) in [("2+1", true), ("copies", false)] {
+    for (redundancy, members, start) in [
+        ("2+1", 4, Some("other members take")),
+        ("2+1", 3, Some("too few members have room")),
+        ("copies", 4, None),
+    ] {
         let health =
-            coded(redundancy, 4, &[], |node, _| node.room_left = (node.node == id("n2")).then_some(0));
-        let says = |reason: &String| reason.starts_with("no other node takes the shards that belong on n2:");
-        assert_eq!((health.status, health.reasons.iter().any(says)), (Degraded, is_said), "{redundancy}");
+            coded(redundancy, members, &[], |node, _| node.room_left = (node.node == id("n2")).then_some(0));
+        let reason = health.reasons.iter().find(|reason| reason.contains("shards that belong on n2"));
+        assert_eq!((health.status, reason.is_some()), (Degraded, start.is_some()), "{redundancy}");
+        assert!(reason.zip(start).is_none_or(|(reason, start)| reason.starts_with(start)), "{reason:?}");
     }
 }

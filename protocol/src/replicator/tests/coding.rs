@@ -139,6 +139,17 @@ impl World {
         self.nodes[at].rows.forget(piece);
     }
 
+    /// Whether each of the first `files` chunks is exactly the shards of the scheme, each on a node of its own.
+    fn is_spread(&self, files: u64) -> bool {
+        let scheme = self.roster.redundancy().scheme().unwrap();
+        (0..files).map(chunk).all(|chunk| {
+            let held = self.held(&chunk);
+            let (nodes, shards): (BTreeSet<_>, BTreeSet<_>) =
+                held.iter().map(|(at, id)| (at, id.shard())).unzip();
+            [held.len(), nodes.len()] == [scheme.width(); 2] && shards == scheme.shards().map(Some).collect()
+        })
+    }
+
     fn first_dot(&self) -> Dot {
         *self.chunks.iter().find(|(_, chunks)| chunks[0] == chunk(0)).unwrap().0
     }
@@ -316,6 +327,79 @@ fn a_full_owner_costs_no_copy_and_few_partial_stripes() {
     assert_eq!(world.unconverted(), 3 * 200);
     world.full = None;
     world.settle(LONG);
+}
+
+#[test]
+fn stand_ins_hold_the_rebuilt_shards_of_a_full_owner_until_it_has_room() {
+    for (nodes, form, parity) in [(5, TWO, 1), (8, FOUR, 2)] {
+        let mut world = World::coded(16, nodes, 30, form);
+        let before = world.nodes[0].files.len();
+        world.full = Some(0);
+        world.kill(1);
+        world.run(90 * SECOND);
+        assert!(world.is_spread(30) && world.misplaced().is_some(), "{form}");
+        world.sent = 0;
+        world.run(Duration::from_secs(2 * 3600));
+        assert_eq!((world.sent, world.reported_margin()), (0, Some(parity)), "{form}");
+
+        world.full = None;
+        world.start_rounds();
+        world.run(10 * SECOND);
+        // The shards fill the owner again, and stay there.
+        world.full = Some(0);
+        world.settle(LONG);
+        assert_eq!(world.sent, (world.nodes[0].files.len() - before) as u64, "{form}");
+    }
+}
+
+#[test]
+fn chunks_of_a_full_owner_are_converted_if_another_node_has_room() {
+    let mut world = World::with_copies(17, 7, 30);
+    world.full = Some(0);
+    world.recode(FOUR);
+    world.run(LONG);
+    assert!(world.is_spread(30) && world.nodes[0].files.is_empty());
+    assert_eq!((world.sent, world.unconverted()), (30 * 6, 0));
+    world.full = None;
+    world.start_rounds();
+    world.settle(LONG);
+}
+
+#[test]
+fn a_stand_in_that_missed_a_reference_keeps_its_shard_and_gets_the_reference() {
+    let mut world = World::with_copies(18, 7, 1);
+    world.recode(FOUR);
+    let owners: Vec<usize> = world.layout(&chunk(0)).owners.iter().map(|id| world.place_of(id)).collect();
+    world.full = Some(owners[0]);
+    world.run(LONG);
+    let (old, held) = (world.first_dot(), world.held(&chunk(0)));
+    let (on_owners, stood_in): (Vec<_>, Vec<_>) =
+        held.iter().copied().partition(|(at, _)| owners.contains(at));
+    let [(stand_in, shard)] = stood_in[..] else { panic!("{held:?}") };
+    // A deduplication hit reaches only the owners.
+    let new = world.upload(0, 1, &[]);
+    world.chunks.insert(new, vec![chunk(0)]);
+    world.publish(new);
+    world.end(old);
+    for (at, piece) in on_owners {
+        world.nodes[at].rows.enter(piece, world.size, &[new], false);
+    }
+    world.run(20 * SECOND);
+    world.input(stand_in, Input::Repair(api::Action::Start));
+    world.run(Duration::from_secs(2 * 3600));
+    assert_eq!((world.held(&chunk(0)), world.sent), (held, 6));
+    assert!(world.nodes[stand_in].rows.row(&shard).unwrap().dots.contains(&new));
+    assert!(world.broken.is_empty(), "{:#?}", world.broken);
+}
+
+#[test]
+fn a_node_leaves_although_a_new_owner_of_its_shards_is_full() {
+    let mut world = World::coded(19, 5, 30, TWO);
+    world.full = Some(0);
+    (0..5).for_each(|at| world.believe(at, 4, State::Leaving));
+    world.run(60 * SECOND);
+    assert!(world.nodes[4].events.contains(&Event::Drained));
+    assert!(world.is_spread(30) && world.misplaced().is_some() && world.broken.is_empty());
 }
 
 #[test]

@@ -4,7 +4,7 @@ use crate::chunk::{ChunkId, Codec};
 use crate::coding::stripe::Piece;
 use crate::recorded::{self, MESSAGES};
 use crate::replicator::holding::{Fingerprint, MAX_DEPTH, Prefix};
-use crate::replicator::message::{Answer, Compare, Held, Holds, Item, Question, Range, Vouch};
+use crate::replicator::message::{Answer, Compare, Held, Holds, Inspected, Item, Question, Range, Vouch};
 use crate::shard::Scheme;
 use crate::version::{Dot, Origin};
 use crate::wire::Message;
@@ -22,6 +22,7 @@ fn questions_and_answers_are_written_and_read_as_recorded() {
         Question::VouchAll(vec![Vouch { chunk, dots: vec![dot] }, Vouch { chunk, dots: vec![] }]),
         Question::Pieces(vec![chunk]),
         Question::Review(chunk.piece(shard)),
+        Question::VouchAsStandIn(Vouch { chunk: chunk.piece(shard), dots: vec![dot] }),
     ];
     let (kind, read) = (|q: &Question| format!("{q:?}"), |bytes: &[u8]| Question::from_bytes(bytes).ok());
     recorded::hold(MESSAGES, "replicator.question", &questions, kind, Question::to_bytes, read);
@@ -31,13 +32,16 @@ fn questions_and_answers_are_written_and_read_as_recorded() {
         Answer::Holds(vec![Holds::Same, Holds::Other, Holds::Lacks, Holds::NotMine]),
         Answer::Vouched(true),
         Answer::VouchedAll(vec![true, false]),
-        Answer::Pieces(vec![
-            vec![
-                Piece { shard: None, references: 0, kept: false },
-                Piece { shard, references: 7, kept: true },
+        Answer::Pieces(Inspected {
+            pieces: vec![
+                vec![
+                    Piece { shard: None, references: 0, kept: false },
+                    Piece { shard, references: 7, kept: true },
+                ],
+                vec![],
             ],
-            vec![],
-        ]),
+            is_full: true,
+        }),
         Answer::Noted,
     ];
     let (kind, read) = (|a: &Answer| format!("{a:?}"), |bytes: &[u8]| Answer::from_bytes(bytes).ok());

@@ -12,7 +12,7 @@ use crate::node_id::NodeId;
 use crate::planted::Bug;
 use crate::replicator::health::Health;
 use crate::replicator::memory::{ChunkRows, Judge};
-use crate::replicator::message::{Answer, Question, Vouch};
+use crate::replicator::message::{Answer, Inspected, Question, Vouch};
 use crate::replicator::rules::{GcGrace, Reference};
 use crate::replicator::*;
 use crate::ring::{Ring, Weighted};
@@ -548,7 +548,8 @@ impl World {
             Action::Inspect { id, chunks } => {
                 self.inspected += chunks.len();
                 let of = |chunk| node.rows.pieces(&worth, chunk, |piece| node.files.contains(piece));
-                (id, Done::Inspected(Some(chunks.iter().map(of).collect())), 2)
+                let (pieces, is_full) = (chunks.iter().map(of).collect(), self.full == Some(at));
+                (id, Done::Inspected(Some(Inspected { pieces, is_full })), 2)
             }
             Action::Mend { .. } if self.stalled == Some(at) => return,
             Action::Mend { id, chunk, targets, .. } => {

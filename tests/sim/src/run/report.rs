@@ -46,6 +46,8 @@ pub struct Report {
     pub coded: [u64; 3],
     /// How often the reported margin was compared with that of a degraded stripe.
     pub margins: u64,
+    /// Stripes that lacked a shard on the running nodes when the faults ended.
+    pub degraded: u64,
     /// The most that a node sent in the background within a second, in percent of its cap.
     pub busiest: u64,
     /// The longest from when everything was healed until all catalogs were equal, every node having been ready and having
@@ -88,6 +90,7 @@ impl Report {
             *sum += more;
         }
         self.margins += other.margins;
+        self.degraded += other.degraded;
         self.rebound += other.rebound;
         self.stayed += other.stayed;
         self.busiest = self.busiest.max(other.busiest);

@@ -35,6 +35,13 @@ pub(super) struct Margins {
     pub(super) compared: u64,
 }
 
+impl Margins {
+    /// How many were degraded at the last look.
+    pub(super) fn degraded(&self) -> u64 {
+        self.low.len() as u64
+    }
+}
+
 impl<P: Process> Run<P> {
     /// Whether shards may exist in this run.
     pub(super) fn is_coded(&self) -> bool {

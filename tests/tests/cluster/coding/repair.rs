@@ -44,6 +44,37 @@ async fn a_dead_nodes_shards_are_rebuilt_on_a_spare() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_node_with_room_holds_the_shards_of_a_full_owner_until_that_has_room() -> Result<()> {
+    let (mut cluster, files) = coded(4, 12, &[]).await?;
+    let full = cluster.nodes.len();
+    cluster.prepare()?.set("MIN_FREE_MB", "1000000000");
+    cluster.nodes[full].start()?;
+    cluster.settle().await?;
+    let owners = Owners::by(&cluster.nodes[0]).await?;
+    let is_owned =
+        |file: &&Stored| owners.of_shards(&file.chunk, SCHEME.width()).contains(&cluster.nodes[full].id);
+    let owned: Vec<Stored> = files.iter().filter(is_owned).cloned().collect();
+    let pieces = Survey::of(&cluster).pieces(owned.first().context("the full node owns no shard")?);
+    let (dead, _) = *pieces.last().context("no shard")?;
+
+    // Three nodes with room are left, and each has to hold a shard of every chunk.
+    cluster.nodes[dead].kill();
+    until_coded(&cluster, &files, SCHEME).await?;
+    ensure!(cluster.nodes[full].chunk_files().is_empty(), "it went below its reserve");
+    read_all(&cluster, &files).await?;
+
+    cluster.nodes[full].kill();
+    cluster.nodes[full].set("MIN_FREE_MB", "64");
+    cluster.nodes[full].start()?;
+    cluster.settle().await?;
+    until_all("the shards have moved to their owner", &cluster, &owned, |survey, file| {
+        survey.is_coded(file, SCHEME) && survey.pieces(file).iter().any(|(node, _)| *node == full)
+    })
+    .await?;
+    read_all(&cluster, &files).await.map(drop)
+}
+
+#[tokio::test]
 async fn corrupt_truncated_and_removed_shards_are_rebuilt_without_a_reader() -> Result<()> {
     let (cluster, files) = coded(3, 6, &[("SCRUB_INTERVAL_SECS", "5")]).await?;
     for (turn, file) in files.iter().enumerate() {

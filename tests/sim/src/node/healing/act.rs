@@ -6,7 +6,7 @@ use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::planted::Bug;
 use kepler_protocol::replicator::memory::Judge;
-use kepler_protocol::replicator::message::Vouch;
+use kepler_protocol::replicator::message::{Inspected, Vouch};
 use kepler_protocol::replicator::rules::Reference;
 use kepler_protocol::replicator::{Action, ActionId, Done, Input as Told};
 use kepler_protocol::time::Instant;
@@ -159,7 +159,8 @@ impl Node {
             Action::Inspect { id, chunks } => {
                 let worth = |dot: &Dot| room.worth(self.replica.catalog().seen(), dot);
                 let of = |chunk| room.rows.pieces(&worth, chunk, |piece| room.is_named(piece));
-                (id, Done::Inspected(Some(chunks.iter().map(of).collect())))
+                let pieces = chunks.iter().map(of).collect();
+                (id, Done::Inspected(Some(Inspected { pieces, is_full: room.disk.full })))
             }
             Action::Mend { id, chunk, holders, targets, pace } => {
                 self.mend(room, now, id, Mend::new(chunk, holders, targets, pace));
