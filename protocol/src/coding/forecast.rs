@@ -90,6 +90,9 @@ fn capacities(roster: &Roster, stored: &BTreeMap<NodeId, Forms>) -> Vec<u64> {
 
 /// A warning if chunks may have more or fewer pieces than the members can account for.
 fn unsettled(health: &Health) -> Option<String> {
+    if health.surplus > 0 && health.nodes.iter().any(|node| node.room_left.is_some()) {
+        return Some("the sizes are rough while other members hold pieces for a full one".to_owned());
+    }
     let is_busy = health.under_replicated > 0 || health.moving > 0 || health.unconverted > 0;
     (is_busy || health.nodes.iter().any(|node| node.comparing)).then(|| {
         "the sizes are rough while the members compare, move or repair chunks: ask again once `kepler health` shows no such \
@@ -191,7 +194,9 @@ mod tests {
         assert_eq!(settled.warnings.len(), 1);
 
         let comparing = NodeHealth { comparing: true, ..NodeHealth::idle("n0".parse().unwrap()) };
+        let full = NodeHealth { room_left: Some(0), comparing: false, ..comparing.clone() };
         for health in [
+            Health { surplus: 1, nodes: vec![full], ..Health::default() },
             Health { moving: 1, ..Health::default() },
             Health { under_replicated: 1, ..Health::default() },
             Health { unconverted: 1, ..Health::default() },
