@@ -145,7 +145,7 @@ impl World {
         (0..files).map(chunk).all(|chunk| {
             let held = self.held(&chunk);
             let (nodes, shards): (BTreeSet<_>, BTreeSet<_>) =
-                held.iter().map(|(at, id)| (at, id.shard())).unzip();
+                held.iter().map(|(at, id)| (*at, id.shard())).unzip();
             [held.len(), nodes.len()] == [scheme.width(); 2] && shards == scheme.shards().map(Some).collect()
         })
     }
