@@ -157,6 +157,26 @@ fn a_member_with_room_stands_in_for_a_full_owner_and_restores_the_margin() {
 }
 
 #[test]
+fn stand_ins_lose_nothing_while_disks_fill_and_empty_under_mixed_faults() {
+    let sum = sweep("full disks", full_or(30, 1), setup(), |seed| {
+        let mut plan = Plan::new(match seed % 3 {
+            0 => mixed(seed, 5, &[TWO]),
+            1 => mixed(seed, 5, &[TWO, COPIES]),
+            _ => mixed(seed, 7, &[FOUR, TWO]),
+        });
+        // One or two disks are full at any time.
+        for turn in 0..9 {
+            let (place, time) = ((seed + 2 * turn) as usize % plan.options.nodes, Duration::from_secs(30));
+            plan.faults
+                .push((Instant::ZERO + Duration::from_secs(20 * turn), Fault::DiskFull { place, time }));
+        }
+        plan.faults.sort_by_key(|(at, _)| *at);
+        plan
+    });
+    assert!(sum.copies[1] > 50, "hardly anything was converted: {sum}");
+}
+
+#[test]
 #[ignore = "repeats the conversions with eleven nodes"]
 fn conversions_to_and_from_the_widest_scheme_keep_their_margin() {
     sweep("8+3", 10, setup(), |seed| Plan::new(mixed(seed, 11, &[EIGHT, FOUR])));

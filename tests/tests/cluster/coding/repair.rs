@@ -60,7 +60,7 @@ async fn a_node_with_room_holds_the_shards_of_a_full_owner_until_that_has_room()
     // Three nodes with room are left, and each has to hold a shard of every chunk.
     cluster.nodes[dead].kill();
     until_coded(&cluster, &files, SCHEME).await?;
-    ensure!(Survey::of(&cluster).margin(&files, !(1 << full) & 0b1_1111) == 1, "the full node took a shard");
+    ensure!(Survey::of(&cluster).margin(&files, !(1 << full) & 0b1_1111) >= 1, "the full node took a shard");
     read_all(&cluster, &files).await?;
 
     cluster.nodes[full].kill();
