@@ -41,16 +41,19 @@ impl Usage {
     /// Limits the free space to the bytes `left` below `CAPACITY`, which needs no reserve.
     fn limited(self, left: Option<u64>) -> Self {
         match left {
-            Some(left) if left < self.free.saturating_sub(self.reserve) => {
-                Self { free: left, reserve: 0, ..self }
-            }
+            Some(left) if left < self.room() => Self { free: left, reserve: 0, ..self },
             _ => self,
         }
     }
 
-    /// The bytes that can still be stored, if the node is almost full.
+    /// The bytes that can still be stored.
+    pub const fn room(&self) -> u64 {
+        self.free.saturating_sub(self.reserve)
+    }
+
+    /// The same, if the node is almost full.
     pub fn room_left(&self) -> Option<u64> {
-        Some(self.free.saturating_sub(self.reserve)).filter(|room| *room < LITTLE)
+        Some(self.room()).filter(|room| *room < LITTLE)
     }
 }
 
@@ -118,7 +121,7 @@ impl Space {
     /// The disk or the database failed.
     pub async fn load(&self) -> Result<Load, WriteError> {
         let usage = self.usage().await?;
-        let room = usage.free.saturating_sub(usage.reserve);
+        let room = usage.room();
         // Nodes on the same set of file systems report the same number.
         let devices: BTreeSet<u64> =
             self.other_volumes().map(|other| other.device).chain([self.file_system.device]).collect();
@@ -226,7 +229,9 @@ impl Space {
     /// Whether a chunk's file of this size would be taken now. Unlike [`Space::usage`], it leaves out the database's free pages.
     pub async fn has_room_for(&self, bytes: u64) -> bool {
         let this = self.clone();
-        self.capacity.left().is_none_or(|left| left >= bytes)
+        // Under a user quota only the database notices that the disk is full.
+        self.db.room() == Room::Enough
+            && self.capacity.left().is_none_or(|left| left >= bytes)
             && blocking(move || this.has_room_elsewhere(bytes) || this.check_reserve(bytes).is_ok()).await
     }
 

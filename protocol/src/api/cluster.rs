@@ -372,7 +372,7 @@ pub struct NodeHealth {
     #[n(18)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub comparing_secs: Option<u64>,
-    /// How many bytes its disk still takes, where that is less than a chunk of the default size: it is as good as full.
+    /// How many bytes its disks still take, if they are as good as full: under 4 MiB, or in a coded cluster too little for the largest chunk.
     #[n(19)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub room_left: Option<u64>,

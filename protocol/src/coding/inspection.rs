@@ -61,6 +61,11 @@ impl Found {
         self.stripe().margin()
     }
 
+    /// Whether every shard of `scheme` is on a node of its own.
+    pub fn has_stripe(&self, scheme: Scheme) -> bool {
+        self.stripe().spread(&self.holders(), scheme) == scheme.width()
+    }
+
     fn stripe(&self) -> Stripe {
         let mut answers: BTreeMap<NodeId, Vec<Piece>> = BTreeMap::new();
         for (node, shard) in &self.pieces {
@@ -153,6 +158,14 @@ mod tests {
         let completeness = equal.completeness(&ring, 3).unwrap();
         assert_eq!((completeness.intact, completeness.wanted, completeness.lacking.len()), (2, 3, 1));
         assert_eq!((distinct.margin(), equal.margin()), (1, 0));
+    }
+
+    #[test]
+    fn a_stripe_needs_distinct_shards_on_distinct_nodes() {
+        let has_stripe = |pieces| found(pieces).has_stripe(Scheme::TwoPlusOne);
+        assert!(has_stripe(&[("a", Some(0)), ("b", Some(1)), ("d", Some(2))]));
+        assert!(!has_stripe(&[("a", Some(0)), ("b", Some(1)), ("b", Some(2)), ("c", None)]));
+        assert!(!has_stripe(&[("a", Some(0)), ("b", Some(1)), ("d", Some(1))]));
     }
 
     #[test]

@@ -277,7 +277,7 @@ pub fn collect(
     Ok(())
 }
 
-/// Whether a promise may be recorded: the chunk is here, not marked gone. The caller has just hashed
+/// Whether a promise may be recorded: the chunk is here, not marked gone. The caller has verified
 /// the file, and adopts the references in the same transaction.
 pub fn promise(here: bool, gone: bool) -> bool {
     here && (!gone || Bug::GoneIsAHit.is_planted())

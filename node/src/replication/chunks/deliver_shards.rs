@@ -8,15 +8,16 @@ use futures::future::join_all;
 use kepler_protocol::api::Durability;
 use kepler_protocol::chunk::{Chunk, ChunkId};
 use kepler_protocol::coding::MIN_CODED_BYTES;
+use kepler_protocol::coding::inspection::Found;
 use kepler_protocol::coding::placement::{Outcome, Placement, Transmit};
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::replicator::Sent;
-use kepler_protocol::shard::Shard;
+use kepler_protocol::shard::{Scheme, Shard};
 use kepler_protocol::throttle::Pace;
 use kepler_protocol::version::Dot;
 
-use super::Chunks;
 use super::mend::encode;
+use super::{Chunks, HOLDERS_WITHIN};
 
 impl Chunks {
     /// Whether the chunk is stored as shards that have all these references now. With the `chunk` in hand, missing shards
@@ -46,6 +47,11 @@ impl Chunks {
         while let Some((node, Transmit::Shard(shard))) = placement.poll_transmit() {
             lacking.push((node, shard));
         }
+        // A full owner would refuse its shard at every retry, each time after the chunk was fetched and encoded.
+        let is_partly_held = (1..scheme.width()).contains(&lacking.len());
+        if chunk.is_none() && is_partly_held && self.refer_holders(id, scheme, dot).await {
+            return true;
+        }
         if let Some(chunk) = chunk.filter(|_| !lacking.is_empty()) {
             let Some(shards) = encode(chunk.clone(), scheme).await else { return false };
             let dots = [dot];
@@ -63,5 +69,19 @@ impl Chunks {
         let Some(Outcome::Coded(holders)) = placement.outcome() else { return false };
         self.note_coded(id, scheme, holders);
         true
+    }
+
+    /// Adds a reference to a chunk's shards on any member, such as a stand-in. Returns whether a complete stripe has it then.
+    async fn refer_holders(&self, id: ChunkId, scheme: Scheme, dot: Dot) -> bool {
+        let Ok(found) = self.pieces(&[id], HOLDERS_WITHIN).await else { return false };
+        let found = Found { chunk: id, pieces: found.concat() };
+        if !found.has_stripe(scheme) {
+            return false;
+        }
+        let referring = found.holders().into_iter().map(async |node| {
+            let shards = self.refer_shards_at(node, vec![id], scheme, dot).await.unwrap_or_default();
+            shards.concat().into_iter().map(|shard| (node, Some(shard))).collect::<Vec<_>>()
+        });
+        Found { chunk: id, pieces: join_all(referring).await.concat() }.has_stripe(scheme)
     }
 }

@@ -29,6 +29,9 @@ impl Healer {
         let usage = self.handles.store.space().usage().await;
         let usage = usage.inspect_err(|error| warn!(%error, "health lacks the disk usage")).ok();
         let chunks = usage.map_or(0, |usage| usage.chunks);
+        // Stand-ins take a node's shards as soon as the largest chunk does not fit.
+        let is_coded = health.redundancy.scheme().is_some();
+        let refuses_shards = is_coded && self.worker.chunks.is_full().await;
         let at = self.handles.store.scrubber().scrubbed_at().await.ok().flatten();
         let scrub = api::ScrubStatus {
             at: at.map(|at| at.to_string()),
@@ -69,7 +72,7 @@ impl Healer {
             scrub,
             breaker: health.breaker,
             paused: health.paused,
-            room_left: usage.and_then(|usage| usage.room_left()),
+            room_left: usage.and_then(|usage| usage.room_left().or(refuses_shards.then(|| usage.room()))),
             waiting: health.waiting.into_iter().take(16).collect(),
             ..NodeHealth::idle(self.handles.me)
         }

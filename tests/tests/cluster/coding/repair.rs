@@ -27,6 +27,15 @@ async fn coded(nodes: usize, count: usize, settings: &[(&str, &str)]) -> Result<
     Ok((cluster, files))
 }
 
+/// Adds a member without room, and returns its place in the cluster.
+async fn add_full_node(cluster: &mut Cluster) -> Result<usize> {
+    let full = cluster.nodes.len();
+    cluster.prepare()?.set("MIN_FREE_MB", "1000000000");
+    cluster.nodes[full].start()?;
+    cluster.settle().await?;
+    Ok(full)
+}
+
 /// The node other than the seed that holds the most shards.
 fn fullest(cluster: &Cluster) -> usize {
     (1..cluster.nodes.len())
@@ -46,10 +55,7 @@ async fn a_dead_nodes_shards_are_rebuilt_on_a_spare() -> Result<()> {
 #[tokio::test]
 async fn a_node_with_room_holds_the_shards_of_a_full_owner_until_that_has_room() -> Result<()> {
     let (mut cluster, files) = coded(4, 12, &[]).await?;
-    let full = cluster.nodes.len();
-    cluster.prepare()?.set("MIN_FREE_MB", "1000000000");
-    cluster.nodes[full].start()?;
-    cluster.settle().await?;
+    let full = add_full_node(&mut cluster).await?;
     let owners = Owners::by(&cluster.nodes[0]).await?;
     let is_owned =
         |file: &&Stored| owners.of_shards(&file.chunk, SCHEME.width()).contains(&cluster.nodes[full].id);
@@ -69,6 +75,25 @@ async fn a_node_with_room_holds_the_shards_of_a_full_owner_until_that_has_room()
     cluster.settle().await?;
     until_all("the shards have moved to their owner", &cluster, &owned, |survey, file| {
         survey.is_coded(file, SCHEME) && survey.pieces(file).iter().any(|(node, _)| *node == full)
+    })
+    .await?;
+    read_all(&cluster, &files).await.map(drop)
+}
+
+#[tokio::test]
+async fn writes_beside_a_full_owner_become_shards_and_leave_nothing_queued() -> Result<()> {
+    let (mut cluster, _) = coded(3, 1, &[]).await?;
+    let full = add_full_node(&mut cluster).await?;
+    let files = write(&cluster, "later", 12, SIZE).await?;
+    let owners = Owners::by(&cluster.nodes[0]).await?;
+    let is_owned =
+        |file: &Stored| owners.of_shards(&file.chunk, SCHEME.width()).contains(&cluster.nodes[full].id);
+    ensure!(files.iter().any(is_owned), "the full node owns no shard");
+
+    until_coded(&cluster, &files, SCHEME).await?;
+    eventually("no copy is queued", deadline(), async || {
+        let health = cluster.nodes[0].json::<api::Health>("/v1/health").await;
+        health.is_ok_and(|health| health.nodes.iter().all(|node| node.answered && node.queue_depth == 0))
     })
     .await?;
     read_all(&cluster, &files).await.map(drop)
