@@ -6,6 +6,8 @@
 //!
 //! An owner that is full and lacks its shard is replaced by a *stand-in*, a node with room that holds the shard until the
 //! owner can take it. A node keeps a shard that it holds however full it is, so shards move only towards their owners.
+//!
+//! An unreadable stripe cannot be completed, so a node that leaves hands each of its shards to an *heir*, a node that stays.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -77,7 +79,7 @@ pub struct Verdict {
     pub differing: Vec<(NodeId, ChunkId)>,
     /// The nodes that can make what is lacking, the one for which it is cheapest first.
     pub makers: Vec<NodeId>,
-    /// The owners' pieces if all are in place under the cluster's redundancy, else empty.
+    /// The owners' pieces if all are in place under the cluster's redundancy, or the shard that an heir holds; else empty.
     pub complete: Vec<Slot>,
     /// Pieces beside those of a complete stripe. They may be released against promises for those.
     pub surplus: Vec<(NodeId, ChunkId)>,
@@ -271,7 +273,7 @@ impl Stripe {
         layout: impl Fn(Redundancy) -> Layout,
     ) -> Verdict {
         let (wanted, margin) = (layout(goal), self.margin());
-        let all_answer = wanted.is_full() && wanted.owners.iter().all(|owner| self.has_answered(owner));
+        let all_answer = self.has_all_answers(&wanted);
         let advances = !fall_back && margin >= 0 && (all_answer || goal == Redundancy::Copies);
         let held = self.of(&me).iter().filter(|piece| piece.kept).map(|piece| Redundancy::of(piece.shard));
         let form = held.min_by_key(|form| (*form == goal) == fall_back).filter(|_| !advances);
@@ -297,6 +299,46 @@ impl Stripe {
             verdict.complete = slots;
         }
         verdict
+    }
+
+    /// What `me`, which leaves, can do with its next shard if the chunk is unreadable: send it to an heir among `staying`, and
+    /// then release it. `None` if the chunk is readable, an owner under `goal` has not answered, or no node can take the shard.
+    ///
+    /// The heir is a node with the fewest other pieces, because missing holders may return and the margin is then as before.
+    /// Among those, one that holds the shard comes first, and then its owner.
+    pub fn hand_over(
+        &self,
+        me: NodeId,
+        goal: Redundancy,
+        staying: &[NodeId],
+        layout: impl Fn(Redundancy) -> Layout,
+    ) -> Option<Verdict> {
+        if self.margin() >= 0 || !self.has_all_answers(&layout(goal)) {
+            return None;
+        }
+        let own = self.of(&me).iter().find(|piece| piece.kept)?;
+        let piece = self.chunk.piece(own.shard);
+        let slots = self.assign(&layout(Redundancy::of(own.shard)));
+        let can_take = |slot: &Slot| {
+            self.has_answered(&slot.node) && (slot.held.is_some() || !self.full.contains(&slot.node))
+        };
+        let rank = |slot: &Slot| {
+            let others = self.of(&slot.node).iter().filter(|other| other.shard != own.shard).count();
+            (others, slot.held.is_none(), !slots.contains(slot))
+        };
+        let candidates = staying.iter().map(|&node| Slot { node, piece, held: self.find(&node, own.shard) });
+        let heir = candidates.filter(can_take).min_by_key(rank)?;
+        Some(match heir.held {
+            None => Verdict { lacking: vec![(heir.node, piece)], makers: vec![me], ..Verdict::default() },
+            // The references here were lost, so a promise would not keep the heir from collecting its shard.
+            Some(held) if own.references == 0 && !held.kept => Verdict::default(),
+            Some(_) => Verdict { complete: vec![heir], surplus: vec![(me, piece)], ..Verdict::default() },
+        })
+    }
+
+    /// Whether the ring has enough owners, and all have answered.
+    fn has_all_answers(&self, layout: &Layout) -> bool {
+        layout.is_full() && layout.owners.iter().all(|owner| self.has_answered(owner))
     }
 
     /// Holders whose pieces are still needed. Sending a piece as it is costs least, and coding a local copy less than

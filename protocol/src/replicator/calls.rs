@@ -256,6 +256,9 @@ impl Replicator {
             Question::VouchAsStandIn(vouch) => {
                 return self.promise(token, vec![vouch], false, Rings::may_stand_in);
             }
+            Question::VouchAsHeir(vouch) => {
+                return self.promise(token, vec![vouch], false, Rings::may_inherit);
+            }
         };
         self.actions.push_back(Action::Answer { token, answer: refusal });
     }

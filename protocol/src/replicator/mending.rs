@@ -1,5 +1,6 @@
 //! Work on stripes: making the pieces that owners lack, and releasing those that a complete stripe makes surplus.
 //! Conversion, repair and handoff are all this one job. A stand-in for a full owner counts as an owner here.
+//! So does the heir to which a leaving node hands a shard of an unreadable stripe.
 //!
 //! A job surveys its stripe afresh, makes what is lacking, surveys again, and asks every owner to promise its piece before it
 //! releases one here. Stripes with the least margin go first. The node for which a job is cheapest starts it at once. Other
@@ -222,9 +223,9 @@ impl Replicator {
         self.mending.refusing.retain(|_, until| now < *until);
         let Some(job) = self.mending.running.get(&number) else { return };
         let (me, chunk) = (self.config.node, stripe.chunk());
-        let mut verdict = self.judge_stripe(stripe, job.has_failed);
+        let mut verdict = self.judge_stripe(&job.subject, stripe, job.has_failed);
         if verdict.lacking.iter().any(|(owner, _)| self.mending.refusing.contains_key(owner)) {
-            verdict = self.judge_stripe(stripe, true);
+            verdict = self.judge_stripe(&job.subject, stripe, true);
         }
         let releasable = self.releasable(&job.subject, &verdict).filter(|_| self.may_delete());
         let may_attempt = job.attempts <= u8::from(job.has_failed);
@@ -305,8 +306,11 @@ impl Replicator {
         let Some(dots) = dots else { return self.end_job(now, number) };
         let parts: Vec<&[Dot]> = if dots.is_empty() { vec![&[]] } else { dots.chunks(MAX_DOTS).collect() };
         for Slot { node, piece, .. } in &slots {
-            let is_stand_in = piece.shard().is_some() && !self.rings.owners(piece).contains(node);
-            let question = if is_stand_in { Question::VouchAsStandIn } else { Question::Vouch };
+            let question = match piece.shard() {
+                Some(_) if slots.len() == 1 => Question::VouchAsHeir,
+                Some(_) if !self.rings.owners(piece).contains(node) => Question::VouchAsStandIn,
+                _ => Question::Vouch,
+            };
             for part in &parts {
                 let vouch = Vouch { chunk: *piece, dots: part.to_vec() };
                 if *node == self.config.node {

@@ -48,6 +48,9 @@ pub enum Question {
     /// As [`Question::Vouch`], for a shard that you hold in place of a full owner. Since [`CODING`](crate::level::CODING).
     #[n(6)]
     VouchAsStandIn(#[n(0)] Vouch),
+    /// As [`Question::Vouch`], for a shard of an unreadable chunk that I leave to you. Since [`CODING`](crate::level::CODING).
+    #[n(7)]
+    VouchAsHeir(#[n(0)] Vouch),
 }
 
 /// Compares what two nodes hold of the chunks that both should hold.
@@ -121,7 +124,7 @@ pub enum Answer {
     /// To [`Question::Held`]: one for each chunk, in the order asked.
     #[n(2)]
     Holds(#[n(0)] Vec<Holds>),
-    /// To [`Question::Vouch`] or [`Question::VouchAsStandIn`]: whether it promises to keep its copy.
+    /// To [`Question::Vouch`], [`Question::VouchAsStandIn`] or [`Question::VouchAsHeir`]: whether it promises to keep its copy.
     #[n(3)]
     Vouched(#[n(0)] bool),
     /// To [`Question::VouchAll`]: the same for each chunk, in the order asked.
@@ -172,7 +175,11 @@ impl Question {
             Self::Held(held) => !held.chunks.is_empty(),
             Self::VouchAll(_) => true,
             Self::Pieces(chunks) => chunks.len() > 1,
-            Self::Compare(_) | Self::Vouch(_) | Self::VouchAsStandIn(_) | Self::Review(_) => false,
+            Self::Compare(_)
+            | Self::Vouch(_)
+            | Self::VouchAsStandIn(_)
+            | Self::VouchAsHeir(_)
+            | Self::Review(_) => false,
         }
     }
 }
@@ -190,7 +197,9 @@ impl Message for Question {
             Self::Held(held) => held.chunks.len() <= MAX_CHUNKS,
             Self::Pieces(chunks) => chunks.len() <= MAX_CHUNKS,
             Self::Review(_) => true,
-            Self::Vouch(vouch) | Self::VouchAsStandIn(vouch) => vouch.dots.len() <= MAX_DOTS && valid(vouch),
+            Self::Vouch(vouch) | Self::VouchAsStandIn(vouch) | Self::VouchAsHeir(vouch) => {
+                vouch.dots.len() <= MAX_DOTS && valid(vouch)
+            }
             Self::VouchAll(all) => {
                 all.len() <= MAX_CHUNKS
                     && all.iter().map(|vouch| vouch.dots.len()).sum::<usize>() <= MAX_DOTS
@@ -251,6 +260,7 @@ mod tests {
             Question::Pieces(vec![chunk]),
             Question::Review(chunk.piece(shard)),
             Question::VouchAsStandIn(Vouch { chunk: chunk.piece(shard), dots: vec![dot] }),
+            Question::VouchAsHeir(Vouch { chunk: chunk.piece(shard), dots: vec![dot] }),
         ];
         let answers = [
             Answer::Differ(vec![Prefix::ROOT, prefix]),

@@ -270,9 +270,14 @@ impl Rings {
     /// [possible holders](Rings::possible_holders).
     pub fn layout_with_stand_ins(&self, stripe: &Stripe, redundancy: Redundancy) -> Layout {
         let layout = self.layout(&stripe.chunk(), redundancy);
-        let limit = layout.owners.len() + FORMER_OWNERS;
-        let spares = self.repair.candidates(stripe.chunk().key(), self.replicas(), limit);
+        let spares = self.nearest(&stripe.chunk(), redundancy);
         stripe.with_stand_ins(layout, &spares, |one, other| self.repair.share_zone(one, other))
+    }
+
+    /// The nodes that may be given a piece of a chunk under a redundancy: as many as it has owners, and those that follow.
+    pub fn nearest(&self, chunk: &ChunkId, redundancy: Redundancy) -> Vec<NodeId> {
+        let width = redundancy.scheme().map_or_else(|| self.replicas(), Scheme::width);
+        self.repair.candidates(chunk.key(), self.replicas(), width + FORMER_OWNERS)
     }
 
     /// Whether a holding is healed as part of a stripe: a shard, or a copy for whose shards there are enough nodes.
@@ -333,8 +338,12 @@ impl Rings {
     /// Whether this node may keep a piece for a full owner: it is on its present ring, and the piece is a shard of the
     /// cluster's scheme.
     pub fn may_stand_in(&self, piece: &ChunkId) -> bool {
-        let is_on_ring = self.view.as_ref().is_some_and(|view| view.ring().contains(&self.me));
-        is_on_ring && piece.shard().is_some_and(|shard| self.redundancy().scheme() == Some(shard.scheme()))
+        self.may_inherit(piece) && Redundancy::of(piece.shard()) == self.redundancy()
+    }
+
+    /// Whether this node may keep a piece for one that leaves: it is on its present ring, and the piece is a shard.
+    pub fn may_inherit(&self, piece: &ChunkId) -> bool {
+        piece.shard().is_some() && self.view.as_ref().is_some_and(|view| view.ring().contains(&self.me))
     }
 
     /// A shard has owners only while its scheme is the cluster's.

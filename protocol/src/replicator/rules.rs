@@ -11,6 +11,9 @@
 //! collected before the release is over. The same holds of k+m distinct shards in place of N copies, whatever form is
 //! released, and whether owners or stand-ins hold them. Promises that follow each other closely may share one hash of an
 //! unchanged file.
+//!
+//! A leaving node may also release a shard of an unreadable stripe against one promise for the very same shard. That moves the
+//! shard and loses none, whether the chunk is garbage or its other holders return.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -213,7 +216,7 @@ pub struct Claim {
     pub chunk: ChunkId,
     /// When the first of the questions was *sent*; of this process.
     pub asked_at: Instant,
-    /// All owners: N of copies, or k+m of shards with the stand-ins for full ones.
+    /// All owners: N of copies, or k+m of shards with the stand-ins for full ones. Or the one heir of a shard.
     pub owners: BTreeSet<NodeId>,
     /// Those that gave a promise.
     pub promises: BTreeSet<NodeId>,
@@ -224,6 +227,11 @@ pub struct Claim {
 }
 
 impl Claim {
+    /// Whether one node was asked for the very shard that is released.
+    fn is_inherited(&self) -> bool {
+        self.owners.len() == 1 && self.chunk.shard().is_some_and(|shard| self.shards == [shard])
+    }
+
     /// Whether the promised shards are all those of one scheme, each on a node of its own.
     fn covers_scheme(&self) -> bool {
         let Some(first) = self.shards.first() else { return true };
@@ -240,7 +248,8 @@ impl Claim {
 /// Why it stays.
 pub fn release(claim: &Claim, facts: &Facts, now: Instant, breaker: bool) -> Result<(), Kept> {
     facts.free(now, breaker)?;
-    if claim.owners.is_empty() || claim.promises != claim.owners || !claim.covers_scheme() {
+    let is_replaced = claim.covers_scheme() || claim.is_inherited();
+    if claim.owners.is_empty() || claim.promises != claim.owners || !is_replaced {
         return Err(Kept::NoPromise);
     }
     if now.since(claim.asked_at) >= PROMISE_VALID && !Bug::StalePromises.is_planted() {

@@ -43,6 +43,8 @@ pub(super) struct Subject {
     size: u64,
     /// Whether a version needs the chunk. Its upload is then complete, so missing pieces are really missing.
     live: bool,
+    /// Whether no upload is still storing the other pieces.
+    is_settled: bool,
     /// Whether a shard here belongs to other nodes and its handoff grace is over.
     pub(super) handed_off: bool,
     /// The widest layout that may hold pieces.
@@ -53,13 +55,14 @@ impl Subject {
     /// The stripe of a piece, of which nothing else is known.
     pub(super) fn of(piece: ChunkId) -> Self {
         let form = Redundancy::of(piece.shard());
-        Self { stripe: Stripe::new(piece), size: 0, live: false, handed_off: false, form }
+        Self { stripe: Stripe::new(piece), size: 0, live: false, is_settled: false, handed_off: false, form }
     }
 
     /// Adds what is known from another piece of the stripe.
     pub(super) fn merge(&mut self, other: &Self) {
         self.size = self.size.max(other.size);
         self.live |= other.live;
+        self.is_settled |= other.is_settled;
         self.handed_off |= other.handed_off;
         self.form = self.form.max(other.form);
     }
@@ -210,11 +213,12 @@ impl Replicator {
         let is_suspect = is_surplus || !file || is_new || (round.surveys_all && self.rings.leads(&chunk));
         // The pass that lists differences leaves out what the pass that counted has surveyed.
         let is_due = if self.rounds.is_counting() { is_suspect } else { is_listed && !is_suspect };
-        let is_uploading = kept && !live && age < SETTLING && !self.rings.is_leaving();
+        let is_settled = live || age >= SETTLING;
+        let is_uploading = kept && !is_settled && !self.rings.is_leaving();
         if !is_due || is_uploading {
             return;
         }
-        let subject = Subject { size, live, handed_off, ..Subject::of(chunk) };
+        let subject = Subject { size, live, is_settled, handed_off, ..Subject::of(chunk) };
         if let Some(last) = self.stripes.sheet.last_mut().filter(|last| last.stripe.chunk() == chunk.whole())
         {
             return last.merge(&subject);
@@ -303,15 +307,25 @@ impl Replicator {
         }
     }
 
-    /// What this node can do about a stripe.
-    pub(super) fn judge_stripe(&self, stripe: &Stripe, fall_back: bool) -> Verdict {
+    /// What this node can do about the stripe of a subject, as a survey has just shown it.
+    pub(super) fn judge_stripe(&self, subject: &Subject, stripe: &Stripe, fall_back: bool) -> Verdict {
+        let (me, goal) = (self.config.node, self.rings.redundancy());
         let layout = |redundancy| self.rings.layout_with_stand_ins(stripe, redundancy);
-        stripe.judge(self.config.node, self.rings.redundancy(), fall_back, layout)
+        // An upload that is under way may yet give the heir another shard, and would count the two as separate.
+        if self.rings.is_leaving()
+            && subject.is_settled
+            && let Some(verdict) =
+                stripe.hand_over(me, goal, &self.rings.nearest(&stripe.chunk(), goal), layout)
+        {
+            return verdict;
+        }
+        stripe.judge(me, goal, fall_back, layout)
     }
 
     fn surveyed_stripe(&mut self, now: Instant, subject: &Subject) {
         let (stripe, me) = (&subject.stripe, self.config.node);
-        let (chunk, margin, verdict) = (stripe.chunk(), stripe.margin(), self.judge_stripe(stripe, false));
+        let (chunk, margin, verdict) =
+            (stripe.chunk(), stripe.margin(), self.judge_stripe(subject, stripe, false));
         let has_work = self.plan_job(now, subject, margin, &verdict);
         let wanted = self.rings.layout(&chunk, self.rings.redundancy()).margin();
         let Some(Round { tally, .. }) = &mut self.stripes.round else { return };

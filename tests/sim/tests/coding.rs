@@ -156,24 +156,40 @@ fn a_member_with_room_stands_in_for_a_full_owner_and_restores_the_margin() {
     assert!(sum.degraded > 0, "the full node was to get no shard: {sum}");
 }
 
+/// One or two disks are full at any time.
+fn filling(seed: u64, options: Options) -> Plan {
+    let mut plan = Plan::new(options);
+    for turn in 0..9 {
+        let (place, time) = ((seed + 2 * turn) as usize % plan.options.nodes, Duration::from_secs(30));
+        plan.faults.push((Instant::ZERO + Duration::from_secs(20 * turn), Fault::DiskFull { place, time }));
+    }
+    plan.faults.sort_by_key(|(at, _)| *at);
+    plan
+}
+
 #[test]
 fn stand_ins_lose_nothing_while_disks_fill_and_empty_under_mixed_faults() {
     let sum = sweep("full disks", full_or(30, 1), setup(), |seed| {
-        let mut plan = Plan::new(match seed % 3 {
-            0 => mixed(seed, 5, &[TWO]),
-            1 => mixed(seed, 5, &[TWO, COPIES]),
-            _ => mixed(seed, 7, &[FOUR, TWO]),
-        });
-        // One or two disks are full at any time.
-        for turn in 0..9 {
-            let (place, time) = ((seed + 2 * turn) as usize % plan.options.nodes, Duration::from_secs(30));
-            plan.faults
-                .push((Instant::ZERO + Duration::from_secs(20 * turn), Fault::DiskFull { place, time }));
-        }
-        plan.faults.sort_by_key(|(at, _)| *at);
-        plan
+        filling(
+            seed,
+            match seed % 3 {
+                0 => mixed(seed, 5, &[TWO]),
+                1 => mixed(seed, 5, &[TWO, COPIES]),
+                _ => mixed(seed, 7, &[FOUR, TWO]),
+            },
+        )
     });
     assert!(sum.copies[1] > 50, "hardly anything was converted: {sum}");
+}
+
+#[test]
+fn members_finish_leaving_while_disks_fill_and_empty() {
+    let setup = Setup { forget_after: Duration::from_secs(25), ..setup() };
+    // In seed 16 a leaver is forgotten, and returns with the last shards of deleted files.
+    let sum = sweep("leaving with full disks", full_or(30, 1), setup, |seed| {
+        filling(seed + 16, changing(seed + 16))
+    });
+    assert!(sum.gone.iter().sum::<u64>() > 0, "no member went: {sum}");
 }
 
 #[test]

@@ -227,3 +227,37 @@ fn references_go_to_the_owners_that_have_others() {
     let differing = |at| words(&stripe.judge(node(at), CODED, false, layout).differing);
     assert_eq!([differing(0), differing(2)], ["n2:2", ""]);
 }
+
+#[test]
+fn a_leaving_node_hands_a_shard_of_an_unreadable_chunk_to_a_node_without_another() {
+    // The last node leaves.
+    let hand_over = |stripe: &Stripe| {
+        let verdict = stripe.hand_over(node(3), CODED, &layout(CODED).owners, layout)?;
+        let heirs: Vec<_> = verdict.complete.iter().map(|slot| (slot.node, slot.piece)).collect();
+        Some([words(&verdict.lacking), words(&heirs), words(&verdict.surplus)])
+    };
+    for (text, expected) in [
+        (". . . 1", Some(["n1:1", "", ""])),
+        (". ! . 1", Some(["n0:1", "", ""])),
+        (". . 1! 1", Some(["", "n2:1", "n3:1"])),
+        ("! ! ! 1", None),
+        ("? 1 . 1", None),
+        ("0 1 . 1", None),
+    ] {
+        assert_eq!(hand_over(&stripe(text)), expected.map(|words| words.map(String::from)), "{text}");
+    }
+
+    let piece = |shard, references, kept| Piece { shard, references, kept };
+    let mut mixed = stripe(". . . 0");
+    mixed
+        .answer(node(0), vec![piece(SCHEME.shard(0), 1, true), piece(Scheme::FourPlusTwo.shard(0), 1, true)]);
+    assert_eq!(hand_over(&mixed).unwrap()[0], "n1:0");
+
+    // A shard whose references were lost stays until the heir keeps its own.
+    for (is_kept, released) in [(false, ""), (true, "n3:0")] {
+        let mut recovered = stripe(". . . .");
+        recovered.answer(node(0), vec![piece(SCHEME.shard(0), 0, is_kept)]);
+        recovered.answer(node(3), vec![piece(SCHEME.shard(0), 0, true)]);
+        assert_eq!(hand_over(&recovered).unwrap()[2], released);
+    }
+}

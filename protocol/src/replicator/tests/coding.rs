@@ -316,6 +316,58 @@ fn a_leaving_node_hands_over_its_shards_and_is_drained() {
 }
 
 #[test]
+fn a_leaving_node_hands_over_shards_of_unreadable_chunks_which_are_kept_until_their_files_are_deleted() {
+    for goal in [FOUR, TWO, COPIES] {
+        let mut world = World::coded(20, 7, 10, FOUR);
+        // Of each chunk three shards are left, the leaving node's among them.
+        let mut left = BTreeSet::new();
+        for number in 0..10 {
+            let mut held = world.held(&chunk(number));
+            held.sort_by_key(|(at, _)| *at != 6);
+            held.split_off(3).iter().for_each(|(at, piece)| world.remove(*at, piece));
+            left.extend(held.iter().map(|(_, piece)| *piece));
+        }
+        assert!(!world.nodes[6].files.is_empty());
+        world.recode(goal);
+        (world.least_margin, world.full) = (-1, Some(0));
+        (0..7).for_each(|at| world.believe(at, 6, State::Leaving));
+        world.run(60 * SECOND);
+        assert!(world.nodes[6].events.contains(&Event::Drained), "{goal}");
+
+        world.kill(6);
+        world.start_rounds();
+        world.run(LONG);
+        let staying = world.nodes[..6].iter();
+        let kept: BTreeSet<ChunkId> = staying.flat_map(|node| node.files.iter().copied()).collect();
+        assert_eq!(kept, left, "{goal}");
+
+        world.chunks.clone().into_keys().for_each(|dot| world.end(dot));
+        world.run(20 * SECOND);
+        world.start_rounds();
+        world.run(LONG);
+        assert_eq!((world.files(), &world.broken), (0, &Vec::new()), "{goal}");
+    }
+}
+
+#[test]
+fn a_leaving_node_keeps_a_shard_while_its_upload_may_be_storing_the_others() {
+    let mut world = World::coded(21, 4, 0, TWO);
+    let (dot, shard) = (world.upload(0, 0, &[]), chunk(0).piece(Scheme::TwoPlusOne.shard(0)));
+    world.start_rounds();
+    world.run(SECOND);
+    world.nodes[3].rows.enter(shard, world.size, &[dot], false);
+    world.nodes[3].files.insert(shard);
+    world.least_margin = -1;
+    (0..4).for_each(|at| world.believe(at, 3, State::Leaving));
+    world.run(50 * SECOND);
+    assert!(world.nodes[3].files.contains(&shard));
+    world.run(30 * SECOND);
+    assert!(world.nodes[3].events.contains(&Event::Drained));
+    let [(heir, _)] = world.held(&chunk(0))[..] else { panic!("{}", world.describe(&shard)) };
+    assert!(world.nodes[heir].rows.row(&shard).unwrap().dots.contains(&dot));
+}
+
+#[test]
 fn a_full_owner_costs_no_copy_and_few_partial_stripes() {
     let mut world = World::with_copies(10, 6, 200);
     world.full = Some(5);

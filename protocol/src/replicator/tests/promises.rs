@@ -137,3 +137,32 @@ fn a_release_against_shards_needs_every_index_of_one_scheme_from_a_node_of_its_o
         assert_eq!(release(owners, promises, shards), Err(Kept::NoPromise), "{owners} {promises} {shards:?}");
     }
 }
+
+#[test]
+fn one_promise_releases_only_the_very_same_shard() {
+    let heir: BTreeSet<NodeId> = ["n0".parse().unwrap()].into();
+    let facts = Facts {
+        here: true,
+        promised_until: None,
+        references: BTreeMap::new(),
+        recovered: false,
+        unreferenced_for: None,
+    };
+    let promised = Scheme::TwoPlusOne.shard(1);
+    let release = |released, promises: &BTreeSet<NodeId>| {
+        let claim = Claim {
+            chunk: chunk(1).piece(released),
+            asked_at: Instant::ZERO,
+            owners: heir.clone(),
+            promises: promises.clone(),
+            references: BTreeSet::new(),
+            shards: promised.into_iter().collect(),
+        };
+        rules::release(&claim, &facts, Instant::ZERO, false)
+    };
+    assert_eq!(release(promised, &heir), Ok(()));
+    assert_eq!(release(promised, &BTreeSet::new()), Err(Kept::NoPromise));
+    for other in [None, Scheme::TwoPlusOne.shard(0), Scheme::FourPlusTwo.shard(1)] {
+        assert_eq!(release(other, &heir), Err(Kept::NoPromise), "{other:?}");
+    }
+}

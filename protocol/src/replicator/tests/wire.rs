@@ -23,6 +23,7 @@ fn questions_and_answers_are_written_and_read_as_recorded() {
         Question::Pieces(vec![chunk]),
         Question::Review(chunk.piece(shard)),
         Question::VouchAsStandIn(Vouch { chunk: chunk.piece(shard), dots: vec![dot] }),
+        Question::VouchAsHeir(Vouch { chunk: chunk.piece(shard), dots: vec![dot] }),
     ];
     let (kind, read) = (|q: &Question| format!("{q:?}"), |bytes: &[u8]| Question::from_bytes(bytes).ok());
     recorded::hold(MESSAGES, "replicator.question", &questions, kind, Question::to_bytes, read);

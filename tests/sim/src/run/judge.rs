@@ -27,7 +27,7 @@ impl<P: Process> Run<P> {
     }
 
     /// A node decided to delete a copy. I8: N others have theirs, or what is left survives as many losses as the weakest scheme of the run, with its references.
-    /// I7: nothing needs it.
+    /// A node that leaves may instead have moved a shard to another node, if that costs no margin. I7: nothing needs it.
     fn deleted(&mut self, place: Place, deleted: &Deleted) {
         // Where who leaves does not drain, its disk is not looked at.
         if !self.plan.options.heal && self.harm.leaving.contains_key(&place) {
@@ -50,7 +50,17 @@ impl<P: Process> Run<P> {
                     || self.is_retained(&version.dot))
         };
         let mut broken = Vec::new();
-        if !collected && left < needed {
+        let is_leaving = nodes[place].process.as_ref().is_some_and(P::is_leaving);
+        let is_moved = |pieces: &[(Place, ChunkId)]| {
+            let is_no_weaker = |heir: usize| {
+                let mut before = pieces.to_vec();
+                before[heir].0 = place;
+                self.strength(pieces, |_| false) >= self.strength(&before, |_| false)
+            };
+            let mut heirs = (0..pieces.len()).filter(|at| pieces[*at].1 == *chunk);
+            is_leaving && chunk.shard().is_some() && heirs.any(is_no_weaker)
+        };
+        if !collected && left < needed && !is_moved(&others) {
             broken.push(("I8", format!("{id} released {chunk} and left only {others:?}")));
         }
         for version in self.ledger.stored.values().filter(needs) {
@@ -62,7 +72,8 @@ impl<P: Process> Run<P> {
                 continue;
             }
             let refers = |(at, piece): &(Place, ChunkId)| nodes[*at].durable.references(piece).contains(&dot);
-            let referring = self.strength(&others.iter().copied().filter(refers).collect::<Vec<_>>(), lost);
+            let referred: Vec<_> = others.iter().copied().filter(refers).collect();
+            let referring = self.strength(&referred, lost);
             if *collected && dots.contains(&dot) {
                 broken.push(("I7", format!("{id} collected {chunk}, which {dot} needs")));
             } else if *collected && self.is_promised(version) && !self.plan.options.budget.crowd {
@@ -72,7 +83,7 @@ impl<P: Process> Run<P> {
                 if left + self.harm.lost.len() + self.times_rotted(chunk) < majority {
                     broken.push(("I7", format!("{id} collected {chunk} and left {others:?}, for {dot}")));
                 }
-            } else if !collected && dots.contains(&dot) && referring < needed {
+            } else if !collected && dots.contains(&dot) && referring < needed && !is_moved(&referred) {
                 broken.push(("I7", format!("{id} released {chunk} and left {dot} to {referring}")));
             }
         }
