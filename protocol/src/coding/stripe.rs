@@ -301,8 +301,10 @@ impl Stripe {
         verdict
     }
 
-    /// What `me`, which leaves, can do with its next shard if the chunk is unreadable: send it to an heir among `staying`, and
-    /// then release it. `None` if the chunk is readable, an owner under `goal` has not answered, or no node can take the shard.
+    /// What `me`, which leaves, can do with a shard that no complete stripe will release: send it to an heir among `staying`,
+    /// and then release it. `None` if there is no such shard, an owner under `goal` has not answered, or no node can take it.
+    ///
+    /// That is a shard of an unreadable chunk, or one whose references were lost while the owners see no need for theirs.
     ///
     /// The heir is a node with the fewest other pieces, because missing holders may return and the margin is then as before.
     /// Among those, one that holds the shard comes first, and then its owner.
@@ -313,14 +315,19 @@ impl Stripe {
         staying: &[NodeId],
         layout: impl Fn(Redundancy) -> Layout,
     ) -> Option<Verdict> {
-        if self.margin() >= 0 || !self.has_all_answers(&layout(goal)) {
+        let own = self.of(&me).iter().find(|piece| piece.kept && piece.shard.is_some())?;
+        let piece = self.chunk.piece(own.shard);
+        let usual = self.judge(me, goal, false, &layout);
+        let is_stuck =
+            self.margin() < 0 || !(usual.complete.is_empty() || usual.surplus.contains(&(me, piece)));
+        if !is_stuck || !self.has_all_answers(&layout(goal)) {
             return None;
         }
-        let own = self.of(&me).iter().find(|piece| piece.kept)?;
-        let piece = self.chunk.piece(own.shard);
         let slots = self.assign(&layout(Redundancy::of(own.shard)));
-        let can_take = |slot: &Slot| {
-            self.has_answered(&slot.node) && (slot.held.is_some() || !self.full.contains(&slot.node))
+        let can_take = |slot: &Slot| match slot.held {
+            // Without references to adopt, a promise would not keep it from being collected.
+            Some(held) => own.references != 0 || held.kept,
+            None => self.has_answered(&slot.node) && !self.full.contains(&slot.node),
         };
         let rank = |slot: &Slot| {
             let others = self.of(&slot.node).iter().filter(|other| other.shard != own.shard).count();
@@ -330,8 +337,6 @@ impl Stripe {
         let heir = candidates.filter(can_take).min_by_key(rank)?;
         Some(match heir.held {
             None => Verdict { lacking: vec![(heir.node, piece)], makers: vec![me], ..Verdict::default() },
-            // The references here were lost, so a promise would not keep the heir from collecting its shard.
-            Some(held) if own.references == 0 && !held.kept => Verdict::default(),
             Some(_) => Verdict { complete: vec![heir], surplus: vec![(me, piece)], ..Verdict::default() },
         })
     }

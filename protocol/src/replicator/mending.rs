@@ -1,6 +1,6 @@
 //! Work on stripes: making the pieces that owners lack, and releasing those that a complete stripe makes surplus.
 //! Conversion, repair and handoff are all this one job. A stand-in for a full owner counts as an owner here.
-//! So does the heir to which a leaving node hands a shard of an unreadable stripe.
+//! So does the heir to which a leaving node hands a shard that no complete stripe will release.
 //!
 //! A job surveys its stripe afresh, makes what is lacking, surveys again, and asks every owner to promise its piece before it
 //! releases one here. Stripes with the least margin go first. The node for which a job is cheapest starts it at once. Other

@@ -48,7 +48,7 @@ pub enum Question {
     /// As [`Question::Vouch`], for a shard that you hold in place of a full owner. Since [`CODING`](crate::level::CODING).
     #[n(6)]
     VouchAsStandIn(#[n(0)] Vouch),
-    /// As [`Question::Vouch`], for a shard of an unreadable chunk that I leave to you. Since [`CODING`](crate::level::CODING).
+    /// As [`Question::Vouch`], for a shard that I hand to you because I am leaving. Since [`CODING`](crate::level::CODING).
     #[n(7)]
     VouchAsHeir(#[n(0)] Vouch),
 }

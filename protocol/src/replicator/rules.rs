@@ -12,8 +12,8 @@
 //! released, and whether owners or stand-ins hold them. Promises that follow each other closely may share one hash of an
 //! unchanged file.
 //!
-//! A leaving node may also release a shard of an unreadable stripe against one promise for the very same shard. That moves the
-//! shard and loses none, whether the chunk is garbage or its other holders return.
+//! A leaving node may also [hand a shard over](crate::coding::stripe::Stripe::hand_over) against one promise for the very same shard. That
+//! loses no shard, whether the chunk is garbage or its other holders return.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

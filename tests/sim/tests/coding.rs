@@ -185,9 +185,11 @@ fn stand_ins_lose_nothing_while_disks_fill_and_empty_under_mixed_faults() {
 #[test]
 fn members_finish_leaving_while_disks_fill_and_empty() {
     let setup = Setup { forget_after: Duration::from_secs(25), ..setup() };
-    // In seed 16 a leaver is forgotten, and returns with the last shards of deleted files.
-    let sum = sweep("leaving with full disks", full_or(30, 1), setup, |seed| {
-        filling(seed + 16, changing(seed + 16))
+    // In the first two seeds a leaver is forgotten and returns: with the last shards of deleted files, and with a shard whose
+    // references were lost.
+    let sum = sweep("leaving with full disks", full_or(30, 2), setup, |number| {
+        let seed = 16 + 7 * number;
+        filling(seed, changing(seed))
     });
     assert!(sum.gone.iter().sum::<u64>() > 0, "no member went: {sum}");
 }

@@ -229,7 +229,7 @@ fn references_go_to_the_owners_that_have_others() {
 }
 
 #[test]
-fn a_leaving_node_hands_a_shard_of_an_unreadable_chunk_to_a_node_without_another() {
+fn a_leaving_node_hands_a_shard_that_no_stripe_releases_to_the_node_with_the_fewest_pieces() {
     // The last node leaves.
     let hand_over = |stripe: &Stripe| {
         let verdict = stripe.hand_over(node(3), CODED, &layout(CODED).owners, layout)?;
@@ -253,11 +253,16 @@ fn a_leaving_node_hands_a_shard_of_an_unreadable_chunk_to_a_node_without_another
         .answer(node(0), vec![piece(SCHEME.shard(0), 1, true), piece(Scheme::FourPlusTwo.shard(0), 1, true)]);
     assert_eq!(hand_over(&mixed).unwrap()[0], "n1:0");
 
-    // A shard whose references were lost stays until the heir keeps its own.
-    for (is_kept, released) in [(false, ""), (true, "n3:0")] {
-        let mut recovered = stripe(". . . .");
-        recovered.answer(node(0), vec![piece(SCHEME.shard(0), 0, is_kept)]);
-        recovered.answer(node(3), vec![piece(SCHEME.shard(0), 0, true)]);
-        assert_eq!(hand_over(&recovered).unwrap()[2], released);
-    }
+    // A shard whose references were lost goes to a node that keeps it, unless all owners keep theirs.
+    let lost = |text: &str, first_is_kept| {
+        let mut stripe = stripe(text);
+        stripe.answer(node(0), vec![piece(SCHEME.shard(0), 0, first_is_kept)]);
+        stripe.answer(node(3), vec![piece(SCHEME.shard(0), 0, true)]);
+        hand_over(&stripe).map(|words| words.join(","))
+    };
+    assert_eq!(lost(". . . .", true).unwrap(), ",n0:0,n3:0");
+    assert_eq!(lost(". . . .", false).unwrap(), "n1:0,,");
+    assert_eq!(lost(". 1 2 .", false).unwrap(), "n1:0,,");
+    assert_eq!(lost(". 1 02 .", false).unwrap(), ",n2:0,n3:0");
+    assert_eq!([lost(". 1 2 .", true), lost(". 1 . .", false)], [None, None]);
 }
