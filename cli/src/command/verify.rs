@@ -69,6 +69,12 @@ fn text(line: &Value) -> String {
             };
             format!("too few shards: chunk {cid} has {intact} of {wanted} at {scheme}; {place}")
         }
+        Ok(VerifyLine::UnderReplicated { cid, intact, wanted, lacking, scheme: None })
+            if intact >= wanted =>
+        {
+            let (copies, lacking) = (count(intact, "copy"), list(&lacking));
+            format!("misplaced: chunk {cid} has {copies}, but none on {lacking}, where it belongs")
+        }
         Ok(VerifyLine::UnderReplicated { cid, intact, wanted, lacking, scheme: None }) => {
             let lacking = list(&lacking);
             format!(
@@ -125,6 +131,8 @@ fn summary(total: &VerifyTotal) -> String {
 
 #[cfg(test)]
 mod tests {
+    use kepler_protocol::chunk::{ChunkId, Codec};
+
     use super::*;
 
     #[test]
@@ -140,6 +148,21 @@ mod tests {
         assert_eq!(code(&total(false, 1, 0, 0)), 1);
         assert_eq!(code(&total(false, 1, 1, 0)), 5);
         assert_eq!(code(&total(false, 0, 0, 1)), 5);
+    }
+
+    #[test]
+    fn enough_copies_on_other_nodes_are_not_called_too_few() {
+        let cid = ChunkId::of(Codec::Raw, b"");
+        let with_copies = |intact| {
+            let lacking = vec!["n5".parse().expect("an id")];
+            let line = VerifyLine::UnderReplicated { cid, intact, wanted: 3, lacking, scheme: None };
+            text(&serde_json::to_value(line).expect("JSON"))
+        };
+        assert_eq!(
+            with_copies(3),
+            format!("misplaced: chunk {cid} has 3 copies, but none on n5, where it belongs")
+        );
+        assert_eq!(with_copies(2), format!("too few replicas: chunk {cid} has 2 copies of 3; missing on n5"));
     }
 
     #[test]

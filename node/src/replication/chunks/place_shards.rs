@@ -53,6 +53,8 @@ struct Placing<'a> {
     /// The memory for a stored chunk that had to be fetched; an upload has its own.
     share: Option<Share>,
     work: FuturesUnordered<BoxFuture<'a, (NodeId, Answer)>>,
+    /// Whether an owner failed to store its shard, as a full one does.
+    was_refused: bool,
 }
 
 impl Chunks {
@@ -83,6 +85,7 @@ impl Chunks {
             form: Form::Whole(source),
             share: None,
             work: FuturesUnordered::new(),
+            was_refused: false,
         };
         // Boxed, or each small chunk would carry the kilobytes of this future along.
         Box::pin(placing.run(durability, within)).await
@@ -121,7 +124,10 @@ impl Placing<'_> {
             match answer {
                 Some((node, Answer::Referred(shards))) => self.machine.handle_referred(now, node, &shards),
                 Some((node, Answer::Stored)) => self.machine.handle_ack(now, node),
-                Some((node, Answer::Failed)) => self.machine.handle_failure(now, node),
+                Some((node, Answer::Failed)) => {
+                    self.was_refused |= matches!(self.form, Form::Coded(_));
+                    self.machine.handle_failure(now, node);
+                }
                 None => self.machine.handle_timeout(now),
             }
         }
@@ -199,7 +205,8 @@ impl Placing<'_> {
         debug!(chunk = %id, "storing a chunk as copies, because not all owners took their shards");
         let mut placed =
             chunks.place(source, self.dot, durability, left.max(FALLBACK_WITHIN.min(within))).await?;
-        if self.machine.has_stored() {
+        // A full owner refuses before any other has stored its shard. The review finds a stand-in, or has health count the copies.
+        if self.machine.has_stored() || self.was_refused {
             chunks.review(id, &placed.acked);
         }
         // The time that the shards took was no stall of the write.

@@ -27,15 +27,6 @@ async fn coded(nodes: usize, count: usize, settings: &[(&str, &str)]) -> Result<
     Ok((cluster, files))
 }
 
-/// Adds a member without room, and returns its place in the cluster.
-async fn add_full_node(cluster: &mut Cluster) -> Result<usize> {
-    let full = cluster.nodes.len();
-    cluster.prepare()?.set("MIN_FREE_MB", "1000000000");
-    cluster.nodes[full].start()?;
-    cluster.settle().await?;
-    Ok(full)
-}
-
 /// The node other than the seed that holds the most shards.
 fn fullest(cluster: &Cluster) -> usize {
     (1..cluster.nodes.len())
@@ -55,7 +46,10 @@ async fn a_dead_nodes_shards_are_rebuilt_on_a_spare() -> Result<()> {
 #[tokio::test]
 async fn a_node_with_room_holds_the_shards_of_a_full_owner_until_that_has_room() -> Result<()> {
     let (mut cluster, files) = coded(4, 12, &[]).await?;
-    let full = add_full_node(&mut cluster).await?;
+    let full = cluster.nodes.len();
+    cluster.prepare()?.set("MIN_FREE_MB", "1000000000");
+    cluster.nodes[full].start()?;
+    cluster.settle().await?;
     let owners = Owners::by(&cluster.nodes[0]).await?;
     let is_owned =
         |file: &&Stored| owners.of_shards(&file.chunk, SCHEME.width()).contains(&cluster.nodes[full].id);
@@ -82,8 +76,19 @@ async fn a_node_with_room_holds_the_shards_of_a_full_owner_until_that_has_room()
 
 #[tokio::test]
 async fn writes_beside_a_full_owner_become_shards_and_leave_nothing_queued() -> Result<()> {
-    let (mut cluster, _) = coded(3, 1, &[]).await?;
-    let full = add_full_node(&mut cluster).await?;
+    // No periodic comparison comes in time, so the writes themselves have to start the conversion.
+    let settings = [("INVENTORY_INTERVAL_SECS", "86400"), ("REPAIR_DELAY_SECS", "600")];
+    let (mut cluster, _) = coded(4, 8, &settings).await?;
+    let full = fullest(&cluster);
+    cluster.nodes[full].terminate().await?;
+    cluster.nodes[full].set("MIN_FREE_MB", "1000000000");
+    cluster.nodes[full].start()?;
+    cluster.settle().await?;
+    eventually("the members have compared their chunks", deadline(), async || {
+        let health = cluster.nodes[0].json::<api::Health>("/v1/health").await;
+        health.is_ok_and(|health| health.margin.is_some())
+    })
+    .await?;
     let files = write(&cluster, "later", 12, SIZE).await?;
     let owners = Owners::by(&cluster.nodes[0]).await?;
     let is_owned =
