@@ -7,6 +7,8 @@ describe('bytes', () => {
 	it('are shown in units also where a node counts them one by one', () => {
 		expect(f.inUnits('7 chunks (21594304 bytes) are on the way')).toBe('7 chunks (20.6 MiB) are on the way');
 		expect(f.inUnits('1000 bytes and 2 chunks', 'decimal')).toBe('1 kB and 2 chunks');
+		expect(f.inUnits('is 512.0 KiB, of which 390.6 KiB are used')).toBe('is 512 KiB, of which 391 KiB are used');
+		expect(f.inUnits('2 shards (1.0 GiB) of 2.0 GiB.zip', 'decimal')).toBe('2 shards (1.07 GB) of 2.0 GiB.zip');
 		expect(f.inUnits('node-4 is dead')).toBe('node-4 is dead');
 	});
 

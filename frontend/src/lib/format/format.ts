@@ -28,9 +28,11 @@ function significant(value: number): string {
 	return String(Number(value.toFixed(digits)));
 }
 
-/** A sentence of a node with its bytes as people read them: a node counts them one by one. */
+/** A node's sentence with its sizes in the chosen units. Nodes write `1000 bytes` or `1.5 KiB`. */
 export function inUnits(sentence: string, units: Units = 'binary'): string {
-	return sentence.replace(/\b(\d+) bytes\b/g, (_, number: string) => bytes(Number(number), units));
+	return sentence
+		.replace(/\b(\d+\.\d) ([KMGTPE]iB)(?=$|[\s,;:)])/g, (_, number: string, unit: string) => bytes(Number(number) * 1024 ** BINARY.indexOf(unit), units))
+		.replace(/\b(\d+) bytes\b/g, (_, number: string) => bytes(Number(number), units));
 }
 
 /** Bytes a second. */
