@@ -11,7 +11,7 @@ use reqwest::StatusCode;
 
 use super::set_redundancy;
 use super::survey::{Survey, deadline, until_all, until_coded};
-use crate::healing::{Owners, Stored, read_all, with, write};
+use crate::healing::{MIB, Owners, Stored, read_all, with, write};
 
 const SCHEME: Scheme = Scheme::TwoPlusOne;
 
@@ -75,8 +75,8 @@ async fn a_node_with_room_holds_the_shards_of_a_full_owner_until_that_has_room()
 }
 
 #[tokio::test]
-async fn writes_beside_a_full_owner_become_shards_and_leave_nothing_queued() -> Result<()> {
-    // No periodic comparison comes in time, so the writes themselves have to start the conversion.
+async fn a_write_beside_a_full_owner_becomes_shards_and_leaves_nothing_queued() -> Result<()> {
+    // No periodic comparison comes in time, so the write itself has to start the conversion.
     let settings = [("INVENTORY_INTERVAL_SECS", "86400"), ("REPAIR_DELAY_SECS", "600")];
     let (mut cluster, _) = coded(4, 8, &settings).await?;
     let full = fullest(&cluster);
@@ -89,11 +89,14 @@ async fn writes_beside_a_full_owner_become_shards_and_leave_nothing_queued() -> 
         health.is_ok_and(|health| health.margin.is_some())
     })
     .await?;
-    let files = write(&cluster, "later", 12, SIZE).await?;
     let owners = Owners::by(&cluster.nodes[0]).await?;
     let is_owned =
         |file: &Stored| owners.of_shards(&file.chunk, SCHEME.width()).contains(&cluster.nodes[full].id);
-    ensure!(files.iter().any(is_owned), "the full node owns no shard");
+    // Only one chunk falls back, because the conversion of any would start a comparison that finds the others.
+    let mut files = Vec::new();
+    while !files.iter().any(is_owned) {
+        files.extend(write(&cluster, &format!("later-{}", files.len()), 1, MIB).await?);
+    }
 
     until_coded(&cluster, &files, SCHEME).await?;
     eventually("no copy is queued", deadline(), async || {
