@@ -362,8 +362,8 @@ fn work(nodes: &[NodeHealth], health: &Health, findings: &mut Findings) {
         " while too many members are dead: it resumes once they are back or forgotten",
     );
     degraded_on(|n| n.paused, "repair is paused on", ": kepler repair --resume --all");
-    let full =
-        " is full: files and copies are refused there. Free space with `kepler rm --purge`, or add nodes";
+    let full = " is full: it takes no more chunks, so a write succeeds only if enough other members have \
+                room. Free space with `kepler rm --purge`, or add nodes";
     degraded_on(|n| n.room_left.is_some(), "the disk of", full);
     degraded_on(|n| n.scrub.paused, "scrubbing is paused on", ": kepler scrub --resume --all");
     for (id, millis) in nodes.iter().filter_map(|n| Some((n.node, n.slow_commit_ms?))) {

@@ -142,7 +142,8 @@ fn explain(roster: &Roster, health: &Health, members: &Members<'_>, margin: i64,
         });
     }
     if health.unconverted > 0 {
-        let pieces = count(health.unconverted, "copy or shard|copies and shards");
+        let noun = if redundancy.scheme().is_some() { "copy or shard|copies and shards" } else { "shard" };
+        let pieces = count(health.unconverted, noun);
         let (bytes, are) = (ByteSize(health.unconverted_bytes), verb(health.unconverted, "is", "are"));
         findings.note(format!("{pieces} ({bytes}) {are} still to be converted to {redundancy}"));
     }

@@ -81,8 +81,10 @@ fn the_margin_is_unknown_until_every_member_has_counted_for_this_redundancy() {
 
 #[test]
 fn a_conversion_is_no_fault_but_too_few_members_are() {
-    let converting =
-        coded("2+1", 3, &[], |node, _| (node.unconverted, node.unconverted_bytes) = (Some(1), Some(5)));
+    let converting_to =
+        |goal| coded(goal, 3, &[], |node, _| (node.unconverted, node.unconverted_bytes) = (Some(1), Some(5)));
+    assert_eq!(reasons(&converting_to("copies")), "3 shards (15 B) are still to be converted to copies");
+    let converting = converting_to("2+1");
     assert_eq!((converting.status, converting.unconverted), (Healthy, 3));
     assert_eq!(reasons(&converting), "3 copies and shards (15 B) are still to be converted to 2+1");
     let few = coded("4+2", 5, &[], |_, report| report.surveyed = Some(1));
