@@ -362,7 +362,7 @@ fn work(nodes: &[NodeHealth], health: &Health, findings: &mut Findings) {
         " while too many members are dead: it resumes once they are back or forgotten",
     );
     degraded_on(|n| n.paused, "repair is paused on", ": kepler repair --resume --all");
-    let full = " is full: it takes no more chunks, so a write succeeds only if enough other members have \
+    let full = " is full: a chunk that does not fit there is written only if enough other members have \
                 room. Free space with `kepler rm --purge`, or add nodes";
     degraded_on(|n| n.room_left.is_some(), "the disk of", full);
     degraded_on(|n| n.scrub.paused, "scrubbing is paused on", ": kepler scrub --resume --all");

@@ -283,7 +283,7 @@ fn free_space(survey: &Survey) -> Vec<Finding> {
     let low = survey.health.nodes.iter().filter_map(|node| {
         let id = node.node;
         if node.room_left.is_some() {
-            return Some(finding(Severity::Problem, &[id], format!("{id} is full and refuses writes"), FIX));
+            return Some(finding(Severity::Problem, &[id], format!("{id} is full"), FIX));
         }
         let storage = &reports(survey).find(|(from, _)| *from == id)?.1.status.storage;
         // With a capacity, `free` may already be what is left of that, and the reserve does not apply to it.
