@@ -49,6 +49,8 @@ struct Known {
     /// What got no certain answer, before that and since: it may surface, beside what was acknowledged or in its place.
     before: Vec<Content>,
     since: Vec<Content>,
+    /// A delete got no certain answer. If it surfaces, it ends the file wherever that was moved meanwhile.
+    may_be_deleted: bool,
 }
 
 impl Known {
@@ -62,6 +64,7 @@ impl Known {
             Answer::Acknowledged => {
                 self.before.append(&mut self.since);
                 self.acknowledged = contents;
+                self.may_be_deleted = false;
             }
             Answer::Unknown => self.since.extend(contents),
             Answer::Refused | Answer::NotFound => {}
@@ -146,7 +149,8 @@ async fn write(
         let [name, other] = [(); 2].map(|()| format!("{prefix}/{}", random.u64(..NAMES)));
         let file = format!("{url}/v1/files/{name}");
         let content = random.u64(..);
-        let from = names.entry(other.clone()).or_default().possible();
+        let source = names.entry(other.clone()).or_default();
+        let (from, source_may_be_deleted) = (source.possible(), source.may_be_deleted);
         let known = names.entry(name.clone()).or_default();
         match random.u8(..12) {
             0..6 => {
@@ -172,6 +176,7 @@ async fn write(
                     history.lines()
                 );
                 known.record(answer, vec![None]);
+                known.may_be_deleted |= answer == Answer::Unknown;
             }
             verb if name != other => {
                 let (verb, moves) = if verb < 10 { ("copy", false) } else { ("move", true) };
@@ -188,6 +193,11 @@ async fn write(
                     history.lines()
                 );
                 known.record(answer, from.into_iter().filter(Option::is_some).collect());
+                if moves && source_may_be_deleted && matches!(answer, Answer::Acknowledged | Answer::Unknown)
+                {
+                    known.record(Answer::Unknown, vec![None]);
+                    known.may_be_deleted = true;
+                }
                 if moves {
                     names.entry(other).or_default().record(answer, vec![None]);
                 }
@@ -230,7 +240,7 @@ async fn torment(cluster: &mut Cluster, disks: &[Disk], random: &mut Rng) -> Res
             cluster.network().cut_both(three, other, cut)?;
         }
     }
-    // Whoever has the key may say that it is a member, and that it keeps every chunk.
+    // Any node with the key may say that it is a member, and that it keeps every chunk.
     let mut strangers = Vec::new();
     for _ in 0..random.u8(..3) {
         let member = SocketAddr::new(cluster.nodes[one].host(), cluster.nodes[one].ports[1]);
