@@ -279,6 +279,7 @@ impl From<WriteError> for Failure {
             | WriteError::NoSuchPart(_) => Self::bad_parameter(error.to_string()),
             WriteError::Conflicted(_)
             | WriteError::Busy(_)
+            | WriteError::KeepsChanging(_)
             | WriteError::Taken(_)
             | WriteError::Locked(_)
             | WriteError::History(_)

@@ -9,6 +9,7 @@ mod connections;
 mod dav;
 mod history;
 mod links;
+mod moves;
 mod node;
 mod openapi;
 mod operations;

@@ -181,6 +181,9 @@ pub enum WriteError {
     /// Another operation on the folder is in progress.
     #[error("another operation on folder {0} is in progress: retry when it has finished")]
     Busy(Name),
+    /// The source of a move was overwritten during each attempt.
+    #[error("{0} keeps being overwritten, so it was not moved: try again")]
+    KeepsChanging(Name),
     /// A folder operation does not replace an existing file.
     #[error("file {0} already exists")]
     Taken(Name),

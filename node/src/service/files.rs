@@ -34,6 +34,9 @@ const MAX_STAT_CHUNKS: u64 = 65_536;
 /// How long members have to say which chunks they hold.
 const LOOK_WITHIN: Duration = Duration::from_secs(3);
 
+/// How often a move reads its source before it gives up on one that keeps changing.
+const MOVE_ATTEMPTS: u32 = 5;
+
 /// A file opened for reading.
 pub struct OpenFile {
     /// The version that is read.
@@ -128,8 +131,13 @@ impl Files {
     ) -> Result<Receipt, WriteError> {
         let (names, writer) = (self.names.clone(), self.writer.clone());
         let rename = async move {
-            let (_, found) = names.survivor(&from, version, Consistency::Majority).await?;
-            writer.relocate(&found.survivors, &from, to, precondition, durability, by).await
+            let attempt = || async {
+                let (_, found) = names.survivor(&from, version, Consistency::Majority).await?;
+                writer
+                    .relocate(&found.survivors, &from, to.clone(), precondition, durability, by.clone())
+                    .await
+            };
+            retry_if_superseded(&from, attempt).await
         };
         self.writer.detached(rename).await
     }
@@ -220,6 +228,21 @@ impl Files {
     }
 }
 
+/// Repeats a move whose source version was superseded between its read and its write. Only the next read can tell an overwritten
+/// file from a missing one, which it reports as a [`WriteError::Read`].
+async fn retry_if_superseded<T, F>(from: &Name, mut attempt: impl FnMut() -> F) -> Result<T, WriteError>
+where
+    F: Future<Output = Result<T, WriteError>>,
+{
+    for _ in 0..MOVE_ATTEMPTS {
+        match attempt().await {
+            Err(WriteError::NotFound(_)) => {}
+            moved => return moved,
+        }
+    }
+    Err(WriteError::KeepsChanging(from.clone()))
+}
+
 fn version_info(version: &Version, head: bool) -> Option<api::VersionInfo> {
     let content = version.content.as_ref()?;
     Some(api::VersionInfo {
@@ -233,4 +256,33 @@ fn version_info(version: &Version, head: bool) -> Option<api::VersionInfo> {
         supersedes: version.context.iter().map(Dot::to_string).collect(),
         attributes: without_label(content.attributes.clone()),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use super::*;
+
+    /// The result of a move whose source is overwritten during its first `overwrites` attempts.
+    async fn moved_after(overwrites: u32) -> Result<u32, WriteError> {
+        let (from, mut attempts): (Name, u32) = ("a".parse().unwrap(), 0);
+        let attempt = || {
+            attempts += 1;
+            ready(if attempts > overwrites {
+                Ok(attempts)
+            } else {
+                Err(WriteError::NotFound((&from).into()))
+            })
+        };
+        retry_if_superseded(&from, attempt).await
+    }
+
+    #[tokio::test]
+    async fn a_move_gives_up_on_a_source_that_keeps_changing() {
+        assert_eq!(moved_after(0).await.unwrap(), 1);
+        assert_eq!(moved_after(MOVE_ATTEMPTS - 1).await.unwrap(), MOVE_ATTEMPTS);
+        let refused = moved_after(MOVE_ATTEMPTS).await.unwrap_err();
+        assert_eq!(refused.to_string(), "a keeps being overwritten, so it was not moved: try again");
+    }
 }

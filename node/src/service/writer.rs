@@ -218,7 +218,7 @@ impl Writer {
     }
 
     /// Moves the `survivors` that were read from `from`, and not what is there by now, which may be another file.
-    /// See [`Relocation`].
+    /// See [`Relocation`]. [`WriteError::NotFound`] means that the version has been superseded since, and nothing was changed.
     pub async fn relocate(
         &self,
         survivors: &[Version],
@@ -228,25 +228,20 @@ impl Writer {
         durability: Durability,
         by: Option<CallerId>,
     ) -> Result<Receipt, WriteError> {
-        let not_found = || WriteError::NotFound(from.into());
         let Relocation { version, durability, moved } = Relocation::new(survivors, *from == to, durability)
             .map_err(|why| match why {
-            Refusal::NotFound => not_found(),
+            Refusal::NotFound => WriteError::NotFound(from.into()),
             Refusal::Conflicted => WriteError::Conflicted(from.to_string()),
         })?;
         let pieces = vec![Piece::Whole(Source::Version(Box::new(version)))];
         let request =
             WriteRequest { name: to, pieces, description: None, precondition, durability, sums: None };
-        let written = match moved {
+        match moved {
             Some(moved) if needs_two_steps(self.names.announced_levels()) => {
                 self.copy_then_delete(request, moved, by).await
             }
             moved => self.write(request, Options { moved, by, ..Options::default() }).await,
-        };
-        written.map_err(|error| match error {
-            WriteError::NotFound(_) => not_found(),
-            error => error,
-        })
+        }
     }
 
     /// Moves a file in two steps, for a cluster with a member that predates atomic moves. The old name is deleted only once

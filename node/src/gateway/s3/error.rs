@@ -95,6 +95,7 @@ pub fn write_error(error: WriteError) -> S3Error {
         | WriteError::IntoItself { .. }
         | WriteError::NoSuchPart(_) => s3_error!(InvalidArgument, "{error}"),
         WriteError::Busy(_)
+        | WriteError::KeepsChanging(_)
         | WriteError::Taken(_)
         | WriteError::Locked(_)
         | WriteError::MemberTooOld(_)
