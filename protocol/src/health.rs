@@ -363,7 +363,8 @@ fn work(nodes: &[NodeHealth], health: &Health, findings: &mut Findings) {
     );
     degraded_on(|n| n.paused, "repair is paused on", ": kepler repair --resume --all");
     let full = " is full: a chunk that does not fit there is written only if enough other members have \
-                room. Free space with `kepler rm --purge`, or add nodes";
+                room. Add a disk or a node, raise CAPACITY if it is set, or delete files with `kepler rm --purge`, \
+                which frees their space after GC_GRACE_SECS";
     degraded_on(|n| n.room_left.is_some(), "the disk of", full);
     degraded_on(|n| n.scrub.paused, "scrubbing is paused on", ": kepler scrub --resume --all");
     for (id, millis) in nodes.iter().filter_map(|n| Some((n.node, n.slow_commit_ms?))) {

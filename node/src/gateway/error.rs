@@ -21,8 +21,8 @@ pub const PROBLEM_JSON: &str = "application/problem+json";
 const KEPLER_VERSION: HeaderName = HeaderName::from_static("kepler-version");
 
 /// What to do about a full disk.
-pub(super) const MAKE_ROOM: &str =
-    "delete files with `kepler rm --purge`, which frees their history too, or add a node";
+pub(super) const MAKE_ROOM: &str = "add a disk or a node, raise CAPACITY if it is set, or delete files with `kepler rm --purge`, \
+                                    which frees their space after GC_GRACE_SECS (an hour by default)";
 
 /// Seconds after which a refused client may try again.
 const RETRY_SOON: u32 = 1;

@@ -201,8 +201,7 @@ pub enum WriteError {
     Collected(ChunkId),
     /// A name with conflicts is not moved: one of its versions would be left behind, or lost.
     #[error(
-        "{0} has conflicts: resolve them first with a PUT of the right content or a DELETE of the \
-         wrong version"
+        "{0} has conflicts: first write it again, or delete the wrong versions, which `kepler stat` lists"
     )]
     Conflicted(String),
     /// The name has too many concurrent versions.

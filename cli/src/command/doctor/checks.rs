@@ -279,11 +279,17 @@ fn limits(survey: &Survey) -> Vec<Finding> {
 }
 
 fn free_space(survey: &Survey) -> Vec<Finding> {
-    const FIX: &str = "delete files, free its disk, raise its CAPACITY, or add a disk or a node";
+    const FIX: &str = "add a disk or a node, raise its CAPACITY if it has one, or delete files with `kepler rm --purge`, \
+                       which frees their space after GC_GRACE_SECS";
     let low = survey.health.nodes.iter().filter_map(|node| {
         let id = node.node;
-        if node.room_left.is_some() {
-            return Some(finding(Severity::Problem, &[id], format!("{id} is full"), FIX));
+        if let Some(left) = node.room_left {
+            return Some(finding(
+                Severity::Problem,
+                &[id],
+                format!("{id} is full: {} left", size(left)),
+                FIX,
+            ));
         }
         let storage = &reports(survey).find(|(from, _)| *from == id)?.1.status.storage;
         // With a capacity, `free` may already be what is left of that, and the reserve does not apply to it.
