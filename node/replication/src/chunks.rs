@@ -8,6 +8,7 @@
 //! | `locate` | finds the holders of pieces |
 //! | `background`, `deliver_shards` | repair copies, and deliver owed ones |
 //! | `mend` | repairs and converts stripes |
+//! | `wrong_shards` | replaces shards that have a valid checksum and the wrong content |
 //!
 //! This file holds what the parts share. Every chunk that leaves here is verified against its id. Bytes that come from shards are
 //! checked by the shards' checksums, and a part of a piece by its holder's block checksums.
@@ -23,6 +24,7 @@ mod place;
 mod place_shards;
 mod read;
 mod refer;
+mod wrong_shards;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -76,8 +78,8 @@ const BACKGROUND_BYTES: usize = 16 << 20;
 /// Bytes of chunks that are encoded or decoded at once for clients. They are in memory twice meanwhile.
 const CODING_BYTES: usize = 16 << 20;
 
-/// Requests for a review that wait for the replicator; further ones replace the oldest.
-const REVIEWS: usize = 1_024;
+/// Reports that wait for the replicator; further ones replace the oldest.
+const REPORTS: usize = 1_024;
 
 /// How long another node has to take a request for a review.
 const REVIEW_WITHIN: Duration = Duration::from_secs(5);
@@ -201,6 +203,15 @@ impl Source {
     }
 }
 
+/// What a reader or writer has found, for the replicator.
+#[derive(Clone, Copy, Debug)]
+pub enum Report {
+    /// The stripe of this piece lacks a shard or a reference.
+    Incomplete(ChunkId),
+    /// This node's disk failed to read this piece.
+    Unreadable(ChunkId),
+}
+
 /// The way to chunks, here and elsewhere; cheap to clone.
 #[derive(Clone)]
 pub struct Chunks {
@@ -225,7 +236,7 @@ struct Shared {
     coding: Budget,
     /// Repairs that readers are queueing.
     repairs: Arc<Semaphore>,
-    reviews: broadcast::Sender<ChunkId>,
+    reports: broadcast::Sender<Report>,
     located: Located,
 }
 
@@ -245,7 +256,7 @@ impl Chunks {
             background: Budget::new(BACKGROUND_BYTES),
             coding: Budget::new(CODING_BYTES),
             repairs: Arc::new(Semaphore::new(REPAIRS_AT_ONCE)),
-            reviews: broadcast::Sender::new(REVIEWS),
+            reports: broadcast::Sender::new(REPORTS),
             located: Located::default(),
         };
         Self { handles: handles.clone(), shared: Arc::new(shared) }
@@ -314,25 +325,32 @@ impl Chunks {
         let _ = self.handles.events.send(api::Event::Quarantined { cid: id.whole() });
     }
 
-    /// The pieces whose stripes readers and writers have found incomplete, from now on.
-    pub fn reviews(&self) -> broadcast::Receiver<ChunkId> {
-        self.shared.reviews.subscribe()
+    /// What readers and writers find from now on.
+    pub fn reports(&self) -> broadcast::Receiver<Report> {
+        self.shared.reports.subscribe()
+    }
+
+    fn report(&self, report: Report) {
+        let _ = self.shared.reports.send(report);
     }
 
     /// Asks the replicator of one of `holders` to review the stripe of a piece; only a holder can pass on its references. A
     /// request that is lost is made up for by the replicator's next round.
     fn review(&self, piece: ChunkId, holders: &[NodeId]) {
-        let Some(&holder) = holders.first().filter(|_| !holders.contains(&self.me())) else {
-            let _ = self.shared.reviews.send(piece);
-            return;
-        };
+        match holders.first().filter(|_| !holders.contains(&self.me())) {
+            Some(holder) => self.notify(*holder, Question::Review(piece)),
+            None => self.report(Report::Incomplete(piece)),
+        }
+    }
+
+    /// Sends a question to a peer's replicator without waiting for the answer. It is dropped if many are under way.
+    fn notify(&self, peer: NodeId, question: Question) {
         let Ok(permit) = self.shared.repairs.clone().try_acquire_owned() else { return };
         let swarm = self.handles.swarm.clone();
         self.handles.tasks.spawn(async move {
-            let (_permit, question) = (permit, Question::Review(piece).to_bytes());
-            if let Err(error) = swarm.call(holder, Service::Replicator, question.into(), REVIEW_WITHIN).await
-            {
-                debug!(peer = %holder, chunk = %piece, %error, "could not ask for a review");
+            let (_permit, bytes) = (permit, question.to_bytes());
+            if let Err(error) = swarm.call(peer, Service::Replicator, bytes.into(), REVIEW_WITHIN).await {
+                debug!(%peer, ?question, %error, "could not ask a peer to repair a stripe");
             }
         });
     }

@@ -33,7 +33,7 @@ use self::events::Teller;
 use self::work::Worker;
 use crate::Handles;
 use crate::catalog::CatalogHandle;
-use crate::chunks::Chunks;
+use crate::chunks::{Chunks, Report};
 
 /// Commands and questions that wait for the replicator at most; further questions are refused.
 const MAX_COMMANDS: usize = 1_024;
@@ -206,7 +206,7 @@ impl Driver {
         self.handles.tasks.spawn_vital("deletions", retry_deletions(self.handles.clone()));
         self.tell_view();
         self.tell_roster().await;
-        let mut reviews = self.worker.chunks.reviews();
+        let mut reports = self.worker.chunks.reports();
         let mut tidy = tokio::time::interval(TIDY_EVERY);
         tidy.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -218,9 +218,11 @@ impl Driver {
             tokio::select! {
                 () = stop.cancelled() => return,
                 Some(input) = self.inputs.recv() => self.machine.handle(self.handles.store.now(), input),
-                // An error means that requests were dropped; a round finds their stripes.
-                piece = reviews.recv() => if let Ok(piece) = piece {
-                    self.machine.handle(self.handles.store.now(), Input::Review(piece));
+                // An error means that reports were dropped; a round or the scrub finds their pieces.
+                report = reports.recv() => match report {
+                    Ok(Report::Incomplete(piece)) => self.machine.handle(self.handles.store.now(), Input::Review(piece)),
+                    Ok(Report::Unreadable(piece)) => self.worker.look_again(piece),
+                    Err(_) => {}
                 },
                 Some(command) = self.inbox.recv() => self.command(command).await,
                 Ok(()) = self.handles.view.changed() => self.tell_view(),

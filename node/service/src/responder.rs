@@ -196,7 +196,7 @@ impl Responder {
                     Err(ReadError::Corrupt(_)) => CopyState::Rotten,
                     Err(ReadError::Io { .. }) => CopyState::Unreadable,
                 };
-                if state != CopyState::Intact {
+                if state != CopyState::Intact || held.is_unreadable {
                     self.replicator.report_bad(id).await;
                 }
                 (last, after) = (false, Some(id));

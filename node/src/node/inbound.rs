@@ -130,9 +130,12 @@ impl swarm::ChunkStore for PeerStore {
                 Ok(false)
             }
             Err(error) => {
+                // The peer sends a replacement for an unreadable copy.
+                let answer =
+                    if matches!(error, store::ReadError::Io(_)) { Ok(false) } else { Err(Refusal::Failed) };
                 warn!(chunk = %id, error = %chain(error), "could not read a chunk that a peer offers");
                 self.replicator.report_unreadable(id);
-                Err(Refusal::Failed)
+                answer
             }
         }
     }

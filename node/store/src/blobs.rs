@@ -24,6 +24,7 @@ use std::fs::{self, File};
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -43,7 +44,7 @@ pub(crate) use self::packs::{FIRST, IN_DATABASE, Packs, forget_bytes};
 use crate::capacity::Arriving;
 use crate::columns::{one, unsigned_at};
 use crate::database::Database;
-use crate::disks::set::{Claim, DiskSet};
+use crate::disks::set::{Claim, Disk, DiskSet};
 use crate::error::{DatabaseError, DiskError, OpenError, ReadError, Stalled, WriteError};
 use crate::layout::{Layout, sync_folder};
 use crate::threads::Slots;
@@ -439,6 +440,21 @@ impl Blobs {
             .map_err(DiskError::when("quarantine", &path))?;
         self.open_files.forget(&id);
         Ok(())
+    }
+
+    /// The files in the quarantines of all disks that respond, each with the piece that it should hold.
+    pub fn quarantined(&self) -> impl Iterator<Item = (ChunkId, DiskId, PathBuf)> {
+        let of_disk = |disk: Arc<Disk>| {
+            let (layout, _turn) = self.disks.enter(disk.id).ok()??;
+            Some(files::quarantined(&layout).ok()?.map(move |(id, path)| (id, disk.id, path)))
+        };
+        self.disks.all().into_iter().filter_map(of_disk).flatten()
+    }
+
+    /// Reads one of those files, if it is intact.
+    pub fn read_quarantined(&self, id: ChunkId, disk: DiskId, path: &Path) -> Option<Chunk> {
+        let _turn = self.disks.enter(disk).ok()??;
+        files::read_path(path, id, fs::metadata(path).ok()?.len()).ok()
     }
 
     /// Visits the chunk files of a disk, each with a function that looks up its size.

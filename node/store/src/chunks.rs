@@ -41,6 +41,9 @@ use crate::threads::joined;
 /// For this long after it arrived or was hashed, a copy gets a new reference without being read. The scrub is far more frequent.
 const TRUSTED_FOR: Duration = Duration::from_secs(30 * 86_400);
 
+/// The `verified_at` of a piece whose last read failed. Storing or verifying the piece overwrites it.
+pub(crate) const UNREADABLE: i64 = 0;
+
 /// A chunk that is stored here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Held {
@@ -48,6 +51,8 @@ pub struct Held {
     pub size: u64,
     /// When it was last checked, on arrival or by hashing it since, by the wall clock.
     pub verified_at: Option<UnixMillis>,
+    /// Whether its last read failed. Readers still try it, but repair does not count it.
+    pub is_unreadable: bool,
     /// Whether it has a file of its own.
     pub in_file: bool,
     /// The row or place of its bytes, if it has no file.
@@ -58,9 +63,11 @@ pub struct Held {
 
 fn held_at_0(row: &Row<'_>) -> Result<Held, DatabaseError> {
     let (packed, disk): (Option<i64>, _) = (row.get(2)?, DiskId(row.get(3)?));
+    let is_unreadable = row.get::<_, Option<i64>>(1)? == Some(UNREADABLE);
     Ok(Held {
         size: unsigned_at(row, 0)?,
-        verified_at: time_at(row, 1)?,
+        verified_at: time_at(row, 1)?.filter(|_| !is_unreadable),
+        is_unreadable,
         in_file: packed.is_none(),
         packed,
         disk,

@@ -25,6 +25,7 @@ use parking_lot::Mutex;
 use rusqlite::{Connection, Row, params};
 
 use crate::blobs::Blobs;
+use crate::chunks::{Held, UNREADABLE};
 use crate::columns::{all, chunk_at, damaged, forget_chunk, parse, saturate, unsigned_at};
 use crate::database::Database;
 use crate::error::DatabaseError;
@@ -88,7 +89,8 @@ impl Holdings {
         let looked = self.db.query(move |db| {
             let (mut judge, mut files) = (Judge::new(db), Vec::new());
             let mut look = |(at, item): (usize, &Item)| {
-                let Some(held) = chunks::find(db, &item.chunk)? else { return Ok(Holds::Lacks) };
+                let held = chunks::find(db, &item.chunk)?.filter(|held| !held.is_unreadable);
+                let Some(held) = held else { return Ok(Holds::Lacks) };
                 if held.in_file {
                     files.push((at, (item.chunk, held.disk)));
                 }
@@ -110,11 +112,28 @@ impl Holdings {
         Ok(holds)
     }
 
-    /// For each of these chunks, the copy and the shards that have their bytes here and are not being deleted.
+    /// For each of these chunks, the copy and the shards that have their bytes here and are not being deleted. Unreadable ones
+    /// are included, because a reader may have better luck.
     ///
     /// # Errors
     /// The database failed.
     pub async fn pieces(&self, ids: Vec<ChunkId>) -> Result<Vec<Vec<Piece>>, DatabaseError> {
+        self.pieces_where(ids, |_| true).await
+    }
+
+    /// Like [`Holdings::pieces`] without the unreadable ones, which count for neither repair nor the margin.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn readable_pieces(&self, ids: Vec<ChunkId>) -> Result<Vec<Vec<Piece>>, DatabaseError> {
+        self.pieces_where(ids, |held| !held.is_unreadable).await
+    }
+
+    async fn pieces_where(
+        &self,
+        ids: Vec<ChunkId>,
+        counts: fn(&Held) -> bool,
+    ) -> Result<Vec<Vec<Piece>>, DatabaseError> {
         let read = move |db: &Connection| {
             let (mut judge, mut found) = (Judge::new(db), Vec::with_capacity(ids.len()));
             for id in &ids {
@@ -122,7 +141,8 @@ impl Holdings {
                 for id in Pieces::Stored.of(db, id)? {
                     let Some(Kept { dots, recovered, .. }) = judge.kept(&id)? else { continue };
                     let kept = recovered || !dots.is_empty();
-                    let file = chunks::find(db, &id)?.filter(|held| held.in_file).map(|held| (id, held.disk));
+                    let Some(held) = chunks::find(db, &id)?.filter(counts) else { continue };
+                    let file = held.in_file.then_some((id, held.disk));
                     pieces.push((Piece { shard: id.shard(), references: digest_of(&dots), kept }, file));
                 }
                 found.push(pieces);
@@ -221,7 +241,8 @@ const AFTER_ALL: &str = "~";
 fn read_page(db: &Connection, after: Option<ChunkId>, now: i64, live: &Seen) -> Result<Read, DatabaseError> {
     let after = after.map_or_else(String::new, |id| id.to_string());
     let sql =
-        "SELECT id, size, recovered, packed NOTNULL, unreferenced.since, surplus.since, owners, created_at, disk
+        "SELECT id, size, recovered, packed NOTNULL, unreferenced.since, surplus.since, owners, created_at, disk,
+             verified_at
          FROM chunks
          LEFT JOIN unreferenced ON unreferenced.chunk_id = id LEFT JOIN surplus ON surplus.chunk_id = id
          WHERE id > ?1 AND gone = 0 ORDER BY id LIMIT ?2";
@@ -230,7 +251,7 @@ fn read_page(db: &Connection, after: Option<ChunkId>, now: i64, live: &Seen) -> 
     })?;
     let files = rows
         .iter()
-        .filter(|(holding, _)| !holding.file)
+        .filter(|(holding, _)| !holding.file && !holding.unreadable)
         .map(|(holding, disk)| (holding.chunk, *disk))
         .collect();
     let mut holdings: Vec<Holding> = rows.into_iter().map(|(holding, _)| holding).collect();
@@ -260,6 +281,7 @@ fn read_page(db: &Connection, after: Option<ChunkId>, now: i64, live: &Seen) -> 
             chunk,
             size: 0,
             file: false,
+            unreadable: false,
             kept: true,
             recovered: false,
             lost: false,
@@ -292,10 +314,12 @@ fn holding(row: &Row<'_>, now: i64) -> Result<Holding, DatabaseError> {
         None => None,
     };
     let recovered = row.get(2)?;
+    let unreadable = row.get::<_, Option<i64>>("verified_at")? == Some(UNREADABLE);
     Ok(Holding {
         chunk: chunk_at(row, 0)?,
         size: unsigned_at(row, 1)?,
-        file: row.get(3)?,
+        file: row.get(3)? && !unreadable,
+        unreadable,
         kept: recovered,
         recovered,
         lost: false,

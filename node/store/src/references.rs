@@ -360,7 +360,7 @@ impl References {
 }
 
 /// Whether a chunk or shard is not being deleted, and has references that have not ended or may have lost some.
-fn is_needed(db: &Connection, id: &ChunkId) -> Result<bool, DatabaseError> {
+pub(crate) fn is_needed(db: &Connection, id: &ChunkId) -> Result<bool, DatabaseError> {
     let sql = "SELECT gone, recovered FROM chunks WHERE id = ?1";
     match one(db, sql, [id.to_string()], |row| Ok((row.get(0)?, row.get(1)?)))? {
         Some((true, _)) => return Ok(false),

@@ -1,5 +1,9 @@
 //! Compares the disk with the database. The scrub hashes all chunks, a few at a time, and quarantines the corrupt ones. After a
 //! crash, chunk files without a row get one.
+//!
+//! A piece with a read error is only marked. `recheck` tries marked and quarantined pieces again.
+
+mod recheck;
 
 use std::sync::Arc;
 
@@ -11,7 +15,7 @@ use rusqlite::params;
 use tracing::info;
 
 use crate::blobs::{Blobs, Stored, block_sums, note_block_sums, stored};
-use crate::chunks::{StoredChunks, forget_lost, insert_row};
+use crate::chunks::{StoredChunks, UNREADABLE, forget_lost, insert_row};
 use crate::columns::{meta, set_meta};
 use crate::database::Database;
 use crate::error::{DatabaseError, ReadError, WriteError};
@@ -19,9 +23,9 @@ use crate::error::{DatabaseError, ReadError, WriteError};
 /// What to do with a chunk that has a read error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unreadable {
-    /// It stays, and may be read later.
+    /// It stays, and is marked as unreadable.
     Stays,
-    /// It is set aside like one that is rotten.
+    /// It is quarantined like a corrupt one. Its replacement must be durable already.
     SetAside,
 }
 
@@ -32,7 +36,7 @@ pub enum Looked {
     Intact,
     /// It was rotten, gone or given up: it is set aside.
     SetAside,
-    /// The disk fails to give it; it stays.
+    /// The disk fails to give it. It stays, and is marked as unreadable.
     Unreadable,
     /// It could not be tried, because its disk is stalled or the process lacks resources. Nothing is known of it.
     Untried,
@@ -54,7 +58,7 @@ pub struct ScrubStep {
     pub checked: u64,
     /// Those that were rotten or gone. They were set aside.
     pub bad: Vec<ChunkId>,
-    /// Those that the disk failed to give now; they stay.
+    /// Those that the disk failed to give for the first time. They stay, and are marked as unreadable.
     pub unreadable: Vec<ChunkId>,
     /// Chunks that could not be tried since the pass began, also before a restart of the node.
     pub untried: u64,
@@ -88,10 +92,19 @@ impl Scrubber {
             Ok(_) => Ok(Looked::Intact),
             Err(ReadError::Database(error)) => Err(error.into()),
             Err(ReadError::Io(error)) if error.is_transient() => Ok(Looked::Untried),
-            Err(ReadError::Io(_)) if unreadable == Unreadable::Stays => Ok(Looked::Unreadable),
+            Err(ReadError::Io(_)) if unreadable == Unreadable::Stays => store.mark_unreadable(id),
             Err(ReadError::Corrupt(_) | ReadError::Missing(_) | ReadError::Io { .. }) => store.set_aside(id),
         };
         self.blobs.run_locked(&id, look).await.1
+    }
+
+    /// Blocks. The caller holds the chunk's lock. A small chunk that is stored anew meanwhile is marked until its recheck.
+    fn mark_unreadable(&self, id: ChunkId) -> Result<Looked, WriteError> {
+        self.db.execute_now(move |db| {
+            let sql = "UPDATE chunks SET verified_at = ?2 WHERE id = ?1 AND verified_at IS NOT ?2";
+            Ok(db.prepare_cached(sql)?.execute(params![id.to_string(), UNREADABLE])?)
+        })?;
+        Ok(Looked::Unreadable)
     }
 
     /// Sets a chunk aside that was found to be bad, unless it is not here or was stored anew since. Blocks. The caller holds
@@ -145,9 +158,9 @@ impl Scrubber {
             }
             match self.quarantine(*id, Unreadable::Stays).await? {
                 Looked::SetAside => step.bad.push(*id),
-                Looked::Unreadable => step.unreadable.push(*id),
-                // Or it was deleted since the page was read.
-                Looked::Intact => {}
+                Looked::Unreadable if !held.is_unreadable => step.unreadable.push(*id),
+                // An intact one may also have been deleted since the page was read.
+                Looked::Unreadable | Looked::Intact => {}
                 // The next pass reads it.
                 Looked::Untried => {
                     step.checked -= 1;

@@ -380,6 +380,10 @@ pub struct NodeHealth {
     #[n(30)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slow_commit_ms: Option<u64>,
+    /// Copies and shards here whose last read failed; absent if there is none.
+    #[n(32)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unreadable: Option<u64>,
     /// Its part of the cluster's margin. Sent between nodes only.
     #[n(60)]
     #[serde(skip)]
@@ -441,6 +445,7 @@ impl NodeHealth {
             comparing_secs: None,
             room_left: None,
             slow_commit_ms: None,
+            unreadable: None,
             margin: None,
             unconverted: None,
             unconverted_bytes: None,

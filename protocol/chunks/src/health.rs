@@ -7,7 +7,7 @@
 //! | --- | --- |
 //! | `unavailable` | chunks without a reachable copy; names whose home replicas have no majority that can vote; no majority of the roster; the asked node is not admitted |
 //! | `at-risk` | chunks with one reachable copy where there should be more; a cluster of one that should keep several |
-//! | `degraded` | a member away, silent, not ready, or not compared with yet; an owner without its copy; fewer members than copies; copies owed for long; a node that is full; a disk that is missing or has failed; repair or scrub paused; a wrong clock; nodes on one machine without a common `ZONE`; members without a common API token |
+//! | `degraded` | a member away, silent, not ready, or not compared with yet; an owner without its copy; fewer members than copies; copies owed for long; a node that is full; a disk that is missing, has failed or has read errors; repair or scrub paused; a wrong clock; nodes on one machine without a common `ZONE`; members without a common API token |
 //! | `ok` | none of it. Chunks that move after a join or a farewell are no fault |
 //!
 //! While chunks are coded, a [`margin`] of zero is `at-risk` too, and one below zero `unavailable`.
@@ -207,6 +207,10 @@ fn data(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth], findings: &mut
         } else if nodes.iter().any(away) {
             "no reachable copy: start the nodes that are down; `kepler verify --all` lists the \
              affected files"
+        } else if nodes.iter().any(|n| n.unreadable.is_some()) {
+            "no readable copy: check the disks that have read errors; `kepler verify --all` lists the affected files"
+        } else if nodes.iter().any(|n| n.comparing) {
+            "no known copy, but the members are still comparing their chunks; `kepler verify --all` lists the affected files"
         } else {
             "no intact copy left on any node: `kepler verify --all` lists the affected files. Bring \
              back a forgotten or decommissioned node that may have a copy; otherwise upload those \
@@ -214,6 +218,14 @@ fn data(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth], findings: &mut
              remove only a damaged one"
         };
         findings.unavailable(format!("{chunks_have}{shards} {what}"));
+    }
+    for (node, pieces) in nodes.iter().filter_map(|n| Some((n.node, n.unreadable?))) {
+        let reason = format!(
+            "{node} cannot read {}: check its disks, their cables and the permissions of the files. The data is kept \
+             until it is replaced, and `kepler repair --all` tries it again",
+            count(pieces, "copy or shard|copies or shards")
+        );
+        findings.0.push((HealthStatus::Degraded, reason, Some(node)));
     }
     if health.single_copy > 0 {
         let chunks_have = count(health.single_copy, "chunk has|chunks have");

@@ -31,7 +31,9 @@
 //! | [`Action::Collect`] | [`Done::Collected`] | does the same for each chunk, checking [`rules::collect`] |
 //! | [`Action::Recount`] | [`Done::Recounted`] | walks all surviving versions, and records their references to chunks whose references were in doubt |
 //! | [`Action::Search`] | [`Done::Searched`] | walks all surviving versions for chunks that belong here, are unknown here and are on no node. Notes that they are needed, reports [`Input::Lost`] for each, and stores for which members it has searched |
-//! | [`Action::SetAside`] | [`Input::Lost`], or nothing | quarantines a copy if it is still unreadable |
+//! | [`Action::SetAside`] | [`Input::Lost`], or nothing | quarantines a piece if it is still unreadable |
+//! | [`Action::Recheck`] | [`Done::Rechecked`] | reads some of the unreadable pieces again, and of the quarantined ones that are needed and missing. Intact ones count again |
+//! | [`Action::Rebuild`] | nothing | decodes the chunk of a local shard, checks the CID, and replaces the shard if it differs |
 //! | [`Action::Scrub`] | [`Done::Scrubbed`] | hashes the chunks after the durable cursor, quarantines corrupt ones, and advances the cursor |
 //!
 //! # The parts
@@ -51,7 +53,8 @@
 //! | [`calls`] | how answers and finished actions are handled, and how peers are answered |
 //! | [`holding`], [`message`] | the inventory of a disk, and how two nodes compare theirs; the wire format |
 //! | [`rules`] | what the store's transactions check before they mark, promise or collect |
-//! | [`scrub`] | when chunks are hashed again, unreadable copies are given up, and chunks that all disks have lost are searched for |
+//! | [`scrub`] | when chunks are hashed again, and chunks that all disks have lost are searched for |
+//! | [`recheck`] | when unreadable and quarantined pieces are read again |
 //! | [`departure`] | when a decommissioned node may stop, and that at least one member remains |
 //! | [`health`] | what is reported to operators |
 //! | [`limits`] | the capacities of queues, and the sizes of batches |
@@ -60,6 +63,7 @@
 //!
 //! - A copy or shard is deleted only if all its references have ended, or if enough other nodes have promised to keep
 //!   theirs: all N owners of copies, or k+m holders of distinct shards.
+//! - A piece that fails a read is kept until it is replaced.
 //! - Nothing is deleted while too many members are dead.
 //! - Every queue is bounded. A later pass finds the work that did not fit.
 
@@ -76,6 +80,7 @@ mod mending;
 pub mod message;
 mod pass;
 mod plan;
+mod recheck;
 mod resume;
 mod rings;
 mod rounds;
@@ -89,7 +94,7 @@ mod tests;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-pub use action::{Action, ActionId, Config, Done, Event, Input, Scrubbed, Sent, Unreachable};
+pub use action::{Action, ActionId, Config, Done, Event, Input, Rechecked, Scrubbed, Sent, Unreachable};
 use calls::{Call, Calls};
 use deletion::{Collection, Releases};
 use fetches::Fetches;
@@ -105,10 +110,11 @@ use mending::Mending;
 use message::{Held, Item, Question, without_references};
 use pass::Pass;
 use plan::{Plan, Step};
+use recheck::Rechecks;
 use resume::Resume;
 use rings::Rings;
 use rounds::Rounds;
-use scrub::{Scrub, Search, Unreadable};
+use scrub::{Scrub, Search};
 use stripes::Stripes;
 use survey::Survey;
 
@@ -135,7 +141,7 @@ pub struct Replicator {
     fetches: Fetches,
     scrub: Scrub,
     search: Search,
-    unreadable: Unreadable,
+    rechecks: Rechecks,
     ready: bool,
     paused: bool,
     /// References that were lost are being found again.
@@ -167,7 +173,7 @@ impl Replicator {
             fetches: Fetches::new(config.limits),
             scrub: Scrub::new(now, config.scrub_interval),
             search: Search::new(now),
-            unreadable: Unreadable::new(now),
+            rechecks: Rechecks::default(),
             ready: false,
             paused: false,
             recounting: false,
@@ -204,6 +210,7 @@ impl Replicator {
             Input::Lost(chunk) => self.lost(now, chunk),
             Input::Review(piece) => self.review(now, piece),
             Input::Unreadable(chunk) => self.unreadable(now, chunk),
+            Input::Readable => self.rechecks.hurry(now),
             Input::DiskChanged => {
                 // A disk that is back may have what was looked for in vain. The next pass finds the rest again.
                 self.fetches = Fetches::new(self.config.limits);
@@ -216,6 +223,7 @@ impl Replicator {
                 if action == api::Action::Start {
                     self.resume = Resume::default();
                     self.rounds.sooner(now);
+                    self.rechecks.hurry(now);
                 }
             }
             Input::Scrub(api::Action::Start) => self.scrub.hurry(now),
@@ -242,7 +250,8 @@ impl Replicator {
         let search = self.search.poll_timeout().filter(|_| self.ready);
         let rounds = self.rounds.poll_timeout().filter(|_| self.stripes.is_idle() || !self.rounds.is_idle());
         let rest = [self.rings.poll_timeout(), rounds, self.scrub.poll_timeout(), search];
-        work.chain(rest.into_iter().flatten()).min()
+        let losses = [self.rechecks.poll_timeout(), self.stripes.poll_timeout()];
+        work.chain(rest.into_iter().chain(losses).flatten()).min()
     }
 
     /// The next thing to be done.
@@ -264,15 +273,6 @@ impl Replicator {
     /// Whether this node leaves and the last pass found nothing that is still to be handed over.
     pub fn is_drained(&self) -> bool {
         self.pass.drained && self.rings.is_leaving()
-    }
-
-    /// A copy that the disk fails to give is given up where it can be had elsewhere, and not too many at once.
-    fn unreadable(&mut self, now: Instant, chunk: ChunkId) {
-        let owners = self.rings.owners(&chunk);
-        let elsewhere = owners.iter().any(|owner| self.rings.is_reachable(owner));
-        if elsewhere && self.unreadable.found(now) {
-            self.actions.push_back(Action::SetAside { chunk });
-        }
     }
 
     /// Has something done; the call says what follows from it.
@@ -344,6 +344,8 @@ impl Replicator {
                 self.collect_some();
             }
         }
+        self.recheck(now);
+        self.survey_losses(now);
         self.resume();
         // What is left out is looked for already.
         if !self.resume.copies()

@@ -106,6 +106,10 @@ pub enum Bug {
     SendsUnhashed,
     /// In the store: a chunk that was set aside still counts as held.
     QuarantinedIsHeld,
+    /// In the store: the quarantine is never searched.
+    QuarantineForgotten,
+    /// In the store: a shard counts as a deduplication hit without being read.
+    HitUnread,
     /// Who leaves takes copies that others bring.
     LeaverTakesCopies,
     /// Of those that leave nobody stays, though nobody else is left.

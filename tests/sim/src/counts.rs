@@ -255,6 +255,7 @@ impl World {
             chunk: chunk(number),
             size: SIZE,
             file: true,
+            unreadable: false,
             kept: true,
             recovered: false,
             lost: false,

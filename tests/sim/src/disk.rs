@@ -36,6 +36,17 @@ pub enum DiskError {
     Missing,
 }
 
+/// A passing fault of a whole disk, which leaves its files as they are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outage {
+    /// Every read fails with EIO.
+    ReadErrors,
+    /// Every read returns wrong bytes.
+    Garbled,
+    /// No file is found, and nothing can be written.
+    Unplugged,
+}
+
 type Inode = u64;
 
 #[derive(Clone, Copy, Debug)]
@@ -57,10 +68,15 @@ pub struct Disk {
     pub failing: u32,
     /// Whether writes fail with ENOSPC.
     pub full: bool,
+    /// The outage that lasts now, also across a crash.
+    pub outage: Option<Outage>,
 }
 
 impl Disk {
     fn fault(&mut self, writes: bool) -> Result<(), DiskError> {
+        if self.outage == Some(Outage::Unplugged) {
+            return Err(DiskError::Io);
+        }
         if self.failing > 0 {
             self.failing -= 1;
             return Err(DiskError::Io);
@@ -73,6 +89,9 @@ impl Disk {
     /// # Errors
     /// EIO and ENOSPC, as set; the file may then hold anything.
     pub fn write(&mut self, path: &str, chunk: ChunkId) -> Result<(), DiskError> {
+        if self.outage == Some(Outage::Unplugged) {
+            return Err(DiskError::Io);
+        }
         self.next += 1;
         let inode = match self.names.get(path) {
             Some(inode) => *inode,
@@ -159,16 +178,21 @@ impl Disk {
     /// There is no such file, or EIO.
     pub fn read(&mut self, path: &str) -> Result<Data, DiskError> {
         self.fault(false)?;
-        let inode = self.names.get(path).ok_or(DiskError::Missing)?;
-        match self.files.get(inode).ok_or(DiskError::Missing)?.cached {
+        match self.peek(path).ok_or(DiskError::Missing)? {
             Data::Unreadable => Err(DiskError::Io),
             data => Ok(data),
         }
     }
 
-    /// What is under a name now, for whoever must not be failed.
+    /// Like [`Disk::read`], without using up one of the [failing](Disk::failing) operations.
     pub fn peek(&self, path: &str) -> Option<Data> {
-        self.names.get(path).and_then(|inode| self.files.get(inode)).map(|file| file.cached)
+        let file = self.names.get(path).and_then(|inode| self.files.get(inode))?;
+        match self.outage {
+            None => Some(file.cached),
+            Some(Outage::ReadErrors) => Some(Data::Unreadable),
+            Some(Outage::Garbled) => Some(Data::Torn),
+            Some(Outage::Unplugged) => None,
+        }
     }
 
     /// What would be under a name if the power failed now and nothing more reached the disk.

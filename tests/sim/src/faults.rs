@@ -10,6 +10,7 @@ use std::time::Duration;
 use kepler_types::shard::Redundancy;
 use kepler_types::time::Instant;
 
+use super::disk::Outage;
 use super::network::Place;
 
 /// How a file goes bad.
@@ -111,6 +112,15 @@ pub enum Fault {
         count: u32,
         /// In which way.
         damage: Damage,
+    },
+    /// The chunk disk fails as a whole, and recovers with its files intact.
+    Outage {
+        /// Where.
+        place: Place,
+        /// In which way.
+        outage: Outage,
+        /// For how long.
+        time: Duration,
     },
     /// No space for chunk files.
     DiskFull {

@@ -146,6 +146,8 @@ pub enum Word {
     ForgetLost(u64),
     /// To change the cluster's redundancy.
     Recode(Redundancy),
+    /// To use its chunk disk again, which was plugged back in.
+    Replug,
 }
 
 /// What happens to a process.
@@ -283,6 +285,10 @@ pub trait Durable {
     fn knows(&self, version: &Version) -> bool;
     /// Whether a chunk would be here after a power cut.
     fn holds(&self, chunk: &ChunkId) -> bool;
+    /// Whether a piece's intact bytes are on the disk, wherever the node has put them and whatever it believes.
+    fn has_bytes(&self, piece: &ChunkId) -> bool {
+        self.holds(piece)
+    }
     /// All published survivors, by dot.
     fn survivors(&self) -> Vec<Version>;
 

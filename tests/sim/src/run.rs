@@ -12,6 +12,7 @@
 //! | [`moves`] | how moves go on, and whether their files are there in the end |
 //! | [`procedures`] | folder jobs, upload completion and locks, and what must hold of them |
 //! | [`stripes`] | how many lost nodes a chunk survives, and whether health claims more |
+//! | [`recovery`] | whether what survived the faults becomes readable |
 //! | [`judge`], [`copies`] | whether a step keeps what was promised; where everything is in the end |
 
 mod copies;
@@ -21,6 +22,7 @@ mod moves;
 mod phases;
 mod plan;
 mod procedures;
+mod recovery;
 mod report;
 mod requests;
 mod rosters;
@@ -31,6 +33,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use harm::Harm;
+use kepler_types::chunk::ChunkId;
 use kepler_types::time::Instant;
 use kepler_types::version::{Dot, head};
 pub use plan::{Options, Plan};
@@ -74,6 +77,8 @@ pub struct Run<P: Process> {
     rosters: Rosters,
     thrown: Thrown,
     margins: Margins,
+    /// The chunks of acknowledged versions that had enough intact bytes when the faults ended.
+    recoverable: Vec<(Dot, ChunkId)>,
     /// What members alone knew who were given up since.
     excused: u64,
     /// All is healed: whatever was promised can be read.
@@ -113,6 +118,7 @@ impl<P: Process> Run<P> {
             rosters: Rosters::default(),
             thrown: Thrown::default(),
             margins: Margins::default(),
+            recoverable: Vec::new(),
             excused: 0,
             verifying: false,
         }

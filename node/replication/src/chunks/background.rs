@@ -181,6 +181,10 @@ impl Chunks {
     /// under the references that are known here. Returns the answer for the replicator.
     pub async fn restore(&self, id: ChunkId, from: &[NodeId]) -> Done {
         let _share = self.shared.background.take(self.shared.unknown_bytes).await;
+        // An upload may have stored it since, and no other node need have a copy.
+        if let Ok(true) = self.handles.store.chunks().adopt(id, &[]).await {
+            return Done::Fetched(Some(0));
+        }
         let chunk = match self.gather(id, from).await {
             Ok(chunk) => chunk,
             Err(error) => {

@@ -23,7 +23,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::version::Dot;
 use tracing::{debug, warn};
 
-use super::{Chunks, Unavailable};
+use super::{Chunks, Report, Unavailable};
 use crate::Handles;
 
 /// How often a read in progress is checked for whether to hedge it or give it up.
@@ -145,6 +145,7 @@ impl Chunks {
                 // To this reader it is as good as missing; but nobody may say that it is not here. It is owed to this
                 // node like one that is missing, and written anew.
                 warn!(chunk = %id, %error, "reading a chunk failed");
+                self.report(Report::Unreadable(id));
                 Local::Damaged
             }
         }

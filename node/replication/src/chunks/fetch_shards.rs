@@ -1,6 +1,7 @@
 //! Reads a chunk that may be coded. [`Retrieval`] decides which pieces to ask for; this file fetches and decodes them.
 //!
-//! A reader repairs nothing. If it finds that a stripe lacks a shard, it asks the replicator for a review.
+//! A reader repairs nothing. If it finds that a stripe lacks a shard, it asks the replicator for a review. Shards that do not
+//! decode are left to `wrong_shards`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -81,6 +82,8 @@ struct Reading<'a> {
     work: FuturesUnordered<BoxFuture<'a, Event>>,
     open: BTreeMap<usize, Asked>,
     answers: BTreeMap<usize, Answer>,
+    /// The shards of the attempts to decode that have failed, by request, with their holders.
+    suspects: BTreeMap<usize, (NodeId, Chunk)>,
     /// The nodes that have failed a request.
     failed: BTreeSet<NodeId>,
     /// When the read began, or a piece last arrived.
@@ -121,6 +124,7 @@ impl Chunks {
             work: FuturesUnordered::new(),
             open: BTreeMap::new(),
             answers: BTreeMap::new(),
+            suspects: BTreeMap::new(),
             failed: BTreeSet::new(),
             moved: self.handles.swarm.links().now(),
             has_trace: false,
@@ -206,24 +210,29 @@ impl Reading<'_> {
                 Step::Join(ranges) => {
                     let parts: Option<Vec<Fetched>> =
                         ranges.into_iter().map(|(number, range)| self.part(number, range)).collect();
-                    return self.finish(parts.map(Retrieved::Parts));
+                    return self.finish(parts.map(Retrieved::Parts)).await;
                 }
                 Step::Take(number) => {
                     let chunk = self.whole(number);
-                    return self.finish(chunk.map(Retrieved::Whole));
+                    return self.finish(chunk.map(Retrieved::Whole)).await;
                 }
                 Step::Decode(numbers) => {
                     let shards: Vec<Chunk> =
-                        numbers.into_iter().filter_map(|number| self.whole(number)).collect();
+                        numbers.iter().filter_map(|number| self.whole(*number)).collect();
                     let shard = shards.first().and_then(|shard| shard.id().shard()).ok_or(Failure::TooFew)?;
                     let decoded = match self.machine.part() {
                         Some(part) => chunks.decode_part(shards, part).await.map(Retrieved::Parts),
                         None => chunks.decode(shards).await.map(Retrieved::Whole),
                     };
-                    match decoded {
-                        Some(_) => return self.finish(decoded),
-                        None => self.machine.handle_undecodable(shard.scheme()),
+                    if decoded.is_some() {
+                        return self.finish(decoded).await;
                     }
+                    for number in numbers {
+                        let suspect =
+                            self.whole(number).map(|piece| (number, (self.machine.holder_of(number), piece)));
+                        self.suspects.extend(suspect);
+                    }
+                    self.machine.handle_undecodable(shard.scheme());
                 }
                 Step::GiveUp if self.has_trace => return Err(Failure::TooFew),
                 Step::GiveUp => return Err(Failure::NoTrace),
@@ -364,10 +373,14 @@ impl Reading<'_> {
         }
     }
 
-    /// The next reads avoid the holders that were overtaken.
-    fn finish(&self, retrieved: Option<Retrieved>) -> Result<Retrieved, Failure> {
+    /// The next reads avoid the holders that were overtaken, and wrong shards are replaced.
+    async fn finish(mut self, retrieved: Option<Retrieved>) -> Result<Retrieved, Failure> {
         let late = self.open.values().filter(|asked| asked.is_late).filter_map(|asked| asked.link.as_ref());
         late.for_each(|link| link.record(link::Link::handle_failed_read));
+        self.work.clear();
+        if let Some(Retrieved::Whole(chunk)) = retrieved.as_ref().filter(|_| !self.suspects.is_empty()) {
+            Box::pin(self.chunks.replace_wrong(chunk, self.suspects.into_values().collect())).await;
+        }
         retrieved.ok_or(Failure::TooFew)
     }
 }

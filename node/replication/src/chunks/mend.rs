@@ -103,8 +103,8 @@ impl Chunks {
         !self.handles.store.space().has_room_for(self.shared.unknown_bytes as u64).await
     }
 
-    /// Adds references to a piece that `node` holds. `None` if it needs the bytes after all.
-    async fn add_references(&self, node: NodeId, piece: ChunkId, dots: &[Dot]) -> Option<Sent> {
+    /// Has `node` verify a piece that it holds, and add references to it. `None` if it needs the bytes after all.
+    pub(super) async fn add_references(&self, node: NodeId, piece: ChunkId, dots: &[Dot]) -> Option<Sent> {
         let adopted = match node == self.handles.me {
             true => Ok(matches!(self.handles.store.chunks().adopt(piece, dots).await, Ok(true))),
             false => self.handles.swarm.adopt(node, piece, dots).await,

@@ -5,11 +5,12 @@
 
 use std::time::Duration;
 
+use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
-use futures::{FutureExt as _, StreamExt as _};
 use kepler_api::Durability;
 use kepler_chunks::coding::placement::{Outcome, Placement, Transmit};
+use kepler_chunks::replicator::Sent;
 use kepler_types::chunk::{Chunk, ChunkId};
 use kepler_types::link::Link;
 use kepler_types::node_id::NodeId;
@@ -137,13 +138,25 @@ impl Placing<'_> {
         self.chunks.handles.swarm.links().now()
     }
 
-    /// Asks an owner to add the reference to its shards.
+    /// Asks an owner to add the reference to its shards, and to verify them. A rotten one would make the new file unreadable
+    /// although its bytes are at hand.
     fn refer(&mut self, node: NodeId) {
-        let referring = self.chunks.refer_shards_at(node, vec![self.id], self.machine.scheme(), self.dot);
-        let answer = |referred: Option<Vec<Vec<Shard>>>| {
-            referred.and_then(|mut all| all.pop()).map_or(Answer::Failed, Answer::Referred)
-        };
-        self.work.push(referring.map(move |referred| (node, answer(referred))).boxed());
+        let (chunks, id) = (self.chunks, self.id);
+        let referring = chunks.refer_shards_at(node, vec![id], self.machine.scheme(), self.dot);
+        self.work.push(Box::pin(async move {
+            let Some(shards) = referring.await.and_then(|mut all| all.pop()) else {
+                return (node, Answer::Failed);
+            };
+            let mut intact = Vec::with_capacity(shards.len());
+            for shard in shards {
+                match chunks.add_references(node, id.piece(Some(shard)), &[]).await {
+                    Some(Sent::Stored(_)) => intact.push(shard),
+                    Some(Sent::NotHere | Sent::Failed) => return (node, Answer::Failed),
+                    None => {}
+                }
+            }
+            (node, Answer::Referred(intact))
+        }));
     }
 
     async fn send(&mut self, node: NodeId, shard: Shard) -> Result<(), Unavailable> {

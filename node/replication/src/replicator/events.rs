@@ -67,6 +67,7 @@ impl Driver {
             missing,
             lost: listed(&health.missing),
             fetching: listed(&health.fetching),
+            unreadable: (health.unreadable > 0).then_some(health.unreadable),
             surplus: health.surplus,
             moving: health.moving,
             moving_bytes: health.moving_bytes,

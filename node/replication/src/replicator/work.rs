@@ -7,7 +7,9 @@ use futures::{StreamExt as _, stream};
 use kepler_chunks::replicator;
 use kepler_chunks::replicator::message::{Answer, Inspected, Vouch};
 use kepler_chunks::replicator::rules::{GcGrace, Kept};
-use kepler_chunks::replicator::{Action, ActionId, Done, Input, Scrubbed, Sent, Unreachable, rules};
+use kepler_chunks::replicator::{
+    Action, ActionId, Done, Input, Rechecked, Scrubbed, Sent, Unreachable, rules,
+};
 use kepler_net::swarm;
 use kepler_store::{Looked, ReadError, Unreadable};
 use kepler_types::chunk::ChunkId;
@@ -127,16 +129,21 @@ impl Worker {
             Action::Search { id, members } => {
                 self.start(id, async move { Done::Searched(worker.search(members).await) })
             }
-            Action::SetAside { chunk } => self.spawn(async move {
-                warn!(chunk = %chunk, "cannot read a chunk from disk: quarantining and refetching it");
-                worker.set_aside(chunk, Unreadable::SetAside).await;
+            Action::SetAside { chunk } => {
+                self.spawn(async move { worker.set_aside(chunk, Unreadable::SetAside).await })
+            }
+            Action::Recheck { id, after } => self.start(id, async move {
+                let rechecked = worker.handles.store.scrubber().recheck(after).await;
+                let retry = Rechecked { unreadable: 1, ..Rechecked::default() };
+                Done::Rechecked(or_warn(rechecked, "could not try unreadable chunks again", retry))
             }),
+            Action::Rebuild { shard } => self.spawn(async move { worker.chunks.rebuild(shard).await }),
             Action::Scrub { id, restart, limit } => {
                 self.start(id, async move { Done::Scrubbed(worker.scrub(restart, limit).await) });
             }
             Action::Inspect { id, chunks } => self.start(id, async move {
                 let is_full = worker.chunks.is_full().await;
-                let pieces = worker.handles.store.holdings().pieces(chunks).await;
+                let pieces = worker.handles.store.holdings().readable_pieces(chunks).await;
                 let inspected = pieces.map(|pieces| Some(Inspected { pieces, is_full }));
                 Done::Inspected(or_warn(inspected, "could not look up shards", None))
             }),
@@ -158,22 +165,26 @@ impl Worker {
         self.spawn(async move { worker.set_aside(id, Unreadable::Stays).await });
     }
 
-    /// Sets a copy aside if it is rotten or its bytes are gone, and tells the machine. What becomes of one that the
-    /// disk fails to give (`unreadable`) is for the machine to say.
+    /// Quarantines a piece that is corrupt or gone, marks one that is unreadable, and tells the machine.
     async fn set_aside(&self, id: ChunkId, unreadable: Unreadable) {
         let held = self.handles.store.chunks().held(vec![id]).await;
-        if !held.is_ok_and(|held| held.first().is_some_and(Option::is_some)) {
-            return;
-        }
+        let Some(held) = held.ok().and_then(|mut held| held.pop()?) else { return };
         match self.handles.store.scrubber().quarantine(id, unreadable).await {
             Ok(Looked::SetAside) => {
                 self.chunks.note_quarantined(id);
                 self.tell(Input::Lost(id));
             }
-            Ok(Looked::Unreadable) => self.tell(Input::Unreadable(id)),
-            Ok(Looked::Intact | Looked::Untried) => {}
+            Ok(Looked::Unreadable) if !held.is_unreadable => self.report_unreadable(id),
+            Ok(Looked::Intact) if held.is_unreadable => self.tell(Input::Readable),
+            Ok(Looked::Intact | Looked::Unreadable | Looked::Untried) => {}
             Err(error) => warn!(chunk = %id, %error, "could not quarantine"),
         }
+    }
+
+    fn report_unreadable(&self, id: ChunkId) {
+        warn!(chunk = %id, "cannot read a chunk from disk: keeping it until it is replaced");
+        self.handles.metrics.disk.quarantined.inc();
+        self.tell(Input::Unreadable(id));
     }
 
     async fn promise(&self, Vouch { chunk, dots }: Vouch) -> bool {
@@ -198,10 +209,7 @@ impl Worker {
                     warn!(chunk = %id, "quarantined a corrupt or missing chunk");
                     self.chunks.note_quarantined(*id);
                 }
-                for id in step.unreadable {
-                    warn!(chunk = %id, "cannot read a chunk from disk");
-                    self.look_again(id);
-                }
+                step.unreadable.into_iter().for_each(|id| self.report_unreadable(id));
                 Scrubbed {
                     checked: step.checked,
                     bad: step.bad,

@@ -159,6 +159,10 @@ impl Sink {
             let _ = rustix::fs::fadvise(&self.appender.file, 0, None, rustix::fs::Advice::DontNeed);
         }
         let (folder, path) = (self.claim.layout.folder(&self.id), self.claim.layout.chunk(&self.id));
+        // An unreadable predecessor is quarantined, so that its bad sectors are not used again.
+        if path.exists() && matches!(read_path(&path, self.id, self.expected), Err(ReadError::Io(_))) {
+            quarantine_file(&self.claim.layout, self.id).map_err(DiskError::when("quarantine", &path))?;
+        }
         match fs::rename(&self.path, &path) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 create_folder(&folder)?;
@@ -208,13 +212,17 @@ fn create_folder(folder: &Path) -> Result<(), DiskError> {
 
 /// Reads a chunk and verifies it.
 pub(super) fn read(layout: &Layout, id: ChunkId, size: u64) -> Result<Chunk, ReadError> {
-    let path = layout.chunk(&id);
+    read_path(&layout.chunk(&id), id, size)
+}
+
+/// Reads a file that should hold a chunk of `size` bytes, and verifies it.
+pub(super) fn read_path(path: &Path, id: ChunkId, size: u64) -> Result<Chunk, ReadError> {
     // A file that grew is corrupt: one byte more than the row says is enough to see it.
     let limit = usize::try_from(size).unwrap_or(MAX_CHUNK_BYTES).min(MAX_CHUNK_BYTES) + 1;
-    match File::open(&path).and_then(|file| read_at(&file, 0, limit)) {
+    match File::open(path).and_then(|file| read_at(&file, 0, limit)) {
         Ok(bytes) => Ok(Chunk::verify(id, bytes.into())?),
         Err(error) if error.kind() == ErrorKind::NotFound => Err(ReadError::Missing(id)),
-        Err(error) => Err(DiskError::when("read", &path)(error).into()),
+        Err(error) => Err(DiskError::when("read", path)(error).into()),
     }
 }
 
@@ -303,6 +311,12 @@ pub(super) fn quarantine_bytes(layout: &Layout, id: ChunkId, bytes: &[u8]) -> io
     file.write_all(bytes)?;
     file.sync_all()?;
     sync_folder(&layout.quarantine())
+}
+
+/// The files in the quarantine, each with the piece that it should hold.
+pub(super) fn quarantined(layout: &Layout) -> io::Result<impl Iterator<Item = (ChunkId, PathBuf)> + use<>> {
+    let parse = |path: PathBuf| Some((ChunkId::parse_piece(path.file_stem()?.to_str()?).ok()?, path));
+    Ok(fs::read_dir(layout.quarantine())?.map_while(Result::ok).map(|entry| entry.path()).filter_map(parse))
 }
 
 /// A name that nothing in the quarantine has.

@@ -161,6 +161,11 @@ impl Retrieval {
         self.part.as_ref().map(|(_, part)| part.clone())
     }
 
+    /// The node that a request went to.
+    pub fn holder_of(&self, number: usize) -> NodeId {
+        self.requests[number].0.holder.0
+    }
+
     /// The other nodes whose pieces were not asked for.
     pub fn spare(&self) -> impl Iterator<Item = NodeId> {
         let is_asked = |holder: &Holder| self.requests.iter().any(|(request, _)| request.holder == *holder);

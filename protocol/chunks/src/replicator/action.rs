@@ -91,8 +91,10 @@ pub enum Input {
     Lost(ChunkId),
     /// A reader or writer found that the stripe of this piece lacks a shard or a reference.
     Review(ChunkId),
-    /// The disk failed to give a chunk that is here, and failed again.
+    /// A piece has failed two reads in a row, and was marked as [unreadable](super::holding::Holding::unreadable).
     Unreadable(ChunkId),
+    /// A piece that is marked as unreadable was read intact, so the others may have recovered too.
+    Readable,
     /// One of the node's disks was lost or came back with its chunks: what the last pass counted is void.
     DiskChanged,
     /// An operator steers repair. Paused, nothing is sent, fetched or deleted; to start it begins a pass over the disk now.
@@ -219,10 +221,22 @@ pub enum Action {
         /// The members' databases, as the roster binds them.
         members: Databases,
     },
-    /// Set a copy aside that cannot be read, unless it can be by now; then [`Input::Lost`].
+    /// Quarantine an unreadable piece whose stripe is complete without it, unless it can be read by now; then [`Input::Lost`].
     SetAside {
-        /// The chunk.
+        /// The piece.
         chunk: ChunkId,
+    },
+    /// Read some pieces again that are marked as unreadable, or are needed and exist only in the quarantine.
+    Recheck {
+        /// The action.
+        id: ActionId,
+        /// [`Rechecked::next`] of the step before.
+        after: Option<ChunkId>,
+    },
+    /// Compare a local shard with what its chunk encodes to, and replace it if it differs.
+    Rebuild {
+        /// The shard.
+        shard: ChunkId,
     },
     /// Hash chunks again.
     Scrub {
@@ -270,6 +284,8 @@ pub enum Done {
     Recounted,
     /// Of [`Action::Search`]: whether all files could be looked at.
     Searched(bool),
+    /// Of [`Action::Recheck`].
+    Rechecked(Rechecked),
     /// Of [`Action::Scrub`].
     Scrubbed(Scrubbed),
 }
@@ -296,6 +312,19 @@ pub struct Scrubbed {
     pub untried: u64,
     /// Whether that was the last.
     pub finished: bool,
+}
+
+/// What came of reading failed pieces again.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Rechecked {
+    /// The pieces that are intact, and count again.
+    pub recovered: Vec<ChunkId>,
+    /// How many still cannot be read, or could not be put back.
+    pub unreadable: u64,
+    /// How many fail their checksum.
+    pub corrupt: u64,
+    /// The last piece that was tried, if there may be more.
+    pub next: Option<ChunkId>,
 }
 
 /// What people are told.

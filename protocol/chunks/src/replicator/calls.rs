@@ -47,6 +47,7 @@ pub(super) enum Call {
     Collect(Vec<ChunkId>),
     Recount,
     Search,
+    Recheck,
     Scrub,
     Look(u64, Vec<Item>),
     Promise(Asker),
@@ -184,6 +185,7 @@ impl Replicator {
             // What it could not do is found by the next pass.
             (Call::Recount, Done::Recounted) => self.recounting = false,
             (Call::Search, Done::Searched(whole)) => self.search.ended(now, whole),
+            (Call::Recheck, Done::Rechecked(step)) => self.rechecked(now, &step),
             (Call::Scrub, Done::Scrubbed(step)) => {
                 let over = self.scrub.stepped(now, &step);
                 for chunk in step.bad {
@@ -250,6 +252,10 @@ impl Replicator {
             Question::Pieces(_) => Answer::Later,
             Question::Review(piece) => {
                 self.review(now, piece);
+                Answer::Noted
+            }
+            Question::Rebuild(shard) => {
+                self.actions.push_back(Action::Rebuild { shard });
                 Answer::Noted
             }
             Question::Vouch(vouch) => return self.promise(token, vec![vouch], false, Rings::is_owner),

@@ -54,6 +54,8 @@ pub struct Health {
     pub unconverted_bytes: u64,
     /// Copies here that others own.
     pub surplus: u64,
+    /// Copies and shards here that are needed, and whose last read failed.
+    pub unreadable: u64,
     /// Copies being sent.
     pub moving: u64,
     /// Their bytes, as far as known.
@@ -114,9 +116,6 @@ impl Replicator {
                 None,
             );
         }
-        if self.unreadable.in_doubt() {
-            wait("an operator to check this node's disk: too many chunks are unreadable", None);
-        }
         if self.paused {
             wait("an operator to resume repair", None);
         }
@@ -137,6 +136,7 @@ impl Replicator {
             fetching: self.fetches.which(false),
             to_fetch: self.fetches.left_out.get(),
             surplus: self.pass.counted.surplus,
+            unreadable: self.pass.counted.unreadable,
             breaker,
             paused: self.paused,
             scrub: self.scrub.health,

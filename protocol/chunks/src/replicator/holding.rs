@@ -30,8 +30,10 @@ pub struct Holding {
     pub chunk: ChunkId,
     /// Its size in bytes.
     pub size: u64,
-    /// Whether its file is in its folder.
+    /// Whether its file is in its folder, and is not `unreadable`.
     pub file: bool,
+    /// Whether its last read failed. Its bytes stay on the disk, but it does not count as a copy.
+    pub unreadable: bool,
     /// Whether something may still refer to it: a reference that has not [ended](super::rules::Reference::has_ended),
     /// or references that were lost with a database.
     pub kept: bool,

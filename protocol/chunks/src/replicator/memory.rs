@@ -33,6 +33,8 @@ pub struct Row {
     pub gone: bool,
     /// Whether it failed its hash and was set aside: no copy any more, but what it was kept for is known still.
     pub aside: bool,
+    /// Whether its last read failed.
+    pub unreadable: bool,
     /// Since when, in running time, all references have ended.
     pub unreferenced: Option<Duration>,
     /// Since when it is superfluous, and who owned it then.
@@ -53,6 +55,11 @@ impl Row {
     /// Whether it is a copy.
     pub fn is_here(&self) -> bool {
         !self.gone && !self.aside
+    }
+
+    /// Whether it is a copy that repair may count on.
+    fn counts(&self) -> bool {
+        self.is_here() && !self.unreadable
     }
 }
 
@@ -91,6 +98,12 @@ impl ChunkRows {
             (row.aside, row.still_held) =
                 (!Bug::QuarantinedIsHeld.is_planted(), Bug::QuarantinedIsHeld.is_planted());
         }
+    }
+
+    /// Notes whether a piece has failed a read, and returns whether that has changed.
+    pub fn set_unreadable(&mut self, chunk: &ChunkId, is_unreadable: bool) -> bool {
+        let row = self.rows.get_mut(chunk).filter(|row| row.is_here());
+        row.is_some_and(|row| std::mem::replace(&mut row.unreadable, is_unreadable) != is_unreadable)
     }
 
     /// A process opens the store: promises count anew. Returns what is marked gone: to be unlinked.
@@ -156,7 +169,7 @@ impl ChunkRows {
         if row.aside || row.size == 0 {
             row.entered = self.before;
         }
-        (row.size, row.aside, row.still_held) = (size, false, false);
+        (row.size, row.aside, row.still_held, row.unreadable) = (size, false, false, false);
         row.recovered |= recovered;
         row.dots.extend(dots);
         if !dots.is_empty() {
@@ -214,7 +227,8 @@ impl ChunkRows {
                 Holding {
                     chunk: *chunk,
                     size: if here { row.size } else { 0 },
-                    file: here && (row.still_held || file(chunk)),
+                    file: row.counts() && (row.still_held || file(chunk)),
+                    unreadable: here && row.unreadable,
                     kept: row.recovered || !alive.is_empty(),
                     recovered: here && row.recovered,
                     lost: here && row.dots.iter().any(|dot| (judge.worth)(dot) == Reference::Lost),
@@ -270,7 +284,7 @@ impl ChunkRows {
         file: impl Fn(&ChunkId) -> bool,
     ) -> Vec<Holds> {
         let of = |item: &Item| match self.rows.get(&item.chunk) {
-            Some(row) if row.is_here() && (row.still_held || file(&item.chunk)) => {
+            Some(row) if row.counts() && (row.still_held || file(&item.chunk)) => {
                 if digest_of(row.alive(worth)) == item.references { Holds::Same } else { Holds::Other }
             }
             _ => Holds::Lacks,
@@ -294,7 +308,7 @@ impl ChunkRows {
                 references: digest_of(alive),
             }
         };
-        rows.filter(|(id, row)| row.is_here() && (row.still_held || file(id))).map(piece).collect()
+        rows.filter(|(id, row)| row.counts() && (row.still_held || file(id))).map(piece).collect()
     }
 
     /// Carries out [`Action::Promise`](super::Action::Promise), the file being whole.

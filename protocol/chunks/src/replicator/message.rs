@@ -51,6 +51,9 @@ pub enum Question {
     /// As [`Question::Vouch`], for a shard that I hand to you because I am leaving. Since [`CODING`](kepler_types::level::CODING).
     #[n(7)]
     VouchAsHeir(#[n(0)] Vouch),
+    /// Your shard has a valid checksum and the wrong content: rebuild it. Earlier releases ignore this question.
+    #[n(8)]
+    Rebuild(#[n(0)] ChunkId),
 }
 
 /// Compares what two nodes hold of the chunks that both should hold.
@@ -133,7 +136,7 @@ pub enum Answer {
     /// To [`Question::Pieces`].
     #[n(5)]
     Pieces(#[n(0)] Inspected),
-    /// To [`Question::Review`].
+    /// To [`Question::Review`] or [`Question::Rebuild`].
     #[n(6)]
     Noted,
 }
@@ -179,7 +182,8 @@ impl Question {
             | Self::Vouch(_)
             | Self::VouchAsStandIn(_)
             | Self::VouchAsHeir(_)
-            | Self::Review(_) => false,
+            | Self::Review(_)
+            | Self::Rebuild(_) => false,
         }
     }
 }
@@ -196,7 +200,7 @@ impl Message for Question {
             }
             Self::Held(held) => held.chunks.len() <= MAX_CHUNKS,
             Self::Pieces(chunks) => chunks.len() <= MAX_CHUNKS,
-            Self::Review(_) => true,
+            Self::Review(_) | Self::Rebuild(_) => true,
             Self::Vouch(vouch) | Self::VouchAsStandIn(vouch) | Self::VouchAsHeir(vouch) => {
                 vouch.dots.len() <= MAX_DOTS && valid(vouch)
             }

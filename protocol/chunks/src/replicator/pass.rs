@@ -21,6 +21,10 @@ pub(super) struct Counts {
     pub(super) chunks: u64,
     pub(super) kept: u64,
     pub(super) surplus: u64,
+    /// Pieces that are needed and marked as unreadable.
+    pub(super) unreadable: u64,
+    /// Whether a piece that is needed has no readable file.
+    has_missing: bool,
     /// Whether references of any may have been lost.
     pub(super) recovered: bool,
     /// When the first grace of what was seen is over.
@@ -114,6 +118,8 @@ impl Replicator {
         let Holding { chunk, size, kept, .. } = *holding;
         self.pass.counting.chunks += 1;
         self.pass.counting.recovered |= holding.recovered;
+        self.pass.counting.unreadable += u64::from(kept && holding.unreadable);
+        self.pass.counting.has_missing |= kept && !holding.file;
         let item = Item { chunk, references: holding.references };
         let mine = self.rings.is_mine(&chunk);
         if mine && holding.surplus.is_some() {
@@ -149,9 +155,11 @@ impl Replicator {
             return;
         }
         if !holding.file {
-            // A row without a file is no copy: an owner fetches it, anybody else has nothing to give.
+            // A row without a file is no copy: an owner fetches it, and other nodes have nothing to give.
             if mine && !self.fetches.want(now, chunk) {
                 self.resume.full(List::Fetches, self.pass.last);
+            } else if !mine && holding.unreadable {
+                self.superfluous(now, holding, note);
             }
             return;
         }
@@ -181,6 +189,7 @@ impl Replicator {
 
     /// A chunk that should be here was found to be gone; if there is no room for it, the next round finds it again.
     pub(super) fn lost(&mut self, now: Instant, chunk: ChunkId) {
+        self.rechecks.hurry(now);
         if chunk.shard().is_some() {
             self.review(now, chunk);
         } else if self.rings.is_mine(&chunk) && !self.fetches.lost(now, chunk) {
@@ -256,13 +265,17 @@ impl Replicator {
         if self.pass.counted.recovered {
             self.recount(now);
         }
+        if self.pass.counted.has_missing {
+            self.rechecks.want(now);
+        }
         // Without a file there is nothing here, whatever the database says.
         let blank = self.pass.counted.kept == 0 && !self.rings.is_leaving();
         self.rounds.end(now, self.rings.epoch(), blank, self.rings.peers());
         if let Some(at) = self.pass.counted.grace_over {
             self.rounds.grace_over(now, at);
         }
-        let drained = self.pass.counted.kept == 0 || Bug::LeavesUndrained.is_planted();
+        let left = self.pass.counted.kept + self.pass.counted.unreadable;
+        let drained = left == 0 || Bug::LeavesUndrained.is_planted();
         let before = std::mem::replace(&mut self.pass.drained, self.rings.is_leaving() && drained);
         if !self.rings.is_leaving() {
             return;
@@ -270,7 +283,7 @@ impl Replicator {
         // A peer whose view is behind may still bring a copy: it is looked for until the process ends.
         self.rounds.grace_over(now, now + Duration::from_secs(2));
         if !self.pass.drained {
-            self.events.push_back(Event::Leaving { left: self.pass.counted.kept });
+            self.events.push_back(Event::Leaving { left });
         } else if !before {
             self.events.push_back(Event::Drained);
         }

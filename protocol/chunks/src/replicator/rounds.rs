@@ -158,6 +158,13 @@ impl Rounds {
         self.undone(now);
     }
 
+    /// Pieces on this disk have failed or recovered, so the counts of the last round are void. Another round follows soon.
+    pub fn invalidate(&mut self, now: Instant) {
+        self.incomplete.get_or_insert(now);
+        self.backoff = self.backoff.min(BACKOFF);
+        self.unsure(now);
+    }
+
     /// A peer did not say what it lacks.
     pub fn missed(&mut self, now: Instant, peer: NodeId) {
         self.missed.insert(peer);

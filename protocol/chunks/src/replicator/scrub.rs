@@ -1,12 +1,6 @@
-//! What disks have lost: when this node looks for it, and what it gives up.
+//! What disks have lost: when this node looks for it.
 //!
 //! [`Scrub`] has all chunks hashed again once in an interval, a few at a time.
-//!
-//! [`Unreadable`] says which copies are given up that the disk fails to give. A sector that cannot be read is as bad as a
-//! bit that flipped, and mended the same way: the copy is set aside and fetched anew, which has the disk write it elsewhere.
-//! But a disk that dies, a cable that is loose or a file system that shut down gives nothing at all; there every copy would
-//! be set aside within minutes, of which many may be whole. So only [`BURST`] are given up at once, and one more every
-//! [`EVERY`]; the others stay, vouched for by nobody, and are looked at again by the scrub.
 //!
 //! [`Search`] says when all files are walked for chunks that were lost with every disk that had them. An owner misses a
 //! chunk that it once had. Where all owners are new, by blank disks or because the old ones were given up, nobody does. So each
@@ -106,44 +100,6 @@ impl Scrub {
     }
 }
 
-/// Copies given up at once at most.
-const BURST: u32 = 16;
-
-/// One more may be given up after so long.
-const EVERY: Duration = Duration::from_secs(60);
-
-/// How many may be given up now.
-#[derive(Debug)]
-pub(super) struct Unreadable {
-    left: u32,
-    since: Instant,
-    /// Copies found unreadable and kept since one could be given up last.
-    kept: u64,
-}
-
-impl Unreadable {
-    /// A process begins.
-    pub const fn new(now: Instant) -> Self {
-        Self { left: BURST, since: now, kept: 0 }
-    }
-
-    /// A copy could not be read, twice: whether it is given up.
-    pub fn found(&mut self, now: Instant) -> bool {
-        let earned = now.since(self.since).as_secs() / EVERY.as_secs();
-        let earned = u32::try_from(earned).unwrap_or(u32::MAX);
-        self.left = self.left.saturating_add(earned).min(BURST);
-        self.since = if self.left == BURST { now } else { self.since + EVERY * earned };
-        let may = self.left > 0;
-        (self.left, self.kept) = if may { (self.left - 1, 0) } else { (0, self.kept + 1) };
-        may
-    }
-
-    /// Whether so many copies could not be read that the disk itself is in doubt.
-    pub const fn in_doubt(&self) -> bool {
-        self.kept > 0
-    }
-}
-
 /// How long it waits after a failure of the disk, or where a manifest could not be had that somebody has.
 const RETRY: Duration = Duration::from_secs(30);
 
@@ -208,28 +164,6 @@ mod tests {
         assert_eq!(step(3, 2, true), Some(Event::ScrubIncomplete { checked: 17, bad: 0, untried: 2 }));
         assert_eq!(step(16, 0, false), None);
         assert_eq!(step(3, 0, true), Some(Event::Scrubbed { checked: 19, bad: 0 }));
-    }
-
-    #[test]
-    fn a_few_bad_sectors_are_given_up_at_once_and_a_dying_disk_slowly() {
-        let mut now = Instant::ZERO + Duration::from_secs(5);
-        let mut unreadable = Unreadable::new(now);
-        let given_up = (0..1000).filter(|_| unreadable.found(now)).count();
-        assert_eq!(given_up, BURST as usize);
-        assert!(unreadable.in_doubt());
-        // An hour of reading errors, ten a second.
-        let mut given_up = 0;
-        for _ in 0..36_000 {
-            now += Duration::from_millis(100);
-            given_up += u32::from(unreadable.found(now));
-        }
-        assert_eq!(given_up, 60);
-        now += EVERY * 100;
-        assert_eq!(
-            (0..1000).filter(|_| unreadable.found(now)).count(),
-            BURST as usize,
-            "and no more was saved up"
-        );
     }
 
     #[test]

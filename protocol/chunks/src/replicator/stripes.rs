@@ -8,7 +8,7 @@
 //! A stripe with a stand-in is surveyed in every round: by the stand-in, whose shard is out of place, and by the owners, whose
 //! summaries differ from the full owner's. So references reach the stand-in, and the owner gets its shard once it has room.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kepler_types::chunk::ChunkId;
@@ -33,6 +33,9 @@ const SETTLING: Duration = Duration::from_secs(60);
 /// All stripes are surveyed at least this often, since the age of a piece comes from a wall clock.
 const ALL_EVERY: Duration = Duration::from_secs(86_400);
 
+/// How often the stripes that health reports as unreadable are surveyed again, because an upload may have replaced them.
+const LOSSES_EVERY: Duration = Duration::from_secs(10);
+
 /// A stripe that is being surveyed, with what this node's disk showed before the questions were sent.
 #[derive(Clone, Debug)]
 pub(super) struct Subject {
@@ -47,13 +50,23 @@ pub(super) struct Subject {
     pub(super) handed_off: bool,
     /// The widest layout that may hold pieces.
     form: Redundancy,
+    /// A piece here that is marked as unreadable.
+    unreadable: Option<ChunkId>,
 }
 
 impl Subject {
     /// The stripe of a piece, of which nothing else is known.
     pub(super) fn of(piece: ChunkId) -> Self {
         let form = Redundancy::of(piece.shard());
-        Self { stripe: Stripe::new(piece), size: 0, live: false, is_settled: false, handed_off: false, form }
+        Self {
+            stripe: Stripe::new(piece),
+            size: 0,
+            live: false,
+            is_settled: false,
+            handed_off: false,
+            form,
+            unreadable: None,
+        }
     }
 
     /// Adds what is known from another piece of the stripe.
@@ -63,6 +76,7 @@ impl Subject {
         self.is_settled |= other.is_settled;
         self.handed_off |= other.handed_off;
         self.form = self.form.max(other.form);
+        self.unreadable = self.unreadable.or(other.unreadable);
     }
 }
 
@@ -75,6 +89,8 @@ pub(super) enum Purpose {
     Job(u64),
     /// Shards that are about to be collected.
     Collection,
+    /// Stripes that the last round found unreadable.
+    Losses,
 }
 
 #[derive(Debug)]
@@ -94,7 +110,8 @@ struct Tally {
     /// Those of them that survive no further loss.
     at_risk: u64,
     lacking_bytes: u64,
-    unreadable: BTreeSet<ChunkId>,
+    /// The unreadable chunks, each with the widest layout that may hold its pieces.
+    unreadable: BTreeMap<ChunkId, Redundancy>,
     unreadable_unlisted: u64,
     /// Pieces here in another form than the cluster's.
     unconverted: u64,
@@ -125,6 +142,8 @@ pub(super) struct Stripes {
     in_order: Option<(u64, Instant)>,
     /// Whether the last round found unreadable chunks.
     had_losses: bool,
+    /// When those are surveyed again.
+    losses_due: Instant,
     /// Pieces that were stored before this have been found in order.
     checked_to: Instant,
 }
@@ -142,6 +161,11 @@ impl Stripes {
     /// Whether reading is to wait for answers.
     pub(super) fn is_busy(&self) -> bool {
         self.open() >= MAX_OPEN
+    }
+
+    /// When the unreadable stripes are surveyed again, if there are any.
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        (!self.tally.unreadable.is_empty()).then_some(self.losses_due)
     }
 
     pub(super) fn begin_round(&mut self, now: Instant, epoch: u64) {
@@ -165,7 +189,7 @@ impl Stripes {
         health.under_replicated += tally.degraded;
         health.single_copy += tally.at_risk;
         health.lacking_bytes += tally.lacking_bytes;
-        health.missing.extend(&tally.unreadable);
+        health.missing.extend(tally.unreadable.keys());
         health.missing_unlisted += tally.unreadable_unlisted;
         (health.unconverted, health.unconverted_bytes) = (tally.unconverted, tally.unconverted_bytes);
     }
@@ -216,7 +240,8 @@ impl Replicator {
         if !is_due || is_uploading {
             return;
         }
-        let subject = Subject { size, live, is_settled, handed_off, ..Subject::of(chunk) };
+        let unreadable = holding.unreadable.then_some(chunk);
+        let subject = Subject { size, live, is_settled, handed_off, unreadable, ..Subject::of(chunk) };
         if let Some(last) = self.stripes.sheet.last_mut().filter(|last| last.stripe.chunk() == chunk.whole())
         {
             return last.merge(&subject);
@@ -296,12 +321,38 @@ impl Replicator {
                 self.read_on();
             }
             Purpose::Job(job) => self.job_surveyed(now, job, &subjects.remove(0).stripe),
+            Purpose::Losses => self.losses_surveyed(now, &subjects),
             Purpose::Collection => {
                 let is_referred = |stripe: &Stripe| stripe.pieces().any(|(_, piece)| piece.references != 0);
                 let stripes = subjects.iter().map(|subject| &subject.stripe);
                 let kept = stripes.filter(|stripe| !all_answered || is_referred(stripe));
                 self.stripes_known(&kept.map(Stripe::chunk).collect());
             }
+        }
+    }
+
+    /// Surveys the stripes that are reported as unreadable, if that is due.
+    pub(super) fn survey_losses(&mut self, now: Instant) {
+        if self.stripes.poll_timeout().is_none_or(|due| now < due) {
+            return;
+        }
+        self.stripes.losses_due = now + LOSSES_EVERY;
+        let subject = |(chunk, form): (&ChunkId, &Redundancy)| Subject { form: *form, ..Subject::of(*chunk) };
+        let subjects: Vec<Subject> = self.stripes.tally.unreadable.iter().map(subject).collect();
+        for sheet in subjects.chunks(self.config.limits.chunks_per_question) {
+            self.survey_stripes(Purpose::Losses, sheet.to_vec());
+        }
+    }
+
+    /// Withdraws the report of the stripes that can be read again. A new round finds their margin.
+    fn losses_surveyed(&mut self, now: Instant, subjects: &[Subject]) {
+        for Subject { stripe, .. } in subjects.iter().filter(|subject| subject.stripe.margin() >= 0) {
+            self.stripes.tally.unreadable.remove(&stripe.chunk());
+            self.rounds.invalidate(now);
+        }
+        let tally = &mut self.stripes.tally;
+        if tally.unreadable.is_empty() && tally.unreadable_unlisted == 0 {
+            tally.margin = tally.margin.map(|margin| margin.max(0));
         }
     }
 
@@ -326,6 +377,10 @@ impl Replicator {
             (stripe.chunk(), stripe.margin(), self.judge_stripe(subject, stripe, false));
         let has_work = self.plan_job(now, subject, margin, &verdict);
         let wanted = self.rings.layout(&chunk, self.rings.redundancy()).margin();
+        if let Some(chunk) = subject.unreadable.filter(|_| margin >= wanted && !verdict.complete.is_empty()) {
+            self.actions.push_back(Action::SetAside { chunk });
+            self.rounds.undone(now);
+        }
         let Some(Round { tally, .. }) = &mut self.stripes.round else { return };
         let is_needed = stripe.pieces().any(|(_, piece)| piece.kept);
         tally.troubled |= has_work || (is_needed && verdict.complete.is_empty());
@@ -334,7 +389,7 @@ impl Replicator {
         }
         tally.margin = Some(tally.margin.map_or(margin, |least| least.min(margin)));
         if margin < 0 && tally.unreadable.len() < self.config.limits.listed_unreadable {
-            tally.unreadable.insert(chunk);
+            tally.unreadable.insert(chunk, subject.form);
         } else if margin < 0 {
             tally.unreadable_unlisted += 1;
         } else if margin < wanted && !verdict.lacking.is_empty() && verdict.makers.first() == Some(&me) {
@@ -350,7 +405,7 @@ impl Replicator {
         let had_losses = std::mem::replace(&mut self.stripes.had_losses, !tally.unreadable.is_empty());
         if !had_losses && !tally.unreadable.is_empty() {
             // Nodes answer at different times, so a stripe that is being converted can look unreadable once.
-            (tally.margin, tally.unreadable, tally.unreadable_unlisted) = (Some(0), BTreeSet::new(), 0);
+            (tally.margin, tally.unreadable, tally.unreadable_unlisted) = (Some(0), BTreeMap::new(), 0);
             self.rounds.incomplete.get_or_insert(now);
             self.rounds.unsure(now);
         }
@@ -362,6 +417,6 @@ impl Replicator {
                 self.stripes.in_order = Some((epoch, began));
             }
         }
-        self.stripes.tally = tally;
+        (self.stripes.tally, self.stripes.losses_due) = (tally, now + LOSSES_EVERY);
     }
 }

@@ -84,12 +84,7 @@ impl Healing {
                 unlinks.push_back((Instant::ZERO + UNLINK_AGAIN, chunk, None));
             }
         }
-        for chunk in room.whole_files() {
-            let row = room.rows.row(&chunk);
-            if row.is_none_or(|row| row.aside) {
-                room.rows.enter(chunk, CHUNK_BYTES, &[], row.is_none());
-            }
-        }
+        room.scan();
         let config = Config {
             repair_delay: setup.repair_delay,
             handoff_grace: setup.handoff_grace,
@@ -258,6 +253,12 @@ impl Node {
         self.healing.lanes.wait(now, Pace::Full, Sending { cause: Cause::Owed, chunk, to });
     }
 
+    /// The chunk disk is back.
+    pub(super) fn heal_replugged(&mut self, room: &mut Room, now: Instant) {
+        room.scan();
+        self.healing.machine.handle(now, Told::DiskChanged);
+    }
+
     /// An operator changes the cap.
     pub(super) fn heal_cap(&mut self, room: &mut Room, now: Instant, cap: u64) {
         self.healing.lanes.set_cap(now, cap);
@@ -269,7 +270,7 @@ impl Node {
     pub(super) fn hash(&mut self, room: &mut Room, now: Instant, chunk: &ChunkId) -> bool {
         if room.set_aside(chunk) {
             self.healing.machine.handle(now, Told::Lost(*chunk));
-        } else if room.rows.has(chunk) && room.is_unreadable(chunk) {
+        } else if room.is_unreadable(chunk) && room.rows.set_unreadable(chunk, true) {
             self.healing.machine.handle(now, Told::Unreadable(*chunk));
         }
         room.rows.has(chunk) && room.is_whole(chunk)

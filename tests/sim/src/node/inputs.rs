@@ -213,6 +213,7 @@ impl Node {
                     self.stay(room, now)?;
                 }
             }
+            Word::Replug => self.heal_replugged(room, now),
             Word::Cap(cap) => self.heal_cap(room, now, cap),
             Word::Recode(redundancy) => {
                 let word = replica::Input::Operator(RECODE, Operator::Recode(redundancy));

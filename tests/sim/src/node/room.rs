@@ -12,7 +12,8 @@ use kepler_catalog::history::PastVersion;
 use kepler_catalog::relocation::seen_for_snapshot;
 use kepler_catalog::seen::Seen;
 use kepler_catalog::storage::Storage;
-use kepler_chunks::replicator::memory::ChunkRows;
+use kepler_chunks::replicator::Rechecked;
+use kepler_chunks::replicator::memory::{ChunkRows, Row};
 use kepler_chunks::replicator::rules::{Bound, Reference};
 use kepler_members::swim;
 use kepler_testkit::memory::MemoryStorage;
@@ -101,14 +102,39 @@ impl Room {
         (stored && self.rows.enter(chunk, CHUNK_BYTES, dots, recovered), held)
     }
 
-    /// Adds references to a piece if it is here, without reading it. Whether it is.
+    /// Adds references to a piece if it is here and intact. Whether it is.
     pub(super) fn adopt(&mut self, piece: ChunkId, dots: &[Dot]) -> bool {
-        self.rows.has(&piece) && self.is_named(&piece) && self.rows.enter(piece, CHUNK_BYTES, dots, false)
+        let is_intact = self.is_whole(&piece) || Bug::HitUnread.is_planted() && self.is_named(&piece);
+        self.rows.has(&piece) && is_intact && self.rows.enter(piece, CHUNK_BYTES, dots, false)
     }
 
-    /// Adds a reference to the shards of a scheme that are here, and returns them.
+    /// Adds a reference to the intact shards of a scheme that are here, and returns them.
     pub(super) fn refer(&mut self, chunk: ChunkId, scheme: Scheme, dot: Dot) -> Vec<Shard> {
         scheme.shards().filter(|shard| self.adopt(chunk.piece(Some(*shard)), &[dot])).collect()
+    }
+
+    /// Reads the pieces again that are marked as unreadable, and the quarantined ones that `is_needed`.
+    pub(super) fn recheck(&mut self, is_needed: impl Fn(&Self, &Row) -> bool) -> Rechecked {
+        let failed = self
+            .rows
+            .iter()
+            .filter(|(_, row)| !row.gone && if row.aside { is_needed(self, row) } else { row.unreadable });
+        let failed: Vec<ChunkId> = failed.map(|(piece, _)| *piece).collect();
+        let mut step = Rechecked::default();
+        for piece in failed {
+            let quarantined =
+                self.disk.peek(&quarantine_of(&piece)).filter(|_| !Bug::QuarantineForgotten.is_planted());
+            if self.adopt(piece, &[])
+                || quarantined == Some(Data::Whole(piece)) && self.take(piece, &[], false).0
+            {
+                step.recovered.push(piece);
+            } else if self.set_aside(&piece) || !self.rows.has(&piece) {
+                step.corrupt += u64::from(quarantined.is_some());
+            } else {
+                step.unreadable += 1;
+            }
+        }
+        step
     }
 
     /// The version under a dot, wherever it is.
@@ -122,10 +148,20 @@ impl Room {
     }
 
     /// The chunks whose files are whole.
-    pub(super) fn whole_files(&self) -> Vec<ChunkId> {
+    fn whole_files(&self) -> Vec<ChunkId> {
         let paths = self.disk.paths();
         let chunks = paths.iter().filter_map(|path| ChunkId::parse_piece(path.strip_prefix("chunks/")?).ok());
         chunks.filter(|chunk| self.is_whole(chunk)).collect()
+    }
+
+    /// Gives a row to each whole file that has none.
+    pub(super) fn scan(&mut self) {
+        for chunk in self.whole_files() {
+            let row = self.rows.row(&chunk);
+            if row.is_none_or(|row| row.aside) {
+                self.rows.enter(chunk, CHUNK_BYTES, &[], row.is_none());
+            }
+        }
     }
 
     /// Sets a copy aside that is rotten or gone: its row goes, what it was kept for stays. Whether it was one.
@@ -142,7 +178,8 @@ impl Room {
         self.rows.set_aside(chunk);
         self.witness.set_aside += 1;
         // A file that stays all the same is written over when the chunk is fetched.
-        let _ = self.disk.unlink(&path_of(chunk));
+        let moved = self.disk.rename(&path_of(chunk), &quarantine_of(chunk));
+        let _ = moved.and_then(|()| self.disk.sync_dir("quarantine"));
     }
 
     /// Whether the disk does not give a chunk's file.
@@ -184,6 +221,10 @@ impl Room {
 
 pub(super) fn path_of(chunk: &ChunkId) -> String {
     format!("chunks/{chunk}")
+}
+
+fn quarantine_of(chunk: &ChunkId) -> String {
+    format!("quarantine/{chunk}")
 }
 
 impl Durable for Room {
@@ -241,6 +282,12 @@ impl Durable for Room {
 
     fn holds(&self, chunk: &ChunkId) -> bool {
         self.rows.has(chunk) && self.disk.durable(&path_of(chunk)) == Some(Data::Whole(*chunk))
+    }
+
+    fn has_bytes(&self, piece: &ChunkId) -> bool {
+        [path_of(piece), quarantine_of(piece)]
+            .iter()
+            .any(|path| self.disk.durable(path) == Some(Data::Whole(*piece)))
     }
 
     fn references(&self, chunk: &ChunkId) -> BTreeSet<Dot> {

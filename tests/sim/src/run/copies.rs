@@ -59,6 +59,9 @@ impl<P: Process> Run<P> {
         let nodes = &self.world.nodes;
         for (place, node) in nodes.iter().enumerate() {
             let process = node.process.as_ref()?;
+            if let unreadable @ 1.. = process.health().unreadable {
+                return Some(format!("{} still reports {unreadable} unreadable pieces", node.id));
+            }
             // A row without a file, as an older copy of a database has them, is no copy.
             for chunk in node.durable.entered().into_iter().filter(|chunk| node.durable.holds(chunk)) {
                 match process.worth(&node.durable, &chunk) {

@@ -10,6 +10,7 @@ use kepler_types::shard::Scheme;
 use kepler_types::time::Instant;
 
 use super::{Options, Run, UNDO};
+use crate::disk::Outage;
 use crate::faults::{Damage, Fault};
 use crate::network::Place;
 use crate::process::{Durable, Process, Word};
@@ -30,7 +31,9 @@ pub(super) struct Harm {
     pub(super) lost: BTreeMap<Place, Instant>,
     /// When a copy on a node was last made rotten or lost.
     pub(super) rotten: BTreeMap<(Place, ChunkId), Instant>,
-    /// How many copies were made so.
+    /// The nodes whose disk has had an outage.
+    pub(super) outages: BTreeSet<Place>,
+    /// How many copies were made rotten or lost.
     pub(super) rotted: u64,
     /// Who was seen leaving, and how often one of them stayed after all.
     pub(super) leavers: BTreeSet<Place>,
@@ -152,6 +155,11 @@ impl<P: Process> Run<P> {
                 self.world.nodes[place].durable.disk().full = true;
                 self.later(index, time);
             }
+            Fault::Outage { place, outage, time } => {
+                self.world.nodes[place].durable.disk().outage = Some(outage);
+                self.harm.outages.insert(place);
+                self.later(index, time);
+            }
             Fault::SlowDisk { place, commit, time } => {
                 self.world.nodes[place].durable.set_commit_time(commit);
                 self.later(index, time);
@@ -256,6 +264,7 @@ impl<P: Process> Run<P> {
             Fault::Freeze { place, .. } => self.world.thaw(place),
             Fault::Cut { .. } | Fault::Lossy { .. } => self.lay_network(),
             Fault::DiskFull { place, .. } => self.world.nodes[place].durable.disk().full = false,
+            Fault::Outage { place, .. } => self.end_outage(place),
             Fault::SlowDisk { place, .. } => {
                 self.world.nodes[place].durable.set_commit_time(Duration::from_millis(1));
             }
@@ -268,6 +277,14 @@ impl<P: Process> Run<P> {
             | Fault::Leave { .. }
             | Fault::Stay { .. }
             | Fault::Forget { .. } => {}
+        }
+    }
+
+    /// The chunk disk of a node works again.
+    pub(super) fn end_outage(&mut self, place: Place) {
+        let outage = self.world.nodes[place].durable.disk().outage.take();
+        if outage == Some(Outage::Unplugged) && self.world.is_up(place) {
+            self.world.operate(place, Word::Replug);
         }
     }
 

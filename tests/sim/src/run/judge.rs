@@ -198,9 +198,7 @@ impl<P: Process> Run<P> {
         let chunk = version.content.as_ref().map(|c| c.root);
         let hold = chunk.map_or(needed, |root| {
             let of = |chunk: ChunkId| {
-                // A hit on shards reads none of them, so it counts one that rotted before.
-                let mut pieces =
-                    self.pieces(&chunk, Some(if self.is_coded() { Instant::ZERO } else { began }));
+                let mut pieces = self.pieces(&chunk, Some(began));
                 pieces.retain(|(at, piece)| {
                     piece.shard().is_none() || self.world.nodes[*at].durable.may_refer(piece, &version.dot)
                 });

@@ -85,10 +85,12 @@ impl<P: Process> Run<P> {
     fn heal(&mut self) {
         self.healed = true;
         self.healed_at = self.world.now();
+        self.recoverable = self.recoverable();
         self.harm.heal();
         self.world.network.heal();
         for place in 0..self.plan.options.nodes {
             self.world.thaw(place);
+            self.end_outage(place);
             let durable = &mut self.world.nodes[place].durable;
             durable.set_commit_time(Duration::from_millis(1));
             (durable.disk().failing, durable.disk().full) = (0, false);
@@ -167,6 +169,12 @@ impl<P: Process> Run<P> {
         let later = if self.is_coded() { later + CODED_WITHIN } else { later };
         let (copied, placed) =
             (healed + (COPIED_WITHIN + later) * budget.scale, healed + PLACED_WITHIN * budget.scale);
+        while let Some(unreadable) = self.unrecovered() {
+            if self.world.now() >= copied {
+                return Err(self.violation("I24", format!("{unreadable}\n{}", self.states())));
+            }
+            self.advance(Duration::from_secs(2));
+        }
         while let Some(misplaced) = self.lacking().or_else(|| self.misplaced()).or_else(|| self.owing()) {
             let late = self.world.now() >= copied && self.lacking().is_some();
             if late || self.world.now() >= placed {

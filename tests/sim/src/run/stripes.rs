@@ -6,14 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kepler_api::Durability;
 use kepler_types::chunk::ChunkId;
 use kepler_types::shard::{Redundancy, Scheme};
 use kepler_types::time::Instant;
 use kepler_types::version::{Dot, Version};
 
 use super::Run;
-use crate::client::shared_of;
 use crate::network::Place;
 use crate::process::{Durable, Process};
 
@@ -54,17 +52,27 @@ impl<P: Process> Run<P> {
         schemes.map(|scheme| scheme.parity() + 1).fold(copies, usize::min)
     }
 
-    /// The durable pieces of a chunk, and those that a fault has spoiled since `rotted`.
+    /// The durable pieces of a chunk. With `rotted`, also those that a fault has spoiled since then, or that an outage hides.
     pub(super) fn pieces(&self, chunk: &ChunkId, rotted: Option<Instant>) -> Vec<Held> {
+        self.pieces_where(chunk, |at, piece| {
+            let durable = &self.world.nodes[at].durable;
+            let is_hidden = || self.harm.outages.contains(&at) && durable.has_bytes(piece);
+            durable.holds(piece)
+                || rotted.is_some_and(|since| self.has_rotted(at, piece, since) || is_hidden())
+        })
+    }
+
+    /// Of all pieces that a chunk may have on any node, those that count.
+    pub(super) fn pieces_where(
+        &self,
+        chunk: &ChunkId,
+        counts: impl Fn(Place, &ChunkId) -> bool,
+    ) -> Vec<Held> {
         let schemes: BTreeSet<Scheme> =
             self.plan.options.forms.iter().filter_map(|form| form.scheme()).collect();
         let ids = schemes.into_iter().flat_map(Scheme::shards).map(Some).chain([None]);
         let all = ids.flat_map(|shard| (0..self.world.nodes.len()).map(move |at| (at, chunk.piece(shard))));
-        let counts = |(at, piece): &Held| {
-            self.world.nodes[*at].durable.holds(piece)
-                || rotted.is_some_and(|since| self.has_rotted(*at, piece, since))
-        };
-        all.filter(counts).collect()
+        all.filter(|(at, piece)| counts(*at, piece)).collect()
     }
 
     /// The strength of these pieces, by trying every set of lost nodes. A node that is `excused` has lost its state to a
@@ -178,11 +186,6 @@ impl<P: Process> Run<P> {
 
     /// The margins, on the running nodes, of the chunks of acknowledged versions that are only shards there.
     fn shard_margins(&self) -> Vec<(Dot, ChunkId, i8)> {
-        let promised =
-            self.clients.acknowledged.iter().filter(|(.., durability)| *durability != Durability::Fast);
-        let live =
-            promised.map(|(_, version, _)| version).filter(|v| !self.ledger.superseded.contains(&v.dot));
-        let roots = live.filter_map(|version| Some((version.dot, version.content.as_ref()?.root)));
         let margin = |(dot, chunk): (Dot, ChunkId)| {
             let mut pieces = self.pieces(&chunk, None);
             pieces.retain(|(at, _)| self.world.is_up(*at));
@@ -191,6 +194,6 @@ impl<P: Process> Run<P> {
             let is_striped = pieces.iter().all(|(_, piece)| piece.shard().is_some());
             (is_known && is_striped).then(|| (dot, chunk, self.strength(&pieces, |_| false) as i8 - 1))
         };
-        roots.flat_map(|(dot, root)| [(dot, root), (dot, shared_of(&root))]).filter_map(margin).collect()
+        self.promised_chunks().filter_map(margin).collect()
     }
 }

@@ -4,6 +4,7 @@
 use std::env;
 use std::time::Duration;
 
+use kepler_sim::disk::Outage;
 use kepler_sim::faults::Fault;
 use kepler_sim::node::Setup;
 use kepler_sim::run::{Options, Plan, Report};
@@ -194,6 +195,36 @@ fn members_finish_leaving_while_disks_fill_and_empty() {
     assert!(sum.gone.iter().sum::<u64>() > 0, "no member went: {sum}");
 }
 
+/// A node is down while the other disks have outages, fill up and rot. The outages overlap.
+fn second_faults(seed: u64) -> Plan {
+    let outages = [Outage::ReadErrors, Outage::Garbled, Outage::Unplugged];
+    let forms: &[_] = if seed % 4 == 3 { &[] } else { &[TWO] };
+    let mut options = mixed(seed, [3, 4][(seed % 2) as usize], forms);
+    (options.budget.rot, options.budget.losses) = (true, 0);
+    let (mut plan, mut random) = (Plan::new(options), fastrand::Rng::with_seed(seed));
+    let (at, secs) = (|secs| Instant::ZERO + Duration::from_secs(secs), Duration::from_secs);
+    plan.faults.retain(|(_, fault)| matches!(fault, Fault::Recode { .. } | Fault::Rot { .. }));
+    plan.faults.push((at(40), Fault::Kill { place: 0, power: true, down: secs(random.u64(60..150)) }));
+    for (start, place) in
+        [45, 90, 135].into_iter().flat_map(|start| (1..options.nodes).map(move |at| (start, at)))
+    {
+        let outage = outages[random.usize(..outages.len())];
+        let time = secs(random.u64(3..30));
+        plan.faults.push((at(start + random.u64(..15)), Fault::Outage { place, outage, time }));
+    }
+    plan.faults.push((at(random.u64(40..120)), Fault::DiskFull { place: 1, time: secs(30) }));
+    plan.faults.sort_by_key(|(at, _)| *at);
+    // Most files are not written again after the faults begin, so only repair can bring them back.
+    plan.questions.retain(|question| question.at < at(40) || question.name < 2);
+    plan
+}
+
+#[test]
+fn files_become_readable_again_after_disks_fail_while_a_node_is_down() {
+    let sum = sweep("second faults", full_or(200, 8), setup(), second_faults);
+    assert!(sum.rot[1] > 20, "hardly anything was set aside: {sum}");
+}
+
 #[test]
 #[ignore = "repeats the conversions with eleven nodes"]
 fn conversions_to_and_from_the_widest_scheme_keep_their_margin() {
@@ -201,9 +232,9 @@ fn conversions_to_and_from_the_widest_scheme_keep_their_margin() {
 }
 
 /// The bug breaks one of `invariants` in a seed that passes without it.
-fn found(bug: Bug, invariants: &[&str], options: fn(u64) -> Options) {
+fn found(bug: Bug, invariants: &[&str], plan: fn(u64) -> Plan) {
     for seed in 0..BUDGET {
-        let plan = Plan::new(options(seed));
+        let plan = plan(seed);
         let report = {
             let _planted = Bugs::from([bug]).plant();
             run(&plan, setup())
@@ -220,15 +251,25 @@ fn found(bug: Bug, invariants: &[&str], options: fn(u64) -> Options) {
 
 #[test]
 fn copies_released_before_their_shards_are_durable_are_found() {
-    found(Bug::ReleasedBeforeShards, &["I8"], |seed| converting(4 * seed));
+    found(Bug::ReleasedBeforeShards, &["I8"], |seed| Plan::new(converting(4 * seed)));
 }
 
 #[test]
 fn two_equal_shards_counted_as_two_are_found() {
-    found(Bug::EqualShardsCount, &["I4", "I5", "I8", "I23"], steady);
+    found(Bug::EqualShardsCount, &["I4", "I5", "I8", "I23"], |seed| Plan::new(steady(seed)));
 }
 
 #[test]
 fn a_reference_that_misses_a_shard_holder_is_found() {
-    found(Bug::ReferenceMissesHolder, &["I4"], steady);
+    found(Bug::ReferenceMissesHolder, &["I4"], |seed| Plan::new(steady(seed)));
+}
+
+#[test]
+fn a_deduplication_hit_on_a_rotten_shard_is_found() {
+    found(Bug::HitUnread, &["I4"], second_faults);
+}
+
+#[test]
+fn intact_shards_that_stay_in_the_quarantine_are_found() {
+    found(Bug::QuarantineForgotten, &["I24"], second_faults);
 }

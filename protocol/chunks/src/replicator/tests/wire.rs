@@ -24,6 +24,7 @@ fn questions_and_answers_are_written_and_read_as_recorded() {
         Question::VouchAll(vec![Vouch { chunk, dots: vec![dot] }, Vouch { chunk, dots: vec![] }]),
         Question::Pieces(vec![chunk]),
         Question::Review(chunk.piece(shard)),
+        Question::Rebuild(chunk.piece(shard)),
         Question::VouchAsStandIn(Vouch { chunk: chunk.piece(shard), dots: vec![dot] }),
         Question::VouchAsHeir(Vouch { chunk: chunk.piece(shard), dots: vec![dot] }),
     ];

@@ -569,7 +569,8 @@ impl World {
             // No chunk loses all its disks here.
             Action::Search { id, .. } => (id, Done::Searched(true), 50),
             // Nothing is unreadable here.
-            Action::SetAside { .. } => return,
+            Action::SetAside { .. } | Action::Rebuild { .. } => return,
+            Action::Recheck { id, .. } => (id, Done::Rechecked(crate::replicator::Rechecked::default()), 2),
             Action::Inspect { id, chunks } => {
                 self.inspected += chunks.len();
                 let of = |chunk| node.rows.pieces(&worth, chunk, |piece| node.files.contains(piece));

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use kepler_chunks::replicator::memory::Judge;
+use kepler_chunks::replicator::memory::{Judge, Row};
 use kepler_chunks::replicator::message::{Inspected, Vouch};
 use kepler_chunks::replicator::rules::Reference;
 use kepler_chunks::replicator::{Action, ActionId, Done, Input as Told};
@@ -93,7 +93,7 @@ impl Node {
                 return None;
             }
             Action::Fetch { id, chunk, from } => {
-                if Bug::QuarantinedIsHeld.is_planted() && room.rows.has(&chunk) {
+                if Bug::QuarantinedIsHeld.is_planted() && room.rows.has(&chunk) || room.adopt(chunk, &[]) {
                     return Some((id, Done::Fetched(Some(CHUNK_BYTES))));
                 }
                 if self.was_coded() {
@@ -173,6 +173,15 @@ impl Node {
                 }
                 return None;
             }
+            Action::Recheck { id, .. } => {
+                let seen = self.replica.catalog().seen();
+                let is_needed = |room: &Room, row: &Row| {
+                    row.recovered || row.dots.iter().any(|dot| !room.worth(seen, dot).has_ended())
+                };
+                (id, Done::Rechecked(room.recheck(is_needed)))
+            }
+            // Simulated shards have no content that could be wrong.
+            Action::Rebuild { .. } => return None,
             Action::Scrub { id, restart, limit } => {
                 let mut rows = std::mem::take(&mut room.rows);
                 let mut scrubbed = rows.scrub(restart, limit, |chunk| room.is_whole(chunk));
@@ -183,8 +192,8 @@ impl Node {
                     room.set_aside(chunk);
                 }
                 let unreadable: Vec<ChunkId> = unreadable;
-                for chunk in unreadable {
-                    self.healing.machine.handle(now, Told::Unreadable(chunk));
+                for chunk in &unreadable {
+                    self.hash(room, now, chunk);
                 }
                 (id, Done::Scrubbed(scrubbed))
             }

@@ -1,0 +1,59 @@
+//! Replaces shards that have a valid checksum and the wrong content, as bad memory leaves them.
+//!
+//! Only a reader that hashes the decoded chunk notices such a shard. Once other shards have given it the chunk, it knows which
+//! one is wrong, and tells the holder. The holder decodes the chunk itself, so it relies on no peer's bytes but those that
+//! match the CID.
+
+use kepler_chunks::replicator::message::Question;
+use kepler_chunks::throttle::Pace;
+use kepler_types::chunk::{Chunk, ChunkId};
+use kepler_types::node_id::NodeId;
+use tracing::warn;
+
+use super::Chunks;
+use super::mend::{CHUNKS_IN_MEMORY, encode};
+
+impl Chunks {
+    /// Has those of the `fetched` shards replaced that differ from what the verified `chunk` encodes to.
+    pub(super) async fn replace_wrong(&self, chunk: &Chunk, fetched: Vec<(NodeId, Chunk)>) {
+        for (holder, piece) in fetched {
+            let Some(right) = shard_of(chunk, piece.id()).await.filter(|right| *right != piece) else {
+                continue;
+            };
+            warn!(chunk = %piece.id(), peer = %holder, "a shard has the wrong content: check its holder's memory");
+            if holder == self.me() {
+                self.store_right(right).await;
+            } else {
+                self.notify(holder, Question::Rebuild(piece.id()));
+            }
+        }
+    }
+
+    /// Makes a local shard again from the other pieces, and replaces it if it differs. If many repairs are under way, it is
+    /// left to the next reader.
+    pub async fn rebuild(&self, shard: ChunkId) {
+        let Ok(_permit) = self.shared.repairs.try_acquire() else { return };
+        let _share = self.shared.background.take(CHUNKS_IN_MEMORY as usize * self.shared.unknown_bytes).await;
+        let Ok(chunk) = self.assemble(shard, &[], Some(Pace::Full)).await else { return };
+        // The decoding may have used the local shard, and replaced it already.
+        if let Ok(stored) = self.handles.store.chunks().read(shard).await
+            && let Some(right) = shard_of(&chunk, shard).await.filter(|right| *right != stored)
+        {
+            self.store_right(right).await;
+        }
+    }
+
+    async fn store_right(&self, shard: Chunk) {
+        let id = shard.id();
+        match self.handles.store.chunks().put(shard, &[]).await {
+            Ok(()) => self.note_quarantined(id),
+            Err(error) => warn!(chunk = %id, %error, "could not replace a wrong shard"),
+        }
+    }
+}
+
+/// The shard of a chunk that `id` names; `None` if that is no shard.
+async fn shard_of(chunk: &Chunk, id: ChunkId) -> Option<Chunk> {
+    let shard = id.shard()?;
+    encode(chunk.clone(), shard.scheme()).await?.into_iter().nth(shard.index())
+}
