@@ -5,6 +5,7 @@ mod conversion;
 mod operators;
 mod repair;
 mod s3;
+mod second_faults;
 mod survey;
 
 use anyhow::{Result, ensure};

@@ -19,7 +19,11 @@ const SCHEME: Scheme = Scheme::TwoPlusOne;
 const SIZE: usize = 270_001;
 
 /// A cluster at 2+1, with files that are stored as shards.
-async fn coded(nodes: usize, count: usize, settings: &[(&str, &str)]) -> Result<(Cluster, Vec<Stored>)> {
+pub(super) async fn coded(
+    nodes: usize,
+    count: usize,
+    settings: &[(&str, &str)],
+) -> Result<(Cluster, Vec<Stored>)> {
     let cluster = Cluster::start_with(nodes, &with(settings)).await?;
     set_redundancy(&cluster, "2+1").await?;
     let files = write(&cluster, "coded", full_or(10 * count, count), SIZE).await?;

@@ -1,0 +1,125 @@
+//! A second fault beside the first: read errors, rot and wrong shards cost nothing that is still on the disks.
+
+use std::fs;
+use std::path::PathBuf;
+
+use anyhow::{Context as _, Result, ensure};
+use kepler_protocol::api::{Health, HealthStatus};
+use kepler_protocol::chunk::{Chunk, ChunkId};
+use kepler_protocol::shard;
+use kepler_tests::cluster::{Cluster, Node, eventually};
+
+use super::repair::coded;
+use super::survey::deadline;
+use crate::healing::{Stored, read_all};
+
+/// No periodic comparison comes in time, and a dead node keeps its place.
+const QUIET: [(&str, &str); 2] = [("INVENTORY_INTERVAL_SECS", "86400"), ("REPAIR_DELAY_SECS", "600")];
+
+/// The id and the file of a node's shard.
+fn shard_of(node: &Node, file: &Stored) -> Result<(String, PathBuf)> {
+    let chunk = file.chunk.to_string();
+    node.chunk_files().into_iter().find(|(name, _)| name.starts_with(&chunk)).context("no shard")
+}
+
+async fn until_health(node: &Node, what: &str, holds: impl Fn(&Health) -> bool) -> Result<Health> {
+    eventually(what, deadline(), async || node.json("/v1/health").await.is_ok_and(|health| holds(&health)))
+        .await?;
+    node.json("/v1/health").await
+}
+
+/// Has every node read all its pieces.
+async fn verify(cluster: &Cluster) -> Result<()> {
+    let node = &cluster.nodes[0];
+    let request =
+        node.client().get(format!("{}/v1/verify?all=1", node.url())).header("Kepler-Client", "test");
+    request.send().await?.error_for_status()?.bytes().await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn shards_with_read_errors_count_against_the_margin_and_come_back_with_their_disk() -> Result<()> {
+    let (mut cluster, files) = coded(3, 4, &QUIET).await?;
+    cluster.nodes[1].kill();
+    // A folder in the place of a file fails every read.
+    let paths: Vec<PathBuf> = cluster.nodes[2].chunk_files().into_values().collect();
+    for path in &paths {
+        fs::rename(path, path.with_added_extension("intact"))?;
+        fs::create_dir(path)?;
+    }
+    verify(&cluster).await?;
+    let unreadable = |health: &Health| health.nodes.iter().filter_map(|node| node.unreadable).sum::<u64>();
+    let is_counted = |health: &Health| unreadable(health) == 4 && health.missing == 4;
+    let health = until_health(&cluster.nodes[0], "health counts the read errors", is_counted).await?;
+    let reasons = health.reasons.join("\n");
+    ensure!(reasons.contains("cannot read 4 copies or shards") && !reasons.contains("purge"), "{reasons}");
+
+    for path in &paths {
+        fs::remove_dir(path).context("an unreadable shard was moved without a replacement")?;
+        fs::rename(path.with_added_extension("intact"), path)?;
+    }
+    read_all(&cluster, &files).await?;
+    let is_over = |health: &Health| unreadable(health) == 0 && health.missing == 0;
+    until_health(&cluster.nodes[0], "health counts the shards again", is_over).await.map(drop)
+}
+
+#[tokio::test]
+async fn intact_shards_in_the_quarantine_are_put_back_when_they_are_needed() -> Result<()> {
+    let (mut cluster, files) = coded(3, 3, &QUIET).await?;
+    cluster.nodes[1].kill();
+    let node = &cluster.nodes[2];
+    for (name, path) in node.chunk_files() {
+        // The first attempt finds a corrupt file of the same shard.
+        fs::write(node.data.join(format!("quarantine/{name}.0")), "rotten")?;
+        fs::rename(path, node.data.join(format!("quarantine/{name}.1")))?;
+    }
+    verify(&cluster).await?;
+    eventually("the shards are back", deadline(), async || node.chunk_files().len() == files.len()).await?;
+    eventually("the files are readable", deadline(), async || read_all(&cluster, &files).await.is_ok()).await
+}
+
+#[tokio::test]
+async fn an_upload_replaces_the_rotten_shards_that_it_matches_and_health_withdraws_the_loss() -> Result<()> {
+    let (cluster, files) = coded(3, 2, &QUIET).await?;
+    for (node, file) in cluster.nodes[..2].iter().flat_map(|node| files.iter().map(move |file| (node, file)))
+    {
+        let (_, path) = shard_of(node, file)?;
+        let mut bytes = fs::read(&path)?;
+        bytes[1_000] ^= 1;
+        fs::write(path, bytes)?;
+    }
+    let (node, twin) = (&cluster.nodes[0], Stored { name: "twin".to_owned(), ..files[0].clone() });
+    node.try_put(&twin.name, "?durability=all", twin.bytes()).await?.error_for_status()?;
+    read_all(&cluster, &[twin, files[0].clone()]).await?;
+
+    verify(&cluster).await?;
+    until_health(node, "health reports the other file", |health| health.missing == 1).await?;
+    node.put(&files[1].name, files[1].bytes()).await?;
+    until_health(node, "health is ok", |health| health.status == HealthStatus::Ok).await.map(drop)
+}
+
+#[tokio::test]
+async fn a_wrong_shard_with_a_valid_checksum_is_rebuilt_once_a_reader_notices() -> Result<()> {
+    let (cluster, files) = coded(3, 2, &QUIET).await?;
+    // The reader is the holder for one file, and another node for the other.
+    for (offset, file) in files.iter().enumerate() {
+        let shards = cluster.nodes.iter().map(|node| shard_of(node, file)).collect::<Result<Vec<_>>>()?;
+        let holder = shards.iter().position(|(name, _)| name.ends_with(".0")).context("no first shard")?;
+        let (id, path) = (ChunkId::parse_piece(&shards[holder].0)?, &shards[holder].1);
+        let right = fs::read(path)?;
+        let (payload, size) = shard::split(&right).context("no trailer")?;
+        let mut payload = payload.to_vec();
+        payload[0] ^= 1;
+        fs::write(path, Chunk::seal(file.chunk, size, id.shard().context("no shard")?, payload).bytes())?;
+
+        let reader = &cluster.nodes[(holder + offset) % 3];
+        let response =
+            reader.client().get(format!("{}/v1/chunks/{}", reader.url(), file.chunk)).send().await?;
+        ensure!(response.error_for_status()?.bytes().await? == file.bytes());
+        eventually("the shard is rebuilt", deadline(), async || {
+            fs::read(path).is_ok_and(|bytes| bytes == right)
+        })
+        .await?;
+    }
+    read_all(&cluster, &files).await.map(drop)
+}
