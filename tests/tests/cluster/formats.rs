@@ -1,6 +1,7 @@
 //! What earlier programs wrote is read, and they work beside the newest.
 
 mod coded_cluster;
+mod conflicts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
