@@ -369,6 +369,11 @@ impl Client {
         Failure::Unreachable { url: self.nodes.to_string(), reason: reason.to_owned(), reached: true }
     }
 
+    /// What to say of a node whose report of a long operation ends without a result.
+    pub fn interrupted(&self) -> Failure {
+        Failure::Interrupted(self.nodes.to_string())
+    }
+
     /// GET of a JSON document.
     ///
     /// # Errors

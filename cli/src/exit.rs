@@ -24,6 +24,9 @@ pub enum Failure {
         /// Whether a node may have got the request, and done it.
         reached: bool,
     },
+    /// The node with this address ended its report of a long operation without a result.
+    #[error("{0} could not finish the operation, usually because too few nodes are up: see `kepler health`")]
+    Interrupted(String),
     /// The node's certificate is not trusted, so no request was sent.
     #[error("{url} cannot be trusted: {reason}; {advice}")]
     Insecure {
@@ -78,6 +81,7 @@ impl Failure {
     pub fn is_unknown(&self) -> bool {
         match self {
             Self::Unreachable { reached, .. } => *reached,
+            Self::Interrupted(_) => true,
             Self::Problem(problem) => problem.kind == "unknown",
             _ => false,
         }
@@ -110,9 +114,12 @@ impl Cause {
                 _ => Self::Other,
             },
             Some(Failure::NotFound(_)) => Self::NotFound,
-            Some(Failure::Unreachable { .. } | Failure::Partial | Failure::Unavailable(_)) => {
-                Self::Unavailable
-            }
+            Some(
+                Failure::Unreachable { .. }
+                | Failure::Interrupted(_)
+                | Failure::Partial
+                | Failure::Unavailable(_),
+            ) => Self::Unavailable,
             Some(Failure::Usage(_)) => Self::Usage,
             Some(Failure::Exists(_)) => Self::PreconditionFailed,
             Some(Failure::Told(_) | Failure::Insecure { .. } | Failure::Untrusted(_)) | None => Self::Other,
@@ -156,7 +163,7 @@ pub fn to_json(error: &anyhow::Error) -> Value {
             problem.kind.as_str()
         }
         Some(Failure::NotFound(_)) => "not-found",
-        Some(Failure::Unreachable { .. }) => "unreachable",
+        Some(Failure::Unreachable { .. } | Failure::Interrupted(_)) => "unreachable",
         Some(Failure::Partial) => "no-quorum",
         Some(Failure::Unavailable(_)) => "unavailable",
         Some(Failure::Usage(_)) => "usage",

@@ -190,7 +190,9 @@ pub fn ends_all(error: &anyhow::Error) -> bool {
     let full = |cause: &std::io::Error| {
         matches!(cause.kind(), std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded)
     };
-    matches!(error.downcast_ref(), Some(Failure::Unreachable { .. } | Failure::Partial))
-        || exit::reader_left(error)
+    matches!(
+        error.downcast_ref(),
+        Some(Failure::Unreachable { .. } | Failure::Interrupted(_) | Failure::Partial)
+    ) || exit::reader_left(error)
         || error.chain().filter_map(|cause| cause.downcast_ref()).any(full)
 }

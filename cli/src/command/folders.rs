@@ -149,9 +149,8 @@ async fn change(
             }
             return if failed == 0 { Ok(done) } else { Err(Failure::Told(1).into()) };
         }
-        let cut_off = || client.silent("the response was truncated").into();
-        let error = told.err().unwrap_or_else(cut_off);
-        if !matches!(error.downcast_ref(), Some(Failure::Unreachable { .. })) {
+        let error = told.err().unwrap_or_else(|| client.interrupted().into());
+        if !matches!(error.downcast_ref(), Some(Failure::Unreachable { .. } | Failure::Interrupted(_))) {
             return Err(error);
         }
         client.nodes.pass_over(node);
@@ -160,5 +159,5 @@ async fn change(
     }
     bar.finish_and_clear();
     let error = broken.context("there is a node at least")?;
-    Err(error.context(format!("{folder} was only partly {verb}: run the same command again to resume")))
+    Err(error.context(format!("{folder} was only partly {verb}; once enough nodes are up, the cluster resumes by itself, and so does this command")))
 }

@@ -30,7 +30,10 @@ impl Retry {
     pub async fn after(&mut self, error: Error) -> Result<()> {
         self.is_unsure |= is_unknown(&error);
         let passes = matches!(status(&error), Some(408 | 429 | 502..=504))
-            || matches!(error.downcast_ref(), Some(Failure::Unreachable { .. } | Failure::Partial));
+            || matches!(
+                error.downcast_ref(),
+                Some(Failure::Unreachable { .. } | Failure::Interrupted(_) | Failure::Partial)
+            );
         if passes { self.pause(error).await } else { Err(error) }
     }
 

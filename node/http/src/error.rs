@@ -261,6 +261,9 @@ impl From<WriteError> for Failure {
                 Self::unavailable("unknown", detail, RETRY_LATER)
                     .with_header(KEPLER_VERSION, &version.to_string())
             }
+            WriteError::Unfinished { ref cause, .. } if cause.is_conflict() => {
+                Self::new(StatusCode::CONFLICT, "conflict", error.to_string())
+            }
             WriteError::Unfinished { .. } => {
                 warn!(%error, "an operation stopped halfway");
                 Self::unavailable("unknown", error.to_string(), RETRY_LATER)

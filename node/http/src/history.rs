@@ -110,7 +110,10 @@ pub(crate) async fn snapshots(mut call: Call) -> Result<Response, Failure> {
         _ => {
             let folder = folder_in(&call.query(&["folder"])?)?;
             let snapshots = call.services.visible_snapshots(&folder).await?;
-            json(&api::Snapshots { snapshots: snapshots.into_iter().map(snapshot_json).collect() })
+            let (complete, incomplete) =
+                snapshots.into_iter().partition(|(_, snapshot)| snapshot.seen.is_some());
+            let list = |snapshots: Vec<_>| snapshots.into_iter().map(snapshot_json).collect();
+            json(&api::Snapshots { snapshots: list(complete), incomplete: list(incomplete) })
         }
     }
 }

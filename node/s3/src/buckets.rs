@@ -3,14 +3,12 @@
 use std::time::{Duration, Instant};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
 use kepler_catalog::command::{Consistency, Precondition};
 use kepler_records::history::bucket::{Bucket as Settings, LockSettings};
 use kepler_records::history::object_version::Versioning;
 use kepler_records::procedure::CallError as _;
 use kepler_service::{Guarded, ListQuery, Listed, Page, ReadError, WriteError};
-use kepler_types::access::Right;
 use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
 use s3s::dto::{Bucket, CreateBucketOutput, ListBucketsInput, ListBucketsOutput};
@@ -31,7 +29,7 @@ const ATTEMPTS: usize = 5;
 const MOST: usize = 1000;
 
 /// The first names in a folder. Its marker, if it has one, comes first.
-async fn begin(services: &Guarded, folder: &Name, limit: usize) -> S3Result<Vec<Listed>> {
+pub async fn begin(services: &Guarded, folder: &Name, limit: usize) -> S3Result<Vec<Listed>> {
     let query = ListQuery { prefix: folder.to_string(), delimiter: None, after: None, limit };
     Ok(page(services, query).await?.files)
 }
@@ -237,32 +235,4 @@ pub async fn create(asker: &Asker, bucket: &str) -> S3Result<CreateBucketOutput>
         }
     }
     Ok(CreateBucketOutput { location: Some(names::url("/", bucket)) })
-}
-
-/// Checks that a bucket is empty and that the caller may delete it, resets its settings, and returns its folder.
-pub async fn prepare_deletion(asker: &Asker, bucket: &str) -> S3Result<Name> {
-    let folder = names::folder(bucket)?;
-    demand(asker, bucket).await?;
-    if !asker.caller.may(Right::Write, &folder) {
-        return Err(s3_error!(AccessDenied, "This key may not delete the bucket."));
-    }
-    if begin(asker.unchecked(), &folder, 2).await?.iter().any(|listed| listed.head.name != folder) {
-        return Err(s3_error!(BucketNotEmpty, "The bucket is not empty. Delete its objects first."));
-    }
-    // It refuses while the bucket has versions or delete markers.
-    asker.services.forget_bucket(&folder).await.map_err(write_error)?;
-    Ok(folder)
-}
-
-/// Deletes the marker of a bucket. One that only its versions kept in existence has none.
-pub async fn delete(asker: &Asker, folder: &Name) -> S3Result<()> {
-    asker.shared.seen.forget(folder);
-    match asker.services.delete(folder, None, Precondition::None, Durability::Quorum).await {
-        Err(WriteError::NotFound(_)) => Ok(()),
-        done => done.map_err(|error| {
-            let left =
-                "the bucket may still exist, without its versioning, lock and lifecycle settings".to_owned();
-            write_error(error.unfinished(left))
-        }),
-    }
 }

@@ -10,8 +10,8 @@ use crate::acl::Subject;
 use crate::names::owner;
 use crate::tags::TagSet;
 use crate::{
-    acl, buckets, completion, cors, deleting, lifecycle, listing, multipart, names, object, object_lock,
-    policy, reading, tagging, uploads, versioning, writing,
+    acl, bucket_deletion, buckets, completion, cors, deleting, lifecycle, listing, multipart, names, object,
+    object_lock, policy, reading, tagging, uploads, versioning, writing,
 };
 
 /// The region that is reported where one is asked for.
@@ -138,11 +138,7 @@ calls! {
     }
     done {
         get_bucket_location(GetBucketLocationInput) -> GetBucketLocationOutput: buckets::demand(asker, &input.bucket).await?;
-        delete_bucket(DeleteBucketInput) -> DeleteBucketOutput: {
-            let folder = buckets::prepare_deletion(asker, &input.bucket).await?;
-            policy::end(asker, &folder).await?;
-            buckets::delete(asker, &folder).await?
-        };
+        delete_bucket(DeleteBucketInput) -> DeleteBucketOutput: bucket_deletion::delete(asker, &input.bucket).await?;
         put_bucket_acl(PutBucketAclInput) -> PutBucketAclOutput: {
             buckets::demand(asker, &input.bucket).await?;
             acl::check(asker, Subject::Bucket(&names::folder(&input.bucket)?), input.access_control_policy).await?

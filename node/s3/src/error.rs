@@ -78,6 +78,11 @@ pub fn write_error(error: WriteError) -> S3Error {
         WriteError::NotReady(_) | WriteError::NoQuorum { .. } | WriteError::Unknown { .. } => {
             unavailable(error)
         }
+        WriteError::Unfinished { left, cause } if cause.is_conflict() => {
+            let (message, mut answer) = (format!("{left} (cause: {cause})"), write_error(*cause));
+            answer.set_message(message);
+            answer
+        }
         WriteError::Stalled { .. }
         | WriteError::HalfMoved { .. }
         | WriteError::Unfinished { .. }

@@ -26,6 +26,7 @@
 mod access;
 mod acl;
 mod answer;
+mod bucket_deletion;
 mod buckets;
 mod calls;
 mod completion;

@@ -20,7 +20,7 @@ use crate::tags::TagSet;
 use crate::writing::Destination;
 use crate::{metadata, names, sums, writing};
 
-fn unknown_upload() -> S3Error {
+pub fn unknown_upload() -> S3Error {
     s3_error!(
         NoSuchUpload,
         "The upload does not exist: it was completed or aborted, or belongs to another key."

@@ -9,7 +9,7 @@ use s3s::dto::{
 
 use crate::access::Asker;
 use crate::error::read_error;
-use crate::multipart::{find, no_upload, tag};
+use crate::multipart::{find, no_upload, tag, unknown_upload};
 use crate::names::{Encoding, date, etag, owner};
 use crate::sums::with_sums;
 use crate::{buckets, names};
@@ -17,6 +17,9 @@ use crate::{buckets, names};
 pub async fn parts(asker: &Asker, input: ListPartsInput) -> S3Result<ListPartsOutput> {
     let (id, _) = find(asker, &input.upload_id, &input.bucket, &input.key).await?;
     let upload = asker.services.parts(&id).await.map_err(no_upload)?;
+    if upload.complete {
+        return Err(unknown_upload());
+    }
     let most = input.max_parts.unwrap_or(1000).clamp(0, 1000);
     let after = input.part_number_marker.unwrap_or_default();
     let mut rest = upload.parts.into_iter().filter(|part| part.number as i32 > after);

@@ -251,6 +251,19 @@ pub enum WriteError {
 }
 
 impl WriteError {
+    /// Whether the state of the store refuses the request, as opposed to a node or the network failing.
+    pub const fn is_conflict(&self) -> bool {
+        matches!(
+            self,
+            Self::Conflicted(_)
+                | Self::Busy(_)
+                | Self::KeepsChanging(_)
+                | Self::Taken(_)
+                | Self::Locked(_)
+                | Self::History(_)
+        )
+    }
+
     /// The message without its claim that nothing was changed, which holds only for the step that failed.
     fn reason(&self) -> String {
         match self {

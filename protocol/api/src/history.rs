@@ -334,6 +334,9 @@ pub struct SnapshotInfo {
 pub struct Snapshots {
     /// The snapshots on, above and below the folder, oldest first.
     pub snapshots: Vec<SnapshotInfo>,
+    /// Those that are being taken or were interrupted. They cannot be read, but block purges and moves like the others.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub incomplete: Vec<SnapshotInfo>,
 }
 
 /// `POST /v1/purge`.

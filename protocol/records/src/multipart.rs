@@ -227,8 +227,9 @@ pub fn clean_up(id: UploadId, is_expired: bool) -> Procedure<Vec<Name>> {
                     let receipt = calls.perform(Call::Receipt(Box::new(file), Durability::Quorum)).await?;
                     save_receipt(&calls, id, &receipt.into_receipt()).await?;
                 }
-                // Without parts it may be a new upload whose marker is about to be written.
-                None => is_forgotten = !parts.is_empty(),
+                // Without parts it may be a new upload whose marker is about to be written. If the marker was moved, the file
+                // may yet appear.
+                None => is_forgotten = !parts.is_empty() && (markers.is_empty() || is_aborted(&markers)),
             }
         }
         if is_forgotten {
@@ -259,7 +260,7 @@ async fn find_file(
     markers: &[Version],
 ) -> Result<Option<Version>, Stop> {
     // An abort counts over a completion that got no answer, although the file of that may have surfaced.
-    if markers.iter().any(|tombstone| tombstone.moved.is_none()) {
+    if is_aborted(markers) {
         return Ok(None);
     }
     let id = id.to_string();
@@ -273,6 +274,11 @@ async fn find_file(
         }
     }
     Ok(None)
+}
+
+/// Whether these tombstones of an upload's marker include that of an abort.
+fn is_aborted(markers: &[Version]) -> bool {
+    markers.iter().any(|tombstone| tombstone.moved.is_none())
 }
 
 /// Saves the answer for a repeated completion. One write is enough, because a receipt that is lost is found again.

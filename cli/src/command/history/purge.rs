@@ -102,7 +102,7 @@ async fn purge_one(client: &Client, output: &Output, request: &PurgeRequest) -> 
     bar.finish_and_clear();
     let name = &request.name;
     let Some((done, failed)) = total else {
-        let error = read.err().unwrap_or_else(|| client.silent("the response was truncated").into());
+        let error = read.err().unwrap_or_else(|| client.interrupted().into());
         return Err(error.context(format!("{name} was only partly purged: run the same command again")));
     };
     if done + failed > 0 {

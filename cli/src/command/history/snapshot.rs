@@ -29,10 +29,7 @@ pub async fn run(client: &Client, output: &Output, command: Snapshot) -> Result<
         Snapshot::List { folder } => {
             let query = [("folder", folder_parameter(&folder.unwrap_or_default())?)];
             let all: Snapshots = client.fetch(client.request(Method::GET, PATH).query(&query)).await?;
-            output.print(&all, |all| match &*all.snapshots {
-                [] => "no snapshots: take one with `kepler snapshot create FOLDER`".to_owned(),
-                snapshots => table(["TAKEN", "BY", "FOLDER", "NAME"], snapshots.iter().map(row)),
-            })
+            output.print(&all, list)
         }
         Snapshot::Delete { folder, name, force } => {
             let folder = folder_parameter(&folder)?;
@@ -47,7 +44,34 @@ pub async fn run(client: &Client, output: &Output, command: Snapshot) -> Result<
     }
 }
 
+fn list(all: &Snapshots) -> String {
+    let mut text = match &*all.snapshots {
+        [] => "no snapshots: take one with `kepler snapshot create FOLDER`".to_owned(),
+        snapshots => table(["TAKEN", "BY", "FOLDER", "NAME"], snapshots.iter().map(row)),
+    };
+    if !all.incomplete.is_empty() {
+        text.push_str("\n\nThese snapshots are incomplete, and expire after an hour. Take them again, or delete them:\n");
+        text.push_str(&table(["BEGUN", "BY", "FOLDER", "NAME"], all.incomplete.iter().map(row)));
+    }
+    text
+}
+
 fn row(snapshot: &SnapshotInfo) -> [String; 4] {
     let SnapshotInfo { folder, name, created_at, by } = snapshot;
     [created_at.to_string(), caller(by.as_ref()), folder.clone(), name.clone()]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn incomplete_snapshots_are_listed_apart() {
+        let cut = json!([{ "folder": "p/", "name": "cut", "created_at": "2026-01-01T00:00:00Z" }]);
+        let text = |all| list(&serde_json::from_value(all).unwrap());
+        let listed = text(json!({ "snapshots": [], "incomplete": cut }));
+        let (complete, incomplete) = listed.split_once("incomplete").unwrap();
+        assert!(complete.starts_with("no snapshots") && incomplete.ends_with("cut"), "{listed}");
+        assert!(!text(json!({ "snapshots": cut })).contains("incomplete"));
+    }
 }

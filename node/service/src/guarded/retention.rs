@@ -29,7 +29,7 @@ impl Guarded {
         self.services.history.policies.set(folder, keep).await
     }
 
-    /// The snapshots on, above and below a folder, the oldest first.
+    /// The snapshots on, above and below a folder, the oldest first. Incomplete ones have no `seen`.
     pub async fn snapshots(&self, folder: &Folder) -> Result<Vec<(SnapshotId, Snapshot)>, ReadError> {
         self.services.past.sync().await?;
         let mut snapshots = self.services.history.snapshots.around(folder).await?;
@@ -105,15 +105,26 @@ impl Guarded {
         self.services.history.buckets.set_lifecycle(bucket, lifecycle).await
     }
 
-    /// Resets the settings of a bucket that is about to be deleted. Refuses while it has versions or locked objects.
+    /// Removes the lifecycle rules of a bucket that is about to be deleted. Refuses while it has versions or locked objects.
+    pub async fn prepare_bucket_deletion(&self, bucket: &Name) -> Result<(), WriteError> {
+        self.check_may_delete_bucket(bucket).await?;
+        self.services.history.buckets.prepare_deletion(bucket).await
+    }
+
+    /// Ends the deletion of a bucket by resetting its versioning and object lock. Refuses if it has got an object meanwhile.
     pub async fn forget_bucket(&self, bucket: &Name) -> Result<(), WriteError> {
+        self.check_may_delete_bucket(bucket).await?;
+        self.services.history.buckets.forget(bucket).await
+    }
+
+    async fn check_may_delete_bucket(&self, bucket: &Name) -> Result<(), WriteError> {
         self.check_not_revoked().await?;
         self.check_write_below(bucket)?;
         // Deleting an empty bucket must not be a way for a write key to turn its protection off.
         if self.services.history.buckets.get(bucket).await?.lock.is_some() {
             self.check_admin_below(&Folder::of(bucket), "delete the object lock settings of").await?;
         }
-        self.services.history.buckets.forget(bucket).await
+        Ok(())
     }
 
     /// Changes the state of an S3 version that was created with the lock `initial`.

@@ -7,6 +7,7 @@ use kepler_api::wire::{Answer, Question};
 use kepler_records::history::bucket::Bucket;
 use kepler_records::history::lifecycle::Lifecycle;
 use kepler_records::history::{bucket, folders, lifecycle};
+use kepler_records::procedure::CallError as _;
 use kepler_types::level;
 use kepler_types::name::Name;
 
@@ -72,14 +73,29 @@ impl Buckets {
         Ok(())
     }
 
-    /// See [`folders::forget_bucket`].
+    /// See [`folders::prepare_bucket_deletion`].
+    pub async fn prepare_deletion(&self, bucket: &Name) -> Result<(), WriteError> {
+        self.base.procedures.run(folders::prepare_bucket_deletion(bucket.clone()), None).await
+    }
+
+    /// See [`folders::forget_bucket`] and [`folders::keep_bucket_if_used`].
     pub async fn forget(&self, bucket: &Name) -> Result<(), WriteError> {
-        let had_settings = self.get(bucket).await? != Bucket::default();
-        self.base.procedures.run(folders::forget_bucket(bucket.clone()), None).await?;
-        if had_settings {
-            self.revoke_leases().await;
+        let settings = self.base.procedures.run(folders::forget_bucket(bucket.clone()), None).await?;
+        if settings == Bucket::default() {
+            return Ok(());
         }
-        Ok(())
+        self.revoke_leases().await;
+        let keep = folders::keep_bucket_if_used(bucket.clone(), settings);
+        match self.base.procedures.run(keep, None).await {
+            Ok(()) => Ok(()),
+            Err(refused @ WriteError::History(_)) => {
+                self.revoke_leases().await;
+                Err(refused)
+            }
+            Err(error) => {
+                Err(error.unfinished("its versioning and lock settings may be gone too".to_owned()))
+            }
+        }
     }
 
     /// Waits until no member uses settings that it read before now. Only a member that does not confirm it makes this wait for

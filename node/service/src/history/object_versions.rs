@@ -75,6 +75,8 @@ impl ObjectVersions {
             };
             this.repair(&name, &versioning, by).await.map_err(|error| match removals.iter().any(may_be_marked) {
                 true => error.unfinished(format!("the version of {name} may be deleted, and still be read until the request is repeated")),
+                // Clients retry a 503, and a later attempt may find the name at rest.
+                false if matches!(error, WriteError::KeepsChanging(_)) => WriteError::NotReady(error.to_string()),
                 false => error,
             })?;
             Ok(removals)

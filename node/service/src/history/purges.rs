@@ -121,12 +121,15 @@ impl Purge {
             self.base.past.list(ListQuery { prefix, delimiter: None, after, limit: PAGE }, select).await?;
         let names: Vec<Name> = page.names.into_iter().map(|history| history.name).collect();
         let batches: Vec<_> = names.chunks(BATCH).map(|batch| self.names(batch.to_vec())).collect();
+        let mut outcome = Ok(());
         for (results, batch) in join_all(batches).await.into_iter().zip(names.chunks(BATCH)) {
-            let failed = |error: &WriteError| FolderLine::Failed {
-                name: batch[0].clone(),
-                problem: error.to_string(),
-            };
-            for (name, purged) in results.inspect_err(|error| lines.push(failed(error)))? {
+            // Each batch says what it has left.
+            let results = results.unwrap_or_else(|error| {
+                lines.push(FolderLine::Failed { name: batch[0].clone(), problem: error.to_string() });
+                outcome = Err(error);
+                BTreeMap::new()
+            });
+            for (name, purged) in results {
                 match purged {
                     Ok(_) => progress.done += 1,
                     Err(failure) => {
@@ -137,6 +140,6 @@ impl Purge {
             }
         }
         (progress.after, progress.examined) = (page.next, progress.examined + names.len() as u64);
-        Ok(())
+        outcome
     }
 }

@@ -15,10 +15,10 @@ use crate::{Missing, ReadError, WriteError};
 pub struct Snapshots(pub(super) Base);
 
 impl Snapshots {
-    /// The complete snapshots on, above and below a folder in this node's catalog, the oldest first.
+    /// The snapshots on, above and below a folder in this node's catalog, the oldest first. Incomplete ones have no `seen`.
     pub async fn around(&self, folder: &Folder) -> Result<Vec<(SnapshotId, Snapshot)>, ReadError> {
         let mut found = self.0.records.scan::<Snapshot>().await?.records;
-        found.retain(|stored| stored.value.seen.is_some() && stored.key.folder.overlaps(folder));
+        found.retain(|stored| stored.key.folder.overlaps(folder));
         found.sort_by_key(|stored| stored.value.created_at);
         Ok(found.into_iter().map(|stored| (stored.key, stored.value)).collect())
     }

@@ -93,6 +93,14 @@ fn an_unfinished_operation_says_what_it_leaves_and_not_that_nothing_changed() {
 }
 
 #[test]
+fn a_refusal_after_the_first_step_keeps_its_status_and_says_what_is_left() {
+    let cause = Box::new(WriteError::Busy("a/".parse().unwrap()));
+    let answer = Answer::of(WriteError::Unfinished { left: "b/ got a policy".to_owned(), cause });
+    assert_eq!(answer.problem(), p(409, "conflict"));
+    assert!(answer.json()["detail"].as_str().unwrap().starts_with("b/ got a policy (cause: "));
+}
+
+#[test]
 fn each_failed_read_has_its_status_and_type() {
     let cases = [
         (ReadError::NotReady("waiting".into()), p(503, "not-ready")),

@@ -15,7 +15,7 @@ use super::refusal::Refused;
 use super::rules::{COST_OF_QUERY, Case, Rules, Verdict};
 use super::timeline::Query;
 use super::{Folder, policy};
-use crate::procedure::{Calls, Procedure, Stop};
+use crate::procedure::{Call, Calls, Procedure, Stop};
 use crate::records::{get, update};
 
 /// Refuses to move a folder that has snapshots or locked objects, which would stay behind under its old name. Otherwise
@@ -63,32 +63,61 @@ pub fn copied_policies(to: &Folder) -> String {
     format!("no file was moved, but {to} got the folder's history policies, which `kepler history` shows")
 }
 
-/// Resets the settings of a bucket that is about to be deleted. Refuses while it has versions or locked objects.
-pub fn forget_bucket(bucket: Name) -> Procedure<()> {
+/// The first step of deleting a bucket: refuses while it has versions or locked objects, and removes its lifecycle rules. A new
+/// bucket of the same name must not inherit them.
+pub fn prepare_bucket_deletion(bucket: Name) -> Procedure<()> {
     Procedure::new(async move |calls| {
-        let settings = get::<Bucket>(&calls, &bucket).await?;
-        if settings.is_some_and(|stored| stored.value != Bucket::default()) {
-            sync(&calls).await?;
-            let (now, rules) = (time(&calls).await?.agreed, Rules::read(&calls).await?);
-            let check = |case: &Case<'_>| {
-                let name = &case.timeline.name;
-                if *name != bucket && case.chain.as_ref().is_some_and(|chain| !chain.entries().is_empty()) {
-                    return Err(Refused::HasVersions(name.clone()));
-                }
-                check_unlocked(case, now)
-            };
-            visit(&calls, &rules, bucket.as_str(), true, check).await?;
-            update(&calls, &bucket, |_| Ok(Some(Bucket::default()))).await?;
-            calls.leave(Some(format!(
-                "the bucket {bucket} still exists, without its versioning and lock settings"
-            )));
-        }
+        check_without_versions(&calls, &bucket).await?;
         let lifecycle = get::<Lifecycle>(&calls, &bucket).await?;
         if lifecycle.is_some_and(|stored| !stored.value.rules.is_empty()) {
             update(&calls, &bucket, |_| Ok(Some(Lifecycle::default()))).await?;
         }
         Ok(())
     })
+}
+
+/// The last step: resets versioning and object lock, and returns what they were. A versioned bucket exists until then, so an
+/// interrupted deletion leaves it its lock.
+pub fn forget_bucket(bucket: Name) -> Procedure<Bucket> {
+    Procedure::new(async move |calls| {
+        let settings = check_without_versions(&calls, &bucket).await?;
+        if settings != Bucket::default() {
+            update(&calls, &bucket, |_| Ok(Some(Bucket::default()))).await?;
+        }
+        Ok(settings)
+    })
+}
+
+/// Gives a deleted bucket its `settings` back, and refuses, if an object has arrived during the deletion.
+pub fn keep_bucket_if_used(bucket: Name, settings: Bucket) -> Procedure<()> {
+    Procedure::new(async move |calls| {
+        sync(&calls).await?;
+        let list = Call::List { prefix: bucket.to_string(), after: Some(bucket.to_string()), limit: 1 };
+        let Some(object) = calls.perform(list).await?.into_page().0.pop() else { return Ok(()) };
+        let restore = |now: Option<Bucket>| {
+            Ok([Bucket::default(), settings].contains(&now.unwrap_or_default()).then_some(settings))
+        };
+        update(&calls, &bucket, restore).await?;
+        Err(Refused::HasVersions(object.name).into())
+    })
+}
+
+/// Refuses while a bucket has versions or locked objects. Returns its settings.
+async fn check_without_versions(calls: &Calls, bucket: &Name) -> Result<Bucket, Stop> {
+    let settings = get::<Bucket>(calls, bucket).await?.map(|stored| stored.value).unwrap_or_default();
+    if settings != Bucket::default() {
+        sync(calls).await?;
+        let (now, rules) = (time(calls).await?.agreed, Rules::read(calls).await?);
+        let check = |case: &Case<'_>| {
+            let name = &case.timeline.name;
+            if name != bucket && case.chain.as_ref().is_some_and(|chain| !chain.entries().is_empty()) {
+                return Err(Refused::HasVersions(name.clone()));
+            }
+            check_unlocked(case, now)
+        };
+        visit(calls, &rules, bucket.as_str(), true, check).await?;
+    }
+    Ok(settings)
 }
 
 /// The history that counts against quotas.

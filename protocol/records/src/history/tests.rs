@@ -11,7 +11,9 @@ use kepler_types::version::Dot;
 
 use self::world::{Error, MAX_PAST_VERSIONS, MAX_SNAPSHOTS, SIZE, World, name};
 use super::bucket::{self, LockSettings};
-use super::folders::{count_pinned, forget_bucket, prepare_move};
+use super::folders::{
+    count_pinned, forget_bucket, keep_bucket_if_used, prepare_bucket_deletion, prepare_move,
+};
 use super::lifecycle::{self, Expiration, Filter, Lifecycle, Noncurrent, Rule, TAGS_ATTRIBUTE};
 use super::object_lock::{self, Edit, VersionKey};
 use super::object_version::{Mode, Protection, Retention, Versioning};
@@ -319,6 +321,27 @@ fn a_locked_version_outlasts_everything_until_its_retention_ends() {
     world.sweep_after(HOUR);
     assert_eq!(world.records("history/versions/"), 0);
     world.run(forget_bucket(name("b/"))).unwrap();
+}
+
+#[test]
+fn a_bucket_keeps_its_lock_until_it_is_deleted_and_if_an_object_arrives_meanwhile() {
+    let mut world = World::new(0);
+    world.version("b/", true);
+    world.run(prepare_bucket_deletion(name("b/"))).unwrap();
+    let settings = world.run(forget_bucket(name("b/"))).unwrap();
+    assert!(settings.lock.is_some(), "the first step has removed the lock");
+    world.run(keep_bucket_if_used(name("b/"), settings)).unwrap();
+    assert_eq!(world.run(forget_bucket(name("b/"))), Ok(bucket::Bucket::default()));
+
+    world.put("b/late");
+    assert_eq!(
+        refusal(world.run(keep_bucket_if_used(name("b/"), settings))),
+        Refused::HasVersions(name("b/late"))
+    );
+    let unlock = bucket::change(name("b/"), |bucket| bucket.lock = None);
+    let is_locked = bucket::change(name("b/"), move |bucket| assert_eq!(*bucket, settings));
+    world.run(is_locked).unwrap();
+    assert_eq!(refusal(world.run(unlock)), Refused::LockNeedsVersioning(name("b/")));
 }
 
 #[test]
