@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 use futures::StreamExt as _;
 use indicatif::ProgressBar;
-use kepler_protocol::api::Receipt;
+use kepler_protocol::api::{Receipt, Replicas};
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::name::Name;
 use walkdir::WalkDir;
@@ -324,13 +324,21 @@ pub fn describe(receipt: &Receipt) -> String {
         receipt.cid,
         receipt.name,
         size(receipt.size),
-        list(&replicas.nodes)
+        holders(replicas)
     );
     for queued in &replicas.queued {
         text.push_str(&format!("; {} still queued for {}", count(queued.chunks, "chunk"), queued.node));
     }
     text.push(')');
     text
+}
+
+/// The nodes of a receipt. In a larger cluster each chunk has its own owners, so they can be more than its copies or shards.
+fn holders(replicas: &Replicas) -> String {
+    let pieces =
+        replicas.coded.and_then(|form| form.scheme()).map_or(replicas.wanted, |scheme| scheme.width());
+    let spread = if replicas.nodes.len() > pieces { "nodes that vary by chunk: " } else { "" };
+    format!("{spread}{}", list(&replicas.nodes))
 }
 
 #[cfg(test)]
@@ -342,6 +350,18 @@ mod tests {
         let found = found(sources, Some(target), recursive)?;
         assert!(found.bad.is_empty(), "{:?}", found.bad);
         Ok(found.jobs.into_iter().map(|job| job.name.to_string()).collect())
+    }
+
+    #[test]
+    fn a_receipt_explains_why_it_lists_more_nodes_than_copies() {
+        let described = |nodes: &[&str], coded: Option<&str>| {
+            let replicas =
+                serde_json::json!({"wanted": 3, "acked": 3, "nodes": nodes, "queued": [], "coded": coded});
+            holders(&serde_json::from_value(replicas).unwrap())
+        };
+        assert_eq!(described(&["a", "b", "c"], None), "a, b, c");
+        assert_eq!(described(&["a", "b", "c", "d"], None), "nodes that vary by chunk: a, b, c, d");
+        assert_eq!(described(&["a", "b", "c", "d", "e", "f"], Some("4+2")), "a, b, c, d, e, f");
     }
 
     fn found(sources: &[&Path], target: Option<&str>, recursive: bool) -> Result<Jobs> {
