@@ -26,12 +26,14 @@ pub async fn status(client: &Client, output: &Output) -> Result<()> {
         }
         let rows = cluster.members.iter().map(|m| {
             let share = format!("{:.1} %", m.share * 100.0);
+            // The API says 0 for a member that has not answered since this node started.
+            let is_unknown = m.used == 0 && m.link.is_none() && m.id != status.id;
             let [round_trip, send, receive] = m.link.unwrap_or_default().columns();
             [
                 m.id.to_string(),
                 word(&m.status),
                 share,
-                size(m.used),
+                if is_unknown { "-".to_owned() } else { size(m.used) },
                 m.version.clone(),
                 path(m),
                 round_trip,

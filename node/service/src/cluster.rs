@@ -14,6 +14,7 @@ use kepler_base::clock::wall_clock;
 use kepler_chunks::health::Facts;
 use kepler_chunks::{health, space};
 use kepler_members::replica::{Operator, OperatorRefused};
+use kepler_net::swarm::Service;
 use kepler_replication::catalog::{CatalogHandle, CommandError};
 use kepler_replication::{Handles, RosterStatus, replicator};
 use kepler_types::node_id::NodeId;
@@ -44,6 +45,9 @@ const RECORDERS: usize = 1;
 
 /// How long gossip has to report when it last heard each member.
 const HEARD_WITHIN: Duration = Duration::from_millis(500);
+
+/// The most members that a request for the cluster's state asks what they store.
+const REFRESHED_AT_ONCE: usize = 16;
 
 /// How often a clock that is not set is read again.
 const READ_CLOCK_EVERY: Duration = Duration::from_secs(1);
@@ -112,6 +116,28 @@ impl Cluster {
         entry.load = load.unwrap_or(entry.load);
     }
 
+    /// Asks a member what it stores, and notes the answer. Returns whether there was one.
+    pub async fn refresh_load(&self, node: NodeId, within: Duration) -> bool {
+        let Handles { me, store, swarm, .. } = &self.handles;
+        let load = if node == *me {
+            store.space().load().await.ok()
+        } else {
+            let answer = swarm.call(node, Service::Load, Default::default(), within).await;
+            answer.ok().and_then(|body| minicbor::decode::<Load>(&body).ok())
+        };
+        load.inspect(|load| self.heard_from(node, Some(*load))).is_some()
+    }
+
+    /// Asks the members that would be shown as empty. A new or replaced one fills up long before the next periodic question.
+    async fn refresh_empty_loads(&self) {
+        let is_empty = |node: &NodeId| self.heard.lock().get(node).is_none_or(|heard| heard.load.used == 0);
+        let view = self.view();
+        let up = view.members().filter(|member| matches!(member.state, State::Alive | State::Joining));
+        let empty: Vec<NodeId> =
+            up.map(|member| member.id).filter(is_empty).take(REFRESHED_AT_ONCE).collect();
+        futures::future::join_all(empty.into_iter().map(|node| self.refresh_load(node, HEARD_WITHIN))).await;
+    }
+
     /// Forgets what was heard from nodes that are no longer members.
     pub fn forget_strangers(&self, view: &View) {
         let mut heard = self.heard.lock();
@@ -121,7 +147,9 @@ impl Cluster {
     /// The members and the roster.
     pub(crate) async fn members(&self) -> api::Cluster {
         // How long ago each member's last datagram arrived, if gossip answers quickly.
-        let lately = tokio::time::timeout(HEARD_WITHIN, self.handles.gossip.heard()).await;
+        let lately = tokio::time::timeout(HEARD_WITHIN, self.handles.gossip.heard());
+        let (lately, _) =
+            tokio::join!(lately, tokio::time::timeout(HEARD_WITHIN, self.refresh_empty_loads()));
         let lately = lately.ok().and_then(Result::ok).unwrap_or_default();
         let roster_status = &*self.handles.roster_status.borrow();
         let view = self.view();

@@ -3,16 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use kepler_api::LinkPath;
 use kepler_base::telemetry::{CipherLabels, PathLabels};
 use kepler_members::swim;
-use kepler_net::swarm;
 use kepler_replication::Handles;
 use kepler_replication::catalog::CatalogHandle;
 use kepler_service::Cluster;
 use kepler_types::node_id::NodeId;
-use kepler_types::wire::Load;
 
 use super::disks::DiskMetrics;
 use super::link_metrics::LinkMetrics;
@@ -29,12 +26,10 @@ const MEASURE_EVERY: Duration = Duration::from_secs(5);
 /// Keeps what people are told of the members current: asks a few at a time, so that the cost does not
 /// grow with the cluster, only the age of what is shown.
 pub(super) async fn loads(handles: Handles, cluster: Arc<Cluster>) {
-    let Handles { me, store, swarm, view, tasks, .. } = handles;
+    let Handles { me, swarm, view, tasks, .. } = handles;
     let mut last = me;
     loop {
-        if let Ok(load) = store.space().load().await {
-            cluster.heard_from(me, Some(load));
-        }
+        cluster.refresh_load(me, LOAD_WITHIN).await;
         let now = view.borrow().clone();
         cluster.forget_strangers(&now);
         swarm.links().retain(|node| now.member(node).is_some());
@@ -42,10 +37,7 @@ pub(super) async fn loads(handles: Handles, cluster: Arc<Cluster>) {
         let asked = following(reachable.collect(), last, LOADS_AT_ONCE);
         last = asked.last().copied().unwrap_or(last);
         futures::future::join_all(asked.into_iter().map(async |node| {
-            let answer = swarm.call(node, swarm::Service::Load, Bytes::new(), LOAD_WITHIN).await;
-            let load = answer.ok().and_then(|body| minicbor::decode::<Load>(&body).ok());
-            if load.is_some() {
-                cluster.heard_from(node, load);
+            if cluster.refresh_load(node, LOAD_WITHIN).await {
                 // Measures the round trip.
                 swarm.ping(node, LOAD_WITHIN).await;
             }
