@@ -8,6 +8,7 @@
 //! | [`codec`] | the bytes of the shards |
 //! | [`stripe`] | how many lost nodes a stripe survives, which owner or stand-in keeps which index, and what is left to do |
 //! | [`placement`] | whether a write is stored as shards or falls back to copies |
+//! | [`reference`](mod@reference) | whether a move or copy can use a stripe that lacks shards |
 //! | [`retrieval`] | which pieces a reader asks for, and when it decodes |
 //! | [`forecast`] | what a change of the redundancy would cost, and whether it fits |
 //! | [`conversion`] | whether such a change is complete |
@@ -20,6 +21,7 @@ pub mod conversion;
 pub mod forecast;
 pub mod inspection;
 pub mod placement;
+pub mod reference;
 pub mod retrieval;
 pub mod stripe;
 

@@ -2,13 +2,14 @@
 //!
 //! In a cluster that has been coded, a chunk may be stored in any form. The forms are tried one after another, the cluster's
 //! present one first. Conversion carries a reference over, because a piece is released only after its successors have it.
+//! If no form is complete enough, k shards will do ([`reference`](mod@reference)).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use kepler_api::Durability;
-use kepler_chunks::coding::is_codable;
 use kepler_chunks::coding::placement::{Outcome, Placement, Transmit};
+use kepler_chunks::coding::{is_codable, reference};
 use kepler_chunks::quorum;
 use kepler_chunks::quorum::Config;
 use kepler_types::chunk::ChunkId;
@@ -47,7 +48,10 @@ impl Chunks {
         }
         let mut referring = Referring { chunks: self, dot, durability, silent: BTreeSet::new() };
         let mut referred: Vec<Option<Placed>> = vec![None; leaves.len()];
-        for form in forms {
+        let incomplete = forms.iter().filter(|form| form.scheme().is_some()).map(|form| (*form, false));
+        let attempts: Vec<(Redundancy, bool)> =
+            forms.iter().map(|form| (*form, true)).chain(incomplete).collect();
+        for (form, is_complete) in attempts {
             let may_have =
                 |(id, size): (ChunkId, usize)| form.scheme().is_none() || is_codable(&id, size as u64);
             let open: Vec<usize> =
@@ -58,7 +62,8 @@ impl Chunks {
             let ids: Vec<ChunkId> = open.iter().map(|at| leaves[*at].0).collect();
             let found = match form {
                 Redundancy::Copies => referring.copies(&ids).await,
-                Redundancy::Coded(scheme) => referring.shards(&ids, scheme).await,
+                Redundancy::Coded(scheme) if is_complete => referring.shards(&ids, scheme).await,
+                Redundancy::Coded(scheme) => referring.remaining_shards(&ids, scheme).await,
             };
             open.into_iter().zip(found).for_each(|(at, placed)| referred[at] = placed);
         }
@@ -185,5 +190,34 @@ impl Referring<'_> {
             Outcome::Copies => None,
         };
         placements.iter().map(placed).collect()
+    }
+
+    /// A chunk counts if k of its shards take the reference, on whichever members they are.
+    async fn remaining_shards(&mut self, ids: &[ChunkId], scheme: Scheme) -> Vec<Option<Placed>> {
+        let Self { chunks, dot, durability, .. } = *self;
+        let copies = chunks.handles.roster_status.borrow().roster().map_or(1, |roster| roster.copies());
+        let view = chunks.view();
+        let mut asked: BTreeMap<NodeId, Vec<usize>> = BTreeMap::new();
+        for (at, id) in ids.iter().enumerate() {
+            let candidates = reference::candidates(&view, id, scheme, copies, durability);
+            for node in candidates.into_iter().filter(|node| !self.silent.contains(node)) {
+                asked.entry(node).or_default().push(at);
+            }
+        }
+        let asking = asked.into_iter().map(async |(node, places)| {
+            let ids = places.iter().map(|at| ids[*at]).collect();
+            (node, places, chunks.refer_shards_at(node, ids, scheme, dot).await)
+        });
+        let mut referred = vec![Vec::new(); ids.len()];
+        for (node, places, shards) in join_all(asking).await {
+            self.silent.extend(shards.is_none().then_some(node));
+            for (at, shards) in places.into_iter().zip(shards.unwrap_or_default()) {
+                referred[at].push((node, shards));
+            }
+        }
+        let placed = |(id, referred): (&ChunkId, Vec<_>)| {
+            Some(chunks.note_coded(*id, scheme, &reference::holders(*id, scheme, &referred)?))
+        };
+        ids.iter().zip(referred).map(placed).collect()
     }
 }
