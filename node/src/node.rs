@@ -288,6 +288,7 @@ impl Disk {
             chunk_dirs: config.node.chunk_dirs.clone(),
             min_free: config.storage.min_free,
             capacity: config.node.capacity,
+            repair_delay: config.timing.repair_delay,
             node: config.node.id,
         };
         let (store, opened) = tokio::task::spawn_blocking(move || Store::open(settings))

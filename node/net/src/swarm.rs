@@ -75,8 +75,8 @@ pub const MAX_BODY_BYTES: usize = kepler_types::wire::MAX_CALL_BYTES;
 /// Why a node does not take or give a chunk, by its number on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum Refusal {
-    /// The disk is at its reserve.
-    #[error("its disk is full")]
+    /// The disk is at its reserve, or the node at its `CAPACITY`.
+    #[error("its disk is full or its CAPACITY used up")]
     DiskFull = 1,
     /// It has too much to do at the moment.
     #[error("it is busy")]
@@ -158,6 +158,14 @@ pub trait ChunkStore: Send + Sync + 'static {
     /// # Errors
     /// Whatever speaks against it before a byte was sent; the peer is told.
     async fn receive(&self, id: ChunkId, size: u64) -> Result<Box<dyn Incoming>, Refusal>;
+
+    /// Like [`ChunkStore::receive`], for background traffic.
+    ///
+    /// # Errors
+    /// The same.
+    async fn receive_in_background(&self, id: ChunkId, size: u64) -> Result<Box<dyn Incoming>, Refusal> {
+        self.receive(id, size).await
+    }
 
     /// Adds references to a chunk if it is here and intact (its file is hashed again), and says whether.
     ///

@@ -116,7 +116,7 @@ pub enum PlaceError {
         links: String,
     },
     /// There were enough nodes, but their disks are full, or they hold all that they offer.
-    #[error("the nodes that should store it have no free space")]
+    #[error("the nodes that should store it have full disks or have used up their CAPACITY")]
     NoRoom,
     /// This node's own copy failed, and that is why.
     #[error(transparent)]

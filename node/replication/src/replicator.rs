@@ -355,7 +355,8 @@ impl Driver {
     }
 
     async fn tidy(&mut self) {
-        let health = self.health().await;
+        let mut health = self.health().await;
+        health.count_awaited();
         self.teller.measure(&health);
         if let Err(error) = self.handles.store.release().forget_promises().await {
             debug!(%error, "could not remove expired promises");

@@ -224,6 +224,8 @@ impl Cluster {
         let usage = self.handles.store.space().usage().await.map_err(|e| ReadError::Store(e.into()))?;
         let queue = self.handles.store.queue().status().await.map_err(|e| ReadError::Store(e.into()))?;
         let waiting_for = self.readiness().err();
+        let mut healing = self.responder.own_health().await;
+        healing.iter_mut().for_each(api::NodeHealth::count_awaited);
         Ok(api::NodeStatus {
             id: self.handles.me,
             version: kepler_build_info::VERSION.to_owned(),
@@ -248,7 +250,7 @@ impl Cluster {
             },
             files: usage.files,
             transfers: self.handles.swarm.stats().in_flight as u64,
-            healing: self.responder.own_health().await,
+            healing,
             bandwidth: self.handles.swarm.throttle().bandwidth(),
         })
     }

@@ -231,7 +231,7 @@ pub enum WriteError {
         capacity: u64,
     },
     /// The members that should store it are full.
-    #[error("the nodes that should store it have no free space")]
+    #[error("the nodes that should store it have full disks or have used up their CAPACITY")]
     NoRoom,
     /// The locks in one top-level folder have reached their size limit.
     #[error("there are too many locks in this top-level folder")]

@@ -50,6 +50,9 @@ async fn work(disks: Disks, replicator: replicator::Handle) {
     while disks.has_several() {
         match disks.work().await {
             Ok(worked) => {
+                for id in worked.unreadable {
+                    replicator.report_bad(id).await;
+                }
                 if worked.holdings_changed {
                     replicator.report_disk_change().await;
                 }

@@ -101,6 +101,12 @@ impl PeerStore {
         if self.replicator.takes_copies() { Ok(()) } else { Err(Refusal::Leaving) }
     }
 
+    /// The chunks, for a piece that comes as background traffic.
+    fn for_repair(&self, piece: &ChunkId) -> Result<store::StoredChunks, Refusal> {
+        self.stays()?;
+        self.store.chunks().for_repair(piece).map_err(|store::AwaitsDisk| Refusal::Busy)
+    }
+
     /// Sets a rotten copy aside, and has the replicator bring another.
     async fn set_aside(&self, id: ChunkId, corrupt: &impl std::fmt::Display) -> Result<(), Refusal> {
         warn!(chunk = %id, error = %corrupt, "quarantining chunk");
@@ -116,6 +122,15 @@ impl swarm::ChunkStore for PeerStore {
     async fn receive(&self, id: ChunkId, size: u64) -> Result<Box<dyn swarm::Incoming>, Refusal> {
         self.stays()?;
         let incoming = self.store.chunks().receive(id, size).await.map_err(refuse)?;
+        Ok(Box::new(Arriving { incoming, store: self.clone() }))
+    }
+
+    async fn receive_in_background(
+        &self,
+        id: ChunkId,
+        size: u64,
+    ) -> Result<Box<dyn swarm::Incoming>, Refusal> {
+        let incoming = self.for_repair(&id)?.receive(id, size).await.map_err(refuse)?;
         Ok(Box::new(Arriving { incoming, store: self.clone() }))
     }
 
@@ -214,8 +229,9 @@ impl swarm::ChunkStore for PeerStore {
     }
 
     async fn store_all(&self, pack: Vec<store::Entry>) -> Result<Vec<bool>, Refusal> {
-        self.stays()?;
-        let stored = self.store.chunks().put_all(pack).await;
+        // Packs are background traffic, and hold only whole chunks.
+        let Some(first) = pack.first() else { return Ok(Vec::new()) };
+        let stored = self.for_repair(&first.chunk.id())?.put_all(pack).await;
         Ok(stored.into_iter().map(|stored| stored.map_err(refuse).is_ok()).collect())
     }
 

@@ -34,6 +34,7 @@ async fn measure(dir: &std::path::Path, clients: u64, time: Duration, size: usiz
         data_dir: dir.join("data"),
         chunk_dirs: Vec::new(),
         min_free: 0,
+        repair_delay: Duration::from_secs(30),
         capacity: None,
         node: "bench".parse().expect("a valid id"),
     };

@@ -54,6 +54,9 @@ const DISK_SLOTS: usize = 32;
 /// How often a stalled disk is asked again for its files.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(500);
 
+/// Files that are looked up in one turn on a disk. Many seeks in one turn would look like an operation that hangs.
+const LOOKED_UP_AT_ONCE: usize = 64;
+
 /// The number of locks that serialize operations on one chunk's file. Different chunks rarely share one.
 const STRIPES: usize = 1_024;
 
@@ -324,8 +327,13 @@ impl Blobs {
     /// Those of these chunks whose file exists. A stalled disk is awaited, without a slot, until it responds or has failed.
     pub async fn files_present(self: &Arc<Self>, files: Vec<(ChunkId, DiskId)>) -> HashSet<ChunkId> {
         let mut present = HashSet::new();
-        for (disk, ids) in by_disk(files) {
-            let ids: Arc<[ChunkId]> = ids.into();
+        let disks = by_disk(files);
+        let batches = |(disk, ids): (&DiskId, &Vec<ChunkId>)| -> Vec<(DiskId, Arc<[ChunkId]>)> {
+            let most = if *disk == DiskId::DATA_DIR { ids.len() } else { LOOKED_UP_AT_ONCE };
+            ids.chunks(most).map(|ids| (*disk, ids.into())).collect()
+        };
+        let batches: Vec<_> = disks.iter().flat_map(batches).collect();
+        for (disk, ids) in batches {
             loop {
                 let (this, ids) = (self.clone(), ids.clone());
                 if let Ok(found) = self.run(move || this.present_on(disk, &ids)).await {

@@ -8,6 +8,7 @@
 
 mod caching;
 mod incoming;
+mod repair;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -26,6 +27,7 @@ use tracing::warn;
 
 use self::caching::Caching;
 pub use self::incoming::Incoming;
+pub use self::repair::AwaitsDisk;
 use crate::blobs;
 use crate::blobs::{Blobs, Sink, Stored, Written, stored};
 use crate::columns::{all, chunk_at, forget_chunk, one, saturate, time_at, unsigned_at};

@@ -4,9 +4,10 @@
 //! again. Invariants:
 //!
 //! - A disk that cannot be read loses its rows, but its chunks keep their references. To all other parts they are then chunks
-//!   that have to be fetched again, like quarantined ones.
+//!   that have to be fetched again, like quarantined ones, once the repair delay is over.
 //! - A disk is scanned at each start and whenever it comes back (`scan`), so no file stays without a row for ever.
-//! - A file is removed only after the row that places its chunk elsewhere is committed (`drain`, `scan`).
+//! - A file is removed only after the chunk's other file was read and verified, and the row that names that one is committed
+//!   (`drain`, `scan`).
 
 mod drain;
 pub(crate) mod gate;
@@ -17,6 +18,7 @@ pub(crate) mod watch;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use kepler_api::{DiskAction, DiskId, DiskRequest, DiskState, DiskStatus};
 use kepler_chunks::disks;
@@ -34,7 +36,6 @@ use crate::columns::{all, chunk_at, forget_chunk, saturate, unsigned_at};
 use crate::database::Database;
 use crate::error::{DatabaseError, DiskCommandError, WriteError};
 use crate::references::References;
-use crate::scrub::Scrubber;
 use crate::space::Space;
 use crate::threads::blocking;
 
@@ -49,12 +50,14 @@ struct Stock {
 }
 
 /// The result of one step of [`Disks::work`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Worked {
     /// The next step can follow at once.
     pub has_more: bool,
     /// Chunks were found or lost, so the replicator should look again.
     pub holdings_changed: bool,
+    /// Chunks that were to be moved and could not be read. They stay until the replicator has replaced them.
+    pub unreadable: Vec<ChunkId>,
 }
 
 /// The disks of this node; cheap to clone.
@@ -66,13 +69,22 @@ pub struct Disks {
     pub(crate) space: Space,
     pub(crate) chunks: StoredChunks,
     pub(crate) references: References,
-    pub(crate) scrubber: Scrubber,
 }
 
 impl Disks {
     /// Whether there is any disk or listed folder beside the data directory.
     pub fn has_several(&self) -> bool {
         !self.watch.report().conditions.is_empty()
+    }
+
+    /// Whether a disk that is not drained cannot be read or written. The node then has less space than it is meant to.
+    pub fn has_outage(&self) -> bool {
+        self.blobs.disks().has_outage()
+    }
+
+    /// How much longer repair waits for a disk that cannot be read, or for its scan; `None` if it does not wait.
+    pub fn repair_wait(&self) -> Option<Duration> {
+        self.blobs.disks().repair_wait()
     }
 
     /// The default `CAPACITY`.
@@ -115,7 +127,7 @@ impl Disks {
                 }
             }
             if dropped > 0 {
-                warn!(%disk, chunks = dropped, "refetching the chunks of a disk that cannot be read");
+                warn!(%disk, chunks = dropped, "a disk cannot be read: its chunks are fetched again after the repair delay");
                 // A command may have brought it back meanwhile.
                 self.blobs.disks().update(disk, |state| state.needs_scan = true);
                 has_changed = true;
@@ -131,11 +143,19 @@ impl Disks {
     pub async fn work(&self) -> anyhow::Result<Worked> {
         let mut worked = Worked::default();
         for disk in self.blobs.disks().all() {
-            if disk.update(|state| state.condition.is_readable() && std::mem::take(&mut state.needs_scan)) {
+            // A scan that hangs would hold up the work on all disks.
+            if !disk.has_hung_operation()
+                && disk.update(|state| state.condition.is_readable() && std::mem::take(&mut state.needs_scan))
+            {
                 let (this, scanned) = (self.clone(), disk.clone());
                 let found = blocking(move || this.scan(&scanned)).await;
                 worked.holdings_changed |=
                     found.inspect_err(|_| disk.update(|state| state.needs_scan = true))? > 0;
+                disk.update(|state| {
+                    if !state.needs_scan {
+                        state.outage.handle_scan()
+                    }
+                });
                 if worked.holdings_changed {
                     return Ok(Worked { has_more: true, ..worked });
                 }
@@ -230,7 +250,7 @@ impl Disks {
             }
             (DiskAction::Drain, Some(id)) => {
                 self.check_drain(id).await?;
-                self.blobs.disks().update(id, |state| state.stalled = None);
+                self.blobs.disks().update(id, |state| (state.stalled, state.pass) = Default::default());
                 blocking(move || watch.set_role(id, Role::Draining, |role| role == Role::InUse)).await?;
             }
             (DiskAction::Resume, Some(id)) => {
@@ -258,16 +278,23 @@ fn stock_of_data_dir(db: &Connection) -> rusqlite::Result<Stock> {
         .query_row([], |row| Ok(Stock { chunks: unsigned_at(row, 0)?, bytes: unsigned_at(row, 1)? }))
 }
 
-/// Some of the chunks on a disk other than the data directory, without those that are being deleted.
-fn chunks_on(db: &Connection, disk: DiskId, limit: usize) -> Result<Vec<ChunkId>, DatabaseError> {
+/// The chunks after `after` on a disk other than the data directory, without those that are being deleted.
+fn chunks_on(
+    db: &Connection,
+    disk: DiskId,
+    after: Option<ChunkId>,
+    limit: usize,
+) -> Result<Vec<ChunkId>, DatabaseError> {
     // SQLite uses the partial index only if the query repeats its condition.
-    let sql = "SELECT id FROM chunks WHERE disk > 0 AND disk = ?1 AND gone = 0 LIMIT ?2";
-    all(db, sql, params![disk.0, saturate(limit)], |row| chunk_at(row, 0))
+    let sql = "SELECT id FROM chunks INDEXED BY chunks_on_disks
+         WHERE disk > 0 AND disk = ?1 AND id > ?2 AND gone = 0 ORDER BY id LIMIT ?3";
+    let after = after.map_or_else(String::new, |id| id.to_string());
+    all(db, sql, params![disk.0, after, saturate(limit)], |row| chunk_at(row, 0))
 }
 
 /// Drops some rows of a disk, and returns how many.
 fn drop_rows(db: &Connection, disk: DiskId) -> Result<usize, DatabaseError> {
-    let ids = chunks_on(db, disk, DROPPED_AT_ONCE)?;
+    let ids = chunks_on(db, disk, None, DROPPED_AT_ONCE)?;
     for id in &ids {
         forget_lost(db, id)?;
         ["surplus", "unreferenced"].iter().try_for_each(|table| forget_chunk(db, table, id))?;

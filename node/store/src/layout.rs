@@ -134,6 +134,14 @@ pub(crate) fn remove_temporary_files(folder: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// Opens a file for reading without updating its access time, which would wake an idle disk. Only its owner may do so.
+pub(crate) fn open_without_atime(path: &Path) -> io::Result<File> {
+    match OpenOptions::new().read(true).custom_flags(libc::O_NOATIME).open(path) {
+        Err(error) if error.raw_os_error() == Some(libc::EPERM) => File::open(path),
+        opened => opened,
+    }
+}
+
 /// Creates or replaces a small file, durably and atomically.
 ///
 /// # Errors

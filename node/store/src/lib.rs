@@ -71,7 +71,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
 pub use self::catalog::{CatalogTables, HistoryPage, Listed, NameHistory, Page, PastUsage, Select};
-pub use self::chunks::{Held, Incoming, StoredChunks};
+pub use self::chunks::{AwaitsDisk, Held, Incoming, StoredChunks};
 pub use self::cluster::ClusterState;
 pub use self::database::Database;
 pub use self::disks::{Disks, Worked};
@@ -130,7 +130,6 @@ impl Store {
             space: space.clone(),
             chunks: chunks.clone(),
             references: references.clone(),
-            scrubber: scrubber.clone(),
         };
         // Several disks are scanned after every start.
         if was_unclean && !blobs.disks().has_others() {

@@ -46,6 +46,8 @@ pub struct Config {
     pub min_free: u64,
     /// Bytes of chunks held at most: one more is refused. Without it only the disk is a limit.
     pub capacity: Option<u64>,
+    /// How long repair waits for a disk that cannot be read.
+    pub repair_delay: Duration,
     /// Whose directory it is.
     pub node: NodeId,
 }
@@ -97,7 +99,7 @@ pub(crate) fn directory(config: Config, meters: &Meters) -> Result<Directory, Op
     let suspect = layout.suspect().exists().then(|| "it was found damaged while in use".to_owned());
     let disks = Arc::new(DiskSet::new(layout.clone()));
     let blobs = Arc::new(Blobs::new(layout.clone(), disks.clone(), meters.sync_seconds.clone()));
-    let watch = Arc::new(DiskWatch::new(layout.clone(), config.node, disks.clone()));
+    let watch = Arc::new(DiskWatch::new(layout.clone(), config.node, disks.clone(), config.repair_delay));
     let taken =
         take_over(&config, &layout, &blobs, &watch, noted, suspect).or_else(|error| {
             match damage(&error) {

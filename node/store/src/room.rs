@@ -35,6 +35,9 @@ const BALLAST_BYTES: u64 = 16 << 20;
 /// The free space that restoring the ballast needs.
 pub(crate) const ENOUGH_BYTES: u64 = 2 * BALLAST_BYTES;
 
+// Repair stops before the database would have to give its ballast up for good.
+const _: () = assert!(kepler_chunks::disks::reserve::DATABASE_BYTES >= ENOUGH_BYTES);
+
 /// How much room the database has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Room {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use kepler_base::machine;
 use kepler_chunks::disks;
+use kepler_chunks::disks::reserve::{Floor, WriteClass};
 use kepler_chunks::disks::{LITTLE, Volume};
 use kepler_types::chunk::ChunkId;
 use kepler_types::wire::Load;
@@ -36,13 +37,15 @@ pub struct Usage {
     pub reserve: u64,
     /// Bytes of those disks.
     pub capacity: u64,
+    /// Whether `CAPACITY` limits the free space, and not the disks.
+    pub is_capped: bool,
 }
 
 impl Usage {
     /// Limits the free space to the bytes `left` below `CAPACITY`, which needs no reserve.
     fn limited(self, left: Option<u64>) -> Self {
         match left {
-            Some(left) if left < self.room() => Self { free: left, reserve: 0, ..self },
+            Some(left) if left < self.room() => Self { free: left, reserve: 0, is_capped: true, ..self },
             _ => self,
         }
     }
@@ -72,6 +75,8 @@ pub struct Space {
     /// `MIN_FREE_MB`, in bytes.
     min_free: u64,
     capacity: Capacity,
+    /// For which writes this clone checks the space.
+    class: WriteClass,
 }
 
 impl Space {
@@ -83,7 +88,17 @@ impl Space {
         min_free: u64,
         capacity: Capacity,
     ) -> Self {
-        Self { db, root: Arc::new(root), disks, file_system, min_free, capacity }
+        Self { db, root: Arc::new(root), disks, file_system, min_free, capacity, class: WriteClass::Client }
+    }
+
+    /// The same space as writes of another class may use it.
+    pub(crate) fn for_class(&self, class: WriteClass) -> Self {
+        Self { class, ..self.clone() }
+    }
+
+    /// The same space as background work may use it without the reserve.
+    pub(crate) fn outside_reserve(&self) -> Self {
+        self.for_class(if self.disks.has_outage() { WriteClass::Copy } else { WriteClass::Client })
     }
 
     /// `CAPACITY`, if it is set.
@@ -110,7 +125,7 @@ impl Space {
             Ok(totals.query_row([], |row| {
                 let (chunks, bytes, files) =
                     (unsigned_at(row, 0)?, unsigned_at(row, 1)?, unsigned_at(row, 2)?);
-                Ok(Usage { chunks, bytes, files, free, reserve, capacity })
+                Ok(Usage { chunks, bytes, files, free, reserve, capacity, is_capped: false })
             })?)
         });
         Ok(usage.await?.limited(self.capacity.left()))
@@ -160,6 +175,14 @@ impl Space {
         }
     }
 
+    /// What a piece of `bytes` has to leave on each disk, if the data directory is as measured.
+    fn floor(&self, data_dir: Volume, bytes: u64) -> Floor {
+        // A database that is short of room gets all of the reserve.
+        let class = if self.db.room() == Room::Enough { self.class } else { WriteClass::Client };
+        let disks: Vec<Volume> = self.other_volumes().chain([data_dir]).collect();
+        Floor::of(class, self.reserve(), self.disks.has_outage(), &disks, bytes)
+    }
+
     /// Takes room within `CAPACITY` for a chunk's file.
     pub(crate) fn reserve_file(&self, bytes: u64) -> Result<Arriving, WriteError> {
         self.capacity.reserve(bytes)
@@ -177,8 +200,9 @@ impl Space {
             self.check_reserve(bytes)?;
             return write(self.disks.data_dir().claim().expect("the data directory always takes chunks"));
         }
-        let reserve = self.reserve();
-        let (mut trusted, mut suspect) = (vec![(self.disks.data_dir().clone(), self.measure()?)], Vec::new());
+        let data_dir = self.measure()?;
+        let floor = self.floor(data_dir, bytes);
+        let (mut trusted, mut suspect) = (vec![(self.disks.data_dir().clone(), data_dir)], Vec::new());
         for disk in self.disks.others() {
             match disk.state() {
                 state if !state.takes_chunks() => {}
@@ -186,12 +210,13 @@ impl Space {
                 state => trusted.push((disk, state.volume)),
             }
         }
-        let free = trusted.iter().map(|(_, volume)| volume.free).max().unwrap_or(0);
-        let mut failure = WriteError::DiskFull { free, reserve };
+        let best =
+            trusted.iter().map(|(_, volume)| *volume).max_by_key(|volume| volume.free).unwrap_or(data_dir);
+        let mut failure = WriteError::DiskFull { free: best.free, reserve: floor.on(best.size) };
         for mut candidates in [trusted, suspect] {
             loop {
-                let volumes: Vec<Volume> = candidates.iter().map(|(_, volume)| *volume).collect();
-                let Some(chosen) = disks::choose(&volumes, reserve, id, bytes) else { break };
+                let volumes: Vec<Volume> = candidates.iter().map(|(_, volume)| floor.above(volume)).collect();
+                let Some(chosen) = disks::choose(&volumes, 0, id, bytes) else { break };
                 let disk = candidates.swap_remove(chosen).0;
                 let _turn = match disk.enter() {
                     Ok(turn) => turn,
@@ -201,7 +226,7 @@ impl Space {
                         continue;
                     }
                 };
-                let Some(claim) = self.claim(&disk, bytes) else { continue };
+                let Some(claim) = self.claim(&disk, floor, bytes) else { continue };
                 match write(claim) {
                     Err(error @ (WriteError::Io(_) | WriteError::DiskFull { .. })) => failure = error,
                     written => return written,
@@ -212,24 +237,27 @@ impl Space {
     }
 
     /// Claims a disk, if it is still mounted and still has the room that was last measured. Blocks.
-    fn claim(&self, disk: &Arc<Disk>, bytes: u64) -> Option<Claim> {
+    fn claim(&self, disk: &Arc<Disk>, floor: Floor, bytes: u64) -> Option<Claim> {
         let claim = disk.claim()?;
         if !disk.confirm_mounted() {
             return None;
         }
-        let (free, _) = space(&claim.layout.root).inspect_err(|_| disk.suspect()).ok()?;
+        let (free, size) = space(&claim.layout.root).inspect_err(|_| disk.suspect()).ok()?;
         disk.update(|state| state.volume.free = free);
-        (free >= self.reserve().saturating_add(bytes)).then_some(claim)
+        (free >= floor.on(size).saturating_add(bytes)).then_some(claim)
     }
 
     /// Whether a chunk that the data directory has no room for can get a file on another disk.
     pub(crate) fn has_room_elsewhere(&self, bytes: u64) -> bool {
-        self.db.room() == Room::Enough && self.other_volumes().any(|other| other.room(self.min_free) >= bytes)
+        // The data directory has no room, so it needs no measuring.
+        let floor = self.floor(Volume::default(), bytes);
+        self.db.room() == Room::Enough && self.other_volumes().any(|other| floor.above(&other).free >= bytes)
     }
 
-    /// Whether a chunk's file of this size would be taken now. Unlike [`Space::usage`], it leaves out the database's free pages.
+    /// Whether repair could store a chunk's file of this size now without the reserve. Unlike [`Space::usage`], it leaves out
+    /// the database's free pages.
     pub async fn has_room_for(&self, bytes: u64) -> bool {
-        let this = self.clone();
+        let this = self.outside_reserve();
         // Under a user quota only the database notices that the disk is full.
         self.db.room() == Room::Enough
             && self.capacity.left().is_none_or(|left| left >= bytes)
@@ -241,10 +269,10 @@ impl Space {
         self.capacity.hold(bytes)
     }
 
-    /// Fails if writing `bytes` would leave less than the reserve in the data directory.
+    /// Fails if writing `bytes` would leave less than its floor in the data directory.
     fn check_reserve(&self, bytes: u64) -> Result<(), WriteError> {
-        let free = self.measure()?.free;
-        let reserve = self.reserve();
+        let data_dir = self.measure()?;
+        let (free, reserve) = (data_dir.free, self.floor(data_dir, bytes).on(data_dir.size));
         if free < reserve.saturating_add(bytes) {
             return Err(WriteError::DiskFull { free, reserve });
         }

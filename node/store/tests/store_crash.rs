@@ -20,6 +20,7 @@ fn config(dir: &Path) -> Config {
         data_dir: dir.to_owned(),
         chunk_dirs: Vec::new(),
         min_free: 0,
+        repair_delay: std::time::Duration::from_secs(30),
         capacity: None,
         node: "node-a".parse().unwrap(),
     }

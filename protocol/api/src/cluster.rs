@@ -407,6 +407,29 @@ pub struct NodeHealth {
     #[cbor(default, skip_if = "Vec::is_empty")]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disks: Vec<crate::DiskStatus>,
+    /// Whether `CAPACITY` limits `room_left`, and not a disk. Sent between nodes only.
+    #[n(57)]
+    #[serde(skip)]
+    pub is_at_capacity: Option<bool>,
+    /// What the counts lack until [`NodeHealth::count_awaited`]. Sent between nodes only.
+    #[n(58)]
+    #[serde(skip)]
+    pub awaited: Option<Awaited>,
+}
+
+/// Chunks that lack a copy or shard only because an owner is away, and that repair leaves alone during its delay.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct Awaited {
+    /// Those of which this node is the first reachable owner.
+    #[n(0)]
+    pub chunks: u64,
+    /// Those of them that survive no further loss.
+    #[n(1)]
+    pub single_copy: u64,
+    /// The bytes of their pieces on the absent owners.
+    #[n(2)]
+    pub bytes: u64,
 }
 
 impl NodeHealth {
@@ -447,7 +470,19 @@ impl NodeHealth {
             relays: Vec::new(),
             lagging: Vec::new(),
             disks: Vec::new(),
+            is_at_capacity: None,
+            awaited: None,
         }
+    }
+
+    /// Adds the [`Awaited`] chunks to the counts, for display. Members send their counts without them, because the margin
+    /// already subtracts each absent member.
+    pub fn count_awaited(&mut self) {
+        let Some(awaited) = self.awaited else { return };
+        self.under_replicated = self.under_replicated.saturating_add(awaited.chunks);
+        self.single_copy = self.single_copy.saturating_add(awaited.single_copy);
+        let repair = self.repair.get_or_insert_default();
+        repair.lacking_bytes = repair.lacking_bytes.saturating_add(awaited.bytes);
     }
 }
 

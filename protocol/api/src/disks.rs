@@ -166,6 +166,11 @@ pub enum DiskAction {
     Forget,
 }
 
+/// The room above `MIN_FREE_MB` that a node aims to keep free of `capacity` bytes. With less, it evicts history.
+pub fn headroom(capacity: u64) -> u64 {
+    (capacity / 20).min(10 << 30)
+}
+
 /// What is the matter with a disk, and what follows from it or what to do; `None` if it is in normal use.
 pub fn describe_disk(node: NodeId, disk: &DiskStatus) -> Option<(String, String)> {
     let path = &disk.path;
@@ -189,11 +194,11 @@ pub fn describe_disk(node: NodeId, disk: &DiskStatus) -> Option<(String, String)
         ),
         (DiskState::Missing | DiskState::Failed, Some(_)) => (
             if disk.state == DiskState::Missing { "is missing" } else { "has failed" },
-            format!("its chunks are repaired from other nodes that have them. Bring it back, or {replace}, or {forget}"),
+            format!("after the repair delay its chunks are fetched from other nodes that have them. Bring it back, or {replace}, or {forget}"),
         ),
         (DiskState::Unlisted, _) => (
             "was taken out of CHUNK_DIRS without being drained",
-            format!("its chunks are repaired from other nodes that have them. List it again, or {forget}"),
+            format!("after the repair delay its chunks are fetched from other nodes that have them. List it again, or {forget}"),
         ),
         (DiskState::Refused, _) => ("is refused", "mount the right disk there, or correct CHUNK_DIRS".to_owned()),
         (DiskState::Unused, _) => ("is not in use", format!("take it out of CHUNK_DIRS, or {replace}")),

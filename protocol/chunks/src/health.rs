@@ -15,6 +15,7 @@
 //! A member counts as up if it answered the question, whatever the view says of it: that is what a
 //! client's request would meet.
 
+mod awaited;
 mod disks;
 mod hosts;
 mod margin;
@@ -70,7 +71,7 @@ pub fn successors(roster: Option<&Roster>, view: &View) -> BTreeSet<NodeId> {
 }
 
 /// Sums up what the members said, and says in a word how the cluster is.
-pub fn judge(facts: Facts<'_>, nodes: Vec<NodeHealth>) -> Health {
+pub fn judge(facts: Facts<'_>, mut nodes: Vec<NodeHealth>) -> Health {
     let mut findings = Findings::default();
     let sum = |count: fn(&NodeHealth) -> u64| nodes.iter().map(count).fold(0_u64, u64::saturating_add);
     let owners = facts.roster.map_or(1, Roster::replicas);
@@ -123,6 +124,7 @@ pub fn judge(facts: Facts<'_>, nodes: Vec<NodeHealth>) -> Health {
         disks::report(&nodes, health.missing > 0, &mut findings);
         work(&nodes, &health, &mut findings);
         network::report(&facts, &nodes, &mut findings);
+        awaited::report(&mut health, &mut nodes, &mut findings);
     }
     findings.conclude(Health { nodes, host_findings, ..health })
 }
@@ -361,9 +363,13 @@ fn work(nodes: &[NodeHealth], health: &Health, findings: &mut Findings) {
     );
     degraded_on(|n| n.paused, "repair is paused on", ": kepler repair --resume --all");
     let full = " is full: a chunk that does not fit there is written only if enough other members have \
-                room. Add a disk or a node, raise CAPACITY if it is set, or delete files with `kepler rm --purge`, \
-                which frees their space after GC_GRACE_SECS";
-    degraded_on(|n| n.room_left.is_some(), "the disk of", full);
+                room. Add a disk or a node, or delete files with `kepler rm --purge`, which frees their space after \
+                GC_GRACE_SECS";
+    degraded_on(|n| n.room_left.is_some() && n.is_at_capacity != Some(true), "the disk of", full);
+    let used_up = " is used up: a chunk that does not fit there is written only if enough other members have \
+                   room. Raise CAPACITY, add a node, or delete files with `kepler rm --purge`, which frees their \
+                   space after GC_GRACE_SECS";
+    degraded_on(|n| n.is_at_capacity == Some(true), "the CAPACITY of", used_up);
     degraded_on(|n| n.scrub.paused, "scrubbing is paused on", ": kepler scrub --resume --all");
     for (id, millis) in nodes.iter().filter_map(|n| Some((n.node, n.slow_commit_ms?))) {
         let reason = format!(

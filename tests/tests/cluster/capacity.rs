@@ -56,10 +56,7 @@ async fn nodes_hold_no_more_than_they_offer_and_go_on_with_another_one_or_after_
     ensure!(taken.len() >= 20, "only {} files were taken", taken.len());
     let full: Health = cluster.nodes[0].json("/v1/health").await?;
     ensure!(full.status != HealthStatus::Ok, "{full:?}");
-    ensure!(
-        full.reasons.iter().any(|why| why.contains("is full: a chunk that does not fit there")),
-        "{full:?}"
-    );
+    ensure!(full.reasons.iter().any(|why| why.contains("the CAPACITY of")), "{full:?}");
     for (number, node) in taken.iter().zip(cluster.nodes.iter().cycle()) {
         ensure!(node.get(&format!("f/{number}")).await? == body(*number), "f/{number} differs");
     }

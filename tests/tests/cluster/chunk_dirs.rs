@@ -58,7 +58,7 @@ fn mount(flags: &[&str], path: &Path) -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_lost_disk_is_repaired_at_once_named_by_health_and_replaced() -> Result<()> {
+async fn a_lost_disk_is_repaired_named_by_health_and_replaced() -> Result<()> {
     // No regular inventory comes to the rescue.
     let settings =
         with(&[("INVENTORY_INTERVAL_SECS", "3600"), ("MIN_FREE_MB", "0"), ("REPLICATION_FACTOR", "2")]);
@@ -95,6 +95,65 @@ async fn a_lost_disk_is_repaired_at_once_named_by_health_and_replaced() -> Resul
 }
 
 #[tokio::test]
+async fn an_unplugged_disk_is_awaited_costs_no_history_and_keeps_its_files() -> Result<()> {
+    const RESERVE: u64 = 36 * MIB as u64;
+    let changes = [
+        ("MIN_FREE_MB", "36"),
+        ("REPAIR_DELAY_SECS", "4"),
+        ("REPLICATION_FACTOR", "2"),
+        ("HISTORY_DAYS", "7"),
+    ];
+    let mut cluster = Cluster::start_with(0, &with(&changes)).await?;
+    let node = cluster.prepare()?;
+    let [real, path] = ["real", "mounted"].map(|name| node.data.with_extension(name));
+    // The data directory has room for about 3 MiB beside its ballast, the reserve and the headroom.
+    let _mounted = (Disk::mount(&node.data, 60)?, Disk::mount(&real, 400)?);
+    let plugged = Disk::bind(&real, &path)?;
+    node.set("CHUNK_DIRS", path.to_str().context("a path")?);
+    node.start()?;
+    cluster.add()?;
+    cluster.settle().await?;
+    let (node, folder) = (&cluster.nodes[0], tempfile::tempdir()?);
+    let operator = user(node, folder.path());
+    operator.exits(0, &["history", "--keep", "1y", "--min", "1s"])?;
+    node.put("deleted", random_bytes(1, 1_000)).await?;
+    operator.exits(0, &["rm", "deleted"])?;
+    let stored = write(&cluster, "kept", 24, MIB / 2).await?;
+    await_health(node, HealthStatus::Ok, "").await?;
+    let before = disks(node).await?;
+
+    drop(plugged);
+    let awaits = async |what: &str| {
+        let health = node.json::<Health>("/v1/health").await;
+        health.is_ok_and(|health| health.nodes[0].waiting.iter().any(|waiting| waiting.what.contains(what)))
+    };
+    eventually("the disk is missed", PATIENCE, async || {
+        disks(node).await.is_ok_and(|disks| disks[1].chunks == 0)
+    })
+    .await?;
+    let mut was_early = false;
+    eventually("repair has used the room of the data directory", PATIENCE, async || {
+        let has_grown = disks(node).await.is_ok_and(|disks| disks[0].bytes > before[0].bytes);
+        was_early |= has_grown && awaits("before its chunks are fetched").await;
+        has_grown && awaits("no room for repair").await
+    })
+    .await?;
+    ensure!(!was_early, "chunks were fetched during the repair delay");
+
+    // Clients may use the headroom. Nothing shows that a sweep has evicted nothing, so two are given the time.
+    let data_dir = disks(node).await?.remove(0);
+    ensure!(data_dir.free > RESERVE, "{data_dir:?}");
+    std::fs::write(node.data.join("filler"), vec![1; usize::try_from(data_dir.free - RESERVE)?])?;
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    std::fs::remove_file(node.data.join("filler"))?;
+
+    let _plugged = Disk::bind(&real, &path)?;
+    await_disks(node, "it has all its chunks again", |disks| disks[1].chunks == before[1].chunks).await?;
+    operator.exits(0, &["restore", "deleted"])?;
+    read_all(&cluster, &stored).await.map(drop)
+}
+
+#[tokio::test]
 async fn a_single_copy_survives_disks_that_turn_read_only_fill_up_or_are_drained() -> Result<()> {
     let mut cluster = Cluster::start_with(0, &[("REPLICATION_FACTOR", "1"), ("MIN_FREE_MB", "40")]).await?;
     let node = cluster.prepare()?;
@@ -115,9 +174,8 @@ async fn a_single_copy_survives_disks_that_turn_read_only_fill_up_or_are_drained
         .await?;
     await_disks(node, "its chunks are copied away", |disks| disks[1].chunks == 0).await?;
     mount(&["-o", "remount,rw"], &a)?;
-    let is_emptied =
-        |disks: &[DiskStatus]| disks[1].state == DiskState::Ok && disks[1].size - disks[1].free < SIZE as u64;
-    await_disks(node, "its old files are removed", is_emptied).await?;
+    let is_back = |disks: &[DiskStatus]| disks[1].state == DiskState::Ok && disks[1].chunks >= 2;
+    await_disks(node, "its files are used again", is_back).await?;
 
     mounted[1].fill()?;
     stored.extend(write(&cluster, "full", 6, SIZE).await?);

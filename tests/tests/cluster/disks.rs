@@ -26,6 +26,13 @@ impl Disk {
         Ok(Self(path.to_owned()))
     }
 
+    /// Shows a mounted disk at a second path, from which it can be unplugged without losing its files.
+    pub fn bind(disk: &Path, path: &Path) -> Result<Self> {
+        std::fs::create_dir_all(path)?;
+        ensure!(Command::new("mount").arg("--bind").args([disk, path]).status()?.success(), "mount --bind");
+        Ok(Self(path.to_owned()))
+    }
+
     fn filler(&self) -> PathBuf {
         self.0.join("somebody-elses")
     }

@@ -385,7 +385,12 @@ async fn receive(
         server.note_recovered(id, recovered).await?;
         return Ok(Reply::Have);
     }
-    let mut incoming = server.ask(server.chunks.receive(id, size)).await?;
+    let receiving = if background {
+        server.chunks.receive_in_background(id, size)
+    } else {
+        server.chunks.receive(id, size)
+    };
+    let mut incoming = server.ask(receiving).await?;
     if let Some(checksum) = checksum {
         incoming.expect_checksum(checksum);
     }

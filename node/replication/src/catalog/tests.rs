@@ -25,6 +25,7 @@ async fn whoever_asks_a_catalog_without_room_is_refused_at_once() {
         data_dir: dir.path().join("data"),
         chunk_dirs: Vec::new(),
         min_free: 0,
+        repair_delay: std::time::Duration::from_secs(30),
         capacity: None,
         node: "node-a".parse().unwrap(),
     };
@@ -75,6 +76,7 @@ async fn a_dot_is_closed_however_busy_the_catalog_was_when_its_upload_failed() {
         data_dir: dir.path().join("data"),
         chunk_dirs: Vec::new(),
         min_free: 0,
+        repair_delay: std::time::Duration::from_secs(30),
         capacity: None,
         node: "node-a".parse().unwrap(),
     };

@@ -2,7 +2,7 @@
 //! throttle, and they have turns and slots of their own, so that no client waits for one of them.
 
 use kepler_base::telemetry::{Direction, Purpose};
-use kepler_chunks::coding::{MIN_CODED_BYTES, is_codable};
+use kepler_chunks::coding::{MIN_CODED_BYTES, is_codable, retrieval};
 use kepler_chunks::replicator::{Done, Sent};
 use kepler_chunks::throttle::Pace;
 use kepler_net::swarm::{How, MAX_DOTS, MAX_PACK_BYTES, MAX_PACKED, PeerError};
@@ -14,7 +14,7 @@ use kepler_types::version::Dot;
 use tracing::{debug, warn};
 
 use super::mend::CHUNKS_IN_MEMORY;
-use super::{Chunks, Unavailable};
+use super::{Chunks, HOLDERS_WITHIN, Unavailable};
 use crate::Handles;
 
 /// Chunks with more references go alone.
@@ -56,6 +56,7 @@ impl Chunks {
         if is_adopted {
             return Ok(());
         }
+        let local = (target == *me).then(|| store.chunks().for_repair(&id)).transpose()?;
         let bytes =
             size.unwrap_or(self.shared.unknown_bytes as u64) * if is_coded { CHUNKS_IN_MEMORY } else { 1 };
         let _share = self.shared.background.take(usize::try_from(bytes).unwrap_or(usize::MAX)).await;
@@ -66,8 +67,8 @@ impl Chunks {
         if is_coded && self.deliver_shards(id, dots, Some(&chunk)).await {
             return Ok(());
         }
-        if target == *me {
-            return Ok(store.chunks().put(chunk, dots).await?);
+        if let Some(local) = local {
+            return Ok(local.put(chunk, dots).await?);
         }
         self.push(target, &chunk, dots, How { pace: Some(Pace::Full), recovered: false }).await?;
         Ok(())
@@ -180,6 +181,19 @@ impl Chunks {
     /// Fetches a chunk that should be here from one of `from`, else from whoever has it, and stores it
     /// under the references that are known here. Returns the answer for the replicator.
     pub async fn restore(&self, id: ChunkId, from: &[NodeId]) -> Done {
+        let store = &self.handles.store;
+        let local = match store.chunks().for_repair(&id) {
+            Ok(local) if !(store.disks().has_outage() && self.is_full().await) => local,
+            // The chunks of a whole disk are not fetched only to be dropped. Health must still learn which are lost.
+            _ => {
+                let found = self.pieces(&[id], HOLDERS_WITHIN).await.unwrap_or_default();
+                return if retrieval::is_readable(&found.concat()) {
+                    Done::NoRoom
+                } else {
+                    Done::Fetched(None)
+                };
+            }
+        };
         let _share = self.shared.background.take(self.shared.unknown_bytes).await;
         let chunk = match self.gather(id, from).await {
             Ok(chunk) => chunk,
@@ -189,7 +203,7 @@ impl Chunks {
             }
         };
         let bytes = chunk.bytes().len() as u64;
-        let stored = self.handles.store.chunks().put(chunk, &[]).await;
+        let stored = local.put(chunk, &[]).await;
         match stored.inspect_err(|error| warn!(chunk = %id, %error, "could not store a refetched chunk")) {
             Ok(()) => Done::Fetched(Some(bytes)),
             Err(WriteError::DiskFull { .. } | WriteError::AtCapacity { .. }) => Done::NoRoom,

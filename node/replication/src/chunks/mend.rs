@@ -172,8 +172,11 @@ impl Chunks {
     ) -> Sent {
         let stored = if to == self.handles.me {
             let entry = Entry { chunk: piece.clone(), dots: dots.to_vec(), recovered };
-            let stored = self.handles.store.chunks().put_all(vec![entry]).await.remove(0);
-            stored.map(|()| piece.bytes().len() as u64).map_err(anyhow::Error::from)
+            let storing = async {
+                self.handles.store.chunks().for_repair(&piece.id())?.put_all(vec![entry]).await.remove(0)?;
+                anyhow::Ok(piece.bytes().len() as u64)
+            };
+            storing.await
         } else {
             let how = How { pace: Some(pace), recovered };
             self.push(to, piece, dots, how).await.map_err(anyhow::Error::from)

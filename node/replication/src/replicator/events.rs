@@ -42,6 +42,8 @@ impl Driver {
             progress: if chunks == 0 { 1.0 } else { (health.scrub.checked as f64 / chunks as f64).min(1.0) },
             paused: health.scrub.paused,
         };
+        let room_left = usage.and_then(|usage| usage.room_left().or(refuses_shards.then(|| usage.room())));
+        let for_disks = self.waiting_for_disks().await;
         let missing = health.all_missing();
         let listed = |chunks: &BTreeSet<ChunkId>| chunks.iter().take(MAX_LISTED).copied().collect();
         NodeHealth {
@@ -73,10 +75,27 @@ impl Driver {
             scrub,
             breaker: health.breaker,
             paused: health.paused,
-            room_left: usage.and_then(|usage| usage.room_left().or(refuses_shards.then(|| usage.room()))),
-            waiting: health.waiting.into_iter().take(16).collect(),
+            room_left,
+            is_at_capacity: (room_left.is_some() && usage.is_some_and(|usage| usage.is_capped))
+                .then_some(true),
+            awaited: health.awaited,
+            waiting: for_disks.into_iter().chain(health.waiting).take(16).collect(),
             ..NodeHealth::idle(self.handles.me)
         }
+    }
+
+    /// Why a disk that is out of use holds up repair, if one does.
+    async fn waiting_for_disks(&self) -> Option<api::Waiting> {
+        let disks = self.handles.store.disks();
+        let (what, wait) = match (disks.repair_wait(), disks.has_outage()) {
+            (Some(wait), true) => ("a disk to return before its chunks are fetched", Some(wait)),
+            (Some(_), false) => ("the scan of a disk that has returned", None),
+            (None, true) if self.worker.chunks.is_full().await => {
+                ("a disk to return or be replaced: the others have no room for repair", None)
+            }
+            (None, _) => return None,
+        };
+        Some(api::Waiting { what: what.into(), until_secs: wait.map(|wait| wait.as_secs()) })
     }
 }
 

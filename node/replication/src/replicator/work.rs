@@ -137,7 +137,8 @@ impl Worker {
             Action::Inspect { id, chunks } => self.start(id, async move {
                 let is_full = worker.chunks.is_full().await;
                 let pieces = worker.handles.store.holdings().pieces(chunks).await;
-                let inspected = pieces.map(|pieces| Some(Inspected { pieces, is_full }));
+                let awaits_disk = worker.handles.store.disks().repair_wait().map(|_| true);
+                let inspected = pieces.map(|pieces| Some(Inspected { pieces, is_full, awaits_disk }));
                 Done::Inspected(or_warn(inspected, "could not look up shards", None))
             }),
             Action::Mend { id, chunk, holders, targets, pace } => self.start(id, async move {

@@ -98,9 +98,12 @@ impl Sweeper {
     async fn sweep_if_due(&self, schedule: &mut Schedule) -> Result<(), WriteError> {
         let store = &self.base.handles.store;
         let is_sweeper = self.base.names.looks_after(&home());
+        let had_outage = store.disks().has_outage();
         let usage = store.space().usage().await?;
         let capacity = store.space().capacity().unwrap_or(usage.capacity);
-        let shortage = schedule::shortage(usage.free.saturating_sub(usage.reserve), capacity);
+        // The usage leaves out a disk that is out of use. That disk may return, and evicted history would not.
+        let is_known = !had_outage && !store.disks().has_outage();
+        let shortage = if is_known { schedule::shortage(usage.room(), capacity) } else { 0 };
         if !is_sweeper && shortage == 0 {
             return Ok(());
         }
@@ -121,7 +124,10 @@ impl Sweeper {
         } = report;
         let metrics = &self.base.handles.metrics.history;
         if matches!(pass, Pass::Evict(_)) && ended > 0 {
-            warn!(versions = ended, bytes, "the disk is nearly full, so the oldest history was evicted");
+            warn!(
+                versions = ended,
+                bytes, "the disks or CAPACITY are nearly used up, so the oldest history was evicted"
+            );
             metrics.evicted.inc_by(ended);
         } else {
             debug!(?pass, examined, ended, bytes, "swept history");

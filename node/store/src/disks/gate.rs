@@ -26,10 +26,10 @@ impl State {
     }
 }
 
-/// An operation in progress. The default belongs to no gate.
+/// An operation in progress, with the time when it began. The default belongs to no gate.
 #[derive(Default)]
 #[must_use]
-pub(crate) struct Turn(Option<Arc<Gate>>);
+pub(crate) struct Turn(Option<(Arc<Gate>, Instant)>);
 
 impl Gate {
     pub fn new() -> Arc<Self> {
@@ -43,7 +43,7 @@ impl Gate {
         loop {
             let now = state.now();
             match state.traffic.enter(now) {
-                Admission::Granted => return Some(Turn(Some(self.clone()))),
+                Admission::Granted => return Some(Turn(Some((self.clone(), now)))),
                 Admission::Stalled => return None,
                 Admission::WaitUntil(deadline) => {
                     self.freed.wait_for(&mut state, deadline - now);
@@ -58,12 +58,18 @@ impl Gate {
         state.traffic.has_failed(state.now())
     }
 
+    /// See [`Traffic::has_hung_operation`].
+    pub fn has_hung_operation(&self) -> bool {
+        let state = self.state.lock();
+        state.traffic.has_hung_operation(state.now())
+    }
+
     /// Counts an operation that cannot be refused, even if the gate is full.
     pub fn join(self: &Arc<Self>) -> Turn {
         let mut state = self.state.lock();
         let now = state.now();
         state.traffic.join(now);
-        Turn(Some(self.clone()))
+        Turn(Some((self.clone(), now)))
     }
 
     /// Moves the gate's clock forward.
@@ -75,10 +81,10 @@ impl Gate {
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        let Some(gate) = &self.0 else { return };
+        let Some((gate, began)) = &self.0 else { return };
         let mut state = gate.state.lock();
         let now = state.now();
-        state.traffic.leave(now);
+        state.traffic.leave(now, *began);
         gate.freed.notify_one();
     }
 }

@@ -16,7 +16,9 @@ use rustix::fs::{Access, access};
 use serde::{Deserialize, Serialize};
 
 use crate::error::{is_full, is_transient};
-use crate::layout::{Layout, if_there, remove_temporary_files, replace_file, sync_folder};
+use crate::layout::{
+    Layout, if_there, open_without_atime, remove_temporary_files, replace_file, sync_folder,
+};
 use crate::room::volume;
 
 /// No marker that a node wrote is longer.
@@ -83,7 +85,9 @@ fn examine(layout: &Layout, owner: &Owner) -> io::Result<Probed> {
     if shares_chunks(layout, &owner.data_dir) {
         return Ok(Found::Foreign("its folder chunks/ is that of the data directory".to_owned()).into());
     }
-    let Some(file) = if_there(File::open(layout.marker()))? else { return Ok(unmarked(layout)?.into()) };
+    let Some(file) = if_there(open_without_atime(&layout.marker()))? else {
+        return Ok(unmarked(layout)?.into());
+    };
     let mut bytes = Vec::new();
     file.take(MAX_MARKER_BYTES).read_to_end(&mut bytes)?;
     let marker =
@@ -147,7 +151,8 @@ fn check_writes(layout: &Layout, depth: Depth) -> io::Result<()> {
         remove_temporary_files(&layout.chunks())?;
     }
     access(layout.chunks(), Access::WRITE_OK)?;
-    if depth == Depth::Routine {
+    // A test write to a disk without a free byte says nothing new, and would keep it spinning.
+    if depth == Depth::Routine || (depth == Depth::Write && volume(&layout.root)?.free == 0) {
         return Ok(());
     }
     let path = layout.chunks().join("probe.tmp");

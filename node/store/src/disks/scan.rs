@@ -1,8 +1,8 @@
 //! Compares the files on a disk with the database.
 //!
 //! A file without a row gets one. Its references may have been lost with a database meanwhile, so it is marked as recovered:
-//! it is kept until they have been counted again. A file whose chunk is stored elsewhere is removed once that other copy has
-//! been verified.
+//! it is kept until they have been counted again. Of two files of one chunk, one is removed once the other has been read and
+//! verified. A disk that returns keeps its own, which frees the disks that repair has filled meanwhile.
 
 use kepler_api::DiskId;
 use kepler_types::chunk::ChunkId;
@@ -130,13 +130,20 @@ impl Disks {
         if self.db.execute_now(move |db| placed(db, &id, on))? != Placed::Elsewhere {
             return Ok(());
         }
+        if on != DiskId::DATA_DIR && disk.state().takes_chunks() && self.is_intact(id, on) {
+            // A packed chunk cannot be pointed at a file.
+            let other = self.db.execute_now(move |db| set_disk(db, &id, on))?.filter(|other| *other != on);
+            if let Some(other) = other {
+                self.blobs.remove_second_file(id, other);
+                return Ok(());
+            }
+        }
         match self.chunks.read_verified(id) {
             Ok(_) => self.blobs.remove_second_file(id, on),
             Err(ReadError::Database(error)) => return Err(error),
             Err(ReadError::Io(error)) if error.is_transient() => disk.update(|state| state.needs_scan = true),
             Err(_) => {
-                let size = self.blobs.durable_size(&id, on);
-                if size.is_some_and(|size| self.blobs.read(id, &Stored::File(on, size)).is_ok()) {
+                if self.is_intact(id, on) {
                     // A packed chunk cannot be pointed at a file, which then stays until that chunk has been repaired.
                     let damaged =
                         self.db.execute_now(move |db| set_disk(db, &id, on))?.filter(|other| *other != on);
@@ -147,5 +154,11 @@ impl Disks {
             }
         }
         Ok(())
+    }
+
+    /// Whether a disk has a durable file with the chunk's bytes, whatever the database says.
+    fn is_intact(&self, id: ChunkId, disk: DiskId) -> bool {
+        let size = self.blobs.durable_size(&id, disk);
+        size.is_some_and(|size| self.blobs.read(id, &Stored::File(disk, size)).is_ok())
     }
 }

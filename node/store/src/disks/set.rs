@@ -3,10 +3,14 @@
 //! `watch` examines the folders and sets what is known of each.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use kepler_api::{DiskId, DiskState};
 use kepler_chunks::disks::Volume;
 use kepler_chunks::disks::inventory::Role;
+use kepler_chunks::disks::outage::Outage;
+use kepler_types::chunk::ChunkId;
+use kepler_types::time::Instant;
 use parking_lot::{Mutex, RwLock};
 
 use super::gate::{Gate, Turn};
@@ -17,13 +21,39 @@ use crate::layout::Layout;
 pub(crate) struct DiskSet {
     data_dir: Arc<Disk>,
     others: RwLock<Vec<Arc<Disk>>>,
+    /// The disks are examined before the store has a clock.
+    origin: Mutex<std::time::Instant>,
 }
 
 impl DiskSet {
     pub fn new(data_dir: Layout) -> Self {
         let data_dir = Disk::new(DiskId::DATA_DIR, data_dir);
         data_dir.state.lock().condition = DiskState::Ok;
-        Self { data_dir, others: RwLock::default() }
+        Self { data_dir, others: RwLock::default(), origin: Mutex::new(std::time::Instant::now()) }
+    }
+
+    /// The time since the start.
+    pub fn now(&self) -> Instant {
+        Instant::ZERO + self.origin.lock().elapsed()
+    }
+
+    /// Moves that clock forward.
+    #[cfg(test)]
+    pub fn advance(&self, time: Duration) {
+        *self.origin.lock() -= time;
+    }
+
+    /// Whether a disk that is not drained cannot be read or written. The node then has less space than it is meant to.
+    pub fn has_outage(&self) -> bool {
+        let is_out = |state: &State| state.role != Role::Drained && !state.is_writable();
+        self.others.read().iter().any(|disk| is_out(&disk.state.lock()))
+    }
+
+    /// How much longer repair waits for a disk at most; `None` if it does not.
+    pub fn repair_wait(&self) -> Option<Duration> {
+        let now = self.now();
+        let wait = |state: &State| state.outage.wait(now).filter(|_| state.role != Role::Drained);
+        self.others.read().iter().filter_map(|disk| wait(&disk.state.lock())).max()
     }
 
     pub const fn data_dir(&self) -> &Arc<Disk> {
@@ -100,6 +130,21 @@ pub(crate) struct State {
     pub writes: usize,
     /// Why its chunks cannot be moved away at the moment.
     pub stalled: Option<String>,
+    /// How far the present pass to move them has come.
+    pub pass: DrainPass,
+    /// Whether repair waits for it.
+    pub outage: Outage,
+}
+
+/// One pass over the chunks of a disk that is being emptied.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct DrainPass {
+    /// The last chunk that was tried.
+    pub after: Option<ChunkId>,
+    /// Chunks that could not be read, and stay for the next pass.
+    pub unreadable: u64,
+    /// When it begins.
+    pub not_before: Instant,
 }
 
 impl State {
@@ -129,6 +174,8 @@ impl Disk {
             needs_scan: false,
             writes: 0,
             stalled: None,
+            pass: DrainPass::default(),
+            outage: Outage::default(),
         };
         Arc::new(Self { id, state: Mutex::new(state), gate: (id != DiskId::DATA_DIR).then(Gate::new) })
     }
@@ -145,6 +192,11 @@ impl Disk {
         self.gate.as_ref().is_some_and(|gate| gate.has_failed())
     }
 
+    /// See [`Gate::has_hung_operation`].
+    pub fn has_hung_operation(&self) -> bool {
+        self.gate.as_ref().is_some_and(|gate| gate.has_hung_operation())
+    }
+
     /// A turn without waiting, for a file that is already open.
     pub fn join(&self) -> Turn {
         self.gate.as_ref().map(Gate::join).unwrap_or_default()
@@ -152,7 +204,7 @@ impl Disk {
 
     /// See [`Gate::advance`].
     #[cfg(test)]
-    pub fn advance(&self, time: std::time::Duration) {
+    pub fn advance(&self, time: Duration) {
         self.gate.as_ref().expect("it is not the data directory").advance(time);
     }
 

@@ -33,6 +33,8 @@ pub(crate) struct DiskWatch {
     data_dir: Layout,
     node: NodeId,
     disks: Arc<DiskSet>,
+    /// `REPAIR_DELAY_SECS`.
+    repair_delay: Duration,
     /// Held during a check or a command.
     tracked: Mutex<Tracked>,
     /// The result of the last check, which can be read while the next one waits for a disk.
@@ -48,6 +50,8 @@ struct Tracked {
     folders: Vec<(String, Found)>,
     /// Probes that have not returned, by folder.
     hanging: BTreeMap<String, Receiver<Option<Probed>>>,
+    /// Whether repair waited for a disk at the last check.
+    was_waiting: bool,
 }
 
 /// What the last check found.
@@ -62,8 +66,8 @@ pub(crate) struct Report {
 }
 
 impl DiskWatch {
-    pub fn new(data_dir: Layout, node: NodeId, disks: Arc<DiskSet>) -> Self {
-        Self { data_dir, node, disks, tracked: Mutex::default(), report: Mutex::default() }
+    pub fn new(data_dir: Layout, node: NodeId, disks: Arc<DiskSet>, repair_delay: Duration) -> Self {
+        Self { data_dir, node, disks, repair_delay, tracked: Mutex::default(), report: Mutex::default() }
     }
 
     /// Finds the disks at a start, and takes newly listed folders into use.
@@ -82,7 +86,7 @@ impl DiskWatch {
         let unknown = Found::Failed("it could not be examined yet".to_owned());
         let folders = listed.into_iter().map(|path| (path, unknown.clone())).collect();
         let tracked = &mut *self.tracked.lock();
-        *tracked = Tracked { inventory, saved, folders, hanging: BTreeMap::new() };
+        *tracked = Tracked { inventory, saved, folders, ..Tracked::default() };
         self.probe_all(tracked);
         let new = tracked.folders.iter().filter(|(path, found)| tracked.inventory.is_new(path, found));
         let new: Vec<String> = new.map(|(path, _)| path.clone()).collect();
@@ -106,14 +110,16 @@ impl DiskWatch {
         self.report.lock().clone()
     }
 
-    /// Examines all folders. Returns whether the condition of a disk has changed.
+    /// Examines all folders. Returns whether the condition of a disk has changed, or the wait for one has ended.
     pub fn check(&self) -> bool {
         let tracked = &mut *self.tracked.lock();
         self.probe_all(tracked);
         let has_changed = self.publish(tracked);
         // A data directory that takes no writes is reported by the database, and the next check tries again.
         let _ = self.save(tracked);
-        has_changed
+        let is_waiting = self.disks.repair_wait().is_some();
+        let was_waiting = std::mem::replace(&mut tracked.was_waiting, is_waiting);
+        has_changed || (was_waiting && !is_waiting)
     }
 
     /// Changes a disk's role durably, if `allowed` accepts its present one.
@@ -199,6 +205,8 @@ impl DiskWatch {
 
     fn owner(&self, tracked: &Tracked) -> Owner {
         let depth = |id: &DiskId| match self.disks.get(*id).map(|disk| disk.state()) {
+            // A test write would hang too, and a disk that can still be read would count as failed.
+            _ if self.has_hung_operation(*id) => Depth::Routine,
             Some(state) if state.is_writable() && (state.is_suspect || state.volume.free == 0) => {
                 Depth::Write
             }
@@ -212,6 +220,10 @@ impl DiskWatch {
             data_dir: self.data_dir.clone(),
             disks: tracked.inventory.disks.keys().map(|id| (*id, depth(id))).collect(),
         }
+    }
+
+    fn has_hung_operation(&self, id: DiskId) -> bool {
+        self.disks.get(id).is_some_and(|disk| disk.has_hung_operation())
     }
 
     /// Probes all folders at once. One whose probe says nothing keeps its last result.
@@ -247,11 +259,15 @@ impl DiskWatch {
     }
 
     fn accept(&self, Probed { found, cluster }: Probed, owner: &Owner) -> Found {
-        let Found::Disk { id, .. } = found else { return found };
+        let Found::Disk { id, volume, .. } = found else { return found };
+        let seconds = FAILED_AFTER.as_secs();
         // A probe can succeed while other files hang. Without this, waits for the disk would never end.
         if self.disks.get(id).is_some_and(|disk| disk.hangs()) {
-            let seconds = FAILED_AFTER.as_secs();
             return Found::Failed(format!("its reads and writes have not returned for {seconds} s"));
+        }
+        if self.has_hung_operation(id) {
+            let unwritable = Some(format!("a read or write on it has not returned for {seconds} s"));
+            return Found::Disk { id, volume, unwritable };
         }
         match (owner.disks.get(&id), cluster) {
             (Some(Depth::Routine), _) => {}
@@ -273,7 +289,7 @@ impl DiskWatch {
     /// Passes the last probes on to the data path and the report. Returns whether the condition of a disk has changed.
     fn publish(&self, tracked: &mut Tracked) -> bool {
         let conditions = tracked.inventory.update(&tracked.folders);
-        let before = self.report();
+        let (before, time) = (self.report(), self.disks.now());
         let (mut report, mut disks, mut has_changed) = (Report::default(), Vec::new(), false);
         for condition in &conditions {
             let Condition { id, path, state, detail, volume } = condition;
@@ -314,6 +330,7 @@ impl DiskWatch {
                 (now.layout, now.condition, now.role) = (layout, *state, known.role);
                 now.volume = volume.unwrap_or_default();
                 now.needs_scan |= is_news;
+                now.outage.handle_check(time, state.is_readable(), self.repair_delay);
             });
             disks.push(disk);
             has_changed |= is_news;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use kepler_api::{DiskAction, DiskRequest, DiskState, DiskStatus};
+use kepler_chunks::disks::outage::AFTER_START;
 use kepler_chunks::disks::traffic::{AT_ONCE, FAILED_AFTER, STALLED_AFTER};
 use rustix::fs::{CWD, FileType, Mode, mknodat};
 
@@ -192,9 +193,125 @@ async fn a_disk_that_is_unmounted_costs_only_its_chunks_and_is_used_again_withou
     machine.mount("a", "a");
     assert!(settle(&store).await);
     assert_eq!((states(&store).await, lacking(&store).await), (vec![OK, OK], 0));
+    assert_eq!(machine.on("a"), lost, "it keeps its files");
     machine.assert_whole(&store).await;
     assert_eq!(store.dots_of(lost[1].id()).await.unwrap(), [dot(1)]);
     machine.fill(&store, &["a"]).await;
+}
+
+#[tokio::test]
+async fn repair_waits_for_a_missing_disk_and_for_its_scan_but_clients_do_not() {
+    let (mut machine, store) = Machine::filled().await;
+    let id = machine.on("a")[0].id();
+    let waits = |store: &Store| store.chunks().for_repair(&id).is_err();
+    assert!(!waits(&store) && !store.disks().has_outage());
+    machine.unmount("a");
+    settle(&store).await;
+    assert!(waits(&store) && store.disks().has_outage());
+    machine.put(&store).await;
+
+    store.chunks().blobs().disks().advance(machine.config(&[]).repair_delay);
+    assert!(settle(&store).await, "the replicator is told when the wait ends");
+    assert!(!waits(&store) && store.disks().has_outage());
+
+    machine.mount("a", "a");
+    store.disks().check().await.unwrap();
+    assert!(waits(&store), "its files have no rows yet");
+    settle(&store).await;
+    assert!(!waits(&store) && !store.disks().has_outage());
+}
+
+#[tokio::test]
+async fn a_disk_that_is_missing_at_the_start_is_awaited_longer_unless_it_is_given_up() {
+    let (machine, store) = Machine::filled().await;
+    store.close().await;
+    machine.unmount("a");
+    let store = machine.open(&["a", "b"]).await;
+    assert!(store.disks().repair_wait().is_some_and(|wait| wait > AFTER_START / 2));
+    machine.command(&store, DiskAction::Forget, "a").await.unwrap();
+    assert!(settle(&store).await && store.disks().repair_wait().is_none() && !store.disks().has_outage());
+}
+
+#[tokio::test]
+async fn a_damaged_file_on_a_disk_that_returns_does_not_replace_the_repaired_one() {
+    let (machine, store) = Machine::filled().await;
+    let chunk = machine.on("a")[0].clone();
+    machine.unmount("a");
+    settle(&store).await;
+    store.chunks().put(chunk.clone(), &[]).await.unwrap();
+    fs::write(machine.file("a.away", &chunk), vec![0; chunk.bytes().len()]).unwrap();
+    machine.mount("a", "a");
+    settle(&store).await;
+    machine.assert_whole(&store).await;
+}
+
+#[tokio::test]
+async fn a_drain_moves_past_a_chunk_that_it_cannot_read_and_does_not_end_without_it() {
+    let (machine, store) = Machine::filled().await;
+    let first = machine.on("a").into_iter().min_by_key(|chunk| chunk.id().to_string()).unwrap();
+    let file = machine.file("a", &first);
+    // Reading a folder fails with an error that says nothing about the chunk.
+    fs::remove_file(&file).unwrap();
+    fs::create_dir(&file).unwrap();
+    machine.command(&store, DiskAction::Drain, "a").await.unwrap();
+    let next_pass = async || {
+        store.chunks().blobs().disks().advance(FAILED_AFTER);
+        let unreadable = store.disks().work().await.unwrap().unreadable;
+        settle(&store).await;
+        unreadable
+    };
+    for _ in 0..2 {
+        assert_eq!(next_pass().await, [first.id()]);
+    }
+    let disk = status(&store).await.remove(1);
+    assert_eq!((disk.state, disk.chunks), (DiskState::Draining, 1));
+    assert!(disk.detail.is_some_and(|detail| detail.starts_with("1 of its chunks cannot be read")));
+
+    fs::remove_dir(&file).unwrap();
+    machine.copy(&first, "a");
+    assert_eq!(next_pass().await, []);
+    assert_eq!(states(&store).await, [DiskState::Drained, OK]);
+    machine.assert_whole(&store).await;
+}
+
+#[tokio::test]
+async fn one_operation_that_hangs_takes_a_disk_out_of_use_but_not_its_chunks() {
+    let (mut machine, store) = Machine::filled().await;
+    let (disk, on_a) = (machine.disk(&store, "a"), machine.on("a"));
+    let hung = disk.join();
+    disk.advance(FAILED_AFTER);
+    assert_eq!(store.chunks().read(on_a[0].id()).await.unwrap(), on_a[0]);
+    // The second check would make a test write, which begins by removing this.
+    fs::write(machine.path("a/chunks/9.tmp"), "hangs").unwrap();
+    for _ in 0..2 {
+        store.disks().check().await.unwrap();
+    }
+    let reported = status(&store).await.remove(1);
+    assert_eq!((reported.state, reported.chunks), (DiskState::ReadOnly, on_a.len() as u64));
+    assert!(reported.detail.unwrap().contains("has not returned") && machine.path("a/chunks/9.tmp").exists());
+    machine.fill(&store, &["data", "b"]).await;
+    assert_eq!(machine.on("a"), on_a);
+
+    drop(hung);
+    settle(&store).await;
+    assert_eq!(states(&store).await, [OK, OK]);
+    machine.assert_whole(&store).await;
+}
+
+#[tokio::test]
+async fn checks_of_an_idle_disk_leave_even_its_access_times_alone() {
+    let (machine, store) = Machine::filled().await;
+    let marker = fs::File::open(machine.path("a/kepler-disk.json")).unwrap();
+    marker.set_times(fs::FileTimes::new().set_accessed(std::time::UNIX_EPOCH)).unwrap();
+    let times = || {
+        (
+            marker.metadata().unwrap().accessed().unwrap(),
+            fs::metadata(machine.path("a/chunks")).unwrap().modified().unwrap(),
+        )
+    };
+    let before = times();
+    assert!(!settle(&store).await);
+    assert_eq!(times(), before);
 }
 
 #[tokio::test]
@@ -298,20 +415,30 @@ async fn the_disks_outlive_their_data_directory_with_the_cluster_of_their_chunks
 }
 
 #[tokio::test]
-async fn writes_go_around_a_disk_that_fails_and_its_unreadable_chunks_are_refetched() {
+async fn writes_go_around_a_disk_that_fails_and_its_unreadable_chunks_are_reported() {
     let (mut machine, store) = Machine::filled().await;
     let lost = machine.on("a");
     fs::remove_dir_all(machine.path("a/chunks")).unwrap();
     fs::write(machine.path("a/chunks"), "no folder").unwrap();
     machine.fill(&store, &["data", "b"]).await;
     assert!(matches!(store.chunks().read(lost[0].id()).await, Err(ReadError::Io(_))));
-    assert!(settle(&store).await);
+    assert!(store.disks().check().await.unwrap());
+    assert!(
+        store
+            .disks()
+            .work()
+            .await
+            .unwrap()
+            .unreadable
+            .iter()
+            .any(|id| lost.iter().any(|chunk| chunk.id() == *id))
+    );
     assert_eq!(states(&store).await, [DiskState::ReadOnly, OK]);
-    assert_eq!((status(&store).await[1].chunks, lacking(&store).await), (0, lost.len()));
+    assert_eq!((status(&store).await[1].chunks, lacking(&store).await), (lost.len() as u64, lost.len()));
 }
 
 #[tokio::test]
-async fn a_disk_that_takes_no_writes_is_copied_away_and_cleaned_when_it_recovers() {
+async fn a_disk_that_takes_no_writes_is_copied_away_and_keeps_its_files_when_it_recovers() {
     let (machine, store) = Machine::filled().await;
     store.close().await;
     let files = machine.on("a").len();
@@ -322,7 +449,7 @@ async fn a_disk_that_takes_no_writes_is_copied_away_and_cleaned_when_it_recovers
     assert_eq!((status(&store).await[1].chunks, machine.on("a").len(), lacking(&store).await), (0, files, 0));
     fs::remove_dir(machine.path("a/chunks/probe.tmp")).unwrap();
     settle(&store).await;
-    assert_eq!((states(&store).await, machine.on("a").len()), (vec![OK, OK], 0));
+    assert_eq!((states(&store).await, machine.on("a").len()), (vec![OK, OK], files));
     machine.assert_whole(&store).await;
 }
 
@@ -541,7 +668,7 @@ async fn a_disk_that_hangs_keeps_few_slots_and_loses_no_chunk() {
 }
 
 #[tokio::test]
-async fn a_second_file_that_a_stalled_disk_kept_is_removed_by_a_rescan() {
+async fn a_rescan_leaves_one_file_of_a_chunk_that_was_rewritten_beside_a_stalled_disk() {
     let (machine, store) = Machine::filled().await;
     let chunk = machine.on("a")[0].clone();
     let stall = machine.stall(&store, "a");
@@ -552,7 +679,7 @@ async fn a_second_file_that_a_stalled_disk_kept_is_removed_by_a_rescan() {
     assert_eq!(files(), 2);
     // Without a check of the disks, which can start a scan too.
     store.disks().work().await.unwrap();
-    assert!(files() == 1 && !machine.file("a", &chunk).exists());
+    assert_eq!(files(), 1);
     machine.assert_whole(&store).await;
 }
 

@@ -10,9 +10,11 @@ use kepler_types::view::{State, View};
 pub fn is_complete(redundancy: Redundancy, health: &Health, view: &View) -> bool {
     let is_dead =
         |node: &NodeHealth| view.member(&node.node).is_none_or(|member| member.state == State::Dead);
+    let awaited = health.nodes.iter().filter_map(|node| node.awaited).map(|awaited| awaited.chunks);
+    let lacking = awaited.fold(health.under_replicated, u64::saturating_sub);
     health.redundancy == redundancy
         && health.margin.is_some()
-        && (health.unconverted, health.under_replicated) == (0, 0)
+        && (health.unconverted, lacking) == (0, 0)
         && health.nodes.iter().all(|node| node.answered || is_dead(node))
         && redundancy.scheme().is_none_or(|scheme| view.ring().len() >= scheme.width())
 }
@@ -65,6 +67,12 @@ mod tests {
             let (health, view) = cluster(members, state, false);
             assert_eq!(is_complete(CODED, &health, &view), expected, "{members} members, one {state:?}");
         }
+        let (mut health, view) = cluster(4, State::Dead, false);
+        health.nodes[0].awaited = Some(kepler_api::Awaited { chunks: 7, single_copy: 7, bytes: 1 });
+        assert!(
+            is_complete(CODED, &Health { under_replicated: 7, ..health }, &view),
+            "its pieces are awaited"
+        );
         let (health, view) = cluster(3, State::Dead, false);
         assert!(is_complete(Redundancy::Copies, &Health { redundancy: Redundancy::Copies, ..health }, &view));
     }

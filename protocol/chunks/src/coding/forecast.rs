@@ -65,8 +65,14 @@ pub fn plan(
              files{doubt}"
         )
     });
-    let warnings =
-        [weaker(roster, &next), zones(roster, to), promised(to, stored), silent(roster, stored), unsettled];
+    let warnings = [
+        weaker(roster, &next),
+        zones(roster, to),
+        promised(to, stored),
+        silent(roster, stored),
+        capped(to, roster, health),
+        unsettled,
+    ];
     let warnings = warnings.into_iter().flatten().collect();
     RedundancyPlan {
         redundancy: to,
@@ -136,6 +142,19 @@ fn promised(to: Redundancy, stored: &BTreeMap<NodeId, Forms>) -> Option<String> 
             "{} that were just converted or moved are kept for up to two minutes more, beside their new form: wait \
              that long if the disks have no room for both",
             ByteSize(bytes)
+        )
+    })
+}
+
+/// A warning if members cannot store a new piece beside the old one. Unlike a disk, `CAPACITY` has no reserve for that.
+fn capped(to: Redundancy, roster: &Roster, health: &Health) -> Option<String> {
+    let capped = health.nodes.iter().filter(|node| node.is_at_capacity == Some(true));
+    let capped: Vec<&str> = capped.map(|node| node.node.as_str()).collect();
+    (!capped.is_empty() && (to != roster.redundancy() || health.unconverted > 0)).then(|| {
+        format!(
+            "the CAPACITY of {} is used up, and new pieces are written before the old ones are deleted: raise it by \
+             100 MiB until the conversion is complete",
+            capped.join(", ")
         )
     })
 }
@@ -221,6 +240,16 @@ mod tests {
         let [warning] = &warnings(Redundancy::Copies, &stored)[..] else { panic!("one warning") };
         assert!(warning.starts_with("600 B that were just converted or moved are kept"), "{warning}");
         assert!(warnings(roster.redundancy(), &stored).is_empty(), "pieces of the new form stay anyway");
+    }
+
+    #[test]
+    fn a_member_at_its_capacity_is_named() {
+        let (roster, stored) = cluster("copies", &[(None, 0); 3]);
+        let capped = NodeHealth { is_at_capacity: Some(true), ..NodeHealth::idle("n1".parse().unwrap()) };
+        let health = Health { nodes: vec![capped], ..Health::default() };
+        let warnings = plan(&roster, Redundancy::Coded(Scheme::TwoPlusOne), &stored, &health).warnings;
+        assert!(warnings[1].starts_with("the CAPACITY of n1 is used up"), "{warnings:?}");
+        assert!(plan(&roster, Redundancy::Copies, &stored, &health).warnings.is_empty());
     }
 
     #[test]

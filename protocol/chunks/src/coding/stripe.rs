@@ -91,12 +91,19 @@ pub struct Stripe {
     answers: BTreeMap<NodeId, Vec<Piece>>,
     /// Those that have no room for another piece.
     full: BTreeSet<NodeId>,
+    /// Those that wait for one of their disks.
+    waiting: BTreeSet<NodeId>,
 }
 
 impl Stripe {
     /// No node has answered yet.
     pub fn new(chunk: ChunkId) -> Self {
-        Self { chunk: chunk.whole(), answers: BTreeMap::new(), full: BTreeSet::new() }
+        Self {
+            chunk: chunk.whole(),
+            answers: BTreeMap::new(),
+            full: BTreeSet::new(),
+            waiting: BTreeSet::new(),
+        }
     }
 
     /// The whole chunk's id.
@@ -113,6 +120,23 @@ impl Stripe {
     /// A node says that it has no room for another piece.
     pub fn mark_full(&mut self, node: NodeId) {
         self.full.insert(node);
+    }
+
+    /// A node says that it waits for one of its disks. It gets neither a piece nor a stand-in meanwhile.
+    pub fn mark_waiting(&mut self, node: NodeId) {
+        self.waiting.insert(node);
+    }
+
+    /// Whether a node has said so.
+    pub fn is_waiting(&self, node: &NodeId) -> bool {
+        self.waiting.contains(node)
+    }
+
+    /// The one node that counts the stripe as degraded: the first maker, or an owner that waits for the disk with its piece.
+    /// That owner asks no maker to look at the stripe yet.
+    pub fn reporter(&self, verdict: &Verdict) -> Option<NodeId> {
+        let waiting = verdict.lacking.iter().map(|(owner, _)| owner).find(|owner| self.is_waiting(owner));
+        waiting.or(verdict.makers.first()).copied()
     }
 
     /// Whether a node has answered.

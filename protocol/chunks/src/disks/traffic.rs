@@ -1,4 +1,4 @@
-//! When a disk is stalled or has failed, judged by the operations that are in progress on it.
+//! When a disk is stalled, hangs or has failed, judged by the operations that are in progress on it.
 //!
 //! A blocked system call cannot be cancelled, so it keeps its place. Further operations wait only while the disk makes progress.
 
@@ -12,13 +12,14 @@ pub const AT_ONCE: usize = 8;
 /// A disk is stalled if it runs [`AT_ONCE`] operations and none has ended for this long.
 pub const STALLED_AFTER: Duration = Duration::from_secs(3);
 
-/// It has failed if none has ended for this long.
+/// It has failed if none has ended for this long. A single operation that takes this long hangs.
 pub const FAILED_AFTER: Duration = Duration::from_secs(30);
 
 /// The operations in progress on one disk.
 #[derive(Debug, Default)]
 pub struct Traffic {
-    running: usize,
+    /// When each began. The threads of the node bound their number.
+    running: Vec<Instant>,
     /// When an operation last took a free place or ended.
     moved: Instant,
 }
@@ -47,17 +48,24 @@ impl Traffic {
     }
 
     /// Counts an operation that cannot be refused. Above the limit its start is no progress, or it would hide a stall.
-    pub const fn join(&mut self, now: Instant) {
+    pub fn join(&mut self, now: Instant) {
         if !self.is_full() {
             self.moved = now;
         }
-        self.running += 1;
+        self.running.push(now);
     }
 
-    /// An operation that was granted or has joined ends.
-    pub const fn leave(&mut self, now: Instant) {
-        self.running -= 1;
+    /// An operation ends that was granted or has joined at `began`.
+    pub fn leave(&mut self, now: Instant, began: Instant) {
+        if let Some(place) = self.running.iter().position(|other| *other == began) {
+            self.running.swap_remove(place);
+        }
         self.moved = now;
+    }
+
+    /// Whether an operation hangs, however many others succeed meanwhile.
+    pub fn has_hung_operation(&self, now: Instant) -> bool {
+        self.running.iter().any(|began| now.since(*began) >= FAILED_AFTER)
     }
 
     /// Whether the disk has been stalled for so long that it counts as failed.
@@ -66,7 +74,7 @@ impl Traffic {
     }
 
     const fn is_full(&self) -> bool {
-        self.running >= AT_ONCE
+        self.running.len() >= AT_ONCE
     }
 }
 
@@ -102,10 +110,21 @@ mod tests {
     }
 
     #[test]
+    fn a_single_operation_hangs_after_30_s_although_others_end() {
+        let mut traffic = running(1, at(0));
+        traffic.join(at(20_000));
+        traffic.join(at(28_000));
+        traffic.leave(at(29_000), at(28_000));
+        assert!(!traffic.has_hung_operation(at(29_999)) && traffic.has_hung_operation(at(30_000)));
+        traffic.leave(at(31_000), at(0));
+        assert!(!traffic.has_hung_operation(at(49_999)) && traffic.has_hung_operation(at(50_000)));
+    }
+
+    #[test]
     fn one_operation_that_ends_revives_a_failed_disk() {
         let mut traffic = running(AT_ONCE, at(0));
         assert!(traffic.has_failed(at(60_000)));
-        traffic.leave(at(60_000));
+        traffic.leave(at(60_000), at(0));
         assert!(!traffic.has_failed(at(60_000)));
         assert_eq!(traffic.enter(at(60_000)), Admission::Granted);
     }
@@ -117,9 +136,9 @@ mod tests {
         traffic.join(at(3_000));
         assert_eq!(traffic.enter(at(3_000)), Admission::WaitUntil(at(4_000)));
         assert!(traffic.has_failed(at(31_000)));
-        traffic.leave(at(31_000));
+        traffic.leave(at(31_000), at(0));
         assert_eq!(traffic.enter(at(31_000)), Admission::WaitUntil(at(34_000)), "it is still full");
-        traffic.leave(at(32_000));
+        traffic.leave(at(32_000), at(0));
         assert_eq!(traffic.enter(at(32_000)), Admission::Granted);
     }
 }

@@ -117,6 +117,24 @@ fn a_full_disk_is_named() {
 }
 
 #[test]
+fn a_node_at_its_capacity_is_not_said_to_have_a_full_disk() {
+    let health = health(3, &[], |n, node| {
+        (node.room_left, node.is_at_capacity) = ((n == 2).then_some(9), (n == 2).then_some(true));
+    });
+    assert_eq!((health.status, health.reasons.len()), (HealthStatus::Degraded, 1));
+    assert!(reasons(&health).starts_with("the CAPACITY of n2 is used up"), "{}", reasons(&health));
+}
+
+#[test]
+fn the_chunks_of_an_awaited_member_are_counted_and_cost_no_second_disk_of_the_margin() {
+    let awaited = kepler_api::Awaited { chunks: 5, single_copy: 0, bytes: 50 };
+    let health = health(3, &[2], |_, node| node.awaited = Some(awaited));
+    assert_eq!((health.status, health.margin), (HealthStatus::Degraded, Some(1)));
+    assert_eq!((health.under_replicated, health.repair.lacking_bytes), (10, 100));
+    assert_eq!(health.nodes[0].under_replicated, 5);
+}
+
+#[test]
 fn a_member_that_writes_do_not_wait_for_is_named_once() {
     let health = health(3, &[], |n, node| node.lagging.extend((n != 2).then(|| id("n2"))));
     assert_eq!((health.status, &health.about[..]), (HealthStatus::Ok, &[Some(id("n2"))][..]));

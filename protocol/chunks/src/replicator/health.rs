@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use kepler_api::Waiting;
+use kepler_api::{Awaited, Waiting};
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::Redundancy;
@@ -26,6 +26,8 @@ pub struct Health {
     pub single_copy: u64,
     /// Bytes of the copies that are to be made of them.
     pub lacking_bytes: u64,
+    /// The chunks that these counts leave out during the repair delay; `None` if there is none.
+    pub awaited: Option<Awaited>,
     /// Copies made a second, over the last ten seconds.
     pub copies_per_second: u64,
     /// Their bytes on the wire.
@@ -137,6 +139,8 @@ impl Replicator {
             fetching: self.fetches.which(false),
             to_fetch: self.fetches.left_out.get(),
             surplus: self.pass.counted.surplus,
+            awaited: Some(self.pass.counted.awaited)
+                .filter(|awaited| awaited.chunks > 0 && self.rings.next_given_up().is_some()),
             breaker,
             paused: self.paused,
             scrub: self.scrub.health,

@@ -227,8 +227,13 @@ impl Replicator {
         let Some(job) = self.mending.running.get(&number) else { return };
         let (me, chunk) = (self.config.node, stripe.chunk());
         let mut verdict = self.judge_stripe(&job.subject, stripe, job.has_failed);
-        if verdict.lacking.iter().any(|(owner, _)| self.mending.refusing.contains_key(owner)) {
+        if verdict
+            .lacking
+            .iter()
+            .any(|(owner, _)| self.mending.refusing.contains_key(owner) || stripe.is_waiting(owner))
+        {
             verdict = self.judge_stripe(&job.subject, stripe, true);
+            verdict.lacking.retain(|(owner, _)| !stripe.is_waiting(owner));
         }
         let releasable = self.releasable(&job.subject, &verdict).filter(|_| self.may_delete());
         let may_attempt = job.attempts <= u8::from(job.has_failed);

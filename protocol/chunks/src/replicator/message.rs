@@ -148,6 +148,9 @@ pub struct Inspected {
     /// Whether the node has no room for another piece.
     #[n(1)]
     pub is_full: bool,
+    /// Whether the node waits for one of its disks, which may have the pieces that it lacks, and takes none meanwhile.
+    #[n(7)]
+    pub awaits_disk: Option<bool>,
 }
 
 /// What a node has of a chunk that it was asked after.
@@ -278,6 +281,7 @@ mod tests {
                     vec![],
                 ],
                 is_full: true,
+                awaits_disk: Some(true),
             }),
             Answer::Noted,
         ];
@@ -314,7 +318,12 @@ mod tests {
         assert!(asks(MAX_CHUNKS) && !asks(MAX_CHUNKS + 1));
         let piece = Piece { shard: Scheme::EightPlusThree.shard(10), references: u64::MAX, kept: true };
         let told = |chunks, pieces| {
-            Answer::Pieces(Inspected { pieces: vec![vec![piece; pieces]; chunks], is_full: true }).to_bytes()
+            Answer::Pieces(Inspected {
+                pieces: vec![vec![piece; pieces]; chunks],
+                is_full: true,
+                awaits_disk: None,
+            })
+            .to_bytes()
         };
         assert!(answer(&told(MAX_CHUNKS, MAX_PIECES)).is_some());
         assert!(answer(&told(MAX_CHUNKS + 1, 1)).is_none() && answer(&told(1, MAX_PIECES + 1)).is_none());

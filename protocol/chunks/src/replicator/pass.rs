@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use kepler_api::Awaited;
 use kepler_types::chunk::ChunkId;
 use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
@@ -21,6 +22,7 @@ pub(super) struct Counts {
     pub(super) chunks: u64,
     pub(super) kept: u64,
     pub(super) surplus: u64,
+    pub(super) awaited: Awaited,
     /// Whether references of any may have been lost.
     pub(super) recovered: bool,
     /// When the first grace of what was seen is over.
@@ -136,6 +138,7 @@ impl Replicator {
             }
             (true, None) => {}
         }
+        self.count_awaited(holding);
         self.count_unconverted(holding);
         if self.rings.is_striped(holding) {
             return self.piece(now, holding, note);
@@ -165,6 +168,24 @@ impl Replicator {
         if !mine {
             self.pass.counting.surplus += 1;
             self.superfluous(now, holding, note);
+        }
+    }
+
+    /// Counts a chunk with an owner that is away and keeps its place, if this node is the first owner that is not.
+    fn count_awaited(&mut self, holding: &Holding) {
+        let Holding { chunk, size, kept, file, .. } = *holding;
+        if !kept || !file || self.rings.next_given_up().is_none() || !self.rings.leads(&chunk) {
+            return;
+        }
+        let present = self.rings.reachable_owners(&chunk).len() + 1;
+        let absent = self.rings.owners(&chunk).len() - present;
+        let needed = chunk.shard().map_or(1, |shard| shard.scheme().data());
+        // With fewer it is unreadable, and counted as missing.
+        if absent > 0 && present >= needed {
+            let awaited = &mut self.pass.counting.awaited;
+            awaited.chunks += 1;
+            awaited.single_copy += u64::from(present == needed);
+            awaited.bytes += size * absent as u64;
         }
     }
 

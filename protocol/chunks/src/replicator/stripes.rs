@@ -272,11 +272,13 @@ impl Replicator {
     pub(super) fn pieces_told(&mut self, now: Instant, asked: &Asked, told: Option<Inspected>) {
         let Some(mut survey) = self.stripes.surveys.remove(&asked.sheet) else { return };
         match told.filter(|told| told.pieces.len() == asked.places.len()) {
-            Some(Inspected { pieces, is_full }) => {
+            Some(Inspected { pieces, is_full, awaits_disk }) => {
                 for (place, pieces) in asked.places.iter().zip(pieces) {
                     let stripe = &mut survey.subjects[*place].stripe;
                     stripe.answer(asked.owner, pieces);
-                    if is_full {
+                    if awaits_disk == Some(true) {
+                        stripe.mark_waiting(asked.owner);
+                    } else if is_full {
                         stripe.mark_full(asked.owner);
                     }
                 }
@@ -337,7 +339,7 @@ impl Replicator {
             tally.unreadable.insert(chunk);
         } else if margin < 0 {
             tally.unreadable_unlisted += 1;
-        } else if margin < wanted && !verdict.lacking.is_empty() && verdict.makers.first() == Some(&me) {
+        } else if margin < wanted && !verdict.lacking.is_empty() && stripe.reporter(&verdict) == Some(me) {
             tally.degraded += 1;
             tally.at_risk += u64::from(margin == 0);
             tally.lacking_bytes += subject.size * verdict.lacking.len() as u64;

@@ -25,9 +25,6 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// The longest time without a full pass, which bounds the effect of a clock that was set forward.
 const FULL_EVERY: Duration = Duration::from_secs(6 * 3_600);
 
-/// The most free space that eviction aims at.
-const MAX_HEADROOM: u64 = 10 << 30;
-
 /// The pause after a pass that has read `examined` versions.
 pub fn pause(examined: u64) -> Duration {
     (PAUSE_PER_VERSION * u32::try_from(examined).unwrap_or(u32::MAX)).clamp(SHORTEST_PAUSE, LONGEST_PAUSE)
@@ -35,7 +32,7 @@ pub fn pause(examined: u64) -> Duration {
 
 /// The bytes that a node with this much `room` left of `capacity` wants evicted. It aims at a twentieth of its capacity.
 pub fn shortage(room: u64, capacity: u64) -> u64 {
-    (capacity / 20).min(MAX_HEADROOM).saturating_sub(room)
+    kepler_api::headroom(capacity).saturating_sub(room)
 }
 
 /// What a node knows when it decides on a pass.
@@ -223,6 +220,6 @@ mod tests {
         assert_eq!(schedule.next(second(60), short(100)), None);
         assert_eq!(schedule.next(second(60), short(150)), Some(Pass::Evict(30)));
         assert_eq!(schedule.next(second(3_600), short(100)), Some(Pass::Evict(100)));
-        assert_eq!((shortage(10, 1_000), shortage(50, 1_000), shortage(0, u64::MAX)), (40, 0, MAX_HEADROOM));
+        assert_eq!((shortage(10, 1_000), shortage(50, 1_000), shortage(0, u64::MAX)), (40, 0, 10 << 30));
     }
 }

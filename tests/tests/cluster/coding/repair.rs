@@ -11,6 +11,8 @@ use reqwest::StatusCode;
 
 use super::set_redundancy;
 use super::survey::{Survey, deadline, until_all, until_coded};
+use crate::cli::user;
+use crate::disks::Disk;
 use crate::healing::{MIB, Owners, Stored, read_all, with, write};
 
 const SCHEME: Scheme = Scheme::TwoPlusOne;
@@ -104,6 +106,61 @@ async fn a_write_beside_a_full_owner_becomes_shards_and_leaves_nothing_queued() 
         health.is_ok_and(|health| health.nodes.iter().all(|node| node.answered && node.queue_depth == 0))
     })
     .await?;
+    read_all(&cluster, &files).await.map(drop)
+}
+
+#[tokio::test]
+async fn a_folder_is_renamed_without_copies_while_a_node_is_down_and_keeps_that_nodes_shards() -> Result<()> {
+    let (mut cluster, files) = coded(3, 4, &[("HISTORY_DAYS", "0"), ("REPAIR_DELAY_SECS", "600")]).await?;
+    let on_disks = |cluster: &Cluster| -> Vec<Vec<String>> {
+        cluster
+            .nodes
+            .iter()
+            .map(|node| node.chunk_files().into_keys().collect::<BTreeSet<_>>().into_iter().collect())
+            .collect()
+    };
+    let before = on_disks(&cluster);
+    cluster.nodes[2].terminate().await?;
+    eventually("health counts the absent shards", deadline(), async || {
+        let health = cluster.nodes[0].json::<api::Health>("/v1/health").await;
+        health.is_ok_and(|health| health.single_copy == files.len() as u64)
+    })
+    .await?;
+    let folder = tempfile::tempdir()?;
+    user(&cluster.nodes[0], folder.path()).exits(0, &["mv", "coded", "renamed"])?;
+    ensure!(on_disks(&cluster) == before, "the move has stored pieces");
+
+    // Once it has collected a later deletion, the node has had the time to collect the shards of the old names.
+    cluster.nodes[2].start()?;
+    cluster.settle().await?;
+    let garbage = write(&cluster, "garbage", 1, SIZE).await?;
+    user(&cluster.nodes[0], folder.path()).exits(0, &["rm", &garbage[0].name])?;
+    until_all("it is collected", &cluster, &garbage, |survey, file| survey.pieces(file).is_empty()).await?;
+    cluster.nodes[0].kill();
+    let renamed = |file: Stored| Stored { name: file.name.replace("coded", "renamed"), ..file };
+    read_all(&cluster, &files.into_iter().map(renamed).collect::<Vec<_>>()).await.map(drop)
+}
+
+#[tokio::test]
+async fn disks_that_are_filled_to_their_reserve_are_converted() -> Result<()> {
+    let mut cluster = Cluster::start_with(0, &with(&[])).await?;
+    let mut disks = Vec::new();
+    for _ in 0..3 {
+        let node = cluster.prepare()?;
+        disks.push(Disk::mount(&node.data, 96)?);
+        node.start()?;
+        cluster.settle().await?;
+    }
+    let files = write(&cluster, "copied", 4, MIB).await?;
+    until_all("all have copies", &cluster, &files, |survey, file| survey.pieces(file).len() == 3).await?;
+    for node in &cluster.nodes {
+        let storage = node.json::<api::NodeStatus>("/v1/status").await?.storage;
+        std::fs::write(node.data.join("filler"), vec![1; usize::try_from(storage.free - storage.reserve)?])?;
+    }
+    let refused = cluster.nodes[0].try_put("more", "", random_bytes(1, SIZE)).await?.status();
+    ensure!(refused == StatusCode::INSUFFICIENT_STORAGE, "{refused}");
+    set_redundancy(&cluster, "2+1").await?;
+    until_coded(&cluster, &files, SCHEME).await?;
     read_all(&cluster, &files).await.map(drop)
 }
 

@@ -382,6 +382,47 @@ fn a_full_owner_costs_no_copy_and_few_partial_stripes() {
 }
 
 #[test]
+fn shards_on_a_disk_that_is_awaited_are_counted_and_rebuilt_only_after_the_wait() {
+    let mut world = World::coded(21, 4, 30, TWO);
+    world.start_rounds();
+    world.run(SECOND);
+    let lost = 10;
+    for _ in 0..lost {
+        world.nodes[0].files.pop_first();
+    }
+    // Its remaining disk is full, which would otherwise call for stand-ins.
+    (world.awaits_disk, world.full) = (Some(0), Some(0));
+    world.input(0, Input::DiskChanged);
+    world.run(60 * SECOND);
+    world.full = None;
+    world.run(LONG);
+    let lacking: u64 = (0..4).map(|at| world.health(at).under_replicated).sum();
+    assert_eq!((world.sent, lacking, world.reported_margin()), (0, lost, Some(0)));
+
+    world.awaits_disk = None;
+    world.input(0, Input::DiskChanged);
+    world.run(20 * SECOND);
+    assert_eq!((world.sent, world.misplaced()), (lost, None));
+}
+
+#[test]
+fn pieces_on_an_absent_member_are_counted_during_the_repair_delay() {
+    for (form, has_spare) in [(COPIES, true), (TWO, false)] {
+        let mut world = World::coded(22, 5, 40, form);
+        let held = world.nodes[2].files.len() as u64;
+        let counted = |world: &World| {
+            let each = [0, 1, 3, 4].map(|at| world.health(at).awaited.unwrap_or_default());
+            each.iter().fold((0, 0), |sum, awaited| (sum.0 + awaited.chunks, sum.1 + awaited.single_copy))
+        };
+        world.kill(2);
+        world.run(8 * SECOND);
+        assert_eq!((world.sent, counted(&world)), (0, (held, if has_spare { 0 } else { held })), "{form}");
+        world.run(60 * SECOND);
+        assert_eq!(counted(&world), (0, 0), "{form}");
+    }
+}
+
+#[test]
 fn stand_ins_hold_the_rebuilt_shards_of_a_full_owner_until_it_has_room() {
     for (nodes, form, parity) in [(5, TWO, 1), (8, FOUR, 2)] {
         let mut world = World::coded(16, nodes, 30, form);

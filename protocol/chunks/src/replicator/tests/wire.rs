@@ -44,6 +44,7 @@ fn questions_and_answers_are_written_and_read_as_recorded() {
                 vec![],
             ],
             is_full: true,
+            awaits_disk: None,
         }),
         Answer::Noted,
     ];

@@ -89,6 +89,8 @@ pub struct World {
     pub least_margin: i8,
     /// Takes no new pieces.
     pub full: Option<usize>,
+    /// The node that says that it waits for a disk. It still takes pieces, so that a test sees any that is sent.
+    pub awaits_disk: Option<usize>,
     /// Looks alive and answers no question.
     pub silent: Option<usize>,
     /// Stripes that the stores were asked about.
@@ -184,6 +186,7 @@ impl World {
             size: SIZE,
             least_margin: 0,
             full: None,
+            awaits_disk: None,
             silent: None,
             inspected: 0,
             slow: false,
@@ -574,7 +577,8 @@ impl World {
                 self.inspected += chunks.len();
                 let of = |chunk| node.rows.pieces(&worth, chunk, |piece| node.files.contains(piece));
                 let (pieces, is_full) = (chunks.iter().map(of).collect(), self.full == Some(at));
-                (id, Done::Inspected(Some(Inspected { pieces, is_full })), 2)
+                let awaits_disk = (self.awaits_disk == Some(at)).then_some(true);
+                (id, Done::Inspected(Some(Inspected { pieces, is_full, awaits_disk })), 2)
             }
             Action::Mend { .. } if self.stalled == Some(at) => return,
             Action::Mend { id, chunk, targets, .. } => {

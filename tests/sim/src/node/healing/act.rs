@@ -160,7 +160,7 @@ impl Node {
                 let worth = |dot: &Dot| room.worth(self.replica.catalog().seen(), dot);
                 let of = |chunk| room.rows.pieces(&worth, chunk, |piece| room.is_named(piece));
                 let pieces = chunks.iter().map(of).collect();
-                (id, Done::Inspected(Some(Inspected { pieces, is_full: room.disk.full })))
+                (id, Done::Inspected(Some(Inspected { pieces, is_full: room.disk.full, awaits_disk: None })))
             }
             Action::Mend { id, chunk, holders, targets, pace } => {
                 self.mend(room, now, id, Mend::new(chunk, holders, targets, pace));
