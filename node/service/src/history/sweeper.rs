@@ -100,7 +100,8 @@ impl Sweeper {
         let is_sweeper = self.base.names.looks_after(&home());
         let had_outage = store.disks().has_outage();
         let usage = store.space().usage().await?;
-        let capacity = store.space().capacity().unwrap_or(usage.capacity);
+        // A `CAPACITY` far above the disks would ask for more headroom than they have when empty.
+        let capacity = store.space().capacity().map_or(usage.capacity, |most| most.min(usage.capacity));
         // The usage leaves out a disk that is out of use. That disk may return, and evicted history would not.
         let is_known = !had_outage && !store.disks().has_outage();
         let shortage = if is_known { schedule::shortage(usage.room(), capacity) } else { 0 };
