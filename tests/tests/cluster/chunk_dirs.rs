@@ -145,6 +145,8 @@ async fn an_unplugged_disk_is_awaited_costs_no_history_and_keeps_its_files() -> 
     ensure!(data_dir.free > RESERVE, "{data_dir:?}");
     std::fs::write(node.data.join("filler"), vec![1; usize::try_from(data_dir.free - RESERVE)?])?;
     tokio::time::sleep(Duration::from_secs(4)).await;
+    let metrics = node.client().get(format!("{}/metrics", node.url())).send().await?.text().await?;
+    ensure!(metrics.lines().any(|line| line == "kepler_history_evicted_total 0"), "history was evicted");
     std::fs::remove_file(node.data.join("filler"))?;
 
     let _plugged = Disk::bind(&real, &path)?;
