@@ -1,6 +1,7 @@
 //! A file's way from a node to the disk: every chunk is verified against the file's root CID here, so a gateway that lies is
 //! caught, and a fetch that broke off goes on where it ended.
 
+pub mod salvage;
 mod sparse;
 
 use std::ffi::{OsStr, OsString};
@@ -21,6 +22,7 @@ use reqwest::Method;
 use tokio::sync::{Mutex, MutexGuard};
 use unicode_normalization::UnicodeNormalization as _;
 
+use self::salvage::{Holes, lacks_chunk, salvage};
 use self::sparse::Sparse;
 use crate::client::Client;
 use crate::exit::Failure;
@@ -49,12 +51,24 @@ pub struct Remote {
     pub mode: Option<u32>,
     /// The modification time that was stored with it.
     pub mtime: Option<Time>,
+    /// Whether [`fetch`] leaves holes for chunks that are unavailable, instead of failing.
+    pub may_have_holes: bool,
 }
 
 impl Remote {
     /// Of a file of which a listing told.
     pub const fn listed(root: ChunkId, size: u64) -> Self {
-        Self { root, size, version: None, age: None, link: None, name: None, mode: None, mtime: None }
+        Self {
+            root,
+            size,
+            version: None,
+            age: None,
+            link: None,
+            name: None,
+            mode: None,
+            mtime: None,
+            may_have_holes: false,
+        }
     }
 }
 
@@ -67,6 +81,8 @@ pub struct Fetched<'a> {
     pub file: File,
     /// How many bytes of it were there already.
     pub resumed: u64,
+    /// What it lacks; nothing, unless the file is [`Remote::may_have_holes`].
+    pub holes: Holes,
 }
 
 impl Fetched<'_> {
@@ -134,6 +150,7 @@ pub async fn look_up(client: &Client, name: &Name, version: Option<&str>) -> Res
         mode: attribute("mode").and_then(|mode| u32::from_str_radix(&mode, 8).ok()).map(|mode| mode & 0o777),
         mtime: attribute("mtime").as_deref().and_then(Time::parse),
         name: Some(name.clone()),
+        may_have_holes: false,
         age: now.zip(written).map(|(now, written)| now.duration_since(written).unwrap_or_default()),
     })
 }
@@ -174,12 +191,18 @@ pub async fn fetch<'a>(
     let resumed = match verified_prefix(client, remote, file.metadata()?.len(), &mut file).await {
         // Without its chunks nobody can say what is here already.
         Err(error) if remote.name.is_some() && is_refused(&error) => 0,
+        Err(error) if remote.may_have_holes && lacks_chunk(&error) => 0,
         resumed => resumed?,
     };
     file.set_len(resumed)?;
     let mut sparse = Sparse::new(&file, resumed);
     bar.inc(resumed);
-    if let Err(error) = copy_verified(client, remote, resumed, &mut sparse, bar).await {
+    let mut copied =
+        copy_verified(client, remote, resumed, &mut sparse, bar).await.map(|()| Holes::default());
+    if remote.may_have_holes && copied.as_ref().is_err_and(lacks_chunk) {
+        copied = salvage(client, remote, sparse.position, &mut sparse, bar).await;
+    }
+    let holes = copied.or_else(|error| {
         let have = sparse.flush().map_or(0, |()| sparse.position);
         if have == 0 {
             // Nothing to resume from, so nothing is left behind.
@@ -187,9 +210,9 @@ pub async fn fetch<'a>(
             return Err(error);
         }
         let (have, all) = (size(have), size(remote.size));
-        return Err(error.context(format!("{have} of {all} are kept: run the same command to resume")));
-    }
-    Ok(Fetched { folder, partial, _turn: turn, file, resumed })
+        Err(error.context(format!("{have} of {all} are kept: run the same command to resume")))
+    })?;
+    Ok(Fetched { folder, partial, _turn: turn, file, resumed, holes })
 }
 
 /// Keeps two fetches of this process out of one partial file. They meet there if their contents are equal and their names

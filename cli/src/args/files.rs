@@ -63,6 +63,9 @@ pub struct Get {
     /// Fail unless the content has this CID.
     #[arg(long, conflicts_with = "recursive")]
     pub cid: Option<kepler_protocol::chunk::ChunkId>,
+    /// Save what is left of a damaged file as FILE.incomplete, with zeros for lost parts. Lists them, and exits with 1.
+    #[arg(long)]
+    pub salvage: bool,
     #[command(flatten)]
     pub transfer: Transfer,
 }

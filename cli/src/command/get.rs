@@ -1,10 +1,12 @@
 //! `kepler get` and `kepler cat`: where what is fetched goes.
 
+mod damaged;
 mod target;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 
@@ -16,6 +18,7 @@ use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::name::Name;
 use serde::Serialize;
 
+use self::damaged::Incomplete;
 use self::target::{Place, Target, is_listed};
 use super::TRANSFERS;
 use super::target::{explain_folder, last_segment};
@@ -23,6 +26,7 @@ use crate::args::{Get, in_store};
 use crate::boundary::Stop;
 use crate::client::Client;
 use crate::confirm::Confirm;
+use crate::download::salvage::salvage;
 use crate::download::{Remote, copy_verified, fetch, look_up, sweep};
 use crate::exit::Failure;
 use crate::given::{in_folder, no_such, parse};
@@ -66,6 +70,7 @@ pub async fn run(client: &Client, output: &Output, get: Get) -> Result<()> {
         return Err(Failure::Usage(format!("{name} is a folder: add -r to download its contents")).into());
     }
     let mut remote = look_up_file(client, &name, get.version.as_deref()).await?;
+    remote.may_have_holes = get.salvage;
     if let Some(expected) = get.cid {
         if expected != remote.root {
             return Err(Failure::Untrusted(format!("{name} has CID {}, not {expected}", remote.root)).into());
@@ -87,26 +92,36 @@ pub async fn run(client: &Client, output: &Output, get: Get) -> Result<()> {
     let client = &client.limited(get.transfer.bwlimit);
     let bar = output.progress(name.as_str(), Some(remote.size));
     let Some(target) = target else {
-        let copied = copy_verified(client, &remote, 0, &mut std::io::stdout().lock(), &bar).await;
+        let copied = stream(client, &remote, &mut std::io::stdout().lock(), &bar).await;
         bar.finish_and_clear();
         return copied.with_context(|| format!("get {name}"));
     };
     let confirm = Confirm::new(get.replace, output.is_json());
     let warnings = Warnings::default();
-    let fetcher = Fetcher { client, confirm: &confirm, bar: &bar, warnings: &warnings };
-    let fetched = fetcher.to_disk(&remote, &target, Part::Single).await;
+    let fetcher = Fetcher { client, confirm: &confirm, bar: &bar, warnings: &warnings, salvage: get.salvage };
+    let fetched = fetcher.to_disk(&name, &remote, target.clone(), Part::Single).await;
     bar.finish_and_clear();
     if !get.quiet {
         warnings.note(output);
     }
-    let Some(resumed) = fetched.with_context(|| format!("get {name}"))? else {
-        return match get.replace.no_clobber {
-            true => Err(Failure::Exists(format!("{} already exists", target.display())).into()),
-            false => Ok(()),
-        };
-    };
-    let done = Done { name, cid: remote.root, size: remote.size, file: target, resumed };
-    if get.quiet { Ok(()) } else { output.print(&done, describe) }
+    match fetched.with_context(|| format!("get {name}"))? {
+        Got::File(done) if !get.quiet => output.print(&done, describe),
+        Got::Incomplete(file) => output.print(&file, Incomplete::describe).and(Err(Failure::Told(1).into())),
+        Got::Kept if get.replace.no_clobber => {
+            Err(Failure::Exists(format!("{} already exists", target.display())).into())
+        }
+        Got::File(_) | Got::Kept | Got::NoFile => Ok(()),
+    }
+}
+
+/// Writes a file to standard output, a pipe or a device. Holes can only be told as an error there.
+async fn stream(client: &Client, remote: &Remote, target: &mut impl Write, bar: &ProgressBar) -> Result<()> {
+    if !remote.may_have_holes {
+        return copy_verified(client, remote, 0, target, bar).await.map_err(damaged::advise);
+    }
+    let holes = salvage(client, remote, 0, target, bar).await?;
+    anyhow::ensure!(holes.missing == 0, "it is incomplete: {holes}");
+    Ok(())
 }
 
 /// Looks a name up whose bytes are wanted. A link has none, and is not made here: the next fetch of the name would follow it to
@@ -145,7 +160,8 @@ async fn folder(client: &Client, output: &Output, get: &Get) -> Result<()> {
     let (bar, mut places, warnings) = (report.bar.clone(), Places::default(), Warnings::default());
     let confirm = Confirm::new(get.replace, output.is_json());
     let client = client.limited(get.transfer.bwlimit);
-    let fetcher = &Fetcher { client: &client, confirm: &confirm, bar: &bar, warnings: &warnings };
+    let fetcher =
+        &Fetcher { client: &client, confirm: &confirm, bar: &bar, warnings: &warnings, salvage: get.salvage };
     let note = |text: &str| {
         if !get.quiet {
             bar.suspend(|| output.note(text));
@@ -179,6 +195,10 @@ async fn folder(client: &Client, output: &Output, get: &Get) -> Result<()> {
             Ok(Ok(Got::File(done))) => {
                 report.done(done.size, &done, describe)?;
                 folders.extend(done.file.parent().map(Path::to_owned));
+            }
+            Ok(Ok(Got::Incomplete(file))) => {
+                bar.suspend(|| output.print(&file, Incomplete::describe))?;
+                report.failed(&anyhow::anyhow!("get {}: only a part could be saved", file.name));
             }
             Ok(Ok(Got::Kept)) => report.left(),
             Ok(Ok(Got::NoFile)) => {}
@@ -239,6 +259,8 @@ fn plan(
 /// What became of a name.
 enum Got {
     File(Done),
+    /// It was saved with holes, under another name.
+    Incomplete(Incomplete),
     /// The local file was kept.
     Kept,
     /// It is a folder, or was left out.
@@ -262,32 +284,42 @@ struct Fetcher<'a> {
     confirm: &'a Confirm,
     bar: &'a ProgressBar,
     warnings: &'a Warnings,
+    salvage: bool,
 }
 
 impl Fetcher<'_> {
     async fn one_of_many(&self, file: &FileEntry, target: PathBuf, part: Part) -> Result<Got> {
         // A listing of the past has found the version already; a current file may have changed since.
         let (name, version) = (&file.name, self.client.as_of.is_some().then(|| file.etag.trim_matches('"')));
-        let remote = look_up_file(self.client, name, version).await?;
-        let Some(resumed) = self.to_disk(&remote, &target, part).await? else { return Ok(Got::Kept) };
-        Ok(Got::File(Done { name: name.clone(), cid: remote.root, size: remote.size, file: target, resumed }))
+        let remote =
+            Remote { may_have_holes: self.salvage, ..look_up_file(self.client, name, version).await? };
+        self.to_disk(name, &remote, target, part).await
     }
 
-    /// Fetches into a partial file beside the target, then renames it. Returns the offset at which it resumed, or `None` if
-    /// the local file is kept.
-    async fn to_disk(&self, remote: &Remote, target: &Path, part: Part) -> Result<Option<u64>> {
-        let Self { client, confirm, bar, warnings } = *self;
+    /// Fetches into a partial file beside the target, then renames it.
+    async fn to_disk(&self, name: &Name, remote: &Remote, file: PathBuf, part: Part) -> Result<Got> {
+        let Self { client, confirm, bar, warnings, .. } = *self;
+        let target = file.as_path();
+        let done = |resumed| {
+            Got::File(Done {
+                name: name.clone(),
+                cid: remote.root,
+                size: remote.size,
+                file: file.clone(),
+                resumed,
+            })
+        };
         refuse_foreign(target)?;
         let old = std::fs::metadata(target).ok().filter(|_| part != Part::New);
         // A device or pipe is written to, not replaced.
         if old.as_ref().is_some_and(|found| !found.is_file()) {
             let file = std::fs::File::options().write(true).open(target);
             let mut file = file.with_context(|| format!("open {}", target.display()))?;
-            return copy_verified(client, remote, 0, &mut file, bar).await.map(|()| Some(0));
+            return stream(client, remote, &mut file, bar).await.map(|()| done(0));
         }
         let what = target.display().to_string();
         if old.is_some() && !confirm.replace(&what, bar).await? {
-            return Ok(None);
+            return Ok(Got::Kept);
         }
         // A link is followed: its target is replaced, not the link.
         let target =
@@ -298,7 +330,8 @@ impl Fetcher<'_> {
         let folder = Folder::open(parent).with_context(|| format!("open {}", parent.display()))?;
         // Without a stored mode, a private file that is replaced stays private.
         let mode = remote.mode.or(old.as_ref().map(|old| files::mode(old) & 0o777));
-        let fetched = fetch(client, remote, &folder, base, partial_mode(mode), bar).await?;
+        let fetched =
+            fetch(client, remote, &folder, base, partial_mode(mode), bar).await.map_err(damaged::advise)?;
         if !restore(&fetched.file, mode, remote.mtime)? {
             warnings.add(Warning::ModeNotSet, &what);
         }
@@ -306,6 +339,15 @@ impl Fetcher<'_> {
             // Partial files of earlier contents of this file.
             sweep(&folder, |of, root| OsStr::new(of) != base || root == remote.root);
             fetched.file.sync_all().with_context(|| format!("write {what}"))?;
+        }
+        if fetched.holes.missing > 0 {
+            let file = damaged::publish(&fetched, &target)?;
+            return Ok(Got::Incomplete(Incomplete {
+                name: name.clone(),
+                size: remote.size,
+                file,
+                holes: fetched.holes,
+            }));
         }
         let mut named = fetched.publish(base, old.is_some());
         if named.as_ref().is_err_and(|error| error.kind() == std::io::ErrorKind::AlreadyExists) {
@@ -315,12 +357,12 @@ impl Fetcher<'_> {
             }
             // It was created meanwhile.
             if !confirm.replace(&what, bar).await? {
-                return fetched.give_up().map(|()| None);
+                return fetched.give_up().map(|()| Got::Kept);
             }
             named = fetched.publish(base, true);
         }
         named.with_context(|| format!("rename to {}", target.display()))?;
-        Ok(Some(fetched.resumed))
+        Ok(done(fetched.resumed))
     }
 }
 
@@ -337,7 +379,7 @@ fn describe(done: &Done) -> String {
 pub async fn cat(client: &Client, names: &[Name]) -> Result<()> {
     for name in names {
         let remote = look_up_file(client, name, None).await?;
-        copy_verified(client, &remote, 0, &mut std::io::stdout().lock(), &ProgressBar::hidden())
+        stream(client, &remote, &mut std::io::stdout().lock(), &ProgressBar::hidden())
             .await
             .with_context(|| format!("cat {name}"))?;
     }

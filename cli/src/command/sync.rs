@@ -3,6 +3,7 @@
 //! Both sides are read in the same order ([`trees`]) and compared ([`merge`]). What differs is sent ([`push`]) or fetched
 //! ([`pull`]) while the reading goes on.
 
+mod damage;
 mod guards;
 mod local;
 mod merge;
@@ -127,8 +128,13 @@ pub async fn run(client: &Client, output: &Output, sync: Sync) -> Result<()> {
     }
 }
 
-async fn send(trees: &Trees<'_>, sync: &Sync, options: Options, report: &mut Report<'_>) -> Result<()> {
+async fn send(trees: &Trees<'_>, sync: &Sync, mut options: Options, report: &mut Report<'_>) -> Result<()> {
+    let has_damage = damage::is_reported(trees.client).await;
+    // So that the merge passes on files that look unchanged too.
+    options.checksum |= has_damage;
     let push = Push {
+        checksum: sync.checksum,
+        has_damage,
         client: &trees.client.limited(sync.transfer.bwlimit),
         root: trees.local,
         is_mounted: trees.boundary.mounted_folder().is_some(),

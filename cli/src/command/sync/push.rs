@@ -9,6 +9,7 @@ use kepler_protocol::name::Name;
 use reqwest::Method;
 
 use super::Change;
+use super::damage::is_damaged;
 use super::merge::Action;
 use crate::client::Client;
 use crate::download::{Remote, is_same};
@@ -29,6 +30,10 @@ pub struct Push<'a> {
     pub prefix: &'a str,
     pub durability: api::Durability,
     pub dry_run: bool,
+    /// Whether contents are compared even if size and time are equal.
+    pub checksum: bool,
+    /// Whether the cluster has unreadable chunks, so that each stored file has to be checked.
+    pub has_damage: bool,
     pub bar: ProgressBar,
     pub warnings: &'a Warnings,
 }
@@ -67,6 +72,13 @@ impl Push<'_> {
             Kind::File { size, .. } => (Source::File(place.clone()), *size),
             _ => (Source::Nothing, 0),
         };
+        let differs = differs || (self.has_damage && is_damaged(self.client, &name).await?);
+        if !differs
+            && !self.checksum
+            && over.is_some_and(|over| item.is_as_old_as(over) && item.is_dressed_as(over))
+        {
+            return Ok(None);
+        }
         if !matches!(item.kind, Kind::Link(_))
             && item.mtime.is_some()
             && let Ok(file) = open(&place)
