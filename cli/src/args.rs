@@ -426,7 +426,7 @@ In /etc/fstab:
         #[arg(short, long, value_name = "MBPS")]
         bandwidth: Option<f64>,
     },
-    /// List a node's disks; drain, replace or give up one.
+    /// List a node's disks; drain, replace, adopt or give up one.
     #[command(subcommand)]
     Disk(Disk),
     /// Print a node's events until interrupted.

@@ -16,6 +16,9 @@ fn main() -> ExitCode {
         let written = kepler_base::config::write_manual(&mut std::io::stdout());
         return if written.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     }
+    if std::env::args_os().nth(1).is_some_and(|command| command == "export") {
+        return kepler_export::main(std::env::args_os().skip(1));
+    }
     let config = match Config::parse() {
         Ok(config) => config,
         Err(faults) => faults.exit(),
@@ -27,10 +30,20 @@ fn main() -> ExitCode {
     }
     let ended = run(config);
     if let Err(error) = &ended {
-        telemetry::say(&format!("kepler-node: {error:#}"));
+        telemetry::say(&format!("kepler-node: {error:#}{}", advice(error)));
     }
     telemetry::flush_logs();
     if ended.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// A disk that has turned read-only may be all that is left of a cluster.
+fn advice(error: &anyhow::Error) -> &'static str {
+    let mut causes = error.chain().filter_map(|cause| cause.downcast_ref::<std::io::Error>());
+    if causes.any(|cause| cause.kind() == std::io::ErrorKind::ReadOnlyFilesystem) {
+        "; a node needs a writable disk. To copy the files out of this one, run `kepler-node export DIR --to FOLDER`"
+    } else {
+        ""
+    }
 }
 
 fn run(config: Config) -> anyhow::Result<()> {

@@ -6,6 +6,7 @@
 
 mod addresses;
 mod connect;
+mod database_copies;
 mod disks;
 mod founding;
 mod inbound;
@@ -161,6 +162,7 @@ impl Node {
         tasks.spawn_vital("measure", measure::gauges(handles.clone(), catalog.clone()));
 
         disks::keep(&handles, &replicator);
+        database_copies::keep(&handles, config.timing.database_copy_interval);
 
         let sender = Sender::new(&handles, chunks.clone(), catalog.clone(), queue_grew);
         tasks.spawn_vital("sender", sender.run());

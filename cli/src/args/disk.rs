@@ -36,6 +36,17 @@ pub enum Disk {
         #[arg(long)]
         force: bool,
     },
+    /// Take over the chunk disk of a lost member, with its chunks.
+    ///
+    /// Mount it at a folder of CHUNK_DIRS, writable by the node's user. Nothing on it is deleted: chunks that the node
+    /// does not need move to the folder adopted/ on that disk. Delete that folder once `kepler verify --all` finds no
+    /// problems.
+    #[command(after_help = "Example:
+  kepler disk adopt /mnt/disk2")]
+    Adopt {
+        /// The folder on the node.
+        disk: String,
+    },
     /// Give up a disk that is missing or has failed, so that health stops reporting it.
     #[command(after_help = "Example:
   kepler disk forget /mnt/disk2")]

@@ -27,6 +27,15 @@ pub async fn run(client: &Client, output: &Output, command: Disk) -> Result<()> 
             if no_wait { begun } else { await_drain(client, output, &disk, begun).await? }
         }
         Disk::Replace { disk, force } => change(client, DiskAction::Replace, &disk, force).await?,
+        Disk::Adopt { disk } => {
+            let disks = change(client, DiskAction::Adopt, &disk, false).await?;
+            output.note(&format!(
+                "the node is indexing the chunks. It moves those that it does not need to {}/adopted: delete that folder \
+                 once `kepler verify --all` finds no problems",
+                disk.trim_end_matches('/')
+            ));
+            disks
+        }
         Disk::Forget { disk } => change(client, DiskAction::Forget, &disk, false).await?,
     };
     output.print(&disks, text)

@@ -175,6 +175,8 @@ pub struct TimingConfig {
     pub forget_after: Duration,
     /// `SCRUB_INTERVAL_SECS`, at least 1 s.
     pub scrub_interval: Duration,
+    /// `DATABASE_COPY_INTERVAL_SECS`; zero for no copies.
+    pub database_copy_interval: Duration,
     /// `INVENTORY_INTERVAL_SECS`, at least 1 s.
     pub inventory_interval: Duration,
 }

@@ -39,7 +39,7 @@ pub(crate) use self::blocks::{block_sums, note_block_sums};
 pub(crate) use self::files::{Sink, Written};
 use self::hashed::{FileState, Hashed};
 use self::open_files::{OpenChunk, OpenFiles};
-pub(crate) use self::packs::{FIRST, IN_DATABASE, Packs, forget_bytes};
+pub(crate) use self::packs::{FIRST, IN_DATABASE, Packs, forget_bytes, read_packed};
 use crate::capacity::Arriving;
 use crate::columns::{one, unsigned_at};
 use crate::database::Database;

@@ -314,10 +314,7 @@ impl Storage for SqlStorage<'_> {
     }
 
     fn seen(&self) -> Result<Seen> {
-        let sets = self.read(origins)?;
-        let mut seen = Seen::default();
-        sets.into_iter().for_each(|(origin, set)| seen.set_origin(origin, set));
-        Ok(seen)
+        self.read(seen)
     }
 
     fn put_seen(&mut self, origin: &Origin, set: &SeenSet) -> Result<()> {
@@ -454,6 +451,13 @@ pub(crate) fn holds(db: &Connection, dot: &Dot) -> Result<bool, DatabaseError> {
     let sql = "SELECT 1 FROM files WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3
          UNION ALL SELECT 1 FROM past WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3";
     Ok(db.prepare_cached(sql)?.exists(dot_params(dot))?)
+}
+
+/// All dots that are seen.
+pub(crate) fn seen(db: &Connection) -> Result<Seen, DatabaseError> {
+    let mut seen = Seen::default();
+    origins(db)?.into_iter().for_each(|(origin, set)| seen.set_origin(origin, set));
+    Ok(seen)
 }
 
 /// The origins of all versions, each with what is seen of it.

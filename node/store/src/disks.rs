@@ -8,6 +8,7 @@
 //! - A disk is scanned at each start and whenever it comes back (`scan`), so no file stays without a row for ever.
 //! - A file is removed only after the row that places its chunk elsewhere is committed (`drain`, `scan`).
 
+pub(crate) mod adopt;
 mod drain;
 pub(crate) mod gate;
 mod probe;
@@ -33,6 +34,7 @@ use crate::chunks::{StoredChunks, forget_lost};
 use crate::columns::{all, chunk_at, forget_chunk, saturate, unsigned_at};
 use crate::database::Database;
 use crate::error::{DatabaseError, DiskCommandError, WriteError};
+use crate::layout::Layout;
 use crate::references::References;
 use crate::scrub::Scrubber;
 use crate::space::Space;
@@ -216,6 +218,10 @@ impl Disks {
                 );
             }
             (DiskAction::Replace, _) => blocking(move || watch.replace(&path, request.force)).await?,
+            (DiskAction::Adopt, _) if disk.state == DiskState::Unlisted => {
+                return refused("is not in CHUNK_DIRS");
+            }
+            (DiskAction::Adopt, _) => self.adopt(path).await?,
             (_, None) => return refused("holds no disk of this node: take it out of CHUNK_DIRS"),
             (DiskAction::Forget, _) if is_present(disk) => {
                 return refused(match disk.state {
@@ -239,6 +245,16 @@ impl Disks {
         }
         info!(path = disk.path, action = ?request.action, "an operator changed a disk");
         Ok(())
+    }
+
+    async fn adopt(&self, path: String) -> Result<(), DiskCommandError> {
+        let (watch, blobs) = (self.watch.clone(), self.blobs.clone());
+        blocking(move || {
+            adopt::adopt(&Layout { root: path.into() }, watch.node, blobs.layout(), blobs.disks())?;
+            watch.check();
+            Ok(())
+        })
+        .await
     }
 }
 

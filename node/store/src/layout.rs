@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use kepler_types::chunk::ChunkId;
 
-/// The paths of one data directory. A folder of `CHUNK_DIRS` has only the marker, the chunks and the quarantine.
+/// The paths of one data directory. A folder of `CHUNK_DIRS` has only the marker, chunks and database copies.
 #[derive(Clone, Debug)]
 pub(crate) struct Layout {
     pub(crate) root: PathBuf,
@@ -80,6 +80,16 @@ impl Layout {
 
     pub(crate) fn quarantine(&self) -> PathBuf {
         self.root.join("quarantine")
+    }
+
+    /// The copies of the database on a folder of `CHUNK_DIRS`.
+    pub(crate) fn database_copies(&self) -> PathBuf {
+        self.root.join("database-copies")
+    }
+
+    /// On a disk from another node: its chunks that this node no longer needs.
+    pub(crate) fn adopted(&self) -> PathBuf {
+        self.root.join("adopted")
     }
 
     pub(crate) fn folder(&self, id: &ChunkId) -> PathBuf {

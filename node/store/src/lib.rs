@@ -13,6 +13,7 @@
 //! | `queue` | the replication queue: copies that this node owes to others |
 //! | `catalog`, `quotas`, `cluster` | names and their history; used quota; peers and the roster |
 //! | `disks` | the folders of `CHUNK_DIRS`: their state, probing, draining and scanning |
+//! | `copies`, [`offline`] | a copy of the database on each of those disks; reading the folders of a node that is not running |
 //! | `space`, `capacity`, `room`, `disk_quota` | free space, its limits, and the ballast for a full disk |
 //! | `file_system`, `threads`, `error` | whether a file system suits a node; blocking work; why an operation failed |
 //! | `planted` | commits that find the disk full, in tests only |
@@ -37,6 +38,7 @@ mod chunks;
 mod cluster;
 mod columns;
 mod commit_times;
+mod copies;
 mod database;
 mod disk_quota;
 mod disks;
@@ -44,6 +46,7 @@ mod error;
 mod file_system;
 mod holdings;
 mod layout;
+pub mod offline;
 mod open;
 mod pieces;
 #[cfg(any(test, feature = "planted"))]

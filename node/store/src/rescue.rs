@@ -77,7 +77,8 @@ pub(crate) fn was_cut_short(layout: &Layout) -> Result<bool, DiskError> {
     Ok(true)
 }
 
-fn with(path: &Path, suffix: &str) -> PathBuf {
+/// The path of a database with a suffix, such as that of its log.
+pub(crate) fn with(path: &Path, suffix: &str) -> PathBuf {
     let mut path = path.as_os_str().to_owned();
     path.push(suffix);
     path.into()
@@ -232,7 +233,7 @@ fn digits_of(place: u64) -> String {
 
 /// Gives `take` the rows behind key 0 in their order; it says where each lies. Where a page is damaged, the first key behind it
 /// is searched for. Returns between which keys, both included, rows may have been left out.
-fn around_damage<const N: usize>(
+pub(crate) fn around_damage<const N: usize>(
     old: &Connection,
     sql: &str,
     key: impl Fn(u64) -> Result<[Value; N], DatabaseError>,

@@ -1,12 +1,15 @@
 //! Tests of the store through its public face.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod adopting;
 mod capacity;
+mod copies;
 mod damaged;
 mod deleting;
 mod disks;
 mod full;
 mod listing;
+mod offline;
 mod opening;
 mod owed;
 mod packed;

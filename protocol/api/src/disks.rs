@@ -164,6 +164,8 @@ pub enum DiskAction {
     Replace,
     /// Give up a disk that cannot be read.
     Forget,
+    /// Take over the disk of a lost member that is mounted at this path, with its chunks.
+    Adopt,
 }
 
 /// What is the matter with a disk, and what follows from it or what to do; `None` if it is in normal use.
@@ -195,7 +197,13 @@ pub fn describe_disk(node: NodeId, disk: &DiskStatus) -> Option<(String, String)
             "was taken out of CHUNK_DIRS without being drained",
             format!("its chunks are repaired from other nodes that have them. List it again, or {forget}"),
         ),
-        (DiskState::Refused, _) => ("is refused", "mount the right disk there, or correct CHUNK_DIRS".to_owned()),
+        (DiskState::Refused, _) => (
+            "is refused",
+            format!(
+                "mount the right disk there, or correct CHUNK_DIRS. If it is the chunk disk of a lost member, run \
+                 `kepler disk adopt {path}` on {node}"
+            ),
+        ),
         (DiskState::Unused, _) => ("is not in use", format!("take it out of CHUNK_DIRS, or {replace}")),
     };
     let cause = disk.detail.as_ref().map_or_else(String::new, |detail| format!(" ({detail})"));

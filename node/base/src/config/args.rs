@@ -8,6 +8,8 @@ use clap::{ArgAction, Args, Parser};
 /// A KeplerFS node: HTTP gateway, gossip member and chunk store in one process.
 #[derive(Parser, Clone, Debug)]
 #[command(name = "kepler-node", version = kepler_build_info::VERSION, max_term_width = 100)]
+#[command(after_help = "Commands:
+  export  Copy all files out of the disks of stopped nodes: kepler-node export DIR... --to OUT")]
 pub struct Arguments {
     #[command(flatten)]
     pub node: NodeArgs,
@@ -215,6 +217,10 @@ pub struct TimingArgs {
     /// Seconds for one full checksum scan of the disk.
     #[arg(long, env = "SCRUB_INTERVAL_SECS", hide_env_values = true, default_value = "604800")]
     pub scrub_interval_secs: String,
+
+    /// Seconds between copies of the database to each folder of CHUNK_DIRS, if it has changed; 0 makes none.
+    #[arg(long, env = "DATABASE_COPY_INTERVAL_SECS", hide_env_values = true, default_value = "86400")]
+    pub database_copy_interval_secs: String,
 
     /// Seconds between anti-entropy rounds, which compare chunks with their other owners.
     #[arg(long, env = "INVENTORY_INTERVAL_SECS", hide_env_values = true, default_value = "600")]

@@ -382,6 +382,11 @@ impl Reader {
             gc_grace: self.secs("GC_GRACE_SECS", &args.gc_grace_secs, 0),
             forget_after: self.secs("FORGET_AFTER_SECS", &args.forget_after_secs, 1),
             scrub_interval: self.secs("SCRUB_INTERVAL_SECS", &args.scrub_interval_secs, 1),
+            database_copy_interval: self.secs(
+                "DATABASE_COPY_INTERVAL_SECS",
+                &args.database_copy_interval_secs,
+                0,
+            ),
             inventory_interval: self.secs("INVENTORY_INTERVAL_SECS", &args.inventory_interval_secs, 1),
         }
     }

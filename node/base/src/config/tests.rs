@@ -142,6 +142,7 @@ fn each_variable_refuses_what_it_cannot_be() {
         ("USE_RELAY", &["sometimes"]),
         ("UPNP", &["maybe", "on"]),
         ("SCRUB_INTERVAL_SECS", &["0"]),
+        ("DATABASE_COPY_INTERVAL_SECS", &["-1", "daily"]),
         ("INVENTORY_INTERVAL_SECS", &["0"]),
         ("LOG_FORMAT", &["xml"]),
         ("LOG_LEVEL", &["kepler_node=loud"]),

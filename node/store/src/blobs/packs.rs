@@ -10,6 +10,7 @@
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::path::Path;
 use std::sync::Arc;
 
 use kepler_types::chunk::{ChunkId, SMALL_BYTES};
@@ -246,9 +247,18 @@ pub(super) fn has(layout: &Layout, place: i64, size: u64) -> bool {
 
 /// Reads a chunk's bytes: fewer where its pack ends before them, none where it is gone.
 pub(super) fn read(layout: &Layout, place: i64, size: u64) -> Result<Vec<u8>, DiskError> {
+    read_from(&layout.pack(place / PACK), place, size)
+}
+
+/// Like [`read`], also from a pack that was set aside as `N.lost`.
+pub fn read_packed(layout: &Layout, place: i64, size: u64) -> Result<Vec<u8>, DiskError> {
     let path = layout.pack(place / PACK);
-    let failed = |error| DiskError::when("read", &path)(error);
-    let Some(file) = if_there(File::open(&path)).map_err(failed)? else { return Ok(Vec::new()) };
+    read_from(&if path.exists() { path } else { path.with_extension("lost") }, place, size)
+}
+
+fn read_from(path: &Path, place: i64, size: u64) -> Result<Vec<u8>, DiskError> {
+    let failed = |error| DiskError::when("read", path)(error);
+    let Some(file) = if_there(File::open(path)).map_err(failed)? else { return Ok(Vec::new()) };
     let most = usize::try_from(size).unwrap_or(SMALL_BYTES).min(SMALL_BYTES);
     read_at(&file, (place % PACK).unsigned_abs(), most).map_err(failed)
 }

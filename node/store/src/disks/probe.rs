@@ -32,6 +32,17 @@ pub(crate) struct Marker {
 }
 
 impl Marker {
+    /// The marker of a folder, if it has one.
+    pub fn read(layout: &Layout) -> io::Result<Option<Self>> {
+        let Some(file) = if_there(File::open(layout.marker()))? else { return Ok(None) };
+        let mut bytes = Vec::new();
+        file.take(MAX_MARKER_BYTES).read_to_end(&mut bytes)?;
+        let marker =
+            serde_json::from_slice::<Self>(&bytes).ok().filter(|marker| marker.disk != DiskId::DATA_DIR);
+        let damaged = || io::Error::other(format!("{} is damaged: delete it", layout.marker().display()));
+        marker.map(Some).ok_or_else(damaged)
+    }
+
     fn write(&self, layout: &Layout) -> io::Result<()> {
         replace_file(&layout.marker(), 0o600, format!("{}\n", serde_json::to_string(self)?).as_bytes())
     }
@@ -83,13 +94,7 @@ fn examine(layout: &Layout, owner: &Owner) -> io::Result<Probed> {
     if shares_chunks(layout, &owner.data_dir) {
         return Ok(Found::Foreign("its folder chunks/ is that of the data directory".to_owned()).into());
     }
-    let Some(file) = if_there(File::open(layout.marker()))? else { return Ok(unmarked(layout)?.into()) };
-    let mut bytes = Vec::new();
-    file.take(MAX_MARKER_BYTES).read_to_end(&mut bytes)?;
-    let marker =
-        serde_json::from_slice::<Marker>(&bytes).ok().filter(|marker| marker.disk != DiskId::DATA_DIR);
-    let damaged = || io::Error::other(format!("{} is damaged: delete it", layout.marker().display()));
-    let marker = marker.ok_or_else(damaged)?;
+    let Some(marker) = Marker::read(layout)? else { return Ok(unmarked(layout)?.into()) };
     let known = owner.disks.get(&marker.disk).copied();
     let is_other_cluster =
         marker.cluster.is_some() && owner.cluster.is_some() && marker.cluster != owner.cluster;

@@ -31,7 +31,7 @@ const PROBE_WITHIN: Duration = Duration::from_secs(30);
 /// The folders of `CHUNK_DIRS`.
 pub(crate) struct DiskWatch {
     data_dir: Layout,
-    node: NodeId,
+    pub node: NodeId,
     disks: Arc<DiskSet>,
     /// Held during a check or a command.
     tracked: Mutex<Tracked>,

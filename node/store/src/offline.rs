@@ -1,0 +1,166 @@
+//! Reads what a stopped node has left: a data directory, a chunk disk, or a database file.
+//!
+//! Nothing is written, created or migrated, so a read-only mount and the formats of earlier releases will do. Bytes are
+//! returned unverified.
+
+mod database;
+
+use std::fs::{self, File, TryLockError};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use kepler_types::chunk::{ChunkId, MAX_CHUNK_BYTES};
+
+pub use self::database::{Entry, OfflineDatabase};
+use crate::error::{DiskError, OpenError};
+use crate::layout::{Layout, if_there};
+
+/// A folder of a node that is not running, or a single database file.
+pub struct Remains {
+    layout: Layout,
+    /// Set if only this database was named.
+    only: Option<PathBuf>,
+    /// Keeps a node from starting meanwhile.
+    _lock: Option<File>,
+}
+
+/// A database file.
+pub struct DatabaseFile {
+    /// Its path.
+    pub path: PathBuf,
+    /// A node has replaced it, because it was damaged.
+    pub is_set_aside: bool,
+}
+
+impl Remains {
+    /// Opens a data directory, a folder of `CHUNK_DIRS` or a database file.
+    ///
+    /// # Errors
+    /// It cannot be found, or a node is running on it.
+    pub fn open(path: &Path) -> Result<Self, OpenError> {
+        let path = fs::canonicalize(path).map_err(DiskError::when("open", path))?;
+        let (root, only) = match path.parent() {
+            Some(parent) if path.is_file() => (parent.to_owned(), Some(path)),
+            _ => (path, None),
+        };
+        let layout = Layout { root };
+        let lock = File::open(layout.lock()).ok();
+        // A file system without locks is no obstacle.
+        if let Some(Err(TryLockError::WouldBlock)) = lock.as_ref().map(File::try_lock_shared) {
+            return Err(OpenError::InUse(layout.root));
+        }
+        Ok(Self { layout, only, _lock: lock })
+    }
+
+    /// The folder or file, without links in its path.
+    pub fn path(&self) -> &Path {
+        self.only.as_ref().unwrap_or(&self.layout.root)
+    }
+
+    /// Whether it may have anything of a node: a database or a folder of chunks.
+    pub fn is_of_a_node(&self) -> bool {
+        !self.databases().is_empty() || fs::exists(self.layout.chunks()).unwrap_or(true)
+    }
+
+    /// The database in use, those that were set aside, and the copies that a chunk disk has. A folder that cannot be listed
+    /// is an error among them.
+    pub fn databases(&self) -> Vec<Result<DatabaseFile, DiskError>> {
+        if let Some(path) = &self.only {
+            return vec![Ok(DatabaseFile { path: path.clone(), is_set_aside: false })];
+        }
+        let aside = self.layout.aside().to_string_lossy().into_owned();
+        let is_set_aside = |path: &Path| {
+            let text = path.to_string_lossy();
+            text.starts_with(&aside) && !text.ends_with("-wal") && !text.ends_with("-shm")
+        };
+        let own = list(&self.layout.root).map(|mut paths| {
+            paths.retain(|path| is_set_aside(path) || *path == self.layout.database());
+            paths
+        });
+        let mut found = Vec::new();
+        for listed in [own, database_copies(&self.layout)] {
+            match listed {
+                Ok(paths) => found.extend(
+                    paths
+                        .into_iter()
+                        .map(|path| Ok(DatabaseFile { is_set_aside: is_set_aside(&path), path })),
+                ),
+                Err(error) => found.push(Err(error)),
+            }
+        }
+        found
+    }
+
+    /// Visits each file that is named after a chunk or shard, quarantined ones last. A folder that cannot be listed is
+    /// visited as an error, and the others are still listed.
+    ///
+    /// # Errors
+    /// The first error of `visit`.
+    pub fn visit_chunk_files<E>(
+        &self,
+        mut visit: impl FnMut(Result<(ChunkId, &Path), DiskError>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        if self.only.is_some() {
+            return Ok(());
+        }
+        let mut folders = vec![self.layout.quarantine(), self.layout.adopted(), self.layout.chunks()];
+        while let Some(folder) = folders.pop() {
+            let failed = |error| DiskError::when("list", &folder)(error);
+            let entries = match if_there(fs::read_dir(&folder)) {
+                Ok(entries) => entries,
+                Err(error) => {
+                    visit(Err(failed(error)))?;
+                    continue;
+                }
+            };
+            for entry in entries.into_iter().flatten() {
+                match entry.and_then(|entry| Ok((entry.file_type()?, entry.path()))) {
+                    Ok((kind, path)) if kind.is_dir() => folders.push(path),
+                    Ok((kind, path)) if kind.is_file() => {
+                        piece_of(&path).map_or(Ok(()), |id| visit(Ok((id, &path))))?;
+                    }
+                    Ok(_) => {}
+                    Err(error) => visit(Err(failed(error)))?,
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Reads the file of a chunk or shard.
+///
+/// # Errors
+/// The disk failed.
+pub fn read_chunk_file(path: &Path) -> Result<Vec<u8>, DiskError> {
+    let read = || -> io::Result<_> {
+        let file = File::open(path)?;
+        let size = file.metadata()?.len().min(MAX_CHUNK_BYTES as u64);
+        let mut bytes = Vec::with_capacity(size as usize);
+        io::Read::read_to_end(&mut io::Read::take(file, size), &mut bytes)?;
+        Ok(bytes)
+    };
+    read().map_err(DiskError::when("read", path))
+}
+
+/// The database copies on a chunk disk, sorted by name.
+pub(crate) fn database_copies(layout: &Layout) -> Result<Vec<PathBuf>, DiskError> {
+    let mut paths = list(&layout.database_copies())?;
+    paths.retain(|path| path.extension().is_some_and(|extension| extension == "db"));
+    Ok(paths)
+}
+
+/// The sorted entries of a small folder, which need not exist.
+fn list(folder: &Path) -> Result<Vec<PathBuf>, DiskError> {
+    let paths = if_there(fs::read_dir(folder))
+        .and_then(|entries| entries.into_iter().flatten().map(|entry| Ok(entry?.path())).collect());
+    let mut paths: Vec<PathBuf> = paths.map_err(DiskError::when("list", folder))?;
+    paths.sort();
+    Ok(paths)
+}
+
+/// In the quarantine, a number follows the id.
+fn piece_of(path: &Path) -> Option<ChunkId> {
+    let parse = |name: &std::ffi::OsStr| ChunkId::parse_piece(name.to_str()?).ok();
+    parse(path.file_name()?).or_else(|| parse(path.file_stem()?))
+}

@@ -1,0 +1,125 @@
+//! The copies of the database on chunk disks.
+
+use std::fs;
+use std::time::Duration;
+
+use super::*;
+use crate::offline::{Entry, OfflineDatabase, database_copies};
+
+fn open_with_disk(dir: &Path, min_free: u64) -> Store {
+    fs::create_dir_all(dir.join("disk")).unwrap();
+    Store::open(Config { chunk_dirs: vec![dir.join("disk")], min_free, ..config(dir) }).unwrap().0
+}
+
+/// A file of this size whose only chunk is its name, repeated.
+fn content(name: &str, size: usize) -> Chunk {
+    chunk(&name.repeat(size / name.len()))
+}
+
+/// Makes a name known and seen, without its bytes.
+async fn learn(store: &Store, name: &str, sequence: u64) {
+    keep(store, vec![survivor(name, sequence, 1, true)]).await;
+    let see = move |db: &Connection| {
+        let mut seen = catalog::seen_of(db, &dot(1).origin)?.unwrap_or_default();
+        seen.insert(sequence);
+        catalog::put_seen(db, &dot(1).origin, &seen)
+    };
+    store.database().execute(see).await.unwrap();
+}
+
+/// The copies after a renewal.
+async fn renew(store: &Store, dir: &Path, every: Duration) -> Vec<PathBuf> {
+    // A copy is named by the millisecond.
+    tokio::time::sleep(Duration::from_millis(2)).await;
+    store.disks().renew_database_copies(every).await.unwrap();
+    database_copies(&Layout { root: dir.join("disk") }).unwrap()
+}
+
+fn names_in(copy: &Path) -> Vec<String> {
+    let mut names = Vec::new();
+    let damage = OfflineDatabase::open(copy).unwrap().visit(|entry| {
+        if let Entry::Survivor(version) = entry {
+            names.push(version.name.to_string());
+        }
+    });
+    assert!(damage.is_none());
+    names
+}
+
+fn has(copy: &Path, chunk: &Chunk) -> bool {
+    let pieces = OfflineDatabase::open(copy).unwrap().small_pieces(&chunk.id()).unwrap();
+    pieces.iter().any(|(_, bytes)| bytes == chunk.bytes())
+}
+
+#[tokio::test]
+async fn a_copy_is_renewed_only_after_a_change_and_after_its_interval() {
+    let dir = tempfile::tempdir().unwrap();
+    let (dir, day) = (dir.path(), Duration::from_secs(86_400));
+    let store = open_with_disk(dir, 0);
+    assert!(renew(&store, dir, day).await.is_empty(), "there is no file yet");
+    let packed = content("a", 40_000);
+    learn(&store, "a", 1).await;
+    store.chunks().put(packed.clone(), &[dot(1)]).await.unwrap();
+    let first = renew(&store, dir, day).await;
+    assert!(names_in(&first[0]) == ["a"] && has(&first[0], &packed));
+    store.close().await;
+
+    let store = open_with_disk(dir, 0);
+    assert_eq!(renew(&store, dir, Duration::ZERO).await, first, "a restart is no change");
+    learn(&store, "b", 2).await;
+    assert_eq!(renew(&store, dir, day).await, first);
+    let [second] = &renew(&store, dir, Duration::ZERO).await[..] else { panic!("one copy is enough") };
+    assert_eq!(names_in(second), ["a", "b"]);
+    assert_eq!(fs::read_dir(dir.join("disk/chunks")).unwrap().count(), 0, "no temporary file is left");
+    store.close().await;
+
+    let store = open_with_disk(dir, u64::MAX);
+    learn(&store, "c", 3).await;
+    assert_eq!(
+        renew(&store, dir, Duration::ZERO).await,
+        std::slice::from_ref(second),
+        "the disk has no room"
+    );
+}
+
+#[tokio::test]
+async fn a_new_database_replaces_the_copy_of_a_lost_one_only_with_all_that_it_had() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let store = open_with_disk(dir, 0);
+    let [kept, deleted] = [content("kept", 40_000), content("deleted", 100)];
+    for (name, chunk, sequence) in [("kept", &kept, 1), ("deleted", &deleted, 2)] {
+        learn(&store, name, sequence).await;
+        store.chunks().put(chunk.clone(), &[dot(sequence)]).await.unwrap();
+    }
+    let full = renew(&store, dir, Duration::ZERO).await.remove(0);
+    store.close().await;
+    fs::remove_file(dir.join("data/kepler.db")).unwrap();
+
+    let store = open_with_disk(dir, 0);
+    for (name, sequence) in [("new", 3), ("newer", 4), ("deleted", 2)] {
+        learn(&store, name, sequence).await;
+        let copies = renew(&store, dir, Duration::ZERO).await;
+        assert!(copies.len() == 2 && copies[0] == full, "{copies:?}");
+    }
+    let delete = |db: &Connection| Ok(db.execute("DELETE FROM files WHERE name = 'deleted'", [])?);
+    store.database().execute(delete).await.unwrap();
+    learn(&store, "kept", 1).await;
+    let [copy] = &renew(&store, dir, Duration::ZERO).await[..] else { panic!("it has caught up") };
+    assert_eq!(names_in(copy), ["kept", "new", "newer"]);
+    assert!(has(copy, &kept) && !has(copy, &deleted));
+}
+
+#[tokio::test]
+async fn a_rotten_chunk_does_not_replace_its_intact_copy() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, small) = (open_with_disk(dir.path(), 0), content("a", 100));
+    learn(&store, "a", 1).await;
+    store.chunks().put(small.clone(), &[dot(1)]).await.unwrap();
+    let first = renew(&store, dir.path(), Duration::ZERO).await;
+    let rot = |db: &Connection| Ok(db.execute("UPDATE packed_chunks SET bytes = zeroblob(100)", [])?);
+    store.database().execute(rot).await.unwrap();
+    learn(&store, "b", 2).await;
+    let second = renew(&store, dir.path(), Duration::ZERO).await;
+    assert!(second.len() == 1 && second != first && has(&second[0], &small));
+}
