@@ -62,6 +62,7 @@ fn every_flag_of_the_command_line_is_used_by_a_test() -> Result<()> {
         include_str!("operations.rs"),
         include_str!("quotas.rs"),
         include_str!("readme.rs"),
+        include_str!("recovery/damaged.rs"),
         include_str!("setup.rs"),
         include_str!("setup/homes.rs"),
         include_str!("sharing.rs"),

@@ -40,6 +40,7 @@ mod quotas;
 mod reachability;
 mod readme;
 mod records;
+mod recovery;
 mod s3_clocks;
 mod setup;
 mod sharing;

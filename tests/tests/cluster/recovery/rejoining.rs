@@ -1,0 +1,107 @@
+//! Clusters that go on after they have lost a majority of their machines or databases.
+
+use anyhow::{Result, ensure};
+use kepler_protocol::api::Health;
+use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
+
+use super::{Operator, PATIENCE, add_disk, await_copy, kill_all};
+use crate::healing::{read_all, with, write};
+
+/// The command is refused until the node has noticed that it has no majority.
+async fn forget(operator: &Operator, mark: &str) -> Result<()> {
+    eventually("the others are forgotten", PATIENCE, async || operator.follow(0, mark, &[]).is_ok()).await
+}
+
+async fn await_reason(node: &Node, reason: &str) -> Result<()> {
+    let is_reported = |health: Health| health.reasons.iter().any(|it| it.contains(reason));
+    eventually(reason, PATIENCE, async || node.json("/v1/health").await.is_ok_and(is_reported)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn with_two_of_three_machines_lost_an_adopted_disk_makes_coded_files_readable() -> Result<()> {
+    let mut cluster = Cluster::start_with(1, &with(&[])).await?;
+    let disk = add_disk(cluster.prepare()?)?;
+    cluster.nodes[1].start()?;
+    cluster.add()?;
+    cluster.settle().await?;
+    let operator = Operator::of(&cluster.nodes[0])?;
+    operator.run(0, "kepler cluster redundancy 2+1 --wait")?;
+    let mut files = Vec::new();
+    for seed in 0..6 {
+        let (name, bytes) = (format!("coded/{seed}"), random_bytes(seed, 300_000));
+        cluster.nodes[0].try_put(&name, "?durability=all", bytes.clone()).await?.error_for_status()?;
+        files.push((name, bytes));
+    }
+    cluster.nodes[1..].iter_mut().for_each(Node::kill);
+    // The node may have chosen either of its disks for a shard.
+    operator.run(0, &format!("cp -a {}/chunks {}", cluster.nodes[1].data.display(), disk.display()))?;
+    forget(&operator, "forget_the_lost").await?;
+    ensure!(cluster.nodes[0].get(&files[0].0).await.is_err(), "one shard is not enough");
+
+    let new = cluster.prepare()?;
+    new.set("CHUNK_DIRS", &disk.to_string_lossy());
+    new.start()?;
+    cluster.settle().await?;
+    await_reason(&cluster.nodes[0], &format!("`kepler disk adopt {}` on node-d", disk.display())).await?;
+    Operator::of(&cluster.nodes[3])?.follow(0, "adopt_the_disk", &[("/mnt/disk2", &disk)])?;
+    for (name, bytes) in &files {
+        eventually(name, PATIENCE, async || {
+            cluster.nodes[0].get(name).await.is_ok_and(|read| read == *bytes)
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn with_every_database_lost_the_cluster_starts_from_a_copy() -> Result<()> {
+    let mut cluster = Cluster::start_with(0, &with(&[])).await?;
+    let disk = add_disk(cluster.prepare()?)?;
+    cluster.nodes[0].start()?;
+    cluster.add()?;
+    cluster.add()?;
+    cluster.settle().await?;
+    let (operator, mut stored) = (Operator::of(&cluster.nodes[0])?, Vec::new());
+    for (prefix, size) in [("large", 100_000), ("packed", 40_000), ("row", 100)] {
+        stored.extend(write(&cluster, prefix, 1, size).await?);
+    }
+    await_copy(&operator, &disk, 3, &["packed/0", "row/0"]).await?;
+    kill_all(&mut cluster);
+    for node in &cluster.nodes {
+        operator.run(0, &format!("rm {}/kepler.db*", node.data.display()))?;
+    }
+    operator.follow(
+        0,
+        "restore_a_copy",
+        &[("/var/lib/kepler", &cluster.nodes[0].data), ("/mnt/disk2", &disk)],
+    )?;
+    cluster.nodes.iter_mut().try_for_each(Node::start)?;
+    forget(&operator, "forget_the_lost").await?;
+    cluster.settle().await?;
+    stored.extend(write(&cluster, "afterwards", 3, 40_000).await?);
+    read_all(&cluster, &stored).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_nodes_from_snapshots_rejoin_with_the_later_files() -> Result<()> {
+    let mut cluster = Cluster::start_with(3, &with(&[])).await?;
+    let operator = Operator::of(&cluster.nodes[0])?;
+    let mut stored = write(&cluster, "before", 3, 100).await?;
+    for node in &cluster.nodes[1..] {
+        node.signal("STOP")?;
+        operator.run(0, &format!("cp -a {} {}", node.data.display(), node.id))?;
+        node.signal("CONT")?;
+    }
+    operator.run(0, "echo later | kepler put --durability all - later")?;
+    stored.extend(write(&cluster, "after", 3, 100).await?);
+    operator.run(0, "kepler health --watch")?;
+    cluster.nodes[1..].iter_mut().for_each(Node::kill);
+    for node in &mut cluster.nodes[1..] {
+        operator.run(0, &format!("rm -r {0}; mv {1} {0}", node.data.display(), node.id))?;
+        node.start()?;
+    }
+    forget(&operator, "forget_the_restored").await?;
+    cluster.settle().await?;
+    ensure!(cluster.nodes[2].get("later").await? == "later\n");
+    read_all(&cluster, &stored).await.map(drop)
+}
