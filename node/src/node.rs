@@ -153,7 +153,10 @@ impl Node {
         services.invitations.set_secrets(&config.security);
         tasks.spawn_vital("joins", services.invitations.clone().serve(connected.joins, tasks.stop().clone()));
         tasks.spawn_vital("recent", recent.clone().run());
-        tasks.spawn_vital("tidy", services.clone().tidy(tasks.stop().clone()));
+        tasks.spawn_vital(
+            "tidy",
+            services.clone().tidy(handles.store.activity().clone(), tasks.stop().clone()),
+        );
         tasks.spawn_vital("history", services.sweeper.clone().run());
         tasks.spawn_vital("health", cluster.clone().watch_health());
         tasks.spawn_vital("loads", measure::loads(handles.clone(), cluster.clone()));
@@ -215,7 +218,7 @@ impl Node {
                 reason
             }
         });
-        tasks.spawn(systemd::report(services.cluster.clone(), stop.clone()));
+        tasks.spawn(systemd::report(services.cluster.clone(), store.activity().clone(), stop.clone()));
         let for_s3 = kepler_http::Config { only_s3: true, ..gateway.clone() };
         let serve = async |listener, config| {
             gateway::serve(listener, config, services.clone(), metrics.clone(), stop.clone()).await

@@ -207,8 +207,8 @@ impl Driver {
         self.tell_view();
         self.tell_roster().await;
         let mut reviews = self.worker.chunks.reviews();
-        let mut tidy = tokio::time::interval(TIDY_EVERY);
-        tidy.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let activity = self.handles.store.activity().clone();
+        let mut tidy = std::pin::pin!(activity.pause(Duration::ZERO));
         loop {
             self.carry_out();
             self.look_whether_to_leave().await;
@@ -226,7 +226,10 @@ impl Driver {
                 Ok(()) = self.handles.view.changed() => self.tell_view(),
                 Ok(()) = self.handles.roster_status.changed() => self.tell_roster().await,
                 () = tokio::time::sleep(due) => self.machine.handle_timeout(self.handles.store.now()),
-                _ = tidy.tick() => self.tidy().await,
+                () = &mut tidy => {
+                    self.tidy().await;
+                    tidy.set(activity.pause(TIDY_EVERY));
+                }
             }
         }
     }
@@ -376,7 +379,13 @@ async fn retry_deletions(handles: Handles) {
         });
         let retried = retrying.await;
         after = retried.inspect_err(|error| debug!(%error, "could not finish deletions")).unwrap_or_default();
-        if handles.tasks.stop().run_until_cancelled(tokio::time::sleep(TIDY_EVERY)).await.is_none() {
+        if handles
+            .tasks
+            .stop()
+            .run_until_cancelled(handles.store.activity().pause(TIDY_EVERY))
+            .await
+            .is_none()
+        {
             return;
         }
     }

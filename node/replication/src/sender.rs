@@ -105,10 +105,13 @@ impl Sender {
             self.settle(&aims).await;
             self.report_lagging(&mut lagging).await;
             self.report_round_trip(&alive, &mut round_trip).await;
+            // The back-off of a queued copy ends without a change to the database.
+            let is_empty = self.handles.store.queue().is_empty().await.unwrap_or(false);
             tokio::select! {
                 () = self.grew.notified() => {}
                 _ = self.handles.view.changed() => {}
-                () = tokio::time::sleep(LOOK_EVERY) => {}
+                () = tokio::time::sleep(LOOK_EVERY), if !is_empty => {}
+                () = self.handles.store.activity().pause(LOOK_EVERY), if is_empty => {}
                 () = stop.cancelled() => {}
             }
         }

@@ -326,9 +326,9 @@ impl Services {
     }
 
     /// Runs the parts' periodic work while the node is ready, until `stop`.
-    pub async fn tidy(self: Arc<Self>, stop: CancellationToken) {
+    pub async fn tidy(self: Arc<Self>, activity: kepler_store::Activity, stop: CancellationToken) {
         let mut sweep_at = Instant::now();
-        while stop.run_until_cancelled(tokio::time::sleep(TIDY_EVERY)).await.is_some() {
+        while stop.run_until_cancelled(activity.pause(TIDY_EVERY)).await.is_some() {
             if self.cluster.readiness().is_err() {
                 continue;
             }

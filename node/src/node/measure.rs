@@ -51,7 +51,7 @@ pub(super) async fn loads(handles: Handles, cluster: Arc<Cluster>) {
             }
         }))
         .await;
-        if tasks.stop().run_until_cancelled(tokio::time::sleep(MEASURE_EVERY)).await.is_none() {
+        if tasks.stop().run_until_cancelled(store.activity().pause(MEASURE_EVERY)).await.is_none() {
             return;
         }
     }
@@ -108,7 +108,7 @@ pub(super) async fn gauges(handles: Handles, catalog: CatalogHandle) {
             metrics.transfers.cipher.clear();
             metrics.transfers.cipher.get_or_create(&CipherLabels { suite }).set(1);
         }
-        if tasks.stop().run_until_cancelled(tokio::time::sleep(MEASURE_EVERY)).await.is_none() {
+        if tasks.stop().run_until_cancelled(store.activity().pause(MEASURE_EVERY)).await.is_none() {
             return;
         }
     }

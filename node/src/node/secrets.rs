@@ -45,7 +45,7 @@ pub(super) async fn follow(
     loop {
         let told = tokio::select! {
             told = hangup.recv() => told.is_some(),
-            () = tokio::time::sleep(LOOK_EVERY) => false,
+            () = tokio::time::sleep(LOOK_EVERY), if !files.is_empty() => false,
             () = handles.tasks.stop().cancelled() => return,
         };
         let now = stamps(&files).await;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_service::Cluster;
+use kepler_store::Activity;
 use sd_notify::NotifyState;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -16,7 +17,7 @@ use tracing::warn;
 const REPORT_EVERY: Duration = Duration::from_secs(1);
 
 /// Reports the start, each change of readiness, and `stop`. Sends nothing without `NOTIFY_SOCKET`.
-pub(super) async fn report(cluster: Arc<Cluster>, stop: CancellationToken) {
+pub(super) async fn report(cluster: Arc<Cluster>, activity: Activity, stop: CancellationToken) {
     notify(&[NotifyState::Ready]);
     let mut reported = String::new();
     while !stop.is_cancelled() {
@@ -25,7 +26,7 @@ pub(super) async fn report(cluster: Arc<Cluster>, stop: CancellationToken) {
             notify(&[NotifyState::Status(&status)]);
             reported = status;
         }
-        stop.run_until_cancelled(tokio::time::sleep(REPORT_EVERY)).await;
+        stop.run_until_cancelled(activity.pause(REPORT_EVERY)).await;
     }
     notify(&[NotifyState::Stopping, NotifyState::Status("stopping")]);
 }

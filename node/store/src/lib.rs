@@ -6,7 +6,8 @@
 //! | --- | --- |
 //! | `open`, `layout`, `schema`, `check`, `rescue` | opening a data directory: its paths, migrations, and recovery from damage |
 //! | `database`, `writer` | SQLite: read-only connections, and one thread that writes in shared transactions |
-//! | `columns`, `commit_times` | what the columns hold and how rows are read; how long the latest commits took |
+//! | `columns` | what the columns hold and how rows are read |
+//! | `commit_times`, `activity` | how long the latest commits took; whether the node is idle |
 //! | `blobs` | the bytes of chunks, in rows, packs or files. No other module reads or writes them |
 //! | `chunks`, `pieces`, `references`, `holdings` | which copies and shards are here, and what keeps them |
 //! | `release`, `scrub` | promises to keep chunks and their deletion; rehashing and quarantine |
@@ -29,6 +30,7 @@
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
+mod activity;
 mod blobs;
 mod capacity;
 mod catalog;
@@ -70,6 +72,7 @@ use kepler_types::time::Instant;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
+pub use self::activity::Activity;
 pub use self::catalog::{CatalogTables, HistoryPage, Listed, NameHistory, Page, PastUsage, Select};
 pub use self::chunks::{Held, Incoming, StoredChunks};
 pub use self::cluster::ClusterState;
@@ -221,6 +224,11 @@ impl Store {
         &self.0.meters
     }
 
+    /// Paces periodic work.
+    pub fn activity(&self) -> &Activity {
+        &self.0.meters.activity
+    }
+
     /// The node's one clock: `CLOCK_BOOTTIME` since the store was opened.
     pub fn now(&self) -> Instant {
         self.0.database.now()
@@ -252,6 +260,8 @@ pub struct Meters {
     pub sync_seconds: Histogram,
     /// How long the latest transactions took to commit.
     pub commit_times: Arc<parking_lot::Mutex<commit_times::CommitTimes>>,
+    /// When the database last changed.
+    activity: Activity,
     /// The number of commits that a test makes fail with a full disk.
     #[cfg(any(test, feature = "planted"))]
     planted: Arc<std::sync::atomic::AtomicU64>,
@@ -263,6 +273,7 @@ impl Default for Meters {
             commits: Counter::default(),
             sync_seconds: Histogram::new(exponential_buckets(0.0001, 2.0, 18)),
             commit_times: Arc::default(),
+            activity: Activity::default(),
             #[cfg(any(test, feature = "planted"))]
             planted: Arc::default(),
         }

@@ -244,6 +244,14 @@ impl Queue {
             .await
     }
 
+    /// Whether no copy is queued.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn is_empty(&self) -> Result<bool, DatabaseError> {
+        self.db.query(|db| Ok(!db.prepare_cached("SELECT 1 FROM replication_queue")?.exists([])?)).await
+    }
+
     /// The unpublished versions that wait for this chunk, each with the number of nodes that it is owed to.
     ///
     /// # Errors

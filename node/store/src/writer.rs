@@ -35,8 +35,8 @@ use crate::error::DatabaseError;
 use crate::layout::Layout;
 use crate::room::{Room, held_bytes, restore_ballast};
 
-/// How often running time is kept on disk while nothing else is written.
-const IDLE_TICK: Duration = Duration::from_secs(30);
+/// How often running time is kept on disk while nothing else is written. A crash loses at most this much of a grace period.
+pub(crate) const IDLE_TICK: Duration = Duration::from_secs(300);
 
 /// How often running time is kept on disk while other things are written.
 const BUSY_TICK: Duration = Duration::from_secs(1);
@@ -50,6 +50,8 @@ pub(crate) struct Writer {
     replica: Option<(Replica, Outputs)>,
     stopped: watch::Sender<Stopped>,
     ticked: Duration,
+    /// Since when jobs have changed rows without the mark being raised.
+    unmarked_since: Option<Instant>,
     parts: Parts,
     room: watch::Sender<Room>,
     spare: room::Spare,
@@ -87,6 +89,7 @@ impl Writer {
             replica: None,
             stopped,
             ticked: clock.running(),
+            unmarked_since: None,
             parts,
             room,
             spare: room::Spare::new(),
@@ -192,10 +195,9 @@ impl Writer {
         if self.replica_due().is_some_and(|at| at <= started) {
             self.step(batch, |replica, storage, now| replica.handle_timeout(storage, now))?;
         }
-        if !batch.journal.is_empty() {
-            self.step(batch, |replica, storage, _| replica.before_commit(storage))?;
-        }
-        self.tick(self.connection.total_changes() != changes).map_err(|error| self.judge(error, batch))?;
+        let has_work = self.connection.total_changes() != changes;
+        self.raise_mark(batch, has_work)?;
+        self.tick(has_work).map_err(|error| self.judge(error, batch))?;
         let busy = self.connection.total_changes() != changes;
         let times = self.parts.meters.commit_times.clone();
         if busy {
@@ -203,6 +205,9 @@ impl Writer {
         }
         let committed = self.commit();
         let took = busy.then(|| times.lock().end(self.clock.now()));
+        if has_work {
+            self.parts.meters.activity.note();
+        }
         match committed {
             Ok(()) => {}
             Err(DatabaseError::Full) if batch.stepped => return self.write_again(batch),
@@ -211,6 +216,22 @@ impl Writer {
         if let Some(took) = took {
             self.parts.meters.commits.inc();
             self.parts.meters.sync_seconds.observe(took.as_secs_f64());
+        }
+        Ok(())
+    }
+
+    /// Raises the mark at once for the catalog's writes, and within [`IDLE_TICK`] for those of jobs. Every member makes a
+    /// new mark durable, so one for each step of a scrub would keep all disks of the cluster busy.
+    fn raise_mark(&mut self, batch: &mut Batch, has_changes: bool) -> Result<(), Failure> {
+        let now = self.clock.now();
+        let Some((replica, _)) = &mut self.replica else { return Ok(()) };
+        let is_overdue = self.unmarked_since.is_some_and(|since| now.since(since) >= IDLE_TICK);
+        if replica.raises_mark(batch.journal.len()) || is_overdue && *self.room.borrow() == Room::Enough {
+            self.unmarked_since = None;
+            return self.step(batch, |replica, storage, _| replica.before_commit(storage));
+        }
+        if has_changes && !batch.jobs.is_empty() {
+            self.unmarked_since.get_or_insert(now);
         }
         Ok(())
     }

@@ -160,7 +160,16 @@ impl Replica {
         Some(self.catalog.poll_timeout().map_or(council, |catalog| catalog.min(council)))
     }
 
-    /// To be called once before the commit of a transaction that changed anything: raises the mark.
+    /// Whether a transaction with this many `writes` to the storage needs [`Replica::before_commit`]. Ask once for each
+    /// transaction.
+    ///
+    /// Remembering another member's mark does not count. Otherwise each new mark would raise the marks of all other members,
+    /// and an idle cluster would never stop writing.
+    pub fn raises_mark(&mut self, writes: usize) -> bool {
+        writes > self.council.take_remembered_writes()
+    }
+
+    /// Raises the mark. Call it once before the commit of a transaction that [needs it](Replica::raises_mark).
     ///
     /// # Errors
     /// The storage failed: throw the replica away.

@@ -131,7 +131,8 @@ impl Process for Node {
         room.witness.tick(clocks.now, clocks.wall.0);
         room.db.begin();
         let done = self.input(room, clocks, input).and_then(|()| self.settle(room, clocks)).and_then(|()| {
-            if room.db.changes() > 0 { self.replica.before_commit(&mut room.db) } else { Ok(()) }
+            let raises_mark = self.replica.raises_mark(room.db.changes());
+            if raises_mark { self.replica.before_commit(&mut room.db) } else { Ok(()) }
         });
         if done.is_err() || (room.db.changes() > 0 && std::mem::take(&mut room.fails)) {
             room.db.rollback();

@@ -85,7 +85,7 @@ impl Sweeper {
     /// Waits for the next check at which the node is ready and the cluster keeps history.
     async fn next_turn(&self) {
         loop {
-            tokio::time::sleep(CHECK_EVERY).await;
+            self.base.handles.store.activity().pause(CHECK_EVERY).await;
             let is_ready = self.base.handles.roster_status.borrow().standing().is_ok();
             match self.base.past.is_on().await {
                 Ok(true) if is_ready => return,

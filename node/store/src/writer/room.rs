@@ -113,11 +113,13 @@ pub(super) struct Spare {
     due: bool,
     /// The last step gave something back.
     gave: bool,
+    /// The connection's count of changed rows at the last step.
+    changes: u64,
 }
 
 impl Spare {
     pub(super) const fn new() -> Self {
-        Self { looked: None, due: true, gave: false }
+        Self { looked: None, due: true, gave: false, changes: 0 }
     }
 
     /// How long the writer may wait for other work before the next step.
@@ -132,6 +134,9 @@ impl Spare {
         packs: &Packs,
         idle: bool,
     ) -> Result<(), DatabaseError> {
+        if !self.due && db.total_changes() == self.changes {
+            return Ok(());
+        }
         let pause = if idle { PAUSE } else { BUSY_PAUSE };
         self.due = self.looked.is_some_and(|at| at.elapsed() < pause);
         if self.due {
@@ -144,7 +149,7 @@ impl Spare {
             db.query_row("PRAGMA wal_checkpoint(PASSIVE)", [], |_| Ok(()))?;
         }
         (self.due, self.gave) = (gives || has_holes, gives);
-        self.looked = Some(Instant::now());
+        (self.looked, self.changes) = (Some(Instant::now()), db.total_changes());
         Ok(())
     }
 }

@@ -136,6 +136,8 @@ pub struct Council {
     confirmation: Option<Confirmation>,
     caught_up: Option<CaughtUp>,
     remembered: BTreeMap<NodeId, Mark>,
+    /// How many marks of other members the open transaction has written.
+    remembered_writes: usize,
     proof: Proof,
     contact: Contact,
     presence: Presence,
@@ -176,6 +178,7 @@ impl Council {
             confirmation: load(storage, CONFIRMATION)?,
             caught_up: load(storage, CAUGHT_UP)?,
             remembered,
+            remembered_writes: 0,
             proof: Proof { nonce, proved: false, agreed: BTreeMap::new() },
             contact: Contact::default(),
             held: decided.map(|decided| Held::new(decided, None)),
@@ -344,6 +347,11 @@ impl Council {
     pub fn note_commit(&mut self, storage: &mut dyn Storage) -> Result<()> {
         self.marked = true;
         self.commit_mark(storage)
+    }
+
+    /// How many marks of other members were written since the last call.
+    pub fn take_remembered_writes(&mut self) -> usize {
+        std::mem::take(&mut self.remembered_writes)
     }
 
     // Questions.

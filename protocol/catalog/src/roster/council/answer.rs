@@ -294,6 +294,7 @@ impl Council {
         };
         if bound && newer {
             self.remembered.insert(from, mark);
+            self.remembered_writes += 1;
             storage.put_record(Table::Mark, from.as_str().as_bytes(), Some(&to_record(mark)))?;
         }
         Ok(())

@@ -224,7 +224,7 @@ impl World {
         let Some(replica) = &mut this.replica else { return };
         this.disk.begin();
         verb(replica, &mut this.disk, now).unwrap();
-        if this.disk.changes() > 0 {
+        if replica.raises_mark(this.disk.changes()) {
             replica.before_commit(&mut this.disk).unwrap();
         }
         this.disk.commit();
