@@ -134,6 +134,9 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Cluster(args::Cluster::Forget { nodes, lost }) => {
             operate::forget(&client, output, &nodes, lost).await
         }
+        Command::Cluster(args::Cluster::Release { dry_run, force }) => {
+            operate::release(&client, output, dry_run, force).await
+        }
         Command::Cluster(args::Cluster::Discard { version }) => {
             operate::discard(&client, output, version).await
         }

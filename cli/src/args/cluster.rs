@@ -65,6 +65,23 @@ pub enum Cluster {
         #[arg(long)]
         lost: bool,
     },
+    /// Free the space of chunks that no file names.
+    ///
+    /// After `forget --lost`, or when a database is older than its chunks, such chunks may be all that is left
+    /// of lost files. They are kept until you release them, and `kepler health` shows their size. Garbage
+    /// collection then deletes them for good. The command asks if it runs in a terminal, and is refused until
+    /// all members are up and have counted their chunks.
+    #[command(after_help = "Examples:
+  kepler cluster release --dry-run
+  kepler cluster release")]
+    Release {
+        /// Only print how much would be released.
+        #[arg(long)]
+        dry_run: bool,
+        /// Do not ask.
+        #[arg(short, long, visible_alias = "yes")]
+        force: bool,
+    },
     /// Delete an internal record that cannot be decoded.
     ///
     /// `kepler health` names such a record with its version. What it stood for (locks, a quota, a key, an

@@ -1,10 +1,10 @@
-//! `kepler scrub`, `repair`, `cluster leave`, `cluster forget` and `cluster discard`.
+//! `kepler scrub`, `repair`, `cluster leave`, `cluster forget`, `cluster release` and `cluster discard`.
 
 use std::time::Duration;
 
 use anyhow::Result;
 use kepler_protocol::api::{
-    Accepted, BANDWIDTH_MBPS, Cluster, NodeStatus, RepairRequest, ScrubRequest, Status,
+    Accepted, BANDWIDTH_MBPS, Cluster, NodeStatus, Release, RepairRequest, ScrubRequest, Status,
 };
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::version::Dot;
@@ -14,8 +14,9 @@ use serde_json::json;
 
 use crate::args::Steer;
 use crate::client::{Client, has_open_gateway};
+use crate::confirm::{is_interactive, require_yes};
 use crate::exit::Failure;
-use crate::output::{Output, count};
+use crate::output::{Output, count, size};
 
 /// How often a node that leaves is looked at.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -57,6 +58,32 @@ pub async fn forget(client: &Client, output: &Output, nodes: &[NodeId], lost: bo
         post::<()>(client, output, &format!("/v1/cluster/forget/{node}"), None, &what).await?;
     }
     Ok(())
+}
+
+/// Releases the chunks that no file names. At a terminal it asks first.
+pub async fn release(client: &Client, output: &Output, dry_run: bool, force: bool) -> Result<()> {
+    const PATH: &str = "/v1/cluster/release";
+    let mut release: Release = client.json(PATH).await?;
+    if !dry_run {
+        if let Some(why) = &release.refusal {
+            anyhow::bail!("nothing can be released while {why}");
+        }
+        if release.chunks > 0 && !force && is_interactive(output.is_json()) {
+            let bytes = size(release.bytes);
+            require_yes(&format!("delete {bytes} that may be all that is left of lost files? This cannot be undone."))
+                .await?;
+        }
+        release = client.parse(client.send(client.request(Method::POST, PATH)).await?).await?;
+    }
+    output.print(&release, |release| {
+        let amount = format!("{} in {}", size(release.bytes), count(release.chunks, "chunk"));
+        match &release.refusal {
+            Some(why) => format!("at least {amount} are kept; nothing can be released while {why}"),
+            None if release.chunks == 0 => "no chunks wait to be released".to_owned(),
+            None if release.released => format!("released {amount}; the space is free after GC_GRACE_SECS"),
+            None => format!("would release {amount}"),
+        }
+    })
 }
 
 /// Deletes a record that cannot be decoded.

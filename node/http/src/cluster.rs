@@ -173,6 +173,15 @@ pub(crate) async fn forget(call: Call) -> Result<Response, Failure> {
     accepted(&call.services.forget(nodes, lost).await?)
 }
 
+/// `GET` and `POST /v1/cluster/release`
+pub(crate) async fn release(call: Call) -> Result<Response, Failure> {
+    call.query(&[])?;
+    match call.method == Method::POST {
+        true => json(&call.services.release().await?),
+        false => json(&call.services.plan_release().await?),
+    }
+}
+
 /// `GET` and `PUT /v1/cluster/redundancy`
 pub(crate) async fn redundancy(mut call: Call) -> Result<Response, Failure> {
     if call.method == Method::PUT {

@@ -252,6 +252,7 @@ async fn handle(route: Option<Route>, call: Call) -> Result<Response, Failure> {
         Route::Disks => cluster::disks(call).boxed(),
         Route::Leave => cluster::leave(call).boxed(),
         Route::Forget => cluster::forget(call).boxed(),
+        Route::Release => cluster::release(call).boxed(),
         Route::Redundancy => cluster::redundancy(call).boxed(),
         Route::Invitations => invitations::answer(call).boxed(),
         Route::Me => keys::me(call).boxed(),

@@ -315,6 +315,8 @@ fn operations(s: &mut SchemaGenerator) -> Vec<Operation> {
         Operation(Route::Disks, "post", "", &[], of::<api::DiskRequest>(s), of::<api::NodeDisks>(s)),
         Operation(Route::Leave, "post", "", &["cancel", "fewer_copies"], Nothing, of::<api::Accepted>(s)),
         Operation(Route::Forget, "post", "", &["lost"], Nothing, of::<api::Accepted>(s)),
+        Operation(Route::Release, "get", "", &[], Nothing, of::<api::Release>(s)),
+        Operation(Route::Release, "post", "", &[], Nothing, of::<api::Release>(s)),
         Operation(Route::Redundancy, "get", "", &["to"], Nothing, of::<api::RedundancyStatus>(s)),
         Operation(
             Route::Redundancy,

@@ -55,6 +55,7 @@ pub enum Route {
     Disks,
     Leave,
     Forget,
+    Release,
     Redundancy,
     Invitations,
     Me,
@@ -151,6 +152,12 @@ static ROUTES: &[(Route, &str, &str, &str)] = &[
         "remove a member that will not return from the roster",
     ),
     (
+        Route::Release,
+        "/v1/cluster/release",
+        "GET, HEAD, POST",
+        "show or release the chunks that no file names after a lost database",
+    ),
+    (
         Route::Redundancy,
         "/v1/cluster/redundancy",
         "GET, HEAD, PUT",
@@ -223,8 +230,8 @@ impl Route {
     /// Whether it tells of the machines, and not of the files: friends with a link have no business there.
     pub const fn tells_of_cluster(self) -> bool {
         use Route::{
-            Cluster, Disks, Events, Forget, Health, Leave, Locate, Metrics, Recent, Redundancy, Repair, Ring,
-            Scrub, Status, Verify,
+            Cluster, Disks, Events, Forget, Health, Leave, Locate, Metrics, Recent, Redundancy, Release,
+            Repair, Ring, Scrub, Status, Verify,
         };
         matches!(
             self,
@@ -238,6 +245,7 @@ impl Route {
                 | Metrics
                 | Recent
                 | Redundancy
+                | Release
                 | Repair
                 | Ring
                 | Scrub

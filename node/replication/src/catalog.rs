@@ -4,8 +4,8 @@
 //! This file carries its messages to and from the swarm and wakes whoever waits for a command.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -61,7 +61,7 @@ pub enum CommandError {
     /// See [`CatalogHandle::halt`]; nothing was done.
     #[error(
         "it founded a new cluster on an empty data directory, but an older cluster with the same key expects it at this \
-         address: mount its data disk and restart it, or see its log for the CLUSTER_ID to set"
+         address: mount its data disk and restart it, or see `kepler health` for the CLUSTER_ID to set"
     )]
     Halted,
 }
@@ -83,7 +83,8 @@ struct Waiting {
     /// Outputs that wait to be carried out. The writer must not be held up, so what bounds them is that no
     /// further input is taken while they are too many.
     backlog: AtomicUsize,
-    is_halted: AtomicBool,
+    /// Why the catalog is halted, and what the operator can do.
+    halted: OnceLock<String>,
 }
 
 impl CatalogHandle {
@@ -162,13 +163,18 @@ impl CatalogHandle {
 
     /// Refuses every command until the process ends, because this node has founded a cluster by mistake: its writes would be
     /// lost and its listings would be empty. Returns whether it was serving until now.
-    pub fn halt(&self) -> bool {
-        !self.waiting.is_halted.swap(true, Ordering::Relaxed)
+    pub fn halt(&self, why: String) -> bool {
+        self.waiting.halted.set(why).is_ok()
+    }
+
+    /// The reason that [`CatalogHandle::halt`] was given.
+    pub fn why_halted(&self) -> Option<&str> {
+        self.waiting.halted.get().map(String::as_str)
     }
 
     /// Whether [`CatalogHandle::halt`] was called.
     pub fn is_halted(&self) -> bool {
-        self.waiting.is_halted.load(Ordering::Relaxed)
+        self.why_halted().is_some()
     }
 
     fn is_busy(&self) -> bool {
@@ -331,15 +337,16 @@ impl Driver {
                 let sender = self.catalog.waiting.words.lock().remove(&id);
                 let _ = sender.map(|sender| sender.send(result));
             }
-            Output::MajorityLost(lost) if lost.is_empty() => {
-                info!("a majority of the roster is reachable again")
-            }
             Output::MajorityLost(lost) => {
-                warn!(
-                    ?lost,
-                    "a majority of the roster appears permanently lost: if it is, run `kepler cluster \
-                     forget --lost`"
-                );
+                match lost.is_empty() {
+                    true => info!("a majority of the roster is reachable again"),
+                    false => warn!(
+                        ?lost,
+                        "a majority of the roster appears permanently lost: if it is, run `kepler cluster \
+                         forget --lost`"
+                    ),
+                }
+                self.roster_status.send_modify(|status| status.lost = lost);
             }
             Output::Roster(roster) => {
                 info!(number = roster.number, members = roster.members.len(), "roster adopted");
@@ -363,7 +370,12 @@ impl Driver {
                     status.caught_up = caught_up;
                 });
             }
-            Output::Announce(announcement) => gossip.set_announcement(announcement),
+            Output::Announce(announcement) => {
+                let database = Some(announcement.database);
+                self.roster_status
+                    .send_if_modified(|status| std::mem::replace(&mut status.database, database) != database);
+                gossip.set_announcement(announcement);
+            }
             Output::Refused(reason) => warn!(reason, "the cluster refused this node"),
             // Clients get no events about system names.
             Output::Written { name, .. } | Output::Conflict { name } if name.is_system() => {}

@@ -16,6 +16,7 @@ pub mod chunks;
 pub mod replicator;
 pub mod sender;
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,6 +27,7 @@ use kepler_base::telemetry::Metrics;
 use kepler_catalog::roster::Roster;
 use kepler_net::{gossip, swarm};
 use kepler_store::Store;
+use kepler_types::identity::DatabaseId;
 use kepler_types::node_id::NodeId;
 use kepler_types::ring::Ring;
 use kepler_types::shard::{Redundancy, Scheme};
@@ -79,12 +81,23 @@ pub struct RosterStatus {
     standing: Result<(), String>,
     /// Whether this node once knew all that a roster started from.
     caught_up: bool,
+    /// The id of this node's database, once the catalog has announced it.
+    database: Option<DatabaseId>,
+    /// The members that seem lost for good, if they leave no majority.
+    lost: BTreeSet<NodeId>,
 }
 
 impl Default for RosterStatus {
     fn default() -> Self {
         let standing = Err("it is not admitted to a cluster yet".to_owned());
-        Self { roster: None, ring: Ring::default(), standing, caught_up: false }
+        Self {
+            roster: None,
+            ring: Ring::default(),
+            standing,
+            caught_up: false,
+            database: None,
+            lost: BTreeSet::new(),
+        }
     }
 }
 
@@ -122,6 +135,19 @@ impl RosterStatus {
     /// Whether what this node lists is all that there was when it last heard of the others.
     pub const fn was_caught_up(&self) -> bool {
         self.caught_up
+    }
+
+    /// Where the node `me` stands, for health; `None` until its catalog is open.
+    pub fn report(&self, me: &NodeId) -> Option<api::Standing> {
+        let (database, roster) = (self.database?, self.roster.as_ref());
+        Some(api::Standing {
+            roster: roster.map_or(0, |roster| roster.number),
+            is_registered: roster
+                .and_then(|roster| roster.members.get(me))
+                .is_some_and(|own| own.database == database),
+            lost: self.lost.iter().copied().collect(),
+            waiting_for: self.standing.clone().err(),
+        })
     }
 
     /// What this node waits for before it can serve.

@@ -7,6 +7,7 @@
 mod events;
 mod leaving;
 mod needs;
+mod unclaimed;
 mod work;
 
 use std::collections::BTreeMap;
@@ -31,9 +32,9 @@ use tracing::{debug, warn};
 
 use self::events::Teller;
 use self::work::Worker;
-use crate::Handles;
 use crate::catalog::CatalogHandle;
 use crate::chunks::Chunks;
+use crate::{Handles, RosterStatus};
 
 /// Commands and questions that wait for the replicator at most; further questions are refused.
 const MAX_COMMANDS: usize = 1_024;
@@ -182,7 +183,13 @@ impl Driver {
             handle,
             inbox: inbox.0,
             inputs,
-            worker: Worker { handles: handles.clone(), chunks, gc_grace: config.gc_grace, inputs: sender },
+            worker: Worker {
+                handles: handles.clone(),
+                chunks,
+                gc_grace: config.gc_grace,
+                inputs: sender,
+                is_recount_blocked: Arc::default(),
+            },
             told: None,
             replies: BTreeMap::new(),
             next_token: 0,
@@ -241,6 +248,8 @@ impl Driver {
 
     async fn tell_roster(&mut self) {
         let roster_status = self.handles.roster_status.borrow_and_update().clone();
+        // If this fails, the next recount tries again before it clears any doubt.
+        self.act_on_evidence(&roster_status).await;
         let now = self.handles.store.now();
         if let Some(roster) = roster_status.roster()
             && self.told != Some(roster.number)
@@ -262,6 +271,11 @@ impl Driver {
             self.machine.handle(now, Input::Roster(roster.as_ref().clone()));
         }
         self.machine.handle(now, Input::Ready(roster_status.standing().is_ok()));
+    }
+
+    async fn act_on_evidence(&self, roster_status: &RosterStatus) -> bool {
+        let acted = unclaimed::act_on_evidence(&self.handles, roster_status).await;
+        acted.inspect_err(|error| warn!("could not hold the chunks that no file names: {error:#}")).is_ok()
     }
 
     async fn command(&mut self, command: Command) {
@@ -346,6 +360,9 @@ impl Driver {
         let Handles { store, roster_status, .. } = &self.handles;
         let roster_status = roster_status.borrow().clone();
         let Some(roster) = roster_status.roster() else { return };
+        if !self.act_on_evidence(&roster_status).await {
+            return;
+        }
         let noted = match store.cluster().noted_databases().await {
             Ok(noted) => noted,
             Err(error) => return warn!(%error, "could not read which databases were bound"),
@@ -364,6 +381,9 @@ impl Driver {
             debug!(%error, "could not remove expired promises");
         }
         self.end_lost_logs().await;
+        if let Err(error) = unclaimed::close_expired_hold(&self.handles).await {
+            debug!("could not close an expired hold: {error:#}");
+        }
     }
 }
 

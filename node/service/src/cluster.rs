@@ -1,6 +1,7 @@
 //! The cluster's members, status and health, and the operator's commands that change its membership.
 
 mod redundancy;
+mod release;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -51,6 +52,13 @@ const READ_CLOCK_EVERY: Duration = Duration::from_secs(1);
 /// Why a node with an unset clock is not ready.
 const CLOCK_UNSET: &str = "its clock is not set (it shows a date before 1975), so it cannot connect to other nodes: enable time synchronization";
 
+/// Why a node whose id is taken is not admitted.
+const ID_IN_USE: &str =
+    "its NODE_ID is in use by a live node with another identity: choose another, or stop that node";
+
+/// For how long that is reported after a member said so.
+const REFUSAL_COUNTS_FOR: Duration = Duration::from_secs(30);
+
 /// The last contact with a member.
 #[derive(Clone, Copy, Debug, Default)]
 struct Heard {
@@ -85,6 +93,8 @@ pub struct Cluster {
     forget_after: Duration,
     started: time::Instant,
     heard: Mutex<BTreeMap<NodeId, Heard>>,
+    /// When a member last said that this node's id is taken.
+    id_refused_at: Mutex<Option<Instant>>,
 }
 
 impl Cluster {
@@ -97,7 +107,19 @@ impl Cluster {
     ) -> Self {
         let HealthSources { members, responder, keys, records } = sources;
         let (handles, started, heard) = (handles.clone(), handles.store.now(), Mutex::default());
-        Self { handles, catalog, replicator, members, responder, keys, records, forget_after, started, heard }
+        Self {
+            handles,
+            catalog,
+            replicator,
+            members,
+            responder,
+            keys,
+            records,
+            forget_after,
+            started,
+            heard,
+            id_refused_at: Mutex::default(),
+        }
     }
 
     fn view(&self) -> Arc<View> {
@@ -110,6 +132,11 @@ impl Cluster {
         let entry = heard.entry(node).or_default();
         entry.at = Some(wall_clock());
         entry.load = load.unwrap_or(entry.load);
+    }
+
+    /// Notes that a member has just refused this node, because a live node has its id.
+    pub fn note_id_in_use(&self) {
+        *self.id_refused_at.lock() = Some(Instant::now());
     }
 
     /// Forgets what was heard from nodes that are no longer members.
@@ -347,9 +374,10 @@ impl Cluster {
         let (keys_at_risk, undecodable) = (self.keys.at_risk().await, self.records.undecodable().await);
         let keeps_history = self.handles.store.catalog().keeps_history().await;
         // A halted node's own roster means nothing: it is judged as a node outside any cluster.
-        let halted = self.catalog.is_halted().then(|| CommandError::Halted.to_string());
-        let (roster, standing) = match &halted {
-            Some(why) => (None, Err(why.as_str())),
+        let is_id_in_use = self.id_refused_at.lock().is_some_and(|at| at.elapsed() < REFUSAL_COUNTS_FOR);
+        let (roster, standing) = match self.catalog.why_halted() {
+            Some(why) => (None, Err(why)),
+            None if is_id_in_use && roster.is_none() => (None, Err(ID_IN_USE)),
             None => (roster, roster_status.standing().as_ref().copied().map_err(String::as_str)),
         };
         let successors = health::successors(roster, &view);

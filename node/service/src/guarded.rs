@@ -644,6 +644,18 @@ impl Guarded {
         self.services.cluster.forget(nodes, lost).await
     }
 
+    /// What [`Guarded::release`] would give up.
+    pub async fn plan_release(&self) -> Result<api::Release, OperatorError> {
+        self.check_operator().await?;
+        Ok(self.services.cluster.plan_release().await)
+    }
+
+    /// Lets garbage collection delete the chunks that were kept because files may have been lost with a database.
+    pub async fn release(&self) -> Result<api::Release, OperatorError> {
+        self.check_operator().await?;
+        self.services.cluster.release().await
+    }
+
     /// The cluster's redundancy; for an operator also what a change `to` another would do.
     pub async fn redundancy(&self, to: Option<Redundancy>) -> Result<api::RedundancyStatus, OperatorError> {
         if to.is_some() {

@@ -10,7 +10,7 @@ use kepler_base::clock::wall_clock;
 use kepler_base::config::ApiTokens;
 use kepler_base::machine;
 use kepler_net::swarm;
-use kepler_replication::{Handles, replicator};
+use kepler_replication::{Handles, RosterStatus, replicator};
 use kepler_store::{DatabaseError, ReadError, Store};
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
@@ -37,6 +37,7 @@ pub struct Responder {
     store: Store,
     swarm: swarm::Handle,
     view: watch::Receiver<Arc<View>>,
+    roster_status: watch::Receiver<RosterStatus>,
     replicator: replicator::Handle,
     recent: Arc<RecentActivity>,
     leases: Arc<Leases>,
@@ -51,13 +52,14 @@ impl Responder {
         recent: Arc<RecentActivity>,
         leases: Arc<Leases>,
     ) -> Self {
-        let Handles { me, store, swarm, view, .. } = handles.clone();
+        let Handles { me, store, swarm, view, roster_status, .. } = handles.clone();
         let hashing = Semaphore::new(PAGES_AT_ONCE);
         Self {
             me,
             store,
             swarm,
             view,
+            roster_status,
             replicator,
             recent,
             leases,
@@ -151,6 +153,11 @@ impl Responder {
                 Err(error) => warn!(%error, "health lacks the state of the disks"),
             }
         }
+        health.unclaimed = self.store.unclaimed().report().await.unwrap_or_else(|error| {
+            warn!(%error, "health lacks the chunks that no file names");
+            Some(api::Unclaimed { counting: true, ..api::Unclaimed::default() })
+        });
+        health.standing = self.roster_status.borrow().report(&self.me);
         health.host = Some(self.own_host());
         health.slow_commit_ms =
             self.store.meters().commit_times.lock().slow().map(|took| took.as_millis() as u64);

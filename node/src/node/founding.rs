@@ -71,15 +71,14 @@ impl ForeignClusters {
     pub(super) fn heard(&mut self, peer: NodeId, cluster: ClusterId, roster: u64) {
         let own = self.roster_status.borrow().roster().cloned();
         if let Some(own) = own.filter(|own| !self.is_pinned && own.is_superseded_by(roster)) {
-            if self.catalog.halt() {
-                let own = own.constants.cluster;
-                error!(
-                    %peer,
-                    "refusing all reads and writes: this node founded cluster {own} on an empty data directory, but the \
-                     older cluster {cluster} expects it at this address. If the data disk is not mounted, mount it and \
-                     restart. If the disk was replaced, empty DATA_DIR and restart with CLUSTER_ID={cluster}. To serve the \
-                     new cluster anyway, restart with CLUSTER_ID={own}"
-                );
+            let own = own.constants.cluster;
+            let why = format!(
+                "it founded cluster {own} on an empty data directory, but the older cluster {cluster} expects it at this \
+                 address. If the data disk is not mounted, mount it and restart. If the disk was replaced, empty DATA_DIR \
+                 and restart with CLUSTER_ID={cluster}. To serve the new cluster anyway, restart with CLUSTER_ID={own}"
+            );
+            if self.catalog.halt(why.clone()) {
+                error!(%peer, "this node refuses all reads and writes: {why}");
             }
         } else if self.last_logged.replace(cluster) != Some(cluster) {
             warn!(%peer, %cluster, "ignoring a node of another cluster with the same key: check CLUSTER_ID and SEEDS");

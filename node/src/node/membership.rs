@@ -103,6 +103,7 @@ pub(super) async fn events(
             }
             Swim(swim::Event::IdInUse { by }) => {
                 warn!(%by, "NODE_ID is in use by a live node with another identity: choose another, or stop that node");
+                cluster.note_id_in_use();
             }
             Swim(swim::Event::Refuted { incarnation }) => {
                 debug!(incarnation, "other members suspected this node")

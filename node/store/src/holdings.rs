@@ -3,6 +3,8 @@
 //! Reading is in pages, in the order of CIDs, each from one snapshot of the database. Marks are
 //! running time, so no downtime and no wall clock shortens a grace.
 
+pub(crate) mod tally;
+
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +12,7 @@ use std::time::Duration;
 use kepler_api::DiskId;
 use kepler_api::wire::Forms;
 use kepler_base::clock::{elapsed, wall_millis};
+use kepler_catalog::hold;
 use kepler_catalog::seen::Seen;
 use kepler_chunks::coding::stripe::Piece;
 use kepler_chunks::coding::{MIN_CODED_BYTES, is_codable};
@@ -24,6 +27,7 @@ use kepler_types::wire::Load;
 use parking_lot::Mutex;
 use rusqlite::{Connection, Row, params};
 
+use self::tally::{Tally, Unnamed};
 use crate::blobs::Blobs;
 use crate::columns::{all, chunk_at, damaged, forget_chunk, parse, saturate, unsigned_at};
 use crate::database::Database;
@@ -44,11 +48,12 @@ pub struct Holdings {
     references: References,
     /// The versions that survived when the current pass over the pages began.
     live: Mutex<Option<Arc<Seen>>>,
+    pub(crate) tally: Mutex<Tally>,
 }
 
 impl Holdings {
     pub(crate) fn new(db: Database, blobs: Arc<Blobs>, references: References) -> Self {
-        Self { db, blobs, references, live: Mutex::default() }
+        Self { db, blobs, references, live: Mutex::default(), tally: Mutex::default() }
     }
 
     /// The chunks after `after`, with what is known of each; at most [`PAGE`]. A version that was deleted since the first
@@ -57,19 +62,7 @@ impl Holdings {
     /// # Errors
     /// The database failed.
     pub async fn page(&self, after: Option<ChunkId>) -> Result<Page, DatabaseError> {
-        let now = self.db.clock().running_millis();
-        let live = || self.live.lock();
-        let known = after.and_then(|_| live().clone());
-        let is_new = known.is_none();
-        let read = self.db.query(move |db| {
-            let live = known.map_or_else(|| catalog::live(db).map(Arc::new), Ok)?;
-            Ok((in_snapshot(db, |db| read_page(db, after, now, &live))?, live))
-        });
-        let (Read { mut page, files, over }, known) = read.await?;
-        // Another reader may have begun since, and know better.
-        if is_new || !page.more {
-            *live() = page.more.then_some(known);
-        }
+        let Read { mut page, files, over, .. } = self.read(after).await?;
         if !over.is_empty() {
             // Where that fails, the next reader finds them again.
             let _ = self.references.forget_ended(over).await;
@@ -78,6 +71,33 @@ impl Holdings {
         let present = self.blobs.files_present(files).await;
         page.holdings.iter_mut().for_each(|holding| holding.file |= present.contains(&holding.chunk));
         Ok(page)
+    }
+
+    /// The chunks of the page after `after` that no version refers to, and where the next page begins.
+    pub(crate) async fn unnamed(
+        &self,
+        after: Option<ChunkId>,
+    ) -> Result<(Vec<Unnamed>, Option<ChunkId>), DatabaseError> {
+        let read = self.read(after).await?;
+        Ok((read.unnamed, read.next))
+    }
+
+    async fn read(&self, after: Option<ChunkId>) -> Result<Read, DatabaseError> {
+        let (now, era) = (self.db.clock().running_millis(), self.tally.lock().era);
+        let live = || self.live.lock();
+        let known = after.and_then(|_| live().clone());
+        let is_new = known.is_none();
+        let read = self.db.query(move |db| {
+            let live = known.map_or_else(|| catalog::live(db).map(Arc::new), Ok)?;
+            Ok((in_snapshot(db, |db| read_page(db, after, now, &live))?, live))
+        });
+        let (read, known) = read.await?;
+        // Another reader may have begun since, and know better.
+        if is_new || !read.page.more {
+            *live() = read.page.more.then_some(known);
+        }
+        self.tally.lock().add(era, after, read.next, &read.unnamed);
+        Ok(read)
     }
 
     /// What this node has of chunks that a peer asks after, in its order.
@@ -213,6 +233,10 @@ struct Read {
     files: Vec<File>,
     /// Chunks that are not here and that nothing needs any more.
     over: Vec<ChunkId>,
+    /// Chunks on it that no version refers to.
+    unnamed: Vec<Unnamed>,
+    /// Its last chunk, if there may be more.
+    next: Option<ChunkId>,
 }
 
 /// Sorts after every chunk id.
@@ -233,13 +257,20 @@ fn read_page(db: &Connection, after: Option<ChunkId>, now: i64, live: &Seen) -> 
         .filter(|(holding, _)| !holding.file)
         .map(|(holding, disk)| (holding.chunk, *disk))
         .collect();
-    let mut holdings: Vec<Holding> = rows.into_iter().map(|(holding, _)| holding).collect();
+    let (mut holdings, disks): (Vec<Holding>, Vec<DiskId>) = rows.into_iter().unzip();
     let more = holdings.len() == PAGE;
     // On the last page come those too that are beyond the last row.
-    let last = holdings.last().filter(|_| more).map(|last| last.chunk.to_string());
+    let next = holdings.last().filter(|_| more).map(|last| last.chunk);
+    let last = next.map(|last| last.to_string());
     let mut references = references_in(db, &after, last.as_deref().unwrap_or(AFTER_ALL), live)?;
-    for holding in &mut holdings {
+    let mut unnamed = Vec::new();
+    for (holding, disk) in holdings.iter_mut().zip(disks) {
         let Referrers { kept, lost, live } = references.remove(&holding.chunk).unwrap_or_default();
+        if !live {
+            let holds = kept.iter().copied().filter(hold::is_hold).collect();
+            let Holding { chunk, size, recovered, .. } = *holding;
+            unnamed.push(Unnamed { chunk, size, disk, is_in_doubt: recovered, holds });
+        }
         holding.kept |= !kept.is_empty();
         holding.live |= live;
         (holding.lost, holding.references) = (lost, digest_of(&kept));
@@ -273,7 +304,7 @@ fn read_page(db: &Connection, after: Option<ChunkId>, now: i64, live: &Seen) -> 
     if holdings.len() > with_row {
         holdings.sort_by_cached_key(|holding| holding.chunk.to_string());
     }
-    Ok(Read { page: Page { more, holdings }, files, over })
+    Ok(Read { page: Page { more, holdings }, files, over, unnamed, next })
 }
 
 /// What the row of a chunk says, and its marks; nothing of its references yet.

@@ -31,6 +31,11 @@ impl Layout {
         self.root.join("cluster")
     }
 
+    /// Counts the lost majorities that this node has acted on. It survives a lost database too.
+    pub(crate) fn losses(&self) -> PathBuf {
+        self.root.join("losses")
+    }
+
     /// Lists the disks beside the data directory. It survives a lost database too.
     pub(crate) fn inventory(&self) -> PathBuf {
         self.root.join("disks.json")

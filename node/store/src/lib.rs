@@ -11,6 +11,7 @@
 //! | `blobs` | the bytes of chunks, in rows, packs or files. No other module reads or writes them |
 //! | `chunks`, `pieces`, `references`, `holdings` | which copies and shards are here, and what keeps them |
 //! | `release`, `scrub` | promises to keep chunks and their deletion; rehashing and quarantine |
+//! | `restored`, `unclaimed` | whether the database is older than its chunks; the chunks that no file names then |
 //! | `queue` | the replication queue: copies that this node owes to others |
 //! | `catalog`, `quotas`, `cluster` | names and their history; used quota; peers and the roster |
 //! | `disks` | the folders of `CHUNK_DIRS`: their state, probing, draining and scanning |
@@ -55,11 +56,13 @@ mod quotas;
 mod references;
 mod release;
 mod rescue;
+mod restored;
 mod room;
 mod schema;
 mod scrub;
 mod space;
 mod threads;
+mod unclaimed;
 mod writer;
 
 #[cfg(test)]
@@ -90,6 +93,7 @@ pub use self::release::Release;
 pub use self::room::Room;
 pub use self::scrub::{Looked, ScrubStep, Scrubber, Unreadable};
 pub use self::space::{Space, Usage};
+pub use self::unclaimed::{Orphans, Unclaimed};
 
 /// A data directory in use; cheap to clone. The directory is released by [`Store::close`], or some time after the last
 /// clone is dropped.
@@ -100,7 +104,8 @@ struct Parts {
     database: Database,
     chunks: StoredChunks,
     references: References,
-    holdings: Holdings,
+    holdings: Arc<Holdings>,
+    unclaimed: Unclaimed,
     release: Release,
     scrubber: Scrubber,
     queue: Queue,
@@ -141,8 +146,17 @@ impl Store {
                 (scrubber.clone(), "the search for chunk files without a database row failed");
             threads::in_background("store-strays", failed, move || scrubber.adopt_strays());
         }
+        let holdings = Arc::new(Holdings::new(database.clone(), blobs.clone(), references.clone()));
         let parts = Parts {
-            holdings: Holdings::new(database.clone(), blobs.clone(), references.clone()),
+            unclaimed: Unclaimed::new(
+                database.clone(),
+                layout.clone(),
+                blobs.clone(),
+                holdings.clone(),
+                references.clone(),
+                opened.fresh,
+            )?,
+            holdings,
             release: Release::new(database.clone(), blobs, chunks.clone()),
             queue: Queue::new(database.clone()),
             catalog: CatalogTables::new(database.clone()),
@@ -177,6 +191,11 @@ impl Store {
     /// The inventory of chunks, as the replicator sees it.
     pub fn holdings(&self) -> &Holdings {
         &self.0.holdings
+    }
+
+    /// The chunks that no file names.
+    pub fn unclaimed(&self) -> &Unclaimed {
+        &self.0.unclaimed
     }
 
     /// Promises to keep chunks, and their deletion.

@@ -31,8 +31,9 @@ use crate::error::{DatabaseError, DiskError, OpenError};
 use crate::file_system::FileSystem;
 use crate::layout::{Layout, create_folders, if_there, remove_temporary_files, replace_file, sync_folder};
 use crate::release::finish_deletions;
+use crate::restored::{self, Noted};
 use crate::space::Space;
-use crate::writer::{Parts, Writer};
+use crate::writer::{IDLE_TICK, Parts, Writer};
 use crate::{Meters, catalog, check, disk_quota, quotas, rescue, room, schema};
 
 /// Settings of the store.
@@ -90,7 +91,8 @@ pub(crate) fn directory(config: Config, meters: &Meters) -> Result<Directory, Op
     room::make_way(&layout);
     disk_quota::treat_as_full_disk();
     let file_system = FileSystem::of(&layout)?;
-    let (identity, noted) = (identity(&layout, file_system)?, noted_epoch(&lock));
+    let identity = identity(&layout, file_system)?;
+    let noted = Noted { epoch: noted_epoch(&lock), mark: restored::noted_mark(&lock) };
     if let Some(warning) = file_system.warning() {
         warn!("{warning}");
     }
@@ -167,14 +169,14 @@ fn lock(layout: &Layout) -> Result<File, OpenError> {
 /// The epoch noted in the lock file: it outlives a lost database. 0 if there is none.
 fn noted_epoch(lock: &File) -> u64 {
     let mut text = String::new();
-    match lock.take(64).read_to_string(&mut text) {
+    match lock.take(restored::MARK_OFFSET).read_to_string(&mut text) {
         Ok(_) => text.strip_prefix("epoch ").and_then(|n| n.trim_end().parse().ok()).unwrap_or(0),
         Err(_) => 0,
     }
 }
 
 fn note_epoch(lock: &File, epoch: u64) -> io::Result<()> {
-    let text = format!("epoch {epoch}\n");
+    let text = format!("epoch {epoch:<width$}\n", width = restored::MARK_OFFSET as usize - "epoch \n".len());
     // In place of the last one: a full disk has room for it.
     lock.write_all_at(text.as_bytes(), 0)?;
     lock.set_len(text.len() as u64)?;
@@ -218,14 +220,13 @@ struct Taken {
     unclean: bool,
 }
 
-/// Takes the database over, or a new one where this one is known to be damaged. `noted`: the last epoch known
-/// outside the database.
+/// Takes the database over, or a new one where this one is known to be damaged. `noted`: what the lock file says.
 fn take_over(
     config: &Config,
     layout: &Layout,
     blobs: &Blobs,
     watch: &DiskWatch,
-    noted: u64,
+    noted: Noted,
     damage: Option<String>,
 ) -> Result<Taken, OpenError> {
     let (mut connection, found) = database(layout, damage)?;
@@ -244,7 +245,7 @@ fn take_over(
     let before: i64 = meta(&transaction, "running_millis")?.unwrap_or(0);
     let clock = Clock::start(Duration::from_millis(u64::try_from(before).unwrap_or(0)));
     let last: i64 = meta(&transaction, "epoch")?.unwrap_or(0);
-    let epoch = noted.max(u64::try_from(last).unwrap_or(0)) + 1;
+    let epoch = noted.epoch.max(u64::try_from(last).unwrap_or(0)) + 1;
     // Only now that the directory is known to be this node's may disks be marked with its name.
     watch.open(&config.chunk_dirs)?;
     if found != Found::Whole {
@@ -256,6 +257,9 @@ fn take_over(
     if fresh && !awaits_chunks {
         find_home(layout, &transaction).map_err(DiskError::when("write", &layout.cluster()))?;
     }
+    let is_older = restored::examine(&transaction, noted, if unclean { IDLE_TICK } else { Duration::ZERO })?;
+    // An old copy lacks the rows of later chunks, even if it was closed cleanly.
+    let unclean = unclean || is_older && found == Found::Whole;
     let unfinished = finish_deletions(&transaction, blobs)?;
     if unfinished > 0 {
         info!(chunks = unfinished, "finished interrupted deletions");

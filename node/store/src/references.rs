@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use kepler_catalog::hold;
 use kepler_catalog::seen::Seen;
 use kepler_chunks::replicator::rules;
 use kepler_chunks::replicator::rules::{Dropped, Reference};
@@ -25,14 +26,12 @@ use crate::columns::{all, forget_chunk, meta, one, parse, saturate, set_meta, un
 use crate::database::Database;
 use crate::error::DatabaseError;
 use crate::pieces::Pieces;
+use crate::restored::{self, REFERENCES_OF};
 use crate::schema::in_snapshot;
 use crate::{catalog, cluster};
 
 /// Rows of chunks that are looked at in one transaction.
 const STEP: i64 = 4_096;
-
-/// The database to which the references are complete.
-const REFERENCES_OF: &str = "references_of";
 
 /// The dots of a chunk's references.
 const OF_CHUNK: &str = "SELECT file_id FROM chunks WHERE id = ?1 AND file_id NOT NULL
@@ -185,6 +184,7 @@ impl References {
                     match catalog::past_by_dot(db, &dot)? {
                         Some(record) if record.ended_at() > time => return Ok(true),
                         Some(_) => {}
+                        None if hold::is_hold(&dot) => {}
                         None if judge.judge(&dot)?.has_ended() => ended.push(format!("\"{dot}\"")),
                         None => return Ok(true),
                     }
@@ -237,6 +237,7 @@ impl References {
                 }
                 if before.is_some() {
                     db.execute("UPDATE chunks SET recovered = 1", [])?;
+                    restored::forget_gaps(db)?;
                     store.doubts.fetch_add(1, Ordering::Relaxed);
                 }
                 Ok(set_meta(db, REFERENCES_OF, database.0.to_vec())?)

@@ -33,6 +33,7 @@ use crate::columns::set_meta;
 use crate::database::{CLOSED, Job, Message, Outputs, Stopped, WriterLink};
 use crate::error::DatabaseError;
 use crate::layout::Layout;
+use crate::restored;
 use crate::room::{Room, held_bytes, restore_ballast};
 
 /// How often running time is kept on disk while nothing else is written. A crash loses at most this much of a grace period.
@@ -56,7 +57,9 @@ pub(crate) struct Writer {
     room: watch::Sender<Room>,
     spare: room::Spare,
     // On the data directory: released when the thread ends, after the last write.
-    _lock: File,
+    lock: File,
+    /// The mark that the lock file has.
+    noted_mark: Option<u64>,
 }
 
 /// What the thread shares with the rest of the store.
@@ -93,7 +96,8 @@ impl Writer {
             parts,
             room,
             spare: room::Spare::new(),
-            _lock: lock,
+            lock,
+            noted_mark: None,
         };
         std::thread::Builder::new().name("store-writer".into()).spawn(move || writer.run())?;
         Ok(WriterLink { sender, stopped: watched, room: watched_room })
@@ -169,6 +173,10 @@ impl Writer {
             && batch.stepped
             && let Some((replica, outputs)) = &mut self.replica
         {
+            let mark = replica.council().mark();
+            if self.noted_mark != Some(mark) && restored::note_mark(&self.lock, mark).is_ok() {
+                self.noted_mark = Some(mark);
+            }
             let said: Vec<Output> = std::iter::from_fn(|| replica.poll_output()).collect();
             if !said.is_empty() {
                 outputs(said);
@@ -335,7 +343,7 @@ impl Writer {
         }
         self.ticked = running;
         set_meta(&self.connection, "running_millis", self.clock.running_millis())?;
-        Ok(())
+        Ok(restored::note_use(&self.connection)?)
     }
 
     fn statement(&self, sql: &str) -> Result<(), DatabaseError> {
@@ -376,6 +384,7 @@ impl Writer {
             return;
         }
         let closed = set_meta(&self.connection, "running_millis", self.clock.running_millis())
+            .and_then(|()| restored::note_use(&self.connection))
             .and_then(|()| set_meta(&self.connection, "clean", 1))
             .and_then(|()| self.connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(())));
         if let Err(error) = closed {

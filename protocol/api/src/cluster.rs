@@ -380,6 +380,19 @@ pub struct NodeHealth {
     #[n(30)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slow_commit_ms: Option<u64>,
+    /// Its chunks that no file names; absent unless files may have been lost with a database.
+    #[n(80)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unclaimed: Option<crate::Unclaimed>,
+    /// Where it stands in the roster. Sent between nodes only.
+    #[n(81)]
+    #[serde(skip)]
+    pub standing: Option<crate::Standing>,
+    /// Whether an unreadable manifest keeps it from rebuilding its references. Sent between nodes only.
+    #[n(82)]
+    #[cbor(default, skip_if = "std::ops::Not::not")]
+    #[serde(skip)]
+    pub is_recount_blocked: bool,
     /// Its part of the cluster's margin. Sent between nodes only.
     #[n(60)]
     #[serde(skip)]
@@ -441,6 +454,9 @@ impl NodeHealth {
             comparing_secs: None,
             room_left: None,
             slow_commit_ms: None,
+            unclaimed: None,
+            standing: None,
+            is_recount_blocked: false,
             margin: None,
             unconverted: None,
             unconverted_bytes: None,

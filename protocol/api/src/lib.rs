@@ -9,6 +9,7 @@
 //! | `history` | versions, the trash, restores, policies, snapshots and purges |
 //! | `access`, `invitation` | keys, quotas and invitations |
 //! | `cluster`, `redundancy` | members, health and erasure coding |
+//! | `recovery` | chunks that no file names, and where a node stands in the roster |
 //! | `host`, `disks`, `link` | a node's machine, its disks, and its links to other nodes |
 //! | `operations`, `events` | an operator's commands and verifications; events and samples |
 //! | [`recent`] | the samples and events that a node keeps in memory |
@@ -29,6 +30,7 @@ mod host;
 mod invitation;
 mod link;
 mod operations;
+mod recovery;
 mod redundancy;
 mod writing;
 
@@ -50,6 +52,7 @@ use kepler_types::time::UnixMillis;
 pub use kepler_types::view::State as Status;
 pub use link::*;
 pub use operations::*;
+pub use recovery::*;
 pub use redundancy::*;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

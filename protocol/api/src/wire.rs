@@ -10,7 +10,7 @@ use kepler_types::name::Name;
 use kepler_types::shard::Redundancy;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Content, Context, Dot, Version};
-use kepler_types::wire::Load;
+use kepler_types::wire::{Load, Message};
 use minicbor::{Decode, Encode};
 
 use crate::{Action, NodeHealth, Sample};
@@ -106,6 +106,18 @@ pub enum Answer {
     /// To [`Question::Forms`].
     #[n(20)]
     Forms(#[n(0)] Forms),
+}
+
+impl Message for Question {
+    fn checked(self) -> Result<Self, &'static str> {
+        Ok(self)
+    }
+}
+
+impl Message for Answer {
+    fn checked(self) -> Result<Self, &'static str> {
+        Ok(self)
+    }
 }
 
 /// The bytes on a node that a change of the redundancy concerns. The rest of its load is small chunks and manifests.

@@ -24,6 +24,7 @@
 //! | [`relocation`] | moving a file to another name |
 //! | `tombstones` | superseded tombstones, kept until every member has seen them |
 //! | [`history`] | past versions; `history::changes` creates, adopts and ends them |
+//! | [`hold`] | dots that keep chunks without a file until an operator releases them |
 //! | [`identity`] | which versions of a name belong to the same file |
 //! | `write` | accepting commands, assigning dots to writes, and starting their operations |
 //! | `operation`, `drive` | the operations that this node coordinates, and their progress from stage to stage |
@@ -38,6 +39,7 @@
 
 pub mod command;
 pub mod history;
+pub mod hold;
 pub mod identity;
 #[cfg(feature = "internals")]
 #[doc(hidden)]

@@ -128,6 +128,11 @@ impl Roster {
         self.members.len() == 1 && self.number < other
     }
 
+    /// How often an operator has given up a lost majority.
+    pub const fn losses(&self) -> u64 {
+        self.number / LOST_STEP
+    }
+
     /// N: the replication factor, or the number of members where that is less.
     pub fn replicas(&self) -> usize {
         usize::from(self.constants.replication_factor).min(self.members.len())

@@ -19,6 +19,7 @@ mod disks;
 mod hosts;
 mod margin;
 mod network;
+mod recovery;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -118,6 +119,7 @@ pub fn judge(facts: Facts<'_>, nodes: Vec<NodeHealth>) -> Health {
     if !hosts::is_cut_off(&nodes) {
         data(&facts, &health, &nodes, &mut findings);
         health.margin = margin::report(&facts, &health, &nodes, &mut findings);
+        recovery::report(&facts, &nodes, &mut findings);
         voting(&facts, &nodes, &mut findings);
         presence(&facts, &nodes, &mut findings);
         disks::report(&nodes, health.missing > 0, &mut findings);
@@ -241,7 +243,8 @@ fn voting(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
     let members = roster.members.len();
     // Members with an unset clock come back by themselves: advising to forget them would destroy replicas.
     let awaited = nodes.iter().filter(|n| n.clock_unset && silent.contains(&n.node)).count();
-    if members - silent.len() + awaited <= members / 2 {
+    if members - silent.len() + awaited <= members / 2 && recovery::replaced_majority(facts, nodes).is_none()
+    {
         findings.unavailable(format!(
             "{} of the {} of the roster {is} unreachable or {} lost their disks ({}): without a \
              majority no node can join and none is removed automatically. Start one, first any that \
@@ -307,10 +310,10 @@ fn presence(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
                 continue;
             }
             (Some(State::Joining), true) if !on_roster(&id) => {
-                findings.note_about(id, format!("{id} is joining"));
+                findings.note_about(id, format!("{id} is joining{}", recovery::cause(node)));
                 continue;
             }
-            (Some(State::Joining), true) => "is not ready yet",
+            (Some(State::Joining), true) => &format!("is not ready yet{}", recovery::cause(node)),
             (Some(State::Dead), false) => "is dead",
             (Some(State::Dead), true) => {
                 "answers over TCP, but is dead in gossip: check that its UDP port is reachable"

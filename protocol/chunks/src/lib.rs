@@ -6,6 +6,7 @@
 //! | [`quorum`], [`hint`] | when enough owners have a copy, and where an owed copy goes when the owners change |
 //! | [`coding`] | erasure coding: the codec, and the placement, retrieval and conversion of shards |
 //! | [`replicator`] | repair, handoff, scrub, garbage collection and decommissioning |
+//! | [`unclaimed`] | when chunks that no file names are kept for an operator |
 //! | [`forwarding`], [`throttle`] | when owners fetch a new chunk from each other; the limit on background traffic |
 //! | [`disks`], [`space`] | which of a node's disks gets a chunk; how much a cluster can still store |
 //! | [`health`] | one word for the state of a cluster, and its reasons |
@@ -21,4 +22,5 @@ pub mod quorum;
 pub mod replicator;
 pub mod space;
 pub mod throttle;
+pub mod unclaimed;
 pub mod upload;

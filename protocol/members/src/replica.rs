@@ -214,6 +214,10 @@ impl Replica {
             Operator::Forget(node) => self.council.forget(storage, now, node)?,
             Operator::ForgetLost(lost) => self.council.forget_lost(storage, now, &lost)?,
             Operator::Recode(redundancy) => self.council.recode(storage, now, redundancy)?,
+            Operator::Release(holds) => match self.council.standing() {
+                Ok(()) => Ok(self.catalog.release_holds(storage, &holds)?),
+                Err(why) => Err(OperatorRefused::NotReady(why)),
+            },
             Operator::Stay => {
                 self.catalog.set_closed(false);
                 self.leaving = None;

@@ -1,6 +1,7 @@
 //! What people are told of healing: health, events, metrics, and a few lines in the log.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use kepler_api as api;
@@ -75,6 +76,7 @@ impl Driver {
             paused: health.paused,
             room_left: usage.and_then(|usage| usage.room_left().or(refuses_shards.then(|| usage.room()))),
             waiting: health.waiting.into_iter().take(16).collect(),
+            is_recount_blocked: self.worker.is_recount_blocked.load(Ordering::Relaxed),
             ..NodeHealth::idle(self.handles.me)
         }
     }

@@ -2,6 +2,7 @@
 //! and the references that were lost with a database.
 
 use std::collections::VecDeque;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use kepler_chunks::coding::retrieval;
@@ -14,6 +15,7 @@ use kepler_types::name::Name;
 use kepler_types::version::{Dot, Version};
 use tracing::{debug, info, warn};
 
+use super::unclaimed;
 use super::work::Worker;
 use crate::chunks::HOLDERS_WITHIN;
 
@@ -101,11 +103,8 @@ enum Stopped {
         "cannot list chunks of {name}: manifest {node} is unavailable. If it is lost, delete the file and purge its history"
     )]
     Unreadable { name: Name, node: ChunkId },
-    #[error(
-        "garbage collection is disabled: the chunks found here may belong to another cluster. If they \
-         do not, delete the file `cluster` in the data directory"
-    )]
-    Elsewhere,
+    #[error("cannot hold the chunks that no file names: {0:#}")]
+    Hold(anyhow::Error),
     #[error("cannot determine which cluster the chunks belong to: {0}")]
     Disk(#[from] std::io::Error),
     #[error(transparent)]
@@ -178,7 +177,9 @@ impl Worker {
 
     /// Counts the references of all chunks here that are in doubt. What it does not come to the next pass finds again.
     pub(super) async fn recount(&self) {
-        match self.recount_all().await {
+        let counted = self.recount_all().await;
+        self.is_recount_blocked.store(matches!(counted, Err(Stopped::Unreadable { .. })), Ordering::Relaxed);
+        match counted {
             Ok(true) => info!("chunk references are rebuilt"),
             Ok(false) => debug!("more references became uncertain during the recount"),
             Err(error) => warn!(%error, "could not count references; retrying later"),
@@ -186,11 +187,10 @@ impl Worker {
     }
 
     async fn recount_all(&self) -> Result<bool, Stopped> {
-        let cluster = self.handles.roster_status.borrow().roster().map(|roster| roster.constants.cluster);
-        match cluster {
-            Some(cluster) if self.handles.store.cluster().is_home(cluster).await? => {}
-            _ => return Err(Stopped::Elsewhere),
-        }
+        let status = self.handles.roster_status.borrow().clone();
+        let Some(roster) = status.roster().filter(|_| status.standing().is_ok()) else { return Ok(false) };
+        let is_home = self.handles.store.cluster().is_home(roster.constants.cluster).await?;
+        unclaimed::act_on_evidence(&self.handles, &status).await.map_err(Stopped::Hold)?;
         let doubts = self.handles.store.references().doubts();
         let mut needs = Needs::new(self);
         loop {
@@ -204,6 +204,10 @@ impl Worker {
             self.handles.swarm.throttle().beside_clients(self.handles.store.references().refer(some)).await?;
         }
         // Where the catalog is ready no more, it may lack versions after all.
+        if !self.ready() {
+            return Ok(false);
+        }
+        unclaimed::hold_orphans(&self.handles, is_home).await.map_err(Stopped::Hold)?;
         Ok(self.ready() && self.handles.store.references().trust(doubts).await?)
     }
 

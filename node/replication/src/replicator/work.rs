@@ -1,6 +1,8 @@
 //! The replicator's actions, each in a task of its own that ends with one input for the machine.
 
 use std::fmt::Display;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use futures::future::{BoxFuture, Shared};
 use futures::{StreamExt as _, stream};
@@ -28,6 +30,8 @@ pub(super) struct Worker {
     pub(super) chunks: Chunks,
     pub(super) gc_grace: GcGrace,
     pub(super) inputs: mpsc::UnboundedSender<Input>,
+    /// Whether the last recount met a manifest that it could not read.
+    pub(super) is_recount_blocked: Arc<AtomicBool>,
 }
 
 impl Worker {

@@ -194,7 +194,7 @@ async fn a_quota_is_set_by_who_may_do_everything_with_a_folder_and_seen_by_who_r
 }
 
 #[tokio::test]
-async fn only_an_admin_plans_or_changes_the_redundancy() {
+async fn only_an_admin_changes_the_redundancy_or_releases_chunks() {
     let node = node_with(&[]).await;
     let grants = [Right::Read, Right::Write].map(|right| Grant { right, on: String::new() }).to_vec();
     let caller = Caller { id: CallerId::Anyone, grants, knows_cluster: true };
@@ -204,4 +204,7 @@ async fn only_an_admin_plans_or_changes_the_redundancy() {
     assert!(matches!(user.redundancy(Some(copies)).await, Err(OperatorError::Denied(_))));
     assert!(matches!(user.recode(copies).await, Err(OperatorError::Denied(_))));
     assert!(node.root.recode(copies).await.is_ok());
+    assert!(matches!(user.plan_release().await, Err(OperatorError::Denied(_))));
+    assert!(matches!(user.release().await, Err(OperatorError::Denied(_))));
+    assert!(node.root.release().await.is_ok());
 }

@@ -29,6 +29,13 @@ pub(crate) struct FileState {
     changed: (i64, i64),
 }
 
+impl FileState {
+    /// When the file was written, in milliseconds of the wall clock.
+    pub(crate) const fn modified_millis(&self) -> i64 {
+        self.modified.0.saturating_mul(1_000).saturating_add(self.modified.1 / 1_000_000)
+    }
+}
+
 impl From<Metadata> for FileState {
     fn from(file: Metadata) -> Self {
         Self {

@@ -120,6 +120,11 @@ pub fn stored_cluster(storage: &dyn Storage) -> Result<Option<ClusterId>> {
     Ok(load::<Decided>(storage, DECIDED)?.map(|decided| decided.roster.constants.cluster))
 }
 
+/// The [mark](Council::mark) in `storage`.
+pub fn stored_mark(storage: &dyn Storage) -> Result<u64> {
+    Ok(load(storage, MARK)?.unwrap_or(0))
+}
+
 /// One node's part in the roster.
 #[derive(Debug)]
 pub struct Council {
@@ -172,7 +177,7 @@ impl Council {
             presence: Presence::new(config.node, config.forget_after, now),
             database: stored.unwrap_or(config.fresh_database),
             drawn_here: stored.is_none(),
-            mark: load(storage, MARK)?.unwrap_or(0),
+            mark: stored_mark(storage)?,
             marked: false,
             acceptor: load(storage, ACCEPTOR)?.unwrap_or_default(),
             confirmation: load(storage, CONFIRMATION)?,

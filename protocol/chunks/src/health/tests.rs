@@ -1,4 +1,5 @@
 mod margin;
+mod recovery;
 
 use kepler_catalog::roster::{Constants, Entry};
 use kepler_types::identity::{ClusterId, DatabaseId};

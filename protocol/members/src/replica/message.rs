@@ -39,6 +39,8 @@ pub enum Operator {
     /// These members are gone for good, and a majority with them: the others are the roster from now
     /// on. `Ok` says that it is adopted here.
     ForgetLost(BTreeSet<NodeId>),
+    /// The chunks under these [holds](catalog::hold) may be collected. `Ok` says that this is durable here.
+    Release(Vec<Dot>),
     /// This node is to leave, and says so in gossip. Once the others know all that it has seen, it proposes its
     /// own removal; `Ok` says that it is off the roster and nothing is known to it alone, so that it may say
     /// `left`. To be asked again until then.

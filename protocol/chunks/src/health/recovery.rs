@@ -1,0 +1,102 @@
+//! Findings after databases were lost or restored, each with the command that ends it.
+
+use std::collections::BTreeSet;
+
+use bytesize::ByteSize;
+use kepler_api::{NodeHealth, Standing};
+use kepler_types::node_id::NodeId;
+
+use super::{Facts, Findings, count, listed, verb};
+use crate::unclaimed;
+
+pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
+    if let Some(reason) = replaced_majority(facts, nodes) {
+        findings.unavailable(reason);
+    }
+    unclaimed_chunks(nodes, findings);
+    let blocked: BTreeSet<NodeId> = nodes.iter().filter(|n| n.is_recount_blocked).map(|n| n.node).collect();
+    if !blocked.is_empty() {
+        findings.degraded(format!(
+            "garbage collection of older chunks waits on {}, because the last check could not read the manifest of a \
+             file: `kepler verify --all` lists the damaged files",
+            listed(&blocked)
+        ));
+    }
+}
+
+/// What a member that is not ready waits for, as the end of a sentence.
+pub(super) fn cause(node: &NodeHealth) -> String {
+    let why = node.standing.as_ref().and_then(|standing| standing.waiting_for.as_ref());
+    why.map(|why| format!(": {why}")).unwrap_or_default()
+}
+
+/// The way out if members run without the databases that the roster names, and too few others are left to readmit them.
+///
+/// It rests on what each of them says of itself in this round of answers, and on the newest roster that any of them holds.
+pub(super) fn replaced_majority(facts: &Facts<'_>, nodes: &[NodeHealth]) -> Option<String> {
+    let standings = || nodes.iter().filter_map(|node| Some((node.node, node.standing.as_ref()?)));
+    let newest = standings().map(|(_, standing)| standing.roster).max()?;
+    let is_current = |standing: &Standing| standing.is_registered && standing.roster == newest;
+    let (survivor, standing) = standings().find(|(_, standing)| is_current(standing))?;
+    let answer_of = |id: &NodeId| nodes.iter().find(|node| node.node == *id && node.answered);
+    let is_replaced = |id: &NodeId| {
+        // An earlier release does not report its standing, so the survivor's word counts.
+        let by_survivor = standing.lost.contains(id);
+        answer_of(id).is_some_and(|node| node.standing.as_ref().map_or(by_survivor, |own| !own.is_registered))
+    };
+    let is_silent = |id: &NodeId| answer_of(id).is_none();
+    let lost: BTreeSet<NodeId> = match facts.roster.filter(|roster| roster.number == newest) {
+        Some(roster) => {
+            let members = roster.members.keys().copied();
+            let lost: BTreeSet<NodeId> = members.filter(|id| is_replaced(id) || is_silent(id)).collect();
+            Some(lost).filter(|lost| roster.members.len() - lost.len() <= roster.members.len() / 2)?
+        }
+        None if standing.lost.iter().all(|id| is_replaced(id) || is_silent(id)) => {
+            standing.lost.iter().copied().collect()
+        }
+        None => return None,
+    };
+    let (replaced, silent): (BTreeSet<NodeId>, BTreeSet<NodeId>) =
+        lost.iter().copied().partition(is_replaced);
+    // A member with an unset clock comes back by itself.
+    if replaced.is_empty() || nodes.iter().any(|node| node.clock_unset && silent.contains(&node.node)) {
+        return None;
+    }
+    let first = match silent.is_empty() {
+        true => "If a data disk is only unmounted, mount it and restart its node. Otherwise".to_owned(),
+        false => format!(
+            "Start {}. Only if {} permanently lost,",
+            listed(&silent),
+            verb(silent.len() as u64, "its disk is", "their disks are")
+        ),
+    };
+    Some(format!(
+        "{} {} a lost or restored database, and no majority is left to readmit {}. {first} run this on {survivor}: \
+         kepler cluster forget --lost {}",
+        listed(&replaced),
+        verb(replaced.len() as u64, "has", "have"),
+        verb(replaced.len() as u64, "it", "them"),
+        lost.iter().map(NodeId::as_str).collect::<Vec<_>>().join(" "),
+    ))
+}
+
+fn unclaimed_chunks(nodes: &[NodeHealth], findings: &mut Findings) {
+    let plan = unclaimed::plan(nodes);
+    let is_counting = nodes.iter().flat_map(|node| &node.unclaimed).any(|report| report.counting);
+    let amount =
+        format!("{} in {}", ByteSize(plan.bytes), count(plan.chunks, "copy or shard|copies and shards"));
+    match plan.refusal {
+        None if plan.chunks > 0 => findings.note(format!(
+            "{amount} that no file names are kept, because they may be all that is left of files that were lost with \
+             a database. Once you no longer need them, free the space with: kepler cluster release"
+        )),
+        Some(why) if plan.chunks > 0 || is_counting => {
+            let so_far = if plan.chunks > 0 { format!(" ({amount} so far)") } else { String::new() };
+            findings.note(format!(
+                "chunks that no file names are kept{so_far}, because files may have been lost with a database. They \
+                 cannot be released while {why}"
+            ));
+        }
+        _ => {}
+    }
+}
