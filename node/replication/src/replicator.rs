@@ -242,6 +242,7 @@ impl Driver {
     }
 
     fn tell_view(&mut self) {
+        self.handles.store.holdings().disturb();
         let view = self.handles.view.borrow_and_update().clone();
         self.machine.handle(self.handles.store.now(), Input::View(view));
     }
@@ -280,6 +281,9 @@ impl Driver {
 
     async fn command(&mut self, command: Command) {
         let now = self.handles.store.now();
+        if matches!(command, Command::Steer(..) | Command::Bad(_) | Command::Lost(_)) {
+            self.handles.store.holdings().disturb();
+        }
         match command {
             Command::Health(answer) => {
                 let _ = answer.send(self.health().await);

@@ -3,9 +3,10 @@
 //! Reading is in pages, in the order of CIDs, each from one snapshot of the database. Marks are
 //! running time, so no downtime and no wall clock shortens a grace.
 
+mod rest;
 pub(crate) mod tally;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,11 +23,13 @@ use kepler_chunks::replicator::rules::Reference;
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::Redundancy;
+use kepler_types::time::Instant;
 use kepler_types::version::Dot;
 use kepler_types::wire::Load;
 use parking_lot::Mutex;
 use rusqlite::{Connection, Row, params};
 
+use self::rest::Rest;
 use self::tally::{Tally, Unnamed};
 use crate::blobs::Blobs;
 use crate::columns::{all, chunk_at, damaged, forget_chunk, parse, saturate, unsigned_at};
@@ -49,11 +52,19 @@ pub struct Holdings {
     /// The versions that survived when the current pass over the pages began.
     live: Mutex<Option<Arc<Seen>>>,
     pub(crate) tally: Mutex<Tally>,
+    rest: Mutex<Rest>,
 }
 
 impl Holdings {
     pub(crate) fn new(db: Database, blobs: Arc<Blobs>, references: References) -> Self {
-        Self { db, blobs, references, live: Mutex::default(), tally: Mutex::default() }
+        Self {
+            db,
+            blobs,
+            references,
+            live: Mutex::default(),
+            tally: Mutex::default(),
+            rest: Mutex::default(),
+        }
     }
 
     /// The chunks after `after`, with what is known of each; at most [`PAGE`]. A version that was deleted since the first
@@ -68,9 +79,33 @@ impl Holdings {
             let _ = self.references.forget_ended(over).await;
         }
         // Bytes in the database come and go with their row; a file may be gone.
-        let present = self.blobs.files_present(files).await;
+        let present = self.present_or_resting(files, self.db.now()).await?;
         page.holdings.iter_mut().for_each(|holding| holding.file |= present.contains(&holding.chunk));
         Ok(page)
+    }
+
+    /// Has the inventories of the next minutes look at the files on all disks, also on those that rest.
+    pub fn disturb(&self) {
+        self.rest.lock().disturb(self.db.now());
+    }
+
+    /// Those of these files that exist, or are on a readable disk that rests.
+    pub(crate) async fn present_or_resting(
+        &self,
+        files: Vec<File>,
+        now: Instant,
+    ) -> Result<HashSet<ChunkId>, DatabaseError> {
+        let disks = self.blobs.disks();
+        let is_resting = disks.has_others() && {
+            let stock = self.db.query(rest::stock).await?;
+            self.rest.lock().is_resting(now, stock)
+        };
+        let (resting, others): (Vec<File>, Vec<File>) = files.into_iter().partition(|(_, disk)| {
+            is_resting && *disk != DiskId::DATA_DIR && disks.readable(*disk).is_some()
+        });
+        let mut present = self.blobs.files_present(others).await;
+        present.extend(resting.into_iter().map(|(chunk, _)| chunk));
+        Ok(present)
     }
 
     /// The chunks of the page after `after` that no version refers to, and where the next page begins.
@@ -135,6 +170,22 @@ impl Holdings {
     /// # Errors
     /// The database failed.
     pub async fn pieces(&self, ids: Vec<ChunkId>) -> Result<Vec<Vec<Piece>>, DatabaseError> {
+        self.find_pieces(ids, false).await
+    }
+
+    /// Like [`Holdings::pieces`], for the routine survey of stripes, which lets disks rest.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn survey(&self, ids: Vec<ChunkId>) -> Result<Vec<Vec<Piece>>, DatabaseError> {
+        self.find_pieces(ids, true).await
+    }
+
+    async fn find_pieces(
+        &self,
+        ids: Vec<ChunkId>,
+        is_routine: bool,
+    ) -> Result<Vec<Vec<Piece>>, DatabaseError> {
         let read = move |db: &Connection| {
             let (mut judge, mut found) = (Judge::new(db), Vec::with_capacity(ids.len()));
             for id in &ids {
@@ -151,7 +202,10 @@ impl Holdings {
         };
         let found: Vec<Vec<(Piece, Option<File>)>> = self.db.query(move |db| in_snapshot(db, read)).await?;
         let files = found.iter().flatten().filter_map(|(_, file)| *file).collect();
-        let present = self.blobs.files_present(files).await;
+        let present = match is_routine {
+            true => self.present_or_resting(files, self.db.now()).await?,
+            false => self.blobs.files_present(files).await,
+        };
         let with_bytes = |(piece, file): (Piece, Option<File>)| {
             file.is_none_or(|(id, _)| present.contains(&id)).then_some(piece)
         };

@@ -140,7 +140,7 @@ impl Worker {
             }
             Action::Inspect { id, chunks } => self.start(id, async move {
                 let is_full = worker.chunks.is_full().await;
-                let pieces = worker.handles.store.holdings().pieces(chunks).await;
+                let pieces = worker.handles.store.holdings().survey(chunks).await;
                 let inspected = pieces.map(|pieces| Some(Inspected { pieces, is_full }));
                 Done::Inspected(or_warn(inspected, "could not look up shards", None))
             }),
