@@ -70,8 +70,10 @@ pub async fn release(client: &Client, output: &Output, dry_run: bool, force: boo
         }
         if release.chunks > 0 && !force && is_interactive(output.is_json()) {
             let bytes = size(release.bytes);
-            require_yes(&format!("delete {bytes} that may be all that is left of lost files? This cannot be undone."))
-                .await?;
+            require_yes(&format!(
+                "delete {bytes} that may be all that is left of lost files? This cannot be undone."
+            ))
+            .await?;
         }
         release = client.parse(client.send(client.request(Method::POST, PATH)).await?).await?;
     }

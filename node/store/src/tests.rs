@@ -17,6 +17,7 @@ mod queueing;
 mod quotas;
 mod races;
 mod replica;
+mod restored;
 mod rows;
 mod shards;
 mod spare;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use kepler_catalog::roster::council::stored_mark;
 use kepler_catalog::storage::Storage;
 use kepler_testkit::memory::MemoryStorage;
 use kepler_types::planted::{Bug, Bugs};
@@ -205,4 +206,15 @@ fn a_cluster_does_not_survive_that_every_node_sets_its_database_aside_for_one_ro
         assert_eq!(world.verdict().is_ok(), survives, "{damaged} nodes");
         assert_eq!(world.voters() > 1, survives, "{damaged} nodes");
     }
+}
+
+#[test]
+fn the_marks_of_an_idle_cluster_stand_still() {
+    let mut world = World::new(0, 3);
+    world.put(0, "file", 1).unwrap();
+    let mut marks_after = |secs| {
+        world.run_for(Duration::from_secs(secs));
+        Vec::from_iter(world.nodes.iter().map(|node| stored_mark(&node.disk).unwrap()))
+    };
+    assert_eq!(marks_after(60), marks_after(120));
 }

@@ -1,0 +1,104 @@
+//! Databases that are older than their chunks, and the inventory of disks that rest.
+
+use std::fs::{self, File};
+use std::time::{Duration, SystemTime};
+
+use kepler_base::clock::wall_millis;
+use kepler_chunks::replicator::rules::GcGrace;
+
+use super::deleting::CALM;
+use super::*;
+use crate::columns::set_meta;
+
+#[tokio::test]
+async fn an_old_copy_of_the_database_is_noticed_until_that_is_acted_on() {
+    let dir = tempfile::tempdir().unwrap();
+    let (database, copy) = (dir.path().join("data/kepler.db"), dir.path().join("copy"));
+    let is_noticed = async || {
+        let (store, _) = open(dir.path());
+        store.close().await;
+        store.unclaimed().evidence().restored.is_some()
+    };
+    assert!(!is_noticed().await);
+    fs::copy(&database, &copy).unwrap();
+    assert!(!is_noticed().await);
+    fs::copy(&copy, &database).unwrap();
+    assert!(is_noticed().await && is_noticed().await);
+    let (store, _) = open(dir.path());
+    store.unclaimed().settle(3).await.unwrap();
+    store.close().await;
+    let (store, _) = open(dir.path());
+    let evidence = store.unclaimed().evidence();
+    assert_eq!((evidence.losses, evidence.restored), (Some(3), None));
+}
+
+#[tokio::test]
+async fn only_a_chunk_from_when_the_database_was_not_in_use_is_newer_than_it() {
+    const HOUR: Duration = Duration::from_secs(3600);
+    let (dir, stray) = (tempfile::tempdir().unwrap(), large("stray"));
+    let (store, _) = open(dir.path());
+    store.chunks().put(stray.clone(), &[]).await.unwrap();
+    store.references().mark_recovered(stray.id()).await.unwrap();
+    store.close().await;
+    let db = Connection::open(dir.path().join("data/kepler.db")).unwrap();
+    set_meta(&db, "in_use_at", wall_millis() - 2 * 3_600_000).unwrap();
+    drop(db);
+    let (store, _) = open(dir.path());
+    for (age, expected) in [(3 * HOUR, Orphans::Some), (HOUR, Orphans::Newer)] {
+        File::open(file_of(dir.path(), &stray)).unwrap().set_modified(SystemTime::now() - age).unwrap();
+        assert_eq!(store.unclaimed().orphans().await.unwrap(), expected);
+    }
+}
+
+#[tokio::test]
+async fn a_hold_keeps_and_counts_only_the_chunks_that_no_file_named_when_it_was_opened() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path());
+    let [named, orphan, later] = ["named", "orphan", "later"].map(chunk);
+    store.chunks().put(named.clone(), &[dot(1)]).await.unwrap();
+    keep(&store, vec![survivor("named", 1, 1, true)]).await;
+    store.chunks().put(orphan.clone(), &[]).await.unwrap();
+    assert_eq!(store.unclaimed().report().await.unwrap(), None);
+    let hold = store.unclaimed().open_hold().await.unwrap();
+    assert!(store.unclaimed().report().await.unwrap().unwrap().counting);
+
+    store.chunks().put(later.clone(), &[]).await.unwrap();
+    store.unclaimed().hold(hold).await.unwrap();
+    assert!(store.references().trust(store.references().doubts()).await.unwrap());
+    store.unclaimed().close_hold().await.unwrap();
+    let report = store.unclaimed().report().await.unwrap().unwrap();
+    assert_eq!((report.chunks, report.bytes, report.counting, report.holds), (1, 6, false, vec![hold]));
+    let all = vec![named.id(), orphan.id(), later.id()];
+    let note = kepler_chunks::replicator::holding::Note { unreferenced: all.clone(), ..Default::default() };
+    store.holdings().note(note).await.unwrap();
+    assert_eq!(store.collect(all, GcGrace::new(Duration::ZERO), CALM).await.unwrap(), (1, 5));
+}
+
+#[tokio::test]
+async fn the_inventory_does_not_look_at_a_disk_that_rests() {
+    let dir = tempfile::tempdir().unwrap();
+    let disk = dir.path().join("disk");
+    fs::create_dir(&disk).unwrap();
+    let (store, _) = Store::open(Config { chunk_dirs: vec![disk.clone()], ..config(dir.path()) }).unwrap();
+    let mut texts = (0..500).map(|number| format!("chunk {number} "));
+    let mut put_on_disk = async || loop {
+        let chunk = large(&texts.next().expect("the disk gets no chunks"));
+        store.chunks().put(chunk.clone(), &[dot(1)]).await.unwrap();
+        let path = disk.join(Layout::relative(&chunk.id()));
+        if path.exists() {
+            return (chunk.id(), path);
+        }
+    };
+    let (id, path) = put_on_disk().await;
+    let files = vec![(id, store.chunks().held(vec![id]).await.unwrap()[0].unwrap().disk)];
+    fs::remove_file(path).unwrap();
+    let looks = async |minutes: u64| {
+        let now = store.now() + Duration::from_secs(60 * minutes);
+        store.holdings().present_or_resting(files.clone(), now).await.unwrap().is_empty()
+    };
+    assert!(looks(0).await);
+    assert!(!looks(10).await);
+    put_on_disk().await;
+    assert!(looks(20).await);
+    assert!(!looks(30).await);
+}
