@@ -184,7 +184,7 @@ impl Council {
             caught_up: load(storage, CAUGHT_UP)?,
             remembered,
             remembered_writes: 0,
-            proof: Proof { nonce, proved: false, agreed: BTreeMap::new() },
+            proof: Proof { nonce, began: now, proved: false, agreed: BTreeMap::new() },
             contact: Contact::default(),
             held: decided.map(|decided| Held::new(decided, None)),
             proposing: Proposing::new(now),
@@ -413,7 +413,7 @@ impl Council {
         self.database
     }
 
-    /// How many catalog transactions were committed. Announce it only after the commit.
+    /// A number that grows with each committed transaction of the catalog. Announce it only after the commit.
     pub const fn mark(&self) -> u64 {
         self.mark
     }

@@ -24,6 +24,13 @@ use crate::roster::{Decided, Entry, Phase, Roster};
 use crate::seen::Seen;
 use crate::storage::{Result, Storage, StorageError, Table, to_record};
 
+/// By how much a transaction raises the mark, except by 1 just after a start. A restored node writes while it catches up,
+/// and must not overtake the mark that a member remembers before that member has answered.
+const MARK_STEP: u64 = 1 << 16;
+
+/// For how long after a start the members that have not answered are waited for.
+const START: Duration = Duration::from_secs(30);
+
 /// The roster this node holds, with what follows from it.
 #[derive(Debug)]
 pub(super) struct Held {
@@ -212,6 +219,8 @@ impl Council {
 pub(super) struct Proof {
     /// Drawn at this start.
     pub nonce: u64,
+    /// When this node started.
+    pub began: Instant,
     /// Whether a majority has answered without contradiction.
     pub proved: bool,
     /// The members that have answered the nonce and remember no greater mark, with the databases they answered from.
@@ -336,10 +345,17 @@ impl Council {
         keys.iter().try_for_each(|key| storage.put_record(Table::Council, key, None))
     }
 
+    /// Whether all members have answered this start's nonce, or a majority has and the others have had their time.
+    fn is_past_start(&self) -> bool {
+        let has_agreed = |id: &NodeId| *id == self.config.node || self.proof.agreed.contains_key(id);
+        let all_agreed = || self.roster().is_some_and(|roster| roster.members.keys().all(has_agreed));
+        self.proof.proved && (self.now.since(self.proof.began) >= START || all_agreed())
+    }
+
     /// Raises the mark, once in every transaction in which anything was written.
     pub(super) fn commit_mark(&mut self, storage: &mut dyn Storage) -> Result<()> {
         if std::mem::take(&mut self.marked) {
-            self.mark += 1;
+            self.mark = self.mark.saturating_add(if self.is_past_start() { MARK_STEP } else { 1 });
             storage.put_record(Table::Council, MARK, Some(&to_record(self.mark)))?;
         }
         Ok(())
