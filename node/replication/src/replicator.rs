@@ -7,6 +7,7 @@
 mod events;
 mod leaving;
 mod needs;
+mod unclaimed;
 mod work;
 
 use std::collections::BTreeMap;
@@ -31,9 +32,9 @@ use tracing::{debug, warn};
 
 use self::events::Teller;
 use self::work::Worker;
-use crate::Handles;
 use crate::catalog::CatalogHandle;
 use crate::chunks::{Chunks, Report};
+use crate::{Handles, RosterStatus};
 
 /// Commands and questions that wait for the replicator at most; further questions are refused.
 const MAX_COMMANDS: usize = 1_024;
@@ -182,7 +183,13 @@ impl Driver {
             handle,
             inbox: inbox.0,
             inputs,
-            worker: Worker { handles: handles.clone(), chunks, gc_grace: config.gc_grace, inputs: sender },
+            worker: Worker {
+                handles: handles.clone(),
+                chunks,
+                gc_grace: config.gc_grace,
+                inputs: sender,
+                is_recount_blocked: Arc::default(),
+            },
             told: None,
             replies: BTreeMap::new(),
             next_token: 0,
@@ -207,8 +214,8 @@ impl Driver {
         self.tell_view();
         self.tell_roster().await;
         let mut reports = self.worker.chunks.reports();
-        let mut tidy = tokio::time::interval(TIDY_EVERY);
-        tidy.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let activity = self.handles.store.activity().clone();
+        let mut tidy = std::pin::pin!(activity.pause(Duration::ZERO));
         loop {
             self.carry_out();
             self.look_whether_to_leave().await;
@@ -228,18 +235,24 @@ impl Driver {
                 Ok(()) = self.handles.view.changed() => self.tell_view(),
                 Ok(()) = self.handles.roster_status.changed() => self.tell_roster().await,
                 () = tokio::time::sleep(due) => self.machine.handle_timeout(self.handles.store.now()),
-                _ = tidy.tick() => self.tidy().await,
+                () = &mut tidy => {
+                    self.tidy().await;
+                    tidy.set(activity.pause(TIDY_EVERY));
+                }
             }
         }
     }
 
     fn tell_view(&mut self) {
+        self.handles.store.holdings().disturb();
         let view = self.handles.view.borrow_and_update().clone();
         self.machine.handle(self.handles.store.now(), Input::View(view));
     }
 
     async fn tell_roster(&mut self) {
         let roster_status = self.handles.roster_status.borrow_and_update().clone();
+        // If this fails, the next recount tries again before it clears any doubt.
+        self.act_on_evidence(&roster_status).await;
         let now = self.handles.store.now();
         if let Some(roster) = roster_status.roster()
             && self.told != Some(roster.number)
@@ -263,8 +276,16 @@ impl Driver {
         self.machine.handle(now, Input::Ready(roster_status.standing().is_ok()));
     }
 
+    async fn act_on_evidence(&self, roster_status: &RosterStatus) -> bool {
+        let acted = unclaimed::act_on_evidence(&self.handles, roster_status).await;
+        acted.inspect_err(|error| warn!("could not hold the chunks that no file names: {error:#}")).is_ok()
+    }
+
     async fn command(&mut self, command: Command) {
         let now = self.handles.store.now();
+        if matches!(command, Command::Steer(..) | Command::Bad(_) | Command::Lost(_)) {
+            self.handles.store.holdings().disturb();
+        }
         match command {
             Command::Health(answer) => {
                 let _ = answer.send(self.health().await);
@@ -345,6 +366,9 @@ impl Driver {
         let Handles { store, roster_status, .. } = &self.handles;
         let roster_status = roster_status.borrow().clone();
         let Some(roster) = roster_status.roster() else { return };
+        if !self.act_on_evidence(&roster_status).await {
+            return;
+        }
         let noted = match store.cluster().noted_databases().await {
             Ok(noted) => noted,
             Err(error) => return warn!(%error, "could not read which databases were bound"),
@@ -364,6 +388,9 @@ impl Driver {
             debug!(%error, "could not remove expired promises");
         }
         self.end_lost_logs().await;
+        if let Err(error) = unclaimed::close_expired_hold(&self.handles).await {
+            debug!("could not close an expired hold: {error:#}");
+        }
     }
 }
 
@@ -379,7 +406,13 @@ async fn retry_deletions(handles: Handles) {
         });
         let retried = retrying.await;
         after = retried.inspect_err(|error| debug!(%error, "could not finish deletions")).unwrap_or_default();
-        if handles.tasks.stop().run_until_cancelled(tokio::time::sleep(TIDY_EVERY)).await.is_none() {
+        if handles
+            .tasks
+            .stop()
+            .run_until_cancelled(handles.store.activity().pause(TIDY_EVERY))
+            .await
+            .is_none()
+        {
             return;
         }
     }

@@ -3,13 +3,17 @@
 //! Reading is in pages, in the order of CIDs, each from one snapshot of the database. Marks are
 //! running time, so no downtime and no wall clock shortens a grace.
 
-use std::collections::HashMap;
+mod rest;
+pub(crate) mod tally;
+
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_api::DiskId;
 use kepler_api::wire::Forms;
 use kepler_base::clock::{elapsed, wall_millis};
+use kepler_catalog::hold;
 use kepler_catalog::seen::Seen;
 use kepler_chunks::coding::stripe::Piece;
 use kepler_chunks::coding::{MIN_CODED_BYTES, is_codable};
@@ -19,13 +23,16 @@ use kepler_chunks::replicator::rules::Reference;
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::Redundancy;
+use kepler_types::time::Instant;
 use kepler_types::version::Dot;
 use kepler_types::wire::Load;
 use parking_lot::Mutex;
 use rusqlite::{Connection, Row, params};
 
+use self::rest::Rest;
+use self::tally::{Tally, Unnamed};
 use crate::blobs::Blobs;
-use crate::chunks::{Held, UNREADABLE};
+use crate::chunks::UNREADABLE;
 use crate::columns::{all, chunk_at, damaged, forget_chunk, parse, saturate, unsigned_at};
 use crate::database::Database;
 use crate::error::DatabaseError;
@@ -45,11 +52,20 @@ pub struct Holdings {
     references: References,
     /// The versions that survived when the current pass over the pages began.
     live: Mutex<Option<Arc<Seen>>>,
+    pub(crate) tally: Mutex<Tally>,
+    rest: Mutex<Rest>,
 }
 
 impl Holdings {
     pub(crate) fn new(db: Database, blobs: Arc<Blobs>, references: References) -> Self {
-        Self { db, blobs, references, live: Mutex::default() }
+        Self {
+            db,
+            blobs,
+            references,
+            live: Mutex::default(),
+            tally: Mutex::default(),
+            rest: Mutex::default(),
+        }
     }
 
     /// The chunks after `after`, with what is known of each; at most [`PAGE`]. A version that was deleted since the first
@@ -58,7 +74,52 @@ impl Holdings {
     /// # Errors
     /// The database failed.
     pub async fn page(&self, after: Option<ChunkId>) -> Result<Page, DatabaseError> {
-        let now = self.db.clock().running_millis();
+        let Read { mut page, files, over, .. } = self.read(after).await?;
+        if !over.is_empty() {
+            // Where that fails, the next reader finds them again.
+            let _ = self.references.forget_ended(over).await;
+        }
+        // Bytes in the database come and go with their row; a file may be gone.
+        let present = self.present_or_resting(files, self.db.now()).await?;
+        page.holdings.iter_mut().for_each(|holding| holding.file |= present.contains(&holding.chunk));
+        Ok(page)
+    }
+
+    /// Has the inventories of the next minutes look at the files on all disks, also on those that rest.
+    pub fn disturb(&self) {
+        self.rest.lock().disturb(self.db.now());
+    }
+
+    /// Those of these files that exist, or are on a readable disk that rests.
+    pub(crate) async fn present_or_resting(
+        &self,
+        files: Vec<File>,
+        now: Instant,
+    ) -> Result<HashSet<ChunkId>, DatabaseError> {
+        let disks = self.blobs.disks();
+        let is_resting = disks.has_others() && {
+            let stock = self.db.query(rest::stock).await?;
+            self.rest.lock().is_resting(now, stock)
+        };
+        let (resting, others): (Vec<File>, Vec<File>) = files.into_iter().partition(|(_, disk)| {
+            is_resting && *disk != DiskId::DATA_DIR && disks.readable(*disk).is_some()
+        });
+        let mut present = self.blobs.files_present(others).await;
+        present.extend(resting.into_iter().map(|(chunk, _)| chunk));
+        Ok(present)
+    }
+
+    /// The chunks of the page after `after` that no version refers to, and where the next page begins.
+    pub(crate) async fn unnamed(
+        &self,
+        after: Option<ChunkId>,
+    ) -> Result<(Vec<Unnamed>, Option<ChunkId>), DatabaseError> {
+        let read = self.read(after).await?;
+        Ok((read.unnamed, read.next))
+    }
+
+    async fn read(&self, after: Option<ChunkId>) -> Result<Read, DatabaseError> {
+        let (now, era) = (self.db.clock().running_millis(), self.tally.lock().era);
         let live = || self.live.lock();
         let known = after.and_then(|_| live().clone());
         let is_new = known.is_none();
@@ -66,19 +127,13 @@ impl Holdings {
             let live = known.map_or_else(|| catalog::live(db).map(Arc::new), Ok)?;
             Ok((in_snapshot(db, |db| read_page(db, after, now, &live))?, live))
         });
-        let (Read { mut page, files, over }, known) = read.await?;
+        let (read, known) = read.await?;
         // Another reader may have begun since, and know better.
-        if is_new || !page.more {
-            *live() = page.more.then_some(known);
+        if is_new || !read.page.more {
+            *live() = read.page.more.then_some(known);
         }
-        if !over.is_empty() {
-            // Where that fails, the next reader finds them again.
-            let _ = self.references.forget_ended(over).await;
-        }
-        // Bytes in the database come and go with their row; a file may be gone.
-        let present = self.blobs.files_present(files).await;
-        page.holdings.iter_mut().for_each(|holding| holding.file |= present.contains(&holding.chunk));
-        Ok(page)
+        self.tally.lock().add(era, after, read.next, &read.unnamed);
+        Ok(read)
     }
 
     /// What this node has of chunks that a peer asks after, in its order.
@@ -118,21 +173,22 @@ impl Holdings {
     /// # Errors
     /// The database failed.
     pub async fn pieces(&self, ids: Vec<ChunkId>) -> Result<Vec<Vec<Piece>>, DatabaseError> {
-        self.pieces_where(ids, |_| true).await
+        self.find_pieces(ids, false).await
     }
 
-    /// Like [`Holdings::pieces`] without the unreadable ones, which count for neither repair nor the margin.
+    /// Like [`Holdings::pieces`], for the routine survey of stripes. It lets disks rest, and leaves out unreadable pieces,
+    /// which count for neither repair nor the margin.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn readable_pieces(&self, ids: Vec<ChunkId>) -> Result<Vec<Vec<Piece>>, DatabaseError> {
-        self.pieces_where(ids, |held| !held.is_unreadable).await
+    pub async fn survey(&self, ids: Vec<ChunkId>) -> Result<Vec<Vec<Piece>>, DatabaseError> {
+        self.find_pieces(ids, true).await
     }
 
-    async fn pieces_where(
+    async fn find_pieces(
         &self,
         ids: Vec<ChunkId>,
-        counts: fn(&Held) -> bool,
+        is_routine: bool,
     ) -> Result<Vec<Vec<Piece>>, DatabaseError> {
         let read = move |db: &Connection| {
             let (mut judge, mut found) = (Judge::new(db), Vec::with_capacity(ids.len()));
@@ -141,7 +197,11 @@ impl Holdings {
                 for id in Pieces::Stored.of(db, id)? {
                     let Some(Kept { dots, recovered, .. }) = judge.kept(&id)? else { continue };
                     let kept = recovered || !dots.is_empty();
-                    let Some(held) = chunks::find(db, &id)?.filter(counts) else { continue };
+                    let Some(held) =
+                        chunks::find(db, &id)?.filter(|held| !(is_routine && held.is_unreadable))
+                    else {
+                        continue;
+                    };
                     let file = held.in_file.then_some((id, held.disk));
                     pieces.push((Piece { shard: id.shard(), references: digest_of(&dots), kept }, file));
                 }
@@ -151,7 +211,10 @@ impl Holdings {
         };
         let found: Vec<Vec<(Piece, Option<File>)>> = self.db.query(move |db| in_snapshot(db, read)).await?;
         let files = found.iter().flatten().filter_map(|(_, file)| *file).collect();
-        let present = self.blobs.files_present(files).await;
+        let present = match is_routine {
+            true => self.present_or_resting(files, self.db.now()).await?,
+            false => self.blobs.files_present(files).await,
+        };
         let with_bytes = |(piece, file): (Piece, Option<File>)| {
             file.is_none_or(|(id, _)| present.contains(&id)).then_some(piece)
         };
@@ -233,6 +296,10 @@ struct Read {
     files: Vec<File>,
     /// Chunks that are not here and that nothing needs any more.
     over: Vec<ChunkId>,
+    /// Chunks on it that no version refers to.
+    unnamed: Vec<Unnamed>,
+    /// Its last chunk, if there may be more.
+    next: Option<ChunkId>,
 }
 
 /// Sorts after every chunk id.
@@ -254,13 +321,20 @@ fn read_page(db: &Connection, after: Option<ChunkId>, now: i64, live: &Seen) -> 
         .filter(|(holding, _)| !holding.file && !holding.unreadable)
         .map(|(holding, disk)| (holding.chunk, *disk))
         .collect();
-    let mut holdings: Vec<Holding> = rows.into_iter().map(|(holding, _)| holding).collect();
+    let (mut holdings, disks): (Vec<Holding>, Vec<DiskId>) = rows.into_iter().unzip();
     let more = holdings.len() == PAGE;
     // On the last page come those too that are beyond the last row.
-    let last = holdings.last().filter(|_| more).map(|last| last.chunk.to_string());
+    let next = holdings.last().filter(|_| more).map(|last| last.chunk);
+    let last = next.map(|last| last.to_string());
     let mut references = references_in(db, &after, last.as_deref().unwrap_or(AFTER_ALL), live)?;
-    for holding in &mut holdings {
+    let mut unnamed = Vec::new();
+    for (holding, disk) in holdings.iter_mut().zip(disks) {
         let Referrers { kept, lost, live } = references.remove(&holding.chunk).unwrap_or_default();
+        if !live {
+            let holds = kept.iter().copied().filter(hold::is_hold).collect();
+            let Holding { chunk, size, recovered, .. } = *holding;
+            unnamed.push(Unnamed { chunk, size, disk, is_in_doubt: recovered, holds });
+        }
         holding.kept |= !kept.is_empty();
         holding.live |= live;
         (holding.lost, holding.references) = (lost, digest_of(&kept));
@@ -295,7 +369,7 @@ fn read_page(db: &Connection, after: Option<ChunkId>, now: i64, live: &Seen) -> 
     if holdings.len() > with_row {
         holdings.sort_by_cached_key(|holding| holding.chunk.to_string());
     }
-    Ok(Read { page: Page { more, holdings }, files, over })
+    Ok(Read { page: Page { more, holdings }, files, over, unnamed, next })
 }
 
 /// What the row of a chunk says, and its marks; nothing of its references yet.

@@ -6,10 +6,12 @@
 //! | --- | --- |
 //! | `open`, `layout`, `schema`, `check`, `rescue` | opening a data directory: its paths, migrations, and recovery from damage |
 //! | `database`, `writer` | SQLite: read-only connections, and one thread that writes in shared transactions |
-//! | `columns`, `commit_times` | what the columns hold and how rows are read; how long the latest commits took |
+//! | `columns` | what the columns hold and how rows are read |
+//! | `commit_times`, `activity` | how long the latest commits took; whether the node is idle |
 //! | `blobs` | the bytes of chunks, in rows, packs or files. No other module reads or writes them |
 //! | `chunks`, `pieces`, `references`, `holdings` | which copies and shards are here, and what keeps them |
 //! | `release`, `scrub` | promises to keep chunks and their deletion; rehashing and quarantine |
+//! | `restored`, `unclaimed` | whether the database is older than its chunks; the chunks that no file names then |
 //! | `queue` | the replication queue: copies that this node owes to others |
 //! | `catalog`, `quotas`, `cluster` | names and their history; used quota; peers and the roster |
 //! | `disks` | the folders of `CHUNK_DIRS`: their state, probing, draining and scanning |
@@ -30,6 +32,7 @@
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
+mod activity;
 mod blobs;
 mod capacity;
 mod catalog;
@@ -56,11 +59,13 @@ mod quotas;
 mod references;
 mod release;
 mod rescue;
+mod restored;
 mod room;
 mod schema;
 mod scrub;
 mod space;
 mod threads;
+mod unclaimed;
 mod writer;
 
 #[cfg(test)]
@@ -73,6 +78,7 @@ use kepler_types::time::Instant;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
+pub use self::activity::Activity;
 pub use self::catalog::{CatalogTables, HistoryPage, Listed, NameHistory, Page, PastUsage, Select};
 pub use self::chunks::{AwaitsDisk, Held, Incoming, StoredChunks};
 pub use self::cluster::ClusterState;
@@ -90,6 +96,7 @@ pub use self::release::Release;
 pub use self::room::Room;
 pub use self::scrub::{Looked, ScrubStep, Scrubber, Unreadable};
 pub use self::space::{Space, Usage};
+pub use self::unclaimed::{Orphans, Unclaimed};
 
 /// A data directory in use; cheap to clone. The directory is released by [`Store::close`], or some time after the last
 /// clone is dropped.
@@ -100,7 +107,8 @@ struct Parts {
     database: Database,
     chunks: StoredChunks,
     references: References,
-    holdings: Holdings,
+    holdings: Arc<Holdings>,
+    unclaimed: Unclaimed,
     release: Release,
     scrubber: Scrubber,
     queue: Queue,
@@ -140,8 +148,17 @@ impl Store {
                 (scrubber.clone(), "the search for chunk files without a database row failed");
             threads::in_background("store-strays", failed, move || scrubber.adopt_strays());
         }
+        let holdings = Arc::new(Holdings::new(database.clone(), blobs.clone(), references.clone()));
         let parts = Parts {
-            holdings: Holdings::new(database.clone(), blobs.clone(), references.clone()),
+            unclaimed: Unclaimed::new(
+                database.clone(),
+                layout.clone(),
+                blobs.clone(),
+                holdings.clone(),
+                references.clone(),
+                opened.fresh,
+            )?,
+            holdings,
             release: Release::new(database.clone(), blobs, chunks.clone()),
             queue: Queue::new(database.clone()),
             catalog: CatalogTables::new(database.clone()),
@@ -176,6 +193,11 @@ impl Store {
     /// The inventory of chunks, as the replicator sees it.
     pub fn holdings(&self) -> &Holdings {
         &self.0.holdings
+    }
+
+    /// The chunks that no file names.
+    pub fn unclaimed(&self) -> &Unclaimed {
+        &self.0.unclaimed
     }
 
     /// Promises to keep chunks, and their deletion.
@@ -223,6 +245,11 @@ impl Store {
         &self.0.meters
     }
 
+    /// Paces periodic work.
+    pub fn activity(&self) -> &Activity {
+        &self.0.meters.activity
+    }
+
     /// The node's one clock: `CLOCK_BOOTTIME` since the store was opened.
     pub fn now(&self) -> Instant {
         self.0.database.now()
@@ -254,6 +281,8 @@ pub struct Meters {
     pub sync_seconds: Histogram,
     /// How long the latest transactions took to commit.
     pub commit_times: Arc<parking_lot::Mutex<commit_times::CommitTimes>>,
+    /// When the database last changed.
+    activity: Activity,
     /// The number of commits that a test makes fail with a full disk.
     #[cfg(any(test, feature = "planted"))]
     planted: Arc<std::sync::atomic::AtomicU64>,
@@ -265,6 +294,7 @@ impl Default for Meters {
             commits: Counter::default(),
             sync_seconds: Histogram::new(exponential_buckets(0.0001, 2.0, 18)),
             commit_times: Arc::default(),
+            activity: Activity::default(),
             #[cfg(any(test, feature = "planted"))]
             planted: Arc::default(),
         }

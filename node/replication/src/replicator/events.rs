@@ -1,6 +1,7 @@
 //! What people are told of healing: health, events, metrics, and a few lines in the log.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use kepler_api as api;
@@ -81,6 +82,7 @@ impl Driver {
                 .then_some(true),
             awaited: health.awaited,
             waiting: for_disks.into_iter().chain(health.waiting).take(16).collect(),
+            is_recount_blocked: self.worker.is_recount_blocked.load(Ordering::Relaxed),
             ..NodeHealth::idle(self.handles.me)
         }
     }

@@ -1,6 +1,8 @@
 //! The replicator's actions, each in a task of its own that ends with one input for the machine.
 
 use std::fmt::Display;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use futures::future::{BoxFuture, Shared};
 use futures::{StreamExt as _, stream};
@@ -30,6 +32,8 @@ pub(super) struct Worker {
     pub(super) chunks: Chunks,
     pub(super) gc_grace: GcGrace,
     pub(super) inputs: mpsc::UnboundedSender<Input>,
+    /// Whether the last recount met a manifest that it could not read.
+    pub(super) is_recount_blocked: Arc<AtomicBool>,
 }
 
 impl Worker {
@@ -143,7 +147,7 @@ impl Worker {
             }
             Action::Inspect { id, chunks } => self.start(id, async move {
                 let is_full = worker.chunks.is_full().await;
-                let pieces = worker.handles.store.holdings().readable_pieces(chunks).await;
+                let pieces = worker.handles.store.holdings().survey(chunks).await;
                 let awaits_disk = worker.handles.store.disks().repair_wait().map(|_| true);
                 let inspected = pieces.map(|pieces| Some(Inspected { pieces, is_full, awaits_disk }));
                 Done::Inspected(or_warn(inspected, "could not look up shards", None))

@@ -160,8 +160,9 @@ impl Sink {
             let _ = rustix::fs::fadvise(&self.appender.file, 0, None, rustix::fs::Advice::DontNeed);
         }
         let (folder, path) = (self.claim.layout.folder(&self.id), self.claim.layout.chunk(&self.id));
+        let has_predecessor = path.exists();
         // An unreadable predecessor is quarantined, so that its bad sectors are not used again.
-        if path.exists() && matches!(read_path(&path, self.id, self.expected), Err(ReadError::Io(_))) {
+        if has_predecessor && matches!(read_path(&path, self.id, self.expected), Err(ReadError::Io(_))) {
             quarantine_file(&self.claim.layout, self.id).map_err(DiskError::when("quarantine", &path))?;
         }
         match fs::rename(&self.path, &path) {
@@ -174,8 +175,9 @@ impl Sink {
         .map_err(DiskError::when("rename", &path))?;
         self.kept = true;
         let synced = sync_folder(&folder);
-        if synced.is_err() {
-            // Whether the entry will survive is unknown, and a second sync may wrongly say yes.
+        if synced.is_err() && !has_predecessor {
+            // Whether the entry will survive is unknown, and a second sync may wrongly say yes. A file that has replaced
+            // another one stays, because it may be the last copy.
             let _ = fs::remove_file(&path);
         }
         synced.map_err(DiskError::when("sync", &folder))

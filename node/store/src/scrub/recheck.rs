@@ -106,7 +106,9 @@ impl Scrubber {
         let Some(chunk) = self.blobs.run(move || blobs.read_quarantined(id, disk, &path)).await else {
             return Tried::Corrupt;
         };
-        match self.chunks.put(chunk, &[]).await {
+        // These may be the last bytes of a file, so they do not wait for a missing disk.
+        let chunks = self.chunks.for_repair(&id).unwrap_or_else(|_| self.chunks.clone());
+        match chunks.put(chunk, &[]).await {
             Ok(()) => {
                 info!(chunk = %id, "restored an intact chunk from the quarantine");
                 Tried::Recovered

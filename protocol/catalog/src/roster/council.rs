@@ -120,6 +120,11 @@ pub fn stored_cluster(storage: &dyn Storage) -> Result<Option<ClusterId>> {
     Ok(load::<Decided>(storage, DECIDED)?.map(|decided| decided.roster.constants.cluster))
 }
 
+/// The [mark](Council::mark) in `storage`.
+pub fn stored_mark(storage: &dyn Storage) -> Result<u64> {
+    Ok(load(storage, MARK)?.unwrap_or(0))
+}
+
 /// One node's part in the roster.
 #[derive(Debug)]
 pub struct Council {
@@ -136,6 +141,8 @@ pub struct Council {
     confirmation: Option<Confirmation>,
     caught_up: Option<CaughtUp>,
     remembered: BTreeMap<NodeId, Mark>,
+    /// How many marks of other members the open transaction has written.
+    remembered_writes: usize,
     proof: Proof,
     contact: Contact,
     presence: Presence,
@@ -170,13 +177,14 @@ impl Council {
             presence: Presence::new(config.node, config.forget_after, now),
             database: stored.unwrap_or(config.fresh_database),
             drawn_here: stored.is_none(),
-            mark: load(storage, MARK)?.unwrap_or(0),
+            mark: stored_mark(storage)?,
             marked: false,
             acceptor: load(storage, ACCEPTOR)?.unwrap_or_default(),
             confirmation: load(storage, CONFIRMATION)?,
             caught_up: load(storage, CAUGHT_UP)?,
             remembered,
-            proof: Proof { nonce, proved: false, agreed: BTreeMap::new() },
+            remembered_writes: 0,
+            proof: Proof { nonce, began: now, proved: false, agreed: BTreeMap::new() },
             contact: Contact::default(),
             held: decided.map(|decided| Held::new(decided, None)),
             proposing: Proposing::new(now),
@@ -346,6 +354,11 @@ impl Council {
         self.commit_mark(storage)
     }
 
+    /// How many marks of other members were written since the last call.
+    pub fn take_remembered_writes(&mut self) -> usize {
+        std::mem::take(&mut self.remembered_writes)
+    }
+
     // Questions.
 
     /// What requests on names and announcements carry: the number of the roster held, so
@@ -400,7 +413,7 @@ impl Council {
         self.database
     }
 
-    /// How many catalog transactions were committed. Announce it only after the commit.
+    /// A number that grows with each committed transaction of the catalog. Announce it only after the commit.
     pub const fn mark(&self) -> u64 {
         self.mark
     }
