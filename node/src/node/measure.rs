@@ -26,7 +26,7 @@ const MEASURE_EVERY: Duration = Duration::from_secs(5);
 /// Keeps what people are told of the members current: asks a few at a time, so that the cost does not
 /// grow with the cluster, only the age of what is shown.
 pub(super) async fn loads(handles: Handles, cluster: Arc<Cluster>) {
-    let Handles { me, swarm, view, tasks, .. } = handles;
+    let Handles { me, store, swarm, view, tasks, .. } = handles;
     let mut last = me;
     loop {
         cluster.refresh_load(me, LOAD_WITHIN).await;
