@@ -26,6 +26,9 @@ const DRAIN: usize = 4_096;
 /// How often members are offered for persisting at most.
 const PERSIST_EVERY: Duration = Duration::from_secs(2);
 
+/// In a cluster of up to this many members, a new one is offered at once.
+const PERSIST_AT_ONCE_UP_TO: usize = 64;
+
 pub(super) struct Driver {
     pub(super) socket: UdpSocket,
     pub(super) clock: Clock,
@@ -147,6 +150,8 @@ impl Driver {
             changed |= matches!(event, swim::Event::MemberChanged { .. });
             events.push(event);
         }
+        let has_newcomer =
+            events.iter().any(|event| matches!(event, swim::Event::MemberChanged { previous: None, .. }));
         if changed {
             self.unsaved = true;
             self.publish_view();
@@ -155,7 +160,9 @@ impl Driver {
             self.emit(Event::Swim(event));
         }
         let now = self.clock.now();
-        if self.unsaved && now.since(self.saved_at) >= PERSIST_EVERY {
+        // A node that restarts without a member's record knows neither its address nor its level.
+        let is_urgent = has_newcomer && self.swim.members().count() <= PERSIST_AT_ONCE_UP_TO;
+        if self.unsaved && (is_urgent || now.since(self.saved_at) >= PERSIST_EVERY) {
             let peers = self.swim.members().map(|(state, record)| (state, Arc::clone(record))).collect();
             self.unsaved = !self.emit(Event::Peers(peers));
             self.saved_at = now;
