@@ -202,15 +202,15 @@ pub async fn fetch<'a>(
     if remote.may_have_holes && copied.as_ref().is_err_and(lacks_chunk) {
         copied = salvage(client, remote, sparse.position, &mut sparse, bar).await;
     }
-    let holes = copied.or_else(|error| {
+    let holes = copied.map_err(|error| {
         let have = sparse.flush().map_or(0, |()| sparse.position);
         if have == 0 {
             // Nothing to resume from, so nothing is left behind.
             let _ = folder.remove(&partial);
-            return Err(error);
+            return error;
         }
         let (have, all) = (size(have), size(remote.size));
-        Err(error.context(format!("{have} of {all} are kept: run the same command to resume")))
+        error.context(format!("{have} of {all} are kept: run the same command to resume"))
     })?;
     Ok(Fetched { folder, partial, _turn: turn, file, resumed, holes })
 }
