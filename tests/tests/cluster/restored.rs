@@ -12,6 +12,9 @@ use crate::operations::{kepler, stdout};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
+/// What a node logs once it has found its database to be behind.
+const BEHIND: &str = "to include this node";
+
 async fn start(nodes: usize) -> Result<Cluster> {
     let settings = [("GC_GRACE_SECS", "1"), ("INVENTORY_INTERVAL_SECS", "1"), ("HISTORY_DAYS", "0")];
     Cluster::start_with(nodes, &with(&settings)).await
@@ -155,7 +158,12 @@ async fn a_majority_that_is_restored_from_snapshots_rejoins_by_the_command_in_he
         std::fs::remove_dir_all(&node.data)?;
         std::fs::rename(copy, &node.data)?;
     }
-    cluster.nodes[1..].iter_mut().try_for_each(Node::start)?;
+    // Started together, the two may confirm each other before the survivor answers, and then rejoin without an operator.
+    let earlier = cluster.nodes[1].log().matches(BEHIND).count();
+    cluster.nodes[1].start()?;
+    let is_refused = async || cluster.nodes[1].log().matches(BEHIND).count() > earlier;
+    eventually("the first node learns that it is behind", PATIENCE, is_refused).await?;
+    cluster.nodes[2].start()?;
     forget_b_and_c(&cluster).await?;
     for node in &cluster.nodes {
         ensure!(node.get("new").await? == random_bytes(1, MIB), "through {}", node.id);

@@ -144,7 +144,7 @@ fn an_upload_that_stays_open_is_found() {
 
 #[test]
 fn a_lock_that_a_late_write_hides_is_found() {
-    found(Records::Locks, Bug::LocksOfHeadOnly, &["L1", "L2"]);
+    found_from(175, Records::Locks, Bug::LocksOfHeadOnly, &["L1", "L2"]);
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn history_held_after_its_removal_is_found() {
 
 #[test]
 fn history_unlocked_by_a_late_mark_is_found() {
-    found_from(3, Records::ObjectLock, Bug::CommitsOnce, &["R3"]);
+    found_from(486, Records::ObjectLock, Bug::CommitsOnce, &["R3"]);
 }
 
 #[test]

@@ -101,8 +101,8 @@ async fn an_upload_replaces_the_rotten_shards_that_it_matches_and_health_withdra
 #[tokio::test]
 async fn a_wrong_shard_with_a_valid_checksum_is_rebuilt_once_a_reader_notices() -> Result<()> {
     let (cluster, files) = coded(3, 2, &QUIET).await?;
-    // The reader is the holder for one file, and another node for the other.
-    for (offset, file) in files.iter().enumerate() {
+    // The reader holds the wrong shard of one file, and the other data shard of the next. So both reads decode the wrong one.
+    for (index, file) in files.iter().enumerate() {
         let shards = cluster.nodes.iter().map(|node| shard_of(node, file)).collect::<Result<Vec<_>>>()?;
         let holder = shards.iter().position(|(name, _)| name.ends_with(".0")).context("no first shard")?;
         let (id, path) = (ChunkId::parse_piece(&shards[holder].0)?, &shards[holder].1);
@@ -112,7 +112,8 @@ async fn a_wrong_shard_with_a_valid_checksum_is_rebuilt_once_a_reader_notices() 
         payload[0] ^= 1;
         fs::write(path, Chunk::seal(file.chunk, size, id.shard().context("no shard")?, payload).bytes())?;
 
-        let reader = &cluster.nodes[(holder + offset) % 3];
+        let reader = shards.iter().position(|(name, _)| name.ends_with(&format!(".{index}")));
+        let reader = &cluster.nodes[reader.context("no data shard")?];
         let response =
             reader.client().get(format!("{}/v1/chunks/{}", reader.url(), file.chunk)).send().await?;
         ensure!(response.error_for_status()?.bytes().await? == file.bytes());
