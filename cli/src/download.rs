@@ -15,6 +15,7 @@ use futures::StreamExt as _;
 use futures::stream::FuturesOrdered;
 use indicatif::ProgressBar;
 use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
+use kepler_protocol::holes::Holes;
 use kepler_protocol::manifest::Walk;
 use kepler_protocol::name::Name;
 use percent_encoding::percent_decode_str;
@@ -22,7 +23,7 @@ use reqwest::Method;
 use tokio::sync::{Mutex, MutexGuard};
 use unicode_normalization::UnicodeNormalization as _;
 
-use self::salvage::{Holes, lacks_chunk, salvage};
+use self::salvage::{lacks_chunk, salvage};
 use self::sparse::Sparse;
 use crate::client::Client;
 use crate::exit::Failure;

@@ -7,6 +7,7 @@
 //! | [`api`] | the requests and responses of the HTTP API |
 //! | [`name`], [`node_id`], [`identity`] | validated names of files and nodes; the ids of clusters |
 //! | [`chunk`], [`chunker`], [`manifest`] | computing a file's CID, and verifying its chunks |
+//! | [`holes`] | the byte ranges that a damaged file lacks |
 //! | [`version`], [`attributes`], [`sums`], [`time`] | a file's versions, metadata, checksums and times |
 //! | [`access`], [`quota`], [`invitation`] | permissions, quotas, and the string that lets a machine join |
 //! | [`shard`], [`level`], [`link`], [`view`] | a cluster's redundancy, format level, links and members |
@@ -25,6 +26,6 @@
 
 pub use kepler_api as api;
 pub use kepler_types::{
-    access, attributes, chunk, chunker, identity, invitation, level, link, manifest, name, node_id, quota,
-    shard, sums, time, typed, version, view,
+    access, attributes, chunk, chunker, holes, identity, invitation, level, link, manifest, name, node_id,
+    quota, shard, sums, time, typed, version, view,
 };

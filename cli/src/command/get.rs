@@ -26,7 +26,7 @@ use crate::args::{Get, in_store};
 use crate::boundary::Stop;
 use crate::client::Client;
 use crate::confirm::Confirm;
-use crate::download::salvage::salvage;
+use crate::download::salvage::{describe_holes, salvage};
 use crate::download::{Remote, copy_verified, fetch, look_up, sweep};
 use crate::exit::Failure;
 use crate::given::{in_folder, no_such, parse};
@@ -120,7 +120,7 @@ async fn stream(client: &Client, remote: &Remote, target: &mut impl Write, bar: 
         return copy_verified(client, remote, 0, target, bar).await.map_err(damaged::advise);
     }
     let holes = salvage(client, remote, 0, target, bar).await?;
-    anyhow::ensure!(holes.missing == 0, "it is incomplete: {holes}");
+    anyhow::ensure!(holes.missing == 0, "it is incomplete: {}", describe_holes(&holes));
     Ok(())
 }
 

@@ -1,55 +1,22 @@
 //! Fetches what is left of a damaged file: every chunk that the cluster can still serve, and zeros in place of the others.
 
-use std::fmt;
 use std::io::{self, Read as _, Write};
 
 use anyhow::{Context as _, Result};
 use futures::StreamExt as _;
 use indicatif::ProgressBar;
 use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
+use kepler_protocol::holes::Holes;
 use kepler_protocol::manifest::{Link, MAX_DEPTH, Node};
-use serde::Serialize;
 
 use super::{IN_FLIGHT, Remote};
 use crate::client::Client;
 use crate::exit::Failure;
 use crate::output::size;
 
-/// The most holes that are listed of one file.
-const MAX_HOLES: usize = 1_000;
-
-/// The parts of a file that could not be fetched.
-#[derive(Debug, Default, Serialize)]
-pub struct Holes {
-    /// Their bytes.
-    pub missing: u64,
-    /// The first of them.
-    holes: Vec<Hole>,
-}
-
-#[derive(Debug, Serialize)]
-struct Hole {
-    offset: u64,
-    length: u64,
-}
-
-impl Holes {
-    fn add(&mut self, offset: u64, length: u64) {
-        self.missing += length;
-        if let Some(last) = self.holes.last_mut().filter(|last| last.offset + last.length == offset) {
-            last.length += length;
-        } else if self.holes.len() < MAX_HOLES {
-            self.holes.push(Hole { offset, length });
-        }
-    }
-}
-
-impl fmt::Display for Holes {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ranges =
-            self.holes.iter().map(|hole| format!("{}-{}", hole.offset, hole.offset + hole.length - 1));
-        write!(f, "{} missing, at bytes {}", size(self.missing), ranges.collect::<Vec<_>>().join(", "))
-    }
+/// What a file lacks, for people.
+pub fn describe_holes(holes: &Holes) -> String {
+    format!("{} missing, at bytes {}", size(holes.missing), holes.ranges())
 }
 
 /// Whether the read of a file that exists failed because no reachable node has one of its chunks. A node answers 404 for a

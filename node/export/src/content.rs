@@ -5,11 +5,12 @@ use std::os::unix::fs::FileExt as _;
 
 use anyhow::{Context as _, Result};
 use kepler_types::chunk::Codec;
+use kepler_types::holes::Holes;
 use kepler_types::manifest::{Link, MAX_DEPTH, Node};
 use kepler_types::version::Content;
 
 use crate::chunks::Chunks;
-use crate::report::{Holes, Report};
+use crate::report::Report;
 
 /// Runs of zeros of this size are not written, so that a sparse file stays sparse.
 static ZEROS: [u8; 1 << 20] = [0; 1 << 20];

@@ -7,40 +7,11 @@ use std::path::Path;
 use bytesize::ByteSize;
 use indicatif::{ProgressBar, ProgressStyle};
 use kepler_types::chunk::ChunkId;
+use kepler_types::holes::Holes;
 use serde::Serialize;
-
-/// The most holes that are listed of one file.
-const MAX_HOLES: usize = 1_000;
 
 /// The most read errors that are printed: a dying disk has one for each chunk.
 const MAX_WARNINGS: u64 = 100;
-
-/// The parts of a file that were not found.
-#[derive(Debug, Default, Serialize)]
-pub struct Holes {
-    /// Their bytes.
-    pub missing: u64,
-    /// The first of them.
-    holes: Vec<Hole>,
-}
-
-#[derive(Debug, Serialize)]
-struct Hole {
-    offset: u64,
-    length: u64,
-}
-
-impl Holes {
-    /// Adds a range that lies behind all earlier ones.
-    pub fn add(&mut self, offset: u64, length: u64) {
-        self.missing += length;
-        if let Some(last) = self.holes.last_mut().filter(|last| last.offset + last.length == offset) {
-            last.length += length;
-        } else if self.holes.len() < MAX_HOLES {
-            self.holes.push(Hole { offset, length });
-        }
-    }
-}
 
 /// One line of the output. A `path` of a file is relative to the target.
 #[derive(Debug, Serialize)]
@@ -186,11 +157,8 @@ fn describe(line: &Line) -> Option<String> {
         Line::File { name, path, .. } if name == path => return None,
         Line::File { name, path, .. } => format!("saved {name} as {path}"),
         Line::Incomplete { name, path: None, size, .. } => format!("lost: {name} ({})", ByteSize(*size)),
-        Line::Incomplete { name, path: Some(path), size, holes: Holes { missing, holes } } => {
-            let ranges =
-                holes.iter().map(|hole| format!("{}-{}", hole.offset, hole.offset + hole.length - 1));
-            let ranges = ranges.collect::<Vec<_>>().join(", ");
-            let (missing, size) = (ByteSize(*missing), ByteSize(*size));
+        Line::Incomplete { name, path: Some(path), size, holes } => {
+            let (missing, size, ranges) = (ByteSize(holes.missing), ByteSize(*size), holes.ranges());
             format!("incomplete: {name} lacks {missing} of {size}, at bytes {ranges}; saved as {path}")
         }
         Line::Failed { name, error } => format!("failed: {name}: {error}"),

@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_store::offline::Remains;
+use kepler_types::holes::Holes;
 use kepler_types::version::{Content, Version};
 
 use crate::chunks::Chunks;
 use crate::index::Index;
 use crate::merge::Merge;
-use crate::report::{Holes, Line, Report};
+use crate::report::{Line, Report};
 use crate::tree::{Metadata, Tree, labelled};
 use crate::{content, sources};
 

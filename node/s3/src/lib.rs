@@ -14,7 +14,7 @@
 //! | `object`, `tags` | opening the object or version that a request names; how tags are stored |
 //! | `multipart`, `completion`, `uploads` | multipart uploads |
 //! | `versioning`, `object_lock`, `lifecycle` | what a bucket keeps |
-//! | `buckets`, `policy`, `acl`, `cors`, `tagging`, `settings` | buckets and their other settings |
+//! | `buckets`, `bucket_deletion`, `policy`, `acl`, `cors`, `tagging`, `settings` | buckets and their other settings |
 //! | `seen` | short-lived caches of which buckets exist |
 //! | `sums`, `conditions`, `metadata`, `names`, `answer`, `error` | checksums, headers and responses |
 //!

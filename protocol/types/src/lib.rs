@@ -7,7 +7,7 @@
 //! | [`name`], [`node_id`], [`identity`] | validated names of files and nodes; the random ids of clusters and databases |
 //! | [`time`] | monotonic instants and wall-clock times, which the caller supplies |
 //! | [`chunk`], [`chunker`], [`shard`] | bytes and their CIDs; cutting a file; erasure coding schemes and the format of a shard |
-//! | [`manifest`] | the DAG that lists a file's chunks; the chunks of a byte range |
+//! | [`manifest`], [`holes`] | the DAG that lists a file's chunks, and the chunks of a byte range; the ranges that a damaged file lacks |
 //! | [`version`], [`attributes`], [`sums`] | which version supersedes which; a file's metadata and S3 checksums |
 //! | [`durability`] | what a write must have reached before it is answered |
 //! | [`ring`], [`view`], [`explain`] | where chunks belong, which members are present, and why a chunk belongs there |
@@ -26,6 +26,7 @@ pub mod chunk;
 pub mod chunker;
 pub mod durability;
 pub mod explain;
+pub mod holes;
 pub mod identity;
 pub mod invitation;
 pub mod key_records;

@@ -8,11 +8,12 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
+use kepler_protocol::holes::Holes;
 use kepler_protocol::name::Name;
 use serde::Serialize;
 
 use crate::download::Fetched;
-use crate::download::salvage::{Holes, lacks_chunk};
+use crate::download::salvage::{describe_holes, lacks_chunk};
 
 /// The bytes of a file name that leave room for the suffix.
 const MAX_BASE: usize = 235;
@@ -33,7 +34,12 @@ pub struct Incomplete {
 
 impl Incomplete {
     pub fn describe(&self) -> String {
-        format!("{} is incomplete: {}; saved as {}", self.name, self.holes, self.file.display())
+        format!(
+            "{} is incomplete: {}; saved as {}",
+            self.name,
+            describe_holes(&self.holes),
+            self.file.display()
+        )
     }
 }
 

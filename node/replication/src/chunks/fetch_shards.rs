@@ -1,7 +1,7 @@
 //! Reads a chunk that may be coded. [`Retrieval`] decides which pieces to ask for; this file fetches and decodes them.
 //!
-//! A reader repairs nothing. If it finds that a stripe lacks a shard, it asks the replicator for a review. Shards that do not
-//! decode are left to `wrong_shards`.
+//! If a stripe lacks a shard, the reader asks the replicator for a review. If a shard has the wrong content, the reader has
+//! `wrong_shards` replace it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
