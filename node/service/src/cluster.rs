@@ -491,9 +491,11 @@ fn not_followed(refused: Option<OperatorRefused>) -> OperatorError {
         Some(alive @ OperatorRefused::Alive(_)) => {
             OperatorError::Conflict(format!("{alive}; decommission a live member with: kepler cluster leave"))
         }
-        Some(refused @ (OperatorRefused::MajorityLeft { .. } | OperatorRefused::Unfit(_))) => {
-            OperatorError::Conflict(refused.to_string())
-        }
+        Some(
+            refused @ (OperatorRefused::MajorityLeft { .. }
+            | OperatorRefused::OthersDown(_)
+            | OperatorRefused::Unfit(_)),
+        ) => OperatorError::Conflict(refused.to_string()),
     }
 }
 

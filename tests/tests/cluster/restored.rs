@@ -12,9 +12,6 @@ use crate::operations::{kepler, stdout};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// What a node logs once it has found its database to be behind.
-const BEHIND: &str = "to include this node";
-
 async fn start(nodes: usize) -> Result<Cluster> {
     let settings = [("GC_GRACE_SECS", "1"), ("INVENTORY_INTERVAL_SECS", "1"), ("HISTORY_DAYS", "0")];
     Cluster::start_with(nodes, &with(&settings)).await
@@ -140,33 +137,4 @@ async fn a_lone_node_on_an_old_database_keeps_its_newer_chunks() -> Result<()> {
     replace_database(&mut cluster.nodes[0], Some(&copy))?;
     cluster.nodes[0].start()?;
     until_all_say(&cluster, "1.0 MiB in 1 ", "kepler cluster release").await
-}
-
-#[tokio::test]
-async fn a_majority_that_is_restored_from_snapshots_rejoins_by_the_command_in_health() -> Result<()> {
-    let mut cluster = start(3).await?;
-    let copies = [snapshot(&cluster.nodes[1])?, snapshot(&cluster.nodes[2])?];
-    // The survivor learns a node's mark with its next datagram, or when that node starts and greets it.
-    put(&cluster.nodes[0], "new", 1).await?;
-    for at in [1, 2] {
-        cluster.nodes[at].terminate().await?;
-        cluster.nodes[at].start()?;
-        cluster.settle().await?;
-    }
-    for (node, copy) in cluster.nodes[1..].iter_mut().zip(copies) {
-        node.kill();
-        std::fs::remove_dir_all(&node.data)?;
-        std::fs::rename(copy, &node.data)?;
-    }
-    // Started together, the two may confirm each other before the survivor answers, and then rejoin without an operator.
-    let earlier = cluster.nodes[1].log().matches(BEHIND).count();
-    cluster.nodes[1].start()?;
-    let is_refused = async || cluster.nodes[1].log().matches(BEHIND).count() > earlier;
-    eventually("the first node learns that it is behind", PATIENCE, is_refused).await?;
-    cluster.nodes[2].start()?;
-    forget_b_and_c(&cluster).await?;
-    for node in &cluster.nodes {
-        ensure!(node.get("new").await? == random_bytes(1, MIB), "through {}", node.id);
-    }
-    Ok(())
 }

@@ -19,6 +19,7 @@
 //! | [`drive`] | what has become possible: adopting, reaching the floor, rejoining |
 //! | [`propose`] | which change is proposed, an operator's word among them, and getting it decided |
 //! | [`answer`], [`tell`] | what is made of requests, and of answers; whom to ask and tell |
+//! | [`proof`] | whether the database of a restarted node is the latest |
 //! | [`held`] | the roster held, whether this node may answer for it, and what is written down |
 //!
 //! Invariant: a node whose [`standing`](Council::standing) is good has seen everything that was
@@ -28,6 +29,7 @@
 mod answer;
 mod drive;
 mod held;
+mod proof;
 mod propose;
 mod tell;
 
@@ -37,7 +39,7 @@ use std::time::Duration;
 
 use held::{
     ACCEPTOR, CAUGHT_UP, CONFIRMATION, CaughtUp, Confirmation, Contact, DATABASE, DECIDED, FLOOR, Held,
-    KnownFloor, MARK, Proof, load,
+    KnownFloor, MARK, load,
 };
 use kepler_types::identity::{ClusterId, DatabaseId};
 use kepler_types::level;
@@ -45,6 +47,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 use kepler_types::view::View;
 use kepler_types::wire::Unreachable;
+use proof::Proof;
 use propose::Proposing;
 pub use propose::{OperatorRefused, RECODE_TRIES};
 use tell::{Flights, News};
@@ -184,7 +187,7 @@ impl Council {
             caught_up: load(storage, CAUGHT_UP)?,
             remembered,
             remembered_writes: 0,
-            proof: Proof { nonce, began: now, proved: false, agreed: BTreeMap::new() },
+            proof: Proof::new(nonce, now),
             contact: Contact::default(),
             held: decided.map(|decided| Held::new(decided, None)),
             proposing: Proposing::new(now),

@@ -154,6 +154,9 @@ pub enum Answer {
         /// What the sender remembers of the asker.
         #[n(1)]
         remembered: Option<Mark>,
+        /// Set while the sender's own database is not proved to be the latest.
+        #[n(2)]
+        is_unproved: Option<bool>,
     },
     /// The sender cannot do it now; ask again or ask another.
     #[n(1)]

@@ -87,7 +87,8 @@ fn a_cluster_that_was_down_as_a_whole_comes_back_in_any_order() {
         world.rng.shuffle(&mut order);
         for (count, index) in order.iter().enumerate() {
             world.start(*index);
-            world.run(Duration::from_secs(1));
+            // The first majority waits 3 s for the remaining members.
+            world.run(Duration::from_secs(if count == 2 { 4 } else { 1 }));
             let ready = order.iter().filter(|index| world.is_ready(**index)).count();
             // No majority, no answer: with three of five the three are ready.
             assert_eq!(ready, if count < 2 { 0 } else { count + 1 }, "seed {seed}\n{}", world.describe());

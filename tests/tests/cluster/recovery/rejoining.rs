@@ -94,11 +94,19 @@ async fn two_nodes_from_snapshots_rejoin_with_the_later_files() -> Result<()> {
     }
     operator.run(0, "echo later | kepler put --durability all - later")?;
     stored.extend(write(&cluster, "after", 3, 100).await?);
-    operator.run(0, "kepler health --watch")?;
+    // The survivor learns a node's mark with some later datagram, and for certain when that node starts and greets it.
+    for at in [1, 2] {
+        cluster.nodes[at].terminate().await?;
+        cluster.nodes[at].start()?;
+        cluster.settle().await?;
+    }
     cluster.nodes[1..].iter_mut().for_each(Node::kill);
     for node in &mut cluster.nodes[1..] {
         operator.run(0, &format!("rm -r {0}; mv {1} {0}", node.data.display(), node.id))?;
         node.start()?;
+    }
+    for node in &cluster.nodes {
+        await_reason(node, "on node-a: kepler cluster forget --lost node-b node-c").await?;
     }
     forget(&operator, "forget_the_restored").await?;
     cluster.settle().await?;

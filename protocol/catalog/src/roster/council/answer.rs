@@ -42,16 +42,18 @@ impl Council {
             && own != theirs
         {
             return Ok(match request.question {
-                Question::Hello { nonce } => Answer::Hello { nonce, remembered: None },
+                Question::Hello { nonce } => Answer::Hello { nonce, remembered: None, is_unproved: None },
                 _ => Answer::refused(format!("this node belongs to cluster {own}, not to {theirs}")),
             });
         }
         let mark = Mark { database: request.database, count: request.mark };
         self.hear(storage, from.node, Some(from.key), request.number, mark)?;
         match request.question {
-            Question::Hello { nonce } => {
-                Ok(Answer::Hello { nonce, remembered: self.remembered.get(&from.node).copied() })
-            }
+            Question::Hello { nonce } => Ok(Answer::Hello {
+                nonce,
+                remembered: self.remembered.get(&from.node).copied(),
+                is_unproved: (!self.proof.proved).then_some(true),
+            }),
             Question::Join { entry, replication_factor, ring_version } => {
                 let is_in_use = self.has_default_history() || tracks_files(storage)?;
                 let required = match self.roster().and_then(|roster| roster.redundancy) {
@@ -329,12 +331,12 @@ impl Council {
             self.contact.answered(from, flight.sent);
         }
         match (flight.kind, response.answer) {
-            (Kind::Hello, Answer::Hello { nonce, remembered }) if nonce == self.proof.nonce => {
+            (Kind::Hello, Answer::Hello { nonce, remembered, is_unproved }) if nonce == self.proof.nonce => {
                 let ahead = remembered.is_some_and(|m| m.database == self.database && m.count > self.mark);
                 if ahead && !Bug::KeepDatabaseIdWhenBehind.is_planted() {
                     return self.replace_database(storage);
                 }
-                self.proof.agreed.insert(from, response.database);
+                self.proof.agree(from, response.database, is_unproved != Some(true));
             }
             (Kind::Join | Kind::Learn, Answer::Learned { decided, floor }) => {
                 self.news.ahead.remove(&from);

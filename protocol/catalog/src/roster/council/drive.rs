@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use kepler_types::identity::DatabaseId;
-use kepler_types::planted::Bug;
 
 use super::held::{
     ACCEPTOR, CAUGHT_UP, CONFIRMATION, CaughtUp, Confirmation, DATABASE, DECIDED, FLOOR, Held, KnownFloor,
@@ -130,13 +129,8 @@ impl Council {
 
     /// Sees whether the database is proved, the floor known, and reached.
     fn settle(&mut self, storage: &mut dyn Storage) -> Result<()> {
+        self.prove();
         let Some(held) = &self.held else { return Ok(()) };
-        if !self.proof.proved {
-            let drawn_here = self.drawn_here && self.is_bound(held.roster());
-            self.proof.proved = drawn_here
-                || self.proof.outstanding(held.roster(), &self.config.node) == 0
-                || Bug::ReadyWithoutNonces.is_planted();
-        }
         if held.floor.known.is_some() && self.is_caught_up() {
             return Ok(());
         }

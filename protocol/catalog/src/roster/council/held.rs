@@ -1,9 +1,7 @@
 //! What a council holds: a roster with what follows from it, which are its floor, its rings and whom it binds; whether
 //! this node may answer for that roster; and what is written down, with the mark that counts its transactions.
 //!
-//! A restarted node is *proved* when a majority of its roster, itself included, has answered a
-//! nonce drawn at this start without remembering a greater mark of its database. It is *silent*
-//! when a majority has not answered anything it sent within half the time after which members are
+//! A node is *silent* when a majority has not answered anything it sent within half the time after which members are
 //! forgotten; whoever gives it up waits for all of that time, so it has stopped answering by then.
 
 use std::collections::BTreeMap;
@@ -20,16 +18,13 @@ use minicbor::{Decode, Encode};
 use super::Council;
 use crate::command::Ends;
 use crate::roster::floor::Floor;
-use crate::roster::{Decided, Entry, Phase, Roster};
+use crate::roster::{Decided, Phase, Roster};
 use crate::seen::Seen;
 use crate::storage::{Result, Storage, StorageError, Table, to_record};
 
 /// By how much a transaction raises the mark, except by 1 just after a start. A restored node writes while it catches up,
 /// and must not overtake the mark that a member remembers before that member has answered.
 const MARK_STEP: u64 = 1 << 16;
-
-/// For how long after a start the members that have not answered are waited for.
-const START: Duration = Duration::from_secs(30);
 
 /// The roster this node holds, with what follows from it.
 #[derive(Debug)]
@@ -131,10 +126,11 @@ impl Council {
             });
         }
         if !self.proof.proved {
-            let more = self.proof.outstanding(roster, me);
-            return Err(format!(
-                "waiting for {more} more members to confirm that this database is the latest"
-            ));
+            let who = match self.proof.outstanding(roster, me) {
+                0 => "the remaining members".to_owned(),
+                more => format!("{more} more members"),
+            };
+            return Err(format!("waiting for {who} to confirm that this database is the latest"));
         }
         if self.is_silent(held) {
             return Err("a majority of the roster does not answer".into());
@@ -211,29 +207,6 @@ impl Council {
             return Some(Instant::from_micros(u64::MAX));
         }
         self.contact.heard_until(held.roster(), &self.config.node, self.config.forget_after / 2)
-    }
-}
-
-/// Answers to this start's nonce.
-#[derive(Debug)]
-pub(super) struct Proof {
-    /// Drawn at this start.
-    pub nonce: u64,
-    /// When this node started.
-    pub began: Instant,
-    /// Whether a majority has answered without contradiction.
-    pub proved: bool,
-    /// The members that have answered the nonce and remember no greater mark, with the databases they answered from.
-    pub agreed: BTreeMap<NodeId, DatabaseId>,
-}
-
-impl Proof {
-    /// How many more members must answer: those that answered from another database than the
-    /// roster binds them to remember nothing and do not count.
-    pub fn outstanding(&self, roster: &Roster, me: &NodeId) -> usize {
-        let agrees =
-            |(id, entry): &(&NodeId, &Entry)| *id == me || self.agreed.get(id) == Some(&entry.database);
-        majority_of_members(roster).saturating_sub(roster.members.iter().filter(agrees).count())
     }
 }
 
@@ -343,13 +316,6 @@ impl Council {
     pub(super) fn erase(&mut self, storage: &mut dyn Storage, keys: &[&[u8]]) -> Result<()> {
         self.marked = true;
         keys.iter().try_for_each(|key| storage.put_record(Table::Council, key, None))
-    }
-
-    /// Whether all members have answered this start's nonce, or a majority has and the others have had their time.
-    fn is_past_start(&self) -> bool {
-        let has_agreed = |id: &NodeId| *id == self.config.node || self.proof.agreed.contains_key(id);
-        let all_agreed = || self.roster().is_some_and(|roster| roster.members.keys().all(has_agreed));
-        self.proof.proved && (self.now.since(self.proof.began) >= START || all_agreed())
     }
 
     /// Raises the mark, once in every transaction in which anything was written.

@@ -256,6 +256,12 @@ pub enum OperatorRefused {
         /// Members of the present roster.
         members: usize,
     },
+    /// The named members are a minority, but without those that are down too no majority is left.
+    #[error(
+        "other members are down too ({0}), so no majority is left: start them, or name all members whose disks are \
+         permanently lost"
+    )]
+    OthersDown(String),
     /// It is too early to leave; ask again.
     #[error("this node cannot leave yet: {0}")]
     NotYet(String),
@@ -383,8 +389,14 @@ impl Council {
         }
         lost.iter().try_for_each(|node| self.check_gone(*node))?;
         let (members, survivors) = (roster.members.len(), roster.members.len() - lost.len());
+        let others = roster.members.keys().filter(|id| !lost.contains(id) && self.check_gone(**id).is_ok());
+        let down: Vec<&str> = others.map(NodeId::as_str).collect();
+        let majority = majority_of_members(roster);
+        if survivors >= majority && survivors - down.len() < majority {
+            return Err(OperatorRefused::OthersDown(down.join(", ")));
+        }
         Decided::without(roster, lost)
-            .filter(|_| survivors < majority_of_members(roster))
+            .filter(|_| survivors < majority)
             .ok_or(OperatorRefused::MajorityLeft { survivors, members })
     }
 

@@ -213,7 +213,7 @@ impl Council {
         let Some(held) = &self.held else { return };
         let (silent, ping) = (self.is_silent(held), self.ping_interval());
         let pause = |id: &NodeId| {
-            let eager = silent || !self.proof.proved && !self.proof.agreed.contains_key(id);
+            let eager = silent || !self.proof.proved && !self.proof.has_agreed(id);
             if eager { RETRY.min(ping) } else { ping }
         };
         let others = held.roster().members.keys().filter(|id| **id != self.config.node);

@@ -123,3 +123,47 @@ fn survivors_that_were_restarted_go_on_too() {
     assert_eq!(forget_lost(&mut world, 0, &[1, 2]), Ok(()));
     world.run_until("it goes on", MINUTE, |w| w.settled(&[0]));
 }
+
+#[test]
+fn an_operator_who_names_one_of_two_lost_members_is_told_of_the_other() {
+    let mut world = cluster(24, 3);
+    world.crash(1);
+    world.crash(2);
+    world.run(Duration::from_secs(3));
+    assert_eq!(forget_lost(&mut world, 0, &[1]), Err(OperatorRefused::OthersDown(id(2).to_string())));
+}
+
+#[test]
+fn members_that_were_restored_together_do_not_confirm_each_other_before_a_late_survivor_answers() {
+    for seed in 0..10 {
+        let mut world = cluster(seed, 3);
+        let backups = [1, 2].map(|index| (index, world.nodes[index].disk.clone()));
+        world.write_to("later", &[0, 1, 2]);
+        world.run(Duration::from_secs(2));
+        world.network.sides = vec![0, 1, 1];
+        for (index, backup) in backups {
+            world.crash(index);
+            world.nodes[index].disk = backup;
+        }
+        [1, 2].into_iter().for_each(|index| world.start(index));
+        let (began, is_any_ready) = (world.now(), |world: &World| world.is_ready(1) || world.is_ready(2));
+        while lost_at(&world, 0) != set(&[1, 2]) || world.now().since(began) < MINUTE {
+            assert!(!is_any_ready(&world) && world.now().since(began) < MINUTE * 2, "seed {seed}");
+            if world.now().since(began) >= Duration::from_secs(1) {
+                world.network.sides.clear();
+            }
+            world.turn();
+        }
+    }
+}
+
+#[test]
+fn a_majority_that_starts_together_goes_on_without_a_member_that_stays_down() {
+    let mut world = cluster(25, 3);
+    all(3).into_iter().for_each(|index| world.crash(index));
+    [1, 2].into_iter().for_each(|index| world.start(index));
+    world.run_until("both are ready", Duration::from_secs(5), |w| w.is_ready(1) && w.is_ready(2));
+    world.crash(1);
+    world.start(1);
+    world.run_until("a proved member is believed at once", Duration::from_secs(1), |w| w.is_ready(1));
+}

@@ -49,7 +49,7 @@ fn examples(roster: Roster) -> (Vec<Request>, Vec<Response>) {
     ];
     let remembered = Some(Mark { database: DatabaseId([4; 16]), count: 8 });
     let answers = vec![
-        Answer::Hello { nonce: 1, remembered },
+        Answer::Hello { nonce: 1, remembered, is_unproved: None },
         Answer::Later { why: "busy".to_owned() },
         Answer::Refused { why: "w".repeat(MAX_REASON_BYTES) },
         Answer::Learned { decided, floor },
@@ -111,8 +111,10 @@ pub(super) fn response(bytes: &[u8]) -> Option<Response> {
 
 #[test]
 fn messages_are_written_and_read_as_recorded() {
-    let (mut requests, responses) = small();
+    let (mut requests, mut responses) = small();
     requests.extend(recoding());
+    let answer = Answer::Hello { nonce: 1, remembered: None, is_unproved: Some(true) };
+    responses.push(Response { answer, ..responses[0].clone() });
     let kind = |request: &Request| format!("{:?}", request.question);
     vectors::hold(MESSAGES, "roster.request", &requests, kind, encode, request);
     let kind = |response: &Response| format!("{:?}", response.answer);
