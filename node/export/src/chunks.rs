@@ -35,13 +35,15 @@ fn assemble(pieces: impl Iterator<Item = Chunk>) -> Option<Chunk> {
     let mut shards: Vec<Chunk> = Vec::new();
     for piece in pieces {
         let Some(shard) = piece.id().shard() else { return Some(piece) };
-        if shards.len() == MAX_SHARDS || shards.contains(&piece) {
+        if shards.contains(&piece) {
             continue;
         }
         if let Some(chunk) = combine(&mut vec![piece.clone()], &shards, shard.scheme().data()) {
             return Some(chunk);
         }
-        shards.push(piece);
+        if shards.len() < MAX_SHARDS {
+            shards.push(piece);
+        }
     }
     None
 }
@@ -91,6 +93,23 @@ mod tests {
             assert_eq!(with_wrong(scheme.parity()).as_ref(), Some(&chunk), "{scheme}");
             assert_eq!(with_wrong(scheme.parity() + 1), None, "{scheme}");
         }
+    }
+
+    #[test]
+    fn above_the_limit_a_shard_is_still_tried_but_no_longer_kept() {
+        let chunk = Chunk::new(Codec::Raw, vec![7; 5_000].into());
+        let right = codec::encode(&chunk, Scheme::TwoPlusOne);
+        let (payload, size) = split(right[0].bytes()).expect("a shard");
+        let after_wrong = |count: usize| {
+            let wrong = (0..count).map(|at| {
+                let mut payload = payload.to_vec();
+                payload[at] ^= 1;
+                Chunk::seal(chunk.id(), size, right[0].id().shard().expect("a shard"), payload)
+            });
+            assemble(wrong.chain(right[1..].iter().cloned()))
+        };
+        assert_eq!(after_wrong(MAX_SHARDS - 1).as_ref(), Some(&chunk));
+        assert_eq!(after_wrong(MAX_SHARDS), None);
     }
 
     #[test]

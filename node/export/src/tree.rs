@@ -264,6 +264,16 @@ mod tests {
     }
 
     #[test]
+    fn a_name_whose_spellings_are_all_taken_is_an_error() {
+        let mut tried = 0;
+        let spelt = spell::<()>("a.txt", "file", |_| {
+            tried += 1;
+            Err(Errno::EXIST)
+        });
+        assert_eq!((spelt.unwrap_err().kind(), tried), (io::ErrorKind::AlreadyExists, SPELLINGS));
+    }
+
+    #[test]
     fn a_target_in_a_source_or_with_files_is_refused() {
         let place = tempfile::tempdir().unwrap();
         let source = place.path().canonicalize().unwrap().join("data");
