@@ -33,6 +33,8 @@ pub enum Warning {
     ExtendedAttributes,
     /// The disk did not take its mode.
     ModeNotSet,
+    /// The node could not tell whether the stored file is damaged.
+    NotChecked,
 }
 
 /// The warnings of one command.
@@ -111,6 +113,9 @@ fn describe(warning: Warning, names: &Names) -> String {
         Warning::HardLink => format!("warning: hard links become separate files: {list}"),
         Warning::ExtendedAttributes => format!("warning: extended attributes and ACLs are not kept: {list}"),
         Warning::ModeNotSet => format!("warning: the disk did not accept the permissions of: {list}"),
+        Warning::NotChecked => format!(
+            "warning: not checked for damage: {list}; `kepler verify --all` lists the files to put again"
+        ),
     }
 }
 

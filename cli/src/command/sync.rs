@@ -39,7 +39,7 @@ use crate::links::make_folder;
 use crate::output::{Output, size};
 use crate::platform::folder::Folder;
 use crate::report::{Report, ends_all};
-use crate::warnings::Warnings;
+use crate::warnings::{Warning, Warnings};
 
 /// Small files that are sent at the same time. They wait for round trips, not for bandwidth, so more go at once than large ones.
 const SMALL_TRANSFERS: usize = 64;
@@ -129,12 +129,15 @@ pub async fn run(client: &Client, output: &Output, sync: Sync) -> Result<()> {
 }
 
 async fn send(trees: &Trees<'_>, sync: &Sync, mut options: Options, report: &mut Report<'_>) -> Result<()> {
-    let has_damage = damage::is_reported(trees.client).await;
+    let may_have_damage = damage::is_suspected(trees.client).await.unwrap_or_else(|_| {
+        trees.warnings.add(Warning::NotChecked, &format!("kepler:{}", trees.prefix));
+        false
+    });
     // So that the merge passes on files that look unchanged too.
-    options.checksum |= has_damage;
+    options.checksum |= may_have_damage;
     let push = Push {
         checksum: sync.checksum,
-        has_damage,
+        may_have_damage,
         client: &trees.client.limited(sync.transfer.bwlimit),
         root: trees.local,
         is_mounted: trees.boundary.mounted_folder().is_some(),

@@ -327,7 +327,8 @@ impl From<ReadError> for Failure {
             }
             ReadError::ChunkUnavailable(_) | ReadError::FileUnavailable { .. } => {
                 warn!(%error, "a chunk is unavailable");
-                let detail = format!("{error}: try again when more nodes are up");
+                let detail =
+                    format!("{error}: `kepler health` shows whether a node or disk is away, or data is lost");
                 Self::unavailable("chunk-unavailable", detail, RETRY_LATER)
             }
             ReadError::TooManyChunks { .. } => {

@@ -228,6 +228,9 @@ pub struct Health {
     pub single_copy: u64,
     /// Referenced chunks of which no reachable intact copy is known, each once, however many owners look for it.
     pub missing: u64,
+    /// Whether a file that cannot be read now may be damaged. False if members that are down explain it.
+    #[serde(default)]
+    pub may_have_damage: bool,
     /// Copies on nodes that do not own them.
     pub surplus: u64,
     /// Chunks waiting to be sent or on their way to an owner.

@@ -177,7 +177,8 @@ pub fn headroom(capacity: u64) -> u64 {
 pub fn describe_disk(node: NodeId, disk: &DiskStatus) -> Option<(String, String)> {
     let path = &disk.path;
     let replace = format!("mount an empty disk there and run `kepler disk replace {path}` on {node}");
-    let forget = format!("give it up with `kepler disk forget {path}`");
+    let forget =
+        format!("give it up with `kepler disk forget {path}` if `kepler health` finds no chunk missing");
     let (what, advice) = match (disk.state, disk.id) {
         (DiskState::Ok, _) => return None,
         (DiskState::Full, Some(DiskId::DATA_DIR)) => {

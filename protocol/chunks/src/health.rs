@@ -30,6 +30,7 @@ use kepler_catalog::roster::Roster;
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::record::Undecodable;
+use kepler_types::shard::Scheme;
 use kepler_types::view::{State, View};
 
 /// Copies that are owed for less than this are on their way, as after each write: that is no fault.
@@ -120,12 +121,13 @@ pub fn judge(facts: Facts<'_>, mut nodes: Vec<NodeHealth>) -> Health {
     if !hosts::is_cut_off(&nodes) {
         data(&facts, &health, &nodes, &mut findings);
         health.margin = margin::report(&facts, &health, &nodes, &mut findings);
+        health.may_have_damage = may_have_damage(&facts, &health, &nodes);
         recovery::report(&facts, &nodes, &mut findings);
         voting(&facts, &nodes, &mut findings);
         presence(&facts, &nodes, &mut findings);
         disks::report(&nodes, health.missing > 0, &mut findings);
         work(&nodes, &health, &mut findings);
-        network::report(&facts, &nodes, &mut findings);
+        network::report(&facts, &nodes, health.missing > 0, &mut findings);
         awaited::report(&mut health, &mut nodes, &mut findings);
     }
     findings.conclude(Health { nodes, host_findings, ..health })
@@ -198,6 +200,15 @@ impl Findings {
     }
 }
 
+/// Whether chunks are lost, or may turn out to be, although no more members are down than the redundancy allows.
+fn may_have_damage(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth]) -> bool {
+    let Some(roster) = facts.roster else { return false };
+    let spare = health.redundancy.scheme().map_or(roster.copies().saturating_sub(1), Scheme::parity);
+    let is_unsettled = |node: &NodeHealth| node.comparing || !node.fetching.is_empty();
+    silent_members(facts, nodes, roster).len() <= spare
+        && (health.missing > 0 || nodes.iter().any(is_unsettled))
+}
+
 fn data(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth], findings: &mut Findings) {
     let is_coded = margin::is_coded(health);
     if health.missing > 0 {
@@ -216,10 +227,10 @@ fn data(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth], findings: &mut
         } else if nodes.iter().any(|n| n.comparing) {
             "no known copy, but the members are still comparing their chunks; `kepler verify --all` lists the affected files"
         } else {
-            "no intact copy left on any node: `kepler verify --all` lists the affected files. Bring \
-             back a forgotten or decommissioned node that may have a copy; otherwise upload those \
-             files again, or remove them with `kepler rm --purge`. Past versions count too: add `--version` to \
-             remove only a damaged one"
+            "no intact copy left on any node: `kepler verify --all` lists the affected files. If a disk of a former \
+             member is left, use it with `kepler disk adopt`, or read it with `kepler-node export`. Otherwise upload \
+             those files again, or save the rest with `kepler get --salvage`. Only then remove them with \
+             `kepler rm --purge`; add `--version` for a past version"
         };
         findings.unavailable(format!("{chunks_have}{shards} {what}"));
     }

@@ -14,11 +14,20 @@ use crate::exit::Failure;
 /// A node waits a few seconds for members that are down.
 const HEALTH_WITHIN: Duration = Duration::from_secs(15);
 
-/// Whether the cluster knows of any unreadable chunk. Only then is each file worth a request. A node that does not say, as
-/// to the holder of a link, reports none.
-pub async fn is_reported(client: &Client) -> bool {
+/// Whether the cluster may have damaged files. Only then is each file worth a request. A caller that may not ask, such as
+/// the holder of a link, is told of none.
+///
+/// # Errors
+/// The node did not answer.
+pub async fn is_suspected(client: &Client) -> Result<bool> {
     let health = tokio::time::timeout(HEALTH_WITHIN, client.json::<Health>("/v1/health")).await;
-    matches!(health, Ok(Ok(health)) if health.missing > 0 || health.margin.is_some_and(|margin| margin < 0))
+    match health.context("the node did not report its health in time")? {
+        Ok(health) => Ok(health.may_have_damage),
+        Err(error) if matches!(error.downcast_ref(), Some(Failure::Problem(it)) if it.status < 500) => {
+            Ok(false)
+        }
+        Err(error) => Err(error),
+    }
 }
 
 /// Whether a file has a chunk that the reachable nodes cannot provide.
@@ -31,13 +40,7 @@ pub async fn is_damaged(client: &Client, name: &Name) -> Result<bool> {
         Ok(located) => Ok(located.chunks.iter().any(is_unreadable)),
         // Its manifest is lost.
         Err(error) if lacks_chunk(&error) => Ok(true),
-        Err(error) if matches!(error.downcast_ref(), Some(Failure::Problem(it)) if it.kind == "too-many-chunks") =>
-        {
-            anyhow::bail!(
-                "{name} is too large to check for damage: if `kepler verify --all` lists it, use `kepler put`"
-            )
-        }
-        Err(error) => Err(error).with_context(|| format!("check {name} for damage")),
+        Err(error) => Err(error),
     }
 }
 

@@ -32,8 +32,8 @@ pub struct Push<'a> {
     pub dry_run: bool,
     /// Whether contents are compared even if size and time are equal.
     pub checksum: bool,
-    /// Whether the cluster has unreadable chunks, so that each stored file has to be checked.
-    pub has_damage: bool,
+    /// Whether the cluster may have lost chunks, so that each stored file has to be checked.
+    pub may_have_damage: bool,
     pub bar: ProgressBar,
     pub warnings: &'a Warnings,
 }
@@ -72,7 +72,7 @@ impl Push<'_> {
             Kind::File { size, .. } => (Source::File(place.clone()), *size),
             _ => (Source::Nothing, 0),
         };
-        let differs = differs || (self.has_damage && is_damaged(self.client, &name).await?);
+        let differs = differs || (size > 0 && self.is_damaged(item, &name).await);
         if !differs
             && !self.checksum
             && over.is_some_and(|over| item.is_as_old_as(over) && item.is_dressed_as(over))
@@ -112,6 +112,15 @@ impl Push<'_> {
         }
         // The top folder is not counted as a change.
         Ok((!is_top).then(|| Change::Written { name: item.name(), size }))
+    }
+
+    /// Whether the stored file is known to be damaged. A check that fails is no reason to send or fail an unchanged file.
+    async fn is_damaged(&self, item: &Item, name: &Name) -> bool {
+        self.may_have_damage
+            && is_damaged(self.client, name).await.unwrap_or_else(|_| {
+                self.warnings.add(Warning::NotChecked, &item.name());
+                false
+            })
     }
 
     /// Gives a file of the same bytes the time and mode that it has here.

@@ -8,8 +8,13 @@ use kepler_types::view::State;
 
 use super::{Facts, Findings, listed};
 
-pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
-    kept_member(facts, findings);
+pub(super) fn report(
+    facts: &Facts<'_>,
+    nodes: &[NodeHealth],
+    chunks_are_missing: bool,
+    findings: &mut Findings,
+) {
+    kept_member(facts, chunks_are_missing, findings);
     single_relay(facts, nodes, findings);
 }
 
@@ -38,7 +43,7 @@ fn single_relay(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings
 }
 
 /// Says what a dead member costs while the roster keeps it, and how to end that.
-fn kept_member(facts: &Facts<'_>, findings: &mut Findings) {
+fn kept_member(facts: &Facts<'_>, chunks_are_missing: bool, findings: &mut Findings) {
     let Some(roster) = facts.roster.filter(|roster| roster.keeps_silent_members()) else { return };
     let away: Vec<_> = roster
         .members
@@ -48,12 +53,17 @@ fn kept_member(facts: &Facts<'_>, findings: &mut Findings) {
         .collect();
     // Without a majority nothing can be forgotten this way, and another finding says what to do.
     if let (&[(node, Some(State::Dead))], 3) = (away.as_slice(), roster.members.len()) {
+        let advice = match chunks_are_missing {
+            true => "Its disks may hold what the missing chunks need: start it, or give them to another node with \
+                     `kepler disk adopt`"
+                .to_owned(),
+            false => format!("If it is gone for good: kepler cluster forget {node}"),
+        };
         findings.note_about(
             node,
             format!(
                 "{node} stays a member while it is away, so that any two of the three are a majority. Until it \
-                 returns, writes with durability=all are refused, and some cleanup and format upgrades wait. If it is \
-                 gone for good: kepler cluster forget {node}"
+                 returns, writes with durability=all are refused, and some cleanup and format upgrades wait. {advice}"
             ),
         );
     }

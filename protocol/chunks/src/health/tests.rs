@@ -168,6 +168,23 @@ fn a_relay_that_the_majority_depends_on_is_named() {
 }
 
 #[test]
+fn a_dead_member_is_not_to_be_forgotten_while_chunks_are_missing() {
+    let said = health(3, &[1], |_, node| node.missing = 1).reasons.join("\n");
+    assert!(said.contains("kepler disk adopt") && !said.contains("forget"), "{said}");
+}
+
+#[test]
+fn damage_is_suspected_unless_members_that_are_down_explain_the_loss() {
+    assert!(!health(5, &[], |_, _| ()).may_have_damage);
+    assert!(health(5, &[], |n, node| node.comparing = n == 1).may_have_damage);
+    assert!(health(5, &[0, 1], |_, node| node.missing = 1).may_have_damage);
+    assert!(!health(5, &[0, 1, 2], |_, node| node.missing = 1).may_have_damage);
+    let coded = Roster { redundancy: Some("2+1".parse().unwrap()), ..roster(5, 3) };
+    assert!(health_of(&coded, &[0], |_, node| node.missing = 1).may_have_damage);
+    assert!(!health_of(&coded, &[0, 1], |_, node| node.missing = 1).may_have_damage);
+}
+
+#[test]
 fn one_dead_of_three_degrades_and_is_named() {
     let health = health(3, &[1], |_, _| ());
     assert_eq!((health.status, health.reasons[0].as_str()), (HealthStatus::Degraded, "n1 is dead"));

@@ -212,6 +212,8 @@ impl Replicator {
     pub(super) fn lost(&mut self, now: Instant, chunk: ChunkId) {
         self.rechecks.hurry(now);
         if chunk.shard().is_some() {
+            // Only a round shows what is left of the stripe, and health must not rest on the last one.
+            self.rounds.invalidate(now);
             self.review(now, chunk);
         } else if self.rings.is_mine(&chunk) && !self.fetches.lost(now, chunk) {
             self.rounds.undone(now);

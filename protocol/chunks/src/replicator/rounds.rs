@@ -161,7 +161,7 @@ impl Rounds {
     /// Pieces on this disk have failed or recovered, so the counts of the last round are void. Another round follows soon.
     pub fn invalidate(&mut self, now: Instant) {
         self.incomplete.get_or_insert(now);
-        self.backoff = self.backoff.min(BACKOFF);
+        self.backoff = self.backoff.min(FIRST_BACKOFF);
         self.unsure(now);
     }
 

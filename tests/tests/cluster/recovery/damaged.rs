@@ -3,12 +3,11 @@
 use std::fs;
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_protocol::api::Health;
 use kepler_protocol::chunk::{ChunkId, Codec};
-use kepler_tests::cluster::{Cluster, eventually, random_bytes};
+use kepler_tests::cluster::{Cluster, random_bytes};
 use serde_json::{Value, json};
 
-use super::{Operator, PATIENCE};
+use super::Operator;
 use crate::cli::{text, user};
 use crate::healing::{MIB, with};
 
@@ -28,15 +27,17 @@ async fn a_damaged_file_is_salvaged_and_a_sync_sends_it_again() -> Result<()> {
             left[range].fill(0);
         }
         operator.run(5, "kepler verify --all")?;
-        let is_known =
-            async || node.json::<Health>("/v1/health").await.is_ok_and(|health| health.missing > 0);
-        eventually("health knows of the damage", PATIENCE, is_known).await?;
         anyhow::Ok(left.clone())
     };
 
     let left = lose(&[1, 2, 4]).await?;
     let plain = operator.run(0, "! kepler get photos/film.mp4")?;
     ensure!(text(&plain.stderr).contains("`kepler get --salvage`"), "{plain:?}");
+    for number in 2..=1_000 {
+        fs::write(operator.path(&format!("crowded.{number}.incomplete")), "")?;
+    }
+    let crowded = operator.run(1, ": > crowded.incomplete; kepler get --salvage photos/film.mp4 crowded")?;
+    ensure!(text(&crowded.stderr).contains("numbered successors exist: remove some"), "{crowded:?}");
     fs::write(operator.path("film.mp4"), "the last good copy")?;
     let out = operator.follow(1, "salvage_the_rest", &[])?;
     ensure!(text(&out.stdout).contains("at bytes 1048576-3145727, 4194304-5242879"), "{out:?}");

@@ -267,6 +267,22 @@ fn a_rotten_shard_is_rebuilt() {
 }
 
 #[test]
+fn from_the_moment_that_shards_are_found_lost_health_never_says_that_all_is_well() {
+    let mut world = World::coded(6, 3, 5, TWO);
+    for (at, piece) in world.held(&chunk(0)).into_iter().take(2) {
+        world.nodes[at].rotten.insert(piece);
+        world.input(at, Input::Lost(piece));
+        world.input(at, Input::Scrub(api::Action::Start));
+    }
+    let any = |world: &World, says: fn(&Health) -> bool| (0..3).any(|at| says(&world.health(at)));
+    for _ in 0..100 {
+        assert!(any(&world, |health| health.comparing.is_some() || health.all_missing() > 0));
+        world.run(SECOND / 10);
+    }
+    assert!(any(&world, |health| health.missing.contains(&chunk(0))));
+}
+
+#[test]
 fn the_row_of_a_lost_shard_does_not_keep_the_other_owners_surveying() {
     let mut world = World::coded(7, 3, 5, TWO);
     let (held, dot) = (world.held(&chunk(0)), world.first_dot());
