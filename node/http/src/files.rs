@@ -238,7 +238,12 @@ pub(crate) fn listing_response(page: Page, consistency: Consistency) -> Result<R
             attributes: without_label(content.attributes),
         })
     });
-    let listing = api::Listing { files: files.collect(), prefixes: page.prefixes, next: page.next };
+    let listing = api::Listing {
+        files: files.collect(),
+        prefixes: page.prefixes,
+        next: page.next,
+        inexact: Vec::new(),
+    };
     let mut response = json(&listing)?;
     set(&mut response, KEPLER_CONSISTENCY, consistency.as_str());
     Ok(response)

@@ -155,12 +155,15 @@ pub enum RestoreLine {
         /// What happened to them.
         counts: RestoreCounts,
     },
-    /// A name stays as it was.
+    /// A name did not get the wanted state. It stays as it was, unless `older` is set.
     Failed {
         /// The name.
         name: Name,
         /// Why.
         problem: String,
+        /// It has an older version than the wanted one, and counts as `older` instead of `failed`.
+        #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+        older: bool,
     },
     /// The last line if this node cannot continue. The request can be repeated.
     Stopped {
@@ -272,6 +275,15 @@ pub struct AsOf {
     /// The snapshot's name, if it is one.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub snapshot: Option<String>,
+}
+
+/// A name whose state at the time of a listing is not known exactly.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Inexact {
+    /// The name. It is listed with an older version, or not at all.
+    pub name: Name,
+    /// Why.
+    pub problem: String,
 }
 
 /// `PUT /v1/history`.

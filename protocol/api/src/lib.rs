@@ -115,6 +115,9 @@ pub struct Listing {
     /// Pass as `after` to go on; absent on the last page.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub next: Option<String>,
+    /// With `as_of`, the names of this page whose state at that time is not known exactly.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub inexact: Vec<Inexact>,
 }
 
 /// A file in a listing.

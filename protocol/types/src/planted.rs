@@ -173,6 +173,10 @@ pub enum Bug {
     CommitsOnce,
     /// The deletion of an S3 version does not read the name again after its repair.
     RepairsOnce,
+    /// Thinning keeps only the version at the start of each interval, however long the others were current.
+    ThinsByClock,
+    /// A name without a version for a time is taken to have had no file then.
+    GapIsAbsence,
 }
 
 impl Bug {

@@ -231,8 +231,8 @@ async fn sqlite_on_a_mount_leaves_bounded_history() -> Result<()> {
     ensure!(sqlite.arg("-bail").arg(mount.path("log.db")).stdin(script.reopen()?).status()?.success());
     mount.terminate()?;
 
-    // The last ten, the current one, and at most two for each minute that the work touched.
-    let most = 11 + 2 * (begun.elapsed().as_secs() as usize / 60 + 2);
+    // The first sixteen journals of up to two days, the last ten, the current one, and two for each minute of the work.
+    let most = 32 + 11 + 2 * (begun.elapsed().as_secs() as usize / 60 + 2);
     for name in ["log.db", "log.db-journal"] {
         let versions = async || node.json::<Versions>(&format!("/v1/versions/{name}")).await;
         let is_thinned = async || versions().await.is_ok_and(|page| page.versions.len() <= most);

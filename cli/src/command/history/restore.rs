@@ -178,7 +178,7 @@ impl<'a> Run<'a> {
                     self.bar.set_length(*total);
                     self.bar.set_position(examined.saturating_add(*done).min(*total));
                 }
-                RestoreLine::Failed { name, problem } => {
+                RestoreLine::Failed { name, problem, .. } => {
                     self.bar.suspend(|| self.output.error(&anyhow::anyhow!("{name}: {problem}")));
                 }
                 RestoreLine::Stopped { problem } => return Err(Failure::Unavailable(problem.clone()).into()),

@@ -334,7 +334,11 @@ impl Restorer {
                 Err(error) => {
                     counts.failed += 1;
                     lines
-                        .send(RestoreLine::Failed { name: name.clone(), problem: problem(&error) })
+                        .send(RestoreLine::Failed {
+                            name: name.clone(),
+                            problem: problem(&error),
+                            older: false,
+                        })
                         .await
                         .ok()?;
                 }

@@ -18,7 +18,7 @@ use super::object_lock::{States, identity_of_past, is_locked, protection_of, rea
 use super::object_version::{Chain, Write};
 use super::policy::{Keep, Policies};
 use super::snapshot::Snapshot;
-use super::thinning::{Cause, RestorePoint, Span, kept_until};
+use super::thinning::{Cause, RestorePoint, Span, kept_until, surplus};
 use super::timeline::Timeline;
 use super::{DAY, Folder, MINUTE, ancestors, later};
 use crate::procedure::{Calls, Stop};
@@ -59,6 +59,8 @@ pub enum Verdict {
         until: UnixMillis,
         /// From when on a full disk may evict it.
         evictable_from: UnixMillis,
+        /// Whether it goes before any other when space is short; see [`surplus`].
+        is_surplus: bool,
     },
 }
 
@@ -173,20 +175,21 @@ impl Case<'_> {
     pub fn verdicts(&self, time: Time) -> Vec<Verdict> {
         let Timeline { name, live, past, .. } = self.timeline;
         let files = past.iter().filter_map(|past_version| self.span(past_version, time));
-        let spans: Vec<Span> =
-            files.chain(live.iter().map(|v| Span { began: v.created_at, end: None })).collect();
+        let spans: Vec<Span> = files.chain(live.iter().map(Span::live)).collect();
         let targets = ancestors(name.as_str()).chain([name.as_str()]);
         let points = targets.filter_map(|target| self.rules.restore_points.get(target)).flatten();
         let points: Vec<UnixMillis> = points.map(|point| point.key.at).collect();
-        let mut thinned = spans.iter().zip(kept_until(&spans, self.keep.keep, &points));
+        let mut thinned =
+            spans.iter().zip(kept_until(&spans, self.keep.keep, &points)).zip(surplus(&spans, &points));
         let verdict = |past_version: &PastVersion| {
             let thinned = if past_version.end().is_some() { thinned.next() } else { None };
-            let (ended, until) =
-                thinned.and_then(|(span, until)| Some((span.end?.0, until))).unwrap_or_default();
+            let (ended, until, is_surplus) = thinned
+                .and_then(|((span, until), is_surplus)| Some((span.end?.0, until, is_surplus)))
+                .unwrap_or_default();
             self.pin(past_version, time.agreed).unwrap_or_else(|| {
                 let safe_until = self.safe_until(past_version, time);
                 let evictable_from = later(ended, self.keep.minimum).max(safe_until);
-                Verdict::Ordinary { until: until.max(safe_until), evictable_from }
+                Verdict::Ordinary { until: until.max(safe_until), evictable_from, is_surplus }
             })
         };
         past.iter().map(verdict).collect()
@@ -217,7 +220,9 @@ impl Case<'_> {
             Why::Deleted => Cause::Deleted,
             Why::Moved { .. } => Cause::Moved,
         };
-        Some(Span { began: past_version.version.created_at.min(ended), end: Some((ended, cause)) })
+        let version = &past_version.version;
+        let (began, is_taken_over) = (version.created_at.min(ended), end.by != version.by);
+        Some(Span { began, end: Some((ended, cause)), is_taken_over, ..Span::live(version) })
     }
 
     /// Until when a past version is kept whatever its own times say.

@@ -269,7 +269,7 @@ impl Sweep {
                 Verdict::Ordinary { .. } if !self.mandate.covers(past_version) => {
                     self.report.next_due = Some(now)
                 }
-                Verdict::Ordinary { until, evictable_from } => {
+                Verdict::Ordinary { until, evictable_from, .. } => {
                     let identity = identity_of_past(past_version);
                     let is_marked = case.states.get(&identity).is_some_and(|state| state.removed.is_some());
                     let needs_mark = (case.bucket.lock.is_some() || is_marked)

@@ -461,7 +461,7 @@ fn a_purge_follows_moves_backwards_where_the_caller_is_an_admin() {
 #[test]
 fn a_purge_finds_a_temporary_name_whose_move_was_thinned_out() {
     let mut world = World::new(7);
-    let saves: Vec<(Dot, Dot)> = (0..3)
+    let saves: Vec<(Dot, Dot)> = (0..4)
         .map(|number| (world.put(&format!("tmp{number}")), world.rename(&format!("tmp{number}"), "secret")))
         .collect();
     world.sweep_after(DAY);

@@ -1,15 +1,27 @@
 //! Which versions of a name are kept as they age.
 //!
-//! Time is cut into minutes for the last hour, hours for two days, then days. An interval keeps the version that was current
-//! when it began or, if there was none, the first one written in it. So all files share restore points, and no number of
-//! quick saves pushes the original out. A name also keeps its last ten versions for an hour, and the last one before a delete.
+//! Every version is kept for the whole policy, and only quick successive saves by one key are thinned. So these stay:
+//!
+//! - a version that was current for ten minutes or longer;
+//! - the first version of a file, the last one before a delete or move, and one that another key ended. A journal does such
+//!   things all the time, so only the first [`PER_DAY`] of each kind in a day count;
+//! - the last version before the name's latest overwrite, delete, move and change of key.
+//!
+//! For the rest, time is cut into minutes for the last hour, hours for two days, then days. An interval keeps the version that
+//! was current when it began or, if there was none, the first one written in it. The last ten versions stay for an hour.
+//!
+//! Invariant: a file leaves no trace only if [`PER_DAY`] files that were created before it on the same day are kept. With it,
+//! [`as_of`](super::as_of) can prove that a name had no file.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use kepler_types::planted::Bug;
 use kepler_types::record::{Record, marker_encoding};
 use kepler_types::time::UnixMillis;
+use kepler_types::version::Version;
 
 use super::{DAY, HOUR, MINUTE, floor, later};
 
@@ -20,6 +32,19 @@ const TIERS: [(Duration, Duration); 3] =
 /// So many of a name's latest versions are kept for an hour.
 const LATEST: usize = 10;
 
+/// A version that was current for this long is no quick save.
+pub const LASTING: Duration = Duration::from_secs(10 * MINUTE.as_secs());
+
+/// The most versions of a name that are kept because they lasted: the newest. The older ones would never expire if these
+/// filled a [timeline](super::timeline::MAX_PAST_VERSIONS).
+const MAX_LASTING: usize = 10_000;
+
+/// So many creations, removals and changes of key of a name are kept for each day (UTC).
+pub const PER_DAY: usize = 16;
+
+/// A name with so many overwritten versions has a long series.
+const LONG_SERIES: usize = 24;
+
 /// The time in which a version was current.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
@@ -27,6 +52,26 @@ pub struct Span {
     pub began: UnixMillis,
     /// When and how it ended, unless it is live.
     pub end: Option<(UnixMillis, Cause)>,
+    /// Whether it is the first version of its file.
+    pub is_first: bool,
+    /// Whether another key ended it than the one that wrote it.
+    pub is_taken_over: bool,
+}
+
+impl Span {
+    /// The span of a live version.
+    pub fn live(version: &Version) -> Self {
+        let is_first = version.file() == version.dot;
+        Self { began: version.created_at, end: None, is_first, is_taken_over: false }
+    }
+
+    fn ended_by(&self, cause: Cause) -> bool {
+        self.end.is_some_and(|(_, why)| why == cause)
+    }
+
+    fn was_current_at(&self, time: UnixMillis) -> bool {
+        self.began <= time && self.end.is_none_or(|(ended, _)| time < ended)
+    }
 }
 
 /// How a version ended.
@@ -82,165 +127,150 @@ pub fn restore_point_lifetime(keep: Duration) -> Duration {
 
 /// Until when each of a name's `spans` is kept. Those that nothing keeps get the time 0, and live ones the end of time.
 pub fn kept_until(spans: &[Span], keep: Duration, restore_points: &[UnixMillis]) -> Vec<UnixMillis> {
-    let mut until: Vec<UnixMillis> = spans
-        .iter()
-        .map(|span| {
-            let Some((ended, _)) = span.end else { return UnixMillis(u64::MAX) };
-            let point = restore_points.iter().filter(|at| (span.began..ended).contains(at)).max();
-            point.map_or(UnixMillis(0), |at| later(*at, restore_point_lifetime(keep)))
-        })
-        .collect();
+    let by_restore_point = |span: &Span| {
+        let point = restore_points.iter().filter(|at| span.was_current_at(**at)).max();
+        let until = point.map_or(UnixMillis(0), |at| later(*at, restore_point_lifetime(keep)));
+        span.end.map_or(UnixMillis(u64::MAX), |_| until)
+    };
+    let mut until: Vec<UnixMillis> = spans.iter().map(by_restore_point).collect();
     if keep.is_zero() {
         return until;
     }
-    let mut extend = |index: usize, time: UnixMillis| until[index] = until[index].max(time);
-
-    let mut ends: Vec<(UnixMillis, usize, Cause)> = spans
-        .iter()
-        .enumerate()
-        .filter_map(|(index, span)| span.end.map(|(at, why)| (at, index, why)))
-        .collect();
-    ends.sort_unstable_by_key(|(ended, index, _)| std::cmp::Reverse((*ended, spans[*index].began, *index)));
-    let Some(&(last_end, ..)) = ends.first() else { return until };
-    for (ended, index, _) in ends.iter().take(LATEST) {
-        extend(*index, later(*ended, keep.min(HOUR)));
+    let series = Series::new(spans);
+    let mut kept = series.by_interval(keep);
+    kept.extend(
+        series.newest_first().take(LATEST).map(|(index, ended)| (index, later(ended, keep.min(HOUR)))),
+    );
+    if !Bug::ThinsByClock.is_planted() {
+        let whole = series.lasting().chain(series.milestones());
+        kept.extend(whole.filter_map(|index| Some((index, later(spans[index].end?.0, keep)))));
+        kept.extend(series.witnesses(keep));
     }
-    if let Some((ended, index, _)) = ends.iter().find(|(.., cause)| *cause == Cause::Deleted) {
-        extend(*index, later(*ended, keep));
-    }
-
-    let mut by_beginning: Vec<usize> = (0..spans.len()).collect();
-    by_beginning.sort_by_key(|index| spans[*index].began);
-    // The latest end of the versions that began earlier.
-    let mut covered_to = None;
-    for index in by_beginning {
-        let Span { began, end } = spans[index];
-        let Some((ended, cause)) = end else {
-            covered_to = Some(UnixMillis(u64::MAX));
-            continue;
-        };
-        // A replaced version also stands in for its thinned successors, so it may outlast its own end by an interval.
-        let limit = later(if cause == Cause::Replaced { last_end } else { ended }, keep);
-        for (step, lasts) in TIERS {
-            let last_start = floor(UnixMillis(ended.0.saturating_sub(1)).max(began), step);
-            let is_first = covered_to.is_none_or(|covered_to| covered_to <= last_start);
-            if began <= last_start && last_start < ended || is_first {
-                extend(index, later(later(last_start, step), lasts.min(keep)).min(limit));
-            }
-            if keep <= lasts {
-                break;
-            }
-        }
-        covered_to = covered_to.max(Some(ended));
+    for (index, time) in kept {
+        until[index] = until[index].max(time);
     }
     until
 }
 
-#[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
+/// Which of a name's `spans` go first when space is short: those that a long series has beyond one for each hour.
+///
+/// The last ten versions stay, as does everything that [`kept_until`] keeps for another reason than its duration. Ending the
+/// others shortens no reach, because a restore sees the gaps that they leave.
+pub fn surplus(spans: &[Span], restore_points: &[UnixMillis]) -> Vec<bool> {
+    if spans.iter().filter(|span| span.end.is_some()).count() < LONG_SERIES {
+        return vec![false; spans.len()];
+    }
+    let series = Series::new(spans);
+    let mut surplus: Vec<bool> =
+        spans.iter().map(|span| !restore_points.iter().any(|at| span.was_current_at(*at))).collect();
+    let live = (0..spans.len()).filter(|index| spans[*index].end.is_none());
+    let hourly = series.anchors(HOUR).map(|(index, _)| index);
+    let latest = series.newest_first().take(LATEST).map(|(index, _)| index);
+    for index in live.chain(hourly).chain(latest).chain(series.milestones()) {
+        surplus[index] = false;
+    }
+    surplus
+}
 
-    use super::super::{earlier, millis};
-    use super::*;
+/// The spans of a name in order. Its methods return indices into `spans`.
+struct Series<'a> {
+    spans: &'a [Span],
+    /// The earliest beginning first.
+    order: Vec<usize>,
+    /// When the name was last written or deleted.
+    changed_at: UnixMillis,
+}
 
-    const WEEK: Duration = Duration::from_secs(7 * 86_400);
-
-    /// A time after midnight of some day.
-    fn at(seconds: u64) -> UnixMillis {
-        UnixMillis((20_000 * 86_400 + seconds) * 1_000)
+impl<'a> Series<'a> {
+    fn new(spans: &'a [Span]) -> Self {
+        let mut order: Vec<usize> = (0..spans.len()).collect();
+        order.sort_by_key(|index| (spans[*index].began, spans[*index].end.map_or(u64::MAX, |(at, _)| at.0)));
+        let changes = spans.iter().map(|span| span.end.map_or(span.began, |(ended, _)| ended));
+        Self { spans, order, changed_at: changes.max().unwrap_or_default() }
     }
 
-    /// Saves at these times, the last of which is live.
-    fn saves(times: impl IntoIterator<Item = UnixMillis>) -> Vec<Span> {
-        let times: Vec<UnixMillis> = times.into_iter().collect();
-        let end = |index: usize| times.get(index + 1).map(|next| (*next, Cause::Replaced));
-        times.iter().enumerate().map(|(index, began)| Span { began: *began, end: end(index) }).collect()
+    /// The past versions, each with its end.
+    fn newest_first(&self) -> impl Iterator<Item = (usize, UnixMillis)> {
+        self.order.iter().rev().filter_map(|index| Some((*index, self.spans[*index].end?.0)))
     }
 
-    fn sweep(spans: &[Span], keep: Duration, now: UnixMillis) -> Vec<Span> {
-        let until = kept_until(spans, keep, &[]);
-        spans.iter().zip(until).filter(|(_, until)| *until > now).map(|(span, _)| *span).collect()
+    fn lasting(&self) -> impl Iterator<Item = usize> {
+        let lasting =
+            self.newest_first().filter(|(index, ended)| *ended >= later(self.spans[*index].began, LASTING));
+        lasting.take(MAX_LASTING).map(|(index, _)| index)
     }
 
-    #[test]
-    fn ten_thousand_saves_leave_bounded_history_and_the_original() {
-        let spans = saves((0..10_000).map(|second| at(5 + second)));
-        let count = |now| sweep(&spans, WEEK, now).len() - 1;
-        assert!((60..=60 + 10 + 3).contains(&count(at(10_005))), "{}", count(at(10_005)));
-        // The first version, and those at one and at two o'clock.
-        assert_eq!(count(at(86_400)), 3);
-        assert_eq!(sweep(&spans, WEEK, at(6 * 86_400)), [spans[0], spans[9_999]]);
-        assert_eq!(count(at(7 * 86_400 + 10_005)), 0);
+    /// The versions that are kept however short they were.
+    fn milestones(&self) -> impl Iterator<Item = usize> {
+        let daily: [fn(&Span) -> bool; 3] = [
+            |span| span.is_first,
+            |span| span.ended_by(Cause::Deleted) || span.ended_by(Cause::Moved),
+            |span| span.is_taken_over,
+        ];
+        let latest: [fn(&Span) -> bool; 4] = [
+            |span| span.ended_by(Cause::Replaced),
+            |span| span.ended_by(Cause::Deleted),
+            |span| span.ended_by(Cause::Moved),
+            |span| span.is_taken_over,
+        ];
+        let latest = latest.into_iter().filter_map(|is_of_kind| {
+            self.order.iter().copied().rfind(|index| is_of_kind(&self.spans[*index]))
+        });
+        daily
+            .into_iter()
+            .flat_map(|is_of_kind| self.first_of_each_day(is_of_kind).into_values().flatten())
+            .chain(latest)
     }
 
-    #[test]
-    fn a_journal_that_is_deleted_after_each_transaction_is_bounded_too() {
-        let journal = |n: u64| {
-            let began = later(at(5), Duration::from_millis(20 * n));
-            Span { began, end: Some((later(began, Duration::from_millis(10)), Cause::Deleted)) }
-        };
-        let spans: Vec<Span> = (0..10_000).map(journal).collect();
-        assert_eq!(sweep(&spans, WEEK, at(210)).len(), 4 + 10);
-        assert_eq!(sweep(&spans, WEEK, at(86_400)), [spans[0], spans[9_999]]);
-    }
-
-    #[test]
-    fn the_last_version_before_a_delete_stays_and_that_before_a_move_does_not() {
-        for (cause, expected) in [(Cause::Deleted, 2), (Cause::Moved, 1)] {
-            let mut spans = saves([at(1), at(2), at(3)]);
-            spans[2].end = Some((at(4), cause));
-            assert_eq!(sweep(&spans, WEEK, at(6 * 86_400)).len(), expected, "{cause:?}");
-            assert_eq!(sweep(&spans, WEEK, at(7 * 86_400 + 4)), []);
+    /// The first [`PER_DAY`] spans of a kind, by the start of the day on which they began.
+    fn first_of_each_day(&self, is_of_kind: fn(&Span) -> bool) -> BTreeMap<UnixMillis, Vec<usize>> {
+        let mut days = BTreeMap::<UnixMillis, Vec<usize>>::new();
+        for index in self.order.iter().filter(|index| is_of_kind(&self.spans[**index])) {
+            let day = days.entry(floor(self.spans[*index].began, DAY)).or_default();
+            day.extend((day.len() < PER_DAY).then_some(*index));
         }
+        days
     }
 
-    #[test]
-    fn a_single_overwrite_is_kept_for_exactly_the_policy() {
-        for keep in [Duration::from_secs(5), HOUR * 3, WEEK] {
-            assert_eq!(kept_until(&saves([at(1), at(2)]), keep, &[])[0], later(at(2), keep));
-        }
-        assert_eq!(kept_until(&saves([at(1), at(2)]), Duration::ZERO, &[])[0], UnixMillis(0));
+    /// The first versions which show that later files of their day may be gone. They stay while those times are in reach.
+    fn witnesses(&self, keep: Duration) -> impl Iterator<Item = (usize, UnixMillis)> {
+        let days = self.first_of_each_day(|span| span.is_first).into_iter();
+        days.filter(|(_, files)| files.len() == PER_DAY).flat_map(move |(day, files)| {
+            let until = later(later(day, DAY).min(self.changed_at), keep);
+            files.into_iter().map(move |index| (index, until))
+        })
     }
 
-    #[test]
-    fn a_restore_point_keeps_its_version_for_at_least_a_day() {
-        let spans = saves((1..30).map(at));
-        for (keep, expected) in [(WEEK, WEEK), (Duration::ZERO, DAY)] {
-            let until = kept_until(&spans, keep, &[at(7)]);
-            assert_eq!(
-                (until[5], until[6], until[7]),
-                (UnixMillis(0), later(at(7), expected), UnixMillis(0))
-            );
-        }
+    /// The past versions that stand for an interval of length `step`, each with the start of the last such interval.
+    fn anchors(&self, step: Duration) -> impl Iterator<Item = (usize, UnixMillis)> {
+        // The latest end of the versions that began earlier.
+        let mut covered_to = None;
+        self.order.iter().filter_map(move |index| {
+            let span = &self.spans[*index];
+            let before = covered_to;
+            covered_to = covered_to.max(Some(span.end.map_or(UnixMillis(u64::MAX), |(ended, _)| ended)));
+            let start = floor(UnixMillis(span.end?.0.0.saturating_sub(1)).max(span.began), step);
+            (span.was_current_at(start) || before.is_none_or(|before| before <= start))
+                .then_some((*index, start))
+        })
     }
 
-    proptest! {
-        /// Sweeps between the saves, as a node does.
-        #[test]
-        fn every_restore_point_in_reach_keeps_its_version(
-            gaps in prop::collection::vec(prop_oneof![1..90_u64, 1..8_000_u64, 1..200_000_u64], 1..60),
-            keep in prop::sample::select(vec![MINUTE * 10, HOUR * 5, DAY * 3]),
-        ) {
-            let times = gaps.iter().scan(0, |sum, gap| { *sum += gap; Some(at(*sum)) });
-            let (all, mut kept) = (saves(times), Vec::<Span>::new());
-            for span in &all {
-                let now = span.began;
-                kept.last_mut().into_iter().for_each(|last| last.end = Some((now, Cause::Replaced)));
-                kept.push(Span { began: now, end: None });
-                kept = sweep(&kept, keep, now);
-                let reach = earlier(now, keep);
-                for (step, lasts) in TIERS {
-                    let from = earlier(now, lasts.min(keep));
-                    let points = (floor(from, step).0..=now.0).step_by(millis(step) as usize).map(UnixMillis);
-                    for point in points.filter(|point| *point >= from) {
-                        if let Some(current) = all.iter().rfind(|span| span.began <= point) {
-                            prop_assert!(kept.iter().any(|span| span.began == current.began), "{point}");
-                        }
-                    }
-                }
-                // A file that existed when the history begins has a version for that time.
-                prop_assert!(all[0].began > reach || kept[0].began <= reach);
+    fn by_interval(&self, keep: Duration) -> Vec<(usize, UnixMillis)> {
+        let mut kept = Vec::new();
+        for (step, lasts) in TIERS {
+            kept.extend(self.anchors(step).map(|(index, start)| {
+                // A replaced version also stands in for its thinned successors, so it may outlast its own end by an interval.
+                let removed = self.spans[index].end.filter(|(_, cause)| *cause != Cause::Replaced);
+                let limit = later(removed.map_or(self.changed_at, |(ended, _)| ended), keep);
+                (index, later(later(start, step), lasts.min(keep)).min(limit))
+            }));
+            if keep <= lasts {
+                break;
             }
         }
+        kept
     }
 }
+
+#[cfg(test)]
+mod tests;

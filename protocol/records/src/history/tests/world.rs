@@ -7,6 +7,7 @@ use kepler_catalog::command::{Consistency, Precondition};
 use kepler_catalog::history::{End, PastVersion, Why};
 use kepler_catalog::roster::DefaultHistory;
 use kepler_catalog::seen::Seen;
+use kepler_types::access::CallerId;
 use kepler_types::attributes::Attributes;
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::name::Name;
@@ -62,6 +63,10 @@ pub struct World {
     pub default: Option<DefaultHistory>,
     pub live: BTreeMap<Name, Vec<Version>>,
     past: BTreeMap<Dot, (PastVersion, UnixMillis)>,
+    /// The tombstones that have not been collected.
+    pub tombstones: BTreeMap<Name, Dot>,
+    /// The key that writes.
+    pub caller: Option<CallerId>,
     bodies: BTreeMap<Dot, Vec<u8>>,
     pub seen: Seen,
     sequence: u64,
@@ -83,6 +88,8 @@ impl World {
             default: (days > 0).then_some(DefaultHistory { days, since: now }),
             live: BTreeMap::new(),
             past: BTreeMap::new(),
+            tombstones: BTreeMap::new(),
+            caller: None,
             bodies: BTreeMap::new(),
             seen: Seen::default(),
             sequence: 0,
@@ -255,7 +262,11 @@ impl World {
     ) -> Dot {
         let (dot, replaced) = (self.next_dot(), self.live.remove(&name).unwrap_or_default());
         let count = replaced.iter().map(|version| version.count).max().unwrap_or(0) + 1;
-        let (context, moved) = (Context::default(), moved.map(Box::new));
+        let ended =
+            self.tombstones.remove(&name).into_iter().chain(replaced.iter().map(|version| version.dot));
+        let (context, moved) = (Context::new(ended).unwrap(), moved.map(Box::new));
+        let first = head(&replaced).filter(|_| content.is_some()).map(|head| Box::new(head.file()));
+        self.tombstones.extend(content.is_none().then(|| (name.clone(), dot)));
         let version = Version {
             name,
             dot,
@@ -264,9 +275,9 @@ impl World {
             content,
             created_at,
             moved,
-            by: None,
+            by: self.caller.clone(),
             history: None,
-            first: None,
+            first,
         };
         for old in replaced.into_iter().filter(|old| !old.name.is_system()) {
             let ends = vec![End::of(&old, &version)];
