@@ -1,6 +1,7 @@
 //! What disks have lost: when this node looks for it.
 //!
-//! [`Scrub`] has all chunks hashed again once in an interval, a few at a time.
+//! [`Scrub`] has all chunks hashed again once in an interval, a few at a time. It ends early in the interval, so that
+//! idle disks can spin down for the rest of it.
 //!
 //! [`Search`] says when all files are walked for chunks that were lost with every disk that had them. An owner misses a
 //! chunk that it once had. Where all owners are new, by blank disks or because the old ones were given up, nobody does. So each
@@ -19,6 +20,12 @@ const STEP: usize = 16;
 
 /// The longest time between two steps, and after a failed one.
 const SLOWEST: Duration = Duration::from_secs(60);
+
+/// The pauses between the steps of a pass add up to at most the interval divided by this.
+const PACED_SHARE: u32 = 4;
+
+/// However long a pass took, the next one waits for the interval divided by this.
+const RESTING_SHARE: u32 = 2;
 
 /// The paced pass over all chunks.
 #[derive(Debug, Default)]
@@ -45,7 +52,7 @@ impl Scrub {
     /// So many chunks are held.
     pub fn counted(&mut self, now: Instant, total: u64) {
         let steps = (total / STEP as u64 + 1).min(u64::from(u32::MAX));
-        self.gap = (self.interval / steps as u32).min(SLOWEST);
+        self.gap = (self.interval / PACED_SHARE / steps as u32).min(SLOWEST);
         if self.health.running {
             self.next = self.next.min(now + self.gap);
         }
@@ -74,7 +81,8 @@ impl Scrub {
         }
         self.health.running = false;
         self.hurried = false;
-        self.next = (self.pass_began + self.interval).max(now + Duration::from_secs(1));
+        let rest = (self.interval / RESTING_SHARE).max(Duration::from_secs(1));
+        self.next = (self.pass_began + self.interval).max(now + rest);
         let Health { checked, bad, .. } = self.health;
         Some(match step.untried {
             0 => Event::Scrubbed { checked, bad },
@@ -164,6 +172,33 @@ mod tests {
         assert_eq!(step(3, 2, true), Some(Event::ScrubIncomplete { checked: 17, bad: 0, untried: 2 }));
         assert_eq!(step(16, 0, false), None);
         assert_eq!(step(3, 0, true), Some(Event::Scrubbed { checked: 19, bad: 0 }));
+    }
+
+    #[test]
+    fn the_disks_rest_between_passes_at_any_size() {
+        const DAY: Duration = Duration::from_secs(86_400);
+        // The last store takes longer to read than the interval.
+        for (chunks, step_millis, period_days, rest_days) in
+            [(100, 500, 7, 6), (200_000, 500, 7, 5), (2_000_000, 500, 7, 4), (2_000_000, 6_000, 13, 3)]
+        {
+            let mut scrub = Scrub::new(Instant::ZERO, DAY * 7);
+            scrub.counted(Instant::ZERO, chunks);
+            let mut now = Instant::ZERO;
+            for left in (0..=chunks / STEP as u64).rev() {
+                now = scrub.poll_timeout().expect("a step is due");
+                assert!(scrub.next(now).is_some());
+                now = now + Duration::from_millis(step_millis);
+                scrub.stepped(now, &Scrubbed { checked: 16, finished: left == 0, ..Scrubbed::default() });
+            }
+            scrub.counted(now, chunks);
+            let next = scrub.poll_timeout().expect("another pass is due");
+            let days = |time: Duration| time.as_secs() / DAY.as_secs();
+            assert_eq!(
+                (days(next.since(Instant::ZERO)), days(next.since(now))),
+                (period_days, rest_days),
+                "{chunks}"
+            );
+        }
     }
 
     #[test]
