@@ -89,6 +89,13 @@ groups:
           summary: "{{ $labels.instance }} found chunks with a wrong checksum"
           description: "They are fetched again from other nodes, but the disk may be failing. Check its SMART data."
 
+      - alert: KeplerUnreadableChunks
+        expr: increase(kepler_disk_unreadable_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} could not read chunks from a disk"
+          description: "They are fetched again from other nodes. Check the disk's cable and its SMART data."
+
       - alert: KeplerSlowDisk
         expr: histogram_quantile(0.9, rate(kepler_disk_sync_duration_seconds_bucket[5m])) > 1
         for: 15m

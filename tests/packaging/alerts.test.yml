@@ -92,6 +92,12 @@ tests:
       - {series: 'kepler_disk_quarantined_total{job="kepler", instance="a"}', values: "0x30 1x30"}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertstate="firing", alertname="KeplerCorruptChunks"})', eval_time: 1h, exp_samples: [{value: 1}]}
+  - name: KeplerUnreadableChunks
+    interval: 1m
+    input_series:
+      - {series: 'kepler_disk_unreadable_total{job="kepler", instance="a"}', values: "0x30 1x30"}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertstate="firing", alertname="KeplerUnreadableChunks"})', eval_time: 1h, exp_samples: [{value: 1}]}
   - name: KeplerSlowDisk
     interval: 1m
     input_series:

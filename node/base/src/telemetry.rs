@@ -329,6 +329,8 @@ pub struct DiskMetrics {
     pub free_bytes: Gauge,
     /// Chunks that failed their hash and were set aside.
     pub quarantined: Counter,
+    /// Chunks that the disk failed to read. They stay until they are replaced.
+    pub unreadable: Counter,
 }
 
 impl DiskMetrics {
@@ -338,6 +340,7 @@ impl DiskMetrics {
             bytes: zero(registry, "disk_used_bytes", "Bytes of chunks stored here"),
             free_bytes: zero(registry, "disk_free_bytes", "Bytes free on the disks"),
             quarantined: zero(registry, "disk_quarantined", "Chunks that failed their hash"),
+            unreadable: zero(registry, "disk_unreadable", "Chunks with a read error"),
         }
     }
 

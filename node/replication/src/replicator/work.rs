@@ -188,7 +188,7 @@ impl Worker {
 
     fn report_unreadable(&self, id: ChunkId) {
         warn!(chunk = %id, "cannot read a chunk from disk: keeping it until it is replaced");
-        self.handles.metrics.disk.quarantined.inc();
+        self.handles.metrics.disk.unreadable.inc();
         self.tell(Input::Unreadable(id));
     }
 
