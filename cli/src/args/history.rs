@@ -87,11 +87,11 @@ pub struct History {
     /// The folder [default: everything].
     #[arg(value_parser = prefix::path)]
     pub folder: Option<String>,
-    /// Keep earlier versions for this long, such as 30d or forever; 0 or off keeps none. Older ones are destroyed.
+    /// Keep earlier versions for this long, such as 30d, 6mo or forever; 0 or off keeps none. Older ones are destroyed.
     #[arg(long, value_name = "DURATION", value_parser = keep)]
     pub keep: Option<Duration>,
     /// Keep them for at least this long even if disks are full [default: 2d, or --keep if that is less].
-    #[arg(long, value_name = "DURATION", value_parser = typed::duration, requires = "keep")]
+    #[arg(long, value_name = "DURATION", value_parser = typed::retention, requires = "keep")]
     pub min: Option<Duration>,
     /// Remove the folder's own policy, so that its parent's applies.
     #[arg(long, conflicts_with = "keep")]
@@ -102,10 +102,10 @@ pub struct History {
 }
 
 fn keep(text: &str) -> Result<Duration, typed::InvalidDuration> {
-    match text {
+    match typed::value(text).to_lowercase().as_str() {
         "off" => Ok(Duration::ZERO),
         "forever" => Ok(DAY * u32::from(MAX_HISTORY_DAYS)),
-        _ => typed::duration(text),
+        _ => typed::retention(text),
     }
 }
 

@@ -48,7 +48,8 @@ pub async fn client_at(client: &Client, output: &Output, folder: &str, at: Optio
 
 /// Asks a node what `at` means in `folder`, and warns of subfolders whose history does not reach back that far.
 async fn resolve(client: &Client, output: &Output, folder: &str, at: &str) -> Result<AsOf> {
-    let query = [("folder", folder_parameter(folder)?), ("as_of", in_local_zone(output, at))];
+    let query =
+        [("folder", folder_parameter(folder)?), ("as_of", in_local_zone(client, output, folder, at).await?)];
     let FolderHistory { as_of, incomplete, .. } =
         client.fetch(client.request(Method::GET, "/v1/history").query(&query)).await?;
     for folder in incomplete {
@@ -59,8 +60,8 @@ async fn resolve(client: &Client, output: &Output, folder: &str, at: &str) -> Re
     Ok(as_of.ok_or_else(|| Failure::Untrusted("its answer has no as_of".to_owned()))?)
 }
 
-/// `at` as it must be sent to a node, which takes a time without an offset for UTC.
-fn in_local_zone(output: &Output, at: &str) -> String {
+/// `at` as it must be sent to a node for the file or folder `path`. A node takes a time without an offset for UTC.
+async fn in_local_zone(client: &Client, output: &Output, path: &str, at: &str) -> Result<String> {
     let zone = TimeZone::try_system().unwrap_or_else(|_| {
         if let Ok(name) = std::env::var("TZ") {
             output.note(&format!("warning: TZ={name} is not a known time zone, so local time is UTC"));
@@ -68,10 +69,13 @@ fn in_local_zone(output: &Output, at: &str) -> String {
         TimeZone::UTC
     });
     let now = SystemTime::now();
-    match typed::time_in(at, now, &zone) {
-        Ok(local) if typed::time(at, now) != Ok(local) => UnixMillis::from(local).to_string(),
+    let local = typed::time_in(at, now, &zone).ok().filter(|local| typed::time(at, now) != Ok(*local));
+    Ok(match local {
+        Some(local) if typed::is_reserved_time(at) || !snapshot::exists(client, path, at).await? => {
+            UnixMillis::from(local).to_string()
+        }
         _ => at.to_owned(),
-    }
+    })
 }
 
 /// Like [`explain_folder`], and also for a folder that is only in the trash.

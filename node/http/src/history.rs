@@ -1,6 +1,6 @@
 //! Handlers for history: versions, the trash, restores, policies, snapshots and purges.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use kepler_api as api;
 use kepler_api::{NewPolicy, NewSnapshot, PurgeRequest, PurgeScope, RestoreRequest};
@@ -153,7 +153,7 @@ fn label(text: &str) -> Result<Label, Failure> {
 /// The label of a new snapshot. One that reads as a time could never be given as `as_of`.
 fn new_label(text: &str) -> Result<Label, Failure> {
     let label = label(text)?;
-    if typed::time(text, SystemTime::UNIX_EPOCH).is_ok() {
+    if typed::is_reserved_time(text) {
         return Err(Failure::bad_parameter(format!(
             "{text:?} reads as a time, and cannot be a snapshot's name: use one like \"snap-{text}\""
         )));

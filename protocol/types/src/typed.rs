@@ -9,7 +9,7 @@ mod time;
 use std::path::{Path, PathBuf};
 
 pub use self::folders::folders;
-pub use self::time::{InvalidDuration, InvalidTime, duration, time, time_in};
+pub use self::time::{InvalidDuration, InvalidTime, duration, is_reserved_time, retention, time, time_in};
 
 /// Pairs of quotes, including those that word processors substitute.
 const QUOTES: [(char, char); 4] =

@@ -46,7 +46,10 @@ pub async fn run(client: &Client, output: &Output, flags: Restore) -> Result<()>
         return Err(Failure::Usage(format!("{name:?} is a folder: add -r to restore its contents")).into());
     }
     let file = parse(&name)?;
-    (request.name, request.as_of) = (file.to_string(), at.map(|at| in_local_zone(output, &at)));
+    request.name = file.to_string();
+    if let Some(at) = at {
+        request.as_of = Some(in_local_zone(client, output, file.as_str(), &at).await?);
+    }
     if let Some(to) = to {
         request.to = Some(match to.ends_with('/') || is_folder(client, &parse(&to)?).await? {
             true => parse(&format!("{}{}", in_folder(&to), last_segment(&name)))?,

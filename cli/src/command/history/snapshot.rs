@@ -44,6 +44,13 @@ pub async fn run(client: &Client, output: &Output, command: Snapshot) -> Result<
     }
 }
 
+/// Whether a snapshot with this name covers the file or folder `path`.
+pub(super) async fn exists(client: &Client, path: &str, name: &str) -> Result<bool> {
+    let all: Snapshots = client.fetch(client.request(Method::GET, PATH)).await?;
+    let path = format!("{}/", path.trim_matches('/'));
+    Ok(all.snapshots.iter().any(|it| it.name == name && path.starts_with(it.folder.trim_start_matches('/'))))
+}
+
 fn list(all: &Snapshots) -> String {
     let mut text = match &*all.snapshots {
         [] => "no snapshots: take one with `kepler snapshot create FOLDER`".to_owned(),

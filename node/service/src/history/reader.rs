@@ -42,15 +42,14 @@ pub enum HistoryError {
     #[error("this cluster keeps no history: an admin can turn it on with `kepler history --keep 7d`")]
     Off,
     /// The text names no point in history.
-    #[error(
-        "{text:?} is neither a snapshot of {folder} (see `kepler snapshot list`) nor a time: {}",
-        typed::InvalidTime
-    )]
+    #[error("{text:?} is neither a snapshot of {folder} (see `kepler snapshot list`) nor a time: {cause}")]
     NoSuchPoint {
         /// The beginning of the text.
         text: String,
         /// The folder whose snapshots were searched.
         folder: Folder,
+        /// Why it is no time.
+        cause: typed::InvalidTime,
     },
     /// The time has not come yet.
     #[error("{time} is in the future: it is {now} now")]
@@ -134,17 +133,27 @@ impl HistoryReader {
         self.past.is_on().await
     }
 
-    /// What `text` means for the names that begin with `prefix`: a time, or else the nearest snapshot of that name.
+    /// What `text` means for the names that begin with `prefix`: the nearest snapshot of that name, or a time.
     pub async fn resolve(&self, prefix: &str, text: &str) -> Result<Moment, HistoryError> {
         if !self.is_on().await? {
             return Err(HistoryError::Off);
         }
         let folder = prefix[..prefix.rfind('/').map_or(0, |at| at + 1)].parse().unwrap_or(Folder::ROOT);
         let now = wall_clock();
-        let Ok(time) = typed::time(text, now.into()).map(UnixMillis::from) else {
-            let snapshot = self.snapshot(&folder, text).await?;
-            return snapshot
-                .ok_or_else(|| HistoryError::NoSuchPoint { text: text.chars().take(100).collect(), folder });
+        if !typed::is_reserved_time(text)
+            && let Some(snapshot) = self.snapshot(&folder, text).await?
+        {
+            return Ok(snapshot);
+        }
+        let time = match typed::time(text, now.into()) {
+            Ok(time) => UnixMillis::from(time),
+            Err(cause) => {
+                return Err(HistoryError::NoSuchPoint {
+                    text: text.chars().take(100).collect(),
+                    folder,
+                    cause,
+                });
+            }
         };
         if Duration::from_millis(time.0.saturating_sub(now.0)) > CLOCK_SKEW {
             return Err(HistoryError::Future { time, now });
