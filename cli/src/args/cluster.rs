@@ -70,7 +70,7 @@ pub enum Cluster {
     /// After `forget --lost`, or when a database is older than its chunks, such chunks may be all that is left
     /// of lost files. They are kept until you release them, and `kepler health` shows their size. Garbage
     /// collection then deletes them for good. The command asks if it runs in a terminal, and is refused until
-    /// all members are up and have counted their chunks.
+    /// all members and their disks are up and have counted their chunks.
     #[command(after_help = "Examples:
   kepler cluster release --dry-run
   kepler cluster release")]

@@ -75,7 +75,8 @@ pub async fn release(client: &Client, output: &Output, dry_run: bool, force: boo
             ))
             .await?;
         }
-        release = client.parse(client.send(client.request(Method::POST, PATH)).await?).await?;
+        let request = client.request(Method::POST, PATH).query(&[("plan", &release.plan)]);
+        release = client.parse(client.send(request).await?).await?;
     }
     output.print(&release, |release| {
         let amount = format!("{} in {}", size(release.bytes), count(release.chunks, "chunk"));

@@ -175,11 +175,14 @@ pub(crate) async fn forget(call: Call) -> Result<Response, Failure> {
 
 /// `GET` and `POST /v1/cluster/release`
 pub(crate) async fn release(call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    match call.method == Method::POST {
-        true => json(&call.services.release().await?),
-        false => json(&call.services.plan_release().await?),
+    if call.method != Method::POST {
+        call.query(&[])?;
+        return json(&call.services.plan_release().await?);
     }
+    let plan = call.query(&["plan"])?.get("plan").map(str::to_owned);
+    let missing =
+        || Failure::bad_parameter("the parameter plan is missing: take it from the answer to GET".to_owned());
+    json(&call.services.release(&plan.ok_or_else(missing)?).await?)
 }
 
 /// `GET` and `PUT /v1/cluster/redundancy`

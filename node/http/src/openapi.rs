@@ -46,6 +46,7 @@ const PARAMETERS: &[(&str, &str)] = &[
     ("limit", "names per page, 1 to 1000"),
     ("lost", "1: accept the loss of data that only these members held"),
     ("name", "the snapshot's name"),
+    ("plan", "`plan` from the answer to GET; required"),
     ("prefix", "list only names with this prefix"),
     ("q", "the words to search for"),
     ("secs", "seconds of history, 1 to 3600"),
@@ -316,7 +317,7 @@ fn operations(s: &mut SchemaGenerator) -> Vec<Operation> {
         Operation(Route::Leave, "post", "", &["cancel", "fewer_copies"], Nothing, of::<api::Accepted>(s)),
         Operation(Route::Forget, "post", "", &["lost"], Nothing, of::<api::Accepted>(s)),
         Operation(Route::Release, "get", "", &[], Nothing, of::<api::Release>(s)),
-        Operation(Route::Release, "post", "", &[], Nothing, of::<api::Release>(s)),
+        Operation(Route::Release, "post", "", &["plan"], Nothing, of::<api::Release>(s)),
         Operation(Route::Redundancy, "get", "", &["to"], Nothing, of::<api::RedundancyStatus>(s)),
         Operation(
             Route::Redundancy,

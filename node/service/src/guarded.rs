@@ -651,9 +651,9 @@ impl Guarded {
     }
 
     /// Lets garbage collection delete the chunks that were kept because files may have been lost with a database.
-    pub async fn release(&self) -> Result<api::Release, OperatorError> {
+    pub async fn release(&self, plan: &str) -> Result<api::Release, OperatorError> {
         self.check_operator().await?;
-        self.services.cluster.release().await
+        self.services.cluster.release(plan).await
     }
 
     /// The cluster's redundancy; for an operator also what a change `to` another would do.

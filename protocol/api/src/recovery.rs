@@ -35,6 +35,8 @@ pub struct Release {
     pub chunks: u64,
     /// Their bytes.
     pub bytes: u64,
+    /// Identifies these chunks. `POST` takes it as its parameter `plan`, and is refused if they have changed.
+    pub plan: String,
     /// Whether this request has released them.
     pub released: bool,
     /// Why a release would be refused now. The figures may then be too low.

@@ -12,8 +12,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use kepler_api::{NodeHealth, Release};
+use kepler_api::{DiskState, DiskStatus, NodeHealth, Release};
 use kepler_catalog::roster::Roster;
+use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::identity::DatabaseId;
 use kepler_types::node_id::NodeId;
 use kepler_types::version::Dot;
@@ -69,25 +70,55 @@ impl Evidence {
 /// What a release would give up, by the reports of all members.
 pub fn plan(nodes: &[NodeHealth]) -> Release {
     let reports = || nodes.iter().filter_map(|node| node.unclaimed.as_ref());
+    let chunks = reports().map(|report| report.chunks).fold(0, u64::saturating_add);
+    let bytes = reports().map(|report| report.bytes).fold(0, u64::saturating_add);
+    // A hold that is still open takes further chunks, so the figures are a part of what the operator confirms.
+    let holds: Vec<String> = holds(nodes).iter().map(Dot::to_string).collect();
+    let digest = ChunkId::of(Codec::Raw, format!("{chunks} {bytes} {}", holds.join(" ")).as_bytes());
     Release {
-        chunks: reports().map(|report| report.chunks).fold(0, u64::saturating_add),
-        bytes: reports().map(|report| report.bytes).fold(0, u64::saturating_add),
+        chunks,
+        bytes,
+        plan: format!("{:016x}", digest.key()),
         released: false,
         refusal: nodes.iter().find_map(obstacle).filter(|_| reports().next().is_some()),
     }
 }
 
-/// The holds that a release ends.
-pub fn holds(nodes: &[NodeHealth]) -> BTreeSet<Dot> {
+/// The holds to end for an operator who has confirmed the [`Release::plan`] `confirmed`. Without chunks there is none: an
+/// open hold goes on waiting for chunks that turn up.
+///
+/// # Errors
+/// Why nothing can be released.
+pub fn release(nodes: &[NodeHealth], confirmed: &str) -> Result<BTreeSet<Dot>, String> {
+    let plan = plan(nodes);
+    match plan.refusal {
+        Some(why) => Err(format!("nothing can be released while {why}")),
+        None if plan.chunks == 0 => Ok(BTreeSet::new()),
+        None if plan.plan == confirmed => Ok(holds(nodes)),
+        None => {
+            Err("nothing was released, because the chunks that wait have changed since they were shown: \
+                     run `kepler cluster release` again"
+                .to_owned())
+        }
+    }
+}
+
+fn holds(nodes: &[NodeHealth]) -> BTreeSet<Dot> {
     nodes.iter().flat_map(|node| &node.unclaimed).flat_map(|report| &report.holds).copied().collect()
 }
 
 /// Why a member's part of the figures is unknown. A member that is away or behind may also know the missing files.
 fn obstacle(node: &NodeHealth) -> Option<String> {
+    let is_away = |disk: &DiskStatus| {
+        disk.id.is_some()
+            && matches!(disk.state, DiskState::Missing | DiskState::Failed | DiskState::Unlisted)
+    };
     let why = if !node.answered {
         "does not answer"
     } else if node.standing.as_ref().is_some_and(|standing| standing.waiting_for.is_some()) {
         "is not ready"
+    } else if node.disks.iter().any(is_away) {
+        "has a disk that cannot be read"
     } else if node.unclaimed.as_ref().is_some_and(|report| report.counting) {
         "has not counted its chunks yet, which starts once all members have been up for INVENTORY_INTERVAL_SECS"
     } else {
@@ -98,6 +129,8 @@ fn obstacle(node: &NodeHealth) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use kepler_api::{DiskId, Unclaimed};
+    use kepler_catalog::hold;
     use kepler_catalog::roster::{Constants, Entry, LOST_STEP};
     use kepler_types::identity::ClusterId;
 
@@ -118,6 +151,26 @@ mod tests {
         let members = members.iter().map(|id| (id.parse().unwrap(), entry.clone())).collect();
         let roster = Roster { number: losses * LOST_STEP + 7, constants, members, redundancy: None };
         evidence.judge(&roster, &"a".parse().unwrap(), is_ready)
+    }
+
+    #[test]
+    fn a_release_ends_only_what_the_operator_has_seen() {
+        let holding = |chunks, holds: &[u64]| {
+            let holds = holds.iter().copied().map(hold::new).collect();
+            let unclaimed = Some(Unclaimed { chunks, bytes: chunks * 5, counting: false, holds });
+            [NodeHealth { unclaimed, ..NodeHealth::idle("a".parse().unwrap()) }]
+        };
+        let seen = plan(&holding(3, &[1])).plan;
+        assert_eq!(release(&holding(3, &[1]), &seen), Ok([hold::new(1)].into()));
+        for changed in [holding(4, &[1]), holding(3, &[2]), holding(3, &[1, 2])] {
+            assert!(release(&changed, &seen).unwrap_err().contains("have changed"));
+        }
+        let empty = holding(0, &[1]);
+        assert_eq!(release(&empty, &plan(&empty).plan), Ok(BTreeSet::new()));
+        let mut unplugged = holding(3, &[1]);
+        unplugged[0].disks =
+            vec![DiskStatus { id: Some(DiskId(7)), state: DiskState::Missing, ..DiskStatus::default() }];
+        assert!(release(&unplugged, &seen).unwrap_err().ends_with("a has a disk that cannot be read"));
     }
 
     #[test]

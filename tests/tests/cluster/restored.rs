@@ -113,7 +113,7 @@ async fn chunks_that_are_newer_than_the_last_database_stay_until_they_are_releas
     delete(&cluster.nodes[1], "old").await?;
     until_collected(&cluster, &old).await?;
     let plan = release(&cluster.nodes[1], "--dry-run").await?;
-    ensure!(plan == Release { chunks: 3, bytes: 3 * MIB as u64, released: false, refusal: None }, "{plan:?}");
+    ensure!((plan.chunks, plan.bytes, plan.released) == (3, 3 * MIB as u64, false), "{plan:?}");
     ensure!(cluster.copies().get(&photo) == Some(&3), "{:?}", cluster.copies());
 
     let released = release(&cluster.nodes[1], "--force").await?;
@@ -126,6 +126,37 @@ async fn chunks_that_are_newer_than_the_last_database_stay_until_they_are_releas
     delete(&cluster.nodes[0], "deleted").await?;
     cluster.nodes[2].start()?;
     until_collected(&cluster, &deleted).await
+}
+
+#[tokio::test]
+async fn shards_that_no_file_names_stay_until_their_plan_is_released() -> Result<()> {
+    let mut cluster = start(3).await?;
+    let coded = kepler(&cluster.nodes[0], &["cluster", "redundancy", "2+1", "--wait"]).await?;
+    ensure!(coded.status.success(), "{coded:?}");
+    let old = put(&cluster.nodes[0], "old", 1).await?;
+    let copy = snapshot(&cluster.nodes[0])?;
+    let photo = put(&cluster.nodes[0], "photo", 2).await?;
+    for (node, copy) in cluster.nodes.iter_mut().zip([Some(copy.as_path()), None, None]) {
+        replace_database(node, copy)?;
+    }
+    cluster.nodes.iter_mut().try_for_each(Node::start)?;
+    forget_b_and_c(&cluster).await?;
+    until_all_say(&cluster, "1.5 MiB in 3 ", "kepler cluster release").await?;
+    let shards = |cid: &str| cluster.copies().keys().filter(|name| name.starts_with(cid)).count();
+
+    for (query, status) in [("", 400), ("?plan=0000000000000000", 409)] {
+        let url = format!("{}/v1/cluster/release{query}", cluster.nodes[0].url());
+        ensure!(cluster.nodes[0].client().post(url).send().await?.status() == status, "{query}");
+    }
+    delete(&cluster.nodes[1], "old").await?;
+    eventually("garbage collection has run", PATIENCE, async || shards(&old) == 0).await?;
+    ensure!(shards(&photo) == 3, "{:?}", cluster.copies());
+
+    ensure!(release(&cluster.nodes[1], "--force").await?.released);
+    eventually("the shards are collected", PATIENCE, async || shards(&photo) == 0).await?;
+    let again = release(&cluster.nodes[1], "--force").await?;
+    ensure!((again.chunks, again.released) == (0, false), "{again:?}");
+    Ok(())
 }
 
 #[tokio::test]

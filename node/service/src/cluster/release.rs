@@ -14,18 +14,16 @@ impl Cluster {
         unclaimed::plan(&self.health_now().await.nodes)
     }
 
-    /// Ends the holds of all members, so that garbage collection deletes their chunks.
-    pub(crate) async fn release(&self) -> Result<api::Release, OperatorError> {
+    /// Ends the holds of the plan that the operator has `confirmed`, so that garbage collection deletes their chunks.
+    pub(crate) async fn release(&self, confirmed: &str) -> Result<api::Release, OperatorError> {
         let nodes = self.health_now().await.nodes;
         let plan = unclaimed::plan(&nodes);
-        if let Some(why) = &plan.refusal {
-            return Err(OperatorError::Conflict(format!("nothing can be released while {why}")));
+        let holds = Vec::from_iter(unclaimed::release(&nodes, confirmed).map_err(OperatorError::Conflict)?);
+        if holds.is_empty() {
+            return Ok(plan);
         }
-        let holds = Vec::from_iter(unclaimed::holds(&nodes));
-        if !holds.is_empty() {
-            self.catalog.operate(Operator::Release(holds)).await.map_err(not_followed)?;
-            info!(chunks = plan.chunks, bytes = plan.bytes, "released the chunks that no file names");
-        }
+        self.catalog.operate(Operator::Release(holds)).await.map_err(not_followed)?;
+        info!(chunks = plan.chunks, bytes = plan.bytes, "released the chunks that no file names");
         Ok(api::Release { released: true, ..plan })
     }
 }

@@ -205,6 +205,6 @@ async fn only_an_admin_changes_the_redundancy_or_releases_chunks() {
     assert!(matches!(user.recode(copies).await, Err(OperatorError::Denied(_))));
     assert!(node.root.recode(copies).await.is_ok());
     assert!(matches!(user.plan_release().await, Err(OperatorError::Denied(_))));
-    assert!(matches!(user.release().await, Err(OperatorError::Denied(_))));
-    assert!(node.root.release().await.is_ok());
+    assert!(matches!(user.release("").await, Err(OperatorError::Denied(_))));
+    assert!(node.root.release("").await.is_ok());
 }
