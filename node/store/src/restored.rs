@@ -34,8 +34,8 @@ const IN_USE_AT: &str = "in_use_at";
 /// The latest periods in which the database was not in use, by the wall clock.
 const GAPS: &str = "gaps";
 
-/// The most periods that are remembered.
-const MAX_GAPS: usize = 16;
+/// The most periods that are remembered. Beyond that two are merged, which errs towards keeping chunks.
+pub(crate) const MAX_GAPS: usize = 16;
 
 /// How long after the last use of the database a chunk file may still have been written.
 const LATE_WRITES: Duration = Duration::from_secs(10);
@@ -74,7 +74,9 @@ pub(crate) fn examine(db: &Connection, noted: Noted, unnoted: Duration) -> Resul
     if let Some(stopped) = stopped.filter(|stopped| *stopped < now) {
         let mut gaps = gaps(db)?;
         gaps.insert(0, (stopped, now));
-        gaps.truncate(MAX_GAPS);
+        if gaps.len() > MAX_GAPS {
+            merge_closest(&mut gaps);
+        }
         set_meta(db, GAPS, encode(&gaps))?;
     }
     note_use(db)?;
@@ -92,6 +94,14 @@ pub(crate) fn examine(db: &Connection, noted: Noted, unnoted: Duration) -> Resul
         set_meta(db, RESTORED, meta::<Vec<u8>>(db, REFERENCES_OF)?.unwrap_or_default())?;
     }
     Ok(is_older)
+}
+
+/// Merges the two successive periods with the least time in use between them. The latest period is the first.
+fn merge_closest(gaps: &mut Vec<(i64, i64)>) {
+    if let Some(at) = (1..gaps.len()).min_by_key(|at| gaps[at - 1].0.saturating_sub(gaps[*at].1)) {
+        let (earlier, later) = (gaps.remove(at), gaps[at - 1]);
+        gaps[at - 1] = (earlier.0.min(later.0), earlier.1.max(later.1));
+    }
 }
 
 /// The evidence of an old database that has not been acted on.

@@ -3,12 +3,16 @@
 use std::fs::{self, File};
 use std::time::{Duration, SystemTime};
 
+use kepler_api::MAX_HOLDS;
 use kepler_base::clock::wall_millis;
+use kepler_base::entry::Entry;
+use kepler_catalog::hold;
 use kepler_chunks::replicator::rules::GcGrace;
 
 use super::deleting::CALM;
 use super::*;
 use crate::columns::set_meta;
+use crate::restored::{MAX_GAPS, Noted, examine, gaps};
 
 #[tokio::test]
 async fn an_old_copy_of_the_database_is_noticed_until_that_is_acted_on() {
@@ -101,4 +105,44 @@ async fn the_inventory_does_not_look_at_a_disk_that_rests() {
     put_on_disk().await;
     assert!(looks(20).await);
     assert!(!looks(30).await);
+}
+
+#[tokio::test]
+async fn a_report_names_a_limited_number_of_holds_and_the_others_after_their_release() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path());
+    let holds: Vec<Dot> = (0..MAX_HOLDS as u64 + 5).map(hold::new).collect();
+    let entry = |hold: &Dot| Entry { chunk: chunk(&hold.to_string()), dots: vec![*hold], recovered: false };
+    assert!(store.chunks().put_all(holds.iter().map(entry).collect()).await.iter().all(Result::is_ok));
+    let own = store.unclaimed().open_hold().await.unwrap();
+    let first = store.unclaimed().report().await.unwrap().unwrap();
+    assert_eq!((first.chunks, first.holds.len(), first.holds[0]), (holds.len() as u64, MAX_HOLDS, own));
+    let release = move |db: &Connection| {
+        first.holds.iter().try_for_each(|hold| {
+            let mut seen = catalog::seen_of(db, &hold.origin)?.unwrap_or_default();
+            seen.insert(hold.sequence);
+            catalog::put_seen(db, &hold.origin, &seen)
+        })
+    };
+    store.database().execute(release).await.unwrap();
+    store.holdings().unnamed(None).await.unwrap();
+    let rest = store.unclaimed().report().await.unwrap().unwrap();
+    assert_eq!((rest.chunks, rest.holds.len()), (6, 6));
+}
+
+#[tokio::test]
+async fn periods_out_of_use_are_merged_instead_of_forgotten() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path());
+    let now = wall_millis();
+    let start_often = move |db: &Connection| {
+        for hours in (1..=MAX_GAPS as i64 + 4).rev() {
+            set_meta(db, "in_use_at", now - hours * 3_600_000)?;
+            examine(db, Noted { epoch: 0, mark: None }, Duration::ZERO)?;
+        }
+        gaps(db)
+    };
+    let gaps = store.database().execute(start_often).await.unwrap();
+    let in_the_first = now - (MAX_GAPS as i64 + 4) * 3_600_000 + 60_000;
+    assert!(gaps.len() == MAX_GAPS && gaps.iter().any(|(from, to)| (*from..*to).contains(&in_the_first)));
 }

@@ -130,3 +130,34 @@ async fn a_database_from_the_past_doubts_its_references() {
     store.references().doubt_if_other(DatabaseId([2; 16])).await.unwrap();
     assert!(recovered().await, "it was found to be behind");
 }
+
+#[tokio::test]
+async fn a_recheck_reaches_more_failed_pieces_than_fit_into_one_step() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path());
+    keep(&store, vec![survivor("a", 1, 1, true)]).await;
+    let chunks: Vec<Chunk> = (0..150).map(|number| chunk(&format!("piece {number}"))).collect();
+    let entry = |chunk: &Chunk| kepler_base::entry::Entry {
+        chunk: chunk.clone(),
+        dots: vec![dot(1)],
+        recovered: false,
+    };
+    assert!(store.chunks().put_all(chunks.iter().map(entry).collect()).await.iter().all(Result::is_ok));
+    // Half of them are marked as unreadable, and half are in the quarantine.
+    let quarantined: Vec<ChunkId> = chunks[..75].iter().map(Chunk::id).collect();
+    for chunk in &chunks[..75] {
+        std::fs::write(dir.path().join(format!("data/quarantine/{}.0", chunk.id())), chunk.bytes()).unwrap();
+    }
+    let fail = move |db: &Connection| {
+        quarantined.iter().try_for_each(|id| crate::chunks::forget_lost(db, id))?;
+        Ok(db.execute("UPDATE chunks SET verified_at = 0", [])?)
+    };
+    store.database().execute(fail).await.unwrap();
+    let (mut steps, mut after) = (Vec::new(), None);
+    while steps.is_empty() || after.is_some() {
+        let step = store.scrubber().recheck(after).await.unwrap();
+        steps.push(step.recovered.len());
+        after = step.next;
+    }
+    assert_eq!(steps, [64, 64, 22]);
+}
