@@ -36,11 +36,11 @@ pub enum Disk {
         #[arg(long)]
         force: bool,
     },
-    /// Take over the chunk disk of a lost member, with its chunks.
+    /// Take over a chunk disk or the data directory of a lost member, with its chunks.
     ///
-    /// Mount it at a folder of CHUNK_DIRS, writable by the node's user. Nothing on it is deleted: chunks that the node
-    /// does not need move to the folder adopted/ on that disk. Delete that folder once `kepler verify --all` finds no
-    /// problems.
+    /// Mount it at a folder of CHUNK_DIRS, writable by the node's user. Nothing on it is deleted: the old database, and
+    /// chunks that the node does not need, move to the folder adopted/ on that disk. `kepler health` says when you can
+    /// delete that folder. The lost member can no longer start from an adopted data directory.
     #[command(after_help = "Example:
   kepler disk adopt /mnt/disk2")]
     Adopt {

@@ -30,8 +30,8 @@ pub async fn run(client: &Client, output: &Output, command: Disk) -> Result<()> 
         Disk::Adopt { disk } => {
             let disks = change(client, DiskAction::Adopt, &disk, false).await?;
             output.note(&format!(
-                "the node is indexing the chunks. It moves those that it does not need to {}/adopted: delete that folder \
-                 once `kepler verify --all` finds no problems",
+                "the node is indexing the chunks. It moves those that it does not need to {}/adopted: \
+                 `kepler health` shows the progress, and says when you can delete that folder",
                 disk.trim_end_matches('/')
             ));
             disks

@@ -44,6 +44,7 @@ pub(crate) use self::packs::{FIRST, IN_DATABASE, Packs, forget_bytes, read_packe
 use crate::capacity::Arriving;
 use crate::columns::{one, unsigned_at};
 use crate::database::Database;
+use crate::disks::adopt::keep_inherited;
 use crate::disks::set::{Claim, Disk, DiskSet};
 use crate::error::{DatabaseError, DiskError, OpenError, ReadError, Stalled, WriteError};
 use crate::layout::{Layout, sync_folder};
@@ -374,9 +375,14 @@ impl Blobs {
 impl Blobs {
     /// Unlinks chunk files durably. The bytes of small chunks go with [`forget_bytes`].
     pub fn unlink(&self, files: &[(ChunkId, DiskId)]) -> io::Result<()> {
-        let unlinked = by_disk(files.iter().copied())
-            .into_iter()
-            .try_for_each(|(disk, ids)| self.remove_from(disk, |layout| files::unlink(layout, &ids)));
+        let unlinked = by_disk(files.iter().copied()).into_iter().try_for_each(|(disk, ids)| {
+            self.remove_from(disk, |layout| {
+                let kept = keep_inherited(layout, &ids)?;
+                self.disks
+                    .update(disk, |state| state.adoption.iter_mut().for_each(|folder| folder.bytes += kept));
+                files::unlink(layout, &ids)
+            })
+        });
         files.iter().for_each(|(id, _)| self.open_files.forget(id));
         unlinked
     }

@@ -2,7 +2,8 @@
 //!
 //! When each disk got its copy, and of what, is recorded in the database: deciding that nothing is due touches no chunk disk.
 //! An earlier copy is deleted only after a durable new one has every write that it had. So the copy of a lost database
-//! outlasts the fresh or restored one that took its place, and the copies of other nodes are never deleted.
+//! outlasts the fresh or restored one that took its place, and the copies of other nodes are never deleted. Of the others,
+//! [`kepler_chunks::disks::copies`] decides which stay.
 
 mod snapshot;
 
@@ -18,47 +19,60 @@ use bytesize::ByteSize;
 use kepler_api::DiskId;
 use kepler_base::clock::wall_millis;
 use kepler_catalog::seen::Seen;
+use kepler_chunks::disks::copies::{Superseded, retained};
 use kepler_types::time::UnixMillis;
 use rusqlite::Connection;
 use tracing::{info, warn};
 
 use self::snapshot::Snapshot;
 use crate::catalog;
-use crate::columns::{all, dot_at, encode, meta, saturate, set_meta};
+use crate::columns::{all, dot_at, encode, meta, saturate, set_meta, unsigned_at};
 use crate::disks::Disks;
-use crate::disks::set::Disk;
+use crate::disks::set::{Disk, Failure};
 use crate::error::DatabaseError;
 use crate::layout::{Layout, sync_folder};
 use crate::offline::{OfflineDatabase, database_copies};
 use crate::room::volume;
 use crate::threads::blocking;
 
+/// How soon a copy that failed is tried again, unless copies are made more often.
+const RETRY_AFTER: Duration = Duration::from_secs(3_000);
+
 impl Disks {
-    /// Renews each copy that is outdated and was last attempted at least `every` ago. A failure is logged, and leaves the
-    /// earlier copy.
+    /// Renews each copy that is outdated and at least `every` old. A failure shows in the disk's status, and leaves the
+    /// earlier copies.
     ///
     /// # Errors
     /// The node's own database failed.
     pub async fn renew_database_copies(&self, every: Duration) -> Result<(), DatabaseError> {
         for disk in self.blobs.disks().others().into_iter().filter(|disk| disk.state().takes_chunks()) {
-            let id = disk.id;
-            let Some(state) = self.db.query(move |db| due(db, id, every)).await? else { continue };
-            let (this, root) = (self.clone(), disk.state().layout.root);
-            let written = blocking(move || this.write_copy(&disk)).await;
-            match &written {
-                Ok(path) => info!(path = %path.display(), "copied the database to a chunk disk"),
-                Err(error) => {
-                    warn!(path = %root.display(), "could not copy the database to a chunk disk: {error:#}")
-                }
+            let (id, before) = (disk.id, disk.state());
+            if before.copy_failure.is_some_and(|failure| self.blobs.disks().now() < failure.retry_at) {
+                continue;
             }
-            let record = move |db: &Connection| -> Result<(), DatabaseError> {
-                set_meta(db, &attempt_key(id), wall_millis())?;
-                if written.is_ok() {
-                    set_meta(db, &state_key(id), state)?;
-                }
-                Ok(())
+            let Some(state) = self.db.query(move |db| due(db, id, every)).await? else {
+                disk.update(|state| state.copy_failure = None);
+                continue;
             };
-            self.db.execute(record).await?;
+            let (this, target) = (self.clone(), disk.clone());
+            let failure = match blocking(move || this.write_copy(&target)).await {
+                Ok(path) => {
+                    info!(path = %path.display(), "copied the database to a chunk disk");
+                    let record = move |db: &Connection| -> Result<(), DatabaseError> {
+                        set_meta(db, &time_key(id), wall_millis())?;
+                        Ok(set_meta(db, &state_key(id), state)?)
+                    };
+                    self.db.execute(record).await?;
+                    None
+                }
+                Err(error) => {
+                    let path = before.layout.root.display();
+                    warn!(%path, "could not copy the database to a chunk disk: {error:#}");
+                    let retry_at = self.blobs.disks().now() + every.min(RETRY_AFTER);
+                    Some(Failure { cause: format!("{error:#}"), retry_at })
+                }
+            };
+            disk.update(|state| state.copy_failure = failure);
         }
         Ok(())
     }
@@ -82,14 +96,17 @@ impl Disks {
             ensure!(volume(&layout.root)?.room(reserve) > 0, "the disk has reached MIN_FREE_MB");
             Ok(turn)
         };
-        let snapshot = Snapshot::take(self.blobs.layout(), layout, &step)?;
+        let snapshot = Snapshot::take(self.blobs.layout(), &self.chunks, layout, &step)?;
         let node: String = meta(snapshot.connection(), "node")?.context("the database names no node")?;
         let writes = known_writes(snapshot.connection())?;
-        let mut superseded = Vec::new();
+        let (mut paths, mut superseded) = (Vec::new(), Vec::new());
         for path in database_copies(layout)? {
             match take_over(&path, &node, &writes, &snapshot) {
-                Ok(true) => superseded.push(path),
-                Ok(false) => {
+                Ok(Some(copy)) => {
+                    paths.push(path);
+                    superseded.push(copy);
+                }
+                Ok(None) => {
                     info!(path = %path.display(), "keeping a database copy that may know other files")
                 }
                 Err(error) => {
@@ -99,17 +116,18 @@ impl Disks {
         }
         drop(step()?);
         let path = free_name(layout, &node)?;
+        let retained = retained(&superseded, names(snapshot.connection())?);
         snapshot.finish(&path)?;
-        for old in superseded {
-            fs::remove_file(&old).with_context(|| format!("remove {}", old.display()))?;
+        for (_, old) in paths.iter().enumerate().filter(|(at, _)| !retained.contains(at)) {
+            fs::remove_file(old).with_context(|| format!("remove {}", old.display()))?;
         }
         sync_folder(&layout.database_copies())?;
         Ok(path)
     }
 }
 
-fn attempt_key(disk: DiskId) -> String {
-    format!("copy_attempted_{disk}")
+fn time_key(disk: DiskId) -> String {
+    format!("copied_at_{disk}")
 }
 
 fn state_key(disk: DiskId) -> String {
@@ -119,7 +137,7 @@ fn state_key(disk: DiskId) -> String {
 /// A digest of the database's names and chunks, if a disk needs a new copy. The counters that change on an idle node are
 /// left out.
 fn due(db: &Connection, disk: DiskId, every: Duration) -> Result<Option<Vec<u8>>, DatabaseError> {
-    let age = meta::<i64>(db, &attempt_key(disk))?.map(|at| wall_millis().saturating_sub(at));
+    let age = meta::<i64>(db, &time_key(disk))?.map(|at| wall_millis().saturating_sub(at));
     // A negative age means that the clock was set back.
     if age.is_some_and(|age| (0..saturate(every.as_millis())).contains(&age)) {
         return Ok(None);
@@ -144,15 +162,24 @@ fn known_writes(db: &Connection) -> Result<Seen, DatabaseError> {
     Ok(writes)
 }
 
-/// Whether the new copy, which knows `writes`, supersedes an earlier one. If so, it now has the small chunks that it needs
-/// of that one: a database that was rebuilt from its peers knows all names before it has their bytes.
-fn take_over(earlier: &Path, node: &str, writes: &Seen, new: &Snapshot<'_>) -> Result<bool> {
+fn names(db: &Connection) -> rusqlite::Result<u64> {
+    db.query_row("SELECT names FROM totals", [], |row| unsigned_at(row, 0))
+}
+
+/// Describes an earlier copy if the new one, which knows `writes`, supersedes it. The new one then has the small chunks that
+/// it needs of that one: a database that was rebuilt from its peers knows all names before it has their bytes.
+fn take_over(earlier: &Path, node: &str, writes: &Seen, new: &Snapshot<'_>) -> Result<Option<Superseded>> {
     let earlier = OfflineDatabase::open(earlier)?;
-    if earlier.node().as_deref() != Some(node) || !writes.is_superset(&known_writes(earlier.connection())?) {
-        return Ok(false);
+    if earlier.node().as_deref() != Some(node) {
+        return Ok(None);
+    }
+    let copy =
+        Superseded { writes: known_writes(earlier.connection())?, names: names(earlier.connection())? };
+    if !writes.is_superset(&copy.writes) {
+        return Ok(None);
     }
     new.add_small_chunks_of(earlier.connection())?;
-    Ok(true)
+    Ok(Some(copy))
 }
 
 /// Creates the folder of copies, and returns a name in it that has the node and the time.

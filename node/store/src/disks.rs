@@ -12,7 +12,7 @@
 pub(crate) mod adopt;
 mod drain;
 pub(crate) mod gate;
-mod probe;
+pub(crate) mod probe;
 mod scan;
 pub(crate) mod set;
 pub(crate) mod watch;
@@ -29,6 +29,7 @@ use kepler_types::chunk::ChunkId;
 use rusqlite::{Connection, params};
 use tracing::{info, warn};
 
+use self::adopt::Adoption;
 pub(crate) use self::scan::index_unknown_disks;
 use self::watch::DiskWatch;
 use crate::blobs::Blobs;
@@ -138,7 +139,8 @@ impl Disks {
         Ok(has_changed)
     }
 
-    /// Takes one step of the background work: scans a disk that needs it, or moves a few chunks off those being emptied.
+    /// Takes one step of the background work: scans a disk that needs it, completes an adoption, or moves a few chunks off
+    /// the disks that are being emptied.
     ///
     /// # Errors
     /// The database or the data directory failed; a later call tries again.
@@ -150,18 +152,22 @@ impl Disks {
                 && disk.update(|state| state.condition.is_readable() && std::mem::take(&mut state.needs_scan))
             {
                 let (this, scanned) = (self.clone(), disk.clone());
-                let found = blocking(move || this.scan(&scanned)).await;
+                let (found, has_adopted_folder) =
+                    blocking(move || (this.scan(&scanned), adopt::is_adopted(&scanned.state().layout))).await;
                 worked.holdings_changed |=
                     found.inspect_err(|_| disk.update(|state| state.needs_scan = true))? > 0;
                 disk.update(|state| {
                     if !state.needs_scan {
                         state.outage.handle_scan()
                     }
+                    // A disk that has come back is looked at anew.
+                    state.adoption = has_adopted_folder.then(Adoption::default);
                 });
                 if worked.holdings_changed {
                     return Ok(Worked { has_more: true, ..worked });
                 }
             }
+            worked.holdings_changed |= self.adoption_step(&disk).await;
             if disk.state().is_being_emptied() {
                 self.drain_step(&disk, &mut worked).await?;
             }
@@ -195,6 +201,10 @@ impl Disks {
             let volume = condition.volume.unwrap_or_default();
             let role = state.as_ref().map_or(Role::InUse, |state| state.role);
             let reported = reported_state(condition.state, role, volume.room(reserve) < LITTLE);
+            let readable = state.as_ref().filter(|state| state.condition.is_readable());
+            let adopted = readable.and_then(|state| state.adoption.as_ref()).map(Adoption::report);
+            let copy_failure =
+                readable.filter(|state| state.takes_chunks()).and_then(|state| state.copy_failure.clone());
             let stalled = state.filter(|state| state.is_being_emptied()).and_then(|state| state.stalled);
             all.push(DiskStatus {
                 id: condition.id,
@@ -206,6 +216,8 @@ impl Disks {
                 free: volume.free,
                 size: volume.size,
                 warning: condition.id.and_then(|id| report.warnings.remove(&id)),
+                copy_failure: copy_failure.map(|failure| failure.cause),
+                adopted,
             });
         }
         Ok(all)

@@ -40,6 +40,14 @@ pub enum OpenError {
         /// Who wants it.
         ours: NodeId,
     },
+    /// It is a folder of some node's `CHUNK_DIRS`, for example since that node has adopted it.
+    #[error("the data directory {path} is a chunk disk of node {node}: set another DATA_DIR")]
+    ChunkDisk {
+        /// The directory.
+        path: PathBuf,
+        /// The node that uses it.
+        node: NodeId,
+    },
     /// Another user can read and change all of it, whatever its mode.
     #[error(
         "the data directory {path} belongs to another user (uid {owner}): run the node as that user, \

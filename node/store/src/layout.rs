@@ -92,9 +92,14 @@ impl Layout {
         self.root.join("database-copies")
     }
 
-    /// On a disk from another node: its chunks that this node no longer needs.
+    /// On a disk from another node: that node's database, and its chunks that this node no longer needs.
     pub(crate) fn adopted(&self) -> PathBuf {
         self.root.join("adopted")
+    }
+
+    /// Whether a node has used it as its data directory.
+    pub(crate) fn is_data_dir(&self) -> io::Result<bool> {
+        Ok(fs::exists(self.identity())? || fs::exists(self.database())?)
     }
 
     pub(crate) fn folder(&self, id: &ChunkId) -> PathBuf {

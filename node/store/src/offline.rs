@@ -68,17 +68,19 @@ impl Remains {
         if let Some(path) = &self.only {
             return vec![Ok(DatabaseFile { path: path.clone(), is_set_aside: false })];
         }
-        let aside = self.layout.aside().to_string_lossy().into_owned();
         let is_set_aside = |path: &Path| {
-            let text = path.to_string_lossy();
-            text.starts_with(&aside) && !text.ends_with("-wal") && !text.ends_with("-shm")
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            name.starts_with("kepler.db.damaged") && !name.ends_with("-wal") && !name.ends_with("-shm")
         };
-        let own = list(&self.layout.root).map(|mut paths| {
-            paths.retain(|path| is_set_aside(path) || *path == self.layout.database());
-            paths
-        });
+        let of_node = |layout: &Layout| {
+            let mut paths = list(&layout.root)?;
+            paths.retain(|path| is_set_aside(path) || *path == layout.database());
+            Ok(paths)
+        };
+        // An adopted data directory has its databases there.
+        let adopted = Layout { root: self.layout.adopted() };
         let mut found = Vec::new();
-        for listed in [own, database_copies(&self.layout)] {
+        for listed in [of_node(&self.layout), of_node(&adopted), database_copies(&self.layout)] {
             match listed {
                 Ok(paths) => found.extend(
                     paths
@@ -150,10 +152,12 @@ pub(crate) fn database_copies(layout: &Layout) -> Result<Vec<PathBuf>, DiskError
     Ok(paths)
 }
 
-/// The sorted entries of a small folder, which need not exist.
+/// The sorted entries of a folder, which need not exist, without the files of chunks.
 fn list(folder: &Path) -> Result<Vec<PathBuf>, DiskError> {
-    let paths = if_there(fs::read_dir(folder))
-        .and_then(|entries| entries.into_iter().flatten().map(|entry| Ok(entry?.path())).collect());
+    let paths = if_there(fs::read_dir(folder)).and_then(|entries| {
+        let paths = entries.into_iter().flatten().map(|entry| Ok(entry?.path()));
+        paths.filter(|path| path.as_ref().map_or(true, |path: &PathBuf| piece_of(path).is_none())).collect()
+    });
     let mut paths: Vec<PathBuf> = paths.map_err(DiskError::when("list", folder))?;
     paths.sort();
     Ok(paths)

@@ -25,6 +25,7 @@ use crate::cluster::find_home;
 use crate::columns::{meta, saturate, set_meta};
 use crate::database::{Database, open_readers};
 use crate::disks::index_unknown_disks;
+use crate::disks::probe::Marker;
 use crate::disks::set::DiskSet;
 use crate::disks::watch::DiskWatch;
 use crate::error::{DatabaseError, DiskError, OpenError};
@@ -85,6 +86,12 @@ pub(crate) fn directory(config: Config, meters: &Meters) -> Result<Directory, Op
     shut(&layout.root)?;
     // Before the database: where what follows fails, that is closed before others may have the directory.
     let lock = lock(&layout)?;
+    // Two nodes on one folder of chunks would delete each other's files.
+    if let Ok(Some(marker)) = Marker::read(&layout)
+        && (marker.node != config.node || !layout.database().exists() && layout.adopted().exists())
+    {
+        return Err(OpenError::ChunkDisk { path: layout.root, node: marker.node });
+    }
     create(&layout.chunks())?;
     create(&layout.quarantine())?;
     for folder in [layout.root.clone(), layout.chunks()] {

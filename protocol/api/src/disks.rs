@@ -120,6 +120,30 @@ pub struct DiskStatus {
     #[n(8)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
+    /// Why the last attempt to copy the database to it failed.
+    #[n(9)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy_failure: Option<String>,
+    /// What it keeps of another node; present while it has the folder `adopted/`.
+    #[n(10)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub adopted: Option<Adopted>,
+}
+
+/// The folder `adopted/` on a disk that came from another node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
+#[cbor(map)]
+pub struct Adopted {
+    /// The bytes of its files.
+    #[n(0)]
+    pub bytes: u64,
+    /// Whether the node has taken over all chunks of the disk, including those in databases.
+    #[n(1)]
+    pub complete: bool,
+    /// Why the last attempt to do so failed.
+    #[n(2)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<String>,
 }
 
 impl DiskStatus {
@@ -206,7 +230,7 @@ pub fn describe_disk(node: NodeId, disk: &DiskStatus) -> Option<(String, String)
         (DiskState::Refused, _) => (
             "is refused",
             format!(
-                "mount the right disk there, or correct CHUNK_DIRS. If it is the chunk disk of a lost member, run \
+                "mount the right disk there, or correct CHUNK_DIRS. If it is a disk of a lost member, run \
                  `kepler disk adopt {path}` on {node}"
             ),
         ),

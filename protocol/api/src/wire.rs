@@ -283,7 +283,7 @@ mod tests {
     use kepler_types::wire::MAX_CALL_BYTES;
 
     use super::*;
-    use crate::{MarginReport, RepairProgress};
+    use crate::{Adopted, Awaited, DiskId, DiskStatus, MarginReport, RepairProgress, Standing, Unclaimed};
 
     fn examples() -> (Vec<Question>, Vec<Answer>) {
         let id = ChunkId::of(Codec::Raw, b"a");
@@ -359,6 +359,35 @@ mod tests {
         [Answer::Health(Box::new(health)), Answer::Forms(forms), Answer::Forms(promised)]
     }
 
+    fn health_after_faults() -> Answer {
+        let (b, text) = ("b".parse().unwrap(), |text: &str| Some(text.to_owned()));
+        let holds = vec!["h.0123456789abcdef.1".parse().unwrap()];
+        let disk = DiskStatus {
+            id: Some(DiskId(7)),
+            path: "/d".to_owned(),
+            copy_failure: text("c"),
+            adopted: Some(Adopted { bytes: 8, complete: true, failure: text("f") }),
+            ..DiskStatus::default()
+        };
+        Answer::Health(Box::new(NodeHealth {
+            unreadable: Some(1),
+            unclaimed: Some(Unclaimed { chunks: 2, bytes: 3, counting: true, holds }),
+            standing: Some(Standing {
+                roster: 4,
+                is_registered: true,
+                lost: vec![b],
+                waiting_for: text("w"),
+            }),
+            is_recount_blocked: true,
+            relays: vec![b],
+            lagging: vec![b],
+            disks: vec![disk],
+            is_at_capacity: Some(true),
+            awaited: Some(Awaited { chunks: 5, single_copy: 6, bytes: 7 }),
+            ..NodeHealth::idle("a".parse().unwrap())
+        }))
+    }
+
     #[test]
     fn forms_without_a_surplus_are_read() {
         let forms = Forms { large: [(Redundancy::Copies, 100)].into(), ..Forms::default() };
@@ -406,6 +435,7 @@ mod tests {
         let (mut questions, mut answers) = examples();
         questions.push(Question::Forms);
         answers.extend(answers_about_coding());
+        answers.push(health_after_faults());
         let (kind, write) = (|q: &Question| format!("{q:?}"), |q: &Question| minicbor::to_vec(q).unwrap());
         vectors::hold(MESSAGES, "operations.question", &questions, kind, write, question);
         let (kind, write) = (|a: &Answer| format!("{a:?}"), |a: &Answer| minicbor::to_vec(a).unwrap());

@@ -1,9 +1,10 @@
 //! Several disks in one node: which one gets a chunk, how much space they have together, and whether one can be drained.
 //!
 //! Folders on one file system share its space, so every sum here counts a device once. [`inventory`] decides which disk is in
-//! which folder, [`traffic`] when one is stalled, [`outage`] how long repair waits for one that is missing, and [`reserve`] how
-//! much space a write has to leave.
+//! which folder, [`traffic`] when one is stalled, [`outage`] how long repair waits for one that is missing, [`reserve`] how
+//! much space a write has to leave, and [`copies`] which copies of the database stay.
 
+pub mod copies;
 pub mod inventory;
 pub mod outage;
 pub mod reserve;

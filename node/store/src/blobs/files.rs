@@ -19,7 +19,6 @@ use kepler_types::chunk::{Chunk, ChunkId, MAX_CHUNK_BYTES, Verifier};
 use super::blocks::{Summing, read_at};
 use super::direct::Appender;
 use crate::capacity::Arriving;
-use crate::disks::adopt::keep_inherited;
 use crate::disks::gate::Turn;
 use crate::disks::set::Claim;
 use crate::error::{DiskError, OpenError, ReadError, WriteError};
@@ -268,7 +267,6 @@ pub(super) fn present(layout: &Layout, ids: &[ChunkId]) -> HashSet<ChunkId> {
 
 /// Unlinks the files of chunks durably. A missing file is no error.
 pub(super) fn unlink(layout: &Layout, ids: &[ChunkId]) -> io::Result<()> {
-    keep_inherited(layout, ids)?;
     let mut folders = BTreeSet::new();
     for id in ids {
         if if_there(fs::remove_file(layout.chunk(id)))?.is_some() {

@@ -1,23 +1,23 @@
 //! Writes one consistent copy of the running database.
 //!
 //! The copy is a single file that is a complete `kepler.db`: the chunks of the packs become rows in it. Every small chunk in
-//! it was verified.
+//! it was verified, or is marked as unreadable.
 
 use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use kepler_types::chunk::ChunkId;
 use kepler_types::version::Dot;
 use rusqlite::backup::{Backup, StepResult};
 use rusqlite::{Connection, params};
 
 use crate::blobs::{FIRST, read_packed};
-use crate::chunks::insert_row;
+use crate::chunks::{StoredChunks, UNREADABLE, insert_row};
 use crate::columns::{all, chunk_at, one, parse, unsigned_at};
 use crate::disks::gate::Turn;
-use crate::error::DatabaseError;
+use crate::error::{DatabaseError, ReadError};
 use crate::layout::{Layout, if_there, sync_folder};
 use crate::{catalog, schema};
 
@@ -42,6 +42,14 @@ pub(super) struct Snapshot<'a> {
     step: Step<'a>,
 }
 
+/// What a copy lacks of a small chunk.
+enum Gap {
+    /// The bytes in this row are wrong.
+    Damaged { packed: i64 },
+    /// It has no row, and these versions need it, or its references are in doubt.
+    Missing { dots: Vec<Dot>, in_doubt: bool },
+}
+
 struct Temporary(PathBuf);
 
 impl Drop for Temporary {
@@ -51,8 +59,8 @@ impl Drop for Temporary {
 }
 
 impl<'a> Snapshot<'a> {
-    /// Copies the database of `data_dir` to a temporary file on `disk`.
-    pub fn take(data_dir: &Layout, disk: &Layout, step: Step<'a>) -> Result<Self> {
+    /// Copies the database of `data_dir`, whose chunks are `live`, to a temporary file on `disk`.
+    pub fn take(data_dir: &Layout, live: &StoredChunks, disk: &Layout, step: Step<'a>) -> Result<Self> {
         drop(step()?);
         // After a crash it is swept with the other temporary files.
         let file = Temporary(disk.chunks().join("database.tmp"));
@@ -62,11 +70,13 @@ impl<'a> Snapshot<'a> {
         copy_pages(&data_dir.database(), &mut open(&file.0)?, step)?;
         // The copied header asks for a write-ahead log, which only a new connection notices and turns off.
         let snapshot = Self { db: open(&file.0)?, file, step };
+        let verdict: String = snapshot.db.query_row("PRAGMA quick_check(1)", [], |row| row.get(0))?;
+        ensure!(verdict == "ok", "the copy is damaged: {verdict}");
         for table in &catalog::VERSION_TABLES {
             table.check(&snapshot.db)?;
         }
         snapshot.db.execute_batch("BEGIN; DELETE FROM holes")?;
-        snapshot.inline_small_chunks(data_dir)?;
+        snapshot.inline_small_chunks(data_dir, live)?;
         Ok(snapshot)
     }
 
@@ -74,48 +84,98 @@ impl<'a> Snapshot<'a> {
         &self.db
     }
 
-    /// Turns packed chunks into rows, and drops small chunks that are damaged or were deleted meanwhile.
-    fn inline_small_chunks(&self, data_dir: &Layout) -> Result<()> {
+    /// Turns packed chunks into rows. One that fails its checksum is read again from the running store, where it may have
+    /// moved or been deleted. If it is damaged there too, its bytes stay, marked as unreadable.
+    fn inline_small_chunks(&self, data_dir: &Layout, live: &StoredChunks) -> Result<()> {
         each_small_chunk(&self.db, self.step, |id, packed, size| {
             let bytes =
                 if packed >= FIRST { read_packed(data_dir, packed, size)? } else { row(&self.db, packed)? };
-            if !id.matches(&bytes) {
-                self.db.execute("DELETE FROM packed_chunks WHERE number = ?1", [packed])?;
-                self.db.execute("DELETE FROM chunks WHERE id = ?1", [id.to_string()])?;
-            } else if packed >= FIRST {
-                let sql = "UPDATE chunks SET packed = ?2, path = 'kepler.db' WHERE id = ?1";
-                self.db.prepare_cached(sql)?.execute(params![id.to_string(), self.add_row(&bytes)?])?;
+            if id.matches(&bytes) {
+                return if packed >= FIRST { self.replace_bytes(id, packed, &bytes) } else { Ok(()) };
+            }
+            match live.read_verified(id) {
+                Ok(chunk) => self.replace_bytes(id, packed, chunk.bytes())?,
+                Err(ReadError::Missing(_)) => {
+                    self.db.execute("DELETE FROM packed_chunks WHERE number = ?1", [packed])?;
+                    self.db.execute("DELETE FROM chunks WHERE id = ?1", [id.to_string()])?;
+                }
+                Err(ReadError::Corrupt(_)) => {
+                    self.replace_bytes(id, packed, &bytes)?;
+                    let sql = "UPDATE chunks SET verified_at = ?2 WHERE id = ?1";
+                    self.db.execute(sql, params![id.to_string(), UNREADABLE])?;
+                }
+                Err(error) => return Err(error.into()),
             }
             Ok(())
         })
     }
 
-    /// Adds the small chunks of an earlier copy that this one lacks, if one of its versions may need them.
+    /// Adds the small chunks of an earlier copy that are damaged in this one, or that it lacks and may need.
+    ///
+    /// # Errors
+    /// One of them has changed since that copy verified it. It may be read correctly next time, so keep that copy.
     pub fn add_small_chunks_of(&self, earlier: &Connection) -> Result<()> {
+        let mut changed = 0;
         each_small_chunk(earlier, self.step, |id, packed, size| {
-            let text = id.to_string();
-            if self.db.prepare_cached("SELECT 1 FROM chunks WHERE id = ?1")?.exists([&text])? {
-                return Ok(());
-            }
-            let sql = "SELECT file_id FROM chunks WHERE id = ?1 AND file_id NOT NULL
-                 UNION SELECT dot FROM chunk_references WHERE chunk_id = ?1";
-            let mut dots: Vec<Dot> = Vec::new();
-            for db in [earlier, &self.db] {
-                for dot in all(db, sql, [&text], |row| parse(row, 0, "a dot"))? {
-                    if catalog::holds(&self.db, &dot)? && !dots.contains(&dot) {
-                        dots.push(dot);
-                    }
+            let Some(gap) = self.gap(id, earlier)? else { return Ok(()) };
+            let bytes = row(earlier, packed)?;
+            match gap {
+                _ if !id.matches(&bytes) => {
+                    let sql = "SELECT 1 FROM chunks WHERE id = ?1 AND verified_at IS NOT ?2";
+                    changed +=
+                        u64::from(earlier.prepare_cached(sql)?.exists(params![id.to_string(), UNREADABLE])?);
+                }
+                Gap::Damaged { packed } => {
+                    self.replace_bytes(id, packed, &bytes)?;
+                    self.db
+                        .execute("UPDATE chunks SET verified_at = NULL WHERE id = ?1", [id.to_string()])?;
+                }
+                Gap::Missing { dots, in_doubt } => {
+                    insert_row(&self.db, &id, size, Some(self.add_row(&bytes)?), in_doubt, &dots)?;
                 }
             }
-            let in_doubt = earlier
-                .prepare_cached("SELECT 1 FROM chunks WHERE id = ?1 AND recovered")?
-                .exists([&text])?;
-            if in_doubt || !dots.is_empty() {
-                let number = self.add_row(&row(earlier, packed)?)?;
-                insert_row(&self.db, &id, size, Some(number), in_doubt, &dots)?;
-            }
             Ok(())
-        })
+        })?;
+        ensure!(
+            changed == 0,
+            "{changed} of its small chunks fail their checksum, and the database lacks them"
+        );
+        Ok(())
+    }
+
+    /// Why this copy needs a small chunk of an earlier one, if it does.
+    fn gap(&self, id: ChunkId, earlier: &Connection) -> Result<Option<Gap>> {
+        let text = id.to_string();
+        let sql = "SELECT CASE WHEN verified_at = ?2 THEN packed END FROM chunks WHERE id = ?1";
+        if let Some(marked) =
+            one(&self.db, sql, params![text, UNREADABLE], |row| Ok(row.get::<_, Option<i64>>(0)?))?
+        {
+            return Ok(match marked {
+                Some(packed) if !id.matches(&row(&self.db, packed)?) => Some(Gap::Damaged { packed }),
+                _ => None,
+            });
+        }
+        let sql = "SELECT file_id FROM chunks WHERE id = ?1 AND file_id NOT NULL
+             UNION SELECT dot FROM chunk_references WHERE chunk_id = ?1";
+        let mut dots: Vec<Dot> = Vec::new();
+        for db in [earlier, &self.db] {
+            for dot in all(db, sql, [&text], |row| parse(row, 0, "a dot"))? {
+                if catalog::holds(&self.db, &dot)? && !dots.contains(&dot) {
+                    dots.push(dot);
+                }
+            }
+        }
+        let in_doubt =
+            earlier.prepare_cached("SELECT 1 FROM chunks WHERE id = ?1 AND recovered")?.exists([&text])?;
+        Ok((in_doubt || !dots.is_empty()).then_some(Gap::Missing { dots, in_doubt }))
+    }
+
+    /// Gives a chunk a new row of bytes instead of the row or place `packed`.
+    fn replace_bytes(&self, id: ChunkId, packed: i64, bytes: &[u8]) -> Result<()> {
+        self.db.prepare_cached("DELETE FROM packed_chunks WHERE number = ?1")?.execute([packed])?;
+        let sql = "UPDATE chunks SET packed = ?2, path = 'kepler.db' WHERE id = ?1";
+        self.db.prepare_cached(sql)?.execute(params![id.to_string(), self.add_row(bytes)?])?;
+        Ok(())
     }
 
     fn add_row(&self, bytes: &[u8]) -> rusqlite::Result<i64> {

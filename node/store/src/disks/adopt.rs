@@ -1,27 +1,72 @@
-//! Takes over the chunk disk of a lost member.
+//! Takes over a chunk disk or the data directory of a lost member.
 //!
-//! Adoption only rewrites the marker. The next check finds a disk of this node, and its scan indexes the chunks. The lost
-//! member may have known files that no other node knows, so nothing that it wrote is ever deleted: such a file moves to the
+//! The command only writes a marker. The next check finds a disk of this node, and its scan indexes the chunk files. Then
+//! `inherited` lists them, and `small` copies the chunks that are in databases.
+//!
+//! The lost member may have known files that no other node knows, so nothing that it wrote is ever deleted. It moves to the
 //! folder `adopted/` instead, until the operator removes that folder.
 
+mod inherited;
+mod small;
+
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder};
+use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::DirBuilderExt as _;
-use std::time::SystemTime;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
 
-use kepler_types::chunk::ChunkId;
+use anyhow::{Context as _, Result, ensure};
+use kepler_api::Adopted;
 use kepler_types::node_id::NodeId;
+use tracing::warn;
 
+pub(crate) use self::inherited::keep_inherited;
+use super::Disks;
 use super::probe::{self, Depth, Marker, Owner};
-use super::set::DiskSet;
+use super::set::{Disk, DiskSet, Failure};
 use crate::error::{DiskCommandError, DiskError};
 use crate::layout::{Layout, if_there, replace_file, sync_folder};
+use crate::threads::blocking;
 
-/// The name and text of a file in `adopted/`. Its modification time is that of the adoption.
+/// The name and text of a file in `adopted/`. The disk counts as adopted while it exists.
 const NOTE: &str = "README";
-const NOTE_TEXT: &str = "This disk was adopted from another node. Chunks that it had then are moved here instead of being \
-    deleted.\n`kepler-node export` reads them. Delete this folder once `kepler verify --all` finds no problems.\n";
+const NOTE_TEXT: &str = "This disk was adopted from another node. What it had then is moved here instead of being \
+    deleted.\n`kepler-node export` reads it. Delete this folder once `kepler health` says so.\n";
+
+/// A file in `adopted/` that exists until the small chunks are copied.
+const INCOMPLETE: &str = "INCOMPLETE";
+
+/// What moves from an adopted data directory to `adopted/`, beside the files whose names begin with `kepler.db`.
+const OF_THE_NODE: [&str; 8] = [
+    "packs",
+    "identity.key",
+    "cluster",
+    "losses",
+    "disks.json",
+    "addresses.json",
+    "ballast",
+    "thumbnail-cache",
+];
+
+/// How soon an adoption that could not be completed is tried again.
+const RETRY_AFTER: Duration = Duration::from_secs(600);
+
+/// What is known of a disk's folder `adopted/`. It is kept in memory, so that health does not wake the disk.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Adoption {
+    pub bytes: u64,
+    is_complete: bool,
+    failure: Option<Failure>,
+}
+
+impl Adoption {
+    pub(super) fn report(&self) -> Adopted {
+        let failure = self.failure.as_ref().map(|failure| failure.cause.clone());
+        Adopted { bytes: self.bytes, complete: self.is_complete, failure }
+    }
+}
 
 /// Marks another node's disk in the listed folder `layout` as a disk of `node`. Blocks.
 pub(super) fn adopt(
@@ -33,23 +78,24 @@ pub(super) fn adopt(
     let path = layout.root.display();
     let refused = |why: &str| Err(DiskCommandError::Refused(format!("{path} cannot be adopted: {why}")));
     let export = format!("`kepler-node export {path} --to FOLDER` reads its files");
-    let Some(marker) = Marker::read(layout).map_err(DiskError::when("read", &layout.marker()))? else {
-        return if layout.identity().exists() {
-            refused(&format!(
-                "it is a data directory. Start a node from it with its old NODE_ID, or {export}"
-            ))
-        } else {
-            refused("it has no kepler-disk.json, so no chunk disk is mounted there")
-        };
+    // Held until the marker is written, which then keeps the old node from starting.
+    let lock = if_there(File::open(layout.lock())).map_err(DiskError::when("open", &layout.lock()))?;
+    if let Some(Err(TryLockError::WouldBlock)) = lock.as_ref().map(File::try_lock) {
+        return refused("a node or an export is running on it");
+    }
+    let (owner, theirs) = match Marker::read(layout).map_err(DiskError::when("read", &layout.marker()))? {
+        Some(marker) => (Some(marker.node), marker.cluster),
+        None if layout.is_data_dir().map_err(DiskError::when("read", &layout.root))? => {
+            (None, cluster_of(layout)?)
+        }
+        None => return refused("it is neither a chunk disk nor a data directory. Is the disk mounted?"),
     };
-    let cluster = if_there(fs::read_to_string(data_dir.cluster()));
-    let cluster =
-        cluster.map_err(DiskError::when("read", &data_dir.cluster()))?.map(|text| text.trim().to_owned());
+    let cluster = cluster_of(data_dir)?;
     if cluster.is_none() {
         return refused("this node has not joined a cluster yet");
-    } else if marker.cluster.is_some() && marker.cluster != cluster {
+    } else if theirs.is_some() && theirs != cluster {
         return refused(&format!("it is from another cluster, whose files this one does not know. {export}"));
-    } else if marker.node == node {
+    } else if owner == Some(node) {
         return refused("it belongs to this node already");
     }
     let folder = layout.adopted();
@@ -58,6 +104,8 @@ pub(super) fn adopt(
             ErrorKind::AlreadyExists => Ok(()),
             _ => Err(error),
         })?;
+        inherited::forget(layout)?;
+        replace_file(&folder.join(INCOMPLETE), 0o600, b"")?;
         replace_file(&folder.join(NOTE), 0o600, NOTE_TEXT.as_bytes())?;
         sync_folder(&layout.root)
     };
@@ -72,19 +120,97 @@ pub(super) fn adopt(
     Ok(())
 }
 
-/// Before chunks are unlinked: durably moves those that came with an adopted disk to its folder `adopted/`.
-pub(crate) fn keep_inherited(layout: &Layout, ids: &[ChunkId]) -> io::Result<()> {
-    let Some(note) = if_there(fs::metadata(layout.adopted().join(NOTE)))? else { return Ok(()) };
-    let adopted_at = note.modified()?;
-    for id in ids {
-        let Some(file) = if_there(fs::metadata(layout.chunk(id)))? else { continue };
-        // A time in the future is from the other machine's clock.
-        let written_at = file.modified()?;
-        if written_at <= adopted_at || written_at > SystemTime::now() {
-            fs::rename(layout.chunk(id), layout.adopted().join(id.to_string()))?;
-            sync_folder(&layout.adopted())?;
-            sync_folder(&layout.folder(id))?;
+fn cluster_of(data_dir: &Layout) -> Result<Option<String>, DiskError> {
+    let text = if_there(fs::read_to_string(data_dir.cluster()));
+    Ok(text.map_err(DiskError::when("read", &data_dir.cluster()))?.map(|text| text.trim().to_owned()))
+}
+
+/// Whether a disk has its folder `adopted/`. A read error does not prove that it is gone. Blocks.
+pub(super) fn is_adopted(layout: &Layout) -> bool {
+    fs::exists(layout.adopted().join(NOTE)).unwrap_or(true)
+}
+
+impl Disks {
+    /// Completes a disk's adoption, or notices that its folder was removed. Returns whether that may have added chunks.
+    pub(super) async fn adoption_step(&self, disk: &Arc<Disk>) -> bool {
+        let state = disk.state();
+        let is_usable = state.condition.is_readable() && !disk.has_hung_operation();
+        let Some(adoption) = state.adoption.filter(|_| is_usable) else { return false };
+        let layout = state.layout.clone();
+        // Like the marker, the note is in the kernel's cache.
+        if !blocking(move || is_adopted(&layout)).await {
+            disk.update(|state| state.adoption = None);
+            return false;
+        }
+        let is_waiting = adoption.failure.is_some_and(|failure| self.blobs.disks().now() < failure.retry_at);
+        if adoption.is_complete || is_waiting {
+            return false;
+        }
+        let adoption = match self.complete_adoption(state.layout.clone()).await {
+            Ok(bytes) => Adoption { bytes, is_complete: true, failure: None },
+            Err(error) => {
+                warn!(path = %state.layout.root.display(), "could not complete the adoption of a disk: {error:#}");
+                let retry_at = self.blobs.disks().now() + RETRY_AFTER;
+                Adoption {
+                    failure: Some(Failure { cause: format!("{error:#}"), retry_at }),
+                    ..Adoption::default()
+                }
+            }
+        };
+        disk.update(|state| state.adoption = Some(adoption));
+        true
+    }
+
+    /// Each part can be repeated after a crash. Returns the bytes in `adopted/`.
+    async fn complete_adoption(&self, layout: Layout) -> Result<u64> {
+        let (folder, disk) = (layout.adopted(), layout.clone());
+        let prepare = move || -> Result<bool> {
+            let is_incomplete = fs::exists(disk.adopted().join(INCOMPLETE))?;
+            if is_incomplete {
+                set_node_aside(&disk)?;
+            }
+            inherited::list(&disk).context("list its chunk files")?;
+            Ok(is_incomplete)
+        };
+        let is_incomplete = blocking(prepare).await?;
+        if is_incomplete {
+            small::copy(layout, &self.chunks).await?;
+        }
+        let finish = move || -> Result<u64> {
+            if is_incomplete {
+                fs::remove_file(folder.join(INCOMPLETE))?;
+                sync_folder(&folder)?;
+            }
+            size_of_files(&folder).with_context(|| format!("list {}", folder.display()))
+        };
+        blocking(finish).await
+    }
+}
+
+/// Turns a data directory into a chunk disk: moves its database and identity to `adopted/`.
+fn set_node_aside(layout: &Layout) -> Result<()> {
+    for entry in fs::read_dir(&layout.root)? {
+        let name = entry?.file_name();
+        if name.to_str().is_some_and(|name| name.starts_with("kepler.db") || OF_THE_NODE.contains(&name)) {
+            let (from, to) = (layout.root.join(&name), layout.adopted().join(&name));
+            ensure!(!fs::exists(&to)?, "both {} and {} exist: move one away", from.display(), to.display());
+            fs::rename(&from, &to).with_context(|| format!("move {}", from.display()))?;
         }
     }
-    Ok(())
+    sync_folder(&layout.adopted())?;
+    Ok(sync_folder(&layout.root)?)
+}
+
+/// The space that the files in and below a folder take. Packs are sparse.
+fn size_of_files(folder: &Path) -> io::Result<u64> {
+    fs::read_dir(folder)?.try_fold(0, |sum, entry| {
+        let entry = entry?;
+        let found = entry.metadata()?;
+        Ok(sum
+            + if found.is_dir() {
+                size_of_files(&entry.path())?
+            } else {
+                found.len().min(found.blocks() * 512)
+            })
+    })
 }

@@ -140,7 +140,7 @@ fn shares_chunks(one: &Layout, other: &Layout) -> bool {
 fn unmarked(layout: &Layout) -> io::Result<Found> {
     Ok(if !fs::exists(&layout.root)? {
         Found::Nothing
-    } else if fs::exists(layout.identity())? {
+    } else if layout.is_data_dir()? {
         Found::Foreign("it is the data directory of another node".to_owned())
     } else {
         let denied = access(&layout.root, Access::WRITE_OK).err();

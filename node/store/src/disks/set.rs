@@ -13,6 +13,7 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::time::Instant;
 use parking_lot::{Mutex, RwLock};
 
+use super::adopt::Adoption;
 use super::gate::{Gate, Turn};
 use crate::error::Stalled;
 use crate::layout::Layout;
@@ -134,6 +135,17 @@ pub(crate) struct State {
     pub pass: DrainPass,
     /// Whether repair waits for it.
     pub outage: Outage,
+    /// Why it did not get its copy of the database.
+    pub copy_failure: Option<Failure>,
+    /// Its folder `adopted/`, as of the last scan.
+    pub adoption: Option<Adoption>,
+}
+
+/// Background work on a disk that has failed.
+#[derive(Clone, Debug)]
+pub(crate) struct Failure {
+    pub cause: String,
+    pub retry_at: Instant,
 }
 
 /// One pass over the chunks of a disk that is being emptied.
@@ -176,6 +188,8 @@ impl Disk {
             stalled: None,
             pass: DrainPass::default(),
             outage: Outage::default(),
+            copy_failure: None,
+            adoption: None,
         };
         Arc::new(Self { id, state: Mutex::new(state), gate: (id != DiskId::DATA_DIR).then(Gate::new) })
     }

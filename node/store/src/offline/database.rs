@@ -11,10 +11,12 @@ use kepler_catalog::storage::Survivor;
 use kepler_types::chunk::ChunkId;
 use kepler_types::version::{Dot, Origin, Version};
 use rusqlite::config::DbConfig;
-use rusqlite::{Connection, OpenFlags, Row};
+use rusqlite::{Connection, OpenFlags, Row, params};
 
 use crate::blobs::{FIRST, read_packed};
-use crate::columns::{all, chunk_at, damaged, decode, dot_at, dot_params, meta, unsigned_at, value_of};
+use crate::columns::{
+    all, chunk_at, damaged, decode, dot_at, dot_params, meta, saturate, unsigned_at, value_of,
+};
 use crate::error::{DatabaseError, DiskError, OpenError};
 use crate::layout::Layout;
 use crate::{catalog, rescue, schema};
@@ -22,6 +24,9 @@ use crate::{catalog, rescue, schema};
 /// The first schemas with chunks in rows, and with past versions.
 const WITH_SMALL_CHUNKS: i64 = 3;
 const WITH_HISTORY: i64 = 13;
+
+/// Unverified bytes, or why they cannot be read.
+type Read = Result<Vec<u8>, DatabaseError>;
 
 /// A database of a node that is not running, or a copy of one.
 pub struct OfflineDatabase {
@@ -151,11 +156,30 @@ impl OfflineDatabase {
         let sql = "SELECT id, packed, size, bytes FROM chunks LEFT JOIN packed_chunks ON number = packed
              WHERE id >= ?1 AND id < ?2 AND packed NOT NULL";
         all(&self.db, sql, [id.to_string(), format!("{id}/")], |row| {
-            let bytes = match row.get(1)? {
-                place if place >= FIRST => read_packed(&self.layout, place, unsigned_at(row, 2)?)?,
-                _ => row.get::<_, Option<Vec<u8>>>(3)?.unwrap_or_default(),
-            };
-            Ok((chunk_at(row, 0)?, bytes))
+            Ok((chunk_at(row, 0)?, self.bytes_of(row)?))
+        })
+    }
+
+    /// The next `limit` pieces that it has in rows or packs, each with the outcome of reading it.
+    pub(crate) fn small_pieces_after(
+        &self,
+        after: Option<ChunkId>,
+        limit: usize,
+    ) -> Result<Vec<(ChunkId, Read)>, DatabaseError> {
+        if self.schema < WITH_SMALL_CHUNKS {
+            return Ok(Vec::new());
+        }
+        let sql = "SELECT id, packed, size, bytes FROM chunks LEFT JOIN packed_chunks ON number = packed
+             WHERE id > ?1 AND +packed NOT NULL ORDER BY id LIMIT ?2";
+        let after = after.map_or_else(String::new, |id| id.to_string());
+        all(&self.db, sql, params![after, saturate(limit)], |row| Ok((chunk_at(row, 0)?, self.bytes_of(row))))
+    }
+
+    /// The bytes of a piece, by the columns `packed`, `size` and `bytes` that follow its id.
+    fn bytes_of(&self, row: &Row<'_>) -> Read {
+        Ok(match row.get(1)? {
+            place if place >= FIRST => read_packed(&self.layout, place, unsigned_at(row, 2)?)?,
+            _ => row.get::<_, Option<Vec<u8>>>(3)?.unwrap_or_default(),
         })
     }
 }

@@ -3,11 +3,13 @@
 use kepler_api::{DiskState, HealthStatus, NodeHealth, describe_disk};
 
 use super::Findings;
+use super::recovery::safeguards;
 
 /// Names each disk that is not in normal use. A fault degrades the cluster until an operator has dealt with it, also once its
 /// chunks are repaired. While `chunks_are_missing`, a disk that cannot be read may hold their last copies.
 pub(super) fn report(nodes: &[NodeHealth], chunks_are_missing: bool, findings: &mut Findings) {
     for node in nodes {
+        node.disks.iter().for_each(|disk| safeguards(node.node, disk, chunks_are_missing, findings));
         // A node whose disks are all full is reported as a whole.
         for disk in node.disks.iter().filter(|disk| disk.state != DiskState::Full || node.room_left.is_none())
         {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytesize::ByteSize;
-use kepler_api::{NodeHealth, Standing};
+use kepler_api::{Adopted, DiskState, DiskStatus, HealthStatus, NodeHealth, Standing};
 use kepler_types::node_id::NodeId;
 
 use super::{Facts, Findings, count, listed, verb};
@@ -80,6 +80,45 @@ pub(super) fn replaced_majority(facts: &Facts<'_>, nodes: &[NodeHealth]) -> Opti
     ))
 }
 
+/// Reports what a disk keeps for a recovery: a database copy that failed, and the folder `adopted/`.
+pub(super) fn safeguards(node: NodeId, disk: &DiskStatus, chunks_are_missing: bool, findings: &mut Findings) {
+    let mut add = |status, reason| findings.0.push((status, reason, Some(node)));
+    let path = disk.path.trim_end_matches('/');
+    if let Some(why) = &disk.copy_failure {
+        // A full disk is no fault.
+        let status = if disk.state == DiskState::Full { HealthStatus::Ok } else { HealthStatus::Degraded };
+        add(
+            status,
+            format!("{node} could not copy its database to {path}, and tries again within an hour: {why}"),
+        );
+    }
+    match &disk.adopted {
+        None => {}
+        Some(Adopted { failure: Some(why), .. }) => add(
+            HealthStatus::Degraded,
+            format!(
+                "{node} could not take over all chunks of the adopted disk {path}, and keeps trying: {why}"
+            ),
+        ),
+        Some(Adopted { complete: false, .. }) => {
+            add(HealthStatus::Ok, format!("{node} is taking over the chunks of the adopted disk {path}"));
+        }
+        Some(Adopted { bytes, .. }) => {
+            let advice = match chunks_are_missing {
+                true => "keep that folder while chunks are missing",
+                false => {
+                    "delete that folder once `kepler verify --all` finds no problems and no file is missing"
+                }
+            };
+            let size = ByteSize(*bytes);
+            add(
+                HealthStatus::Ok,
+                format!("{node} keeps {size} of a lost member in {path}/adopted: {advice}"),
+            );
+        }
+    }
+}
+
 fn unclaimed_chunks(nodes: &[NodeHealth], findings: &mut Findings) {
     let plan = unclaimed::plan(nodes);
     let is_counting = nodes.iter().flat_map(|node| &node.unclaimed).any(|report| report.counting);
@@ -98,5 +137,34 @@ fn unclaimed_chunks(nodes: &[NodeHealth], findings: &mut Findings) {
             ));
         }
         _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_copy_and_an_adopted_folder_are_reported() {
+        use HealthStatus::{Degraded, Ok};
+        let disk = || DiskStatus { path: "/d".to_owned(), state: DiskState::Ok, ..DiskStatus::default() };
+        let uncopied = |state| DiskStatus { state, copy_failure: Some("no room".to_owned()), ..disk() };
+        let adopted = |complete, failure: Option<&str>| DiskStatus {
+            adopted: Some(Adopted { bytes: 1 << 20, complete, failure: failure.map(str::to_owned) }),
+            ..disk()
+        };
+        for (disk, chunks_are_missing, status, text) in [
+            (uncopied(DiskState::Ok), false, Degraded, "could not copy its database to /d"),
+            (uncopied(DiskState::Full), false, Ok, "no room"),
+            (adopted(false, None), false, Ok, "is taking over"),
+            (adopted(false, Some("bad sector")), false, Degraded, "bad sector"),
+            (adopted(true, None), false, Ok, "1.0 MiB of a lost member in /d/adopted: delete"),
+            (adopted(true, None), true, Ok, "/d/adopted: keep"),
+        ] {
+            let mut findings = Findings::default();
+            safeguards("a".parse().unwrap(), &disk, chunks_are_missing, &mut findings);
+            let [(found, reason, _)] = &findings.0[..] else { panic!("{disk:?}") };
+            assert!(*found == status && reason.contains(text), "{reason}");
+        }
     }
 }

@@ -18,7 +18,7 @@ async fn await_reason(node: &Node, reason: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn with_two_of_three_machines_lost_an_adopted_disk_makes_coded_files_readable() -> Result<()> {
+async fn with_two_of_three_machines_lost_adopted_disks_make_coded_files_readable() -> Result<()> {
     let mut cluster = Cluster::start_with(1, &with(&[])).await?;
     let disk = add_disk(cluster.prepare()?)?;
     cluster.nodes[1].start()?;
@@ -28,22 +28,27 @@ async fn with_two_of_three_machines_lost_an_adopted_disk_makes_coded_files_reada
     operator.run(0, "kepler cluster redundancy 2+1 --wait")?;
     let mut files = Vec::new();
     for seed in 0..6 {
-        let (name, bytes) = (format!("coded/{seed}"), random_bytes(seed, 300_000));
+        let (name, bytes) =
+            (format!("coded/{seed}"), random_bytes(seed, [300_000, 100_000][seed as usize % 2]));
         cluster.nodes[0].try_put(&name, "?durability=all", bytes.clone()).await?.error_for_status()?;
         files.push((name, bytes));
     }
     cluster.nodes[1..].iter_mut().for_each(Node::kill);
-    // The node may have chosen either of its disks for a shard.
-    operator.run(0, &format!("cp -a {}/chunks {}", cluster.nodes[1].data.display(), disk.display()))?;
+    // The node may have chosen either of its disks for a large shard.
+    let data = cluster.nodes[1].data.clone();
     forget(&operator, "forget_the_lost").await?;
     ensure!(cluster.nodes[0].get(&files[0].0).await.is_err(), "one shard is not enough");
 
     let new = cluster.prepare()?;
-    new.set("CHUNK_DIRS", &disk.to_string_lossy());
+    new.set("CHUNK_DIRS", &format!("{},{}", disk.display(), data.display()));
     new.start()?;
     cluster.settle().await?;
     await_reason(&cluster.nodes[0], &format!("`kepler disk adopt {}` on node-d", disk.display())).await?;
-    Operator::of(&cluster.nodes[3])?.follow(0, "adopt_the_disk", &[("/mnt/disk2", &disk)])?;
+    let operator = Operator::of(&cluster.nodes[3])?;
+    for folder in [&disk, &data] {
+        operator.follow(0, "adopt_the_disk", &[("/mnt/disk2", folder)])?;
+    }
+    await_reason(&cluster.nodes[0], &format!("of a lost member in {}/adopted", data.display())).await?;
     for (name, bytes) in &files {
         eventually(name, PATIENCE, async || {
             cluster.nodes[0].get(name).await.is_ok_and(|read| read == *bytes)

@@ -1,0 +1,45 @@
+//! Which earlier copies of a database stay on a disk beside a new one.
+//!
+//! A database can have seen every write and still be wrong: a fault or a mistaken purge may have removed its files.
+
+use kepler_catalog::seen::Seen;
+
+/// An earlier copy, all of whose writes the new one has seen.
+#[derive(Clone, Debug)]
+pub struct Superseded {
+    /// The writes that it knows.
+    pub writes: Seen,
+    /// Its number of names.
+    pub names: u64,
+}
+
+/// The positions of the copies that stay beside a new one with so many `names`: the latest, and the fullest if the new one
+/// has fewer than half of its names. `copies` are in the order of their times, which only break ties.
+pub fn retained(copies: &[Superseded], names: u64) -> Vec<usize> {
+    let all = || copies.iter().enumerate();
+    let latest =
+        all().reduce(|best, next| if next.1.writes.is_superset(&best.1.writes) { next } else { best });
+    let fullest = all().max_by_key(|(_, copy)| copy.names).filter(|(_, copy)| names < copy.names.div_ceil(2));
+    latest.into_iter().chain(fullest).map(|(at, _)| at).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn copy(writes: u64, names: u64) -> Superseded {
+        let mut seen = Seen::default();
+        for sequence in 1..=writes {
+            seen.insert(format!("a.0123456789abcdef.{sequence}").parse().unwrap());
+        }
+        Superseded { writes: seen, names }
+    }
+
+    #[test]
+    fn the_previous_copy_stays_and_so_does_one_from_before_most_files_went() {
+        assert!(retained(&[], 5).is_empty());
+        assert_eq!(retained(&[copy(1, 100), copy(2, 90)], 50), [1]);
+        assert_eq!(retained(&[copy(1, 100), copy(2, 0), copy(3, 1)], 49), [2, 0]);
+        assert_eq!(retained(&[copy(2, 5), copy(1, 5)], 5), [0], "the clock was set back");
+    }
+}
