@@ -2,6 +2,7 @@
 //! throttle, and they have turns and slots of their own, so that no client waits for one of them.
 
 use kepler_base::telemetry::{Direction, Purpose};
+use kepler_chunks::coding::retrieval::Holder;
 use kepler_chunks::coding::{MIN_CODED_BYTES, is_codable, retrieval};
 use kepler_chunks::replicator::{Done, Sent};
 use kepler_chunks::throttle::Pace;
@@ -186,12 +187,7 @@ impl Chunks {
             Ok(local) if !(store.disks().has_outage() && self.is_full().await) => local,
             // The chunks of a whole disk are not fetched only to be dropped. Health must still learn which are lost.
             _ => {
-                let found = self.pieces(&[id], HOLDERS_WITHIN).await.unwrap_or_default();
-                return if retrieval::is_readable(&found.concat()) {
-                    Done::NoRoom
-                } else {
-                    Done::Fetched(None)
-                };
+                return without_room(id, self.pieces(&[id], HOLDERS_WITHIN).await);
             }
         };
         let _share = self.shared.background.take(self.shared.unknown_bytes).await;
@@ -256,5 +252,29 @@ impl Chunks {
         let moved = sent.map(|sent| if sent { chunk.bytes().len() as u64 } else { 0 });
         self.count(Direction::Out, Purpose::Background, moved.as_ref().ok().copied(), started);
         moved
+    }
+}
+
+/// The answer for a chunk that cannot be stored here, given its holders. A failed query does not prove that it is lost.
+fn without_room(id: ChunkId, holders: Result<Vec<Vec<Holder>>, ReadError>) -> Done {
+    match holders {
+        Ok(holders) if retrieval::is_readable(&holders.concat()) => Done::NoRoom,
+        Ok(_) => Done::Fetched(None),
+        Err(error) => {
+            warn!(chunk = %id, %error, "could not look up the holders of a missing chunk, and will try again");
+            Done::NoRoom
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_answer_without_holders_makes_a_chunk_lost() {
+        let id = ChunkId::of(Codec::Raw, b"a");
+        assert!(matches!(without_room(id, Ok(vec![Vec::new()])), Done::Fetched(None)));
+        assert!(matches!(without_room(id, Err(ReadError::Missing(id))), Done::NoRoom));
     }
 }
