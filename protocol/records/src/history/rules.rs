@@ -174,8 +174,15 @@ impl Case<'_> {
     /// The verdict on each past version, in the timeline's order.
     pub fn verdicts(&self, time: Time) -> Vec<Verdict> {
         let Timeline { name, live, past, .. } = self.timeline;
-        let files = past.iter().filter_map(|past_version| self.span(past_version, time));
-        let spans: Vec<Span> = files.chain(live.iter().map(Span::live)).collect();
+        let mut destination = None;
+        let files = past.iter().rev().filter_map(|past_version| {
+            let is_renamed =
+                matches!(&past_version.end()?.why, Why::Moved { name, .. } if destination.replace(name) != Some(name));
+            Some(Span { is_renamed, ..self.span(past_version, time)? })
+        });
+        let mut spans: Vec<Span> = files.collect();
+        spans.reverse();
+        spans.extend(live.iter().map(Span::live));
         let targets = ancestors(name.as_str()).chain([name.as_str()]);
         let points = targets.filter_map(|target| self.rules.restore_points.get(target)).flatten();
         let points: Vec<UnixMillis> = points.map(|point| point.key.at).collect();

@@ -4,7 +4,8 @@
 //!
 //! - a version that was current for ten minutes or longer;
 //! - the first version of a file, the last one before a delete or move, and one that another key ended. A journal does such
-//!   things all the time, so only the first [`PER_DAY`] of each kind in a day count;
+//!   things all the time, so only the first [`PER_DAY`] of each kind in a day count. A move to a new name is a kind of its own,
+//!   so that an editor's backups do not crowd it out;
 //! - the last version before the name's latest overwrite, delete, move and change of key.
 //!
 //! For the rest, time is cut into minutes for the last hour, hours for two days, then days. An interval keeps the version that
@@ -56,13 +57,15 @@ pub struct Span {
     pub is_first: bool,
     /// Whether another key ended it than the one that wrote it.
     pub is_taken_over: bool,
+    /// Whether it was moved elsewhere than the name's previous move went. Only it links the file to its new name.
+    pub is_renamed: bool,
 }
 
 impl Span {
     /// The span of a live version.
     pub fn live(version: &Version) -> Self {
         let is_first = version.file() == version.dot;
-        Self { began: version.created_at, end: None, is_first, is_taken_over: false }
+        Self { began: version.created_at, end: None, is_first, is_taken_over: false, is_renamed: false }
     }
 
     fn ended_by(&self, cause: Cause) -> bool {
@@ -202,9 +205,10 @@ impl<'a> Series<'a> {
 
     /// The versions that are kept however short they were.
     fn milestones(&self) -> impl Iterator<Item = usize> {
-        let daily: [fn(&Span) -> bool; 3] = [
+        let daily: [fn(&Span) -> bool; 4] = [
             |span| span.is_first,
             |span| span.ended_by(Cause::Deleted) || span.ended_by(Cause::Moved),
+            |span| span.is_renamed,
             |span| span.is_taken_over,
         ];
         let latest: [fn(&Span) -> bool; 4] = [

@@ -21,13 +21,13 @@ fn saves(times: impl IntoIterator<Item = UnixMillis>) -> Vec<Span> {
 fn save(spans: &mut Vec<Span>, now: UnixMillis) {
     let live = spans.last_mut().filter(|last| last.end.is_none());
     let is_first = live.map(|live| live.end = Some((now, Cause::Replaced))).is_none();
-    spans.push(Span { began: now, end: None, is_first, is_taken_over: false });
+    spans.push(Span { began: now, end: None, is_first, is_taken_over: false, is_renamed: false });
 }
 
 /// A file that exists for ten milliseconds.
 fn journal(began: UnixMillis) -> Span {
     let end = Some((later(began, Duration::from_millis(10)), Cause::Deleted));
-    Span { began, end, is_first: true, is_taken_over: false }
+    Span { began, end, is_first: true, is_taken_over: false, is_renamed: false }
 }
 
 fn sweep(spans: &[Span], keep: Duration, now: UnixMillis) -> Vec<Span> {
