@@ -237,7 +237,8 @@ In /etc/fstab:
     /// gets its deleted files back. With -r and --at, the folder becomes what it was, so files created since
     /// are deleted. Times, modes, links and empty folders are restored, and no file data is transferred.
     /// Whatever a restore replaces or deletes goes into history, and a file that is written meanwhile is left
-    /// alone. If the node fails, the restore continues on another.
+    /// alone. Each file that does not get its exact state is named, and the exit code is then 1. If the node
+    /// fails, the restore continues on another.
     #[command(after_help = "Examples:
   kepler restore docs/a.txt
   kepler restore docs/a.txt --version node-a.00f3a1b2c3d4e5f6.12

@@ -3,6 +3,7 @@
 mod answers;
 mod json;
 mod nodes;
+mod past;
 mod tls;
 mod watchdog;
 
@@ -22,11 +23,13 @@ use serde::de::DeserializeOwned;
 
 pub use self::json::read_json;
 use self::nodes::{ANY_NODE, Nodes};
+use self::past::Past;
 use self::watchdog::AnsweredBy;
 use crate::address;
 use crate::bandwidth::{Limiter, Rate};
 use crate::exit::Failure;
 use crate::login::{Given, Login};
+use crate::output::Output;
 
 /// What must not stand in a path segment as it is.
 const SEGMENT: &AsciiSet = &CONTROLS
@@ -81,7 +84,7 @@ pub struct Client {
     /// See [`Client::limited`].
     pub limiter: Option<Arc<Limiter>>,
     /// See [`Client::reading_as_of`].
-    pub as_of: Option<String>,
+    pub as_of: Option<Arc<Past>>,
 }
 
 impl Client {
@@ -183,9 +186,9 @@ impl Client {
         }
     }
 
-    /// The same client, whose listings and lookups show the store at this time or snapshot.
-    pub fn reading_as_of(&self, as_of: String) -> Self {
-        Self { as_of: Some(as_of), ..self.clone() }
+    /// The same client, whose listings and lookups show the store at this time or snapshot, and warn where that is not exact.
+    pub fn reading_as_of(&self, token: String, output: &Output) -> Self {
+        Self { as_of: Some(Arc::new(Past::new(token, Output::new(output.is_json())))), ..self.clone() }
     }
 
     /// The same client, with all its uploads and downloads together limited to `rate`.
@@ -418,11 +421,15 @@ impl Client {
         let mut query = vec![("prefix", prefix), ("limit", &limit)];
         query.extend(delimiter.map(|delimiter| ("delimiter", delimiter)));
         query.extend(after.map(|after| ("after", after)));
-        query.extend(self.as_of.as_deref().map(|as_of| ("as_of", as_of)));
+        query.extend(self.as_of.as_ref().map(|past| ("as_of", past.token.as_str())));
         let (headers, json) =
             self.read(self.request(Method::GET, "/v1/files").query(&query), MAX_JSON).await?;
         let is_whole = headers.get("kepler-consistency").is_some_and(|word| word == "majority");
-        Ok((self.shape(&json)?, is_whole))
+        let page: api::Listing = self.shape(&json)?;
+        if let Some(past) = &self.as_of {
+            page.inexact.iter().for_each(|inexact| past.warn(inexact));
+        }
+        Ok((page, is_whole))
     }
 
     /// All names that begin with `prefix`, page by page. With `all` it is an error if some may be missing, as where too few

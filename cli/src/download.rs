@@ -14,6 +14,7 @@ use anyhow::{Context as _, Result};
 use futures::StreamExt as _;
 use futures::stream::FuturesOrdered;
 use indicatif::ProgressBar;
+use kepler_protocol::api::Inexact;
 use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
 use kepler_protocol::holes::Holes;
 use kepler_protocol::manifest::Walk;
@@ -118,7 +119,7 @@ pub async fn look_up(client: &Client, name: &Name, version: Option<&str>) -> Res
         let request = client.request(method, &Client::file_path(name));
         match version {
             Some(version) => request.query(&[("version", version)]),
-            None => request.query(&[("as_of", &client.as_of)]),
+            None => request.query(&[("as_of", client.as_of.as_ref().map(|past| &past.token))]),
         }
     };
     let mut response = client.send(request(Method::HEAD)).await;
@@ -137,6 +138,9 @@ pub async fn look_up(client: &Client, name: &Name, version: Option<&str>) -> Res
         Err(other) => other,
     })?;
     let header = |name: &str| response.headers().get(name).and_then(|v| v.to_str().ok());
+    if let Some((past, problem)) = client.as_of.as_ref().zip(header("kepler-inexact")) {
+        past.warn(&Inexact { name: name.clone(), problem: problem.to_owned() });
+    }
     let missing = |what: &str| Failure::Untrusted(format!("its response has no valid {what}"));
     let date = |name: &str| header(name).and_then(|date| httpdate::parse_http_date(date).ok());
     let (now, written) = (date("date"), date("last-modified"));

@@ -67,6 +67,15 @@ impl Output {
         }
     }
 
+    /// Warns of something that scripts must know too: they get `line`, and people get `text`.
+    pub fn warn(&self, line: &serde_json::Value, text: &str) {
+        if self.json {
+            complain(&plain_json(&line.to_string()))
+        } else {
+            self.note(&format!("warning: {text}"))
+        }
+    }
+
     /// A bar over `total` bytes, or a counter where the total is unknown; silent off a terminal.
     pub fn progress(&self, label: &str, total: Option<u64>) -> ProgressBar {
         if self.json || !std::io::stderr().is_terminal() {

@@ -24,6 +24,7 @@ use kepler_protocol::name::Name;
 use kepler_protocol::time::UnixMillis;
 use kepler_protocol::typed;
 use reqwest::Method;
+use serde_json::json;
 
 use super::target::{explain_folder, explain_missing, status};
 use crate::client::Client;
@@ -39,25 +40,29 @@ use crate::output::Output;
 /// It is neither a time nor a snapshot, or history does not reach back that far.
 pub async fn client_at(client: &Client, output: &Output, folder: &str, at: Option<&str>) -> Result<Client> {
     let Some(at) = at else { return Ok(client.clone()) };
-    let AsOf { token, time, snapshot } = resolve(client, output, folder, at).await?;
+    let (AsOf { token, time, snapshot }, _) = resolve(client, output, folder, at).await?;
     if snapshot.is_none() && token != at {
         output.note(&format!("as of {time}"));
     }
-    Ok(client.reading_as_of(token))
+    Ok(client.reading_as_of(token, output))
 }
 
-/// Asks a node what `at` means in `folder`, and warns of subfolders whose history does not reach back that far.
-async fn resolve(client: &Client, output: &Output, folder: &str, at: &str) -> Result<AsOf> {
+/// Asks a node what `at` means in `folder`, and warns of subfolders whose history does not reach back that far. Also
+/// returns whether there are none.
+async fn resolve(client: &Client, output: &Output, folder: &str, at: &str) -> Result<(AsOf, bool)> {
     let query =
         [("folder", folder_parameter(folder)?), ("as_of", in_local_zone(client, output, folder, at).await?)];
     let FolderHistory { as_of, incomplete, .. } =
         client.fetch(client.request(Method::GET, "/v1/history").query(&query)).await?;
-    for folder in incomplete {
-        output.note(&format!(
-            "warning: files of {folder} may be missing: its history does not reach back that far"
-        ));
+    for folder in &incomplete {
+        let line = json!({ "type": "incomplete", "folder": folder });
+        output.warn(
+            &line,
+            &format!("files of {folder} may be missing: its history does not reach back that far"),
+        );
     }
-    Ok(as_of.ok_or_else(|| Failure::Untrusted("its answer has no as_of".to_owned()))?)
+    let as_of = as_of.ok_or_else(|| Failure::Untrusted("its answer has no as_of".to_owned()))?;
+    Ok((as_of, incomplete.is_empty()))
 }
 
 /// `at` as it must be sent to a node for the file or folder `path`. A node takes a time without an offset for UTC.

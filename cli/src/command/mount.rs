@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use futures::{StreamExt as _, TryStreamExt as _};
 use rustix::process::{getgid, getuid};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -26,6 +27,9 @@ const DETACHED: &str = "KEPLER_MOUNT_DETACHED";
 
 /// How long a mount may take to be there.
 const PATIENCE: Duration = Duration::from_secs(60);
+
+/// The pages of a thousand names that are listed before the past is mounted.
+const CHECKED_PAGES: usize = 10;
 
 /// Mounts a folder; without `--foreground` it returns once that is there.
 ///
@@ -75,6 +79,9 @@ pub async fn run(client: Client, output: &Output, mount: Mount) -> Result<()> {
     };
     let client = client_at(&client, output, &options.top, mount.at.as_deref()).await?;
     check(&client, &dir, &options).await?;
+    if client.as_of.is_some() && std::env::var_os(DETACHED).is_none() {
+        warn_of_inexact(&client, output, &options).await?;
+    }
     make_private(&options.state)?;
     if std::env::var_os(DETACHED).is_some() {
         // Whoever closes the terminal does not end it.
@@ -114,6 +121,18 @@ async fn check(client: &Client, dir: &Path, options: &Options) -> Result<()> {
         complain(&format!(
             "kepler: warning: the folder {} does not exist in the store, or this key may not read it: the mount starts empty",
             options.top
+        ));
+    }
+    Ok(())
+}
+
+/// Lists the first names of a folder's past, so that the client warns of inexact ones while a person is watching.
+async fn warn_of_inexact(client: &Client, output: &Output, options: &Options) -> Result<()> {
+    let pages = client.pages(&options.top, None, false).take(CHECKED_PAGES);
+    if pages.try_fold(false, async |_, page| Ok(page.next.is_some())).await? {
+        output.note(&format!(
+            "only the first names were checked for thinned versions: the mount warns of others as it lists them, in {} unless it runs in the foreground",
+            options.state.join("mount.log").display()
         ));
     }
     Ok(())

@@ -355,7 +355,7 @@ impl From<HistoryError> for Failure {
             HistoryError::NoSuchPoint { .. }
             | HistoryError::Future { .. }
             | HistoryError::TooManyFolders(_) => Self::bad_parameter(error.to_string()),
-            HistoryError::TooEarly { .. } | HistoryError::Forgotten(_) => {
+            HistoryError::TooEarly { .. } | HistoryError::Forgotten(..) => {
                 Self::new(StatusCode::BAD_REQUEST, "before-history", error.to_string())
             }
             HistoryError::Nothing(what) => Self::not_found(what),

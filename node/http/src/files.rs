@@ -30,6 +30,7 @@ use crate::{Call, Shared, body, conditions, headers, json, set, url};
 const KEPLER_CID: HeaderName = HeaderName::from_static("kepler-cid");
 /// The response header that says whether a majority was asked.
 pub const KEPLER_CONSISTENCY: HeaderName = HeaderName::from_static("kepler-consistency");
+const KEPLER_INEXACT: HeaderName = HeaderName::from_static("kepler-inexact");
 const KEPLER_CONFLICTS: HeaderName = HeaderName::from_static("kepler-conflicts");
 
 /// The most entries of a page.
@@ -123,8 +124,8 @@ pub(crate) async fn get(call: Call) -> Result<Response, Failure> {
     let query = call.query(&FILE_PARAMETERS)?;
     let version = query.parsed::<Dot>("version", VERSION)?;
     let download = query.flag("download")?;
-    let file = match (version, query.get("as_of")) {
-        (version, None) => call.services.open(&name, version).await?,
+    let (file, doubt) = match (version, query.get("as_of")) {
+        (version, None) => (call.services.open(&name, version).await?, None),
         (None, Some(as_of)) => call.services.open_as_of(&name, as_of).await?,
         (Some(_), Some(_)) => return Err(Failure::bad_parameter("give either version or as_of, not both")),
     };
@@ -156,6 +157,9 @@ pub(crate) async fn get(call: Call) -> Result<Response, Failure> {
         warp::reply::stream(body::download(Box::pin(first.chain(bytes)))).into_response()
     };
     describe(&mut response, &file, !call.shared.config.access.has_tokens());
+    if let Some(doubt) = doubt {
+        set(&mut response, KEPLER_INEXACT, &doubt.to_string());
+    }
     if not_modified {
         *response.status_mut() = StatusCode::NOT_MODIFIED;
         return Ok(response);
@@ -207,11 +211,12 @@ pub(crate) async fn delete(call: Call) -> Result<Response, Failure> {
 /// `GET /v1/files`
 pub(crate) async fn list(call: Call) -> Result<Response, Failure> {
     let query = call.query(&["prefix", "delimiter", "after", "limit", "as_of"])?;
-    let (page, consistency) = match query.get("as_of") {
-        None => call.services.list(list_query(&query)?).await?,
-        Some(as_of) => call.services.list_as_of(list_query(&query)?, as_of).await?,
+    let Some(as_of) = query.get("as_of") else {
+        let (page, consistency) = call.services.list(list_query(&query)?).await?;
+        return listing_response(page, Vec::new(), consistency);
     };
-    listing_response(page, consistency)
+    let (page, inexact, consistency) = call.services.list_as_of(list_query(&query)?, as_of).await?;
+    listing_response(page, inexact, consistency)
 }
 
 /// The parameter `limit` of a listing.
@@ -224,7 +229,11 @@ pub(crate) fn page_limit(query: &url::Query, default: usize) -> Result<usize, Fa
 }
 
 /// 200 with a page of names.
-pub(crate) fn listing_response(page: Page, consistency: Consistency) -> Result<Response, Failure> {
+pub(crate) fn listing_response(
+    page: Page,
+    inexact: Vec<api::Inexact>,
+    consistency: Consistency,
+) -> Result<Response, Failure> {
     let files = page.files.into_iter().filter_map(|Listed { head, conflicts }| {
         let content = head.content?;
         Some(api::FileEntry {
@@ -238,12 +247,7 @@ pub(crate) fn listing_response(page: Page, consistency: Consistency) -> Result<R
             attributes: without_label(content.attributes),
         })
     });
-    let listing = api::Listing {
-        files: files.collect(),
-        prefixes: page.prefixes,
-        next: page.next,
-        inexact: Vec::new(),
-    };
+    let listing = api::Listing { files: files.collect(), prefixes: page.prefixes, next: page.next, inexact };
     let mut response = json(&listing)?;
     set(&mut response, KEPLER_CONSISTENCY, consistency.as_str());
     Ok(response)

@@ -24,9 +24,9 @@ const MAX_JSON: usize = 64 << 10;
 /// `GET /v1/versions/{name}`
 pub(crate) async fn versions(call: Call) -> Result<Response, Failure> {
     let name = url::decode(&call.rest)?;
-    let query = call.query(&["after", "limit"])?;
+    let query = call.query(&["after", "limit", "follow"])?;
     let after = query.parsed("after", "the `next` of an earlier page")?;
-    json(&call.services.versions(&name, after, page_limit(&query, MAX_PAGE)?).await?)
+    json(&call.services.versions(&name, after, page_limit(&query, MAX_PAGE)?, query.flag("follow")?).await?)
 }
 
 /// `GET /v1/trash`

@@ -41,6 +41,7 @@ const PARAMETERS: &[(&str, &str)] = &[
     ("durability", "durability level of the write: fast, quorum or all"),
     ("fewer_copies", "1: leave even if some chunks lose a replica"),
     ("folder", "a folder with its slash; the whole store if omitted"),
+    ("follow", "1: include the versions that the file had under earlier names"),
     ("format", "raw"),
     ("if_down", "also show the placement if this node were down"),
     ("limit", "names per page, 1 to 1000"),
@@ -268,7 +269,7 @@ fn operations(s: &mut SchemaGenerator) -> Vec<Operation> {
         Operation(Route::Handover, "post", "", &[], of::<api::Handover>(s), of::<api::HandedOver>(s)),
         Operation(Route::Stat, "get", "", &[], Nothing, of::<api::Stat>(s)),
         Operation(Route::Earlier, "get", "", &[], Nothing, of::<api::Earlier>(s)),
-        Operation(Route::Versions, "get", "", &["after", "limit"], Nothing, of::<api::Versions>(s)),
+        Operation(Route::Versions, "get", "", &["after", "limit", "follow"], Nothing, of::<api::Versions>(s)),
         Operation(
             Route::Trash,
             "get",

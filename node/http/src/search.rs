@@ -26,5 +26,5 @@ pub(crate) async fn get(call: Call) -> Result<Response, Failure> {
         limit: page_limit(&query, DEFAULT_LIMIT)?,
     };
     let (page, consistency) = call.services.search(search).await?;
-    listing_response(page, consistency)
+    listing_response(page, Vec::new(), consistency)
 }

@@ -16,6 +16,7 @@
 //! | [`folders`] | what history means for moving a folder, deleting a bucket, and quotas |
 //! | [`timeline`] | how procedures read all versions of a name |
 //! | [`as_of`], [`restore`] | what a name held at a time or in a snapshot, and what a restore does with it |
+//! | [`trail`] | which versions a file had under earlier names, and which one undoes its last change |
 //! | [`object_version`] | which versions are S3 object versions and delete markers |
 //! | [`refusal`] | why history refuses a change |
 //! | [`calls`] | the steps that these procedures share |
@@ -39,6 +40,7 @@ pub mod sweep;
 pub(crate) mod tests;
 pub mod thinning;
 pub mod timeline;
+pub mod trail;
 
 use std::fmt;
 use std::str::FromStr;

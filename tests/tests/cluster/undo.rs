@@ -197,6 +197,36 @@ async fn no_node_gives_anonymous_readers_a_chunk_that_only_history_holds() -> Re
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_commands_follow_renames_and_name_the_files_that_are_not_exact() -> Result<()> {
+    let (cluster, folder) = (Cluster::start(1).await?, tempfile::tempdir()?);
+    let (node, user) = (&cluster.nodes[0], user(&cluster.nodes[0], folder.path()));
+    let run = |code, line: &str| {
+        let out = user.exits(code, &line.split(' ').collect::<Vec<_>>())?;
+        anyhow::Ok(format!("{}{}", text(&out.stdout), text(&out.stderr)))
+    };
+    node.put("d/a", "draft").await?;
+    node.put("d/a", "lost").await?;
+    let (lost, then) =
+        (node.json::<Versions>("/v1/versions/d/a").await?.versions.remove(0).version, instant());
+    node.put("d/a", "damaged").await?;
+    run(0, &format!("rm --purge d/a --version {lost}"))?;
+    for (code, command) in
+        [(0, "ls d"), (0, "get d/a -"), (0, "get -r d old"), (1, "restore d/a -n"), (1, "restore -r d")]
+    {
+        let said = run(code, &format!("{command} --at {then}"))?;
+        ensure!(
+            said.matches("d/a: its version of that time was thinned out").count() == 1,
+            "{command}: {said}"
+        );
+    }
+    ensure!(run(0, &format!("--json get d/a copy --at {then}"))?.contains(r#""type":"inexact""#));
+    run(0, "mv d e")?;
+    ensure!(run(0, "log e/a")?.contains("as d/a, moved to e/a"));
+    ensure!(run(0, "restore e/a")?.contains("restored e/a") && node.get("e/a").await? == "damaged");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_mount_shows_a_folder_as_it_was_and_is_read_only() -> Result<()> {
     let (cluster, folder) = (Cluster::start(1).await?, tempfile::tempdir()?);
     let (node, large) = (&cluster.nodes[0], random_bytes(2, 5 << 20));

@@ -2,28 +2,34 @@
 
 use anyhow::Result;
 use kepler_protocol::api::{EndReason, HistoryVersion, Versions};
+use kepler_protocol::name::Name;
 use reqwest::Method;
 
 use super::{caller, explain_any_folder};
 use crate::args::Log;
 use crate::client::Client;
+use crate::command::target::status;
 use crate::exit::Failure;
 use crate::output::{Output, size, table};
 
 /// The most versions in one request.
 const PAGE: u32 = 1000;
 
-/// Prints the versions of a name, newest first.
+/// Prints the versions of a name, and those that its file had under earlier names, newest first.
 ///
 /// # Errors
 /// The name has no versions, or the node fails.
 pub async fn run(client: &Client, output: &Output, Log { name, limit }: Log) -> Result<()> {
     let path = Client::file_path(&name).replacen("/v1/files/", "/v1/versions/", 1);
     let (mut left, mut after) = (limit.unwrap_or(u32::MAX), None::<String>);
+    let mut follow = Some("1");
     while left > 0 {
         let request = client.request(Method::GET, &path).query(&[("limit", left.min(PAGE))]);
+        let request = request.query(&[("follow", follow)]);
         let page: Versions = match client.fetch(request.query(&[("after", &after)])).await {
             Ok(page) => page,
+            // A node of an earlier release refuses the parameter.
+            Err(error) if status(&error) == Some(400) && follow.take().is_some() => continue,
             Err(error) => {
                 let advice = "`kepler ls --deleted` and `kepler ls --at` show its history";
                 return Err(explain_any_folder(client, error, &name, advice).await);
@@ -34,7 +40,9 @@ pub async fn run(client: &Client, output: &Output, Log { name, limit }: Log) -> 
         }
         if !output.is_json() {
             let header = ["WRITTEN", "BY", "SIZE", "VERSION", "STATE"];
-            output.print(&page, |page| table(header, page.versions.iter().map(row)))?;
+            output.print(&page, |page| {
+                table(header, page.versions.iter().map(|version| row(version, &name)))
+            })?;
         }
         match page.next {
             None => break,
@@ -47,7 +55,7 @@ pub async fn run(client: &Client, output: &Output, Log { name, limit }: Log) -> 
     Ok(())
 }
 
-fn row(version: &HistoryVersion) -> [String; 5] {
+fn row(version: &HistoryVersion, name: &Name) -> [String; 5] {
     let state = match &version.ended {
         None if version.head => "current".to_owned(),
         None => "conflict".to_owned(),
@@ -62,6 +70,7 @@ fn row(version: &HistoryVersion) -> [String; 5] {
             format!("{what} {}{by}", end.at)
         }
     };
+    let state = if version.name == *name { state } else { format!("as {}, {state}", version.name) };
     // With milliseconds, so that the time can be given to `--at` and finds this version.
     let written = version.created_at.to_string();
     [written, caller(version.by.as_ref()), size(version.size), version.version.clone(), state]

@@ -29,18 +29,21 @@ const RETRY_AFTER: Duration = Duration::from_millis(500);
 /// Restores a file or a folder, or lists what that would change.
 ///
 /// # Errors
-/// There is nothing to restore, some names failed, or no node could finish.
+/// There is nothing to restore, some names did not get their exact state, or no node could finish.
 pub async fn run(client: &Client, output: &Output, flags: Restore) -> Result<()> {
     let Restore { name, recursive, version, at, to, dry_run } = flags;
     let client = &client.clone().with_members().await.watchful()?;
     let mut request = RestoreRequest { version, dry_run, ..RestoreRequest::default() };
     if recursive {
+        let mut is_complete = true;
         if let Some(at) = at {
-            request.as_of = Some(resolve(client, output, &name, &at).await?.token);
+            let (as_of, reaches_everywhere) = resolve(client, output, &name, &at).await?;
+            (request.as_of, is_complete) = (Some(as_of.token), reaches_everywhere);
         }
         request.name = folder_parameter(&name)?;
         request.to = to.as_deref().map(as_folder).transpose()?;
-        return Run::new(client, output, request).finish().await;
+        Run::new(client, output, request).finish().await?;
+        return if is_complete { Ok(()) } else { Err(Failure::Told(1).into()) };
     }
     if name.is_empty() || name.ends_with('/') {
         return Err(Failure::Usage(format!("{name:?} is a folder: add -r to restore its contents")).into());
@@ -123,18 +126,15 @@ impl<'a> Run<'a> {
             true => summary(&request, counts),
             false => String::new(),
         })?;
-        if counts.older > 0 {
-            output.note(&format!(
-                "warning: for {}, the version of that time was thinned out or purged, and an older one stands in",
-                count(counts.older, "file")
-            ));
+        if counts.older > 0 && is_folder {
+            output.note(&format!("warning: an older version stands in for {}", count(counts.older, "file")));
         }
         if let Some(at) =
             started_at.filter(|_| is_folder && has_changes && request.to.is_none() && !request.dry_run)
         {
             output.note(&format!("to undo this, restore the folder with --at {at}"));
         }
-        if counts.failed == 0 { Ok(()) } else { Err(Failure::Told(1).into()) }
+        if counts.failed + counts.older == 0 { Ok(()) } else { Err(Failure::Told(1).into()) }
     }
 
     async fn repeat_until_done(&mut self) -> Result<()> {

@@ -4,11 +4,13 @@ use kepler_api as api;
 use kepler_catalog::command::Consistency;
 use kepler_catalog::history::Position;
 use kepler_records::history::Folder;
+use kepler_records::history::as_of::{Doubt, State};
 use kepler_records::history::snapshot::{Snapshot, SnapshotId};
 use kepler_types::access::Right;
 use kepler_types::chunk::ChunkId;
 use kepler_types::name::Name;
 use kepler_types::version::Dot;
+use parking_lot::Mutex;
 
 use super::{Guarded, listing};
 use crate::history::reader::Moment;
@@ -99,36 +101,51 @@ impl Guarded {
         Ok(self.services.history_reader.sync().await?)
     }
 
-    /// A page of the current and earlier versions of a name, newest first.
+    /// A page of the current and earlier versions of a name, newest first. It may `follow` renames to names that the caller may read.
     pub async fn versions(
         &self,
         name: &Name,
         after: Option<Position>,
         limit: usize,
+        follow: bool,
     ) -> Result<api::Versions, HistoryError> {
         self.check_read(name)?;
         self.enter_history(name.as_str()).await?;
-        let mut page = self.services.history_reader.versions(name, after, limit).await?;
+        let reader = &self.services.history_reader;
+        let trail = match follow {
+            true => Some(reader.trail(name, |earlier| self.check_read(earlier).is_ok()).await?),
+            false => None,
+        };
+        let mut page = reader.versions(name, after, limit, trail.as_ref()).await?;
         for end in page.versions.iter_mut().filter_map(|version| version.ended.as_mut()) {
             end.moved_to.take_if(|to| !self.caller.may_list(to));
         }
         Ok(page)
     }
 
-    /// Opens the version that a name had at a time or in a snapshot.
-    pub async fn open_as_of(&self, name: &Name, as_of: &str) -> Result<OpenFile, HistoryError> {
+    /// Opens the version that a name had at a time or in a snapshot. The doubt says that an older one stands in.
+    pub async fn open_as_of(
+        &self,
+        name: &Name,
+        as_of: &str,
+    ) -> Result<(OpenFile, Option<Doubt>), HistoryError> {
         self.check_read(name)?;
         let consistency = self.enter_history(name.as_str()).await?;
         let (reader, is_sure) = (&self.services.history_reader, consistency == Consistency::Majority);
         let moment = self.resolve(name.as_str(), as_of, consistency).await?;
-        match reader.version_at(name, &moment.point).await? {
+        let State { version, doubt } = reader.state_at(name, &moment).await?;
+        match version {
             Some(version) => {
                 let mut file = self.services.files.open(name, Some(version.dot)).await?;
                 file.consistency = if is_sure { file.consistency } else { consistency };
-                Ok(file)
+                Ok((file, doubt))
             }
             None if is_sure || reader.has_all_of(&moment.point).await? => {
-                Err(HistoryError::Nothing(format!("there is no file {name} as of {}", moment.as_of.token)))
+                let token = moment.as_of.token;
+                Err(HistoryError::Nothing(match doubt {
+                    Some(doubt) => format!("no version of {name} is kept as of {token}: {doubt}"),
+                    None => format!("there is no file {name} as of {token}"),
+                }))
             }
             None => Err(self.services.names.no_quorum().into()),
         }
@@ -149,21 +166,31 @@ impl Guarded {
         }
     }
 
-    /// A page of the names that existed at a time or in a snapshot.
+    /// A page of the names that existed at a time or in a snapshot, and those whose state then is not known exactly.
     pub async fn list_as_of(
         &self,
         query: ListQuery,
         as_of: &str,
-    ) -> Result<(Page, Consistency), HistoryError> {
+    ) -> Result<(Page, Vec<api::Inexact>, Consistency), HistoryError> {
         self.check_history()?;
         if !self.caller.touches(&query.prefix) {
-            return Ok((Page::default(), Consistency::Majority));
+            return Ok((Page::default(), Vec::new(), Consistency::Majority));
         }
         let reader = &self.services.history_reader;
         let consistency = reader.sync().await?;
-        let point = &self.resolve(&query.prefix, as_of, consistency).await?.point;
-        let list = |part| async move { Ok((reader.list(part, point).await?, consistency)) };
-        Ok(listing::list(&self.caller, query, list, |listed| &listed.head.name).await?)
+        let moment = &self.resolve(&query.prefix, as_of, consistency).await?;
+        let doubts = &Mutex::new(Vec::new());
+        let list = |part| async move {
+            let (page, found) = reader.list(part, moment).await?;
+            doubts.lock().extend(found);
+            Ok((page, consistency))
+        };
+        let (page, consistency) =
+            listing::list(&self.caller, query, list, |listed| &listed.head.name).await?;
+        let doubts =
+            std::mem::take(&mut *doubts.lock()).into_iter().filter(|(name, _)| self.caller.may_list(name));
+        let inexact = doubts.map(|(name, doubt)| api::Inexact { name, problem: doubt.to_string() });
+        Ok((page, inexact.collect(), consistency))
     }
 
     /// A page of deleted files.
@@ -263,7 +290,11 @@ impl Guarded {
                 }
             }
         }
-        let started = self.services.restorer.restore(restore, self.by.clone()).await;
+        let started = self
+            .services
+            .restorer
+            .restore(restore, |earlier| self.check_read(earlier).is_ok(), self.by.clone())
+            .await;
         started.map_err(|error| match error {
             HistoryError::Write(error) => self.redact_error(error).into(),
             error => error,

@@ -10,6 +10,7 @@ use kepler_api::wire::{MAX_REPLACED, Replaced};
 use kepler_catalog::command::Consistency;
 use kepler_catalog::history::{Fate, MAX_ENDED, PastVersion, Position};
 use kepler_catalog::seen::Seen;
+use kepler_records::history::trail::{MAX_MOVES, Need, Trail};
 use kepler_store::{HistoryPage, NameHistory, PastUsage, Select, Store};
 use kepler_types::access::CallerId;
 use kepler_types::name::Name;
@@ -161,6 +162,24 @@ impl Past {
     /// The database failed.
     pub async fn moved_to(&self, name: &Name) -> Result<Vec<PastVersion>, ReadError> {
         Ok(self.store.catalog().past_moved_to(name).await?)
+    }
+
+    /// The versions that the files of a name had under those earlier names that pass `may_read`.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn trail(&self, name: &Name, may_read: impl Fn(&Name) -> bool) -> Result<Trail, ReadError> {
+        let mut trail = Trail::to(name.clone());
+        while let Some(need) = trail.need() {
+            let found = match need {
+                Need::MovedTo(name) => self.store.catalog().longest_moved_to(&name, MAX_MOVES).await?,
+                Need::Before(name, before, limit) => {
+                    self.of_name(&name, Select::All, Some(before), limit).await?.past
+                }
+            };
+            trail.supply(found, &may_read);
+        }
+        Ok(trail)
     }
 
     /// How many names with a prefix have a live version or a past version; with `only_gone`, a past version and no live version.

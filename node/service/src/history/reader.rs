@@ -13,16 +13,17 @@ use kepler_api::AsOf;
 use kepler_base::clock::wall_clock;
 use kepler_catalog::command::Consistency;
 use kepler_catalog::history::{End, PastVersion, Position, Why};
-use kepler_records::history::as_of::{Point, Usage};
+use kepler_records::history::as_of::{Doubt, Point, Reach, State, Usage};
 use kepler_records::history::object_version::without_label;
 use kepler_records::history::policy::Policies;
-use kepler_records::history::restore::{Doubt, check_absent};
+use kepler_records::history::timeline::MAX_PAST_VERSIONS;
+use kepler_records::history::trail::{Trail, is_set_aside};
 use kepler_records::history::{Folder, as_of};
 use kepler_store::{NameHistory, Select};
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use kepler_types::typed;
-use kepler_types::version::{Dot, Version, head};
+use kepler_types::version::{Version, head};
 
 use super::History;
 use super::past_versions::Past;
@@ -34,6 +35,9 @@ const CLOCK_SKEW: Duration = Duration::from_secs(60);
 /// A scan reads few names first, because a lookup needs only one, and more with each step.
 const FIRST_BATCH: usize = 4;
 const MAX_BATCH: usize = 512;
+
+/// A page of the past ends early at this many names whose state is in doubt.
+const MAX_DOUBTS: usize = 1_000;
 
 /// Why a request on history was refused.
 #[derive(Debug, thiserror::Error)]
@@ -69,9 +73,9 @@ pub enum HistoryError {
         /// The time that was asked for.
         time: UnixMillis,
     },
-    /// A live file has no version for a time, and its first version is gone.
-    #[error("it may have existed at {0}, but history no longer has a version that old, so it was skipped")]
-    Forgotten(UnixMillis),
+    /// History cannot tell whether a name had a file at a time.
+    #[error("{0}: {1}")]
+    Forgotten(Name, Doubt),
     /// History has nothing that matches; the text says what was looked for.
     #[error("{0}")]
     Nothing(String),
@@ -93,6 +97,15 @@ pub struct Moment {
     pub point: Point,
     /// How it is shown.
     pub as_of: AsOf,
+    /// `None` in a snapshot and at a restore point, which keep every file whatever its policy is.
+    policies: Option<Policies>,
+}
+
+impl Moment {
+    fn reach(&self, name: &Name) -> Result<Reach, ReadError> {
+        let Some(policies) = &self.policies else { return Ok(Reach::RestorePoint) };
+        Ok(Reach::Since(policies.effective(name.as_str(), wall_clock())?.reach))
+    }
 }
 
 /// An item of a scan.
@@ -158,12 +171,15 @@ impl HistoryReader {
         if Duration::from_millis(time.0.saturating_sub(now.0)) > CLOCK_SKEW {
             return Err(HistoryError::Future { time, now });
         }
-        let reach = self.history.policies.effective(&folder).await?.reach;
+        let policies = self.history.policies.all().await?;
+        let reach = policies.effective(folder.as_str(), now).map_err(ReadError::from)?.reach;
         // A restore can be undone also where the policy keeps less.
-        if time < reach && !self.history.policies.is_restore_point(prefix, time).await? {
+        let is_restore_point = self.history.policies.is_restore_point(prefix, time).await?;
+        if time < reach && !is_restore_point {
             return Err(HistoryError::TooEarly { folder, reach, time });
         }
-        Ok(Moment { point: Point::Time(time), as_of: AsOf { token: time.to_string(), time, snapshot: None } })
+        let as_of = AsOf { token: time.to_string(), time, snapshot: None };
+        Ok(Moment { point: Point::Time(time), as_of, policies: (!is_restore_point).then_some(policies) })
     }
 
     /// The nearest snapshot on or above `folder` with the name `text`. Its token, which may be given too, includes its
@@ -174,7 +190,11 @@ impl HistoryReader {
             let (label, token) = (id.label.to_string(), format!("{}{}", id.folder, id.label));
             let is_meant = id.folder.contains(folder.as_str()) && (label == text || token == text);
             let point = Point::Snapshot(Arc::new(snapshot.seen.filter(|_| is_meant)?));
-            Some(Moment { point, as_of: AsOf { token, time: snapshot.created_at, snapshot: Some(label) } })
+            Some(Moment {
+                point,
+                as_of: AsOf { token, time: snapshot.created_at, snapshot: Some(label) },
+                policies: None,
+            })
         });
         Ok(named.max_by_key(|moment| moment.as_of.token.len()))
     }
@@ -205,26 +225,37 @@ impl HistoryReader {
         Ok(records.collect())
     }
 
-    /// A page of the versions of a name, newest first.
+    /// A page of the versions of a name, newest first. With its `trail`, the page tells the story of the file: it includes the
+    /// versions under earlier names, and shows a save that renames the file aside as an overwrite.
     pub async fn versions(
         &self,
         name: &Name,
         after: Option<Position>,
         limit: usize,
+        trail: Option<&Trail>,
     ) -> Result<api::Versions, ReadError> {
-        let NameHistory { live, past, more, .. } = self.of_name(name, after, limit).await?;
+        let NameHistory { live, mut past, more, .. } = self.of_name(name, after, limit).await?;
         if after.is_none() && live.is_empty() && past.is_empty() {
             return Err(ReadError::NotFound(name.into()));
         }
+        if trail.is_some() {
+            self.join_saves(name, after, head(&live), &mut past).await?;
+        }
         let head = head(&live).map(|head| head.dot);
-        // A conflict that is older than all past versions of this page belongs to a later one.
+        // A version that is older than all past versions of this page belongs to a later one.
         let oldest = past.last().filter(|_| more).map(PastVersion::position);
-        let live =
-            live.into_iter().map(|version| PastVersion { version, ends: Vec::new() }).filter(|record| {
-                Some(record.position()) > oldest && after.is_none_or(|after| record.position() < after)
-            });
-        let mut records: Vec<PastVersion> = live.chain(past).collect();
+        let written =
+            live.iter().chain(past.iter().map(|record| &record.version)).map(|version| version.created_at);
+        let since =
+            written.chain(after.map(|after| after.created_at)).min().filter(|_| !more).unwrap_or_default();
+        let earlier = trail.into_iter().flat_map(|trail| trail.history(since)).cloned();
+        let live = live.into_iter().map(|version| PastVersion { version, ends: Vec::new() });
+        let others = live.chain(earlier).filter(|record| {
+            Some(record.position()) > oldest && after.is_none_or(|after| record.position() < after)
+        });
+        let mut records: Vec<PastVersion> = past.into_iter().chain(others).collect();
         records.sort_by_key(|record| std::cmp::Reverse(record.position()));
+        records.dedup_by_key(|record| record.dot());
         let more = more || records.len() > limit;
         records.truncate(limit);
         let next = records.last().filter(|_| more).map(|last| last.position().to_string());
@@ -235,76 +266,91 @@ impl HistoryReader {
         Ok(api::Versions { name: name.clone(), versions: versions.collect(), next })
     }
 
+    /// Turns the ends of the versions that a save has renamed aside into overwrites, once their backups are gone.
+    async fn join_saves(
+        &self,
+        name: &Name,
+        after: Option<Position>,
+        head: Option<&Version>,
+        past: &mut [PastVersion],
+    ) -> Result<(), ReadError> {
+        let above = match after {
+            Some(after) => self.past.get(name, after.dot).await?.map(|record| record.version),
+            None => None,
+        };
+        let mut next = above.or_else(|| head.cloned());
+        for record in past {
+            let is_saved =
+                next.replace(record.version.clone()).is_some_and(|next| is_set_aside(record, &next));
+            if let Some(end) = record.ends.first_mut().filter(|_| is_saved)
+                && let Why::Moved { name: backup, dot } = &end.why
+                && self
+                    .past
+                    .get(backup, *dot)
+                    .await?
+                    .is_some_and(|backup| backup.end().is_some_and(|end| end.why == Why::Deleted))
+            {
+                end.why = Why::Replaced;
+            }
+        }
+        Ok(())
+    }
+
     /// Whether this node knows every version of a snapshot, so that it needs no majority to say that a file is not in it.
     pub async fn has_all_of(&self, point: &Point) -> Result<bool, ReadError> {
         let Point::Snapshot(seen) = point else { return Ok(false) };
         self.past.has_seen(seen).await
     }
 
-    /// The version that a name had at `point`.
-    pub async fn version_at(&self, name: &Name, point: &Point) -> Result<Option<Version>, ReadError> {
-        self.select(&self.past.of_name(name, Select::All, None, MAX_BATCH).await?, point).await
+    /// The versions that the files of a name had under those earlier names that pass `may_read`.
+    pub async fn trail(&self, name: &Name, may_read: impl Fn(&Name) -> bool) -> Result<Trail, ReadError> {
+        self.past.trail(name, may_read).await
     }
 
-    /// The version that a name had at `point`, given its live versions and newest past versions.
-    pub async fn select(&self, newest: &NameHistory, point: &Point) -> Result<Option<Version>, ReadError> {
+    /// What a name held at `moment`.
+    pub async fn state_at(&self, name: &Name, moment: &Moment) -> Result<State, ReadError> {
+        self.select(&self.past.of_name(name, Select::All, None, MAX_BATCH).await?, moment).await
+    }
+
+    /// What a name held at `moment`, given its live versions and newest past versions.
+    pub async fn select(&self, newest: &NameHistory, moment: &Moment) -> Result<State, ReadError> {
         let NameHistory { name, live, past, more, .. } = newest;
+        let (point, reach) = (&moment.point, moment.reach(name)?);
         if !more {
-            return Ok(as_of::version_at(live, past, point).cloned());
+            return Ok(as_of::state_at(live, past, point, reach));
         }
         let past = match point {
             Point::Snapshot(seen) => {
                 self.past.of_name(name, Select::Under(seen.clone()), None, MAX_BATCH).await?.past
             }
-            Point::Time(time) => {
-                let (mut past, mut more) = (past.clone(), true);
-                while more && let Some(last) = past.pop_if(|last| last.version.created_at > *time) {
-                    let older =
-                        self.past.of_name(name, Select::All, Some(last.position()), MAX_BATCH).await?;
-                    // Of the later past versions, it matters only that there is one.
-                    (past, more) = (std::iter::once(last).chain(older.past).collect(), older.more);
-                }
-                past
-            }
+            Point::Time(time) => self.around(newest, *time).await?,
         };
-        Ok(as_of::version_at(live, &past, point).cloned())
+        Ok(as_of::state_at(live, &past, point, reach))
     }
 
-    /// Whether `selected` only stands in for the version that its name had at `point`.
-    pub async fn is_stand_in(
-        &self,
-        newest: &NameHistory,
-        selected: &Version,
-        point: &Point,
-    ) -> Result<bool, ReadError> {
-        let Point::Time(time) = point else { return Ok(false) };
-        Ok(self.record(newest, selected.dot).await?.is_some_and(|record| !record.was_current_at(*time)))
-    }
-
-    /// Fails if a name that has no version at `point` has a live file that may be older all the same. With `policies`, the
-    /// history of its folder must also reach back that far.
-    pub async fn check_absent(
-        &self,
-        newest: &NameHistory,
-        point: &Point,
-        policies: Option<&Policies>,
-    ) -> Result<(), HistoryError> {
-        let (&Point::Time(time), Some(head)) = (point, head(&newest.live)) else { return Ok(()) };
-        let (first, folder) = (self.record(newest, head.file()).await?, Folder::of(&newest.name));
-        let policy = policies.map(|policies| policies.effective(folder.as_str(), wall_clock()));
-        let reach = policy.transpose().map_err(ReadError::from)?.map(|policy| policy.reach);
-        check_absent(&newest.live, &newest.past, first.as_ref(), time, reach).map_err(|doubt| match doubt {
-            Doubt::Forgotten => HistoryError::Forgotten(time),
-            Doubt::BeyondReach(reach) => HistoryError::TooEarly { folder, reach, time },
-        })
-    }
-
-    /// A past version of a name, also if it is older than the `newest`.
-    async fn record(&self, newest: &NameHistory, dot: Dot) -> Result<Option<PastVersion>, ReadError> {
-        match newest.past.iter().find(|record| record.dot() == dot) {
-            None if newest.more => self.past.get(&newest.name, dot).await,
-            found => Ok(found.cloned()),
+    /// The past versions of a name that bear on its state at `time`.
+    async fn around(&self, newest: &NameHistory, time: UnixMillis) -> Result<Vec<PastVersion>, ReadError> {
+        let current = self.past.of_name(&newest.name, Select::At(time), None, MAX_BATCH).await?.past;
+        if !current.is_empty() {
+            return Ok(current);
         }
+        let (mut past, mut more) = (newest.past.clone(), newest.more);
+        while more
+            && past.len() < MAX_PAST_VERSIONS
+            && let Some(last) =
+                past.last().filter(|last| last.version.created_at >= as_of::evidence_since(time))
+        {
+            let older =
+                self.past.of_name(&newest.name, Select::All, Some(last.position()), MAX_BATCH).await?;
+            // Of the later versions only the earliest matters.
+            let earliest = past
+                .iter()
+                .rposition(|later| later.version.created_at > time && !later.version.is_tombstone());
+            past.drain(..earliest.unwrap_or(0));
+            past.extend(older.past);
+            more = older.more;
+        }
+        Ok(past)
     }
 
     /// The subfolders whose history does not reach back to `point`.
@@ -317,35 +363,40 @@ impl HistoryReader {
         Ok(policies.all().await?.not_reaching(folder, time, wall_clock())?)
     }
 
-    /// A page of the names that existed at `point`.
-    pub async fn list(&self, query: ListQuery, point: &Point) -> Result<Page, ReadError> {
+    /// A page of the names that existed at `moment`, and those in its range whose state is in doubt.
+    pub async fn list(
+        &self,
+        query: ListQuery,
+        moment: &Moment,
+    ) -> Result<(Page, Vec<(Name, Doubt)>), ReadError> {
         let ListQuery { prefix, delimiter, after, limit } = query;
         let mut entries = pin!(self.entries(prefix, delimiter, after, Select::All));
-        let mut page = Page::default();
+        let (mut page, mut doubts) = (Page::default(), Vec::new());
         while let Some(entry) = entries.try_next().await? {
             match &entry {
                 Entry::Name(history) => {
-                    let version = self.select(history, point).await?;
+                    let State { version, doubt } = self.select(history, moment).await?;
                     page.files.extend(version.map(|head| Listed { head, conflicts: 0 }));
+                    doubts.extend(doubt.map(|doubt| (history.name.clone(), doubt)));
                 }
-                Entry::Folded(prefix) if self.had_names(prefix, point).await? => {
+                Entry::Folded(prefix) if self.had_names(prefix, moment).await? => {
                     page.prefixes.push(prefix.clone())
                 }
                 Entry::Folded(_) => {}
             }
-            if page.files.len() + page.prefixes.len() >= limit {
+            if page.files.len() + page.prefixes.len() >= limit || doubts.len() >= MAX_DOUBTS {
                 page.next = entries.try_next().await?.map(|_| entry.key().to_owned());
                 break;
             }
         }
-        Ok(page)
+        Ok((page, doubts))
     }
 
-    /// Whether a name with this prefix existed at `point`.
-    pub async fn had_names(&self, prefix: &str, point: &Point) -> Result<bool, ReadError> {
+    /// Whether a name with this prefix existed at `moment`, or may have.
+    pub async fn had_names(&self, prefix: &str, moment: &Moment) -> Result<bool, ReadError> {
         let mut names = pin!(self.names(prefix, None, Select::All));
         while let Some(history) = names.try_next().await? {
-            if self.select(&history, point).await?.is_some() {
+            if !self.select(&history, moment).await?.is_absent() {
                 return Ok(true);
             }
         }

@@ -11,9 +11,9 @@ use futures::{Stream, StreamExt as _, stream};
 use kepler_api::{RestoreAction, RestoreCounts, RestoreLine};
 use kepler_base::tasks::Tasks;
 use kepler_catalog::seen::Seen;
-use kepler_records::history::as_of::Point;
-use kepler_records::history::policy::Policies;
+use kepler_records::history::as_of::{Doubt, Point, State};
 use kepler_records::history::restore::Change;
+use kepler_records::history::trail::previous;
 use kepler_records::history::{Folder, as_of};
 use kepler_records::procedure::{CallError as _, ErrorKind};
 use kepler_replication::Handles;
@@ -83,13 +83,11 @@ pub struct Restorer {
 struct FolderRestore {
     folder: Folder,
     /// `None` undeletes.
-    point: Option<Point>,
+    moment: Option<Moment>,
     to: Option<Name>,
     dry_run: bool,
     /// The writes that were known at the start. Later ones are not undone.
     seen: Seen,
-    /// `None` at a restore point, which keeps every file whatever its policy is.
-    policies: Option<Policies>,
     by: Option<CallerId>,
 }
 
@@ -119,7 +117,7 @@ enum Outcome {
     Changed(Changed),
     /// It is as wanted.
     Unchanged,
-    /// It is neither wanted nor there.
+    /// It is neither wanted nor there, or history cannot tell what is wanted.
     Absent,
 }
 
@@ -135,10 +133,11 @@ impl Restorer {
         Self { tasks: handles.tasks.clone(), past, history, reader, procedures, writer }
     }
 
-    /// Restores a file, or starts to restore a folder.
+    /// Restores a file, or starts to restore a folder. A file's versions under earlier names count if they pass `may_read`.
     pub async fn restore(
         self: &Arc<Self>,
         restore: Restore,
+        may_read: impl Fn(&Name) -> bool,
         by: Option<CallerId>,
     ) -> Result<RestoreStream, HistoryError> {
         let Restore { subject, as_of, to, dry_run } = restore;
@@ -158,34 +157,23 @@ impl Restorer {
         let (folder, after) = match subject {
             Subject::Folder(folder, after) => (folder, after),
             Subject::File(name, version) => {
-                let (history, wanted) = self.find(&name, version, moment.as_ref()).await?;
-                let is_older = match &moment {
-                    Some(moment) => self.reader.is_stand_in(&history, &wanted, &moment.point).await?,
-                    None => false,
-                };
+                let history = self.reader.of_name(&name, None, RECENT_RECORDS).await?;
+                let (wanted, doubt) = self.find(&history, version, moment.as_ref(), may_read).await?;
                 let change = match to {
                     Some(to) => self.plan_elsewhere(to, &wanted).await?,
-                    None => Change::plan(name, &history.live, Some(&wanted)),
+                    None => Change::plan(name.clone(), &history.live, Some(&wanted)),
                 };
-                let counts = RestoreCounts { older: is_older.into(), ..RestoreCounts::default() };
+                let mut counts = RestoreCounts::default();
+                let inexact = doubt.map(|doubt| report(name, doubt, &mut counts));
                 let lines = self.restore_file(change, counts, dry_run, at, by).await?;
-                return Ok(Box::pin(stream::iter(std::iter::once(started).chain(lines))));
+                return Ok(Box::pin(stream::iter(std::iter::once(started).chain(inexact).chain(lines))));
             }
         };
         self.check_folder(&folder, moment.as_ref()).await?;
         if to.is_none() && !dry_run {
             self.history.policies.mark_restore_point(folder.as_str(), at).await?;
         }
-        let point = moment.map(|moment| moment.point);
-        let policies = match &point {
-            Some(Point::Time(time))
-                if self.history.policies.is_restore_point(folder.as_str(), *time).await? =>
-            {
-                None
-            }
-            _ => Some(self.history.policies.all().await?),
-        };
-        let restore = Arc::new(FolderRestore { folder, point, to, dry_run, seen, policies, by });
+        let restore = Arc::new(FolderRestore { folder, moment, to, dry_run, seen, by });
         let (sender, mut receiver) = mpsc::channel(BUFFERED_LINES);
         let this = self.clone();
         self.tasks.spawn(async move {
@@ -196,38 +184,49 @@ impl Restorer {
         Ok(Box::pin(stream::iter([started]).chain(stream::poll_fn(move |cx| receiver.poll_recv(cx)))))
     }
 
-    /// The recent history of a file, and the version to restore.
+    /// The version to restore of the file with this recent `history`, and why it is not exactly the wanted one.
     async fn find(
         &self,
-        name: &Name,
+        history: &NameHistory,
         version: Option<Dot>,
         moment: Option<&Moment>,
-    ) -> Result<(NameHistory, Version), HistoryError> {
-        let history = self.reader.of_name(name, None, RECENT_RECORDS).await?;
-        let NameHistory { live, past, .. } = &history;
-        let (wanted, missing) = match (version, moment) {
+        may_read: impl Fn(&Name) -> bool,
+    ) -> Result<(Version, Option<Doubt>), HistoryError> {
+        let NameHistory { name, live, past, .. } = history;
+        let trail = self.past.trail(name, may_read).await?;
+        let exactly = |version| State { version, doubt: None };
+        let (state, missing) = match (version, moment) {
             (Some(dot), _) => {
-                let mut recent = live.iter().chain(past.iter().map(|record| &record.version));
+                let mut recent =
+                    live.iter().chain(past.iter().chain(trail.versions()).map(|record| &record.version));
                 let wanted = match recent.find(|version| version.dot == dot) {
                     Some(version) => Some(version.clone()),
                     None => self.past.get(name, dot).await?.map(|record| record.version),
                 };
-                (wanted, format!("has no version {dot}"))
+                (exactly(wanted), format!("has no version {dot}"))
             }
-            (None, Some(Moment { point, as_of })) => {
-                (self.reader.select(&history, point).await?, format!("has no version as of {}", as_of.token))
+            (None, Some(moment)) => {
+                let mut state = self.reader.select(history, moment).await?;
+                let earlier_name = trail.names_at(&moment.point).next().filter(|_| state.is_absent());
+                if let Some(earlier_name) = earlier_name {
+                    state = self.reader.state_at(earlier_name, moment).await?;
+                }
+                (state, format!("has no version as of {}", moment.as_of.token))
             }
             (None, None) if live.is_empty() && past.first().is_some_and(as_of::was_moved) => {
-                (None, "was moved, not deleted".to_owned())
+                (State::default(), "was moved, not deleted".to_owned())
             }
             (None, None) => {
-                let wanted = as_of::previous(live, past).map(|record| record.version.clone());
-                (wanted, "has no deleted or overwritten version".to_owned())
+                let wanted = previous(live, past, &trail).map(|record| record.version.clone());
+                (exactly(wanted), "has no deleted or overwritten version".to_owned())
             }
         };
-        match wanted.filter(|version| !version.is_tombstone()) {
-            Some(wanted) => Ok((history, wanted)),
-            None => Err(HistoryError::Nothing(format!("{name} {missing}: `kepler log` lists its versions"))),
+        match (state.version.filter(|version| !version.is_tombstone()), state.doubt) {
+            (Some(wanted), doubt) => Ok((wanted, doubt)),
+            (None, Some(doubt)) => Err(HistoryError::Forgotten(name.clone(), doubt)),
+            (None, None) => {
+                Err(HistoryError::Nothing(format!("{name} {missing}: `kepler log` lists its versions")))
+            }
         }
     }
 
@@ -262,7 +261,7 @@ impl Restorer {
     /// is meant only if that undoes a restore.
     async fn check_folder(&self, folder: &Folder, moment: Option<&Moment>) -> Result<(), HistoryError> {
         let missing = match moment {
-            Some(Moment { point, .. }) if self.reader.had_names(folder.as_str(), point).await? => {
+            Some(moment) if self.reader.had_names(folder.as_str(), moment).await? => {
                 return Ok(());
             }
             Some(Moment { point: Point::Time(time), .. })
@@ -270,7 +269,10 @@ impl Restorer {
             {
                 return Ok(());
             }
-            Some(Moment { as_of, .. }) => format!("folder {folder} had no files as of {}", as_of.token),
+            Some(Moment { as_of, .. }) => format!(
+                "folder {folder} had no files as of {}: if it was renamed since, `kepler log` on a file shows its old name",
+                as_of.token
+            ),
             None if !self.past.is_on().await? => return Err(HistoryError::Off),
             None => match pin!(self.reader.names(folder.as_str(), None, Select::All)).next().await {
                 Some(first) => return Ok(first.map(drop)?),
@@ -288,7 +290,7 @@ impl Restorer {
         lines: &mpsc::Sender<RestoreLine>,
     ) -> Option<RestoreLine> {
         let stopped = |problem: String| Some(RestoreLine::Stopped { problem });
-        let (prefix, undeletes) = (restore.folder.as_str(), restore.point.is_none());
+        let (prefix, undeletes) = (restore.folder.as_str(), restore.moment.is_none());
         let total = match self.past.count_names(prefix, undeletes).await {
             Ok(total) => total,
             Err(error) => return stopped(error.to_string()),
@@ -320,7 +322,9 @@ impl Restorer {
                 Some(Err(error)) => return stopped(error.to_string()),
                 Some(Ok(next)) => next,
             };
-            counts.older += u64::from(matches!(outcome, Ok((_, true))));
+            if let Ok((_, Some(doubt))) = outcome {
+                lines.send(report(name.clone(), doubt, &mut counts)).await.ok()?;
+            }
             match outcome.map(|(outcome, _)| outcome) {
                 Ok(Outcome::Absent) => {}
                 Ok(Outcome::Unchanged) => counts.unchanged += 1,
@@ -347,52 +351,60 @@ impl Restorer {
         }
     }
 
-    /// Restores one name of a folder. Also returns whether an older version stood in for the wanted one.
+    /// Restores one name of a folder. Also returns why it did not get its exact state.
     async fn restore_name(
         &self,
         restore: &FolderRestore,
         history: NameHistory,
-    ) -> Result<(Outcome, bool), HistoryError> {
-        let (wanted, is_older) = match &restore.point {
-            None => (history.head().cloned(), false),
-            Some(point) => match self.reader.select(&history, point).await? {
-                Some(wanted) => {
-                    let is_older = self.reader.is_stand_in(&history, &wanted, point).await?;
-                    (Some(wanted), is_older)
-                }
-                None => {
-                    let policies = restore.policies.as_ref().filter(|_| restore.to.is_none());
-                    self.reader.check_absent(&history, point, policies).await?;
-                    (None, false)
-                }
-            },
+    ) -> Result<(Outcome, Option<Doubt>), HistoryError> {
+        let mut state = match &restore.moment {
+            None => State { version: history.head().cloned(), doubt: None },
+            Some(moment) => self.reader.select(&history, moment).await?,
         };
+        if let Some(Moment { point, .. }) = &restore.moment
+            && state.is_absent()
+            && restore.to.is_none()
+            && !history.live.is_empty()
+        {
+            state.doubt =
+                self.past.trail(&history.name, |_| true).await?.doubt_about_deleting(&restore.folder, point);
+        }
         // If `to` lies in the folder and the time is slightly ahead, the scan meets the restore's own copies.
-        let wanted = wanted.filter(|wanted| restore.to.is_none() || restore.seen.contains(&wanted.dot));
+        state.version.take_if(|wanted| restore.to.is_some() && !restore.seen.contains(&wanted.dot));
         let NameHistory { name, live, .. } = history;
-        let change = match (&restore.to, &wanted) {
+        let change = match (&restore.to, &state.version) {
             (Some(_), None) => None,
             (Some(to), Some(wanted)) => {
                 let to = format!("{to}{}", &name.as_str()[restore.folder.as_str().len()..]);
                 self.plan_elsewhere(to.parse().map_err(WriteError::from)?, wanted).await?
             }
-            (None, wanted) => Change::plan(name, &live, wanted.as_ref()),
+            (None, _) => Change::plan_for(name, &live, &state),
         };
         let Some(change) = change else {
-            return Ok((if wanted.is_some() { Outcome::Unchanged } else { Outcome::Absent }, is_older));
+            return Ok((
+                if state.version.is_some() { Outcome::Unchanged } else { Outcome::Absent },
+                state.doubt,
+            ));
         };
         change.check_seen(&restore.seen).map_err(WriteError::from)?;
         let changed = Changed::of(&change);
         if !restore.dry_run {
             self.apply(change, restore.by.clone()).await?;
         }
-        Ok((Outcome::Changed(changed), is_older))
+        Ok((Outcome::Changed(changed), state.doubt))
     }
 
     async fn apply(&self, change: Change, by: Option<CallerId>) -> Result<(), WriteError> {
         let procedures = self.procedures.clone();
         self.writer.detached(async move { procedures.run(change.apply(), by).await }).await
     }
+}
+
+/// Counts a name that does not get its exact state, and returns the line that says so.
+fn report(name: Name, doubt: Doubt, counts: &mut RestoreCounts) -> RestoreLine {
+    let older = matches!(doubt, Doubt::Older(_));
+    *(if older { &mut counts.older } else { &mut counts.failed }) += 1;
+    RestoreLine::Failed { name, problem: doubt.to_string(), older }
 }
 
 /// Whether the following names would fail too, so that the client had better try another node.

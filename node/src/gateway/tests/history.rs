@@ -1,6 +1,8 @@
 //! History through the HTTP API: versions, the trash, the past of a folder, restores, snapshots and purges.
 
+mod inexact;
 mod privacy;
+mod renames;
 
 use std::time::Duration;
 

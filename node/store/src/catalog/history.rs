@@ -182,6 +182,19 @@ impl CatalogTables {
         self.db.query(move |db| all(db, MOVED_TO, [name.as_str()], record_of)).await
     }
 
+    /// Of [`CatalogTables::past_moved_to`], the `limit` that were current longest.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn longest_moved_to(
+        &self,
+        name: &Name,
+        limit: usize,
+    ) -> Result<Vec<PastVersion>, DatabaseError> {
+        let (name, sql) = (name.clone(), format!("{MOVED_TO} ORDER BY ended_at - created_at DESC LIMIT ?2"));
+        self.db.query(move |db| all(db, &sql, params![name.as_str(), saturate(limit)], record_of)).await
+    }
+
     /// How many names with a prefix have a live version or a past version; with `only_gone`, a past version and no live version.
     ///
     /// # Errors

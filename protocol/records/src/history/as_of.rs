@@ -1,4 +1,4 @@
-//! Reads the history of one name: what it held at a time or in a snapshot, and what it held before its last change.
+//! Reads the history of one name: what it held at a time or in a snapshot, and whether history can prove that.
 //!
 //! `live` is the name's surviving versions without tombstones, and `past` its past versions, newest first.
 
@@ -9,13 +9,18 @@ use std::time::Duration;
 use kepler_catalog::history::{PastVersion, Why};
 use kepler_catalog::seen::Seen;
 use kepler_types::chunk::ChunkId;
+use kepler_types::planted::Bug;
 use kepler_types::time::UnixMillis;
-use kepler_types::version::{Content, Version, head};
+use kepler_types::version::{Content, Dot, Version, head};
 
-use super::object_version;
+use super::thinning::PER_DAY;
+use super::{DAY, floor, later, object_version};
 
-/// The longest interval of thinning, and so the longest time for which a file's versions can all have been dropped.
-const LONGEST_GAP: Duration = Duration::from_secs(86_400);
+/// A file that is renamed within this time was a temporary one.
+const TEMPORARY: Duration = Duration::from_secs(2);
+
+/// The attribute by which a mount recognizes its own write.
+const ATTEMPT_ATTRIBUTE: &str = "attempt";
 
 /// A point in history.
 #[derive(Clone, Debug)]
@@ -26,9 +31,49 @@ pub enum Point {
     Snapshot(Arc<Seen>),
 }
 
-/// The version that a name had at `point`, or `None` if it did not exist.
-///
-/// If thinning has dropped that version, this is the one before it.
+/// How complete the history of a name is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reach {
+    /// Its folder's history begins at this time.
+    Since(UnixMillis),
+    /// A restore point keeps every version of the time that is asked for.
+    RestorePoint,
+}
+
+/// Why the state of a name at some time is not known exactly, or not restored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Doubt {
+    /// The version that was written at this earlier time stands in.
+    #[error("its version of that time was thinned out or purged, so the older one of {0} is used")]
+    Older(UnixMillis),
+    /// A file may have had the name.
+    #[error("it may have existed at that time, but its versions from then were thinned out or purged")]
+    Forgotten,
+    /// The history of its folder begins at this later time.
+    #[error("it may have existed at that time, but the history of its folder reaches back only to {0}")]
+    BeyondReach(UnixMillis),
+    /// The name had no file, but deleting the present one would lose a file of that time.
+    #[error("it was moved here from another folder after that time, so it was not deleted")]
+    MovedIn,
+}
+
+/// What history knows about a name at some point. With neither a version nor a doubt, the name provably had no file.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct State {
+    /// Its version, or with [`Doubt::Older`] the one that stands in.
+    pub version: Option<Version>,
+    /// Why this may not be the truth.
+    pub doubt: Option<Doubt>,
+}
+
+impl State {
+    /// Whether the name provably had no file.
+    pub const fn is_absent(&self) -> bool {
+        self.version.is_none() && self.doubt.is_none()
+    }
+}
+
+/// The version that a name had at `point`, if it is still kept.
 pub fn version_at<'a>(live: &'a [Version], past: &'a [PastVersion], point: &Point) -> Option<&'a Version> {
     let live_then = live.iter().filter(|version| match point {
         Point::Time(time) => version.created_at <= *time,
@@ -38,49 +83,85 @@ pub fn version_at<'a>(live: &'a [Version], past: &'a [PastVersion], point: &Poin
         Point::Time(time) => past_version.was_current_at(*time),
         Point::Snapshot(seen) => past_version.was_current_under(seen),
     });
-    head(live_then.chain(past_then.map(|past_version| &past_version.version))).or_else(|| match point {
-        Point::Time(time) => before_gap(live, past, *time),
-        Point::Snapshot(_) => None,
-    })
+    head(live_then.chain(past_then.map(|past_version| &past_version.version)))
 }
 
-/// The last version before `time`, if the file went on to exist in versions that are no longer kept.
-///
-/// Thinning keeps a later version of such a file: the current one, or the last before a delete. Without a later version,
-/// or after a longer gap than thinning leaves, the past version is one that a snapshot has kept beyond the file's end.
-fn before_gap<'a>(live: &[Version], past: &'a [PastVersion], time: UnixMillis) -> Option<&'a Version> {
-    let position = past.iter().position(|past_version| past_version.version.created_at <= time)?;
-    let past_version = &past[position];
-    let has_later = position > 0 || !live.is_empty();
-    let gap = Duration::from_millis(time.0.saturating_sub(past_version.ended_at().0));
-    let was_replaced = past_version.end().is_some_and(|end| end.why == Why::Replaced);
-    (was_replaced && has_later && gap <= LONGEST_GAP).then_some(&past_version.version)
-}
-
-/// Whether a file was created under the name after `time`, which proves that the live file is newer than that.
-///
-/// Thinning keeps a file's first version. If that is gone, it was purged or has expired, and may have been written at any time.
-pub fn has_file_created_after(live: &[Version], past: &[PastVersion], time: UnixMillis) -> bool {
-    let mut versions = live.iter().chain(past.iter().map(|past_version| &past_version.version));
-    versions.any(|version| version.file() == version.dot && version.created_at > time)
-}
-
-/// The past version to bring back when no version is named: the last file that was deleted or overwritten with other
-/// content. A name whose file has moved away has none, because that file is not lost.
-pub fn previous<'a>(live: &[Version], past: &'a [PastVersion]) -> Option<&'a PastVersion> {
-    let mut files = past.iter().filter(|past_version| !past_version.version.is_tombstone());
-    match head(live) {
-        Some(head) => {
-            files.find(|past_version| !was_moved(past_version) && !is_same_file(&past_version.version, head))
-        }
-        None => files.next().filter(|past_version| !was_moved(past_version)),
+/// What a name held at `point`. For a time, `past` needs the first version after it, and those back to the last one before
+/// [`evidence_since`].
+pub fn state_at(live: &[Version], past: &[PastVersion], point: &Point, reach: Reach) -> State {
+    match (version_at(live, past, point), point) {
+        (None, Point::Time(time)) if !Bug::GapIsAbsence.is_planted() => in_gap(live, past, *time, reach),
+        (version, _) => State { version: version.cloned(), doubt: None },
     }
 }
 
-/// Whether two versions have the same bytes, type and attributes. An S3 version id belongs to one write, and does not count.
+/// From when on the versions of a name bear on its state at `time`.
+pub fn evidence_since(time: UnixMillis) -> UnixMillis {
+    floor(time, DAY)
+}
+
+/// Judges a time for which no version is kept by the versions around it, and by what [thinning](super::thinning) never drops.
+fn in_gap(live: &[Version], past: &[PastVersion], time: UnixMillis, reach: Reach) -> State {
+    let unknown = |doubt| State { version: None, doubt: Some(doubt) };
+    let older = |version: &Version| State {
+        version: Some(version.clone()),
+        doubt: Some(Doubt::Older(version.created_at)),
+    };
+    let thinned_since = match reach {
+        Reach::Since(reach) if time < reach => return unknown(Doubt::BeyondReach(reach)),
+        Reach::Since(reach) => Some(reach),
+        Reach::RestorePoint => None,
+    };
+    let files = past.iter().filter(|past_version| !past_version.version.is_tombstone());
+    let versions = live.iter().chain(files.clone().map(|past_version| &past_version.version));
+    let next = versions.clone().filter(|next| next.created_at > time).min_by_key(|next| next.created_at);
+    let last =
+        files.filter(|last| last.ended_at() <= time).max_by_key(|last| (last.ended_at(), last.position()));
+    // Thinning leaves no gap of more than a day in a file. An older version is one that a snapshot has kept.
+    let recent = last.filter(|last| thinned_since.is_some() && time <= later(last.ended_at(), DAY));
+
+    if let Some(last) = last.filter(|last| last.end().is_some_and(|end| end.why == Why::Replaced)) {
+        let is_continued = next.is_some_and(|next| next.file() == last.version.file());
+        // The version before a name's latest delete or move is kept, so without a later one the file ended out of reach.
+        let may_continue = next.is_some() || thinned_since.is_some_and(|reach| reach <= last.ended_at());
+        if is_continued || recent.is_some() && may_continue {
+            return older(&last.version);
+        }
+    }
+    let Some(next) = next else { return State::default() };
+    if last.is_some_and(|last| follows(next, last)) {
+        return State::default();
+    }
+    let created = versions.filter(|version| version.file() == version.dot);
+    let is_crowded =
+        created.filter(|first| (evidence_since(time)..=time).contains(&first.created_at)).count() >= PER_DAY;
+    // A tombstone is collected within seconds, so most first versions supersede nothing. S3's delete markers stay.
+    let is_marker =
+        |dot: &Dot| past.iter().any(|marker| marker.dot() == *dot && marker.version.is_tombstone());
+    let follows_unknown = next.context.iter().any(|dot| !is_marker(dot));
+    if next.file() == next.dot && (thinned_since.is_none() || !is_crowded && !follows_unknown) {
+        return State::default();
+    }
+    // An editor that renames the file aside goes on with it. A deleted file may be a journal, which must not return.
+    let lasted = |last: &PastVersion| last.ended_at() >= later(last.version.created_at, TEMPORARY);
+    match recent.filter(|last| follows_unknown && was_moved(last) && lasted(last)) {
+        Some(last) => older(&last.version),
+        None => unknown(Doubt::Forgotten),
+    }
+}
+
+/// Whether `next` superseded the write that ended `last`, so that no version lies between them.
+pub(super) fn follows(next: &Version, last: &PastVersion) -> bool {
+    last.ends.iter().filter_map(|end| end.dot.as_ref()).any(|dot| next.context.contains(dot))
+}
+
+/// Whether two versions have the same bytes, type and attributes. Those that only identify one write do not count.
 pub fn is_same_file(one: &Version, other: &Version) -> bool {
     fn attributes(content: &Content) -> impl Iterator<Item = (&str, &[u8])> {
-        content.attributes.iter().filter(|(key, _)| *key != object_version::ATTRIBUTE)
+        content
+            .attributes
+            .iter()
+            .filter(|(key, _)| ![object_version::ATTRIBUTE, ATTEMPT_ATTRIBUTE].contains(key))
     }
     one.content.as_ref().zip(other.content.as_ref()).is_some_and(|(one, other)| {
         one.root == other.root
@@ -125,7 +206,7 @@ impl Usage {
 pub(crate) mod tests {
     use kepler_catalog::history::End;
     use kepler_types::chunk::Codec;
-    use kepler_types::version::{Context, Dot};
+    use kepler_types::version::Context;
 
     use super::*;
 
@@ -151,7 +232,8 @@ pub(crate) mod tests {
         }
     }
 
-    fn past_version(from: u64, until: u64, text: &str, why: Why) -> PastVersion {
+    /// A version that the write with the sequence number `until` has ended.
+    pub fn past_version(from: u64, until: u64, text: &str, why: Why) -> PastVersion {
         let end = End { at: UnixMillis(until), dot: Some(dot(until)), by: None, why };
         PastVersion { version: version(from, text), ends: vec![end] }
     }
@@ -162,7 +244,29 @@ pub(crate) mod tests {
 
     /// When the versions that a name had at these times were written; 0 where it did not exist.
     fn at<const N: usize>(live: &[Version], past: &[PastVersion], times: [u64; N]) -> [u64; N] {
-        times.map(|time| version_at(live, past, &Point::Time(UnixMillis(time))).map_or(0, |v| v.created_at.0))
+        times.map(|time| {
+            let State { version, doubt } = state(live, past, time);
+            assert_eq!(doubt, None, "at {time}");
+            version.map_or(0, |version| version.created_at.0)
+        })
+    }
+
+    fn state(live: &[Version], past: &[PastVersion], time: u64) -> State {
+        state_at(
+            live,
+            past,
+            &Point::Time(UnixMillis(time)),
+            Reach::Since(UnixMillis(time.saturating_sub(1_000))),
+        )
+    }
+
+    fn doubt(live: &[Version], past: &[PastVersion], time: u64) -> Option<Doubt> {
+        state(live, past, time).doubt
+    }
+
+    /// A first version that was written while the tombstone with this sequence number survived.
+    fn after(tombstone: u64, at: u64) -> Version {
+        Version { context: Context::new([dot(tombstone)]).unwrap(), ..version(at, "z") }
     }
 
     #[test]
@@ -177,28 +281,58 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn where_thinning_left_a_gap_the_version_before_it_stands_in() {
-        let original = past_version(10, 20, "a", Why::Replaced);
-        assert_eq!(at(&[version(90, "z")], std::slice::from_ref(&original), [20, 89, 90]), [10, 10, 90]);
-        assert_eq!(at(&[], &[past_version(80, 90, "y", Why::Deleted), original], [50, 80, 90]), [10, 80, 0]);
+    fn where_a_successor_is_missing_the_version_before_it_stands_in() {
+        let (original, older) =
+            (past_version(10, 20, "a", Why::Replaced), Some(Doubt::Older(UnixMillis(10))));
+        let past = std::slice::from_ref(&original);
+        assert_eq!(
+            state(&[version(90, "z")], past, 20),
+            State { version: Some(original.version.clone()), doubt: older }
+        );
+        assert_eq!(doubt(&[], past, 50), older, "an earlier release has thinned the version before a move");
+        let saved = Version { first: Some(Box::new(dot(10))), ..version(9 * DAY, "z") };
+        assert_eq!(doubt(&[saved], past, 5 * DAY), older, "a purge leaves longer gaps");
     }
 
     #[test]
     fn a_version_that_a_snapshot_has_kept_does_not_revive_its_deleted_file() {
         let kept = [past_version(10, 20, "a", Why::Replaced)];
-        assert_eq!(at(&[], &kept, [15, 25]), [10, 0]);
+        assert_eq!(at(&[], &kept, [15, 5_000]), [10, 0]);
         assert_eq!(at(&[version(9 * DAY, "new")], &kept, [2 * DAY]), [0]);
     }
 
     #[test]
-    fn only_a_first_version_proves_that_a_file_is_new() {
+    fn only_a_first_version_within_reach_proves_that_a_file_is_new() {
         let saved = [Version { first: Some(Box::new(dot(10))), ..version(90, "z") }];
-        let first = [past_version(10, 20, "a", Why::Replaced)];
-        let is_new = |live: &[Version], past: &[PastVersion], time| {
-            has_file_created_after(live, past, UnixMillis(time))
-        };
-        assert!(is_new(&[version(90, "z")], &[], 5) && is_new(&saved, &first, 5));
-        assert!(!is_new(&saved, &[], 5) && !is_new(&saved, &first, 10));
+        assert_eq!(at(&saved, &[past_version(10, 90, "a", Why::Replaced)], [5]), [0]);
+        assert_eq!(doubt(&saved, &[], 5), Some(Doubt::Forgotten));
+        assert_eq!(doubt(&[after(80, 90)], &[], 5), Some(Doubt::Forgotten));
+        let early =
+            state_at(&[version(90, "z")], &[], &Point::Time(UnixMillis(5)), Reach::Since(UnixMillis(6)));
+        assert_eq!(early.doubt, Some(Doubt::BeyondReach(UnixMillis(6))));
+    }
+
+    #[test]
+    fn on_a_crowded_day_only_a_tombstone_proves_that_a_name_had_no_file() {
+        let journal = |number: u64| past_version(10 * number, 10 * number + 1, "j", Why::Deleted);
+        let past: Vec<PastVersion> = (1..=PER_DAY as u64).rev().map(journal).collect();
+        let later = [version(2 * DAY, "z")];
+        assert_eq!(at(&later, &past, [155, DAY]), [0, 0]);
+        assert_eq!(state(&later, &past, 500), State { version: None, doubt: Some(Doubt::Forgotten) });
+        assert_eq!([at(&[after(161, 900)], &past, [500]), at(&[], &past, [500])], [[0], [0]]);
+        assert!(state_at(&later, &past, &Point::Time(UnixMillis(500)), Reach::RestorePoint).is_absent());
+    }
+
+    #[test]
+    fn a_file_that_an_editor_renamed_aside_stands_in_but_no_temporary_or_deleted_one() {
+        let live = [after(8_999, 9_000)];
+        for (written, why, expected) in [
+            (10, moved(), Doubt::Older(UnixMillis(10))),
+            (4_990, moved(), Doubt::Forgotten),
+            (10, Why::Deleted, Doubt::Forgotten),
+        ] {
+            assert_eq!(doubt(&live, &[past_version(written, 5_000, "a", why)], 7_000), Some(expected));
+        }
     }
 
     #[test]
@@ -220,25 +354,14 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn the_previous_version_is_the_last_one_that_was_lost() {
-        let written = |live: &[Version], past: &[PastVersion]| previous(live, past).map(|r| r.dot().sequence);
-        let past = [past_version(20, 30, "b", Why::Replaced), past_version(10, 20, "a", Why::Replaced)];
-        assert_eq!(written(&[version(30, "c")], &past), Some(20));
-        assert_eq!(written(&[version(30, "b")], &past), Some(10), "saved again without a change");
-        assert_eq!(written(&[], &[past_version(10, 20, "a", Why::Deleted)]), Some(10));
-        let past = [past_version(20, 30, "b", moved()), past_version(10, 20, "a", Why::Replaced)];
-        assert_eq!(written(&[], &past), None);
-        assert_eq!(written(&[version(40, "c")], &past), Some(10));
-    }
-
-    #[test]
-    fn files_differ_by_their_attributes_but_not_by_their_s3_version_ids() {
+    fn files_differ_by_their_attributes_but_not_by_the_ids_of_their_writes() {
         let with = |key: &str| {
             let mut version = version(2, "a");
             version.content.as_mut().unwrap().attributes.insert(key, "1").unwrap();
             version
         };
         assert!(is_same_file(&version(1, "a"), &with(object_version::ATTRIBUTE)));
+        assert!(is_same_file(&version(1, "a"), &with(ATTEMPT_ATTRIBUTE)));
         assert!(!is_same_file(&version(1, "a"), &with("mode")));
         assert!(!is_same_file(&version(1, "a"), &version(1, "b")));
     }

@@ -7,13 +7,11 @@ use std::time::Duration;
 
 use kepler_api::RestoreAction;
 use kepler_catalog::command::Precondition;
-use kepler_catalog::history::PastVersion;
 use kepler_catalog::seen::Seen;
 use kepler_types::name::Name;
-use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Version, head};
 
-use super::as_of::{has_file_created_after, is_same_file};
+use super::as_of::{State, is_same_file};
 use crate::procedure::{Call, Calls, ErrorKind, Failure, Procedure, Stop};
 
 /// Attempts at a name for which too few replicas answer.
@@ -24,34 +22,6 @@ const COPY_WITHIN: Duration = Duration::from_secs(30);
 
 /// What a copy may take longer for each chunk.
 const COPY_PER_CHUNK: Duration = Duration::from_millis(20);
-
-/// Why a restore does not delete a file of which history shows no version at the wanted time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Doubt {
-    /// Its first version is gone, and may have been written at any time.
-    Forgotten,
-    /// The history of its folder begins at this later time.
-    BeyondReach(UnixMillis),
-}
-
-/// Checks that the live file of a name did not exist at `time`. `first` is that file's first version if it is older than `past`
-/// reaches, and `reach` the beginning of its folder's history unless a restore point keeps everything.
-///
-/// # Errors
-/// History cannot prove it.
-pub fn check_absent(
-    live: &[Version],
-    past: &[PastVersion],
-    first: Option<&PastVersion>,
-    time: UnixMillis,
-    reach: Option<UnixMillis>,
-) -> Result<(), Doubt> {
-    if !has_file_created_after(live, past, time) && first.is_none_or(|first| first.version.created_at <= time)
-    {
-        return Err(Doubt::Forgotten);
-    }
-    reach.filter(|reach| time < *reach).map_or(Ok(()), |reach| Err(Doubt::BeyondReach(reach)))
-}
 
 /// Gives one name an earlier content, or deletes it.
 #[derive(Debug)]
@@ -75,6 +45,12 @@ impl Change {
             (Some(head), None) => (RestoreAction::Delete, head, live.iter().map(|v| v.dot).collect()),
         };
         Some(Self { name, action, version: version.clone(), replaceable })
+    }
+
+    /// The change that takes `name` to an earlier `state`. It deletes only a name that provably had no file.
+    pub fn plan_for(name: Name, live: &[Version], state: &State) -> Option<Self> {
+        Self::plan(name, live, state.version.as_ref())
+            .filter(|_| state.version.is_some() || state.is_absent())
     }
 
     /// The change that puts `wanted` under another `name`, where nothing may be replaced.
@@ -177,6 +153,7 @@ mod tests {
     use kepler_types::time::Instant;
 
     use super::*;
+    use crate::history::as_of::Doubt;
     use crate::history::as_of::tests::version;
     use crate::history::tests::world::Error;
     use crate::procedure::{Reply, Step};
@@ -271,14 +248,9 @@ mod tests {
 
     #[test]
     fn a_file_is_deleted_only_if_history_proves_that_it_is_newer() {
-        let created = Version { created_at: UnixMillis(50), ..version(5, "x") };
-        let saved = Version { first: Some(Box::new(version(4, "").dot)), ..created.clone() };
-        let check = |live: &Version, time, reach| {
-            check_absent(std::slice::from_ref(live), &[], None, UnixMillis(time), Some(UnixMillis(reach)))
-        };
-        assert_eq!(check(&created, 40, 0), Ok(()));
-        assert_eq!(check(&saved, 40, 0), Err(Doubt::Forgotten));
-        assert_eq!(check(&created, 40, 45), Err(Doubt::BeyondReach(UnixMillis(45))));
+        let plan = |doubt| Change::plan_for(name(), &[version(5, "x")], &State { version: None, doubt });
+        assert_eq!(plan(None).map(|change| change.action()), Some(RestoreAction::Delete));
+        assert!(plan(Some(Doubt::Forgotten)).is_none());
     }
 
     #[test]

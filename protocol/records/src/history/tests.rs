@@ -1,5 +1,6 @@
 //! The procedures of history over days and years. The simulator runs them under faults.
 
+mod household;
 pub(crate) mod world;
 
 use kepler_catalog::command::Precondition;
@@ -468,6 +469,18 @@ fn a_purge_finds_a_temporary_name_whose_move_was_thinned_out() {
     assert!(world.has(saves[1].0) && !world.has(saves[1].1));
     world.purge("secret").unwrap();
     assert!(!saves.iter().any(|(temporary, saved)| world.has(*temporary) || world.has(*saved)));
+}
+
+#[test]
+fn a_rename_outlasts_the_backups_that_an_editor_makes_on_the_same_day() {
+    let mut world = World::new(7);
+    world.limits.0 = timeline::MAX_PAST_VERSIONS;
+    let moves = [["f~"; thinning::PER_DAY + 1].as_slice(), &["g", "f~", "f~", "f~"]].concat();
+    let move_to = |to: &&str| (world.put("f"), world.rename("f", to)).0;
+    let moved: Vec<Dot> = moves.iter().map(move_to).collect();
+    world.sweep_after(DAY);
+    let kept: Vec<bool> = moved[thinning::PER_DAY..].iter().map(|dot| world.has(*dot)).collect();
+    assert_eq!(kept, [false, true, true, false, true]);
 }
 
 #[test]

@@ -16,6 +16,7 @@ use kepler_types::version::{Content, Context, Dot, Moved, Origin, Version, head}
 
 use crate::history::later;
 use crate::history::timeline::{PastQuery, Query, Timeline};
+use crate::history::trail::{MAX_MOVES, Need, Trail};
 use crate::procedure::{Call, CallError, ErrorKind, Failure, Procedure, Reply, Step};
 
 /// The size of every file.
@@ -52,6 +53,7 @@ impl CallError for Error {
     }
 }
 
+#[derive(Clone)]
 pub struct World {
     /// The time by two of the three clocks.
     pub now: UnixMillis,
@@ -65,6 +67,8 @@ pub struct World {
     past: BTreeMap<Dot, (PastVersion, UnixMillis)>,
     /// The tombstones that have not been collected.
     pub tombstones: BTreeMap<Name, Dot>,
+    /// The most past versions in a timeline, and the entries in a page of history.
+    pub limits: (usize, usize),
     /// The key that writes.
     pub caller: Option<CallerId>,
     bodies: BTreeMap<Dot, Vec<u8>>,
@@ -89,6 +93,7 @@ impl World {
             live: BTreeMap::new(),
             past: BTreeMap::new(),
             tombstones: BTreeMap::new(),
+            limits: (MAX_PAST_VERSIONS, PAGE),
             caller: None,
             bodies: BTreeMap::new(),
             seen: Seen::default(),
@@ -119,10 +124,48 @@ impl World {
         self.write(name(file), None, None, time);
     }
 
+    /// Writes a file whose CID is that of `text`.
+    pub fn save(&mut self, file: &str, text: &str) -> Dot {
+        self.wait(Duration::from_millis(1));
+        let content = Content::new(ChunkId::of(Codec::Raw, text.as_bytes()), text.len() as u64, 1);
+        self.write(name(file), Some(content), None, self.now)
+    }
+
     pub fn rename(&mut self, from: &str, to: &str) -> Dot {
-        let dot = self.put(to);
+        self.wait(Duration::from_millis(1));
+        let content = head(&self.live[&name(from)]).unwrap().content.clone();
+        let dot = self.write(name(to), content, None, self.now);
         self.write(name(from), None, Some(Moved { name: name(to), dot, tickets: BTreeMap::new() }), self.now);
         dot
+    }
+
+    pub fn timeline(&self, file: &Name) -> Timeline {
+        let Reply::Timelines(mut found, _) = self.timelines(Query::Name(file.clone())) else {
+            unreachable!()
+        };
+        found.remove(0)
+    }
+
+    /// Answers the needs of a trail as a node does.
+    pub fn trail(&self, file: &Name, may_read: impl Fn(&Name) -> bool) -> Trail {
+        let mut trail = Trail::to(file.clone());
+        while let Some(need) = trail.need() {
+            let found = match need {
+                Need::MovedTo(to) => {
+                    let mut moved = self.past_versions_for(&PastQuery::MovedTo(to));
+                    moved.sort_by_key(|moved| {
+                        std::cmp::Reverse(moved.ended_at().0 - moved.version.created_at.0)
+                    });
+                    moved.into_iter().take(MAX_MOVES).collect()
+                }
+                Need::Before(file, position, limit) => {
+                    let past = self.timeline(&file).past.into_iter();
+                    past.filter(|earlier| earlier.position() < position).take(limit).collect()
+                }
+            };
+            trail.supply(found, &may_read);
+        }
+        trail
     }
 
     /// Whether a version is live or has a past version.
@@ -234,6 +277,11 @@ impl World {
                 self.live.extend((!spared.is_empty()).then_some((name, spared)));
                 Reply::Done
             }
+            Call::Copy { version, to, precondition, .. } => {
+                self.check(&to, precondition)?;
+                self.write(to, version.content, None, own);
+                Reply::Done
+            }
             other => unreachable!("history does not call {other:?}"),
         })
     }
@@ -305,13 +353,13 @@ impl World {
             let mut past: Vec<PastVersion> =
                 past_versions.clone().map(|(past_version, _)| past_version.clone()).collect();
             past.sort_by_key(|past_version| std::cmp::Reverse(past_version.position()));
-            past.truncate(MAX_PAST_VERSIONS);
+            past.truncate(self.limits.0);
             let learned_at = past_versions.map(|(past_version, at)| (past_version.dot(), *at)).collect();
             Timeline {
                 live: self.live.get(&name).cloned().unwrap_or_default(),
                 name,
                 past,
-                limit: MAX_PAST_VERSIONS,
+                limit: self.limits.0,
                 learned_at,
             }
         };
@@ -323,7 +371,7 @@ impl World {
         let names = self.past.values().map(|(past_version, _)| &past_version.version.name).chain(live);
         let names: std::collections::BTreeSet<&Name> =
             names.filter(|name| is_listed(name, &prefix, after.as_deref())).collect();
-        let page: Vec<Timeline> = names.into_iter().take(PAGE).cloned().map(timeline).collect();
+        let page: Vec<Timeline> = names.into_iter().take(self.limits.1).cloned().map(timeline).collect();
         let next = page.last().map(|last| last.name.to_string());
         Reply::Timelines(page, next)
     }
@@ -340,7 +388,7 @@ impl World {
             self.past.values().map(|(past_version, _)| past_version).filter(is_meant).cloned().collect();
         past_versions.sort_by_key(|past_version| (past_version.ended_at(), past_version.dot()));
         if !matches!(query, PastQuery::MovedTo(_)) {
-            past_versions.truncate(PAGE);
+            past_versions.truncate(self.limits.1);
         }
         past_versions
     }
