@@ -212,3 +212,20 @@ test('while history is off the pages say so, a single file still comes back, and
 	assert.equal((await plain.json('/v1/history')).keep_secs, 30 * 86_400);
 	await close(page);
 });
+
+test('the past names a file that is not exact, and versions follow a rename', async () => {
+	const post = async (path, body) => (await node.fetch(path, { method: 'POST', body: JSON.stringify(body) })).text();
+	for (const text of ['draft', 'lost']) await node.put('gaps/a.txt', text, 'text/plain');
+	const [lost] = (await node.json('/v1/versions/gaps/a.txt')).versions;
+	await node.put('gaps/a.txt', 'damaged', 'text/plain');
+	await post('/v1/purge', { name: 'gaps/a.txt', version: lost.version });
+	await post('/v1/move', { from: 'gaps/a.txt', to: 'gaps/b.txt' });
+
+	const page = await visit(`/files/gaps?at=${encodeURIComponent(lost.created_at)}`);
+	await page.getByText('1 item could not be shown exactly.').waitFor();
+	await row(page, 'gaps/a.txt').getByText(/An older version/).waitFor();
+	await link(page, 'Back to today').click();
+	await page.getByRole('table').getByText('b.txt').click();
+	await page.getByText(/5 B, as gaps\/a\.txt/).waitFor();
+	await close(page);
+});

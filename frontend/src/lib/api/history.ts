@@ -21,9 +21,9 @@ export const folderName = (prefix: string): string => prefix || '/';
 /** The prefix of a folder that the API has named. */
 export const prefixOf = (folder: string): string => (folder === '/' ? '' : folder);
 
-/** A page of a file's versions, newest first. @throws {ApiError} with status 404 if there is none. */
+/** A page of a file's versions, newest first, also those under its earlier names. @throws {ApiError} with status 404 if there is none. */
 export const versions = (name: string, after: string | null, limit: number, signal?: AbortSignal): Promise<Versions> =>
-	json(`/v1/versions/${encodeName(name)}${query({ after, limit })}`, { signal });
+	json(`/v1/versions/${encodeName(name)}${query({ after, limit, follow: 1 })}`, { signal });
 
 export const trash = (page: PageQuery, signal?: AbortSignal): Promise<Trash> => json(`/v1/trash${query({ ...page })}`, { signal, deadlineMs: SCAN_DEADLINE_MS });
 
@@ -43,9 +43,12 @@ export async function setPolicy(folder: string, next: NewPolicy | null): Promise
 export const usage = async (folder: string, signal?: AbortSignal): Promise<FolderUsage[]> =>
 	(await json<HistoryUsages>(`/v1/history/usage${query({ folder, depth: 1 })}`, { signal, deadlineMs: SCAN_DEADLINE_MS })).folders;
 
-/** The snapshots on, above and below a folder, oldest first. */
-export const snapshots = async (folder: string, signal?: AbortSignal): Promise<SnapshotInfo[]> =>
-	(await json<Snapshots>(`/v1/snapshots${query({ folder })}`, { signal })).snapshots;
+/** The snapshots on, above and below a folder, oldest first. An incomplete one is being taken or was interrupted. */
+export async function snapshots(folder: string, signal?: AbortSignal): Promise<(SnapshotInfo & { isComplete: boolean })[]> {
+	const { snapshots, incomplete = [] } = await json<Snapshots>(`/v1/snapshots${query({ folder })}`, { signal });
+	const all = [...snapshots.map((one) => ({ ...one, isComplete: true })), ...incomplete.map((one) => ({ ...one, isComplete: false }))];
+	return all.sort((a, b) => Date.parse(a.created_at) - Date.parse(b.created_at));
+}
 
 export const takeSnapshot = (prefix: string, name: string | undefined): Promise<SnapshotInfo> => post('/v1/snapshots', { folder: folderName(prefix), name });
 

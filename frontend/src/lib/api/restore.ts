@@ -9,7 +9,7 @@ export type RestoreChange = Extract<RestoreLine, { type: 'change' }>;
 export interface Restored {
 	/** When the restore began, by the node's clock. Restoring to this time undoes it. */
 	startedAt: string;
-	/** The names that stayed as they were, and why; at most {@link MOST_PROBLEMS}. */
+	/** The names that stayed as they were or got an older version, and why; at most {@link MOST_PROBLEMS}. */
 	problems: Map<string, string>;
 	failed: number;
 }

@@ -118,6 +118,20 @@ describe('listings', () => {
 		expect((await readPast('a/', 'a/monday', signal)).entries.map(({ file }) => file?.version)).toEqual(['n.1.2']);
 	});
 
+	it('of the past gather the inexact names of all pages', async () => {
+		node(...['a/1', 'a/2'].map((name) => ({ files: [], next: name, inexact: [{ name, problem: 'thinned' }] })));
+		const list = await readPast('a/', '2h ago', signal, await readPast('a/', '2h ago', signal));
+		expect([...list.inexact.keys()]).toEqual(['a/1', 'a/2']);
+	});
+
+	it('of snapshots include the incomplete ones', async () => {
+		node({ snapshots: [{ name: 'b', created_at: '2026-03-02T00:00:00Z' }], incomplete: [{ name: 'a', created_at: '2026-03-01T00:00:00Z' }] });
+		expect((await api.history.snapshots('a/')).map(({ name, isComplete }) => [name, isComplete])).toEqual([
+			['a', false],
+			['b', true]
+		]);
+	});
+
 	it('ignore the late answer to a cancelled request', async () => {
 		let answer: (value: string) => void = () => {};
 		const remote = new Remote(() => new Promise<string>((resolve) => (answer = resolve)));

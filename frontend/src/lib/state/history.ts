@@ -26,6 +26,11 @@ export interface TrashEntries extends Entries {
 	byFolder: boolean;
 }
 
+export interface PastEntries extends Entries {
+	/** The names so far that are shown with an older version or may be missing, and why. */
+	inexact: Map<string, string>;
+}
+
 export const PAGE = 1_000;
 /** A subfolder with more deleted files than this is one row of the trash. */
 const MOST_LOOSE_FILES = 10;
@@ -77,8 +82,9 @@ const countFiles = (entries: Entry[]): number => entries.filter(({ file }) => fi
 const enclosing = (path: string, entry: Entry): string => (path === '' || (isFolder(path) && entry.name.startsWith(path)) ? path : enclosing(folder(path), entry));
 
 /** A folder at a time or in a snapshot, or `before` with its next page. */
-export async function readPast(prefix: string, asOf: string, signal: AbortSignal, before?: Entries): Promise<Entries> {
+export async function readPast(prefix: string, asOf: string, signal: AbortSignal, before?: PastEntries): Promise<PastEntries> {
 	const page = await api.history.listAsOf({ prefix, delimiter: '/', after: before?.next, limit: PAGE }, asOf, signal);
 	const files = page.files.map((file) => ({ name: file.name, file: { ...file, version: file.etag.replaceAll('"', '') } }));
-	return append(before, page.prefixes, files, page.next);
+	const inexact = new Map([...(before?.inexact ?? []), ...(page.inexact ?? []).map(({ name, problem }) => [name, problem] as const)]);
+	return { ...append(before, page.prefixes, files, page.next), inexact };
 }

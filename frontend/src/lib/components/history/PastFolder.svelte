@@ -14,6 +14,7 @@
 	import EntryList from './EntryList.svelte';
 	import HistoryPage from './HistoryPage.svelte';
 	import Loaded from './Loaded.svelte';
+	import Problems from './Problems.svelte';
 	import RestoreDialog from './RestoreDialog.svelte';
 
 	/** `at` is a time or a snapshot, as the API accepts it. */
@@ -22,16 +23,17 @@
 	const REFUSALS: Record<string, string> = { 'before-history': 'The history of this folder does not reach back that far', 'history-off': 'History is off' };
 
 	const past = new Remote(async (signal) => {
-		const { as_of: asOf } = await api.history.policy(prefix, at, signal);
+		const { as_of: asOf, incomplete = [] } = await api.history.policy(prefix, at, signal);
 		if (!asOf) throw new Error('the node did not resolve the time');
-		return { asOf, list: await readPast(prefix, asOf.token, signal) };
+		return { asOf, incomplete, list: await readPast(prefix, asOf.token, signal) };
 	});
 	const refusal = $derived(past.error instanceof ApiError ? REFUSALS[past.error.kind] : undefined);
 	let restoring = $state<string | null>(null);
 
 	onMount(() => past.start());
 
-	const describe = ({ file }: Entry): string => (file ? `${bytes(file.size, settings.units)}, modified ${minute(modified(file))}` : '');
+	const describe = ({ name, file }: Entry): string =>
+		file ? `${past.value?.list.inexact.has(name) ? 'An older version, ' : ''}${bytes(file.size, settings.units)}, modified ${minute(modified(file))}` : '';
 </script>
 
 <HistoryPage {prefix} title={prefix === '' ? 'Files as they were' : `${shortName(prefix)} as it was`}>
@@ -46,7 +48,7 @@
 		<div class="card empty"><Icon name="history" size={34} /><strong>{refusal}</strong></div>
 	{:else}
 		<Loaded remote={past}>
-			{#snippet children({ asOf, list })}
+			{#snippet children({ asOf, incomplete, list })}
 				<div class="notice tone-info">
 					<Icon name="history" />
 					<p class="break">
@@ -54,6 +56,8 @@
 						<a href={folderHref(prefix)}>Back to today</a>
 					</p>
 				</div>
+				{#if incomplete.length > 0}<p class="notice tone-warn break">Files may be missing in {visible(incomplete.join(', '))}, where history does not reach back that far.</p>{/if}
+				{#if list.inexact.size > 0}<Problems problems={list.inexact} failed={list.inexact.size} verb="shown exactly" />{/if}
 				<section class="card">
 					<EntryList
 						{prefix}
@@ -62,7 +66,7 @@
 						href={(name) => pastHref(name, asOf.token)}
 						{describe}
 						onrestore={({ name }) => (restoring = name)}
-						onmore={() => void past.load(async (signal) => ({ asOf, list: await readPast(prefix, asOf.token, signal, list) }))}
+						onmore={() => void past.load(async (signal) => ({ asOf, incomplete, list: await readPast(prefix, asOf.token, signal, list) }))}
 					>
 						{#snippet empty()}<Icon name="folder" size={34} /><strong>There were no files here at that time</strong>{/snippet}
 					</EntryList>

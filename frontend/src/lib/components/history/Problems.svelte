@@ -1,4 +1,4 @@
-<!-- The names that a restore or purge left as they were, with the reasons. -->
+<!-- The names that could not be restored, purged or shown as wanted, with the reasons. -->
 <script lang="ts">
 	import { count, plural } from '$lib/format/format';
 	import { visible } from '$lib/format/names';

@@ -70,7 +70,7 @@
 
 <Dialog title={asOf ? `Restore ${folderTitle(name)} to ${minute(asOf.time)}` : `Restore ${folderTitle(name)} from the trash`} busy={progress !== null} {onclose}>
 	{#if restored}
-		{#if restored.failed > 0}<Problems problems={restored.problems} failed={restored.failed} verb="restored" />
+		{#if restored.failed > 0}<Problems problems={restored.problems} failed={restored.failed} verb={asOf ? 'restored exactly' : 'restored'} />
 		{:else}<p class="notice tone-good" role="status"><Icon name="check" />The restore is finished.</p>{/if}
 		{#if isFile}
 			{#if isDestructive}<p class="muted">The replaced version is listed on the file's page.</p>{/if}
@@ -112,7 +112,7 @@
 			{:else}
 				{#if !failure}<p role="status">Nothing would change.</p>{/if}
 			{/each}
-			{#if failure}<p class="notice tone-warn break">{plural(failure.count, 'item')} cannot be restored. {visible(`${failure.name}: ${failure.problem}`)}</p>{/if}
+			{#if failure}<p class="notice tone-warn break">{plural(failure.count, 'item')} cannot be restored{asOf ? ' exactly' : ''}. {visible(`${failure.name}: ${failure.problem}`)}</p>{/if}
 			{#if endsLinks && kinds.length > 0}<p class="notice tone-warn">Share links to this folder will stop working, also if you undo the restore.</p>{/if}
 			{#if isDestructive}<p class="muted">You can undo this: everything that is replaced or deleted stays in the history.</p>{/if}
 		{/if}

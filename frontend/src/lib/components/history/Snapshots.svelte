@@ -53,8 +53,10 @@
 					{@const on = api.history.prefixOf(snapshot.folder)}
 					<li class="row">
 						<p class="break">
-							<a href={pastHref(on.startsWith(prefix) ? on : prefix, snapshot.folder + snapshot.name)}>{visible(snapshot.name)}</a>
+							{#if snapshot.isComplete}<a href={pastHref(on.startsWith(prefix) ? on : prefix, snapshot.folder + snapshot.name)}>{visible(snapshot.name)}</a>
+							{:else}<span>{visible(snapshot.name)} <span class="badge tone-warn">incomplete</span></span>{/if}
 							<span class="hint number">{minute(snapshot.created_at)}{on === prefix ? '' : `, of ${folderTitle(on)}`}</span>
+							{#if !snapshot.isComplete}<span class="hint">It is still being taken, or was interrupted. Take it again or delete it, or it expires after an hour.</span>{/if}
 						</p>
 						{#if session.may('admin', on)}
 							<button class="button small bare square" aria-label="Delete the snapshot {visible(snapshot.name)}" title="Delete" onclick={() => (deleting = snapshot)}><Icon name="trash" size={16} /></button>

@@ -59,7 +59,7 @@
 
 	async function restore(file: PastFile) {
 		busy = true;
-		await restoreFile(file, `The version of ${dateTime(file.created_at)} is back`, versions.length === 0);
+		await restoreFile({ ...file, name }, `The version of ${dateTime(file.created_at)} is back`, versions.length === 0);
 		busy = false;
 		onchange();
 	}
@@ -85,14 +85,14 @@
 									{:else if !ended}<span class="badge tone-warn"><Icon name="conflict" size={13} />conflict</span>{/if}
 								</p>
 								<p class="muted">
-									{bytes(row.size, settings.units)}{row.by && authors.by(row.by) ? `, saved${authors.by(row.by)}` : ''}{ended ? `, ${ended.reason} ${ago(ended.at, live.now)}${authors.by(ended.by)}` : ''}
+									{bytes(row.size, settings.units)}{row.name === name ? '' : `, as ${visible(row.name)}`}{row.by && authors.by(row.by) ? `, saved${authors.by(row.by)}` : ''}{ended ? `, ${ended.reason} ${ago(ended.at, live.now)}${authors.by(ended.by)}` : ''}
 									{#if ended?.moved_to}to <a href={fileHref(ended.moved_to)}>{visible(ended.moved_to)}</a>{/if}
 								</p>
 							</div>
 							<div class="row actions">
 								{#if mayRestore(row)}<button class="button small" aria-label="Restore the version of {saved}" disabled={busy} onclick={() => void restore(row)}>Restore</button>{/if}
 								<button class="button small bare square" aria-label="Preview the version of {saved}" title="Preview" onclick={() => (showing = row)}><Icon name="eye" size={16} /></button>
-								<button class="button small bare square" aria-label="Download the version of {saved}" title="Download" onclick={() => void download(name, row.version)}><Icon name="download" size={16} /></button>
+								<button class="button small bare square" aria-label="Download the version of {saved}" title="Download" onclick={() => void download(row.name, row.version)}><Icon name="download" size={16} /></button>
 							</div>
 						</li>
 					{/each}
@@ -102,7 +102,7 @@
 		</Loaded>
 		{#if policy.value}
 			<p class="muted small note">
-				{#if isKept(policy.value)}Earlier versions are kept for {period(policy.value.keep_secs)}. Of many saves in a short time, only some are kept.
+				{#if isKept(policy.value)}Earlier versions are kept for {period(policy.value.keep_secs)}. Of saves that follow each other within ten minutes, only some are kept.
 				{:else}History is off, so an earlier version can be restored for only about an hour.{/if}
 				<a href={historyHref(folder(name))}>History of this folder</a>
 			</p>
