@@ -36,9 +36,6 @@ const CLOCK_SKEW: Duration = Duration::from_secs(60);
 const FIRST_BATCH: usize = 4;
 const MAX_BATCH: usize = 512;
 
-/// A page of the past ends early at this many names whose state is in doubt.
-const MAX_DOUBTS: usize = 1_000;
-
 /// Why a request on history was refused.
 #[derive(Debug, thiserror::Error)]
 pub enum HistoryError {
@@ -384,7 +381,7 @@ impl HistoryReader {
                 }
                 Entry::Folded(_) => {}
             }
-            if page.files.len() + page.prefixes.len() >= limit || doubts.len() >= MAX_DOUBTS {
+            if page.files.len() + page.prefixes.len() >= limit || doubts.len() >= self.limits.inexact_names {
                 page.next = entries.try_next().await?.map(|_| entry.key().to_owned());
                 break;
             }

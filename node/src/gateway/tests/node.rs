@@ -18,8 +18,13 @@ use crate::node::Node;
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Small, so that tests exceed them.
-const LIMITS: Limits =
-    Limits { usage_folders: 8, names_examined: 20, versions_at_once: 2, chunks_remembered: 4 };
+const LIMITS: Limits = Limits {
+    usage_folders: 8,
+    names_examined: 20,
+    inexact_names: 3,
+    versions_at_once: 2,
+    chunks_remembered: 4,
+};
 
 pub struct TestNode {
     pub services: Arc<Services>,

@@ -38,3 +38,18 @@ async fn every_view_of_the_past_names_the_files_that_are_not_exact() {
     assert_eq!(named.collect::<Value>(), json!([["d/older", true], ["d/sub/gone", null]]));
     assert_eq!([gateway.node.text("d/older").await, gateway.node.text("d/sub/gone").await], ["draft", "now"]);
 }
+
+#[tokio::test]
+async fn many_inexact_names_come_in_several_pages() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    let then = instant().await;
+    for name in ["a", "b", "c", "d"].repeat(2) {
+        api.put(name, "").await;
+    }
+    api.lines("/v1/purge", json!({ "name": "/", "scope": "history" })).await;
+    for (after, names, next) in [("", 3, json!("c")), ("c", 1, Value::Null)] {
+        let page = api.get(&format!("/v1/files?as_of={then}&after={after}")).await.json();
+        assert_eq!((items(&page["inexact"]).len(), &page["next"]), (names, &next));
+    }
+}
