@@ -234,8 +234,10 @@ impl Blobs {
                 #[cfg(test)]
                 self.files_hashed.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
                 let read = files::read(&layout, id, *size).inspect_err(|_| self.hashed.forget(&id));
-                if let (Err(ReadError::Io(_)), Some(disk)) = (&read, self.disks.get(*disk)) {
-                    disk.suspect();
+                match (&read, self.disks.get(*disk)) {
+                    (Err(ReadError::Io(_)), Some(disk)) => disk.suspect(),
+                    (Err(ReadError::Missing(_)), Some(disk)) => _ = disk.confirm_mounted(),
+                    _ => {}
                 }
                 read
             }
@@ -351,6 +353,9 @@ impl Blobs {
     fn present_on(&self, disk: DiskId, ids: &[ChunkId]) -> Result<HashSet<ChunkId>, Stalled> {
         let Some((layout, turn)) = self.disks.enter(disk)? else { return Ok(HashSet::new()) };
         let mut present = files::present(&layout, ids);
+        if let Some(disk) = self.disks.get(disk).filter(|_| present.len() < ids.len()) {
+            disk.confirm_mounted();
+        }
         drop(turn);
         if self.disks.get(disk).is_some_and(|disk| disk.state().is_being_emptied()) {
             // A file may have moved since its row was read.

@@ -18,6 +18,9 @@ use super::gate::{Gate, Turn};
 use crate::error::Stalled;
 use crate::layout::Layout;
 
+/// About how long it takes until the next check of the disks.
+const UNTIL_CHECKED: Duration = Duration::from_secs(1);
+
 /// All disks of a node.
 pub(crate) struct DiskSet {
     data_dir: Arc<Disk>,
@@ -53,7 +56,10 @@ impl DiskSet {
     /// How much longer repair waits for a disk at most; `None` if it does not.
     pub fn repair_wait(&self) -> Option<Duration> {
         let now = self.now();
-        let wait = |state: &State| state.outage.wait(now).filter(|_| state.role != Role::Drained);
+        let wait = |state: &State| {
+            let until_checked = state.is_unmounted.then_some(UNTIL_CHECKED);
+            state.outage.wait(now).or(until_checked).filter(|_| state.role != Role::Drained)
+        };
         self.others.read().iter().filter_map(|disk| wait(&disk.state.lock())).max()
     }
 
@@ -125,6 +131,8 @@ pub(crate) struct State {
     pub volume: Volume,
     /// An operation has failed, and no test write has been made since.
     pub is_suspect: bool,
+    /// Its marker has gone since the last check. Repair waits for that check, which starts the repair delay.
+    pub is_unmounted: bool,
     /// It may have files that the database does not place on it.
     pub needs_scan: bool,
     /// Files that are being written to it, or whose rows are not committed yet.
@@ -183,6 +191,7 @@ impl Disk {
             role: Role::InUse,
             volume: Volume::default(),
             is_suspect: false,
+            is_unmounted: false,
             needs_scan: false,
             writes: 0,
             stalled: None,
@@ -241,7 +250,9 @@ impl Disk {
     pub fn confirm_mounted(&self) -> bool {
         let is_mounted = self.id == DiskId::DATA_DIR || self.state().layout.marker().exists();
         if !is_mounted {
-            self.update(|state| (state.is_suspect, state.needs_scan) = (true, true));
+            self.update(|state| {
+                (state.is_suspect, state.needs_scan, state.is_unmounted) = (true, true, true)
+            });
         }
         is_mounted
     }

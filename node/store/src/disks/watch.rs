@@ -330,6 +330,7 @@ impl DiskWatch {
                 (now.layout, now.condition, now.role) = (layout, *state, known.role);
                 now.volume = volume.unwrap_or_default();
                 now.needs_scan |= is_news;
+                now.is_unmounted = false;
                 now.outage.handle_check(time, state.is_readable(), self.repair_delay);
             });
             disks.push(disk);

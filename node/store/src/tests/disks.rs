@@ -222,6 +222,26 @@ async fn repair_waits_for_a_missing_disk_and_for_its_scan_but_clients_do_not() {
 }
 
 #[tokio::test]
+async fn repair_waits_also_if_files_are_missed_before_the_check_notices_their_disk() {
+    for is_read in [true, false] {
+        let (machine, store) = Machine::filled().await;
+        let id = machine.on("a")[0].id();
+        let disk = store.chunks().held(vec![id]).await.unwrap()[0].unwrap().disk;
+        machine.unmount("a");
+        match is_read {
+            true => assert!(store.chunks().read(id).await.is_err()),
+            false => assert!(
+                store.holdings().present_or_resting(vec![(id, disk)], store.now()).await.unwrap().is_empty()
+            ),
+        }
+        assert!(store.chunks().for_repair(&id).is_err());
+        machine.mount("a", "a");
+        settle(&store).await;
+        assert!(store.chunks().for_repair(&id).is_ok());
+    }
+}
+
+#[tokio::test]
 async fn a_disk_that_is_missing_at_the_start_is_awaited_longer_unless_it_is_given_up() {
     let (machine, store) = Machine::filled().await;
     store.close().await;
