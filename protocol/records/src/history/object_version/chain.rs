@@ -104,6 +104,8 @@ pub struct Entry {
     /// The lock that it was created with.
     pub protection: Protection,
     ending: Option<Ending>,
+    /// In a marker that was never written: the version whose ending implies it.
+    implied_by: Option<Dot>,
 }
 
 impl Entry {
@@ -123,12 +125,18 @@ impl Entry {
             noncurrent_since: None,
             protection: write.label.unwrap_or_default().protection,
             ending: write.ending,
+            implied_by: None,
         }
     }
 
     /// Whether it is a delete marker.
     pub const fn is_marker(&self) -> bool {
         self.content.is_none()
+    }
+
+    /// Whether it is a marker that only the ending of the version below it implies.
+    pub const fn is_implied(&self) -> bool {
+        self.implied_by.is_some()
     }
 
     /// Whether no version or marker is newer.
@@ -163,6 +171,7 @@ impl Entry {
             noncurrent_since: None,
             protection: Protection::default(),
             ending: None,
+            implied_by: Some(self.identity),
         })
     }
 }
@@ -191,7 +200,6 @@ pub struct Chain {
     entries: Vec<Entry>,
     /// The ids of removed versions whose past versions still exist, with their places; the newest first.
     removed: Vec<(VersionId, Place)>,
-    has_implied_marker: bool,
     kept: BTreeSet<Dot>,
     repair: Option<Repair>,
 }
@@ -226,7 +234,6 @@ impl Chain {
 
         let is_written = |dot: &Dot| written.contains(dot) || is_removed(*dot);
         let mut repair = repair(&entries, head, &is_removed, &is_written);
-        let implied = entries.first().and_then(|latest| latest.implied_marker(is_written));
         if let Some(Repair::Reinstate { entry, over: None }) = &repair {
             // A deleted name returns only because S3 removed what hid it, not after a purge or on an estimate. The removed
             // past versions are the evidence for that, so they stay until the repair is made.
@@ -238,13 +245,12 @@ impl Chain {
             repair = repair.filter(|_| was_uncovered);
         }
         let removed = removed.iter().map(|entry| (entry.id, entry.place())).collect();
-        let has_implied_marker = implied.is_some();
-        entries.splice(..0, implied);
+        let mut entries = with_implied_markers(entries, is_written);
         for at in 1..entries.len() {
             let (successor, ending) = (entries[at - 1].created_at, entries[at].ending);
             entries[at].noncurrent_since = Some(ending.map_or(successor, |ending| ending.at));
         }
-        Self { entries, removed, has_implied_marker, kept, repair }
+        Self { entries, removed, kept, repair }
     }
 
     /// The latest entry first.
@@ -271,7 +277,7 @@ impl Chain {
     /// The latest entry, if it is a marker that only the ending of the version below it implies. It must be written
     /// before that version is removed.
     pub fn implied_marker(&self) -> Option<&Entry> {
-        self.entries.first().filter(|_| self.has_implied_marker)
+        self.entries.first().filter(|latest| latest.is_implied())
     }
 
     /// Whether the past version with this dot must stay. All others are ordinary history.
@@ -283,6 +289,23 @@ impl Chain {
     pub const fn repair(&self) -> Option<&Repair> {
         self.repair.as_ref()
     }
+}
+
+/// Adds a marker for each deletion through another interface, so that a client can tell when the name did not exist. A version
+/// that ended after its successor was written was a conflict, whose deletion left the name in existence.
+fn with_implied_markers(entries: Vec<Entry>, is_written: impl Fn(&Dot) -> bool) -> Vec<Entry> {
+    let mut all: Vec<Entry> = Vec::with_capacity(entries.len() + 1);
+    for entry in entries {
+        let is_in_gap = |marker: &Entry| {
+            all.last().is_none_or(|successor| {
+                marker.created_at <= successor.created_at
+                    && successor.ending.is_none_or(|ending| ending.by != Some(marker.dot))
+            })
+        };
+        let marker = entry.implied_marker(&is_written).filter(is_in_gap);
+        all.extend(marker.into_iter().chain([entry]));
+    }
+    all
 }
 
 /// One entry for each identity that versioning covers: the head first, then the newest.

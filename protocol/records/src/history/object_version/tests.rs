@@ -62,7 +62,10 @@ impl History {
     /// Checks that a random part has what the whole chain has there.
     fn check_part(&self, rng: &mut fastrand::Rng) {
         let any = rng.choice(&self.writes).map(|write| VersionId::Of(write.birth().dot));
-        let id = any.filter(|_| rng.u8(..4) > 0).unwrap_or(VersionId::Null);
+        self.check_part_at(any.filter(|_| rng.u8(..4) > 0).unwrap_or(VersionId::Null), rng);
+    }
+
+    fn check_part_at(&self, id: VersionId, rng: &mut fastrand::Rng) {
         let length = rng.usize(..5);
         let view = |chain: &Chain| {
             let row = |entry: &Entry| (entry.id, entry.dot, entry.is_latest());
@@ -224,6 +227,48 @@ fn other_interfaces_make_versions_and_a_marker_that_outlasts_the_version_below()
     assert_eq!((history.ids(), history.live().count()), (vec![marker, first], 0));
     history.remove(marker);
     assert_eq!((history.ids(), history.live().count()), (vec![first], 1));
+}
+
+#[test]
+fn the_marker_of_another_interface_stays_when_the_name_is_written_again() {
+    let mut history = History::new("b/k");
+    let first = history.put();
+    let marker = VersionId::Of(history.supersede(true, |_| true));
+    let [second, third] = [(); 2].map(|()| history.put());
+    assert_eq!(history.ids(), [third, second, marker, first]);
+    history.remove(third);
+    history.remove(second);
+    assert_eq!((history.ids(), history.live().count()), (vec![marker, first], 0));
+    let fourth = history.put();
+    history.remove(marker);
+    assert_eq!(history.ids(), [fourth, first]);
+}
+
+#[test]
+fn the_deletion_of_a_conflict_is_no_marker() {
+    let mut history = History::new("b/k");
+    let conflict = history.write(true, None);
+    let dot = history.supersede(false, |_| false);
+    let head = history.add(dot, true, None);
+    history.supersede(true, |one| one == conflict);
+    let later = history.put();
+    assert_eq!(history.ids(), [later, VersionId::Of(head), VersionId::Of(conflict)]);
+}
+
+#[test]
+fn every_deletion_through_another_interface_is_listed_once_in_pages_of_any_size() {
+    for seed in 0..100 {
+        let (mut rng, mut history) = (fastrand::Rng::with_seed(seed), History::new("b/k"));
+        let mut model = Vec::new();
+        for _ in 0..15 {
+            model.insert(0, history.put());
+            if rng.bool() {
+                model.insert(0, VersionId::Of(history.supersede(true, |_| true)));
+            }
+            assert_eq!(history.ids(), model, "seed {seed}");
+            history.check_part_at(model[rng.usize(..model.len())], &mut rng);
+        }
+    }
 }
 
 #[test]

@@ -49,6 +49,12 @@ impl Chain {
             dots.insert(write.dot);
             dots.extend(write.ending.and_then(|ending| ending.by));
         }
+        // Without the marker that ended it, a write would imply another one.
+        let endings =
+            writes.iter().filter(|write| dots.contains(&write.dot)).filter_map(|write| write.ending);
+        let markers: Vec<Dot> =
+            endings.filter(|ending| ending.is_deletion).filter_map(|ending| ending.by).collect();
+        dots.extend(markers);
         writes.retain(|write| dots.contains(&write.dot));
         None
     }
@@ -73,7 +79,11 @@ impl Chain {
         let named = part.ids.iter().chain([&VersionId::Null]).filter_map(|id| self.place_of(*id));
         let removed = self.removed.first().map(|(_, place)| *place);
         let places = latest.chain(following).chain(undecided).map(Entry::place).chain(named).chain(removed);
-        places.map(|(_, identity)| identity).collect()
+        let mut identities: BTreeSet<Dot> = places.map(|(_, identity)| identity).collect();
+        let markers = self.entries.iter().filter(|entry| identities.contains(&entry.identity));
+        let implying: Vec<Dot> = markers.filter_map(|marker| marker.implied_by).collect();
+        identities.extend(implying);
+        identities
     }
 
     /// The place of a version, also of a removed one.
