@@ -1,6 +1,6 @@
 //! DeleteBucket, which takes several steps.
 //!
-//! What a new bucket of the same name must not inherit goes first: lifecycle rules and the policy. Versioning and object lock
+//! What a new bucket of the same name must not inherit goes first: lifecycle rules, uploads and the policy. Versioning and object lock
 //! go last, so a deletion that fails leaves the bucket its protection.
 
 use kepler_api::Durability;
@@ -9,14 +9,14 @@ use kepler_service::WriteError;
 use kepler_types::access::Right;
 use kepler_types::name::Name;
 use s3s::{S3Result, s3_error};
-use tracing::debug;
 
 use crate::access::Asker;
-use crate::error::write_error;
+use crate::error::{read_error, write_error};
 use crate::{buckets, names, policy};
 
 /// What a deletion leaves that fails after its checks.
-const LEFT: &str = "The bucket may still exist, without its lifecycle rules, policy, tags and CORS rules.";
+const LEFT: &str =
+    "The bucket may still exist, without its lifecycle rules, uploads, policy, tags and CORS rules.";
 
 pub async fn delete(asker: &Asker, bucket: &str) -> S3Result<()> {
     let folder = names::folder(bucket)?;
@@ -31,12 +31,11 @@ pub async fn delete(asker: &Asker, bucket: &str) -> S3Result<()> {
     remove(asker, &folder).await.map_err(|mut error| {
         error.set_message(format!("{LEFT} Cause: {}", error.message().unwrap_or_default()));
         error
-    })?;
-    abort_uploads(asker, &folder).await;
-    Ok(())
+    })
 }
 
 async fn remove(asker: &Asker, folder: &Name) -> S3Result<()> {
+    abort_uploads(asker, folder).await?;
     policy::end(asker, folder).await?;
     asker.shared.seen.forget(folder);
     match asker.services.delete(folder, None, Precondition::None, Durability::Quorum).await {
@@ -47,12 +46,14 @@ async fn remove(asker: &Asker, folder: &Name) -> S3Result<()> {
     asker.services.forget_bucket(folder).await.map_err(write_error)
 }
 
-/// S3 cannot list the uploads of a deleted bucket. One that is missed here expires like any other.
-async fn abort_uploads(asker: &Asker, folder: &Name) {
-    let uploads = asker.services.uploads().await.unwrap_or_default();
+/// S3 cannot list the uploads of a deleted bucket. Those that the caller may not list are aborted too.
+async fn abort_uploads(asker: &Asker, folder: &Name) -> S3Result<()> {
+    let uploads = asker.unchecked().uploads().await.map_err(read_error)?;
     for upload in uploads.iter().filter(|upload| upload.name.as_str().starts_with(folder.as_str())) {
-        if let Err(error) = asker.services.abort_upload(&upload.id).await {
-            debug!(%error, upload = %upload.id, "could not abort an upload of a deleted bucket");
+        match asker.unchecked().abort_upload(&upload.id).await {
+            Ok(()) | Err(WriteError::NotFound(_)) => {}
+            Err(error) => return Err(write_error(error)),
         }
     }
+    Ok(())
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kepler_base::clock::wall_clock;
 use kepler_catalog::command::{Consistency, Precondition};
-use kepler_records::history::bucket::{Bucket as Settings, LockSettings};
+use kepler_records::history::bucket::Bucket as Settings;
 use kepler_records::history::object_version::Versioning;
 use kepler_records::procedure::CallError as _;
 use kepler_service::{Guarded, ListQuery, Listed, Page, ReadError, WriteError};
@@ -218,7 +218,7 @@ pub async fn create(asker: &Asker, bucket: &str) -> S3Result<CreateBucketOutput>
         let versioning = Versioning { since: wall_clock(), is_suspended: false };
         let enable = move |settings: &mut Settings| {
             settings.versioning.get_or_insert(versioning);
-            settings.lock.get_or_insert(LockSettings { default: None });
+            settings.lock.get_or_insert_default();
         };
         asker.services.change_bucket_settings(&folder, enable).await.map_err(write_error)?;
     } else if wants_lock && settings::from_majority(asker, bucket).await?.lock.is_none() {

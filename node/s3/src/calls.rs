@@ -109,10 +109,9 @@ calls! {
         get_bucket_versioning(GetBucketVersioningInput) -> GetBucketVersioningOutput:
             versioning::get(asker, &input.bucket).await?;
         get_bucket_lifecycle_configuration(GetBucketLifecycleConfigurationInput) -> GetBucketLifecycleConfigurationOutput:
-            GetBucketLifecycleConfigurationOutput {
-                rules: Some(lifecycle::get(asker, &input.bucket).await?),
-                transition_default_minimum_object_size: None,
-            };
+            lifecycle::get(asker, &input.bucket).await?;
+        put_bucket_lifecycle_configuration(PutBucketLifecycleConfigurationInput) -> PutBucketLifecycleConfigurationOutput:
+            lifecycle::set(asker, &input.bucket, input.lifecycle_configuration).await?;
         get_object_lock_configuration(GetObjectLockConfigurationInput) -> GetObjectLockConfigurationOutput:
             GetObjectLockConfigurationOutput {
                 object_lock_configuration: Some(object_lock::configuration(asker, &input.bucket).await?),
@@ -152,7 +151,7 @@ calls! {
         };
         delete_bucket_policy(DeleteBucketPolicyInput) -> DeleteBucketPolicyOutput: {
             buckets::demand_synced(asker, &input.bucket).await?;
-            policy::set(asker, &input.bucket, Vec::new()).await?
+            policy::set(asker, &input.bucket, policy::Policy::default()).await?
         };
         put_bucket_tagging(PutBucketTaggingInput) -> PutBucketTaggingOutput:
             tagging::set_on_bucket(asker, &input.bucket, input.tagging.tag_set).await?;
@@ -164,8 +163,6 @@ calls! {
         };
         put_bucket_versioning(PutBucketVersioningInput) -> PutBucketVersioningOutput:
             versioning::set(asker, &input.bucket, input.versioning_configuration).await?;
-        put_bucket_lifecycle_configuration(PutBucketLifecycleConfigurationInput) -> PutBucketLifecycleConfigurationOutput:
-            lifecycle::set(asker, &input.bucket, input.lifecycle_configuration).await?;
         delete_bucket_lifecycle(DeleteBucketLifecycleInput) -> DeleteBucketLifecycleOutput:
             lifecycle::delete(asker, &input.bucket).await?;
         put_object_lock_configuration(PutObjectLockConfigurationInput) -> PutObjectLockConfigurationOutput:

@@ -23,7 +23,7 @@ use crate::names::etag;
 use crate::sums::{ALGORITHMS, base64, checksum_type, with_sums};
 use crate::tags::TagSet;
 use crate::writing::Written;
-use crate::{conditions, lifecycle, names, settings, sums};
+use crate::{conditions, late_write, lifecycle, names, settings, sums};
 
 /// The least bytes of every part but the last.
 const MIN_PART: u64 = 5 << 20;
@@ -54,7 +54,7 @@ pub async fn complete(
     let (first, now) = (Chosen::of(&upload), Chosen::parse(asked, asker.header("x-amz-checksum-type"))?);
     let chosen =
         Chosen { algorithm: now.algorithm.or(first.algorithm), is_full: now.is_full.or(first.is_full) };
-    let versioning = settings::recent(asker, &input.bucket).await?.versioning;
+    let (settings, asker_after) = (settings::recent(asker, &input.bucket).await?, Arc::clone(asker));
     let completion = Completion {
         asker: Arc::clone(asker),
         id,
@@ -66,7 +66,9 @@ pub async fn complete(
     };
     let (location, bucket, key) = (names::url(&asker.bucket_url, &input.key), input.bucket, input.key);
     let mut completing = async move {
-        let Written { sums, version_id, expiration } = completion.run(&bucket, &key, versioning).await?;
+        let Written { sums, version_id, expiration } =
+            completion.run(&bucket, &key, settings.versioning).await?;
+        late_write::keep_settings(&asker_after, &bucket, settings).await?;
         let output = CompleteMultipartUploadOutput {
             location: Some(location),
             bucket: Some(bucket),

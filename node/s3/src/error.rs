@@ -126,10 +126,12 @@ fn refusal(refused: &Refused) -> S3Error {
         Refused::Locked { .. } | Refused::InSnapshot { .. } => S3ErrorCode::AccessDenied,
         Refused::Removed(_) => S3ErrorCode::NoSuchVersion,
         Refused::NoObjectLock(_) => S3ErrorCode::InvalidRequest,
+        Refused::RetentionTooLong(_) => S3ErrorCode::InvalidArgument,
         Refused::LockNeedsVersioning(_) => S3ErrorCode::InvalidBucketState,
         Refused::HasVersions(_) => S3ErrorCode::BucketNotEmpty,
         Refused::SnapshotExists(_)
         | Refused::TooManySnapshots(_)
+        | Refused::TooManyOwnSnapshots(_)
         | Refused::HasSnapshots(_)
         | Refused::Contended => S3ErrorCode::OperationAborted,
     };

@@ -37,6 +37,7 @@ mod document;
 mod error;
 mod form;
 mod hosts;
+mod late_write;
 mod lifecycle;
 mod listing;
 mod metadata;

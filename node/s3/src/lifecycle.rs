@@ -9,8 +9,10 @@ use kepler_records::history::lifecycle::{Expiration, Filter, Lifecycle, MAX_RULE
 use kepler_types::time::UnixMillis;
 use kepler_types::version::Content;
 use s3s::dto::{
-    AbortIncompleteMultipartUpload, BucketLifecycleConfiguration, ExpirationStatus, LifecycleExpiration,
-    LifecycleRule, LifecycleRuleAndOperator, LifecycleRuleFilter, NoncurrentVersionExpiration, Tag,
+    AbortIncompleteMultipartUpload, BucketLifecycleConfiguration, ExpirationStatus,
+    GetBucketLifecycleConfigurationOutput, LifecycleExpiration, LifecycleRule, LifecycleRuleAndOperator,
+    LifecycleRuleFilter, NoncurrentVersionExpiration, PutBucketLifecycleConfigurationOutput, Tag,
+    TransitionDefaultMinimumObjectSize as MinimumSize,
 };
 use s3s::{S3Result, s3_error};
 
@@ -22,6 +24,9 @@ use crate::{buckets, names};
 // The limits of AWS.
 const MAX_ID_CHARS: usize = 255;
 const MAX_KEPT_VERSIONS: u32 = 100;
+
+/// It has no effect, but Terraform waits until it reads back the value that it has set.
+const MINIMUM_SIZE: &str = "x-amz-transition-default-minimum-object-size";
 
 const DAY_MILLIS: u64 = 86_400_000;
 
@@ -41,26 +46,59 @@ pub async fn expiry(
     Some(format!("expiry-date=\"{}\", rule-id=\"{}\"", http_date(due), names::url("", id)))
 }
 
-pub async fn get(asker: &Asker, bucket: &str) -> S3Result<Vec<LifecycleRule>> {
+pub async fn get(asker: &Asker, bucket: &str) -> S3Result<GetBucketLifecycleConfigurationOutput> {
     buckets::demand(asker, bucket).await?;
-    let Lifecycle { rules } = asker.services.lifecycle(&names::folder(bucket)?).await.map_err(read_error)?;
+    let Lifecycle { rules, varies_by_storage_class } =
+        asker.services.lifecycle(&names::folder(bucket)?).await.map_err(read_error)?;
     if rules.is_empty() {
         return Err(s3_error!(NoSuchLifecycleConfiguration, "The bucket has no lifecycle rules."));
     }
-    Ok(rules.into_iter().map(to_xml).collect())
+    Ok(GetBucketLifecycleConfigurationOutput {
+        rules: Some(rules.into_iter().map(to_xml).collect()),
+        transition_default_minimum_object_size: Some(minimum_size(varies_by_storage_class)),
+    })
 }
 
-pub async fn set(asker: &Asker, bucket: &str, xml: Option<BucketLifecycleConfiguration>) -> S3Result<()> {
-    replace(asker, bucket, parse(xml.unwrap_or_default().rules)?).await
+pub async fn set(
+    asker: &Asker,
+    bucket: &str,
+    xml: Option<BucketLifecycleConfiguration>,
+) -> S3Result<PutBucketLifecycleConfigurationOutput> {
+    let varies_by_storage_class = match asker.header(MINIMUM_SIZE) {
+        None | Some(MinimumSize::ALL_STORAGE_CLASSES_128K) => false,
+        Some(MinimumSize::VARIES_BY_STORAGE_CLASS) => true,
+        Some(_) => {
+            return Err(s3_error!(
+                InvalidArgument,
+                "{MINIMUM_SIZE} is all_storage_classes_128K or varies_by_storage_class."
+            ));
+        }
+    };
+    replace(
+        asker,
+        bucket,
+        Lifecycle { rules: parse(xml.unwrap_or_default().rules)?, varies_by_storage_class },
+    )
+    .await?;
+    Ok(PutBucketLifecycleConfigurationOutput {
+        transition_default_minimum_object_size: Some(minimum_size(varies_by_storage_class)),
+    })
 }
 
 pub async fn delete(asker: &Asker, bucket: &str) -> S3Result<()> {
-    replace(asker, bucket, Vec::new()).await
+    replace(asker, bucket, Lifecycle::default()).await
 }
 
-async fn replace(asker: &Asker, bucket: &str, rules: Vec<Rule>) -> S3Result<()> {
+async fn replace(asker: &Asker, bucket: &str, lifecycle: Lifecycle) -> S3Result<()> {
     buckets::demand(asker, bucket).await?;
-    asker.services.set_lifecycle(&names::folder(bucket)?, Lifecycle { rules }).await.map_err(write_error)
+    asker.services.set_lifecycle(&names::folder(bucket)?, lifecycle).await.map_err(write_error)
+}
+
+fn minimum_size(varies_by_storage_class: bool) -> MinimumSize {
+    MinimumSize::from_static(match varies_by_storage_class {
+        true => MinimumSize::VARIES_BY_STORAGE_CLASS,
+        false => MinimumSize::ALL_STORAGE_CLASSES_128K,
+    })
 }
 
 fn parse(xml: Vec<LifecycleRule>) -> S3Result<Vec<Rule>> {

@@ -94,7 +94,7 @@ pub async fn create(
 ) -> S3Result<CreateMultipartUploadOutput> {
     let kind = asker.header("x-amz-checksum-type");
     let algorithm = Chosen::parse(asker.header("x-amz-checksum-algorithm"), kind)?.check()?.algorithm;
-    let Destination { name, protection } = writing::destination(asker, &input.bucket, &input.key).await?;
+    let Destination { name, protection, .. } = writing::destination(asker, &input.bucket, &input.key).await?;
     let description = metadata::describe(&asker.headers, input.metadata)?;
     let mut attributes = description.attributes;
     TagSet::from_header(asker.header("x-amz-tagging"))?.write(&mut attributes)?;

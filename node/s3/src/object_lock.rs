@@ -13,7 +13,7 @@ use s3s::{S3Error, S3Result, s3_error};
 use warp::http::{HeaderMap, StatusCode};
 
 use crate::access::Asker;
-use crate::error::custom;
+use crate::error::{custom, write_error};
 use crate::versioning::Wanted;
 use crate::{buckets, names, object, settings};
 
@@ -90,6 +90,12 @@ pub async fn requested(asker: &Asker, bucket: &str) -> S3Result<Protection> {
     if protection != Protection::default() {
         demand_enabled(asker, bucket).await?;
     }
+    // The writer checks this too, but for a multipart upload only after all parts were sent.
+    if let Some(retention) = retention
+        && let Some(lock) = settings::recent(asker, bucket).await?.lock
+    {
+        lock.check(retention, wall_clock()).map_err(|refused| write_error(refused.into()))?;
+    }
     Ok(protection)
 }
 
@@ -105,7 +111,7 @@ pub fn describe(protection: Protection, headers: &mut HeaderMap) {
 }
 
 pub async fn configuration(asker: &Asker, bucket: &str) -> S3Result<ObjectLockConfiguration> {
-    let Some(LockSettings { default }) = buckets::settings(asker, bucket).await?.lock else {
+    let Some(LockSettings { default, .. }) = buckets::settings(asker, bucket).await?.lock else {
         return Err(s3_error!(ObjectLockConfigurationNotFoundError, "The bucket has no object lock."));
     };
     let rule = default.map(|DefaultRetention { mode, period }| {
@@ -133,8 +139,10 @@ pub async fn configure(
         ));
     }
     let default = rule.and_then(|rule| rule.default_retention).map(default_retention).transpose()?;
-    buckets::change_settings(asker, bucket, move |settings| settings.lock = Some(LockSettings { default }))
-        .await
+    buckets::change_settings(asker, bucket, move |settings| {
+        settings.lock.get_or_insert_default().default = default
+    })
+    .await
 }
 
 fn default_retention(xml: dto::DefaultRetention) -> S3Result<DefaultRetention> {

@@ -1,5 +1,5 @@
 //! Bucket policies that allow public reads. A policy is not stored: it becomes a public key, and is read back from the grants
-//! of `anyone`, so S3 and `kepler key` always agree.
+//! of `anyone`, so S3 and `kepler key` always agree. A limit on retentions becomes a setting of object lock.
 
 mod json;
 
@@ -8,10 +8,10 @@ use kepler_types::access::{Grant, KeyKind, Right};
 use kepler_types::name::Name;
 use s3s::{S3Result, s3_error};
 
-pub use self::json::parse;
+pub use self::json::{Policy, parse};
 use crate::access::Asker;
 use crate::error::{read_error, write_error};
-use crate::names;
+use crate::{names, settings};
 
 /// The name of the keys that policies create.
 const KEY_NAME: &str = "S3 bucket policy";
@@ -65,14 +65,17 @@ pub async fn get(asker: &Asker, bucket: &str) -> S3Result<String> {
     let keys = public_keys(asker).await?;
     let all = granted_by_setting(asker).into_iter().chain(keys.into_iter().flat_map(|key| key.grants));
     let grants: Vec<Grant> = all.filter_map(|grant| reads_in(&folder, &grant)).collect();
-    if grants.is_empty() {
+    let max_retention_days =
+        settings::from_majority(asker, bucket).await?.lock.and_then(|lock| lock.max_days);
+    let policy = Policy { grants, max_retention_days };
+    if policy == Policy::default() {
         return Err(s3_error!(NoSuchBucketPolicy, "Nothing in this bucket is public."));
     }
-    Ok(json::format(bucket, &grants))
+    Ok(json::format(bucket, &policy))
 }
 
-/// Makes `grants` the only public read access to a bucket.
-pub async fn set(asker: &Asker, bucket: &str, grants: Vec<Grant>) -> S3Result<()> {
+/// Makes `grants` the only public read access to a bucket, and sets or removes its limit on retentions.
+pub async fn set(asker: &Asker, bucket: &str, Policy { grants, max_retention_days }: Policy) -> S3Result<()> {
     let folder = names::folder(bucket)?;
     if !asker.caller.may_all(Right::Admin, folder.as_str()) {
         return Err(s3_error!(AccessDenied, "Changing a bucket's policy needs admin access to the bucket."));
@@ -91,6 +94,7 @@ pub async fn set(asker: &Asker, bucket: &str, grants: Vec<Grant>) -> S3Result<()
             ));
         }
     }
+    asker.services.limit_retention(&folder, max_retention_days).await.map_err(write_error)?;
     // The new key comes first, so that what stays public is never unavailable.
     if !grants.is_empty() {
         let key = NewKey { name: KEY_NAME.to_owned(), kind: KeyKind::Public, grants, ..NewKey::default() };

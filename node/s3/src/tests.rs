@@ -321,7 +321,7 @@ fn damaged_policies_and_headers_are_refused_or_stay_in_bounds() {
     for seed in seeds(3_000) {
         let mut rng = fastrand::Rng::with_seed(seed);
         let mut damaged = |example: &str| String::from_utf8_lossy(&mutate(&mut rng, example)).into_owned();
-        for grant in policy::parse("b", &damaged(&example)).unwrap_or_default() {
+        for grant in policy::parse("b", &damaged(&example)).unwrap_or_default().grants {
             assert!(
                 grant.on.starts_with("b/") && grant.right == kepler_types::access::Right::Get,
                 "seed {seed}"

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kepler_api::Durability;
+use kepler_records::history::bucket::Bucket;
 use kepler_records::history::object_version::Protection;
 use kepler_service::{Description, Piece, Source, WriteRequest};
 use kepler_types::name::Name;
@@ -20,7 +21,7 @@ use crate::names::{date, etag};
 use crate::object::Object;
 use crate::sums::{Announced, Known, checksum_type, later, summed, with_sums};
 use crate::tags::TagSet;
-use crate::{acl, buckets, conditions, lifecycle, metadata, names, object, object_lock, sums};
+use crate::{acl, buckets, conditions, late_write, lifecycle, metadata, names, object, object_lock, sums};
 
 /// A body as the services take it, and its sums once it has been read. `algorithm` is computed even if the client sent
 /// no checksum.
@@ -39,17 +40,21 @@ pub struct Destination {
     pub name: Name,
     /// The lock that the request asks for; `None` in a bucket without versioning.
     pub protection: Option<Protection>,
+    /// The settings of its bucket.
+    pub settings: Bucket,
 }
 
 /// Checks the bucket, the ACL and the lock of a new object.
 pub async fn destination(asker: &Asker, bucket: &str, key: &str) -> S3Result<Destination> {
     let name = names::new_object(bucket, key)?;
-    let is_versioned = buckets::demand_for_write(asker, bucket).await?.versioning.is_some();
+    let settings = buckets::demand_for_write(asker, bucket).await?;
     acl::check(asker, Subject::Object(&name), None).await?;
     let protection = object_lock::requested(asker, bucket).await?;
     Ok(Destination {
         name,
-        protection: (is_versioned || protection != Protection::default()).then_some(protection),
+        protection: (settings.versioning.is_some() || protection != Protection::default())
+            .then_some(protection),
+        settings,
     })
 }
 
@@ -70,11 +75,12 @@ pub async fn store(
     tags: &TagSet,
     payload: Payload,
 ) -> S3Result<Written> {
-    let Destination { name, protection } = destination(asker, bucket, key).await?;
+    let Destination { name, protection, settings } = destination(asker, bucket, key).await?;
     let precondition = conditions::of_write(asker, &name).await?;
     let mut description = metadata::describe(&asker.headers, metadata)?;
     tags.write(&mut description.attributes)?;
     let (piece, sums) = piece(asker, payload, None)?;
+    let (piece, confirming) = late_write::confirm_at_end(asker, bucket, settings, piece);
     let write = WriteRequest {
         name,
         pieces: vec![piece],
@@ -83,7 +89,12 @@ pub async fn store(
         durability: Durability::Quorum,
         sums: later(sums.clone()),
     };
-    let receipt = asker.services.write_object(write, protection).await.map_err(write_error)?;
+    let receipt = tokio::select! {
+        biased;
+        Some(refusal) = confirming => return Err(refusal),
+        written = asker.services.write_object(write, protection) => written.map_err(write_error)?,
+    };
+    late_write::keep_settings(asker, bucket, settings).await?;
     let content = Content::new(receipt.cid, receipt.size, receipt.chunks);
     let expiration = lifecycle::expiry(asker, bucket, key, &content, tags, receipt.created_at).await;
     let version_id = receipt.version_id.map(|id| id.to_string());
@@ -139,7 +150,7 @@ pub async fn copy(asker: &Asker, input: CopyObjectInput) -> S3Result<CopyObjectO
     let algorithm = asker.header("x-amz-checksum-algorithm").map(sums::algorithm).transpose()?;
     let source = open_source(asker).await?;
     let (copy_source_version_id, Object { file, content, tags, .. }) = (source.version_id(), source);
-    let Destination { name, protection } = destination(asker, &input.bucket, &input.key).await?;
+    let Destination { name, protection, settings } = destination(asker, &input.bucket, &input.key).await?;
     // In a versioned bucket such a copy restores an older version, or renews the lock.
     if file.version.name == name
         && protection.is_none()
@@ -181,6 +192,7 @@ pub async fn copy(asker: &Asker, input: CopyObjectInput) -> S3Result<CopyObjectO
         sums: Some(Box::pin(std::future::ready(sums.clone()))),
     };
     let receipt = asker.services.write_object(write, protection).await.map_err(write_error)?;
+    late_write::keep_settings(asker, &input.bucket, settings).await?;
     let expiration =
         lifecycle::expiry(asker, &input.bucket, &input.key, &content, &tags, receipt.created_at).await;
     let sums = sums.unwrap_or_default();

@@ -248,6 +248,7 @@ impl Guarded {
         if !request.pieces.iter().any(|piece| matches!(piece, Piece::Bytes(_) | Piece::Announced(..))) {
             self.check_not_revoked().await?;
         }
+        self.check_protection(protection)?;
         request.name = self.name_for_new_file(request.name)?;
         request.pieces.iter().try_for_each(|piece| self.check_read_piece(piece))?;
         self.check_sources(self.restricted_sources(&request.pieces)).await?;
@@ -394,6 +395,7 @@ impl Guarded {
         protection: Option<Protection>,
     ) -> Result<Upload, WriteError> {
         self.check_not_revoked().await?;
+        self.check_protection(protection)?;
         new.name = self.name_for_new_file(new.name)?;
         self.services.multipart.begin_upload(new, protection).await.map_err(|error| self.redact_error(error))
     }

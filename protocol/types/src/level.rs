@@ -56,3 +56,6 @@ pub const DATED_TIES: Level = 7;
 
 /// A member drops its cached settings of buckets on request.
 pub const BUCKET_LEASES: Level = 7;
+
+/// A bucket with object lock can limit the length of retentions.
+pub const MAX_RETENTION: Level = 7;

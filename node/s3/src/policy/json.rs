@@ -1,11 +1,25 @@
-//! Translates between the JSON of a bucket policy and grants. A policy that grants cannot express exactly is refused.
+//! Translates between the JSON of a bucket policy and what it does here: public reads, and a limit on retentions. A policy
+//! that these cannot express exactly is refused.
 
+use kepler_records::history::bucket::MAX_RETENTION_DAYS;
 use kepler_types::access::{Grant, Right};
 use kepler_types::name::Name;
 use s3s::{S3Error, S3Result, s3_error};
 use serde_json::{Map, Value, json};
 
 const ARN: &str = "arn:aws:s3:::";
+
+/// The condition key by which AWS limits retentions.
+const REMAINING_DAYS: &str = "s3:object-lock-remaining-retention-days";
+
+/// What a bucket policy does.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Policy {
+    /// What everyone may read.
+    pub grants: Vec<Grant>,
+    /// The longest retention.
+    pub max_retention_days: Option<u32>,
+}
 
 fn malformed(cause: impl std::fmt::Display) -> S3Error {
     s3_error!(MalformedPolicy, "The policy is malformed: {cause}.")
@@ -14,7 +28,7 @@ fn malformed(cause: impl std::fmt::Display) -> S3Error {
 fn unsupported(what: impl std::fmt::Display) -> S3Error {
     s3_error!(
         NotImplemented,
-        "A bucket policy can only let everyone read files or folders. Not implemented: {what}."
+        "A bucket policy can only let everyone read files or folders, and limit retentions. Not implemented: {what}."
     )
 }
 
@@ -77,23 +91,49 @@ fn contains(place: &str, other: &str) -> bool {
     place == other || place.ends_with('/') && other.starts_with(place)
 }
 
-/// The grants that a policy gives to everyone.
+/// The days of a statement that denies longer retentions in the whole bucket.
+fn retention_limit(bucket: &str, statement: &Map<String, Value>) -> S3Result<u32> {
+    let other = || {
+        unsupported(format_args!(
+            "a Deny, except of s3:PutObjectRetention on {bucket}/* by NumericGreaterThan {REMAINING_DAYS}"
+        ))
+    };
+    let [action] = strings(statement.get("Action"), "Action")?[..] else { return Err(other()) };
+    let resources = strings(statement.get("Resource"), "Resource")?;
+    if !action.eq_ignore_ascii_case("s3:PutObjectRetention") || resources != [format!("{ARN}{bucket}/*")] {
+        return Err(other());
+    }
+    let operators = object(statement.get("Condition").ok_or_else(other)?, &["NumericGreaterThan"])?;
+    let test = object(operators.get("NumericGreaterThan").ok_or_else(other)?, &[REMAINING_DAYS])?;
+    let [days] = items(test.get(REMAINING_DAYS)) else { return Err(other()) };
+    let days = days.as_str().map_or_else(|| days.to_string(), str::to_owned).parse().ok();
+    days.filter(|days| (1..=MAX_RETENTION_DAYS).contains(days)).ok_or_else(|| {
+        malformed(format_args!("{REMAINING_DAYS} is a whole number from 1 to {MAX_RETENTION_DAYS}"))
+    })
+}
+
+/// Reads a policy.
 ///
 /// # Errors
-/// It is malformed, names another bucket, or does anything but allow public reads.
-pub fn parse(bucket: &str, policy: &str) -> S3Result<Vec<Grant>> {
+/// It is malformed, names another bucket, or does anything but allow public reads and limit retentions.
+pub fn parse(bucket: &str, policy: &str) -> S3Result<Policy> {
     let policy: Value = serde_json::from_str(policy).map_err(malformed)?;
     let statements = object(&policy, &["Id", "Statement", "Version"])?.get("Statement");
-    let (mut readable, mut listable) = (Vec::new(), Vec::new());
+    let (mut readable, mut listable, mut limits) = (Vec::new(), Vec::new(), Vec::new());
     for statement in items(Some(statements.ok_or_else(|| malformed("Statement is missing"))?)) {
         let statement =
             object(statement, &["Action", "Condition", "Effect", "Principal", "Resource", "Sid"])?;
         let everyone = [json!("*"), json!({ "AWS": "*" }), json!({ "AWS": ["*"] })];
-        if statement.get("Effect") != Some(&json!("Allow")) {
-            return Err(unsupported("an Effect other than Allow"));
-        }
         if !statement.get("Principal").is_some_and(|principal| everyone.contains(principal)) {
             return Err(unsupported("a Principal other than *"));
+        }
+        match statement.get("Effect").and_then(Value::as_str) {
+            Some("Allow") => {}
+            Some("Deny") => {
+                limits.push(retention_limit(bucket, statement)?);
+                continue;
+            }
+            _ => return Err(unsupported("an Effect other than Allow or Deny")),
         }
         let (mut gets, mut lists) = (false, false);
         for action in strings(statement.get("Action"), "Action")? {
@@ -134,11 +174,11 @@ pub fn parse(bucket: &str, policy: &str) -> S3Result<Vec<Grant>> {
             grants.push(grant);
         }
     }
-    Ok(grants)
+    Ok(Policy { grants, max_retention_days: limits.into_iter().min() })
 }
 
-/// The policy for grants within a bucket, in the form that the MinIO client recognises.
-pub fn format(bucket: &str, grants: &[Grant]) -> String {
+/// Writes a policy whose grants are within the bucket, in the form that the MinIO client recognises.
+pub fn format(bucket: &str, Policy { grants, max_retention_days }: &Policy) -> String {
     let allow = |actions: &[&str], resources: Vec<String>| json!({ "Effect": "Allow", "Principal": { "AWS": ["*"] }, "Action": actions, "Resource": resources });
     let on_bucket = |actions: &[&str]| allow(actions, vec![format!("{ARN}{bucket}")]);
     let listable = grants.iter().filter(|grant| grant.right == Right::Read && grant.on.ends_with('/'));
@@ -152,7 +192,15 @@ pub fn format(bucket: &str, grants: &[Grant]) -> String {
         statements.extend([on_bucket(&["s3:GetBucketLocation"]), list]);
     }
     let pattern = |Grant { on, .. }: &Grant| format!("{ARN}{on}{}", if on.ends_with('/') { "*" } else { "" });
-    statements.push(allow(&["s3:GetObject"], grants.iter().map(pattern).collect()));
+    if !grants.is_empty() {
+        statements.push(allow(&["s3:GetObject"], grants.iter().map(pattern).collect()));
+    }
+    if let Some(days) = max_retention_days {
+        let mut deny = allow(&["s3:PutObjectRetention"], vec![format!("{ARN}{bucket}/*")]);
+        deny["Effect"] = json!("Deny");
+        deny["Condition"] = json!({ "NumericGreaterThan": { REMAINING_DAYS: days.to_string() } });
+        statements.push(deny);
+    }
     json!({ "Version": "2012-10-17", "Statement": statements }).to_string()
 }
 
@@ -175,7 +223,26 @@ mod tests {
                 grant(Right::Get, "b/logo.png"),
             ],
         ] {
-            assert_eq!(parse("b", &format("b", &grants)).unwrap(), grants);
+            for max_retention_days in [None, Some(30)] {
+                let policy = Policy { grants: grants.clone(), max_retention_days };
+                assert_eq!(parse("b", &format("b", &policy)).unwrap(), policy);
+            }
+        }
+    }
+
+    #[test]
+    fn only_a_limit_on_all_retentions_of_the_bucket_can_be_denied() {
+        let limit = format("b", &Policy { grants: Vec::new(), max_retention_days: Some(30) });
+        assert_eq!(parse("b", &limit.replace("\"30\"", "30")).unwrap().max_retention_days, Some(30));
+        for (part, other) in [
+            ("30", "0"),
+            ("30", "36526"),
+            ("30", "1.5"),
+            ("b/*", "b/logs/*"),
+            ("GreaterThan", "LessThan"),
+            ("Retention", ""),
+        ] {
+            assert!(parse("b", &limit.replace(part, other)).is_err(), "{other}");
         }
     }
 
@@ -183,7 +250,7 @@ mod tests {
     fn what_grants_cannot_express_is_refused() {
         let public = json!({ "Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::b/*" });
         let policy = |statement: &Value| parse("b", &json!({ "Statement": statement }).to_string());
-        assert_eq!(policy(&public).unwrap(), [grant(Right::Get, "b/")]);
+        assert_eq!(policy(&public).unwrap().grants, [grant(Right::Get, "b/")]);
         for (member, value) in [
             ("Effect", json!("Deny")),
             ("Principal", json!({ "AWS": "arn:aws:iam::1:root" })),

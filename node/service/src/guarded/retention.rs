@@ -44,7 +44,7 @@ impl Guarded {
         label: Option<Label>,
     ) -> Result<(SnapshotId, Snapshot), WriteError> {
         self.check_not_revoked().await?;
-        if !self.caller.may_all(Right::Write, folder.as_str()) {
+        if !self.caller.knows_cluster || !self.caller.may_all(Right::Write, folder.as_str()) {
             return Err(WriteError::Denied(format!(
                 "{} may not take a snapshot of {folder}",
                 self.caller.id
@@ -59,7 +59,8 @@ impl Guarded {
                 Consistency::Local => names.no_quorum().into(),
             });
         }
-        self.services.history.snapshots.create(folder, label, self.by.clone()).await
+        let is_admin = self.caller.may_all(Right::Admin, folder.as_str());
+        self.services.history.snapshots.create(folder, label, self.by.clone(), is_admin).await
     }
 
     /// Deletes a snapshot.
@@ -93,6 +94,12 @@ impl Guarded {
         self.services.history.buckets.change(bucket, edit).await
     }
 
+    /// Sets or removes the longest retention of a bucket with object lock.
+    pub async fn limit_retention(&self, bucket: &Name, max_days: Option<u32>) -> Result<(), WriteError> {
+        self.check_admin_below(&Folder::of(bucket), "limit the retentions in").await?;
+        self.services.history.buckets.limit_retention(bucket, max_days).await
+    }
+
     /// The lifecycle rules of a bucket.
     pub async fn lifecycle(&self, bucket: &Name) -> Result<Lifecycle, ReadError> {
         self.check_touches(bucket.as_str())?;
@@ -117,12 +124,18 @@ impl Guarded {
         self.services.history.buckets.forget(bucket).await
     }
 
+    /// Gives a deleted bucket the `settings` that it had, after a write that was under way has brought it back.
+    pub async fn revive_bucket(&self, bucket: &Name, settings: Bucket) -> Result<(), WriteError> {
+        self.check_admin_below(&Folder::of(bucket), "change the versioning or object lock of").await?;
+        self.services.history.buckets.revive(bucket, settings).await
+    }
+
     async fn check_may_delete_bucket(&self, bucket: &Name) -> Result<(), WriteError> {
         self.check_not_revoked().await?;
         self.check_write_below(bucket)?;
         // Deleting an empty bucket must not be a way for a write key to turn its protection off.
-        if self.services.history.buckets.get(bucket).await?.lock.is_some() {
-            self.check_admin_below(&Folder::of(bucket), "delete the object lock settings of").await?;
+        if self.services.history.buckets.get(bucket).await?.versioning.is_some() {
+            self.check_admin_below(&Folder::of(bucket), "delete the versioned bucket").await?;
         }
         Ok(())
     }
@@ -141,9 +154,26 @@ impl Guarded {
             Edit::Retention { bypass: true, .. } | Edit::Remove { bypass: true } => {
                 self.check_admin(&key.name, "bypass the retention of").await?;
             }
-            Edit::LegalHold(true) | Edit::Retention { .. } | Edit::Remove { .. } | Edit::Tags(_) => {}
+            Edit::LegalHold(true) | Edit::Retention { .. } => self.check_may_lock()?,
+            Edit::Remove { .. } | Edit::Tags(_) => {}
         }
         self.services.object_versions.edit(key, initial, edit).await
+    }
+
+    /// Refuses a new version that asks for a lock which the caller may not set.
+    pub(super) fn check_protection(&self, protection: Option<Protection>) -> Result<(), WriteError> {
+        if protection.unwrap_or_default() == Protection::default() { Ok(()) } else { self.check_may_lock() }
+    }
+
+    /// A lock can outlast every admin, so the holder of a link must not set one.
+    fn check_may_lock(&self) -> Result<(), WriteError> {
+        match self.caller.knows_cluster {
+            true => Ok(()),
+            false => Err(WriteError::Denied(format!(
+                "{} may not set a retention or a legal hold: that needs an access key",
+                self.caller.id
+            ))),
+        }
     }
 
     fn check_touches(&self, folder: &str) -> Result<(), ReadError> {

@@ -6,7 +6,7 @@ use std::time::Instant;
 use kepler_api::wire::{Answer, Question};
 use kepler_records::history::bucket::Bucket;
 use kepler_records::history::lifecycle::Lifecycle;
-use kepler_records::history::{bucket, folders, lifecycle};
+use kepler_records::history::{Refused, bucket, folders, lifecycle};
 use kepler_records::procedure::CallError as _;
 use kepler_types::level;
 use kepler_types::name::Name;
@@ -42,6 +42,21 @@ impl Buckets {
         self.base.procedures.run(bucket::change(bucket.clone(), edit), None).await?;
         self.revoke_leases().await;
         Ok(())
+    }
+
+    /// Sets or removes the longest retention of a bucket with object lock.
+    pub async fn limit_retention(&self, bucket: &Name, max_days: Option<u32>) -> Result<(), WriteError> {
+        match self.get(bucket).await?.lock {
+            None if max_days.is_some() => Err(Refused::NoObjectLock(bucket.clone()).into()),
+            Some(lock) if lock.max_days != max_days => {
+                self.base.names.requires(level::MAX_RETENTION).await?;
+                self.change(bucket, move |settings| {
+                    settings.lock.iter_mut().for_each(|lock| lock.max_days = max_days)
+                })
+                .await
+            }
+            _ => Ok(()),
+        }
     }
 
     /// The lifecycle rules, read from a majority.
@@ -95,6 +110,17 @@ impl Buckets {
             Err(error) => {
                 Err(error.unfinished("its versioning and lock settings may be gone too".to_owned()))
             }
+        }
+    }
+
+    /// Gives a deleted bucket its `settings` back, if it has an object.
+    pub async fn revive(&self, bucket: &Name, settings: Bucket) -> Result<(), WriteError> {
+        match self.base.procedures.run(folders::keep_bucket_if_used(bucket.clone(), settings), None).await {
+            Err(WriteError::History(Refused::HasVersions(_))) => {
+                self.revoke_leases().await;
+                Ok(())
+            }
+            other => other,
         }
     }
 

@@ -29,13 +29,15 @@ impl Snapshots {
         folder: Folder,
         label: Option<Label>,
         by: Option<CallerId>,
+        is_admin: bool,
     ) -> Result<(SnapshotId, Snapshot), WriteError> {
         self.0.past.enable().await?;
         let id = match label {
             Some(label) => SnapshotId { folder, label },
             None => self.unused_id(folder).await?,
         };
-        let snapshot = self.0.procedures.run(snapshot::create(id.clone(), by), None).await?;
+        let create = if is_admin { snapshot::create } else { snapshot::create_as_writer };
+        let snapshot = self.0.procedures.run(create(id.clone(), by), None).await?;
         Ok((id, snapshot))
     }
 

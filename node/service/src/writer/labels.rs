@@ -1,6 +1,7 @@
 //! Gives a write its S3 [`Label`], whichever interface it came through.
 
 use kepler_api::Durability;
+use kepler_base::clock::wall_clock;
 use kepler_records::history::Refused;
 use kepler_records::history::object_version::{Label, Protection};
 use kepler_types::name::Name;
@@ -44,6 +45,9 @@ impl Role {
         let asked = asked.unwrap_or_default();
         if bucket.lock.is_none() && asked != Protection::default() {
             return Err(Refused::NoObjectLock(name.clone()).into());
+        }
+        if let (Some(lock), Some(retention)) = (bucket.lock, asked.retention) {
+            lock.check(retention, wall_clock())?;
         }
         let default = match bucket.lock.and_then(|lock| lock.default) {
             Some(default) if asked.retention.is_none() => {

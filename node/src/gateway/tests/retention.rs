@@ -157,7 +157,7 @@ async fn a_version_in_compliance_mode_survives_root_through_every_interface() {
     assert!(matches!(root.forget_bucket(&bucket).await, Err(WriteError::History(_))));
 
     let rule = Rule { enabled: true, expiration: Some(Expiration::Date(UnixMillis(0))), ..Rule::default() };
-    root.set_lifecycle(&bucket, Lifecycle { rules: vec![rule] }).await.unwrap();
+    root.set_lifecycle(&bucket, Lifecycle::new(vec![rule])).await.unwrap();
     until("the rule expires the other object", async || {
         gateway.get("/v1/files/b/expiring").await.status == 404
     })

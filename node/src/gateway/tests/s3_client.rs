@@ -3,7 +3,7 @@
 use aws_lc_rs::hmac;
 use kepler_api::NewKey;
 use kepler_base::clock::wall_clock;
-use kepler_types::access::{Grant, Right};
+use kepler_types::access::{Grant, KeyKind, Right};
 use sha2::{Digest as _, Sha256};
 
 use super::client::{Answer, Gateway};
@@ -22,14 +22,25 @@ impl<'a> S3<'a> {
 
     /// A client with a new key that has these rights on one folder.
     pub async fn with_key(gateway: &'a Gateway, rights: &[Right], on: &str) -> Self {
+        Self::with_kind(gateway, KeyKind::Key, rights, on).await
+    }
+
+    /// The same with a key of any kind.
+    pub async fn with_kind(gateway: &'a Gateway, kind: KeyKind, rights: &[Right], on: &str) -> Self {
         let grants: Vec<Grant> =
             rights.iter().map(|right| Grant { right: *right, on: on.to_owned() }).collect();
-        let created = gateway.node.root.create_key(NewKey { grants, ..NewKey::default() }).await.unwrap();
+        let created =
+            gateway.node.root.create_key(NewKey { kind, grants, ..NewKey::default() }).await.unwrap();
         Self { gateway, key: created.id.to_string(), secret: created.secret.unwrap() }
     }
 
     /// Sends `METHOD /path?query`, which must be URL-encoded, with headers of the form `name: value`.
     pub async fn send(&self, request: &str, headers: &[&str], body: &str) -> Answer {
+        self.gateway.send(&self.signed(request, headers), body).await
+    }
+
+    /// The head of such a request, without its length.
+    pub fn signed(&self, request: &str, headers: &[&str]) -> String {
         let (method, target) = request.split_once(' ').unwrap();
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let pairs = query.split('&').filter(|pair| !pair.is_empty());
@@ -60,8 +71,7 @@ impl<'a> S3<'a> {
         let headers: String = headers.iter().map(|(name, value)| format!("\r\n{name}: {value}")).collect();
         let (key, signature) = (&self.key, hex::encode(signature));
         let authorization = format!("Credential={key}/{scope}, SignedHeaders={names}, Signature={signature}");
-        let head = format!("{request} HTTP/1.1{headers}\r\nAuthorization: AWS4-HMAC-SHA256 {authorization}");
-        self.gateway.send(&head, body).await
+        format!("{request} HTTP/1.1{headers}\r\nAuthorization: AWS4-HMAC-SHA256 {authorization}")
     }
 
     /// Sends a request that must succeed.

@@ -6,9 +6,11 @@ use kepler_base::clock::wall_clock;
 use kepler_http::Config;
 use kepler_records::history::Folder;
 use kepler_records::history::policy::Keep;
-use kepler_types::access::Right;
+use kepler_service::{Guarded, WriteError};
+use kepler_types::access::{Caller, CallerId, KeyKind, Right};
 use kepler_types::time::UnixMillis;
 use serde_json::json;
+use tokio_util::sync::CancellationToken;
 
 use super::client::Gateway;
 use super::retention::until;
@@ -218,4 +220,62 @@ async fn a_lock_that_would_not_hold_is_refused_and_stores_nothing() {
     assert_eq!(gateway.node.names().await, ["b/", "plain/"]);
     s3.set_versioning("plain", "Enabled").await;
     s3.ok("PUT /plain?object-lock", &[], &default).await;
+}
+
+#[tokio::test]
+async fn a_retention_ends_at_a_hundred_years_or_where_the_bucket_policy_says() {
+    let gateway = locked().await;
+    let s3 = S3::root(&gateway);
+    s3.put("/b/k", "").await;
+    let is_refused = async |year: u32| {
+        let until = format!("x-amz-object-lock-retain-until-date: {year}-01-01T00:00:00Z");
+        for request in ["PUT /b/new", "POST /b/new?uploads"] {
+            assert_eq!(s3.code(request, &[COMPLIANCE[0], &until], "").await, "InvalidArgument");
+        }
+        assert_eq!(
+            s3.code("PUT /b/k?retention", &[], &retention("COMPLIANCE", year)).await,
+            "InvalidArgument"
+        );
+    };
+    is_refused(9999).await;
+
+    let policy = json!({ "Statement": {
+        "Effect": "Deny", "Principal": "*", "Action": "s3:PutObjectRetention", "Resource": "arn:aws:s3:::b/*",
+        "Condition": { "NumericGreaterThan": { "s3:object-lock-remaining-retention-days": "30" } },
+    } });
+    let writer = S3::with_key(&gateway, &[Right::Write], "b/").await;
+    s3.ok("PUT /b?policy", &[], &policy.to_string()).await;
+    assert_eq!(writer.code("DELETE /b?policy", &[], "").await, "AccessDenied");
+    let default = |days: u32| configuration(&format!("<Mode>GOVERNANCE</Mode><Days>{days}</Days>"));
+    assert_eq!(s3.code("PUT /b?object-lock", &[], &default(31)).await, "InvalidArgument");
+    s3.ok("PUT /b?object-lock", &[], &default(30)).await;
+    assert!(s3.get("/b?policy").await.contains(r#"retention-days":"30""#));
+    is_refused(2100).await;
+    s3.delete("/b?policy").await;
+    s3.ok("PUT /b/new", &COMPLIANCE, "").await;
+
+    s3.put("/plain", "").await;
+    let policy = policy.to_string().replace(":b/", ":plain/");
+    assert_eq!(s3.code("PUT /plain?policy", &[], &policy).await, "InvalidRequest");
+}
+
+#[tokio::test]
+async fn a_link_sets_no_lock_and_takes_no_snapshot() {
+    let gateway = locked().await;
+    let root = &gateway.node.root;
+    S3::root(&gateway).put("/b/k", "").await;
+    let link = S3::with_kind(&gateway, KeyKind::Link, &[Right::Read, Right::Write], "b/").await;
+    for headers in [&COMPLIANCE[..], &["x-amz-object-lock-legal-hold: ON"]] {
+        for request in ["PUT /b/new", "POST /b/new?uploads"] {
+            assert_eq!(link.code(request, headers, "").await, "AccessDenied", "{request} {headers:?}");
+        }
+    }
+    assert_eq!(link.code("PUT /b/k?retention", &[], &retention("GOVERNANCE", 2100)).await, "AccessDenied");
+    assert_eq!(link.code("PUT /b/k?legal-hold", &[], &hold("ON")).await, "AccessDenied");
+    link.put("/b/new", "plain").await;
+
+    let caller = Caller { knows_cluster: false, ..Caller::new(CallerId::Anyone, Right::Write, "b/") };
+    let link = Guarded::new(gateway.node.services.clone(), caller, CancellationToken::new());
+    assert!(matches!(link.create_snapshot("b/".parse().unwrap(), None).await, Err(WriteError::Denied(_))));
+    assert!(root.snapshots(&Folder::ROOT).await.unwrap().is_empty());
 }

@@ -211,6 +211,49 @@ async fn a_bucket_is_deleted_only_after_its_last_version_and_starts_anew() {
 }
 
 #[tokio::test]
+async fn an_upload_that_outlasts_its_bucket_is_refused() {
+    let gateway = versioned().await;
+    let s3 = S3::root(&gateway);
+    s3.put("/plain", "").await;
+    for (bucket, is_created_again) in [("plain", false), ("b", true)] {
+        let head = s3.signed(&format!("PUT /{bucket}/k"), &[]);
+        let mut client = gateway.connect().await;
+        client.request(&format!("{head}\r\nExpect: 100-continue\r\nContent-Length: 4"), "").await;
+        client.until("100 Continue\r\n\r\n").await;
+        s3.delete(&format!("/{bucket}")).await;
+        if is_created_again {
+            s3.put(&format!("/{bucket}"), "").await;
+        }
+        client.raw("late").await;
+        client.until("<Code>NoSuchBucket</Code>").await;
+    }
+    assert_eq!(gateway.node.names().await, ["b/"]);
+}
+
+#[tokio::test]
+async fn a_write_that_brings_a_deleted_bucket_back_brings_its_versioning_too() {
+    let gateway = versioned().await;
+    let (s3, root, bucket) = (S3::root(&gateway), &gateway.node.root, "b/".parse().unwrap());
+    let settings = root.bucket_settings(&bucket).await.unwrap();
+    s3.delete("/b").await;
+    root.revive_bucket(&bucket, settings).await.unwrap();
+    assert_eq!(s3.code("GET /b?versioning", &[], "").await, "NoSuchBucket");
+    gateway.put("/v1/files/b/late", "late").await;
+    root.revive_bucket(&bucket, settings).await.unwrap();
+    assert!(s3.get("/b?versioning").await.contains("Enabled"));
+}
+
+#[tokio::test]
+async fn deleting_a_bucket_aborts_the_uploads_that_the_caller_cannot_list() {
+    let gateway = Gateway::start(Config::default()).await;
+    let s3 = S3::root(&gateway);
+    s3.put("/b", "").await;
+    s3.ok("POST /b/k?uploads", &[], "").await;
+    S3::with_key(&gateway, &[Right::Write], "b/").await.delete("/b").await;
+    assert!(gateway.node.root.uploads().await.unwrap().is_empty());
+}
+
+#[tokio::test]
 async fn concurrent_deletions_of_versions_leave_the_one_that_none_named() {
     let gateway = versioned().await;
     let s3 = S3::root(&gateway);
@@ -279,6 +322,15 @@ async fn other_interfaces_make_versions_and_markers_but_inherit_no_id() {
         s3.versions("b", "&prefix=k").await,
         [format!("k {marker} marker latest"), format!("k {one}")]
     );
+
+    let old = s3.put("/b/again", "old").await;
+    assert_eq!(gateway.send("DELETE /v1/files/b/again HTTP/1.1", "").await.status, 204);
+    let marker = version_id(&s3.send("GET /b/again", &[], "").await);
+    let new = s3.put("/b/again", "new").await;
+    assert_eq!(
+        s3.versions("b", "&prefix=again").await,
+        [format!("again {new} latest"), format!("again {marker} marker"), format!("again {old}")]
+    );
 }
 
 #[tokio::test]
@@ -293,6 +345,11 @@ async fn a_write_key_changes_no_setting_and_what_it_deletes_stays_in_history() {
     writer.delete(&format!("/b/k?versionId={id}")).await;
     assert_eq!(writer.versions("b", "").await, NOTHING);
     assert_eq!(gateway.get(&format!("/v1/files/b/k?version={id}")).await.body, b"precious");
+    assert_eq!(
+        writer.code("DELETE /b", &[], "").await,
+        "AccessDenied",
+        "it would come back without versioning"
+    );
 }
 
 #[tokio::test]
@@ -339,6 +396,16 @@ async fn lifecycle_rules_come_back_as_they_were_set_or_are_refused() {
         let stored = values(&s3.ok("GET /b?lifecycle&withUpdatedAt=true", &[], "").await, "Rule");
         assert_eq!(stored, [format!("{rule}<Status>Enabled</Status>")]);
     }
+    const SIZE: &str = "x-amz-transition-default-minimum-object-size";
+    let sent = format!("{SIZE}: varies_by_storage_class");
+    for (headers, size) in [(&[&*sent][..], "varies_by_storage_class"), (&[], "all_storage_classes_128K")] {
+        assert_eq!(s3.ok("PUT /b?lifecycle", headers, &lifecycle(EXPIRE)).await.header(SIZE), Some(size));
+        assert_eq!(s3.ok("GET /b?lifecycle", &[], "").await.header(SIZE), Some(size));
+    }
+    assert_eq!(
+        s3.code("PUT /b?lifecycle", &[&format!("{SIZE}: 1")], &lifecycle(EXPIRE)).await,
+        "InvalidArgument"
+    );
     let many = |count: usize| {
         let rule = format!("<Rule>{EXPIRE}<Status>Disabled</Status></Rule>");
         format!("<LifecycleConfiguration>{}</LifecycleConfiguration>", rule.repeat(count))

@@ -38,6 +38,27 @@ pub struct LockSettings {
     /// The retention of new versions that name none.
     #[n(0)]
     pub default: Option<DefaultRetention>,
+    /// The longest retention that a version can get, if it is less than [`MAX_RETENTION_DAYS`].
+    #[n(1)]
+    pub max_days: Option<u32>,
+}
+
+/// The longest retention: 100 years, as on AWS.
+pub const MAX_RETENTION_DAYS: u32 = 36_525;
+
+impl LockSettings {
+    /// Checks a retention that is set at `now`. Only whole days count, so the client's clock may be somewhat ahead.
+    ///
+    /// # Errors
+    /// It is too long.
+    pub fn check(&self, retention: Retention, now: UnixMillis) -> Result<(), Refused> {
+        let days = self.max_days.unwrap_or(u32::MAX).min(MAX_RETENTION_DAYS);
+        if retention.until < later(now, DAY * (days + 1)) {
+            Ok(())
+        } else {
+            Err(Refused::RetentionTooLong(days))
+        }
+    }
 }
 
 /// A retention that begins when a version is written.
@@ -89,6 +110,9 @@ pub fn change(bucket: Name, edit: impl Fn(&mut Bucket) + Send + Sync + 'static) 
             let is_versioned = after.versioning.is_some_and(|versioning| !versioning.is_suspended);
             if (before.lock.is_some() || after.lock.is_some()) && !(after.lock.is_some() && is_versioned) {
                 return Err(Refused::LockNeedsVersioning(bucket.clone()).into());
+            }
+            if let Some(lock @ LockSettings { default: Some(default), .. }) = after.lock {
+                lock.check(default.from(UnixMillis(0)), UnixMillis(0))?;
             }
             // Existing versions depend on the time at which versioning began.
             if let Some(Versioning { since, .. }) = before.versioning {

@@ -29,6 +29,10 @@ pub struct Lifecycle {
     /// In the client's order, which has no meaning.
     #[n(0)]
     pub rules: Vec<Rule>,
+    /// The client's choice of the least size for transitions. There are none, so it is only read back.
+    #[n(1)]
+    #[cbor(default, skip_if = "std::ops::Not::not")]
+    pub varies_by_storage_class: bool,
 }
 
 impl Record for Lifecycle {
@@ -132,6 +136,11 @@ impl Filter {
 }
 
 impl Lifecycle {
+    /// A configuration with these rules.
+    pub const fn new(rules: Vec<Rule>) -> Self {
+        Self { rules, varies_by_storage_class: false }
+    }
+
     /// Whether a rule is enabled.
     pub fn is_active(&self) -> bool {
         self.rules.iter().any(|rule| rule.enabled)
@@ -175,6 +184,8 @@ impl Lifecycle {
     ) -> Vec<(UnixMillis, Action)> {
         let tags = |entry: &Entry| states.get(&entry.identity).and_then(|state| state.tags.as_deref());
         let Some((latest, noncurrent)) = chain.entries().split_first() else { return Vec::new() };
+        // An implied marker ends with the version below it, and must not push a version out of the newest ones.
+        let noncurrent: Vec<&Entry> = noncurrent.iter().filter(|entry| !entry.is_implied()).collect();
         let mut actions = Vec::new();
         let mut older_ones_stay = false;
         for (newer, entry) in noncurrent.iter().enumerate().rev() {

@@ -17,7 +17,7 @@ use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Version};
 use minicbor::{Decode, Encode};
 
-use super::bucket::{Bucket, bucket_of};
+use super::bucket::{Bucket, LockSettings, bucket_of};
 use super::calls::{sync, time, timeline};
 use super::object_version;
 use super::object_version::{Mode, Protection, Retention};
@@ -149,10 +149,11 @@ impl VersionState {
 pub fn edit(key: VersionKey, initial: Protection, edit: Edit) -> Procedure<()> {
     Procedure::new(async move |calls| {
         let is_lock = matches!(edit, Edit::Retention { .. } | Edit::LegalHold(_));
-        if is_lock && !has_object_lock(&calls, &key.name).await? {
-            return Err(Refused::NoObjectLock(key.name).into());
-        }
+        let settings = if is_lock { Some(lock_settings(&calls, &key.name).await?) } else { None };
         let now = time(&calls).await?.agreed;
+        if let (Some(settings), Edit::Retention { to: Some(retention), .. }) = (settings, &edit) {
+            settings.check(*retention, now)?;
+        }
         // A mark is deleted after its version, so a new record may have come too late.
         if apply(&calls, &key, initial, &edit, now).await? && is_lock {
             calls.leave(Some(
@@ -185,10 +186,11 @@ pub(super) async fn apply(
     Ok(was_absent)
 }
 
-async fn has_object_lock(calls: &Calls, name: &Name) -> Result<bool, Stop> {
-    let Some(bucket) = bucket_of(name.as_str()) else { return Ok(false) };
-    let stored = get::<Bucket>(calls, &bucket).await?;
-    Ok(stored.is_some_and(|stored| stored.value.lock.is_some()))
+/// Refuses unless the bucket of a name has object lock.
+async fn lock_settings(calls: &Calls, name: &Name) -> Result<LockSettings, Stop> {
+    let refusal = || Refused::NoObjectLock(name.clone());
+    let stored = get::<Bucket>(calls, &bucket_of(name.as_str()).ok_or_else(refusal)?).await?;
+    Ok(stored.and_then(|stored| stored.value.lock).ok_or_else(refusal)?)
 }
 
 /// The states of a name's versions among the records whose keys begin with its [`VersionKey::prefix`].

@@ -32,12 +32,18 @@ pub enum Refused {
     /// Object lock cannot be turned off, and depends on versioning.
     #[error("object lock on {0} needs versioning to be enabled, and neither can be turned off afterwards")]
     LockNeedsVersioning(Name),
+    /// A retention, or the default one, would be longer than this many days.
+    #[error("a retention in this bucket, also its default one, can last at most {0} days")]
+    RetentionTooLong(u32),
     /// The folder has a snapshot with this label.
     #[error("the snapshot {0} already exists")]
     SnapshotExists(String),
     /// The cluster has this many snapshots.
     #[error("the cluster has reached its limit of {0} snapshots: delete some first")]
     TooManySnapshots(usize),
+    /// A key without admin permission has taken this many snapshots.
+    #[error("a key without admin permission can have at most {0} snapshots: ask an admin to delete some")]
+    TooManyOwnSnapshots(usize),
     /// A snapshot would stay behind under the folder's old name.
     #[error("the folder has the snapshot {0}: delete it first, or copy the folder instead")]
     HasSnapshots(String),

@@ -195,6 +195,9 @@ impl Case<'_> {
                 .unwrap_or_default();
             self.pin(past_version, time.agreed).unwrap_or_else(|| {
                 let safe_until = self.safe_until(past_version, time);
+                // The policy of a deleted S3 version counts from that deletion, however long ago it was overwritten.
+                let until =
+                    self.removed_at(past_version).map_or(until, |at| until.max(later(at, self.keep.keep)));
                 let evictable_from = later(ended, self.keep.minimum).max(safe_until);
                 Verdict::Ordinary { until: until.max(safe_until), evictable_from, is_surplus }
             })
@@ -243,8 +246,11 @@ impl Case<'_> {
         }
         // Its end was written by one clock. If that was behind, this node's clock gives the past version its minimum.
         let doubted = (learned_at > later(past_version.ended_at(), SKEW)).then_some(learned_at);
-        let removed = self.states.get(&identity_of_past(past_version)).and_then(|state| state.removed);
-        doubted.max(removed).map_or(UnixMillis(0), |since| later(since, minimum))
+        doubted.max(self.removed_at(past_version)).map_or(UnixMillis(0), |since| later(since, minimum))
+    }
+
+    fn removed_at(&self, past_version: &PastVersion) -> Option<UnixMillis> {
+        self.states.get(&identity_of_past(past_version))?.removed
     }
 
     /// When this node stored a past version. If its clock is wrong, it may or may not have been so then, and the later

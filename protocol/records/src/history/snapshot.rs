@@ -26,10 +26,13 @@ use super::refusal::Refused;
 use crate::procedure::Call;
 use crate::procedure::{Calls, Procedure, Stop};
 use crate::records::delete_if_unchanged;
-use crate::records::{get, update};
+use crate::records::{get, scan, update};
 
 /// The most snapshots in a cluster. The sweep holds all of them in memory.
 pub const MAX_SNAPSHOTS: usize = 4_096;
+
+/// The most snapshots of a key without admin permission. It cannot delete them, and must not use up the cluster's.
+pub const MAX_OWN_SNAPSHOTS: usize = 256;
 
 const MAX_LABEL_BYTES: usize = 100;
 
@@ -140,11 +143,21 @@ impl Snapshot {
 
 /// Takes a snapshot. An announcement that an earlier attempt left behind is taken over.
 pub fn create(id: SnapshotId, by: Option<CallerId>) -> Procedure<Snapshot> {
-    create_up_to(MAX_SNAPSHOTS, id, by)
+    create_up_to(MAX_SNAPSHOTS, None, id, by)
 }
 
-/// As [`create`], in a cluster that may have `limit` snapshots.
-pub(super) fn create_up_to(limit: usize, id: SnapshotId, by: Option<CallerId>) -> Procedure<Snapshot> {
+/// As [`create`], for a caller without admin permission.
+pub fn create_as_writer(id: SnapshotId, by: Option<CallerId>) -> Procedure<Snapshot> {
+    create_up_to(MAX_SNAPSHOTS, Some(MAX_OWN_SNAPSHOTS), id, by)
+}
+
+/// As [`create`], in a cluster that may have `limit` snapshots, and `own_limit` by this caller.
+pub(super) fn create_up_to(
+    limit: usize,
+    own_limit: Option<usize>,
+    id: SnapshotId,
+    by: Option<CallerId>,
+) -> Procedure<Snapshot> {
     Procedure::new(async move |calls| {
         let exists = || Refused::SnapshotExists(id.describe());
         let base = match get::<Snapshot>(&calls, &id).await? {
@@ -166,7 +179,13 @@ pub(super) fn create_up_to(limit: usize, id: SnapshotId, by: Option<CallerId>) -
             "the snapshot {} is incomplete, and holds the folder's history for an hour unless it is taken again or deleted",
             id.describe()
         )));
-        let completed = complete(&calls, &id, announced).await;
+        let completed = async {
+            if let Some(limit) = own_limit {
+                check_own(&calls, announced.by.as_ref(), limit).await?;
+            }
+            complete(&calls, &id, announced).await
+        };
+        let completed = completed.await;
         // Another request has taken the announcement over, or deleted it.
         let is_lost = completed == Err(Refused::Contended.into());
         if is_lost
@@ -176,6 +195,14 @@ pub(super) fn create_up_to(limit: usize, id: SnapshotId, by: Option<CallerId>) -
         }
         completed
     })
+}
+
+/// Counts a caller's snapshots after its announcement, so that concurrent requests see each other.
+async fn check_own(calls: &Calls, by: Option<&CallerId>, limit: usize) -> Result<(), Stop> {
+    sync(calls).await?;
+    let own =
+        scan::<Snapshot>(calls, "").await?.records.iter().filter(|one| one.value.by.as_ref() == by).count();
+    if own > limit { Err(Refused::TooManyOwnSnapshots(limit).into()) } else { Ok(()) }
 }
 
 /// Gives an announced snapshot its dots.

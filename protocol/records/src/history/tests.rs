@@ -1,5 +1,6 @@
 //! The procedures of history over days and years. The simulator runs them under faults.
 
+mod credentials;
 mod household;
 pub(crate) mod world;
 
@@ -69,7 +70,7 @@ impl World {
     }
 
     fn snapshot(&mut self, id: &str) -> Result<Snapshot, Error> {
-        self.run(snapshot::create_up_to(MAX_SNAPSHOTS, id.parse().unwrap(), None))
+        self.run(snapshot::create_up_to(MAX_SNAPSHOTS, None, id.parse().unwrap(), None))
     }
 
     fn drop_snapshot(&mut self, id: &str) {
@@ -99,8 +100,7 @@ impl World {
     }
 
     fn expire(&mut self, bucket: &str, rule: Rule) {
-        self.run(lifecycle::set(name(bucket), Lifecycle { rules: vec![Rule { enabled: true, ..rule }] }))
-            .unwrap();
+        self.run(lifecycle::set(name(bucket), Lifecycle::new(vec![Rule { enabled: true, ..rule }]))).unwrap();
     }
 }
 
@@ -233,7 +233,7 @@ fn a_snapshot_holds_what_was_current_until_it_is_deleted() {
 #[test]
 fn an_announced_snapshot_holds_everything_until_it_is_abandoned() {
     let mut world = World::new(0);
-    let mut creating = snapshot::create_up_to(MAX_SNAPSHOTS, "a/one".parse().unwrap(), None);
+    let mut creating = snapshot::create_up_to(MAX_SNAPSHOTS, None, "a/one".parse().unwrap(), None);
     world.run_until(&mut creating, None, |call| matches!(call, Call::Sync)).unwrap();
     let dot = world.trash("a/f");
     assert_eq!(world.sweep().ended, 0);
@@ -371,19 +371,6 @@ fn a_hold_and_a_purge_exclude_each_other_and_a_late_mark_does_not_count() {
     assert!(world.has(held) && world.purge("b/held").is_err());
     world.edit("b/held", held, Edit::LegalHold(false)).unwrap();
     assert_eq!(world.purge("b/held"), Ok(1));
-}
-
-#[test]
-fn a_removed_version_stays_for_the_minimum_from_its_removal() {
-    let mut world = World::new(7);
-    world.version("b/", false);
-    let old = world.put("b/f");
-    world.put("b/f");
-    world.sweep_after(DAY * 100);
-    world.edit("b/f", old, Edit::Remove { bypass: false }).unwrap();
-    world.sweep_after(DAY);
-    assert_eq!((world.run(sweep(Pass::Evict(u64::MAX))).unwrap().ended, world.has(old)), (0, true));
-    assert_eq!(world.sweep_after(DAY).ended, 1);
 }
 
 #[test]
@@ -537,7 +524,7 @@ fn a_version_whose_end_only_this_node_knows_stays_for_a_snapshot_that_misses_it(
 fn a_late_announcement_does_not_hide_a_complete_snapshot() {
     let mut world = World::new(0);
     let record = record::name_of::<Snapshot>(&"a/one".parse().unwrap()).unwrap();
-    let mut creating = snapshot::create_up_to(MAX_SNAPSHOTS, "a/one".parse().unwrap(), None);
+    let mut creating = snapshot::create_up_to(MAX_SNAPSHOTS, None, "a/one".parse().unwrap(), None);
     world.run_until(&mut creating, None, |call| matches!(call, Call::Sync)).unwrap();
     let mut takeover = world.live[&record][0].clone();
     takeover.count += 1;
