@@ -146,7 +146,8 @@ async fn shards_that_no_file_names_stay_until_their_plan_is_released() -> Result
 
     for (query, status) in [("", 400), ("?plan=0000000000000000", 409)] {
         let url = format!("{}/v1/cluster/release{query}", cluster.nodes[0].url());
-        ensure!(cluster.nodes[0].client().post(url).send().await?.status() == status, "{query}");
+        let answer = cluster.nodes[0].client().post(url).header("Kepler-Client", "test").send().await?;
+        ensure!(answer.status() == status, "{query}: {answer:?}");
     }
     delete(&cluster.nodes[1], "old").await?;
     eventually("garbage collection has run", PATIENCE, async || shards(&old) == 0).await?;
