@@ -337,9 +337,10 @@ impl Storage for SqlStorage<'_> {
         }
     }
 
-    fn records(&self, table: Table) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
-        let sql = "SELECT key, value FROM records WHERE tab = ?1 ORDER BY key";
-        self.read(|db| all(db, sql, [table as u8], |row| Ok((row.get(0)?, record_at(row, 1)?.to_vec()))))
+    fn records_from(&self, table: Table, first: &[u8], limit: usize) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
+        let sql = "SELECT key, value FROM records WHERE tab = ?1 AND key >= ?2 ORDER BY key LIMIT ?3";
+        let params = params![table as u8, first, saturate(limit)];
+        self.read(|db| all(db, sql, params, |row| Ok((row.get(0)?, record_at(row, 1)?.to_vec()))))
     }
 }
 

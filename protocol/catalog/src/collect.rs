@@ -61,6 +61,8 @@ pub(crate) struct Collector {
     names: Option<Name>,
     /// Where the pass over endings goes on.
     endings: Option<Name>,
+    /// Where the pass over awaited versions goes on.
+    awaited: Vec<u8>,
     next: Instant,
 }
 
@@ -73,6 +75,7 @@ impl Collector {
             cursor: None,
             names: None,
             endings: None,
+            awaited: Vec::new(),
             next: now + INTERVAL,
         }
     }
@@ -244,7 +247,8 @@ impl Catalog {
         if self.keeps_history() && self.collect.cursor.is_none() {
             self.collect_endings(step)?;
         }
-        relocation::forget_arrived(step.storage, self.knowledge.seen())?;
+        self.collect.awaited =
+            relocation::forget_arrived(step.storage, self.knowledge.seen(), &self.collect.awaited)?;
         self.collect_tombstones(step)
     }
 

@@ -21,6 +21,9 @@ use kepler_types::version::{Dot, Moved, Version, head};
 use crate::seen::Seen;
 use crate::storage::{Result, Storage, Table, from_record, to_record};
 
+/// Awaited versions that are looked at in one step.
+const AWAITED_AT_ONCE: usize = 1_000;
+
 /// Why a name is not moved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
@@ -89,14 +92,17 @@ pub(crate) fn await_target(storage: &mut dyn Storage, seen: &Seen, tombstone: &V
     }
 }
 
-/// Forgets the awaited versions that have arrived.
-pub(crate) fn forget_arrived(storage: &mut dyn Storage, seen: &Seen) -> Result<()> {
-    for (key, _) in storage.records(Table::Awaited)? {
+/// Forgets the awaited versions that have arrived, among a page of them from the key `first` on. Returns the first key of the
+/// next page, which is empty after the last.
+pub(crate) fn forget_arrived(storage: &mut dyn Storage, seen: &Seen, first: &[u8]) -> Result<Vec<u8>> {
+    let mut page = storage.records_from(Table::Awaited, first, AWAITED_AT_ONCE + 1)?;
+    let next = page.split_off(page.len().min(AWAITED_AT_ONCE)).pop();
+    for (key, _) in page {
         if seen.contains(&from_record(&key)?) {
             storage.put_record(Table::Awaited, &key, None)?;
         }
     }
-    Ok(())
+    Ok(next.map(|(key, _)| key).unwrap_or_default())
 }
 
 /// The dots of a snapshot: those that are `seen`, and the new version of every move whose tombstone is among them.
@@ -144,6 +150,25 @@ mod tests {
 
     fn a() -> Version {
         version("a.0000000000000001.1", true)
+    }
+
+    #[test]
+    fn arrived_versions_are_forgotten_a_page_at_a_time_also_behind_some_that_never_arrive() {
+        let (mut disk, mut seen) = (crate::roster::tests::world::Disk::default(), Seen::default());
+        let (lost, all) = (AWAITED_AT_ONCE + 1, 2 * AWAITED_AT_ONCE + 5);
+        for sequence in 1..=all {
+            let dot = Dot { sequence: sequence as u64, ..a().dot };
+            disk.put_record(Table::Awaited, &to_record(dot), Some(&[])).unwrap();
+            if sequence > lost {
+                seen.insert(dot);
+            }
+        }
+        let mut first = Vec::new();
+        let left = [(); 3].map(|()| {
+            first = forget_arrived(&mut disk, &seen, &first).unwrap();
+            disk.records(Table::Awaited).unwrap().len()
+        });
+        assert_eq!((left, first), ([all, lost + 5, lost], Vec::new()));
     }
 
     fn decided(survivors: &[Version], durability: Durability) -> Result<Relocation, Refusal> {

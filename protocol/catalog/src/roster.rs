@@ -15,7 +15,7 @@ pub mod message;
 pub mod paxos;
 pub mod recoding;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 

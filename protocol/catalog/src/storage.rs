@@ -147,8 +147,12 @@ pub trait Storage {
     fn record(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>>;
     /// Writes a small record, or removes it with `None`.
     fn put_record(&mut self, table: Table, key: &[u8], value: Option<&[u8]>) -> Result<()>;
+    /// Records of a table in the order of their keys, from the key `first` on, at most `limit`.
+    fn records_from(&self, table: Table, first: &[u8], limit: usize) -> Result<Vec<(Vec<u8>, Vec<u8>)>>;
     /// All records of a table in the order of their keys.
-    fn records(&self, table: Table) -> Result<Vec<(Vec<u8>, Vec<u8>)>>;
+    fn records(&self, table: Table) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
+        self.records_from(table, &[], usize::MAX)
+    }
 }
 
 /// What a record holds as its key or its value.

@@ -318,8 +318,9 @@ impl Storage for MemoryStorage {
         self.change(Change::Record((table, key.to_vec()), value.map(<[u8]>::to_vec)))
     }
 
-    fn records(&self, table: Table) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
-        let range = self.records.range((table, Vec::new())..).take_while(|((t, _), _)| *t == table);
+    fn records_from(&self, table: Table, first: &[u8], limit: usize) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
+        let range =
+            self.records.range((table, first.to_vec())..).take_while(|((t, _), _)| *t == table).take(limit);
         Ok(range.map(|((_, key), value)| (key.clone(), value.clone())).collect())
     }
 }

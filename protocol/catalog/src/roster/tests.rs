@@ -7,7 +7,7 @@ mod lost;
 mod model;
 mod recoding;
 mod wire;
-mod world;
+pub(crate) mod world;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

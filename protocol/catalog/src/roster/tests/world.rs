@@ -132,8 +132,9 @@ impl Storage for Disk {
         };
         Ok(())
     }
-    fn records(&self, table: Table) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
-        let rows = self.records.iter().filter(|((t, _), _)| *t == table);
+    fn records_from(&self, table: Table, first: &[u8], limit: usize) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
+        let rows =
+            self.records.iter().filter(|((t, key), _)| *t == table && key.as_slice() >= first).take(limit);
         Ok(rows.map(|((_, key), value)| (key.clone(), value.clone())).collect())
     }
 }
