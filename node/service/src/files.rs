@@ -186,11 +186,13 @@ impl Files {
         Ok(api::Stat { name: name.clone(), versions, chunks, consistency })
     }
 
-    /// The replaced and deleted versions of a name that may still be readable.
-    pub async fn earlier(&self, name: &Name) -> Result<api::Earlier, ReadError> {
-        self.names.check_caught_up()?;
+    /// Describes `replaced` versions of a name, and whether they are still readable.
+    pub async fn earlier(
+        &self,
+        name: &Name,
+        mut replaced: Vec<api::wire::Replaced>,
+    ) -> Result<api::Earlier, ReadError> {
         let survivors = self.store.catalog().survivors(name).await?;
-        let mut replaced = self.past.replaced(name).await?;
         // A member that is ahead of this node reports versions that still survive here.
         replaced.retain(|one| survivors.iter().all(|survivor| survivor.version.dot != one.dot));
         let roots: Vec<_> = replaced.iter().map(|one| one.content.root).collect();

@@ -8,14 +8,12 @@
 //! | `policies`, `snapshots`, `buckets`, `bucket_cache`, `leases` | the settings that decide what is kept |
 //! | `chains`, `object_versions` | reading and changing S3's versions, delete markers and object locks |
 //! | `sweeper`, `purges` | what ends past versions: the background sweep, and an admin's purge |
-//! | `grace` | what a caller that may not see history can still read of a replaced file |
 //!
 //! None of them checks permissions. [`Guarded`](crate::Guarded) does.
 
 pub(crate) mod bucket_cache;
 mod buckets;
 pub(crate) mod chains;
-pub(crate) mod grace;
 pub(crate) mod leases;
 pub(crate) mod object_versions;
 pub(crate) mod past_versions;

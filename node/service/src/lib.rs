@@ -104,7 +104,6 @@ pub use self::search::{Matcher, SearchQuery};
 use self::thumbnails::Thumbnails;
 pub use self::thumbnails::{NoThumbnail, ThumbnailError, ThumbnailSize};
 use self::writer::Writer;
-use crate::history::grace::Grace;
 use crate::history::object_versions::ObjectVersions;
 pub use crate::history::past_versions::Past;
 pub use crate::history::reader::HistoryError;
@@ -159,7 +158,6 @@ pub struct Services {
     history: Arc<History>,
     history_reader: Arc<HistoryReader>,
     restorer: Arc<Restorer>,
-    grace: Grace,
     names: Arc<Names>,
     reader: Arc<Reader>,
     writer: Arc<Writer>,
@@ -204,7 +202,13 @@ impl Services {
             queue_grew,
         ));
         let records = Records::new(handles.store.clone(), names.clone(), reader.clone(), writer.clone());
-        let past = Arc::new(Past::new(handles.store.clone(), names.clone(), writer.clone(), members.clone()));
+        let past = Arc::new(Past::new(
+            handles.store.clone(),
+            names.clone(),
+            writer.clone(),
+            members.clone(),
+            config.gc_grace,
+        ));
         let chains = Arc::new(Chains::new(past.clone(), records.clone(), config.limits));
         let procedures = Arc::new(Procedures::new(
             handles.store.clone(),
@@ -300,7 +304,6 @@ impl Services {
             history,
             history_reader,
             restorer: Arc::new(restorer),
-            grace: Grace::new(past.clone(), members.clone(), config.gc_grace),
             multipart,
             quotas: Quotas::new(handles.store.clone(), names.clone(), records.clone(), procedures),
             locks,

@@ -30,7 +30,7 @@ impl Guarded {
     /// Fails if the caller may not read this version of a name. A share link or a public folder gives only the head. With
     /// `ANONYMOUS=read`, a client also gets conflicts, and replaced versions within their grace period.
     pub(super) async fn check_version(&self, name: &Name, dot: Dot) -> Result<(), ReadError> {
-        let Services { names, grace, .. } = &*self.services;
+        let Services { names, past, .. } = &*self.services;
         if self.caller.sees_history() {
             return Ok(());
         }
@@ -39,14 +39,18 @@ impl Guarded {
             return if is_head { Ok(()) } else { Err(ReadError::NotFound(name.into())) };
         }
         match names.survivor(name, Some(dot), Consistency::Local).await {
-            Err(ReadError::NotFound(_)) if grace.covers_version(name, dot).await? => Ok(()),
+            Err(ReadError::NotFound(_))
+                if past.within_grace(name).await?.iter().any(|one| one.dot == dot) =>
+            {
+                Ok(())
+            }
             found => found.map(drop),
         }
     }
 
     /// Fails if only history has this chunk, and the caller may not see history.
     pub(super) async fn check_chunk(&self, id: ChunkId) -> Result<(), ReadError> {
-        if self.caller.sees_history() || self.services.grace.covers_chunk(id).await? {
+        if self.caller.sees_history() || self.services.past.is_chunk_within_grace(id).await? {
             return Ok(());
         }
         Err(ReadError::NotFound(Missing::Chunk(id)))
@@ -83,13 +87,14 @@ impl Guarded {
         if !self.caller.knows_cluster {
             return Ok(api::Earlier { name: name.clone(), versions: Vec::new() });
         }
-        let mut earlier = self.services.files.earlier(name).await?;
-        if !self.caller.sees_history()
-            && let Some(cutoff) = self.services.grace.cutoff().await?
-        {
-            earlier.versions.retain(|version| version.gone_at > cutoff);
-        }
-        Ok(earlier)
+        let Services { past, files, .. } = &*self.services;
+        self.services.names.check_caught_up()?;
+        let replaced = if self.caller.sees_history() {
+            past.replaced(name).await?
+        } else {
+            past.within_grace(name).await?
+        };
+        files.earlier(name, replaced).await
     }
 
     /// Checks that the caller has anything to do with the names that begin with `prefix`, and catches up.

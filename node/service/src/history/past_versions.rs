@@ -1,18 +1,24 @@
 //! Reads and ends past versions. It checks no permission, policy or lock.
 //!
 //! Every node holds all past versions. After [`Past::sync`] the local reads include every acknowledged write.
+//!
+//! A version that leaves no past version, or whose past version has expired, stays readable until its chunks are collected
+//! `GC_GRACE_SECS` later. Members only remember such versions, and [`Past::replaced`] lists both kinds. A caller that may not
+//! see history gets that grace period and no more, however long history keeps the chunks.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kepler_api::wire::{MAX_REPLACED, Replaced};
+use kepler_base::clock::wall_clock;
 use kepler_catalog::command::Consistency;
 use kepler_catalog::history::{Fate, MAX_ENDED, PastVersion, Position};
 use kepler_catalog::seen::Seen;
 use kepler_records::history::trail::{MAX_MOVES, Need, Trail};
 use kepler_store::{HistoryPage, NameHistory, PastUsage, Select, Store};
 use kepler_types::access::CallerId;
+use kepler_types::chunk::ChunkId;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::Dot;
@@ -43,6 +49,8 @@ pub struct Past {
     names: Arc<Names>,
     writer: Arc<Writer>,
     members: Arc<Members>,
+    /// `GC_GRACE_SECS`.
+    grace: Duration,
 }
 
 impl Past {
@@ -51,8 +59,9 @@ impl Past {
         names: Arc<Names>,
         writer: Arc<Writer>,
         members: Arc<Members>,
+        grace: Duration,
     ) -> Self {
-        Self { store, names, writer, members }
+        Self { store, names, writer, members, grace }
     }
 
     /// Whether superseded versions leave past versions.
@@ -228,6 +237,25 @@ impl Past {
         replaced.sort_by_key(|one| std::cmp::Reverse((one.gone_at, one.created_at)));
         replaced.truncate(MAX_REPLACED);
         Ok(replaced)
+    }
+
+    /// Those of the [replaced](Past::replaced) versions of a name that are within their grace period.
+    pub(crate) async fn within_grace(&self, name: &Name) -> Result<Vec<Replaced>, ReadError> {
+        let (start, mut replaced) = (self.start_of_grace().await?, self.replaced(name).await?);
+        replaced.retain(|one| Some(one.gone_at) > start);
+        Ok(replaced)
+    }
+
+    /// Whether a chunk belongs to a version that survives or is within its grace period.
+    pub(crate) async fn is_chunk_within_grace(&self, id: ChunkId) -> Result<bool, ReadError> {
+        let Some(start) = self.start_of_grace().await? else { return Ok(true) };
+        self.members.was_current_after(id, start).await
+    }
+
+    /// The time before which a version must not have ended. Without history, garbage collection sets the limit.
+    async fn start_of_grace(&self) -> Result<Option<UnixMillis>, ReadError> {
+        let start = UnixMillis(wall_clock().0.saturating_sub(self.grace.as_millis() as u64));
+        Ok(self.is_on().await?.then_some(start))
     }
 }
 
