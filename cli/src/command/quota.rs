@@ -31,13 +31,14 @@ pub async fn run(client: &Client, output: &Output, folder: Option<&str>, most: O
     output.print(&known, |known| match (&folder, &*known.quotas) {
         (None, []) => "no quotas are set: add one with `kepler quota FOLDER SIZE`".to_owned(),
         (Some(folder), []) => format!("{folder} has no quota"),
-        (_, quotas) => table(["USED", "OF", "", "FOLDER"], quotas.iter().map(row)),
+        (_, quotas) => table(["USED", "OF", "", "HISTORY", "FOLDER"], quotas.iter().map(row)),
     })
 }
 
-fn row(quota: &Quota) -> [String; 4] {
+fn row(quota: &Quota) -> [String; 5] {
     let share = 100.0 * quota.used as f64 / quota.bytes.max(1) as f64;
-    [size(quota.used), size(quota.bytes), format!("{share:.0} %"), quota.folder.to_string()]
+    let history = size(quota.history) + if quota.is_full_of_history() { " (blocks writes)" } else { "" };
+    [size(quota.used), size(quota.bytes), format!("{share:.0} %"), history, quota.folder.to_string()]
 }
 
 /// Sets how many bytes the files in a folder may have together, any number with `None`.

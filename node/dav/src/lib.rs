@@ -248,7 +248,8 @@ impl Trouble {
             | WriteError::AtCapacity { .. }
             | WriteError::NoRoom
             | WriteError::TooManyLocks
-            | WriteError::OverQuota(_) => FsError::InsufficientStorage,
+            | WriteError::OverQuota(_)
+            | WriteError::FullOfHistory(_) => FsError::InsufficientStorage,
             WriteError::Read(error) => self.unread(error),
             error => {
                 tracing::debug!(%error, "a WebDAV write failed");

@@ -179,11 +179,7 @@ impl Failure {
     }
 
     /// 507: a folder may hold no more.
-    fn over_quota(quota: Option<Quota>) -> Self {
-        let why = WriteError::OverQuota(quota.clone());
-        let detail = format!(
-            "{why}, so this write does not fit: delete files, snapshots or S3 versions there, or raise the quota"
-        );
+    fn over_quota(detail: String, quota: Option<Quota>) -> Self {
         let mut failure = Self::new(StatusCode::INSUFFICIENT_STORAGE, "quota-exceeded", detail);
         failure.problem.quota = quota;
         failure
@@ -308,7 +304,11 @@ impl From<WriteError> for Failure {
             WriteError::AtCapacity { .. } | WriteError::NoRoom | WriteError::TooManyLocks => {
                 Self::disk_full(&error.to_string())
             }
-            WriteError::OverQuota(quota) => Self::over_quota(quota),
+            WriteError::OverQuota(ref quota) => {
+                let remedy = "delete files, snapshots or S3 versions there, or raise the quota";
+                Self::over_quota(format!("{error}, so this write does not fit: {remedy}"), quota.clone())
+            }
+            WriteError::FullOfHistory(ref quota) => Self::over_quota(error.to_string(), quota.clone()),
             WriteError::Body(error) => error.into(),
             WriteError::Read(error) => error.into(),
             WriteError::Store(cause) => Self::internal(cause),

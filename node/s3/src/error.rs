@@ -110,7 +110,7 @@ pub fn write_error(error: WriteError) -> S3Error {
         WriteError::DiskFull { .. } | WriteError::AtCapacity { .. } | WriteError::NoRoom => {
             full(format_args!("{error}: {MAKE_ROOM}"))
         }
-        WriteError::TooManyLocks | WriteError::OverQuota(_) => full(error),
+        WriteError::TooManyLocks | WriteError::OverQuota(_) | WriteError::FullOfHistory(_) => full(error),
         WriteError::Body(BodyError::Mismatch(_)) => s3_error!(BadDigest, "{error}"),
         WriteError::Body(BodyError::TooLarge(_)) => s3_error!(EntityTooLarge, "{error}"),
         WriteError::Body(BodyError::Idle(_) | BodyError::Slow { .. }) => s3_error!(RequestTimeout, "{error}"),

@@ -1,32 +1,89 @@
 //! Enforces quotas on writes.
 //!
 //! Each node counts the usage of folders itself (`store/quotas.rs`). A write of known size is refused before its body is
-//! read; any other is refused once it has outgrown the room.
+//! read; any other is refused once it has outgrown the room. History is counted in the background, so a write that
+//! the last count would refuse first asks for a new one.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use kepler_store::Store;
 use kepler_types::name::Name;
-use kepler_types::quota::UnderWay;
+use kepler_types::quota::{Quota, UnderWay};
 use parking_lot::Mutex;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::WriteError;
+
+/// The most writes that wait for a count of history, and for how long. Beyond either, the last count decides.
+const MAX_RECOUNTS: usize = 1_024;
+const RECOUNT_WITHIN: Duration = Duration::from_secs(5);
 
 /// The quota that this node's writes in progress have reserved.
 pub struct Admission {
     store: Store,
     under_way: Mutex<UnderWay>,
+    ask: mpsc::Sender<Recount>,
+    asked: tokio::sync::Mutex<mpsc::Receiver<Recount>>,
+}
+
+/// A request to count the history of some folders. The write that made it goes on when it is dropped.
+pub struct Recount {
+    pub folders: Vec<Name>,
+    _waiting: oneshot::Sender<()>,
 }
 
 impl Admission {
     pub fn new(store: Store) -> Self {
-        Self { store, under_way: Mutex::default() }
+        let (ask, asked) = mpsc::channel(MAX_RECOUNTS);
+        Self { store, under_way: Mutex::default(), ask, asked: asked.into() }
+    }
+
+    /// Waits for a request to count history, and takes all that there are.
+    pub async fn recounts(&self) -> Vec<Recount> {
+        let mut requests = Vec::new();
+        self.asked.lock().await.recv_many(&mut requests, MAX_RECOUNTS).await;
+        requests
+    }
+
+    /// The same without waiting.
+    pub async fn more_recounts(&self) -> Vec<Recount> {
+        let mut asked = self.asked.lock().await;
+        std::iter::from_fn(|| asked.try_recv().ok()).take(MAX_RECOUNTS).collect()
+    }
+
+    /// Has the history counted again under those `quotas` that could refuse a write because of it. Returns whether there were
+    /// any.
+    pub async fn recount(&self, mut quotas: Vec<Quota>) -> bool {
+        quotas.retain(|quota| quota.is_full_of_history() || self.store.quotas().can_pin(&quota.folder));
+        let folders: Vec<Name> = quotas.into_iter().map(|quota| quota.folder).collect();
+        let (waiting, counted) = oneshot::channel();
+        let is_asked =
+            !folders.is_empty() && self.ask.try_send(Recount { folders, _waiting: waiting }).is_ok();
+        is_asked && tokio::time::timeout(RECOUNT_WITHIN, counted).await.is_ok()
+    }
+
+    /// Reserves `bytes` in the folder of a quota for writes that are then [exempt](Admission::exempt); `None` if they do not
+    /// fit. The folder's history does not matter.
+    pub async fn reserve(
+        self: &Arc<Self>,
+        folder: &Name,
+        bytes: u64,
+    ) -> Result<Option<Admitted>, WriteError> {
+        let mut admitted = self.exempt(folder);
+        let number = self.under_way.lock().announce(folder.clone(), bytes, None);
+        admitted.number = Some(number);
+        let quota =
+            self.store.quotas().of(folder, None).await?.pop().filter(|(quota, _)| quota.folder == *folder);
+        let fits =
+            quota.is_none_or(|(quota, _)| quota.admits(bytes, self.under_way.lock().before(number, folder)));
+        Ok(fits.then_some(admitted))
     }
 
     /// Reserves room for a file of at least `bytes`. The file under `moved` ends with the write, and frees its bytes.
     ///
     /// # Errors
-    /// [`WriteError::OverQuota`]
+    /// [`WriteError::OverQuota`], [`WriteError::FullOfHistory`]
     pub async fn admit(
         self: &Arc<Self>,
         name: &Name,
@@ -90,7 +147,7 @@ impl Admitted {
     /// Counts further bytes of the file, and extends the reservation if necessary.
     ///
     /// # Errors
-    /// [`WriteError::OverQuota`]
+    /// [`WriteError::OverQuota`], [`WriteError::FullOfHistory`]
     pub async fn add(&mut self, bytes: usize) -> Result<(), WriteError> {
         self.bytes = self.bytes.saturating_add(bytes as u64);
         if self.bytes > self.room { self.announce(self.bytes).await } else { Ok(()) }
@@ -101,15 +158,31 @@ impl Admitted {
         let number = self.admission.under_way.lock().announce(self.name.clone(), bytes, self.number);
         self.number = Some(number);
         let quotas = self.admission.store.quotas().of(&self.name, self.moved.as_ref()).await?;
+        let decided = self.decide(number, bytes, &quotas);
+        if decided.is_ok()
+            || !self.admission.recount(quotas.into_iter().map(|(quota, _)| quota).collect()).await
+        {
+            return decided;
+        }
+        let quotas = self.admission.store.quotas().of(&self.name, self.moved.as_ref()).await?;
+        self.decide(number, bytes, &quotas)
+    }
+
+    fn decide(&mut self, number: u64, bytes: u64, quotas: &[(Quota, u64)]) -> Result<(), WriteError> {
         let mut under_way = self.admission.under_way.lock();
         // A file that was written under the name after this write began is not replaced by it.
         let most = if under_way.is_alone(number) { self.freed.unwrap_or(u64::MAX) } else { 0 };
-        let quotas: Vec<_> = quotas.into_iter().map(|(quota, freed)| (quota, freed.min(most))).collect();
+        let quotas: Vec<_> = quotas.iter().map(|(quota, freed)| (quota, most.min(*freed))).collect();
         self.freed = self.freed.or_else(|| quotas.iter().map(|(_, freed)| *freed).max());
-        for (quota, freed) in &quotas {
-            let more = bytes.saturating_sub(*freed);
+        for &(quota, freed) in &quotas {
+            let more = bytes.saturating_sub(freed);
             if !quota.admits(more, under_way.before(number, &quota.folder)) {
                 return Err(WriteError::OverQuota(Some(quota.clone())));
+            }
+            let is_moved_within =
+                self.moved.as_ref().is_some_and(|from| from.as_str().starts_with(quota.folder.as_str()));
+            if quota.is_full_of_history() && bytes > 0 && !is_moved_within {
+                return Err(WriteError::FullOfHistory(Some(quota.clone())));
             }
         }
         // No folder grows by more than the one where the least is freed.

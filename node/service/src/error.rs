@@ -239,6 +239,9 @@ pub enum WriteError {
     /// A folder would exceed its quota; `None` if the caller may not read that folder.
     #[error("{}", .0.as_ref().map_or_else(|| "a parent folder has reached its quota".to_owned(), Quota::to_string))]
     OverQuota(Option<Quota>),
+    /// A folder's history exceeds its quota and cannot be evicted yet; `None` if the caller may not read that folder.
+    #[error("{}", describe_full_history(.0.as_ref()))]
+    FullOfHistory(Option<Quota>),
     /// The upload ended early.
     #[error(transparent)]
     Body(#[from] BodyError),
@@ -376,6 +379,17 @@ impl From<kepler_store::DiskCommandError> for OperatorError {
             Store(_) => Self::Store(error.into()),
         }
     }
+}
+
+fn describe_full_history(quota: Option<&Quota>) -> String {
+    let (folder, amounts) = quota.map_or(("a parent folder", "exceed its quota".to_owned()), |quota| {
+        let (history, bytes) = (ByteSize(quota.protected_history), ByteSize(quota.bytes));
+        (quota.folder.as_str(), format!("take {history}, more than its quota of {bytes}"))
+    });
+    format!(
+        "the recently deleted and overwritten files in {folder} {amounts}: wait until they are older than the minimum that \
+         `kepler history` shows, or ask an admin to raise the quota or to run `kepler rm --purge --keep-current -r` there"
+    )
 }
 
 /// The caller's key was revoked, or its token replaced.

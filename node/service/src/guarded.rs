@@ -223,6 +223,9 @@ impl Guarded {
             WriteError::OverQuota(quota) => {
                 WriteError::OverQuota(quota.filter(|quota| may_read(&quota.folder)))
             }
+            WriteError::FullOfHistory(quota) => {
+                WriteError::FullOfHistory(quota.filter(|quota| may_read(&quota.folder)))
+            }
             WriteError::Busy(folder) if !may_read(&folder) => {
                 WriteError::NotReady("another operation on the folder is in progress".to_owned())
             }

@@ -4,16 +4,19 @@
 //! | --- | --- |
 //! | `past_versions`, `timeline` | reading and ending past versions; the queries that procedures make about them |
 //! | `reader` | the versions of a name, a folder at a time or in a snapshot, the trash, and the space that they take |
-//! | `restore` | bringing files and folders back |
+//! | `restore`, `restore_room` | bringing files and folders back, within their quotas |
 //! | `policies`, `snapshots`, `buckets`, `bucket_cache`, `leases` | the settings that decide what is kept |
 //! | `chains`, `object_versions` | reading and changing S3's versions, delete markers and object locks |
 //! | `sweeper`, `purges` | what ends past versions: the background sweep, and an admin's purge |
+//! | `counter`, `clock_watch` | counting the history under quotas; noticing a clock that has jumped |
 //!
 //! None of them checks permissions. [`Guarded`](crate::Guarded) does.
 
 pub(crate) mod bucket_cache;
 mod buckets;
 pub(crate) mod chains;
+mod clock_watch;
+mod counter;
 pub(crate) mod leases;
 pub(crate) mod object_versions;
 pub(crate) mod past_versions;
@@ -21,6 +24,7 @@ mod policies;
 mod purges;
 pub(crate) mod reader;
 pub(crate) mod restore;
+mod restore_room;
 mod snapshots;
 mod sweeper;
 pub(crate) mod timeline;
@@ -28,7 +32,7 @@ pub(crate) mod timeline;
 use std::sync::Arc;
 
 use kepler_api::HistoryStatus;
-use kepler_records::history::Folder;
+use kepler_base::clock::wall_clock;
 use kepler_replication::Handles;
 
 use self::buckets::Buckets;
@@ -36,13 +40,15 @@ use self::leases::Leases;
 use self::past_versions::Past;
 use self::policies::PolicyStore;
 use self::purges::Purges;
+use self::restore_room::RestoreRooms;
 use self::snapshots::Snapshots;
 pub use self::sweeper::Sweeper;
-use crate::ReadError;
+use crate::admission::Admission;
 use crate::members::Members;
 use crate::names::Names;
 use crate::procedures::Procedures;
 use crate::records::Records;
+use crate::{Limits, ReadError};
 
 /// What the parts of [`History`] are built on; cheap to clone.
 #[derive(Clone)]
@@ -54,6 +60,8 @@ pub(crate) struct Base {
     pub past: Arc<Past>,
     pub leases: Arc<Leases>,
     pub members: Arc<Members>,
+    pub admission: Arc<Admission>,
+    pub limits: Limits,
 }
 
 /// The rules of history.
@@ -66,6 +74,7 @@ pub struct History {
     pub buckets: Buckets,
     /// Purges.
     pub purges: Purges,
+    restore_rooms: RestoreRooms,
     past: Arc<Past>,
 }
 
@@ -75,6 +84,7 @@ impl History {
             policies: PolicyStore(base.clone()),
             snapshots: Snapshots(base.clone()),
             buckets: Buckets::new(base.clone()),
+            restore_rooms: RestoreRooms(base.clone()),
             past: base.past.clone(),
             purges: Purges(base),
         }
@@ -85,7 +95,8 @@ impl History {
         if !self.past.is_on().await? {
             return Ok(None);
         }
-        let (usage, policy) = (self.past.usage("").await?, self.policies.effective(&Folder::ROOT).await?);
+        let (usage, policy) =
+            (self.past.usage("").await?, self.policies.all().await?.of_store(wall_clock())?);
         Ok(Some(HistoryStatus {
             versions: usage.records,
             bytes: usage.bytes,

@@ -153,6 +153,8 @@ pub struct Services {
     pub records: Records,
     /// Past versions.
     pub past: Arc<Past>,
+    /// Multipart uploads.
+    pub multipart: Arc<Multipart>,
     /// Thins and expires history.
     pub sweeper: Arc<Sweeper>,
     history: Arc<History>,
@@ -166,7 +168,6 @@ pub struct Services {
     search: Search,
     thumbnails: Thumbnails,
     folders: Arc<Folders>,
-    multipart: Arc<Multipart>,
     chains: Arc<Chains>,
     object_versions: Arc<ObjectVersions>,
     quotas: Quotas,
@@ -243,6 +244,8 @@ impl Services {
             past: past.clone(),
             leases,
             members: members.clone(),
+            admission: admission.clone(),
+            limits: config.limits,
         };
         let history = Arc::new(History::new(base.clone()));
         let history_reader = Arc::new(HistoryReader::new(past.clone(), history.clone(), config.limits));
@@ -272,6 +275,7 @@ impl Services {
             procedures.clone(),
             writer.clone(),
             admission,
+            config.limits,
         );
         let multipart = Arc::new(multipart);
         Self {
@@ -338,7 +342,7 @@ impl Services {
             log_failure("resume folder jobs", self.folders.resume_jobs().await);
             self.keys.tidy().await;
             self.quotas.tidy().await;
-            if Instant::now() >= sweep_at {
+            if Instant::now() >= sweep_at && self.sweeper.is_clock_steady().await {
                 sweep_at = Instant::now() + SWEEP_EVERY;
                 log_failure("sweep uploads", self.multipart.sweep().await);
                 log_failure("sweep keys", self.keys.sweep().await);

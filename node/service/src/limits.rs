@@ -5,6 +5,12 @@
 pub struct Limits {
     /// The most folders in one answer about the space that history takes.
     pub usage_folders: usize,
+    /// The most bytes of their names together.
+    pub usage_bytes: usize,
+    /// The purge of one file answers with progress lines once it has handled more versions than this.
+    pub purged_quietly: u64,
+    /// Multipart uploads that their sweep lists at a time.
+    pub uploads_at_once: usize,
     /// A page of S3 versions ends early after this many names, so that ordinary history cannot keep a client waiting.
     pub names_examined: usize,
     /// A page of the past ends early at this many names whose state is not known exactly.
@@ -20,6 +26,9 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             usage_folders: 100_000,
+            usage_bytes: 8 << 20,
+            purged_quietly: 32,
+            uploads_at_once: 1_000,
             names_examined: 20_000,
             inexact_names: 1_000,
             versions_at_once: 256,

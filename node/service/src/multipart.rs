@@ -31,13 +31,12 @@ use crate::names::Names;
 use crate::procedures::Procedures;
 use crate::records::Records;
 use crate::writer::{Options, Writer};
-use crate::{Description, Missing, Piece, ReadError, Receipt, SumsLater, WriteError, WriteRequest, random};
+use crate::{
+    Description, Limits, Missing, Piece, ReadError, Receipt, SumsLater, WriteError, WriteRequest, random,
+};
 
 /// Parts that are deleted concurrently.
 const DELETE_CONCURRENCY: usize = 8;
-
-/// Uploads that the sweep lists at a time.
-const SWEEP_PAGE: usize = 1_000;
 
 /// After this time an unfinished upload is aborted and a completed one forgotten.
 const KEPT_FOR: Duration = Duration::from_secs(7 * 86_400);
@@ -104,6 +103,7 @@ pub struct Multipart {
     procedures: Arc<Procedures>,
     writer: Arc<Writer>,
     admission: Arc<Admission>,
+    limits: Limits,
 }
 
 impl Multipart {
@@ -114,9 +114,10 @@ impl Multipart {
         procedures: Arc<Procedures>,
         writer: Arc<Writer>,
         admission: Arc<Admission>,
+        limits: Limits,
     ) -> Self {
         let Handles { store, tasks, .. } = handles.clone();
-        Self { store, tasks, names, records, procedures, writer, admission }
+        Self { store, tasks, names, records, procedures, writer, admission, limits }
     }
 
     pub async fn begin_upload(
@@ -219,8 +220,11 @@ impl Multipart {
         let (prefix, mut after) = (record::prefix_of::<UploadRecord>(), None);
         loop {
             // Parts can surface after their record is gone, so the folders are listed and not the records.
-            let page =
-                self.store.catalog().list(prefix.clone(), Some("/".to_owned()), after, SWEEP_PAGE).await?;
+            let page = self
+                .store
+                .catalog()
+                .list(prefix.clone(), Some("/".to_owned()), after, self.limits.uploads_at_once)
+                .await?;
             let ids = page
                 .prefixes
                 .iter()

@@ -12,6 +12,7 @@ use kepler_store::Store;
 use kepler_types::access::CallerId;
 use kepler_types::name::Name;
 use kepler_types::record::{Record, Stored};
+use tokio::sync::watch;
 
 use crate::history::chains::Chains;
 use crate::history::past_versions::Past;
@@ -33,6 +34,17 @@ pub struct Procedures {
     chains: Arc<Chains>,
 }
 
+/// How a procedure is run.
+#[derive(Default)]
+pub struct Runner<'a> {
+    /// The caller that is recorded in the files that it writes and deletes.
+    pub by: Option<CallerId>,
+    /// Whether room in the quotas was reserved for its copies.
+    pub is_admitted: bool,
+    /// Receives its [progress](Procedure::progress).
+    pub progress: Option<&'a watch::Sender<(u64, u64)>>,
+}
+
 impl Procedures {
     pub const fn new(
         store: Store,
@@ -47,13 +59,21 @@ impl Procedures {
     }
 
     /// Runs a procedure to its end. `by` is recorded in the files that it writes and deletes.
-    pub async fn run<T>(&self, mut procedure: Procedure<T>, by: Option<CallerId>) -> Result<T, WriteError> {
+    pub async fn run<T>(&self, procedure: Procedure<T>, by: Option<CallerId>) -> Result<T, WriteError> {
+        self.run_as(procedure, Runner { by, ..Runner::default() }).await
+    }
+
+    /// The same with further options.
+    pub async fn run_as<T>(&self, mut procedure: Procedure<T>, runner: Runner<'_>) -> Result<T, WriteError> {
         let mut call = procedure.start();
         loop {
-            let result = self.perform(call, by.clone()).await;
+            let result = self.perform_as(call, runner.by.clone(), runner.is_admitted).await;
             match procedure.resume(self.store.now(), result)? {
                 Step::Call(next) => call = next,
                 Step::Done(output) => return Ok(output),
+            }
+            if let Some(progress) = runner.progress {
+                progress.send_replace(procedure.progress());
             }
         }
     }
@@ -82,6 +102,15 @@ impl Procedures {
 
     /// Performs one call.
     pub async fn perform(&self, call: Call, by: Option<CallerId>) -> Result<Reply, WriteError> {
+        self.perform_as(call, by, false).await
+    }
+
+    async fn perform_as(
+        &self,
+        call: Call,
+        by: Option<CallerId>,
+        is_admitted: bool,
+    ) -> Result<Reply, WriteError> {
         Ok(match call {
             Call::Backoff(most) => {
                 if !most.is_zero() {
@@ -110,7 +139,7 @@ impl Procedures {
             Call::Copy { version, to, precondition, within } => {
                 let copying = self.writer.write(
                     copy(Source::Version(version), to, precondition),
-                    Options { by, ..Options::default() },
+                    Options { by, is_admitted, ..Options::default() },
                 );
                 tokio::time::timeout(within, copying).await.map_err(|_| WriteError::TimedOut(within))??;
                 Reply::Done
@@ -180,7 +209,10 @@ impl Procedures {
                 };
                 let receipt = self
                     .writer
-                    .write(request, Options { chunk_size: Some(chunk_size), moved, by, role })
+                    .write(
+                        request,
+                        Options { chunk_size: Some(chunk_size), moved, by, role, is_admitted: false },
+                    )
                     .await?;
                 Reply::Written(Box::new(receipt.into()))
             }
@@ -222,7 +254,9 @@ impl From<Failure> for WriteError {
             Failure::KeepsChanging(name) => Self::KeepsChanging(name),
             Failure::Busy(folder) => Self::Busy(folder),
             Failure::History(refused) => refused.into(),
-            Failure::NotSynced | Failure::NoMajority => Self::NotReady(failure.to_string()),
+            Failure::NotSynced | Failure::NoMajority | Failure::ClockJumped => {
+                Self::NotReady(failure.to_string())
+            }
             Failure::Exists(name) => Self::Taken(name),
             Failure::Changed(_) => Self::PreconditionFailed { head: None },
             Failure::Conflicted(name) => Self::Conflicted(name.to_string()),

@@ -68,6 +68,8 @@ pub struct Options {
     pub by: Option<CallerId>,
     /// What the write is to S3.
     pub role: Role,
+    /// Whether room in the quotas was reserved for it already.
+    pub is_admitted: bool,
 }
 
 impl Writer {
@@ -143,7 +145,7 @@ impl Writer {
 
     async fn write_unboxed(&self, request: WriteRequest, options: Options) -> Result<Receipt, WriteError> {
         let WriteRequest { name, pieces, description, precondition, durability, sums } = request;
-        let Options { chunk_size, moved, by, role } = options;
+        let Options { chunk_size, moved, by, role, is_admitted } = options;
         let due = self.backend.answer_due();
         let is_edit = pieces.iter().any(
             |piece| matches!(piece, Piece::Part { from: Source::Name(from, None), .. } if *from == name),
@@ -166,6 +168,7 @@ impl Writer {
         let mut admitted = match role {
             // Otherwise a bucket at its quota could not delete a current version.
             Role::Reinstated(_) => self.admission.exempt(&name),
+            Role::New(_) if is_admitted => self.admission.exempt(&name),
             Role::New(_) => self.admission.admit(&name, ends, pieces.size()).await?,
         };
         // The deadline of an upload starts with its last byte.

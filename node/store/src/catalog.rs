@@ -241,6 +241,11 @@ impl Storage for SqlStorage<'_> {
             Why::Replaced | Why::Deleted => None,
         });
         let size = version.content.as_ref().filter(|_| moved_to.is_none()).map_or(0, |content| content.size);
+        if size > 0 && self.read(quotas::any)? && self.past(&version.dot)?.is_none() {
+            for folder in folders_of(version.name.as_str()) {
+                self.write(quotas::RETIRE, params![folder, saturate(size)])?;
+            }
+        }
         self.write(
             "INSERT INTO past (owner_node, generation, sequence, name, created_at, ended_at, learned_at, size, moved_to, \
                  record)

@@ -2,12 +2,15 @@
 //!
 //! The names that are there when a folder gets its quota are counted a part at a time, in the order of names: the sum is that of
 //! the names before `counted_to`, whatever happens to them meanwhile.
+//!
+//! History is counted in the background, because time and snapshots change what a past version counts as. A second sum has the
+//! bytes that became history since, so that a client cannot outrun the count.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kepler_types::name::Name;
-use kepler_types::quota::{Quota, folders_of};
+use kepler_types::quota::{HistoryBytes, Quota, folders_of};
 use kepler_types::version::Dot;
 use parking_lot::Mutex;
 use rusqlite::{Connection, Row, params};
@@ -25,6 +28,10 @@ const COUNTED_AT_ONCE: u64 = 1_000;
 pub(crate) const ADD: &str = "UPDATE quotas SET used = max(0, min(used + ?2, 4611686018427387904))
      WHERE folder = ?1 AND counted_to > ?3";
 
+/// Adds a new past version to a folder, if it has a quota.
+pub(crate) const RETIRE: &str =
+    "UPDATE quotas SET retired = min(retired + ?2, 4611686018427387904) WHERE folder = ?1";
+
 /// Whether there is any quota.
 pub(crate) fn any(db: &Connection) -> Result<bool, DatabaseError> {
     Ok(db.prepare_cached("SELECT 1 FROM quotas LIMIT 1")?.exists([])?)
@@ -37,12 +44,13 @@ pub(crate) fn size_of(db: &Connection, dot: &Dot) -> Result<Option<(Name, i64)>,
     one(db, sql, dot_params(dot), |row| Ok((name_at(row, 0)?, row.get(1)?)))
 }
 
-fn quota_at_0(row: &Row<'_>) -> Result<Quota, DatabaseError> {
-    Ok(Quota { folder: name_at(row, 0)?, bytes: unsigned_at(row, 1)?, used: unsigned_at(row, 2)? })
+/// A quota without its history, and the bytes that were ever retired in its folder.
+fn quota_at_0(row: &Row<'_>) -> Result<(Quota, u64), DatabaseError> {
+    Ok((Quota::new(name_at(row, 0)?, unsigned_at(row, 1)?, unsigned_at(row, 2)?), unsigned_at(row, 3)?))
 }
 
-fn quotas(db: &Connection) -> Result<Vec<Quota>, DatabaseError> {
-    all(db, "SELECT folder, bytes, used FROM quotas ORDER BY folder", [], quota_at_0)
+fn quotas(db: &Connection) -> Result<Vec<(Quota, u64)>, DatabaseError> {
+    all(db, "SELECT folder, bytes, used, retired FROM quotas ORDER BY folder", [], quota_at_0)
 }
 
 /// The least text that sorts after all names in a folder: a zero follows the slash.
@@ -86,25 +94,54 @@ fn count_on(db: &Connection, folder: &str, from: &str) -> Result<(), DatabaseErr
 pub struct Quotas {
     db: Database,
     any: AtomicBool,
-    /// The bytes of snapshots, S3 versions and locked objects in each folder that can have any, as last counted.
-    pinned: Mutex<BTreeMap<Name, u64>>,
+    /// The history in each folder as last counted, with the bytes that had been retired there before that count.
+    counted: Mutex<BTreeMap<Name, (HistoryBytes, u64)>>,
+}
+
+/// The state of the folders with quotas before a count of their history.
+#[derive(Clone, Debug)]
+pub struct BeforeCount(BTreeMap<Name, u64>);
+
+impl BeforeCount {
+    /// The folders.
+    pub fn folders(&self) -> Vec<Name> {
+        self.0.keys().cloned().collect()
+    }
 }
 
 impl Quotas {
     pub(crate) const fn new(db: Database, any: bool) -> Self {
-        Self { db, any: AtomicBool::new(any), pinned: Mutex::new(BTreeMap::new()) }
+        Self { db, any: AtomicBool::new(any), counted: Mutex::new(BTreeMap::new()) }
     }
 
-    /// Sets the history that counts against quotas. In these folders a write frees nothing by replacing a file.
-    pub fn set_pinned(&self, pinned: BTreeMap<Name, u64>) {
-        *self.pinned.lock() = pinned;
+    /// Begins a count of history.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn before_count(&self) -> Result<BeforeCount, DatabaseError> {
+        let quotas = self.db.query(quotas).await?.into_iter();
+        Ok(BeforeCount(quotas.map(|(quota, retired)| (quota.folder, retired)).collect()))
     }
 
-    /// Adds the folder's pinned history to its usage, and returns whether it can have any.
-    fn add_pinned(&self, quota: &mut Quota) -> bool {
-        let pinned = self.pinned.lock().get(&quota.folder).copied();
-        quota.used = quota.used.saturating_add(pinned.unwrap_or(0));
-        pinned.is_some()
+    /// Sets the history of some folders, by a count that began at `before`.
+    pub fn set_history(&self, before: &BeforeCount, history: BTreeMap<Name, HistoryBytes>) {
+        let counts = history.into_iter().filter_map(|(folder, bytes)| {
+            let retired = *before.0.get(&folder)?;
+            Some((folder, (bytes, retired)))
+        });
+        self.counted.lock().extend(counts);
+    }
+
+    /// Whether history can count in a folder's `used`. There a write frees nothing by replacing a file.
+    pub fn can_pin(&self, folder: &Name) -> bool {
+        self.counted.lock().get(folder).is_some_and(|(history, _)| history.pinned.is_some())
+    }
+
+    /// Until the first count, a folder has only the history that has entered it since this process first looked.
+    fn with_history(&self, (quota, retired): (Quota, u64)) -> Quota {
+        let (history, before) =
+            *self.counted.lock().entry(quota.folder.clone()).or_insert((HistoryBytes::default(), retired));
+        quota.with_history(history, retired.saturating_sub(before))
     }
 
     /// Whether there are quotas: without one nothing has to be looked up.
@@ -117,9 +154,7 @@ impl Quotas {
     /// # Errors
     /// The database failed.
     pub async fn all(&self) -> Result<Vec<Quota>, DatabaseError> {
-        let mut all = self.db.query(quotas).await?;
-        all.iter_mut().for_each(|quota| _ = self.add_pinned(quota));
-        Ok(all)
+        Ok(self.db.query(quotas).await?.into_iter().map(|row| self.with_history(row)).collect())
     }
 
     /// The quotas of the folders that a name is in, each with the bytes that a write of the name frees there: those that it
@@ -131,8 +166,9 @@ impl Quotas {
         let (name, moved) = (name.clone(), moved.cloned());
         let found =
             self.db.query(move |db| in_snapshot(db, |db| quotas_of(db, &name, moved.as_ref()))).await?;
-        let with_freed = found.into_iter().map(|Freed { mut quota, replaced, moved }| {
-            let replaced = if self.add_pinned(&mut quota) { 0 } else { replaced };
+        let with_freed = found.into_iter().map(|Freed { quota, replaced, moved }| {
+            let quota = self.with_history(quota);
+            let replaced = if self.can_pin(&quota.folder) { 0 } else { replaced };
             (quota, replaced.saturating_add(moved))
         });
         Ok(with_freed.collect())
@@ -154,11 +190,13 @@ impl Quotas {
     /// The database failed.
     pub async fn set(&self, set: BTreeMap<Name, u64>) -> Result<bool, DatabaseError> {
         let (kept, to_count) = self.db.query(|db| Ok((quotas(db)?, uncounted(db)?.is_some()))).await?;
-        let kept: BTreeMap<Name, u64> = kept.into_iter().map(|quota| (quota.folder, quota.bytes)).collect();
+        let kept: BTreeMap<Name, u64> =
+            kept.into_iter().map(|(quota, _)| (quota.folder, quota.bytes)).collect();
         if kept == set && !to_count {
             return Ok(false);
         }
         let any = !set.is_empty();
+        self.counted.lock().retain(|folder, _| kept.contains_key(folder) && set.contains_key(folder));
         let more = self.db.execute(move |db| {
             for folder in kept.keys().filter(|folder| !set.contains_key(*folder)) {
                 db.prepare_cached("DELETE FROM quotas WHERE folder = ?1")?.execute([folder.as_str()])?;
@@ -181,7 +219,7 @@ impl Quotas {
 
 /// The bytes that a write takes out of a quota's folder.
 struct Freed {
-    quota: Quota,
+    quota: (Quota, u64),
     replaced: u64,
     moved: u64,
 }
@@ -189,7 +227,7 @@ struct Freed {
 fn quotas_of(db: &Connection, name: &Name, moved: Option<&Name>) -> Result<Vec<Freed>, DatabaseError> {
     let mut found = Vec::new();
     for folder in folders_of(name.as_str()) {
-        let sql = "SELECT folder, bytes, used FROM quotas WHERE folder = ?1";
+        let sql = "SELECT folder, bytes, used, retired FROM quotas WHERE folder = ?1";
         found.extend(one(db, sql, [folder], quota_at_0)?);
     }
     if found.is_empty() {
@@ -198,7 +236,7 @@ fn quotas_of(db: &Connection, name: &Name, moved: Option<&Name>) -> Result<Vec<F
     let size_of = |name: &Name| sum_of(db, name.as_str(), &after(name.as_str()));
     let (replaced, moved_bytes) = (size_of(name)?, moved.map_or(Ok(0), size_of)?);
     let freed = found.into_iter().map(|quota| {
-        let is_inside = moved.is_some_and(|moved| moved.as_str().starts_with(quota.folder.as_str()));
+        let is_inside = moved.is_some_and(|moved| moved.as_str().starts_with(quota.0.folder.as_str()));
         Freed { quota, replaced, moved: if is_inside { moved_bytes } else { 0 } }
     });
     Ok(freed.collect())

@@ -242,6 +242,9 @@ const MIGRATIONS: &[&str] = &["
     CREATE TRIGGER chunk_left_disk AFTER DELETE ON chunks WHEN old.disk > 0 BEGIN
         UPDATE disks SET chunks = chunks - 1, bytes = bytes - old.size WHERE id = old.disk;
     END;
+", "
+    -- The bytes of all past versions that ever entered the folder. Only differences of it are used.
+    ALTER TABLE quotas ADD COLUMN retired INTEGER NOT NULL DEFAULT 0;
 "];
 
 /// The newest schema this version knows.

@@ -165,7 +165,7 @@ pub struct FolderRequest {
 pub enum FolderLine {
     /// How far it is; every half second.
     Progress {
-        /// Names that are done.
+        /// Names that are done; in the purge of one file, versions.
         done: u64,
         /// Names that there were at the beginning.
         total: u64,

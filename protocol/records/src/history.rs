@@ -12,9 +12,11 @@
 //! | [`object_lock`] | who may change a version's retention or legal hold, or remove the version |
 //! | [`rules`] | the fate of each past version under all of the above |
 //! | [`sweep`], [`schedule`] | the passes that end past versions, and when they run |
+//! | [`space`] | what a folder's history takes, what that counts against its quota, and whose history goes first |
+//! | [`steady_clock`] | when the sweep believes a clock that has jumped |
 //! | [`purge`] | what an admin's purge destroys |
-//! | [`folders`] | what history means for moving a folder, deleting a bucket, and quotas |
-//! | [`timeline`] | how procedures read all versions of a name |
+//! | [`folders`] | what history means for moving a folder and deleting a bucket |
+//! | [`timeline`], `walk` | how procedures read all versions of a name, in bounded memory |
 //! | [`as_of`], [`restore`] | what a name held at a time or in a snapshot, and what a restore does with it |
 //! | [`trail`] | which versions a file had under earlier names, and which one undoes its last change |
 //! | [`object_version`] | which versions are S3 object versions and delete markers |
@@ -35,12 +37,15 @@ pub mod restore;
 pub mod rules;
 pub mod schedule;
 pub mod snapshot;
+pub mod space;
+pub mod steady_clock;
 pub mod sweep;
 #[cfg(test)]
 pub(crate) mod tests;
 pub mod thinning;
 pub mod timeline;
 pub mod trail;
+mod walk;
 
 use std::fmt;
 use std::str::FromStr;
@@ -55,6 +60,9 @@ pub use self::refusal::Refused;
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3_600);
+
+/// Two clocks that differ by more than this do not agree.
+const SKEW: Duration = Duration::from_secs(5 * MINUTE.as_secs());
 
 /// The name whose home replicas look after history: the first reachable one sweeps, and all witness the ends of versions.
 ///

@@ -338,6 +338,9 @@ pub enum Failure {
     /// No majority confirmed the time, or that the local rules of history are complete.
     #[error("too few members are reachable to check the policies, snapshots and locks")]
     NoMajority,
+    /// The clock has jumped ahead, and is not believed yet.
+    #[error("the clock has jumped ahead, so history does not expire for now")]
+    ClockJumped,
     /// The rules of history forbid it.
     #[error(transparent)]
     History(#[from] Refused),

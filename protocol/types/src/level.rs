@@ -59,3 +59,6 @@ pub const BUCKET_LEASES: Level = 7;
 
 /// A bucket with object lock can limit the length of retentions.
 pub const MAX_RETENTION: Level = 7;
+
+/// An eviction is recorded for its folder, and not for the whole store.
+pub const FOLDER_EVICTIONS: Level = 7;

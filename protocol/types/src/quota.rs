@@ -1,9 +1,11 @@
 //! Quotas: how many bytes the files in a folder may have together.
 //!
 //! A file counts in each folder above it that has a quota, with all its surviving versions and the past ones that
-//! snapshots, S3 versioning or object lock keep. Each node decides by the names that
-//! it knows and by what it has admitted itself ([`UnderWay`]), so no quota is exceeded through one node. Where several admit
-//! writes before they hear of one another's, each may give away what was left: with *n* nodes at most *n* times that.
+//! snapshots, S3 versioning or object lock keep. The folder's other history may take as much again.
+//!
+//! Each node decides by the names that it knows and by what it has admitted itself ([`UnderWay`]), so no quota is exceeded
+//! through one node. Where several admit writes before they hear of one another's, each may give away what was left: with *n*
+//! nodes at most *n* times that.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -45,9 +47,52 @@ pub struct Quota {
     pub bytes: u64,
     /// Bytes that they have.
     pub used: u64,
+    /// Bytes of the folder's history that are not in `used`. Beyond `bytes`, the oldest history is evicted.
+    #[serde(default)]
+    pub history: u64,
+    /// The part of `history` that is too recent to be evicted. Beyond `bytes`, writes are refused.
+    #[serde(default)]
+    pub protected_history: u64,
+}
+
+/// The bytes of the past versions in a folder with a quota.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct HistoryBytes {
+    /// Those that snapshots, S3 versioning or object lock keep; `None` if the folder has none of these.
+    pub pinned: Option<u64>,
+    /// All others.
+    pub ordinary: u64,
+    /// The part of `ordinary` that cannot be evicted yet.
+    pub protected: u64,
 }
 
 impl Quota {
+    /// The quota of a folder without history.
+    pub const fn new(folder: Name, bytes: u64, used: u64) -> Self {
+        Self { folder, bytes, used, history: 0, protected_history: 0 }
+    }
+
+    /// Adds the history as it was last counted. The bytes that were `retired` since are taken for protected history.
+    #[must_use]
+    pub fn with_history(self, counted: HistoryBytes, retired: u64) -> Self {
+        Self {
+            used: self.used.saturating_add(counted.pinned.unwrap_or(0)),
+            history: counted.ordinary.saturating_add(retired),
+            protected_history: counted.protected.saturating_add(retired),
+            ..self
+        }
+    }
+
+    /// Whether history takes more than it may, and some of it can be evicted.
+    pub const fn has_history_to_evict(&self) -> bool {
+        self.history > self.bytes && self.history > self.protected_history
+    }
+
+    /// Whether history takes more than it may even after an eviction, so that the folder accepts no new bytes.
+    pub const fn is_full_of_history(&self) -> bool {
+        self.protected_history > self.bytes
+    }
+
     /// Whether the folder may grow by so many bytes, while others that are being written add `under_way`. What makes it no
     /// larger is taken also where more is there than may be.
     pub const fn admits(&self, growth: u64, under_way: u64) -> bool {
@@ -57,7 +102,7 @@ impl Quota {
 
 impl fmt::Display for Quota {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { folder, bytes, used } = self;
+        let Self { folder, bytes, used, .. } = self;
         write!(f, "the quota of {folder} is {}, of which {} are used", ByteSize(*bytes), ByteSize(*used))
     }
 }
@@ -125,7 +170,7 @@ mod tests {
 
     #[test]
     fn a_folder_grows_to_its_quota_and_shrinks_also_beyond_it() {
-        let quota = |used| Quota { folder: name("a/"), bytes: 100, used };
+        let quota = |used| Quota::new(name("a/"), 100, used);
         for (used, growth, under_way, expected) in [
             (0, 100, 0, true),
             (0, 101, 0, false),
@@ -141,6 +186,21 @@ mod tests {
     }
 
     #[test]
+    fn history_beyond_the_quota_is_evicted_and_only_the_rest_refuses_writes() {
+        for (ordinary, protected, retired, expected) in [
+            (100, 100, 0, (false, false)),
+            (500, 100, 0, (true, false)),
+            (100, 100, 1, (false, true)),
+            (500, 50, 51, (true, true)),
+        ] {
+            let counted = HistoryBytes { pinned: Some(5), ordinary, protected };
+            let quota = Quota::new(name("a/"), 100, 10).with_history(counted, retired);
+            assert_eq!((quota.has_history_to_evict(), quota.is_full_of_history()), expected, "{quota:?}");
+            assert_eq!(quota.used, 15);
+        }
+    }
+
+    #[test]
     fn a_name_is_in_each_folder_above_it() {
         let folders = |text| folders_of(text).collect::<Vec<_>>();
         assert_eq!(folders("a/b/c"), ["a/", "a/b/"]);
@@ -150,7 +210,7 @@ mod tests {
 
     #[test]
     fn of_two_writes_for_which_there_is_room_for_one_one_is_taken() {
-        let quota = Quota { folder: name("a/"), bytes: 100, used: 0 };
+        let quota = Quota::new(name("a/"), 100, 0);
         let mut under_way = UnderWay::default();
         let first = under_way.announce(name("a/1"), 70, None);
         let second = under_way.announce(name("a/b/2"), 70, None);

@@ -84,7 +84,8 @@ async fn a_folder_holds_no_more_than_its_quota_however_it_is_written() -> Result
     let part = a.client().put(format!("{}/v1/uploads/{id}/1", a.url())).body(size(4)).send().await?;
     ensure!(part.status() == StatusCode::OK, "{}", part.text().await?);
     over_quota(post(b, &format!("/v1/uploads/{id}/complete"), json!({"parts": 1})).await?).await?;
-    person.exits(0, &["quota", "box", "11MiB"])?;
+    // The overwritten files take 12 MiB.
+    person.exits(0, &["quota", "box", "12MiB"])?;
     eventually("every node knows of the larger quota", Duration::from_secs(20), async || {
         let done = post(c, &format!("/v1/uploads/{id}/complete"), json!({"parts": 1})).await;
         done.is_ok_and(|answer| answer.status() == StatusCode::OK)

@@ -1,4 +1,4 @@
-//! Object lock and lifecycle rules on nodes whose clocks libfaketime sets.
+//! History, object lock and lifecycle rules on nodes whose clocks libfaketime sets.
 
 use std::fs;
 use std::path::PathBuf;
@@ -77,8 +77,7 @@ impl<'a> Clocked<'a> {
     }
 }
 
-#[tokio::test]
-async fn one_wrong_clock_ends_no_lock_and_lifecycle_rules_follow_the_majority() -> Result<()> {
+async fn faked_cluster(nodes: usize) -> Result<Cluster> {
     let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
     ensure!(fs::exists(&library)?, "{}", kepler_tests::not_here("libfaketime"));
     let faked = [
@@ -87,7 +86,7 @@ async fn one_wrong_clock_ends_no_lock_and_lifecycle_rules_follow_the_majority() 
         ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
     ];
     let mut cluster = Cluster::start_with(0, &faked).await?;
-    for _ in 0..3 {
+    for _ in 0..nodes {
         let node = cluster.prepare()?;
         write_clock(node, 0)?;
         let file = clock_file(node).display().to_string();
@@ -95,6 +94,12 @@ async fn one_wrong_clock_ends_no_lock_and_lifecycle_rules_follow_the_majority() 
         node.start()?;
     }
     cluster.settle().await?;
+    Ok(cluster)
+}
+
+#[tokio::test]
+async fn one_wrong_clock_ends_no_lock_and_lifecycle_rules_follow_the_majority() -> Result<()> {
+    let cluster = faked_cluster(3).await?;
     let s3 = Clocked::set(&cluster.nodes[0], 0).await?;
     s3.ok(Method::PUT, "", "").await?;
     s3.ok(Method::PUT, "?versioning=", VERSIONING).await?;
@@ -128,5 +133,32 @@ async fn one_wrong_clock_ends_no_lock_and_lifecycle_rules_follow_the_majority() 
     eventually("the noncurrent version has expired", PATIENCE, has_expired).await?;
     ensure!(s3.ok(Method::GET, "/plain", "").await? == "new");
     ensure!(s3.ok(Method::GET, &locked, "").await? == "evidence");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_lone_node_keeps_its_history_when_its_clock_jumps_a_year_ahead_or_starts_there() -> Result<()> {
+    let mut cluster = faked_cluster(1).await?;
+    cluster.nodes[0].put("report", "old").await?;
+    cluster.nodes[0].put("report", "new").await?;
+    let has_refused_a_sweep = async |node: &Node| {
+        let metrics =
+            async { node.client().get(format!("{}/metrics", node.url())).send().await?.text().await };
+        let failed =
+            |line: &str| line.starts_with("kepler_history_failed_sweeps_total ") && !line.ends_with(" 0");
+        metrics.await.is_ok_and(|text| text.lines().any(failed))
+    };
+    write_clock(&cluster.nodes[0], 365)?;
+    eventually("the sweep is refused", PATIENCE, async || has_refused_a_sweep(&cluster.nodes[0]).await)
+        .await?;
+    cluster.nodes[0].kill();
+    cluster.nodes[0].start()?;
+    cluster.settle().await?;
+    let node = &cluster.nodes[0];
+    eventually("the sweep is refused after a restart", PATIENCE, async || has_refused_a_sweep(node).await)
+        .await?;
+    write_clock(node, 0)?;
+    let history: kepler_protocol::api::HistoryUsages = node.json("/v1/history/usage").await?;
+    ensure!(history.folders[0].versions == 1, "{history:?}");
     Ok(())
 }

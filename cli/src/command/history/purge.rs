@@ -84,7 +84,8 @@ pub async fn run(client: &Client, output: &Output, names: &[String], flags: Flag
 /// Sends one request, and returns the number of names that it purged.
 async fn purge_one(client: &Client, output: &Output, request: &PurgeRequest) -> Result<u64> {
     let response = client.send(client.request(Method::POST, "/v1/purge").json(request)).await?;
-    let (bar, mut total) = (output.counter("names"), None);
+    let unit = if request.name.ends_with('/') { "names" } else { "versions" };
+    let (bar, mut total) = (output.counter(unit), None);
     let read = client.lines(response, |line| {
         match read_json(line.as_bytes())? {
             FolderLine::Progress { done, total } => {

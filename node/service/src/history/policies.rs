@@ -20,7 +20,8 @@ impl PolicyStore {
     /// All policies in this node's catalog.
     pub async fn all(&self) -> Result<Policies, ReadError> {
         let Base { records, names, .. } = &self.0;
-        Ok(Policies::new(names.default_history(), records.scan().await?, &records.scan().await?))
+        let policies = Policies::new(names.default_history(), records.scan().await?, &records.scan().await?);
+        Ok(policies.with_evicted(records.scan().await?))
     }
 
     /// The policy that applies to a folder, by this node's catalog.

@@ -1,9 +1,11 @@
 //! Runs purges and reports their progress.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
+use std::time::Duration;
 
 use futures::future::join_all;
-use futures::stream;
+use futures::{FutureExt as _, stream};
 use kepler_api::FolderLine;
 use kepler_catalog::command::Consistency;
 use kepler_records::history::purge::{Purged, Request, Scope, Target};
@@ -11,21 +13,26 @@ use kepler_records::history::{Folder, purge};
 use kepler_records::procedure::Failure;
 use kepler_types::access::Caller;
 use kepler_types::name::Name;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
+use tokio::time::timeout;
 use tracing::{info, warn};
 
 use super::Base;
+use crate::procedures::Runner;
 use crate::{FolderStream, ListQuery, Missing, Select, WriteError};
 
 /// The names of a folder that are purged between two progress lines, and by one procedure.
 const PAGE: usize = 512;
 const BATCH: usize = 32;
 
+/// The time between two progress lines.
+const PROGRESS_EVERY: Duration = Duration::from_millis(500);
+
 /// Starts purges.
 pub struct Purges(pub(super) Base);
 
 impl Purges {
-    /// Purges a name or a version, or starts to purge a folder, which goes on while the stream is read.
+    /// Starts a purge. That of a folder goes on only while the stream is read.
     pub async fn start(&self, request: Request, caller: Caller) -> Result<FolderStream, WriteError> {
         self.0.names.requires_history().await?;
         info!(?request, caller = %caller.id, "a purge was requested");
@@ -40,10 +47,7 @@ impl Purges {
                 return purge.folder(folder).await;
             }
         };
-        match purge.names(vec![name]).await?.into_values().next().unwrap_or(Ok(0))? {
-            0 => Err(WriteError::NotFound(missing)),
-            _ => Ok(Box::pin(stream::iter([FolderLine::Total { done: 1, failed: 0 }]))),
-        }
+        purge.file(name, missing).await
     }
 }
 
@@ -68,26 +72,62 @@ impl Purge {
         self.base.procedures.run(procedure, Some(self.caller.id.clone())).await
     }
 
+    /// Purges one name. A refusal is an error, unless it comes after many versions were marked and reported.
+    async fn file(self, name: Name, missing: Missing) -> Result<FolderStream, WriteError> {
+        let (base, (sender, mut progress)) = (self.base.clone(), watch::channel((0, 0)));
+        let procedure = purge::purge(self.request, vec![name.clone()], self.caller.clone());
+        let purging = async move {
+            let runner = Runner { by: Some(self.caller.id), progress: Some(&sender), ..Runner::default() };
+            let purged = self.base.procedures.run_as(procedure, runner).await?;
+            match purged.into_values().next().unwrap_or(Ok(0))? {
+                0 => Err(WriteError::NotFound(missing)),
+                _ => Ok(FolderLine::Total { done: 1, failed: 0 }),
+            }
+        };
+        let (mut purging, many) = (purging.boxed(), base.limits.purged_quietly);
+        tokio::select! {
+            purged = &mut purging => return Ok(Box::pin(stream::iter([purged?]))),
+            true = progress.wait_for(|(done, _)| *done > many).map(|found| found.is_ok()) => {}
+        }
+        Ok(in_background(&base, move |lines| async move {
+            let line = || {
+                let (done, total) = *progress.borrow();
+                FolderLine::Progress { done, total }
+            };
+            _ = lines.try_send(line());
+            let last = match with_progress(purging, &lines, line).await {
+                Ok(total) => total,
+                Err(error) => {
+                    lines.send(FolderLine::Failed { name, problem: error.to_string() }).await.ok()?;
+                    FolderLine::Total { done: 0, failed: 1 }
+                }
+            };
+            lines.send(last).await.ok()
+        }))
+    }
+
     async fn folder(self, folder: Folder) -> Result<FolderStream, WriteError> {
         if self.base.past.sync().await? != Consistency::Majority {
             return Err(Failure::NoMajority.into());
         }
         let total = self.base.past.count_names(folder.as_str(), self.request.scope == Scope::Trash).await?;
-        let (sender, mut receiver) = mpsc::channel(PAGE);
-        let tasks = self.base.handles.tasks.clone();
-        tasks.spawn(async move {
-            let stop = self.base.handles.tasks.stop();
-            stop.run_until_cancelled(self.report_pages(&folder, total, sender)).await;
-        });
-        Ok(Box::pin(stream::poll_fn(move |cx| receiver.poll_recv(cx))))
+        let base = self.base.clone();
+        Ok(in_background(&base, move |lines| async move { self.report_pages(&folder, total, lines).await }))
     }
 
     /// Purges page after page while the client listens. Lines that end without a total tell it to repeat the request.
-    async fn report_pages(&self, folder: &Folder, total: u64, sender: mpsc::Sender<FolderLine>) {
+    async fn report_pages(
+        &self,
+        folder: &Folder,
+        total: u64,
+        sender: mpsc::Sender<FolderLine>,
+    ) -> Option<()> {
         let (mut progress, mut has_more) = (Progress::default(), true);
         while has_more {
             let mut lines = Vec::new();
-            let result = self.page(folder, &mut progress, &mut lines).await;
+            let done = progress.examined;
+            let line = || FolderLine::Progress { done, total: total.max(done) };
+            let result = with_progress(self.page(folder, &mut progress, &mut lines), &sender, line).await;
             let Progress { examined, done, failed, .. } = progress;
             has_more = result.is_ok() && progress.after.is_some();
             match result {
@@ -98,11 +138,10 @@ impl Purge {
                 Err(error) => warn!(%error, %folder, "a purge was interrupted"),
             }
             for line in lines {
-                if sender.send(line).await.is_err() {
-                    return;
-                }
+                sender.send(line).await.ok()?;
             }
         }
+        Some(())
     }
 
     async fn page(
@@ -141,5 +180,33 @@ impl Purge {
         }
         (progress.after, progress.examined) = (page.next, progress.examined + names.len() as u64);
         outcome
+    }
+}
+
+/// The lines that `work` sends from a task of its own.
+fn in_background<F>(base: &Base, work: impl FnOnce(mpsc::Sender<FolderLine>) -> F) -> FolderStream
+where
+    F: Future<Output = Option<()>> + Send + 'static,
+{
+    let (sender, mut receiver) = mpsc::channel(PAGE);
+    let (work, stop) = (work(sender), base.handles.tasks.stop().clone());
+    base.handles.tasks.spawn(async move { _ = stop.run_until_cancelled(work).await });
+    Box::pin(stream::poll_fn(move |cx| receiver.poll_recv(cx)))
+}
+
+/// Sends a `line` at intervals until `work` is done. The work is finished also if the client has left, so that it does not
+/// stop between deleting a file and destroying its versions.
+async fn with_progress<T>(
+    work: impl Future<Output = T>,
+    lines: &mpsc::Sender<FolderLine>,
+    line: impl Fn() -> FolderLine,
+) -> T {
+    let mut work = pin!(work);
+    loop {
+        match timeout(PROGRESS_EVERY, &mut work).await {
+            Ok(output) => return output,
+            // A client that is slow to read misses one.
+            Err(_) => _ = lines.try_send(line()),
+        }
     }
 }

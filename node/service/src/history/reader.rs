@@ -24,6 +24,7 @@ use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use kepler_types::typed;
 use kepler_types::version::{Version, head};
+use tokio::sync::Semaphore;
 
 use super::History;
 use super::past_versions::Past;
@@ -35,6 +36,9 @@ const CLOCK_SKEW: Duration = Duration::from_secs(60);
 /// A scan reads few names first, because a lookup needs only one, and more with each step.
 const FIRST_BATCH: usize = 4;
 const MAX_BATCH: usize = 512;
+
+/// Requests that sum up the space of history at the same time. Each holds its whole answer.
+const SUMS_AT_ONCE: usize = 2;
 
 /// Why a request on history was refused.
 #[derive(Debug, thiserror::Error)]
@@ -126,11 +130,12 @@ pub struct HistoryReader {
     past: Arc<Past>,
     history: Arc<History>,
     limits: Limits,
+    summing: Semaphore,
 }
 
 impl HistoryReader {
     pub const fn new(past: Arc<Past>, history: Arc<History>, limits: Limits) -> Self {
-        Self { past, history, limits }
+        Self { past, history, limits, summing: Semaphore::const_new(SUMS_AT_ONCE) }
     }
 
     /// Catches up with the other members.
@@ -430,7 +435,8 @@ impl HistoryReader {
         scopes: &[&str],
         is_visible: impl Fn(&Name) -> bool,
     ) -> Result<Vec<api::FolderUsage>, HistoryError> {
-        let top = folder.as_str().len();
+        let _turn = self.summing.acquire().await;
+        let (top, mut name_bytes) = (folder.as_str().len(), 0);
         let mut sums = BTreeMap::from([(folder.as_str().to_owned(), (0, 0))]);
         for scope in scopes {
             let mut names = pin!(self.names(scope, None, Select::WithPast));
@@ -442,11 +448,15 @@ impl HistoryReader {
                 let usage = self.usage_of(history).await?;
                 let slashes = name.as_str()[top..].match_indices('/').map(|(at, _)| top + at + 1);
                 for end in std::iter::once(top).chain(slashes.take(depth)) {
-                    let (versions, bytes) = sums.entry(name.as_str()[..end].to_owned()).or_insert((0, 0));
+                    let (versions, bytes) =
+                        sums.entry(name.as_str()[..end].to_owned()).or_insert_with(|| {
+                            name_bytes += end;
+                            (0, 0)
+                        });
                     (*versions, *bytes) = (*versions + usage.versions, usage.bytes.saturating_add(*bytes));
                 }
-                if sums.len() > self.limits.usage_folders {
-                    return Err(HistoryError::TooManyFolders(self.limits.usage_folders));
+                if sums.len() > self.limits.usage_folders || name_bytes > self.limits.usage_bytes {
+                    return Err(HistoryError::TooManyFolders(self.limits.usage_folders.min(sums.len() - 1)));
                 }
             }
         }

@@ -4,10 +4,10 @@
 //! this one fails. It first marks a restore point, so that thinning keeps what it ends and it can be undone.
 
 use std::pin::{Pin, pin};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures::{Stream, StreamExt as _, stream};
+use futures::{FutureExt as _, Stream, StreamExt as _, stream};
 use kepler_api::{RestoreAction, RestoreCounts, RestoreLine};
 use kepler_base::tasks::Tasks;
 use kepler_catalog::seen::Seen;
@@ -21,14 +21,15 @@ use kepler_store::{NameHistory, Select};
 use kepler_types::access::CallerId;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
-use kepler_types::version::{Dot, Version};
+use kepler_types::version::{Content, Dot, Version};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::History;
 use super::past_versions::Past;
 use super::reader::{HistoryError, HistoryReader, Moment};
-use crate::procedures::Procedures;
+use super::restore_room::RestoreRoom;
+use crate::procedures::{Procedures, Runner};
 use crate::writer::Writer;
 use crate::{ReadError, WriteError};
 
@@ -89,6 +90,8 @@ struct FolderRestore {
     /// The writes that were known at the start. Later ones are not undone.
     seen: Seen,
     by: Option<CallerId>,
+    /// Until it is reserved, changes are only planned.
+    room: OnceLock<RestoreRoom>,
 }
 
 /// A change that was made or would be.
@@ -97,17 +100,20 @@ struct Changed {
     name: Name,
     version: Dot,
     size: u64,
+    /// What the name has afterwards.
+    content: Option<Content>,
 }
 
 impl Changed {
     fn of(change: &Change) -> Self {
         let Version { dot, content, .. } = change.version();
         let size = content.as_ref().map_or(0, |content| content.size);
-        Self { action: change.action(), name: change.name().clone(), version: *dot, size }
+        let content = content.clone().filter(|_| change.action() != RestoreAction::Delete);
+        Self { action: change.action(), name: change.name().clone(), version: *dot, size, content }
     }
 
     fn into_line(self) -> RestoreLine {
-        let Self { action, name, version, size } = self;
+        let Self { action, name, version, size, .. } = self;
         RestoreLine::Change { action, name, version: version.to_string(), size }
     }
 }
@@ -173,7 +179,8 @@ impl Restorer {
         if to.is_none() && !dry_run {
             self.history.policies.mark_restore_point(folder.as_str(), at).await?;
         }
-        let restore = Arc::new(FolderRestore { folder, moment, to, dry_run, seen, by });
+        let restore =
+            Arc::new(FolderRestore { folder, moment, to, dry_run, seen, by, room: OnceLock::new() });
         let (sender, mut receiver) = mpsc::channel(BUFFERED_LINES);
         let this = self.clone();
         self.tasks.spawn(async move {
@@ -251,7 +258,9 @@ impl Restorer {
             if changed.action == RestoreAction::Replace {
                 self.history.policies.mark_restore_point(changed.name.as_str(), at).await?;
             }
-            self.apply(change, by).await?;
+            let mut plan = self.history.restore_rooms.plan(changed.name.as_str()).await?;
+            plan.add(changed.name.clone(), changed.content.clone()).await?;
+            self.apply(change, by, &plan.reserve().await?).await?;
         }
         counts.count(changed.action, changed.size);
         Ok(vec![changed.into_line(), RestoreLine::Total { counts }])
@@ -296,12 +305,14 @@ impl Restorer {
             Err(error) => return stopped(error.to_string()),
         };
         let select = if undeletes { Select::Deleted } else { Select::All };
-        let names = self.reader.names(prefix, after.as_ref().map(Name::to_string), select);
-        let restoring = names.map(|history| async {
+        let start = after.as_ref().map(Name::to_string);
+        let reserving = self.reserve_room(&restore, start.clone(), select.clone()).boxed();
+        let restoring = self.reader.names(prefix, start, select).map(|history| async {
             let history = history?;
-            Ok::<_, ReadError>((history.name.clone(), self.restore_name(&restore, history).await))
+            Ok::<_, WriteError>((history.name.clone(), self.restore_name(&restore, history).await))
         });
-        let mut outcomes = pin!(restoring.buffered(AT_ONCE));
+        let refusal = reserving.map(|reserved| stream::iter(reserved.err().map(Err))).flatten_stream();
+        let mut outcomes = pin!(refusal.chain(restoring.buffered(AT_ONCE)));
         let mut ticks = tokio::time::interval_at(Instant::now() + PROGRESS_EVERY, PROGRESS_EVERY);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut done, mut counts) = (0, RestoreCounts::default());
@@ -351,6 +362,31 @@ impl Restorer {
         }
     }
 
+    /// Plans the changes to the names after `after`, and reserves room in quotas for them.
+    async fn reserve_room(
+        &self,
+        restore: &FolderRestore,
+        after: Option<String>,
+        select: Select,
+    ) -> Result<(), WriteError> {
+        if restore.dry_run {
+            return Ok(());
+        }
+        let target = restore.to.as_ref().map_or(restore.folder.as_str(), Name::as_str);
+        let mut plan = self.history.restore_rooms.plan(target).await?;
+        let mut names = self.reader.names(restore.folder.as_str(), after, select).boxed();
+        while plan.has_quota()
+            && let Some(history) = names.next().await
+        {
+            // The restore itself reports the names that fail.
+            if let Ok((Outcome::Changed(changed), _)) = self.restore_name(restore, history?).await {
+                plan.add(changed.name, changed.content).await?;
+            }
+        }
+        _ = restore.room.set(plan.reserve().await?);
+        Ok(())
+    }
+
     /// Restores one name of a folder. Also returns why it did not get its exact state.
     async fn restore_name(
         &self,
@@ -388,15 +424,21 @@ impl Restorer {
         };
         change.check_seen(&restore.seen).map_err(WriteError::from)?;
         let changed = Changed::of(&change);
-        if !restore.dry_run {
-            self.apply(change, restore.by.clone()).await?;
+        if let Some(room) = restore.room.get() {
+            self.apply(change, restore.by.clone(), room).await?;
         }
         Ok((Outcome::Changed(changed), state.doubt))
     }
 
-    async fn apply(&self, change: Change, by: Option<CallerId>) -> Result<(), WriteError> {
-        let procedures = self.procedures.clone();
-        self.writer.detached(async move { procedures.run(change.apply(), by).await }).await
+    async fn apply(
+        &self,
+        change: Change,
+        by: Option<CallerId>,
+        room: &RestoreRoom,
+    ) -> Result<(), WriteError> {
+        let (procedures, is_admitted) = (self.procedures.clone(), room.covers(change.name()));
+        let runner = Runner { by, is_admitted, ..Runner::default() };
+        self.writer.detached(async move { procedures.run_as(change.apply(), runner).await }).await
     }
 }
 

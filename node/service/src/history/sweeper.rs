@@ -4,15 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_base::clock::wall_clock;
-use kepler_catalog::seen::Seen;
-use kepler_records::history::folders::count_pinned;
-use kepler_records::history::schedule::{Schedule, Situation};
-use kepler_records::history::sweep::{Pass, Report, sweep};
-use kepler_records::history::{home, schedule};
-use kepler_types::name::Name;
-use kepler_types::time::Instant;
+use kepler_records::history::home;
+use kepler_records::history::schedule::{Schedule, Situation, Space};
+use kepler_records::history::sweep::{Conditions, Pass, Report, sweep_under};
+use kepler_types::level;
+use kepler_types::quota::Quota;
 use tracing::{debug, info, warn};
 
+use super::clock_watch::ClockWatch;
+use super::counter::{Counter, count_on_request};
 use super::object_versions::ObjectVersions;
 use super::{Base, History};
 use crate::WriteError;
@@ -20,9 +20,6 @@ use crate::multipart::Multipart;
 
 /// How often a node checks whether a pass is due.
 const CHECK_EVERY: Duration = Duration::from_secs(2);
-
-/// Pinned history is counted again after this time even if nothing was written, because retentions end.
-const RECOUNT_EVERY: Duration = Duration::from_secs(3_600);
 
 /// The background work of history. The first reachable home replica of one fixed name sweeps for the whole cluster, so the
 /// next one takes over as soon as gossip misses it.
@@ -33,37 +30,39 @@ pub struct Sweeper {
     object_versions: Arc<ObjectVersions>,
     /// How long the chunks of an ended past version take to be collected.
     frees_after: Duration,
-}
-
-/// The last count of pinned history.
-#[derive(Default)]
-struct Counted {
-    /// What the node had seen then, and the folders that had quotas.
-    basis: Option<(Seen, Vec<Name>)>,
-    at: Instant,
-    pause: Duration,
+    clock: ClockWatch,
 }
 
 impl Sweeper {
-    pub(crate) const fn new(
+    pub(crate) fn new(
         base: Base,
         history: Arc<History>,
         multipart: Arc<Multipart>,
         object_versions: Arc<ObjectVersions>,
         frees_after: Duration,
     ) -> Self {
-        Self { base, history, multipart, object_versions, frees_after }
+        let clock = ClockWatch::new(base.handles.store.clone());
+        Self { base, history, multipart, object_versions, frees_after, clock }
     }
 
     /// Works until the node stops.
     pub async fn run(self: Arc<Self>) {
         // A long pass must not delay the figures that quotas depend on.
-        let working = futures::future::join(self.keep_sweeping(), self.keep_counting());
+        let working =
+            futures::future::join3(self.keep_sweeping(), self.keep_counting(), count_on_request(&self.base));
         self.base.handles.tasks.stop().run_until_cancelled(working).await;
+    }
+
+    /// Whether this node's clock may end what has a date. It may not for a while after it has jumped ahead.
+    pub(crate) async fn is_clock_steady(&self) -> bool {
+        let read = self.clock.read().await.inspect_err(|error| warn!(%error, "cannot check the clock"));
+        read.is_ok_and(|(_, is_ahead)| !is_ahead)
     }
 
     async fn keep_sweeping(&self) {
         let mut schedule = Schedule::new(self.frees_after);
+        // The first reading is the one that later ones are compared with.
+        self.is_clock_steady().await;
         loop {
             self.next_turn().await;
             if let Err(error) = self.sweep_if_due(&mut schedule).await {
@@ -73,10 +72,11 @@ impl Sweeper {
     }
 
     async fn keep_counting(&self) {
-        let mut counted = Counted::default();
+        let mut counter = Counter::default();
         loop {
             self.next_turn().await;
-            if let Err(error) = self.count_if_due(&mut counted).await {
+            let counted = counter.count_if_due(&self.base).await;
+            if let Err(error) = counted.and(self.set_metrics().await) {
                 debug!(%error, "deferred the count of history");
             }
         }
@@ -98,21 +98,24 @@ impl Sweeper {
     async fn sweep_if_due(&self, schedule: &mut Schedule) -> Result<(), WriteError> {
         let store = &self.base.handles.store;
         let is_sweeper = self.base.names.looks_after(&home());
+        let (believed, _) = self.clock.read().await?;
         let had_outage = store.disks().has_outage();
         let usage = store.space().usage().await?;
-        // A `CAPACITY` far above the disks would ask for more headroom than they have when empty.
-        let capacity = store.space().capacity().map_or(usage.capacity, |most| most.min(usage.capacity));
-        // The usage leaves out a disk that is out of use. That disk may return, and evicted history would not.
-        let is_known = !had_outage && !store.disks().has_outage();
-        let shortage = if is_known { schedule::shortage(usage.room(), capacity) } else { 0 };
+        let (capacity, has_outage) = (store.space().capacity(), had_outage || store.disks().has_outage());
+        let shortage = Space { room: usage.room(), disks: usage.capacity, capacity, has_outage }.shortage();
         if !is_sweeper && shortage == 0 {
             return Ok(());
         }
         let seen = store.catalog().seen().await?;
         let versions = usage.files + self.base.past.usage("").await?.records;
-        let situation = Situation { is_sweeper, seen: &seen, versions, shortage, wall: wall_clock() };
+        let is_over_quota = store.quotas().all().await?.iter().any(Quota::has_history_to_evict);
+        let situation =
+            Situation { is_sweeper, seen: &seen, versions, shortage, is_over_quota, wall: wall_clock() };
         let Some(pass) = schedule.next(store.now(), situation) else { return Ok(()) };
-        let report = self.base.procedures.run(sweep(pass), None).await;
+        let has_old_member =
+            self.base.names.announced_levels().iter().any(|level| *level < Some(level::FOLDER_EVICTIONS));
+        let conditions = Conditions { believed: Some(believed), has_old_member };
+        let report = self.base.procedures.run(sweep_under(conditions, pass), None).await;
         schedule.finished(store.now(), pass, situation, report.as_ref().ok());
         let report = report.inspect_err(|_| _ = self.base.handles.metrics.history.failed_sweeps.inc())?;
         self.follow_up(pass, report).await;
@@ -124,16 +127,22 @@ impl Sweeper {
             examined, ended, bytes, expired_objects, expired_uploads, interrupted, undecodable, ..
         } = report;
         let metrics = &self.base.handles.metrics.history;
-        if matches!(pass, Pass::Evict(_)) && ended > 0 {
-            warn!(
-                versions = ended,
-                bytes, "the disks or CAPACITY are nearly used up, so the oldest history was evicted"
-            );
-            metrics.evicted.inc_by(ended);
-        } else {
-            debug!(?pass, examined, ended, bytes, "swept history");
-            metrics.expired.inc_by(ended);
+        match pass {
+            Pass::Evict(_) if ended > 0 => {
+                warn!(
+                    versions = ended,
+                    bytes, "the disks or CAPACITY are nearly used up, so history was evicted"
+                );
+            }
+            Pass::Trim if ended > 0 => {
+                info!(versions = ended, bytes, "evicted history that exceeded the quota of its folder");
+            }
+            _ => debug!(?pass, examined, ended, "swept history"),
         }
+        match pass {
+            Pass::Evict(_) | Pass::Trim => metrics.evicted.inc_by(ended),
+            Pass::Full | Pass::Since(_) => metrics.expired.inc_by(ended),
+        };
         if expired_objects > 0 {
             info!(objects = expired_objects, "lifecycle rules expired objects");
         }
@@ -150,22 +159,8 @@ impl Sweeper {
         }
     }
 
-    async fn count_if_due(&self, counted: &mut Counted) -> Result<(), WriteError> {
-        let (store, metrics) = (&self.base.handles.store, &self.base.handles.metrics.history);
-        let waited = store.now().since(counted.at);
-        if waited < counted.pause {
-            return Ok(());
-        }
-        let folders: Vec<Name> = store.quotas().all().await?.into_iter().map(|quota| quota.folder).collect();
-        if !folders.is_empty() {
-            let basis = Some((store.catalog().seen().await?, folders.clone()));
-            if basis != counted.basis || waited >= RECOUNT_EVERY {
-                *counted = Counted { basis, at: store.now(), pause: Duration::ZERO };
-                let pinned = self.base.procedures.run(count_pinned(folders, wall_clock()), None).await?;
-                store.quotas().set_pinned(pinned.bytes);
-                counted.pause = schedule::pause(pinned.examined);
-            }
-        }
+    async fn set_metrics(&self) -> Result<(), WriteError> {
+        let metrics = &self.base.handles.metrics.history;
         if let Some(status) = self.history.status().await? {
             metrics.set(
                 status.versions,

@@ -1,6 +1,7 @@
 //! History through the HTTP API: versions, the trash, the past of a folder, restores, snapshots and purges.
 
 mod inexact;
+mod limits;
 mod privacy;
 mod renames;
 

@@ -20,6 +20,9 @@ pub const PATIENCE: Duration = Duration::from_secs(30);
 /// Small, so that tests exceed them.
 const LIMITS: Limits = Limits {
     usage_folders: 8,
+    usage_bytes: 1_000,
+    purged_quietly: 4,
+    uploads_at_once: 2,
     names_examined: 20,
     inexact_names: 3,
     versions_at_once: 2,

@@ -56,7 +56,8 @@ fn each_failed_write_has_its_status_and_type() {
 
 #[test]
 fn refusals_for_lack_of_space_give_sizes_with_units_and_exact_numbers_in_json() {
-    let quota = Quota { folder: "a/".parse().unwrap(), bytes: 10 << 30, used: 1_536 << 20 };
+    let quota =
+        Quota { protected_history: 11 << 30, ..Quota::new("a/".parse().unwrap(), 10 << 30, 1_536 << 20) };
     for (error, expected) in [
         (
             WriteError::DiskFull { free: 512 << 10, reserve: 1 << 30 },
@@ -64,6 +65,11 @@ fn refusals_for_lack_of_space_give_sizes_with_units_and_exact_numbers_in_json() 
         ),
         (WriteError::AtCapacity { held: 7 << 20, capacity: 8 << 20 }, "holds 7.0 MiB of the 8.0 MiB that"),
         (WriteError::OverQuota(Some(quota.clone())), "is 10.0 GiB, of which 1.5 GiB are used"),
+        (
+            WriteError::FullOfHistory(Some(quota.clone())),
+            "in a/ take 11.0 GiB, more than its quota of 10.0 GiB: wait",
+        ),
+        (WriteError::FullOfHistory(None), "in a parent folder exceed its quota: wait"),
     ] {
         // S3 sends this text.
         assert!(error.to_string().contains(expected), "{error}");

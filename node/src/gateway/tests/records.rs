@@ -2,6 +2,7 @@
 
 use kepler_api::Durability;
 use kepler_http::Config;
+use kepler_records::multipart::UploadId;
 use kepler_types::record::{Cbor, Record};
 use minicbor::{Decode, Encode};
 
@@ -91,6 +92,24 @@ async fn an_undecodable_quota_keeps_its_limit_and_hides_no_other() {
     damage(&gateway, "quotas/a/").await;
     assert_eq!(text(&gateway.get("/v1/quotas").await).matches(r#""bytes":3"#).count(), 2);
     assert_eq!(gateway.put("/v1/files/a/file", "four").await.status, 507);
+}
+
+#[tokio::test]
+async fn the_sweep_finds_stray_parts_behind_several_pages_of_open_uploads() {
+    let gateway = Gateway::start(Config::default()).await;
+    for _ in 0..5 {
+        gateway.post("/v1/uploads", r#"{"name": "open"}"#).await;
+    }
+    let strays = [UploadId(0), UploadId(!0)].map(|id| id.part(1));
+    for part in &strays {
+        damage(&gateway, part.as_str().trim_start_matches(char::is_control)).await;
+    }
+    gateway.node.services.multipart.sweep().await.unwrap();
+    for part in &strays {
+        let survivors = gateway.node.handles.store.catalog().survivors(part).await.unwrap();
+        assert!(survivors.iter().all(|survivor| survivor.version.is_tombstone()), "{part}");
+    }
+    assert_eq!(gateway.get("/v1/uploads").await.json()["uploads"].as_array().map(Vec::len), Some(5));
 }
 
 #[tokio::test]

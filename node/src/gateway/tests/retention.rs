@@ -174,8 +174,8 @@ async fn a_snapshot_counts_against_a_quota_and_ordinary_history_does_not() {
     let gateway = Gateway::start(Config::default()).await;
     let (root, text) = (&gateway.node.root, "x".repeat(400));
     root.set_quota(name("q/"), Some(1_000)).await.unwrap();
-    for _ in 0..4 {
-        put(&gateway, "q/a", &text).await;
+    for letter in ["a", "b"] {
+        put(&gateway, "q/a", &letter.repeat(400)).await;
     }
     let (snapshot, _) = root.create_snapshot(folder("q/"), None).await.unwrap();
     put(&gateway, "q/a", &text).await;

@@ -1,19 +1,16 @@
-//! What history means for a whole folder: moving it, deleting it as a bucket, and its quota.
+//! What history means for a whole folder: moving it, and deleting it as a bucket.
 
-use std::collections::BTreeMap;
-
-use kepler_catalog::history::Why;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
-use kepler_types::version::Dot;
 
 use super::bucket::Bucket;
-use super::calls::{Time, sync, time, timeline, timelines};
+use super::calls::{sync, time, timelines};
 use super::lifecycle::Lifecycle;
 use super::object_lock::{is_locked, protection_of};
 use super::refusal::Refused;
-use super::rules::{COST_OF_QUERY, Case, Rules, Verdict};
+use super::rules::{Case, Rules};
 use super::timeline::Query;
+use super::walk::Walk;
 use super::{Folder, policy};
 use crate::procedure::{Call, Calls, Procedure, Stop};
 use crate::records::{get, update};
@@ -38,7 +35,7 @@ pub fn prepare_move(from: Folder, to: Folder, is_admin: bool) -> Procedure<bool>
         }
         let now = time(&calls).await?.agreed;
         if has_lock {
-            visit(&calls, &rules, from.as_str(), true, |case| check_unlocked(case, now)).await?;
+            visit(&calls, &rules, from.as_str(), |case| check_unlocked(case, now)).await?;
         }
         let mut has_copied = false;
         for (folder, keep) in own {
@@ -115,63 +112,9 @@ async fn check_without_versions(calls: &Calls, bucket: &Name) -> Result<Bucket, 
             }
             check_unlocked(case, now)
         };
-        visit(calls, &rules, bucket.as_str(), true, check).await?;
+        visit(calls, &rules, bucket.as_str(), check).await?;
     }
     Ok(settings)
-}
-
-/// The history that counts against quotas.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Pinned {
-    /// The bytes in each folder in which a snapshot or a bucket's settings can pin versions.
-    pub bytes: BTreeMap<Name, u64>,
-    /// The versions that were read, as a measure of the cost.
-    pub examined: u64,
-}
-
-/// Counts the pinned history in `folders` from the local catalog, by this node's clock.
-pub fn count_pinned(folders: Vec<Name>, now: UnixMillis) -> Procedure<Pinned> {
-    Procedure::new(async move |calls| {
-        let rules = Rules::read(&calls).await?;
-        let mut pinned = Pinned { examined: rules.cost(), ..Pinned::default() };
-        for name in folders {
-            let folder = Folder::of(&name);
-            if rules.bucket(name.as_str()).is_none_or(|bucket| bucket.versioning.is_none())
-                && !rules.snapshots().any(|snapshot| snapshot.key.folder.overlaps(&folder))
-            {
-                continue;
-            }
-            let (mut bytes, mut moved) = (0_u64, Vec::<(Name, Dot, u64)>::new());
-            let count = |case: &Case<'_>| {
-                pinned.examined += rules.cost_of(case.timeline);
-                for (past_version, verdict) in
-                    case.timeline.past.iter().zip(case.verdicts(Time { agreed: now, own: now }))
-                {
-                    let (Verdict::Pinned { .. }, Some(content)) = (verdict, &past_version.version.content)
-                    else {
-                        continue;
-                    };
-                    match past_version.end().map(|end| &end.why) {
-                        Some(Why::Moved { name, dot }) if folder.contains(name.as_str()) => {
-                            moved.push((name.clone(), *dot, content.size));
-                        }
-                        _ => bytes = bytes.saturating_add(content.size),
-                    }
-                }
-                Ok(())
-            };
-            visit(&calls, &rules, folder.as_str(), false, count).await?;
-            // A file that was renamed within the folder counts once while it is live.
-            for (name, dot, size) in moved {
-                pinned.examined += COST_OF_QUERY;
-                if timeline(&calls, &name).await?.live.iter().all(|version| version.dot != dot) {
-                    bytes = bytes.saturating_add(size);
-                }
-            }
-            pinned.bytes.insert(name, bytes);
-        }
-        Ok(pinned)
-    })
 }
 
 fn check_unlocked(case: &Case<'_>, now: UnixMillis) -> Result<(), Refused> {
@@ -180,24 +123,16 @@ fn check_unlocked(case: &Case<'_>, now: UnixMillis) -> Result<(), Refused> {
     lock.map_or(Ok(()), |protection| Err(Refused::Locked { name: case.timeline.name.clone(), protection }))
 }
 
-/// Looks at each name below `prefix` that has past versions or, `with_live`, any version.
+/// Looks at all versions below `prefix`.
 async fn visit(
     calls: &Calls,
     rules: &Rules,
     prefix: &str,
-    with_live: bool,
     mut look: impl FnMut(&Case<'_>) -> Result<(), Refused>,
 ) -> Result<(), Stop> {
-    let mut after = None;
-    loop {
-        let (page, next) =
-            timelines(calls, Query::Page { prefix: prefix.to_owned(), after, with_live }).await?;
-        for timeline in &page {
-            look(&rules.case(calls, timeline).await??)?;
-        }
-        after = next;
-        if after.is_none() {
-            return Ok(());
-        }
+    let mut walk = Walk::folder(prefix, true);
+    while let Some(timeline) = walk.next(calls).await? {
+        look(&walk.case(calls, rules, &timeline).await??)?;
     }
+    Ok(())
 }

@@ -18,11 +18,12 @@ use kepler_types::version::{Dot, Version};
 use minicbor::{Decode, Encode};
 
 use super::bucket::{Bucket, LockSettings, bucket_of};
-use super::calls::{sync, time, timeline};
+use super::calls::{sync, time};
 use super::object_version;
 use super::object_version::{Mode, Protection, Retention};
 use super::refusal::Refused;
 use super::timeline::Timeline;
+use super::walk::has_identity;
 use crate::procedure::{Calls, Procedure, Stop};
 use crate::records::{get, scan, update};
 
@@ -160,7 +161,7 @@ pub fn edit(key: VersionKey, initial: Protection, edit: Edit) -> Procedure<()> {
                 "the lock was stored, but its version may have been deleted: repeat the request".to_owned(),
             ));
             sync(&calls).await?;
-            if !identities(&timeline(&calls, &key.name).await?).any(|identity| identity == key.identity) {
+            if !has_identity(&calls, &key.name, key.identity).await? {
                 return Err(Refused::Removed(key.name).into());
             }
         }

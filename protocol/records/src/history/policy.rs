@@ -1,6 +1,6 @@
 //! How long the history of a folder is kept. A policy is inherited by everything below its folder.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kepler_api::MAX_HISTORY_DAYS;
@@ -26,7 +26,7 @@ pub struct Keep {
     /// The time for which the folder can be restored.
     #[n(0)]
     pub keep: Duration,
-    /// The part of that time which a full disk does not shorten.
+    /// The part of that time which neither a full disk nor a quota shortens.
     #[n(1)]
     pub minimum: Duration,
 }
@@ -78,7 +78,7 @@ impl Record for Policy {
 
 impl Cbor for Policy {}
 
-/// The last eviction under disk pressure.
+/// The last eviction in the whole store. It is written only while a member would ignore a [`FolderEviction`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Eviction {
@@ -96,6 +96,31 @@ impl Record for Eviction {
 }
 
 impl Cbor for Eviction {}
+
+impl Eviction {
+    /// The later of two evictions.
+    #[must_use]
+    pub fn and(self, other: Self) -> Self {
+        Self { horizon: self.horizon.max(other.horizon), at: self.at.max(other.at) }
+    }
+
+    /// How far back it has left the history under a policy.
+    fn reach(self, keep: Keep) -> UnixMillis {
+        self.horizon.min(earlier(self.at, keep.minimum))
+    }
+}
+
+/// The last eviction in one folder. That of the root covers only the files that are in no folder.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(transparent)]
+pub struct FolderEviction(#[n(0)] pub Eviction);
+
+impl Record for FolderEviction {
+    const PREFIX: &'static str = "history/evicted/";
+    type Key = FolderKey;
+}
+
+impl Cbor for FolderEviction {}
 
 /// The policy that applies to a folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -115,6 +140,7 @@ pub struct Policies {
     /// By folder. An undecodable record whose folder is unknown stands at the root.
     set: BTreeMap<Folder, Result<Policy, Undecodable>>,
     eviction: Eviction,
+    evicted: BTreeMap<Folder, Eviction>,
 }
 
 impl Policies {
@@ -125,7 +151,16 @@ impl Policies {
             (record::key_of::<Policy>(&record.name).map_or(Folder::ROOT, |key| key.0), Err(record))
         });
         let eviction = evictions.records.last().map(|stored| stored.value).unwrap_or_default();
-        Self { default, set: decoded.chain(undecodable).collect(), eviction }
+        Self { default, set: decoded.chain(undecodable).collect(), eviction, evicted: BTreeMap::new() }
+    }
+
+    /// Adds the evictions in single folders.
+    #[must_use]
+    pub fn with_evicted(self, evicted: Scan<FolderEviction>) -> Self {
+        Self {
+            evicted: evicted.records.into_iter().map(|stored| (stored.key.0, stored.value.0)).collect(),
+            ..self
+        }
     }
 
     /// The policies in the local catalog.
@@ -133,7 +168,8 @@ impl Policies {
         let Reply::DefaultHistory(default) = calls.perform(Call::DefaultHistory).await? else {
             unreachable!("the founder's policy was asked for")
         };
-        Ok(Self::new(default, scan(calls, "").await?, &scan(calls, "").await?))
+        let policies = Self::new(default, scan(calls, "").await?, &scan(calls, "").await?);
+        Ok(policies.with_evicted(scan(calls, "").await?))
     }
 
     /// The policy that applies to a name or a folder at `now`.
@@ -152,12 +188,24 @@ impl Policies {
             };
         }
         let (keep, set_on, since) = found.map_err(Undecodable::clone)?;
-        let evicted = self.eviction.horizon.min(earlier(self.eviction.at, keep.minimum));
+        let folders = ancestors(name).skip(usize::from(name.contains('/')));
+        let evictions = folders.filter_map(|folder| self.evicted.get(folder).copied());
+        let evicted = evictions.fold(self.eviction, Eviction::and).reach(keep);
         let reach = earlier(now, keep.keep).max(since).max(evicted).min(now);
         Ok(Effective { keep, set_on: set_on.cloned(), reach })
     }
 
-    /// The subfolders of `folder` that have or had a policy because of which their history does not reach back to `time`.
+    /// The earliest time to which the store can be restored under the root's policy, after the evictions in all folders.
+    ///
+    /// # Errors
+    /// That policy cannot be decoded.
+    pub fn of_store(&self, now: UnixMillis) -> Result<Effective, Undecodable> {
+        let root = self.effective("", now)?;
+        let evicted = self.evicted.values().map(|eviction| eviction.reach(root.keep).min(now));
+        Ok(Effective { reach: evicted.fold(root.reach, UnixMillis::max), ..root })
+    }
+
+    /// The subfolders of `folder` whose history does not reach back to `time`, because of a policy or an eviction.
     ///
     /// # Errors
     /// One of their policies cannot be decoded.
@@ -168,12 +216,18 @@ impl Policies {
         now: UnixMillis,
     ) -> Result<Vec<Folder>, Undecodable> {
         let mut found = Vec::new();
-        for below in self.set.keys().filter(|below| *below != folder && folder.contains(below.as_str())) {
+        let folders: BTreeSet<&Folder> = self.set.keys().chain(self.evicted.keys()).collect();
+        for below in folders.into_iter().filter(|below| *below != folder && folder.contains(below.as_str())) {
             if time < self.effective(below.as_str(), now)?.reach {
                 found.push(below.clone());
             }
         }
         Ok(found)
+    }
+
+    /// Whether a folder has a policy of its own.
+    pub(super) fn is_set_on(&self, folder: &str) -> bool {
+        matches!(self.set.get(folder), Some(Ok(Policy { keep: Some(_), .. })))
     }
 
     /// The folders that have a policy of their own.

@@ -16,16 +16,20 @@ use kepler_types::version::Dot;
 
 use super::Folder;
 use super::as_of::is_same_file;
-use super::calls::{past_versions, timeline};
+use super::calls::past_versions;
 use super::object_lock::{
     self, Edit, VersionKey, identity_of, identity_of_past, initial_protection, is_locked, protection_of,
 };
 use super::object_version::Protection;
 use super::refusal::Refused;
-use super::rules::Mandate;
-use super::timeline::{PastQuery, Timeline};
+use super::rules::{Case, Mandate};
+use super::timeline::PastQuery;
+use super::walk::Walk;
 use crate::procedure::{Call, ErrorKind, Failure};
 use crate::procedure::{Calls, Procedure, Stop};
+
+/// The most timelines of a name that one round purges, which bounds the dots that it holds.
+const TIMELINES_A_ROUND: usize = 20;
 
 /// What an admin asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,10 +68,10 @@ pub enum Scope {
 /// The number of versions of a name that were destroyed, or why none was.
 pub type Purged = Result<usize, Failure>;
 
-/// Purges some `names` of the request's target.
+/// Purges some `names` of the request's target. Its [progress](Procedure::progress) counts versions.
 pub fn purge(request: Request, names: Vec<Name>, caller: Caller) -> Procedure<BTreeMap<Name, Purged>> {
     Procedure::new(async move |calls| {
-        let mut purge = Purge { calls, request, caller, begun: BTreeSet::new() };
+        let mut purge = Purge { calls, request, caller, begun: BTreeSet::new(), done: 0, total: 0 };
         let (mut results, mut names) = (BTreeMap::new(), names);
         while !names.is_empty() {
             for (name, plan) in purge.round(std::mem::take(&mut names)).await? {
@@ -92,6 +96,9 @@ struct Purge {
     caller: Caller,
     /// The names of which something was deleted.
     begun: BTreeSet<Name>,
+    /// The versions that were marked or destroyed, and those that were planned so far.
+    done: u64,
+    total: u64,
 }
 
 /// The versions that purging one name destroys, under that name and under earlier ones.
@@ -103,7 +110,7 @@ struct Plan {
     is_covered: bool,
     /// The names with a past victim that the rules do not cover.
     unwitnessed: BTreeSet<Name>,
-    /// Whether the name has older versions than one timeline shows.
+    /// Whether the name has older versions than this round purges.
     is_partial: bool,
     /// Whether a live version was deleted.
     has_deleted: bool,
@@ -113,6 +120,25 @@ impl Plan {
     fn dots(&self) -> impl Iterator<Item = Dot> {
         self.victims.values().flatten().copied()
     }
+}
+
+/// The versions of one name that a request means.
+#[derive(Default)]
+struct Selection {
+    dots: BTreeSet<Dot>,
+    /// The live versions that stay.
+    spared: BTreeSet<Dot>,
+    /// Whether the request means the name's whole history.
+    is_whole: bool,
+    is_partial: bool,
+}
+
+/// The S3 versions of one name whose writes are all victims, with the locks that they were created with.
+#[derive(Default)]
+struct Marks {
+    needed: BTreeMap<Dot, Protection>,
+    /// The versions that were written again, where that write stays.
+    spared: BTreeSet<Dot>,
 }
 
 /// The versions of one name whose origins are followed.
@@ -129,6 +155,7 @@ impl Purge {
         let mut plans = Vec::new();
         for name in names {
             let mut plan = self.plan(&name).await?;
+            self.total += plan.dots().count() as u64;
             let prepared = self.prepare(&mandate, &name, &mut plan).await?;
             plans.push((name, prepared.map(|()| plan)));
         }
@@ -151,17 +178,18 @@ impl Purge {
             }
         }
         let dots: Vec<Dot> = plans.iter().flat_map(|(_, plan)| plan).flat_map(Plan::dots).collect();
+        let mut ended = self.total - dots.len() as u64;
         for dots in dots.chunks(MAX_ENDED) {
             self.calls.perform(Call::End { dots: dots.to_vec(), fate: Fate::Purged }).await?;
+            ended += dots.len() as u64;
+            self.advance_to(ended);
             plans.iter().filter(|(_, plan)| plan.is_ok()).for_each(|(name, _)| self.note_begun(name));
         }
         Ok(plans)
     }
 
     async fn plan(&self, name: &Name) -> Result<Plan, Stop> {
-        let own = timeline(&self.calls, name).await?;
-        let (mut dots, is_whole) = self.select(&own);
-        let spared: BTreeSet<Dot> = own.versions().map(|v| v.dot).filter(|dot| !dots.contains(dot)).collect();
+        let Selection { mut dots, spared, is_whole, is_partial } = self.select(name).await?;
         // Versions that have left history stay readable until their chunks are collected.
         if !matches!(self.request.target, Target::Folder(_)) {
             let replaced = self.calls.perform(Call::ReadReplaced(name.clone())).await?.into_versions();
@@ -171,11 +199,9 @@ impl Purge {
             };
             dots.extend(replaced.iter().map(|version| version.dot).filter(is_meant));
         }
-        let is_partial = is_whole && own.is_truncated();
         let mut plan = Plan { victims: [(name.clone(), dots.clone())].into(), is_partial, ..Plan::default() };
         let between = is_whole.then_some((UnixMillis(0), UnixMillis(u64::MAX)));
         let mut open = vec![Arrivals { name: name.clone(), dots, between }];
-        let mut origins: BTreeMap<Name, Timeline> = BTreeMap::new();
         while let Some(arrivals) = open.pop() {
             for moved in past_versions(&self.calls, PastQuery::MovedTo(arrivals.name.clone())).await? {
                 let from = &moved.version.name;
@@ -183,10 +209,7 @@ impl Purge {
                 if is_planned || !arrivals.includes(&moved, &spared) || !self.caller.may(Right::Admin, from) {
                     continue;
                 }
-                if !origins.contains_key(from) {
-                    origins.insert(from.clone(), timeline(&self.calls, from).await?);
-                }
-                let earlier = Arrivals::before(&moved, &origins[from], is_whole);
+                let earlier = Arrivals::before(&self.calls, &moved, is_whole).await?;
                 plan.victims.entry(from.clone()).or_default().extend(&earlier.dots);
                 open.push(earlier);
             }
@@ -194,23 +217,47 @@ impl Purge {
         Ok(plan)
     }
 
-    /// The versions of a name that the request means, and whether that includes its whole history.
-    fn select(&self, timeline: &Timeline) -> (BTreeSet<Dot>, bool) {
-        let last = timeline.past.iter().find_map(PastVersion::end);
-        let is_trash = timeline.live.is_empty() && last.is_none_or(|end| end.why == Why::Deleted);
-        if self.request.scope == Scope::Trash && !is_trash {
-            return (BTreeSet::new(), false);
-        }
-        let live = timeline.live.iter().filter(|_| self.request.scope == Scope::All);
-        let past =
-            timeline.past.iter().map(|past_version| (past_version.dot(), identity_of_past(past_version)));
-        let writes: BTreeMap<Dot, Dot> =
-            live.map(|version| (version.dot, identity_of(version))).chain(past).collect();
-        let Target::Version(_, version) = &self.request.target else {
-            return (writes.into_keys().collect(), true);
+    async fn select(&self, name: &Name) -> Result<Selection, Stop> {
+        let (mut walk, mut selection) = (Walk::name(name), Selection::default());
+        let identity = match &self.request.target {
+            Target::Version(_, version) => Some(self.identity_of(name, *version).await?),
+            Target::Name(_) | Target::Folder(_) => None,
         };
-        let identity = writes.get(version).unwrap_or(version);
-        (writes.iter().filter(|(_, other)| *other == identity).map(|(dot, _)| *dot).collect(), false)
+        let mut timelines = 0;
+        while let Some(timeline) = walk.next(&self.calls).await? {
+            let last = timeline.past.iter().find_map(PastVersion::end);
+            let is_trash = timeline.live.is_empty() && last.is_none_or(|end| end.why == Why::Deleted);
+            if self.request.scope == Scope::Trash && !walk.is_older() && !is_trash {
+                return Ok(selection);
+            }
+            let is_meant = |other: Dot| identity.is_none_or(|identity| identity == other);
+            for version in &timeline.live {
+                let is_victim = self.request.scope == Scope::All && is_meant(identity_of(version));
+                if is_victim { &mut selection.dots } else { &mut selection.spared }.insert(version.dot);
+            }
+            let past = timeline.past.iter().filter(|past_version| is_meant(identity_of_past(past_version)));
+            selection.dots.extend(past.map(PastVersion::dot));
+            timelines += 1;
+            if identity.is_none() && timelines == TIMELINES_A_ROUND {
+                selection.is_partial = timeline.is_truncated();
+                break;
+            }
+        }
+        Ok(Selection { is_whole: identity.is_none(), ..selection })
+    }
+
+    /// The S3 version that a write belongs to. A client may also name a version by its identity.
+    async fn identity_of(&self, name: &Name, dot: Dot) -> Result<Dot, Stop> {
+        let mut walk = Walk::name(name);
+        while let Some(timeline) = walk.next(&self.calls).await? {
+            let live = timeline.live.iter().filter(|_| self.request.scope == Scope::All);
+            let live = live.filter(|version| version.dot == dot).map(identity_of);
+            let past = timeline.past.iter().filter(|past| past.dot() == dot).map(identity_of_past);
+            if let Some(identity) = live.chain(past).next() {
+                return Ok(identity);
+            }
+        }
+        Ok(dot)
     }
 
     /// Checks that nothing protects the victims, marks the S3 versions among them, and deletes the live ones.
@@ -232,50 +279,33 @@ impl Purge {
 
     async fn try_prepare(&mut self, mandate: &Mandate, plan: &mut Plan) -> Result<(), Stop> {
         let (now, bypass) = (mandate.time.agreed, self.request.bypass);
-        let (mut marks, mut live) = (BTreeMap::<VersionKey, Protection>::new(), Vec::new());
+        let (mut marks, mut live) = (BTreeMap::<Name, Marks>::new(), Vec::new());
         plan.is_covered = true;
-        for (name, dots) in plan.victims.iter_mut().filter(|(_, dots)| !dots.is_empty()) {
-            let timeline = timeline(&self.calls, name).await?;
-            if timeline.is_truncated() {
-                // An older version is spared, because its lock and snapshots cannot be checked.
-                *dots =
-                    timeline.versions().map(|version| version.dot).filter(|dot| dots.contains(dot)).collect();
-            }
-            let dots = &*dots;
-            let case = mandate.rules.case(&self.calls, &timeline).await??;
-            let past = || timeline.past.iter().filter(|past_version| dots.contains(&past_version.dot()));
-            let current = || timeline.live.iter().filter(|version| dots.contains(&version.dot));
-            let holder = past().find_map(|past_version| case.snapshot_of(past_version)).or_else(|| {
-                mandate
-                    .rules
-                    .snapshots_of(name)
-                    .find(|snapshot| current().any(|v| snapshot.value.holds(&v.dot, None)))
-            });
-            if let Some(snapshot) = holder {
-                return Err(
-                    Refused::InSnapshot { name: name.clone(), snapshot: snapshot.key.describe() }.into()
-                );
-            }
-            let spared: BTreeSet<Dot> =
-                timeline.versions().filter(|v| !dots.contains(&v.dot)).map(identity_of).collect();
-            for version in timeline.versions().filter(|v| dots.contains(&v.dot) && !v.is_tombstone()) {
-                let (protection, identity) = (protection_of(version, &case.states), identity_of(version));
-                if is_locked(&protection, now, bypass) {
-                    return Err(Refused::Locked { name: name.clone(), protection }.into());
+        for (name, dots) in plan.victims.iter().filter(|(_, dots)| !dots.is_empty()) {
+            let mut walk = Walk::name(name);
+            while let Some(timeline) = walk.next(&self.calls).await? {
+                let case = walk.case(&self.calls, &mandate.rules, &timeline).await??;
+                check_unprotected(&case, dots, now, bypass)?;
+                if case.chain.is_some() && !Bug::PurgeUnmarked.is_planted() {
+                    marks.entry(name.clone()).or_default().add(&case, dots);
                 }
-                if case.chain.is_some() && !spared.contains(&identity) && !Bug::PurgeUnmarked.is_planted() {
-                    marks.insert(VersionKey { name: name.clone(), identity }, initial_protection(version));
-                }
+                let mut past = timeline.past.iter().filter(|past_version| dots.contains(&past_version.dot()));
+                let is_witnessed = past.all(|past_version| mandate.covers(past_version));
+                plan.unwitnessed.extend((!is_witnessed).then(|| name.clone()));
+                plan.is_covered &= is_witnessed;
+                let current = timeline.live.iter().filter(|v| !walk.is_older() && dots.contains(&v.dot));
+                live.extend(current.map(|version| (name.clone(), version.dot)));
             }
-            let is_witnessed = past().all(|past_version| mandate.covers(past_version));
-            plan.unwitnessed.extend((!is_witnessed).then(|| name.clone()));
-            plan.is_covered &= is_witnessed && current().next().is_none();
-            live.extend(current().map(|version| (name.clone(), version.dot)));
         }
-        for (key, initial) in marks {
-            if plan.marked.insert(key.clone()) {
-                object_lock::apply(&self.calls, &key, initial, &Edit::Remove { bypass }, now).await?;
-                self.note_begun(&key.name);
+        plan.is_covered &= live.is_empty();
+        for (name, marks) in marks {
+            for (identity, initial) in marks.needed {
+                let key = VersionKey { name: name.clone(), identity };
+                if plan.marked.insert(key.clone()) {
+                    object_lock::apply(&self.calls, &key, initial, &Edit::Remove { bypass }, now).await?;
+                    self.note_begun(&name);
+                    self.advance_to(self.done + 1);
+                }
             }
         }
         for (name, dot) in live {
@@ -291,6 +321,11 @@ impl Purge {
         Ok(())
     }
 
+    fn advance_to(&mut self, done: u64) {
+        self.done = done.clamp(self.done, self.total);
+        self.calls.report(self.done, self.total);
+    }
+
     fn note_begun(&mut self, name: &Name) {
         if self.begun.insert(name.clone()) {
             let names = self.begun.iter().map(Name::as_str).collect::<Vec<_>>().join(", ");
@@ -298,6 +333,44 @@ impl Purge {
                 "the purge is unfinished, so repeat it: {names} may be deleted, but not all versions are destroyed"
             );
             self.calls.leave(Some(left));
+        }
+    }
+}
+
+/// Refuses if a snapshot or a lock protects one of the versions with these dots.
+fn check_unprotected(
+    case: &Case<'_>,
+    dots: &BTreeSet<Dot>,
+    now: UnixMillis,
+    bypass: bool,
+) -> Result<(), Refused> {
+    let (timeline, name) = (case.timeline, &case.timeline.name);
+    let mut past = timeline.past.iter().filter(|past_version| dots.contains(&past_version.dot()));
+    let current = || timeline.live.iter().filter(|version| dots.contains(&version.dot));
+    let holder = past.find_map(|past_version| case.snapshot_of(past_version)).or_else(|| {
+        case.rules.snapshots_of(name).find(|snapshot| current().any(|v| snapshot.value.holds(&v.dot, None)))
+    });
+    if let Some(snapshot) = holder {
+        return Err(Refused::InSnapshot { name: name.clone(), snapshot: snapshot.key.describe() });
+    }
+    let victims = timeline.versions().filter(|v| dots.contains(&v.dot) && !v.is_tombstone());
+    let mut locks = victims.map(|version| protection_of(version, &case.states));
+    let lock = locks.find(|protection| is_locked(protection, now, bypass));
+    lock.map_or(Ok(()), |protection| Err(Refused::Locked { name: name.clone(), protection }))
+}
+
+impl Marks {
+    /// Adds the next older timeline, in which the versions with these dots are victims.
+    fn add(&mut self, case: &Case<'_>, dots: &BTreeSet<Dot>) {
+        for version in case.timeline.versions().filter(|v| dots.contains(&v.dot) && !v.is_tombstone()) {
+            if !self.spared.contains(&identity_of(version)) {
+                self.needed.insert(identity_of(version), initial_protection(version));
+            }
+        }
+        for version in case.timeline.versions().filter(|version| !dots.contains(&version.dot)) {
+            let identity = identity_of(version);
+            self.needed.remove(&identity);
+            self.spared.extend((identity != version.dot).then_some(identity));
         }
     }
 }
@@ -314,27 +387,29 @@ impl Arrivals {
 
     /// A moved version under its old name and, `with_history`, the versions that it had replaced there. A file that was
     /// deleted and came back unchanged is the same file.
-    fn before(moved: &PastVersion, origin: &Timeline, with_history: bool) -> Self {
-        let mut arrivals = Self { name: origin.name.clone(), dots: [moved.dot()].into(), between: None };
-        if with_history {
-            let (mut since, mut next) = (UnixMillis(0), &moved.version);
-            for past_version in
-                origin.past.iter().skip_while(|past_version| past_version.position() >= moved.position())
-            {
+    async fn before(calls: &Calls, moved: &PastVersion, with_history: bool) -> Result<Self, Stop> {
+        let name = &moved.version.name;
+        let mut arrivals = Self { name: name.clone(), dots: [moved.dot()].into(), between: None };
+        if !with_history {
+            return Ok(arrivals);
+        }
+        let (mut walk, mut next) = (Walk::before(name, moved.position()), moved.version.clone());
+        arrivals.between = Some((UnixMillis(0), moved.version.created_at));
+        while let Some(timeline) = walk.next(calls).await? {
+            for past_version in timeline.past {
                 let is_continued = past_version.end().is_some_and(|end| match end.why {
                     Why::Replaced => true,
-                    Why::Deleted => is_same_file(&past_version.version, next),
+                    Why::Deleted => is_same_file(&past_version.version, &next),
                     Why::Moved { .. } => false,
                 });
                 if !is_continued {
-                    since = past_version.ended_at();
-                    break;
+                    arrivals.between = Some((past_version.ended_at(), moved.version.created_at));
+                    return Ok(arrivals);
                 }
                 arrivals.dots.insert(past_version.dot());
-                next = &past_version.version;
+                next = past_version.version;
             }
-            arrivals.between = Some((since, moved.version.created_at));
         }
-        arrivals
+        Ok(arrivals)
     }
 }

@@ -2,8 +2,7 @@
 //!
 //! Invariant: whatever an undecodable record may protect is kept.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kepler_catalog::history::{PastVersion, Why};
 use kepler_types::name::Name;
@@ -18,14 +17,11 @@ use super::object_lock::{States, identity_of_past, is_locked, protection_of, rea
 use super::object_version::{Chain, Write};
 use super::policy::{Keep, Policies};
 use super::snapshot::Snapshot;
-use super::thinning::{Cause, RestorePoint, Span, kept_until, surplus};
+use super::thinning::{Cause, PER_DAY, RestorePoint, Span, kept_until, surplus};
 use super::timeline::Timeline;
-use super::{DAY, Folder, MINUTE, ancestors, later};
+use super::{DAY, Folder, SKEW, ancestors, floor, later};
 use crate::procedure::{Calls, Stop};
 use crate::records::scan;
-
-/// Two clocks that differ by more than this do not agree.
-const SKEW: Duration = Duration::from_secs(5 * MINUTE.as_secs());
 
 /// A query for one name costs as much as reading this many versions in a page.
 pub(super) const COST_OF_QUERY: u64 = 8;
@@ -57,7 +53,7 @@ pub enum Verdict {
     Ordinary {
         /// When it expires.
         until: UnixMillis,
-        /// From when on a full disk may evict it.
+        /// From when on a full disk or a quota may evict it.
         evictable_from: UnixMillis,
         /// Whether it goes before any other when space is short; see [`surplus`].
         is_surplus: bool,
@@ -126,11 +122,13 @@ impl Rules {
         (timeline.versions().count() * each) as u64 + states
     }
 
-    /// Gathers what is known about one name. The inner error is an undecodable record that may protect it.
-    pub(super) async fn case<'a>(
+    /// Gathers what is known about one name. The inner error is an undecodable record that may protect it. An older timeline
+    /// comes with some `newer` writes; see [`Walk::case`](super::walk::Walk::case).
+    pub(super) async fn case_after<'a>(
         &'a self,
         calls: &Calls,
         timeline: &'a Timeline,
+        newer: Option<&[Write]>,
     ) -> Result<Result<Case<'a>, Undecodable>, Stop> {
         let name = &timeline.name;
         let bucket = self.bucket(name.as_str());
@@ -149,20 +147,42 @@ impl Rules {
             let chain = bucket.versioning.map(|versioning| {
                 let writes =
                     timeline.live.iter().filter_map(Write::live).chain(timeline.past.iter().map(Write::past));
+                let writes = writes.chain(newer.into_iter().flatten().cloned());
                 let is_removed =
                     |identity| states.get(&identity).is_some_and(|state| state.removed.is_some());
                 Chain::new(name, &versioning, writes.collect(), is_removed)
             });
-            Ok(Case { rules: self, timeline, keep, bucket, states, chain })
+            Ok(Case {
+                rules: self,
+                timeline,
+                is_older: newer.is_some(),
+                busy_days: busy_days(timeline),
+                keep,
+                bucket,
+                states,
+                chain,
+            })
         };
         Ok(gather())
     }
+}
+
+/// The days on which so many files were created under a name that thinning may have dropped later ones.
+fn busy_days(timeline: &Timeline) -> BTreeSet<UnixMillis> {
+    let mut days = BTreeMap::<UnixMillis, usize>::new();
+    for version in timeline.versions().filter(|version| version.file() == version.dot) {
+        *days.entry(floor(version.created_at, DAY)).or_default() += 1;
+    }
+    days.into_iter().filter(|(_, files)| *files >= PER_DAY).map(|(day, _)| day).collect()
 }
 
 /// One name under the rules.
 pub(super) struct Case<'a> {
     pub rules: &'a Rules,
     pub timeline: &'a Timeline,
+    /// Whether the name has a newer timeline.
+    pub is_older: bool,
+    busy_days: BTreeSet<UnixMillis>,
     pub keep: Keep,
     pub bucket: Bucket,
     pub states: States,
@@ -195,14 +215,34 @@ impl Case<'_> {
                 .unwrap_or_default();
             self.pin(past_version, time.agreed).unwrap_or_else(|| {
                 let safe_until = self.safe_until(past_version, time);
+                let Keep { keep, minimum } = self.keep;
+                let witness = self.witness_until(past_version).filter(|day| *day <= later(ended, DAY));
+                let is_part = self.is_older || self.timeline.is_truncated();
+                // Thinning does this itself for a whole history.
+                let kept = witness.filter(|_| is_part && !keep.is_zero() && until >= later(ended, keep));
+                let until = kept.map_or(until, |day| until.max(later(day, keep))).max(safe_until);
                 // The policy of a deleted S3 version counts from that deletion, however long ago it was overwritten.
                 let until =
                     self.removed_at(past_version).map_or(until, |at| until.max(later(at, self.keep.keep)));
-                let evictable_from = later(ended, self.keep.minimum).max(safe_until);
-                Verdict::Ordinary { until: until.max(safe_until), evictable_from, is_surplus }
+                let needed = witness.filter(|_| !minimum.is_zero()).map_or(ended, |day| day.max(ended));
+                let evictable_from = later(needed, minimum).max(safe_until);
+                Verdict::Ordinary {
+                    until,
+                    evictable_from,
+                    is_surplus: is_surplus && safe_until <= time.agreed,
+                }
             })
         };
         past.iter().map(verdict).collect()
+    }
+
+    /// The end of the day, if this is the first version of a file on a busy day. Such versions show that other files of that
+    /// day may have left no trace, so they go only when the day is out of reach. In a part of a name's history, any day may be
+    /// busy.
+    pub fn witness_until(&self, past_version: &PastVersion) -> Option<UnixMillis> {
+        let (version, day) = (&past_version.version, floor(past_version.version.created_at, DAY));
+        let is_busy = self.is_older || self.timeline.is_truncated() || self.busy_days.contains(&day);
+        (is_busy && version.file() == version.dot).then(|| later(day, DAY))
     }
 
     /// The snapshot that holds a past version, if any does.

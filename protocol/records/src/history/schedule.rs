@@ -22,17 +22,46 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(3_600);
 /// The shortest pause after a pass that failed.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
+/// The shortest time between two passes over the folders with quotas.
+const TRIM_EVERY: Duration = Duration::from_secs(10);
+
 /// The longest time without a full pass, which bounds the effect of a clock that was set forward.
 const FULL_EVERY: Duration = Duration::from_secs(6 * 3_600);
 
 /// The pause after a pass that has read `examined` versions.
 pub fn pause(examined: u64) -> Duration {
-    (PAUSE_PER_VERSION * u32::try_from(examined).unwrap_or(u32::MAX)).clamp(SHORTEST_PAUSE, LONGEST_PAUSE)
+    rest(examined).max(SHORTEST_PAUSE)
 }
 
-/// The bytes that a node with this much `room` left of `capacity` wants evicted. It aims at a twentieth of its capacity.
-pub fn shortage(room: u64, capacity: u64) -> u64 {
-    kepler_api::headroom(capacity).saturating_sub(room)
+/// The same after work that a client waits for.
+pub fn rest(examined: u64) -> Duration {
+    (PAUSE_PER_VERSION * u32::try_from(examined).unwrap_or(u32::MAX)).min(LONGEST_PAUSE)
+}
+
+/// The space of a node.
+#[derive(Clone, Copy, Debug)]
+pub struct Space {
+    /// The bytes that it can still store.
+    pub room: u64,
+    /// The size of its disks that are in use.
+    pub disks: u64,
+    /// `CAPACITY`, if it is set.
+    pub capacity: Option<u64>,
+    /// Whether a disk was out of use at any time during the measurement.
+    pub has_outage: bool,
+}
+
+impl Space {
+    /// The bytes that the node wants evicted. It aims at a twentieth of its space.
+    pub fn shortage(self) -> u64 {
+        // The measurement leaves out a disk that is out of use. That disk may return, and evicted history would not.
+        if self.has_outage {
+            return 0;
+        }
+        // A `CAPACITY` far above the disks would ask for more headroom than they have when empty.
+        let size = self.capacity.map_or(self.disks, |capacity| capacity.min(self.disks));
+        kepler_api::headroom(size).saturating_sub(self.room)
+    }
 }
 
 /// What a node knows when it decides on a pass.
@@ -44,8 +73,10 @@ pub struct Situation<'a> {
     pub seen: &'a Seen,
     /// The live and past versions that it has.
     pub versions: u64,
-    /// Its [`shortage`].
+    /// Its [`Space::shortage`].
     pub shortage: u64,
+    /// Whether a folder [has history to evict](kepler_types::quota::Quota::has_history_to_evict).
+    pub is_over_quota: bool,
     /// Its wall clock.
     pub wall: UnixMillis,
 }
@@ -58,6 +89,7 @@ pub struct Schedule {
     full: Timer,
     recent: Timer,
     evict_at: Instant,
+    trim_at: Instant,
     /// When a full pass is due although nothing was written, by the running time and by this node's wall clock.
     due: (Instant, UnixMillis),
     /// When the last pass began that has left nothing out. If the first full pass fails, short ones begin from then.
@@ -87,6 +119,7 @@ impl Schedule {
             full: Timer::default(),
             recent: Timer::default(),
             evict_at: Instant::ZERO,
+            trim_at: Instant::ZERO,
             due: (Instant::ZERO, UnixMillis(0)),
             covered_to: None,
             pending: Vec::new(),
@@ -103,6 +136,9 @@ impl Schedule {
         }
         if !situation.is_sweeper {
             return None;
+        }
+        if situation.is_over_quota && now >= self.trim_at {
+            return Some(Pass::Trim);
         }
         let is_due = now >= self.due.0 || situation.wall >= self.due.1;
         if now >= self.full.not_before && (is_due || self.full.has_news(situation.seen)) {
@@ -123,9 +159,11 @@ impl Schedule {
             Pass::Since(_) => self.recent.not_before = resume_at,
             // A disk can stay full for months with nothing to evict.
             Pass::Evict(_) => self.evict_at = resume_at.max(now + MINUTE),
+            // The other passes get their turns in between.
+            Pass::Trim => self.trim_at = resume_at.max(now + TRIM_EVERY),
         }
         let Some(report) = report else { return };
-        if let Pass::Evict(_) = pass {
+        if let Pass::Evict(_) | Pass::Trim = pass {
             self.pending.extend((report.bytes > 0).then_some((now + self.frees_after, report.bytes)));
             return;
         }
@@ -156,6 +194,7 @@ mod tests {
             seen,
             versions: 0,
             shortage: 0,
+            is_over_quota: false,
             wall: UnixMillis(NOON + seconds * 1_000),
         }
     }
@@ -220,6 +259,31 @@ mod tests {
         assert_eq!(schedule.next(second(60), short(100)), None);
         assert_eq!(schedule.next(second(60), short(150)), Some(Pass::Evict(30)));
         assert_eq!(schedule.next(second(3_600), short(100)), Some(Pass::Evict(100)));
-        assert_eq!((shortage(10, 1_000), shortage(50, 1_000), shortage(0, u64::MAX)), (40, 0, 10 << 30));
+    }
+
+    #[test]
+    fn a_node_wants_a_twentieth_of_its_space_unless_a_disk_is_out_of_use() {
+        let space = Space { room: 10, disks: 1_000, capacity: None, has_outage: false };
+        for (space, expected) in [
+            (space, 40),
+            (Space { room: 50, ..space }, 0),
+            (Space { room: 0, disks: u64::MAX, ..space }, 10 << 30),
+            (Space { capacity: Some(400), ..space }, 10),
+            (Space { capacity: Some(u64::MAX), ..space }, 40),
+            (Space { has_outage: true, ..space }, 0),
+        ] {
+            assert_eq!(space.shortage(), expected, "{space:?}");
+        }
+    }
+
+    #[test]
+    fn the_sweeper_trims_a_folder_over_its_quota_between_its_other_passes() {
+        let (mut schedule, seen) = (Schedule::new(Duration::ZERO), Seen::default());
+        let over = Situation { is_over_quota: true, ..situation(&seen, 0) };
+        assert_eq!(schedule.next(second(0), Situation { is_sweeper: false, ..over }), None);
+        assert_eq!(schedule.next(second(0), over), Some(Pass::Trim));
+        schedule.finished(second(0), Pass::Trim, over, Some(&Report::default()));
+        assert_eq!(schedule.next(second(2), over), Some(Pass::Full));
+        assert_eq!(schedule.next(second(10), over), Some(Pass::Trim));
     }
 }

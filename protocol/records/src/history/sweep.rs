@@ -3,33 +3,38 @@
 //! A pass keeps no durable state and can stop anywhere. Any node may run one at any time, also beside another node's, because
 //! a majority knew every past version that it ends before it read the rules.
 
+mod eviction;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kepler_catalog::command::Precondition;
-use kepler_catalog::history::{Fate, MAX_ENDED, PastVersion, Why};
+use kepler_catalog::history::{Fate, MAX_ENDED};
 use kepler_types::name::Name;
-use kepler_types::record::{Scan, Singleton, Undecodable};
+use kepler_types::record::{Scan, Stored, Undecodable};
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, head};
 
 use super::bucket::bucket_of;
-use super::calls::{past_versions, timeline, timelines};
+use super::calls::past_versions;
 use super::lifecycle::{Action, Lifecycle};
 use super::object_lock::{
     self, Edit, VersionKey, VersionState, identities, identity_of, identity_of_past, initial_protection,
 };
-use super::object_version::{Protection, Versioning};
-use super::policy::Eviction;
+use super::object_version::{Chain, Protection, Versioning};
+use super::policy::FolderEviction;
 use super::rules::{COST_OF_QUERY, Case, Mandate, Verdict};
 use super::snapshot::Snapshot;
+use super::space::{Scales, Urgency};
+use super::steady_clock::Believed;
 use super::thinning::{RestorePoint, restore_point_lifetime};
 use super::timeline::{PastQuery, Query, Timeline};
-use super::{HOUR, MINUTE, earlier, later};
+use super::walk::Walk;
+use super::{HOUR, MINUTE, later};
 use crate::multipart::{UploadId, UploadRecord};
 use crate::procedure::{Call, ErrorKind, Failure};
 use crate::procedure::{Calls, Procedure, Stop};
-use crate::records::{delete_if_unchanged, scan, scan_page, update};
+use crate::records::{delete_if_unchanged, scan, scan_page};
 
 /// A long pass reads the rules again after this time.
 const MANDATE_LASTS: Duration = Duration::from_secs(10);
@@ -53,8 +58,19 @@ pub enum Pass {
     Full,
     /// The names that have a version which ended after this time.
     Since(UnixMillis),
-    /// The oldest ordinary history, of which it evicts this many bytes if the policies allow it.
+    /// The folders with the most ordinary history, of which it evicts this many bytes if the policies allow it.
     Evict(u64),
+    /// The folders whose ordinary history exceeds their quotas.
+    Trim,
+}
+
+/// What the node knows beside its catalog when it starts a pass.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Conditions {
+    /// The time that it believes. The pass stops if the clocks get ahead of that.
+    pub believed: Option<Believed>,
+    /// Whether a member may be below [`FOLDER_EVICTIONS`](kepler_types::level::FOLDER_EVICTIONS).
+    pub has_old_member: bool,
 }
 
 /// What a pass has done.
@@ -66,7 +82,7 @@ pub struct Report {
     pub examined: u64,
     /// The past versions that it has ended.
     pub ended: u64,
-    /// The bytes of their files.
+    /// The bytes that it has evicted.
     pub bytes: u64,
     /// The objects and versions that lifecycle rules have expired.
     pub expired_objects: u64,
@@ -80,13 +96,18 @@ pub struct Report {
     pub undecodable: Vec<Undecodable>,
 }
 
-/// One pass.
+/// One pass that believes the clocks of a majority.
 pub fn sweep(pass: Pass) -> Procedure<Report> {
+    sweep_under(Conditions::default(), pass)
+}
+
+/// One pass.
+pub fn sweep_under(conditions: Conditions, pass: Pass) -> Procedure<Report> {
     Procedure::new(async move |calls| {
-        let mandate = Mandate::obtain(&calls).await?;
+        let mandate = conditions.mandate(&calls).await?;
         let report =
             Report { began: mandate.time.agreed, examined: mandate.rules.cost(), ..Report::default() };
-        let mut sweep = Sweep { calls, mandate, report };
+        let mut sweep = Sweep { calls, conditions, mandate, report };
         match pass {
             Pass::Full => {
                 sweep.expire_all().await?;
@@ -95,11 +116,22 @@ pub fn sweep(pass: Pass) -> Procedure<Report> {
             }
             Pass::Since(time) => sweep.expire_since(time).await?,
             Pass::Evict(bytes) => sweep.evict(bytes).await?,
+            Pass::Trim => sweep.trim().await?,
         }
         let Sweep { mandate, mut report, .. } = sweep;
         mandate.rules.undecodable().for_each(|record| report.note(record.clone()));
         Ok(report)
     })
+}
+
+impl Conditions {
+    async fn mandate(self, calls: &Calls) -> Result<Mandate, Stop> {
+        let mandate = Mandate::obtain(calls).await?;
+        if self.believed.is_some_and(|believed| believed.doubts(mandate.time, calls.now())) {
+            return Err(Failure::ClockJumped.into());
+        }
+        Ok(mandate)
+    }
 }
 
 impl Report {
@@ -132,6 +164,7 @@ impl Report {
 
 struct Sweep {
     calls: Calls,
+    conditions: Conditions,
     mandate: Mandate,
     report: Report,
 }
@@ -139,9 +172,12 @@ struct Sweep {
 /// A past version of ordinary history.
 struct Candidate {
     dot: Dot,
+    /// 0 unless it was weighed.
     bytes: u64,
     until: UnixMillis,
-    evictable_from: UnixMillis,
+    urgency: Urgency,
+    /// The time up to which history is incomplete without it.
+    horizon: UnixMillis,
     /// The version that must be marked as removed first, because it could still be locked.
     mark: Option<(VersionKey, Protection)>,
 }
@@ -151,117 +187,77 @@ impl Sweep {
         self.mandate.time.agreed
     }
 
+    fn is_mandate_old(&self) -> bool {
+        self.calls.now().since(self.mandate.read_at) >= MANDATE_LASTS
+    }
+
     async fn renew_mandate(&mut self) -> Result<bool, Stop> {
-        let is_old = self.calls.now().since(self.mandate.read_at) >= MANDATE_LASTS;
+        let is_old = self.is_mandate_old();
         if is_old {
-            self.mandate = Mandate::obtain(&self.calls).await?;
+            self.mandate = self.conditions.mandate(&self.calls).await?;
         }
         Ok(is_old)
     }
 
     async fn expire_all(&mut self) -> Result<(), Stop> {
-        let mut after = None;
-        loop {
-            self.renew_mandate().await?;
-            let query = Query::Page { prefix: String::new(), after, with_live: false };
-            let (page, next) = timelines(&self.calls, query).await?;
-            let mut candidates = Vec::new();
-            for timeline in &page {
-                candidates.extend(self.candidates(timeline).await?);
-            }
-            self.expire(candidates).await?;
-            after = next;
-            if after.is_none() {
-                return Ok(());
+        let (mut walk, mut due) = (Walk::folder("", false), Vec::new());
+        while let Some(timeline) = walk.next(&self.calls).await? {
+            due.extend(self.expired(&mut walk, &timeline).await?);
+            if due.len() >= MAX_ENDED || self.is_mandate_old() {
+                self.end(std::mem::take(&mut due)).await?;
+                self.renew_mandate().await?;
             }
         }
+        self.end(due).await
     }
 
+    /// Looks only at the newest timeline of each name, which has the versions that have just ended.
     async fn expire_since(&mut self, time: UnixMillis) -> Result<(), Stop> {
         let mut query = PastQuery::EndedSince(time);
         loop {
-            let (page, candidates) = self.candidates_of(query).await?;
+            self.renew_mandate().await?;
+            let page = past_versions(&self.calls, query).await?;
             let Some(last) = page.last() else { return Ok(()) };
             query = PastQuery::EndedAfter(last.ended_at(), last.dot());
-            self.expire(candidates.into_values().collect()).await?;
-        }
-    }
-
-    async fn expire(&mut self, mut candidates: Vec<Candidate>) -> Result<(), Stop> {
-        let now = self.now();
-        candidates.retain(|candidate| self.report.is_due(candidate.until, now));
-        self.end(candidates).await
-    }
-
-    async fn evict(&mut self, bytes: u64) -> Result<(), Stop> {
-        let least = self.mandate.rules.policies.in_use().map(|keep| keep.minimum).min();
-        let youngest = earlier(self.now(), least.unwrap_or_default());
-        let mut query = PastQuery::EndedSince(UnixMillis(0));
-        while self.report.bytes < bytes {
-            let (page, mut candidates) = self.candidates_of(query).await?;
-            let Some(last) = page.last() else { break };
-            let (mut evicted, mut freed, mut horizon) = (Vec::new(), self.report.bytes, None);
-            for past_version in &page {
-                if let Some(candidate) = candidates.remove(&past_version.dot())
-                    && candidate.evictable_from <= self.now()
-                    && freed < bytes
-                {
-                    (freed, horizon) = (freed.saturating_add(candidate.bytes), Some(past_version.ended_at()));
-                    evicted.push(candidate);
+            let mut due = Vec::new();
+            for name in page.into_iter().map(|past| past.version.name).collect::<BTreeSet<_>>() {
+                let mut walk = Walk::name(&name);
+                self.report.examined += COST_OF_QUERY;
+                if let Some(timeline) = walk.next(&self.calls).await? {
+                    due.extend(self.expired(&mut walk, &timeline).await?);
+                }
+                if due.len() >= MAX_ENDED {
+                    self.end(std::mem::take(&mut due)).await?;
                 }
             }
-            if let Some(horizon) = horizon {
-                self.announce_eviction(horizon).await?;
-                self.end(evicted).await?;
-            }
-            if last.ended_at() > youngest {
-                break;
-            }
-            query = PastQuery::EndedAfter(last.ended_at(), last.dot());
-        }
-        Ok(())
-    }
-
-    /// Shortens the reach of history before versions go, so that a restore does not take an evicted file for a new one.
-    async fn announce_eviction(&self, horizon: UnixMillis) -> Result<(), Stop> {
-        let at = self.now();
-        let raise = |before: Option<Eviction>| {
-            let before = before.unwrap_or_default();
-            Ok(Some(Eviction { horizon: horizon.max(before.horizon), at: at.max(before.at) }))
-        };
-        // A disk that is too full for this write still needs the space that the eviction frees.
-        match update(&self.calls, &Singleton, raise).await {
-            Ok(()) | Err(Stop::Call(_)) => Ok(()),
-            Err(failure) => Err(failure),
+            self.end(due).await?;
         }
     }
 
-    /// A page of past versions in the order of their ends, and the candidates among all past versions of their names.
-    async fn candidates_of(
+    async fn expired(&mut self, walk: &mut Walk, timeline: &Timeline) -> Result<Vec<Candidate>, Stop> {
+        let (mut candidates, now) = (self.candidates(walk, timeline, None).await?, self.now());
+        candidates.retain(|candidate| self.report.is_due(candidate.until, now));
+        Ok(candidates)
+    }
+
+    /// The ordinary history in the last timeline of a walk.
+    async fn candidates(
         &mut self,
-        query: PastQuery,
-    ) -> Result<(Vec<PastVersion>, BTreeMap<Dot, Candidate>), Stop> {
-        self.renew_mandate().await?;
-        let (page, mut candidates) = (past_versions(&self.calls, query).await?, BTreeMap::new());
-        for name in page.iter().map(|past_version| &past_version.version.name).collect::<BTreeSet<_>>() {
-            let timeline = timeline(&self.calls, name).await?;
-            self.report.examined += COST_OF_QUERY;
-            candidates.extend(self.candidates(&timeline).await?.into_iter().map(|one| (one.dot, one)));
-        }
-        Ok((page, candidates))
-    }
-
-    /// The ordinary history of a name.
-    async fn candidates(&mut self, timeline: &Timeline) -> Result<Vec<Candidate>, Stop> {
+        walk: &mut Walk,
+        timeline: &Timeline,
+        scales: Option<&mut Scales>,
+    ) -> Result<Vec<Candidate>, Stop> {
         self.report.examined += self.mandate.rules.cost_of(timeline);
-        let Ok(case) =
-            self.mandate.rules.case(&self.calls, timeline).await?.map_err(|record| self.report.note(record))
-        else {
-            return Ok(Vec::new());
-        };
+        let case = walk.case(&self.calls, &self.mandate.rules, timeline).await?;
+        let Ok(case) = case.map_err(|record| self.report.note(record)) else { return Ok(Vec::new()) };
+        let (verdicts, mut weights) = (case.verdicts(self.mandate.time), Vec::new());
+        if let Some(scales) = scales {
+            weights = scales.weigh(&self.calls, timeline, &verdicts).await?;
+            self.report.examined += std::mem::take(&mut scales.examined);
+        }
         let (now, mut candidates) = (self.mandate.time.agreed, Vec::new());
         let remaining = remaining_identities(&case);
-        for (past_version, verdict) in timeline.past.iter().zip(case.verdicts(self.mandate.time)) {
+        for (index, (past_version, verdict)) in timeline.past.iter().zip(verdicts).enumerate() {
             match verdict {
                 Verdict::Pinned { until: None } => {}
                 Verdict::Pinned { until: Some(until) } => _ = self.report.is_due(until, now),
@@ -269,7 +265,7 @@ impl Sweep {
                 Verdict::Ordinary { .. } if !self.mandate.covers(past_version) => {
                     self.report.next_due = Some(now)
                 }
-                Verdict::Ordinary { until, evictable_from, .. } => {
+                Verdict::Ordinary { until, .. } => {
                     let identity = identity_of_past(past_version);
                     let is_marked = case.states.get(&identity).is_some_and(|state| state.removed.is_some());
                     let needs_mark = (case.bucket.lock.is_some() || is_marked)
@@ -279,9 +275,12 @@ impl Sweep {
                     let mark = needs_mark.then(|| (key(), initial_protection(&past_version.version)));
                     candidates.push(Candidate {
                         dot: past_version.dot(),
-                        bytes: bytes_of(past_version),
+                        bytes: weights.get(index).copied().unwrap_or(0),
                         until,
-                        evictable_from,
+                        urgency: Urgency::of(verdict, now).unwrap_or(Urgency::Protected),
+                        horizon: past_version
+                            .ended_at()
+                            .max(case.witness_until(past_version).unwrap_or_default()),
                         mark,
                     });
                 }
@@ -337,24 +336,15 @@ impl Sweep {
         let mut lifecycles = self.lifecycles().await?;
         for bucket in lifecycles.keys().cloned().collect::<Vec<_>>() {
             // The bucket's own marker is no object.
-            let mut after = Some(bucket.to_string());
-            while after.is_some() {
-                let query = Query::Page { prefix: bucket.to_string(), after, with_live: true };
-                let (page, next) = timelines(&self.calls, query).await?;
-                after = next;
-                for timeline in &page {
-                    if self.renew_mandate().await? {
-                        lifecycles = self.lifecycles().await?;
-                    }
-                    if let Some(lifecycle) = lifecycles.get(&bucket) {
-                        self.apply_lifecycle(
-                            lifecycle,
-                            &timeline.name.as_str()[bucket.as_str().len()..],
-                            timeline,
-                        )
-                        .await?;
-                    }
+            let (prefix, after) = (bucket.to_string(), Some(bucket.to_string()));
+            let mut walk = Walk::of(Query::Page { prefix, after, with_live: true });
+            while let Some(timeline) = walk.next(&self.calls).await? {
+                if self.renew_mandate().await? {
+                    lifecycles = self.lifecycles().await?;
                 }
+                let Some(lifecycle) = lifecycles.get(&bucket) else { break };
+                let key = &timeline.name.as_str()[bucket.as_str().len()..];
+                self.apply_lifecycle(lifecycle, key, &mut walk, &timeline).await?;
             }
         }
         if !lifecycles
@@ -381,13 +371,15 @@ impl Sweep {
         &mut self,
         lifecycle: &Lifecycle,
         key: &str,
+        walk: &mut Walk,
         timeline: &Timeline,
     ) -> Result<(), Stop> {
         self.report.examined += self.mandate.rules.cost_of(timeline);
-        let Ok(case) = self.mandate.rules.case(&self.calls, timeline).await? else { return Ok(()) };
+        let Ok(case) = walk.case(&self.calls, &self.mandate.rules, timeline).await? else { return Ok(()) };
         let now = self.now();
         let actions = match &case.chain {
-            Some(chain) => lifecycle.actions(key, chain, &case.states, now),
+            Some(chain) => decided(lifecycle.actions(key, chain, &case.states, now), &case, chain),
+            None if case.is_older => Vec::new(),
             None => {
                 Vec::from_iter(head(&timeline.live).and_then(|head| lifecycle.unversioned_action(key, head)))
             }
@@ -425,9 +417,10 @@ impl Sweep {
         }
     }
 
-    /// Deletes abandoned announcements of snapshots, old restore points, and the states of versions that have ended.
+    /// Deletes abandoned announcements of snapshots, old restore points and evictions, and the states of versions that have
+    /// ended.
     async fn delete_leftovers(&mut self) -> Result<(), Stop> {
-        let Self { calls, mandate, report } = self;
+        let Self { calls, mandate, report, .. } = self;
         let (rules, now) = (&mandate.rules, mandate.time.agreed);
         for snapshot in rules.snapshots().filter(|snapshot| snapshot.value.seen.is_none()) {
             if report.is_due(later(snapshot.value.created_at, LEFTOVER_AFTER), now) {
@@ -440,52 +433,79 @@ impl Sweep {
                 delete_if_unchanged::<RestorePoint>(calls, &point.key, point.version).await?;
             }
         }
-        let (mut after, mut needed) = (None, None::<(Name, Option<BTreeSet<Dot>>)>);
+        for evicted in scan::<FolderEviction>(calls, "").await?.records {
+            if report.is_due(later(evicted.value.0.at, longest), now) {
+                delete_if_unchanged::<FolderEviction>(calls, &evicted.key, evicted.version).await?;
+            }
+        }
+        let mut after = None;
         loop {
             let mut page = Scan::<VersionState>::default();
-            after = scan_page(calls, &mut page, "", after).await?;
+            after = scan_page(&self.calls, &mut page, "", after).await?;
             // A version is written before its state, so the sync has brought the versions of the states known before it.
-            for state in page.records.iter().filter(|state| mandate.known.contains(&state.version)) {
-                let VersionKey { name, identity } = &state.key;
-                if needed.as_ref().is_none_or(|(last, _)| last != name) {
-                    let timeline = timeline(calls, name).await?;
-                    report.examined += COST_OF_QUERY + rules.cost_of(&timeline);
-                    if let Ok(case) = rules.case(calls, &timeline).await? {
-                        report.note_if_interrupted(&case, now);
-                    }
-                    // An implied delete marker has the dot of an end as its identity.
-                    let ends = timeline
-                        .past
-                        .iter()
-                        .flat_map(|past_version| &past_version.ends)
-                        .filter_map(|end| end.dot);
-                    let dots =
-                        (!timeline.is_truncated()).then(|| identities(&timeline).chain(ends).collect());
-                    needed = Some((name.clone(), dots));
-                }
-                if needed
-                    .as_ref()
-                    .is_some_and(|(_, dots)| dots.as_ref().is_some_and(|dots| !dots.contains(identity)))
-                    && report.is_due(later(state.written_at, LEFTOVER_AFTER), now)
-                {
-                    delete_if_unchanged::<VersionState>(calls, &state.key, state.version).await?;
-                }
+            page.records.retain(|state| self.mandate.known.contains(&state.version));
+            for states in page.records.chunk_by(|one, other| one.key.name == other.key.name) {
+                self.delete_unneeded(states).await?;
             }
             if after.is_none() {
                 return Ok(());
             }
         }
     }
+
+    /// Deletes those of a name's `states` whose versions have ended.
+    async fn delete_unneeded(&mut self, states: &[Stored<VersionState>]) -> Result<(), Stop> {
+        let Self { calls, mandate, report, .. } = self;
+        let mut unneeded: BTreeMap<Dot, _> = states.iter().map(|state| (state.key.identity, state)).collect();
+        let (mut walk, now) = (Walk::name(&states[0].key.name), mandate.time.agreed);
+        while !unneeded.is_empty()
+            && let Some(timeline) = walk.next(calls).await?
+        {
+            report.examined += COST_OF_QUERY + mandate.rules.cost_of(&timeline);
+            if !walk.is_older()
+                && let Ok(case) = walk.case(calls, &mandate.rules, &timeline).await?
+            {
+                report.note_if_interrupted(&case, now);
+            }
+            // An implied delete marker has the dot of an end as its identity.
+            let ends = timeline.past.iter().flat_map(|past| &past.ends).filter_map(|end| end.dot);
+            for identity in identities(&timeline).chain(ends) {
+                unneeded.remove(&identity);
+            }
+        }
+        for state in unneeded.into_values() {
+            if report.is_due(later(state.written_at, LEFTOVER_AFTER), now) {
+                delete_if_unchanged::<VersionState>(calls, &state.key, state.version).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Those of the lifecycle `actions` that do not depend on the name's other timelines.
+fn decided(
+    mut actions: Vec<(UnixMillis, Action)>,
+    case: &Case<'_>,
+    chain: &Chain,
+) -> Vec<(UnixMillis, Action)> {
+    if !case.is_older && !case.timeline.is_truncated() {
+        return actions;
+    }
+    // Without the latest marker, or the version that implies it, a version of another timeline would become current.
+    let noncurrent = chain.entries().iter().skip(1 + usize::from(chain.implied_marker().is_some()));
+    let live = case.timeline.live.iter().filter(|_| !case.is_older).map(|version| version.dot);
+    let own: BTreeSet<Dot> = case.timeline.past.iter().map(|past| past.dot()).chain(live).collect();
+    let removable: BTreeSet<Dot> =
+        noncurrent.filter(|entry| own.contains(&entry.dot)).map(|entry| entry.identity).collect();
+    actions.retain(|(_, action)| match action {
+        Action::Delete(head) => !case.is_older && own.contains(head),
+        Action::Remove(identity, _) => removable.contains(identity),
+    });
+    actions
 }
 
 /// The S3 versions of a name that stay whichever of its ordinary history ends.
 fn remaining_identities(case: &Case<'_>) -> BTreeSet<Dot> {
     let Some(chain) = &case.chain else { return case.timeline.live.iter().map(identity_of).collect() };
     chain.entries().iter().map(|entry| entry.identity).collect()
-}
-
-/// The bytes that ending a past version can free. A moved file has its chunks under the new name too.
-fn bytes_of(past_version: &PastVersion) -> u64 {
-    let is_moved = past_version.end().is_some_and(|end| matches!(end.why, Why::Moved { .. }));
-    past_version.version.content.as_ref().filter(|_| !is_moved).map_or(0, |content| content.size)
 }

@@ -2,6 +2,8 @@
 
 mod credentials;
 mod household;
+mod long_history;
+mod space;
 pub(crate) mod world;
 
 use kepler_catalog::command::Precondition;
@@ -13,9 +15,7 @@ use kepler_types::version::Dot;
 
 use self::world::{Error, MAX_PAST_VERSIONS, MAX_SNAPSHOTS, SIZE, World, name};
 use super::bucket::{self, LockSettings};
-use super::folders::{
-    count_pinned, forget_bucket, keep_bucket_if_used, prepare_bucket_deletion, prepare_move,
-};
+use super::folders::{forget_bucket, keep_bucket_if_used, prepare_bucket_deletion, prepare_move};
 use super::lifecycle::{self, Expiration, Filter, Lifecycle, Noncurrent, Rule, TAGS_ATTRIBUTE};
 use super::object_lock::{self, Edit, VersionKey};
 use super::object_version::{Mode, Protection, Retention, Versioning};
@@ -492,23 +492,6 @@ fn a_folder_move_copies_policies_but_shortens_no_history() {
 }
 
 #[test]
-fn only_pinned_history_counts_against_a_quota() {
-    let mut world = World::new(7);
-    world.version("versioned/", false);
-    for file in ["plain/f", "versioned/f", "snapped/f", "snapped/renamed"] {
-        world.put(file);
-    }
-    world.snapshot("snapped/one").unwrap();
-    for file in ["plain/f", "versioned/f", "snapped/f"].repeat(3) {
-        world.put(file);
-    }
-    world.rename("snapped/renamed", "snapped/new");
-    let folders = ["plain/", "snapped/", "versioned/"].map(name).to_vec();
-    let pinned = world.run(count_pinned(folders, world.now)).unwrap();
-    assert_eq!(pinned.bytes, [(name("snapped/"), SIZE), (name("versioned/"), 3 * SIZE)].into());
-}
-
-#[test]
 fn a_version_whose_end_only_this_node_knows_stays_for_a_snapshot_that_misses_it() {
     let mut world = World::new(0);
     let dot = world.put("a/f");
@@ -557,7 +540,7 @@ fn many_newer_versions_do_not_hide_a_lock_from_the_purge_of_a_moved_file() {
     for _ in 0..=MAX_PAST_VERSIONS {
         world.put("b/f");
     }
-    assert_eq!(world.purge("c/f"), Ok(1));
+    assert!(matches!(world.purge("c/f"), Err(Failure::History(Refused::Locked { .. }))));
     assert!(world.has(held));
 }
 

@@ -36,10 +36,6 @@ const LATEST: usize = 10;
 /// A version that was current for this long is no quick save.
 pub const LASTING: Duration = Duration::from_secs(10 * MINUTE.as_secs());
 
-/// The most versions of a name that are kept because they lasted: the newest. The older ones would never expire if these
-/// filled a [timeline](super::timeline::MAX_PAST_VERSIONS).
-const MAX_LASTING: usize = 10_000;
-
 /// So many creations, removals and changes of key of a name are kept for each day (UTC).
 pub const PER_DAY: usize = 16;
 
@@ -200,7 +196,7 @@ impl<'a> Series<'a> {
     fn lasting(&self) -> impl Iterator<Item = usize> {
         let lasting =
             self.newest_first().filter(|(index, ended)| *ended >= later(self.spans[*index].began, LASTING));
-        lasting.take(MAX_LASTING).map(|(index, _)| index)
+        lasting.map(|(index, _)| index)
     }
 
     /// The versions that are kept however short they were.

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use kepler_catalog::history::PastVersion;
+use kepler_catalog::history::{PastVersion, Position};
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Version};
 
-/// The most past versions in a timeline. A name with more is judged by its newest ones, until enough of those have ended.
-pub const MAX_PAST_VERSIONS: usize = 20_000;
+/// The most past versions in a timeline. A name with more is read as several timelines, each with its live versions.
+pub const MAX_PAST_VERSIONS: usize = 1_000;
 
 /// The live and the past versions of a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,6 +53,8 @@ impl Timeline {
 pub enum Query {
     /// That of one name.
     Name(Name),
+    /// That of one name, with the past versions before a position.
+    Older(Name, Position),
     /// A page of names, in order.
     Page {
         /// What the names begin with.

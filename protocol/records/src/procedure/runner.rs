@@ -51,6 +51,11 @@ impl<T> Procedure<T> {
         Call::Backoff(Duration::ZERO)
     }
 
+    /// How much of its work it has done, and how much it knows of; 0 and 0 unless it reports that.
+    pub fn progress(&self) -> (u64, u64) {
+        self.calls.exchange().progress
+    }
+
     /// Takes the result of the last call.
     ///
     /// # Errors
@@ -125,6 +130,7 @@ struct Exchange {
     call: Option<Call>,
     reply: Option<Result<Reply, Stop>>,
     left: Option<String>,
+    progress: (u64, u64),
 }
 
 impl Calls {
@@ -157,6 +163,11 @@ impl Calls {
     /// nothing has changed.
     pub(crate) fn leave(&self, left: Option<String>) {
         self.exchange().left = left;
+    }
+
+    /// Sets the procedure's [progress](Procedure::progress).
+    pub(crate) fn report(&self, done: u64, total: u64) {
+        self.exchange().progress = (done, total);
     }
 
     /// What [`leave`](Self::leave) said last.

@@ -110,8 +110,13 @@ impl World {
     }
 
     pub fn put_with(&mut self, file: &str, attributes: Attributes) -> Dot {
+        let root = ChunkId::of(Codec::Raw, &self.sequence.to_be_bytes());
+        self.put_content(file, Content { root, ..content(SIZE, attributes) })
+    }
+
+    pub fn put_content(&mut self, file: &str, content: Content) -> Dot {
         self.wait(Duration::from_millis(1));
-        self.write(name(file), Some(content(SIZE, attributes)), None, self.now)
+        self.write(name(file), Some(content), None, self.now)
     }
 
     pub fn delete(&mut self, file: &str) {
@@ -347,12 +352,14 @@ impl World {
     }
 
     fn timelines(&self, query: Query) -> Reply {
+        let before = if let Query::Older(_, position) = &query { Some(*position) } else { None };
         let timeline = |name: Name| {
             let past_versions =
                 self.past.values().filter(|(past_version, _)| past_version.version.name == name);
             let mut past: Vec<PastVersion> =
                 past_versions.clone().map(|(past_version, _)| past_version.clone()).collect();
             past.sort_by_key(|past_version| std::cmp::Reverse(past_version.position()));
+            past.retain(|past_version| before.is_none_or(|before| past_version.position() < before));
             past.truncate(self.limits.0);
             let learned_at = past_versions.map(|(past_version, at)| (past_version.dot(), *at)).collect();
             Timeline {
@@ -364,7 +371,7 @@ impl World {
             }
         };
         let (prefix, after, with_live) = match query {
-            Query::Name(name) => return Reply::Timelines(vec![timeline(name)], None),
+            Query::Name(name) | Query::Older(name, _) => return Reply::Timelines(vec![timeline(name)], None),
             Query::Page { prefix, after, with_live } => (prefix, after, with_live),
         };
         let live = self.live.keys().filter(|name| with_live && !name.is_system());

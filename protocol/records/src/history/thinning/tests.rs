@@ -1,6 +1,5 @@
 use proptest::prelude::*;
 
-use super::super::timeline::MAX_PAST_VERSIONS;
 use super::super::{earlier, millis};
 use super::*;
 
@@ -88,14 +87,6 @@ fn a_crowded_day_keeps_its_first_files_while_it_is_in_reach_and_the_last_removed
     let expected = [&spans[..PER_DAY], &[spans[50], spans[99]]].concat();
     assert_eq!(sweep(&spans, WEEK, at(7 * 86_400 + 1_000)), expected);
     assert_eq!(sweep(&spans, WEEK, at(7 * 86_400 + 3_000)), []);
-}
-
-#[test]
-fn lasting_versions_never_fill_a_timeline() {
-    let spans = saves((0..MAX_PAST_VERSIONS as u64 + 10).map(|number| at(900 * number)));
-    let kept = sweep(&spans, DAY * 365, spans[spans.len() - 1].began);
-    assert!((MAX_LASTING..MAX_LASTING + 365).contains(&kept.len()), "{}", kept.len());
-    assert!(kept.ends_with(&spans[spans.len() - MAX_LASTING..]));
 }
 
 #[test]

@@ -1,11 +1,11 @@
 use super::*;
 use crate::history::HOUR;
 use crate::history::tests::world::{World, name};
-use crate::history::timeline::{MAX_PAST_VERSIONS, Timeline};
+use crate::history::timeline::Timeline;
 
 fn world() -> World {
     let mut world = World::new(7);
-    world.limits.0 = MAX_PAST_VERSIONS;
+    world.limits.0 = usize::MAX;
     world
 }
 

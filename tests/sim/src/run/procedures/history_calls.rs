@@ -21,7 +21,7 @@ impl<P: Process> Run<P> {
     /// All timelines for a query in one page.
     pub(super) fn timelines(&self, host: Host, query: &Query) -> Vec<Timeline> {
         let is_meant = |name: &Name| match query {
-            Query::Name(wanted) => name == wanted,
+            Query::Name(wanted) | Query::Older(wanted, _) => name == wanted,
             Query::Page { prefix, after, .. } => {
                 !name.is_system()
                     && name.as_str().starts_with(prefix)
@@ -34,6 +34,9 @@ impl<P: Process> Run<P> {
             found.entry(name.clone()).or_insert(Timeline::empty(name)).live.push(version);
         }
         let mut past = durable.past();
+        if let Query::Older(_, before) = query {
+            past.retain(|record| record.position() < *before);
+        }
         past.sort_by_key(|record| std::cmp::Reverse(record.position()));
         for record in past.into_iter().filter(|record| is_meant(&record.version.name)) {
             let name = record.version.name.clone();
