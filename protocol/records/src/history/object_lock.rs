@@ -155,8 +155,9 @@ pub fn edit(key: VersionKey, initial: Protection, edit: Edit) -> Procedure<()> {
         if let (Some(settings), Edit::Retention { to: Some(retention), .. }) = (settings, &edit) {
             settings.check(*retention, now)?;
         }
-        // A mark is deleted after its version, so a new record may have come too late.
-        if apply(&calls, &key, initial, &edit, now).await? && is_lock {
+        apply(&calls, &key, initial, &edit, now).await?;
+        // A mark is deleted after its version, so the record may have come too late, also if an earlier request created it.
+        if is_lock {
             calls.leave(Some(
                 "the lock was stored, but its version may have been deleted: repeat the request".to_owned(),
             ));
@@ -169,22 +170,18 @@ pub fn edit(key: VersionKey, initial: Protection, edit: Edit) -> Procedure<()> {
     })
 }
 
-/// Commits an edit, and returns whether that created the record.
+/// Commits an edit.
 pub(super) async fn apply(
     calls: &Calls,
     key: &VersionKey,
     initial: Protection,
     edit: &Edit,
     now: UnixMillis,
-) -> Result<bool, Stop> {
+) -> Result<(), Stop> {
     let unchanged = || VersionState { protection: initial, ..VersionState::default() };
-    let mut was_absent = false;
-    let change = |state: Option<VersionState>| {
-        was_absent |= state.is_none();
-        Ok(Some(state.unwrap_or_else(unchanged).apply(&key.name, edit, now)?))
-    };
-    update(calls, key, change).await?;
-    Ok(was_absent)
+    let change =
+        |state: Option<VersionState>| Ok(Some(state.unwrap_or_else(unchanged).apply(&key.name, edit, now)?));
+    update(calls, key, change).await
 }
 
 /// Refuses unless the bucket of a name has object lock.

@@ -312,7 +312,7 @@ impl Sweep {
     async fn remove(&mut self, key: &VersionKey, initial: Protection) -> Result<bool, Stop> {
         match object_lock::apply(&self.calls, key, initial, &Edit::Remove { bypass: false }, self.now()).await
         {
-            Ok(_) => Ok(true),
+            Ok(()) => Ok(true),
             Err(
                 Stop::Failure(Failure::History(_) | Failure::Undecodable(_)) | Stop::Call(ErrorKind::Other),
             ) => Ok(self.postpone()),

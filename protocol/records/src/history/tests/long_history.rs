@@ -113,3 +113,16 @@ fn a_purge_takes_several_rounds_and_reports_its_progress() {
     assert!(reports.iter().any(|(_, total)| (1..all).contains(total)), "one round has planned all");
     assert_eq!((purging.progress(), kept(&world, &dots)), ((all, all), 0));
 }
+
+#[test]
+fn a_purged_version_cannot_be_locked_at_the_second_attempt_either() {
+    let mut world = World::new(0);
+    world.version("b/", true);
+    let dot = world.put("b/f");
+    world.purge("b/f").unwrap();
+    world.sweep_after(HOUR);
+    assert_eq!(world.records("history/versions/"), 0);
+    for _ in 0..2 {
+        assert_eq!(refusal(world.edit("b/f", dot, Edit::LegalHold(true))), Refused::Removed(name("b/f")));
+    }
+}
