@@ -184,7 +184,7 @@ fn history_held_after_its_removal_is_found() {
 
 #[test]
 fn history_unlocked_by_a_late_mark_is_found() {
-    found_from(486, Records::ObjectLock, Bug::CommitsOnce, &["R3"]);
+    found_from(103, Records::ObjectLock, Bug::CommitsOnce, &["R3"]);
 }
 
 #[test]
