@@ -18,12 +18,11 @@ use kepler_types::version::{Dot, Version};
 use minicbor::{Decode, Encode};
 
 use super::bucket::{Bucket, LockSettings, bucket_of};
-use super::calls::{sync, time};
+use super::calls::{sync, time, timelines};
 use super::object_version;
 use super::object_version::{Mode, Protection, Retention};
 use super::refusal::Refused;
-use super::timeline::Timeline;
-use super::walk::has_identity;
+use super::timeline::{Query, Timeline};
 use crate::procedure::{Calls, Procedure, Stop};
 use crate::records::{get, scan, update};
 
@@ -168,6 +167,20 @@ pub fn edit(key: VersionKey, initial: Protection, edit: Edit) -> Procedure<()> {
         }
         Ok(())
     })
+}
+
+/// Whether a name has a write of the S3 version with this identity.
+async fn has_identity(calls: &Calls, name: &Name, identity: Dot) -> Result<bool, Stop> {
+    let mut query = Some(Query::Name(name.clone()));
+    while let Some(next) = query
+        && let Some(timeline) = timelines(calls, next).await?.0.pop()
+    {
+        if identities(&timeline).any(|other| other == identity) {
+            return Ok(true);
+        }
+        query = timeline.older();
+    }
+    Ok(false)
 }
 
 /// Commits an edit.

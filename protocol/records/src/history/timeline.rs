@@ -46,6 +46,12 @@ impl Timeline {
     pub const fn is_truncated(&self) -> bool {
         self.past.len() >= self.limit
     }
+
+    /// The query for the name's next older timeline, if it may have one.
+    pub fn older(&self) -> Option<Query> {
+        let last = self.past.last().filter(|_| self.is_truncated())?;
+        Some(Query::Older(self.name.clone(), last.position()))
+    }
 }
 
 /// Which timelines are read.

@@ -8,10 +8,8 @@ use std::collections::VecDeque;
 use kepler_catalog::history::Position;
 use kepler_types::name::Name;
 use kepler_types::record::Undecodable;
-use kepler_types::version::Dot;
 
 use super::calls::timelines;
-use super::object_lock::identities;
 use super::object_version::{Entry, VersionId, Versioning, Write};
 use super::rules::{Case, Rules};
 use super::timeline::{Query, Timeline};
@@ -60,10 +58,7 @@ impl Walk {
             self.newer.clear();
             found = self.next_name(calls).await?;
         }
-        self.older = found
-            .as_ref()
-            .filter(|timeline| timeline.is_truncated())
-            .and_then(|timeline| Some(Query::Older(timeline.name.clone(), timeline.past.last()?.position())));
+        self.older = found.as_ref().and_then(Timeline::older);
         Ok(found)
     }
 
@@ -115,15 +110,4 @@ impl Walk {
             }
         }
     }
-}
-
-/// Whether a name has a write of the S3 version with this identity.
-pub(super) async fn has_identity(calls: &Calls, name: &Name, identity: Dot) -> Result<bool, Stop> {
-    let mut walk = Walk::name(name);
-    while let Some(timeline) = walk.next(calls).await? {
-        if identities(&timeline).any(|other| other == identity) {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }
