@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use kepler_base::config::Config;
 use kepler_base::telemetry;
-use kepler_node::node::Node;
+use kepler_node::node::{Node, accepted_keys};
 use kepler_service::Limits;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -19,10 +19,11 @@ fn main() -> ExitCode {
     if std::env::args_os().nth(1).is_some_and(|command| command == "export") {
         return kepler_export::main(std::env::args_os().skip(1));
     }
-    let config = match Config::parse() {
+    let mut config = match Config::parse() {
         Ok(config) => config,
         Err(faults) => faults.exit(),
     };
+    config.warnings.extend(accepted_keys::warning(&config).map(str::to_owned));
     if config.print_config {
         print!("{}", config.describe());
         config.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
@@ -47,7 +48,7 @@ fn advice(error: &anyhow::Error) -> &'static str {
 }
 
 fn run(config: Config) -> anyhow::Result<()> {
-    telemetry::init_logging(config.logs.format, &config.logs.filter)?;
+    telemetry::init_logging(config.logs.format, &config.logs.filter, config.logs.journal.as_deref())?;
     config.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(async {

@@ -4,6 +4,7 @@
 //! store, swarm, gossip, replica, services, gateway. Stop: gateway, goodbye over gossip, tasks,
 //! swarm, store; each with a deadline.
 
+pub mod accepted_keys;
 mod addresses;
 mod connect;
 mod database_copies;
@@ -11,6 +12,7 @@ mod disks;
 mod founding;
 mod inbound;
 mod link_metrics;
+mod listening;
 mod measure;
 mod membership;
 mod secrets;
@@ -35,7 +37,7 @@ use kepler_replication::{Handles, catalog, replicator};
 use kepler_service as service;
 use kepler_service::Services;
 use kepler_store as store;
-use kepler_store::{Opened, Store, replace_file};
+use kepler_store::{Opened, Store};
 use kepler_types::identity::DatabaseId;
 use tokio::net::TcpListener;
 use tokio::signal::unix::Signal;
@@ -46,11 +48,9 @@ use tracing::{info, warn};
 
 use self::connect::{Connected, connect};
 use self::founding::ForeignClusters;
+use self::listening::Listening;
 use self::seeds::Seeds;
 use crate::gateway;
-
-/// The file that says which ports are in use: there from the first start on.
-const ADDRESSES: &str = "addresses.json";
 
 /// How long each part may take to stop.
 const STOP_WITHIN: Duration = Duration::from_secs(5);
@@ -88,7 +88,8 @@ impl Node {
         let id = config.node.id;
         kepler_base::machine::raise_open_files_limit();
         let seeds = Seeds::resolve(&config.network.seeds).await;
-        let advertised = connect::advertised(&config.network, &seeds.addresses()).await?;
+        let before = Listening::load(&config.node.data_dir).await;
+        let advertised = connect::advertised(&config.network, &seeds.addresses(), before.as_ref()).await?;
         let listen = |what: &str, port: u16| {
             let bound = kepler_base::listen::tcp((config.network.http_bind, port).into())
                 .and_then(TcpListener::from_std);
@@ -101,7 +102,7 @@ impl Node {
             None => None,
         };
         let s3_port = s3_listener.as_ref().and_then(|listener| Some(listener.local_addr().ok()?.port()));
-        let disk = Disk::open(&config).await?;
+        let disk = Disk::open(&config, before.is_some()).await?;
         let founding = founding::decide(&config, &disk).await?;
         let founds = founding != Founding::Join;
         let replica = replica_config(&config, &disk, founding)?;
@@ -165,6 +166,7 @@ impl Node {
         tasks.spawn_vital("measure", measure::gauges(handles.clone(), catalog.clone()));
 
         disks::keep(&handles, &replicator);
+        accepted_keys::keep(&config, &handles);
         database_copies::keep(&handles, config.timing.database_copy_interval);
 
         let sender = Sender::new(&handles, chunks.clone(), catalog.clone(), queue_grew);
@@ -176,7 +178,9 @@ impl Node {
         tasks.spawn_vital("replicator", driver.run());
 
         let gossip_port = handles.gossip.local_addr().port();
-        write_addresses(&config, Ports { http_port, s3_port, gossip_port, transfer_port }).await?;
+        let listening =
+            Listening { http_port, s3_port, gossip_port, transfer_port, address: Some(advertised) };
+        listening.save(&config.node.data_dir).await?;
         info!(node = %id, founds, http_port, gossip_port, transfer_port, "started");
         if !config.network.http_bind.is_loopback() && config.security.certificate.is_none() {
             warn!(
@@ -286,8 +290,7 @@ impl Disk {
     ///
     /// # Errors
     /// It is in use or another node's, or the disk fails.
-    async fn open(config: &Config) -> Result<Self> {
-        let served_before = tokio::fs::try_exists(config.node.data_dir.join(ADDRESSES)).await.unwrap_or(true);
+    async fn open(config: &Config, served_before: bool) -> Result<Self> {
         let settings = store::Config {
             data_dir: config.node.data_dir.clone(),
             chunk_dirs: config.node.chunk_dirs.clone(),
@@ -301,6 +304,8 @@ impl Disk {
             .context("DATA_DIR: open the data directory")?;
         let of_disks = store.disks().default_capacity().await.context("measure the disk")?;
         let capacity = config.node.capacity.unwrap_or(of_disks);
+        // Whoever starts the program asks it to join again.
+        store.cluster().set_left(false).await.context("DATA_DIR: remove the file `left`")?;
         let remembered = store.cluster().load_peers().await.context("read the peer table")?;
         let is_new = remembered.is_empty() && !served_before;
         Ok(Self { store, opened, remembered, capacity, is_new })
@@ -338,23 +343,4 @@ fn replicator_config(config: &Config) -> kepler_chunks::replicator::Config {
         scrub_interval: timing.scrub_interval,
         ..kepler_chunks::replicator::Config::new(config.node.id)
     }
-}
-
-/// The ports in use, where 0 was asked.
-#[derive(Clone, Copy, Debug, serde::Serialize)]
-struct Ports {
-    http_port: u16,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    s3_port: Option<u16>,
-    gossip_port: u16,
-    transfer_port: u16,
-}
-
-async fn write_addresses(config: &Config, ports: Ports) -> Result<()> {
-    let path = config.node.data_dir.join(ADDRESSES);
-    let text = serde_json::to_vec(&ports)?;
-    let shown = path.display().to_string();
-    // That it was there once keeps a node from founding a cluster anew: it has to survive a crash.
-    let written = tokio::task::spawn_blocking(move || replace_file(&path, 0o600, &text)).await?;
-    written.with_context(|| format!("write {shown}"))
 }

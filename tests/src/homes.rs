@@ -51,6 +51,8 @@ pub enum Router {
     Nat,
     /// A NAT that picks a random port for each connection, which defeats hole punching.
     SymmetricNat,
+    /// The router of the first home, in which this is a further machine. It does not loop its public address back.
+    OfFirstHome,
 }
 
 impl Router {
@@ -63,7 +65,7 @@ impl Router {
         let random = if self == Self::SymmetricNat { "fully-random" } else { "" };
         let [_, gossip, transfer] = PORTS;
         let forwarded = match self {
-            Self::None => return String::new(),
+            Self::None | Self::OfFirstHome => return String::new(),
             Self::Firewall => return format!("table inet router {{\n{closed}\n}}\n"),
             Self::PortForwarding => format!(
                 "iifname wan udp dport {gossip} dnat ip to {PRIVATE_ADDRESS}; \
@@ -214,11 +216,11 @@ impl Homes {
         self.spawn(&internet, "wirefilter", &["-v", &plugs, "-d", &delay]).map(drop)
     }
 
-    /// Lets the router of a home behind a NAT forward ports on request, except one that is `taken`.
-    pub fn offer_upnp(&mut self, home: usize, taken: Option<u16>) -> Result<()> {
-        let (gateway, taken) = (GATEWAY.to_string(), taken.map(|port| port.to_string()));
+    /// Lets the router of a home behind a NAT forward ports on request, with the `quirks` that `upnp_router.py` lists.
+    pub fn offer_upnp(&mut self, home: usize, quirks: &[&str]) -> Result<()> {
+        let gateway = GATEWAY.to_string();
         let mut arguments = vec!["-c", include_str!("homes/upnp_router.py"), &gateway];
-        arguments.extend(taken.as_deref());
+        arguments.extend(quirks);
         let output = self.spawn(&self.edge(home), "python3", &arguments)?.stdout.take();
         let said = BufReader::new(output.context("a pipe was asked for")?).lines().next().transpose()?;
         ensure!(said.as_deref() == Some("ready"), "the router's UPnP service did not start");
@@ -241,26 +243,49 @@ impl Homes {
         self.homes.push(Home { router, public });
         let (machine, edge) = (self.machine(home), self.edge(home));
         run("ip", &["netns", "add", &machine], "")?;
+        self.link_control(home)?;
+        if router == Router::OfFirstHome {
+            return self.plug_in(
+                home,
+                &self.edge(0),
+                Ipv4Addr::from_bits(PRIVATE_ADDRESS.to_bits() + home as u32),
+            );
+        }
         if router.translates() {
             run("ip", &["netns", "add", &edge], "")?;
             let lines = format!(
-                "link set lo up\nlink add lan type veth peer name eth0 netns {machine}\n\
+                "link set lo up\nlink add lan type bridge stp_state 0 mcast_snooping 0\n\
                  addr add {GATEWAY}/24 dev lan\nlink set lan up\n"
             );
             ip(&edge, &lines)?;
             run("ip", &["netns", "exec", &edge, "tee", "/proc/sys/net/ipv4/ip_forward"], "1")?;
-            let lines = format!(
-                "addr add {PRIVATE_ADDRESS}/24 dev eth0\nlink set eth0 up\nroute add default via {GATEWAY}\n"
-            );
-            ip(&machine, &lines)?;
+            self.plug_in(home, &edge, PRIVATE_ADDRESS)?;
         }
         let lines = format!(
             "link add port{home} type veth peer name wan netns {edge}\nlink set port{home} master bridge up\n"
         );
         ip(&self.internet(), &lines)?;
         ip(&edge, &format!("addr add {public}/24 dev wan\nlink set wan up\nroute add default dev wan\n"))?;
-        run("ip", &["netns", "exec", &edge, "nft", "-f", "-"], &router.rules())?;
+        run("ip", &["netns", "exec", &edge, "nft", "-f", "-"], &router.rules()).map(drop)
+    }
 
+    /// Connects a machine to the network behind a router.
+    fn plug_in(&self, home: usize, router: &str, address: Ipv4Addr) -> Result<()> {
+        let machine = self.machine(home);
+        ip(
+            router,
+            &format!(
+                "link add lan{home} type veth peer name eth0 netns {machine}\nlink set lan{home} master lan up\n"
+            ),
+        )?;
+        ip(
+            &machine,
+            &format!("addr add {address}/24 dev eth0\nlink set eth0 up\nroute add default via {GATEWAY}\n"),
+        )
+    }
+
+    fn link_control(&self, home: usize) -> Result<()> {
+        let machine = self.machine(home);
         let (link, ours) = (self.control_link(home), self.claim.address(4 * home as u8 + 1));
         let lines = format!(
             "link add {link} type veth peer name control netns {machine}\n\
@@ -271,8 +296,23 @@ impl Homes {
         ip(&machine, &format!("link set lo up\naddr add {theirs}/30 dev control\nlink set control up\n"))
     }
 
+    /// Makes all names fail to resolve, until [`Homes::publish_names`].
+    pub fn withdraw_names(&self) -> Result<()> {
+        Ok(std::fs::write(self.file("hosts"), "127.0.0.1 localhost\n")?)
+    }
+
+    /// Makes the router of a home behind a NAT drop what comes in for these ports, such as `tcp dport 5000`, and no others.
+    pub fn stop_forwarding(&self, home: usize, ports: &[&str]) -> Result<()> {
+        let rules: String = ports.iter().map(|port| format!("iifname wan {port} drop; ")).collect();
+        let table = format!(
+            "table inet stale\nflush table inet stale\n\
+             table inet stale {{\nchain forward {{ type filter hook forward priority 0; {rules}}}\n}}\n"
+        );
+        run("ip", &["netns", "exec", &self.edge(home), "nft", "-f", "-"], &table).map(drop)
+    }
+
     /// Rewrites the hosts file in place: it is mounted on every machine.
-    fn publish_names(&self) -> Result<()> {
+    pub fn publish_names(&self) -> Result<()> {
         let entry = |(number, home): (usize, &Home)| format!("{} {}\n", home.public, Self::host_name(number));
         let names: String = self.homes.iter().enumerate().map(entry).collect();
         Ok(std::fs::write(self.file("hosts"), format!("127.0.0.1 localhost\n{names}"))?)
@@ -280,8 +320,8 @@ impl Homes {
 
     /// The command line that runs the program after it on a home's machine.
     fn launcher(&self, home: usize) -> Vec<String> {
-        // `ip netns exec` gives the program its own mount namespace.
-        let script = r#"mount --bind "$0" /etc/hosts && exec "$@""#;
+        // `ip netns exec` gives the program its own mount namespace. Without a name server, other names fail at once.
+        let script = r#"mount --bind /dev/null /etc/resolv.conf 2>/dev/null; mount --bind "$0" /etc/hosts && exec "$@""#;
         let (machine, hosts) = (self.machine(home), self.file("hosts").display().to_string());
         ["ip", "netns", "exec", &machine, "sh", "-c", script, &hosts].map(str::to_owned).into()
     }

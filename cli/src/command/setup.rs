@@ -70,7 +70,7 @@ pub async fn join(output: &Output, Join { invitation, setup: flags }: Join, give
     let claim = claim(&draft.service.claim_file())?;
     let Invitation { secret, expires, .. } = invitation;
     let request =
-        Request { cluster: invitation.cluster, secret, expires, claim, name: draft.name()?, is_chosen };
+        Request { cluster: invitation.cluster, secret, expires, claim, name: draft.name()?, is_chosen, may_replace: None };
     output.note(&format!("asking {} to admit this machine", invitation.contacts[0].address()));
     let (welcome, own) = redeem(&invitation, &request)?;
 

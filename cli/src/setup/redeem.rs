@@ -55,23 +55,36 @@ impl From<io::Error> for Miss {
     }
 }
 
-/// Asks the invitation's contacts in turn. Returns the welcome, and the address from which this machine reached the contact.
+/// Asks the invitation's contacts in turn, first at their public addresses and then at their local ones. Returns the welcome, and
+/// the address from which this machine reached the contact.
 ///
 /// # Errors
 /// The invitation is refused, or no contact gave an answer.
 pub fn redeem(invitation: &Invitation, request: &Request) -> Result<(Welcome, IpAddr)> {
+    let at_home =
+        |contact: &Contact| Some((Contact { host: contact.local?.to_string(), ..contact.clone() }, true));
+    let public = invitation.contacts.iter().map(|contact| (contact.clone(), false));
+    let ways: Vec<(Contact, bool)> = public.chain(invitation.contacts.iter().filter_map(at_home)).collect();
     let mut round = 1;
     loop {
         let (mut misses, mut any_is_up) = (String::new(), false);
-        for contact in &invitation.contacts {
+        for (contact, is_local) in &ways {
             let miss = match ask(contact, request) {
-                Ok((Answer::Welcome(welcome), own)) => return Ok((welcome, own)),
+                Ok((Answer::Welcome(mut welcome), own)) => {
+                    // The first seed is the contact itself, at the address that did not work from here.
+                    let port =
+                        welcome.seeds.first().and_then(|seed| seed.rsplit(':').next()).filter(|_| *is_local);
+                    welcome.seeds.extend(port.map(|port| format!("{}:{port}", contact.host)));
+                    return Ok((welcome, own));
+                }
                 Ok((Answer::Refused(refusal), _)) => return Err(refusal.into()),
                 Ok((Answer::Unavailable(why), _)) => Miss::Unavailable(why),
                 Err(miss) => miss,
             };
-            any_is_up |= matches!(miss, Miss::Unavailable(_) | Miss::Broken(_));
-            misses += &format!("\n  {}: {miss}", contact.address());
+            // In another home, any device may have the local address.
+            any_is_up |= matches!(miss, Miss::Unavailable(_)) || matches!(miss, Miss::Broken(_)) && !is_local;
+            let place = if *is_local { " (in its own home)" } else { "" };
+            misses += &format!("\n  {}{place}: {miss}", contact.address());
         }
         if !any_is_up || round == ROUNDS {
             let advice = if any_is_up {

@@ -107,10 +107,10 @@ pub struct NetworkConfig {
 /// When a node asks other members to relay connections to it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum UseRelay {
-    /// Once it has found that it is behind a NAT.
+    /// Once it has found that it is behind a NAT, or cannot dial a member that is up.
     #[default]
     Auto,
-    /// Always: for a firewall that translates no addresses.
+    /// Always.
     Always,
     /// Never.
     Never,
@@ -188,6 +188,8 @@ pub struct LogConfig {
     pub format: LogFormat,
     /// `LOG_LEVEL`: a level or a filter of directives.
     pub filter: String,
+    /// `JOURNAL_STREAM`, which systemd sets: the device and inode of the journal's socket.
+    pub journal: Option<String>,
 }
 
 impl Config {

@@ -1,7 +1,7 @@
 //! Questions about this machine's own addresses. None of them sends a packet.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 
 /// Addresses that no machine has (RFC 5737, RFC 3849): the route to them is the default route.
 const ANYWHERE: [&str; 2] = ["192.0.2.1:9", "[2001:db8::1]:9"];
@@ -16,6 +16,19 @@ pub fn is_local(ip: IpAddr) -> bool {
 pub fn outgoing(bind: IpAddr, peers: impl IntoIterator<Item = SocketAddr>) -> Option<IpAddr> {
     let anywhere = ANYWHERE.iter().filter_map(|address| address.parse().ok());
     peers.into_iter().chain(anywhere).filter_map(|to| source(bind, to)).find(|ip| !ip.is_loopback())
+}
+
+/// The private IPv4 address at which a node that listens on `bind` is reached in its own network.
+pub fn private(bind: IpAddr) -> Option<Ipv4Addr> {
+    match if bind.is_unspecified() { outgoing(bind, [])? } else { bind } {
+        IpAddr::V4(ip) if ip.is_private() => Some(ip),
+        _ => None,
+    }
+}
+
+/// The same, if the node announces an address that is not this machine's.
+pub fn behind(announced: IpAddr, bind: IpAddr) -> Option<Ipv4Addr> {
+    private(bind).filter(|_| !is_local(announced))
 }
 
 fn source(bind: IpAddr, to: SocketAddr) -> Option<IpAddr> {

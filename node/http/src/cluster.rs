@@ -248,7 +248,8 @@ async fn relay(
     }
     loop {
         let text = tokio::select! {
-            () = shared.stop.cancelled() => return,
+            // The last event of a node that leaves comes just before its stop.
+            biased;
             () = sender.closed() => return,
             _ = heartbeat.tick() => Bytes::from_static(b": heartbeat\n\n"),
             // The stream of a key ends when the key is revoked or expires.
@@ -263,10 +264,12 @@ async fn relay(
                 Some(Err(missed)) => lagged(missed),
                 None => return,
             },
+            () = shared.stop.cancelled() => return,
         };
         tokio::select! {
-            () = shared.stop.cancelled() => return,
+            biased;
             sent = sender.send(text) => if sent.is_err() { return },
+            () = shared.stop.cancelled() => return,
         }
     }
 }

@@ -125,6 +125,7 @@ fn member(name: &str, port: u16) -> Member {
         level: kepler_types::level::CURRENT,
         host: None,
         relays: Vec::new(),
+        local: None,
     };
     Member { id: name.parse().unwrap(), state: State::Alive, incarnation: 0, metadata }
 }

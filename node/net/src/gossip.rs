@@ -11,7 +11,7 @@ mod socket;
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -140,9 +140,9 @@ impl Handle {
         *self.announcement.lock() = Some(announcement);
     }
 
-    /// Announces another address.
-    pub async fn set_addr(&self, addr: IpAddr) -> Result<(), Stopped> {
-        self.tell(move |driver| driver.swim.set_addr(addr)).await
+    /// Announces another address, and the machine's own if that is a router's.
+    pub async fn set_addr(&self, addr: IpAddr, local: Option<Ipv4Addr>) -> Result<(), Stopped> {
+        self.tell(move |driver| driver.swim.set_addr(addr, local)).await
     }
 
     /// Announces the members that relay for this node.

@@ -44,6 +44,7 @@ mod relays;
 mod tls;
 mod transfer;
 mod transport;
+mod unreached;
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -185,6 +185,7 @@ impl Node {
             level: kepler_types::level::CURRENT,
             host: None,
             relays: Vec::new(),
+            local: None,
         };
         Member { id: self.id, state, incarnation: 0, metadata }
     }

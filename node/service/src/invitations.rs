@@ -240,7 +240,8 @@ impl Invitations {
         reserved.extend(self.names.voters());
         move |name| match view.member(name).map(|member| member.state) {
             Some(state) if state.is_reachable() => NameUse::Running,
-            state if state == Some(State::Dead) || reserved.contains(name) => NameUse::Reserved,
+            Some(State::Dead) => NameUse::Dead,
+            _ if reserved.contains(name) => NameUse::Reserved,
             _ => NameUse::Free,
         }
     }

@@ -67,21 +67,31 @@ async fn own_address(
         }
         let public = *forwarded.borrow_and_update();
         let view = views.borrow().clone();
-        let Some(current) = view.member(&handles.me).map(|me| me.metadata.addr) else { continue };
+        let Some(own) = view.member(&handles.me).map(|me| &me.metadata) else { continue };
+        let (current, peers) =
+            (own.addr, view.members().filter(|m| m.id != handles.me && m.state != State::Left));
+        let peers: Vec<SocketAddr> = peers.map(|m| gossip_addr(&m.metadata)).collect();
+        // A node that starts without a network announces the loopback address.
+        let is_placeholder = current.is_loopback() && network.bind.is_unspecified();
+        let outgoing = || interfaces::outgoing(network.bind, peers);
         let found = match &network.advertise {
-            Some(Host::Name(name)) => resolve(name, current).await,
+            Some(Host::Name(name)) => {
+                resolve(name, current).await.or_else(|| is_placeholder.then(outgoing).flatten())
+            }
             Some(Host::Ip(ip)) if *ip != network.bind => None,
             _ if public.is_some() => public,
             Some(Host::Ip(bound)) => Some(*bound),
-            None if interfaces::is_local(current) => None,
-            None => {
-                let peers = view.members().filter(|m| m.id != handles.me && m.state != State::Left);
-                interfaces::outgoing(network.bind, peers.map(|m| gossip_addr(&m.metadata)))
-            }
+            None if interfaces::is_local(current) && !is_placeholder => None,
+            None => outgoing(),
         };
-        if let Some(addr) = found.filter(|addr| *addr != current) {
+        let addr = found.unwrap_or(current);
+        // Without a default route, the last local address is still the best guess.
+        let local = interfaces::behind(addr, network.bind).or(own.local.filter(|_| addr == current));
+        if addr != current {
             info!(old = %current, new = %addr, "the address of this node has changed");
-            handles.gossip.set_addr(addr).await?;
+        }
+        if (addr, local) != (current, own.local) {
+            handles.gossip.set_addr(addr, local).await?;
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The ways of a node to the others: where it looks for them, where they reach it, and swarm and gossip on their ports.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
@@ -15,10 +15,11 @@ use kepler_net::{gossip, swarm};
 use kepler_replication::{Handles, RosterStatus, replicator};
 use kepler_types::view::{Metadata, View};
 use tokio::sync::{broadcast, mpsc, watch};
-use tracing::info;
+use tracing::{info, warn};
 
 use super::inbound::PeerStore;
-use super::{Disk, random_u64, secrets};
+use super::listening::Listening;
+use super::{Disk, random_u64, secrets, seeds};
 
 /// Events kept for a follower that is slow.
 const EVENTS: usize = 1024;
@@ -96,6 +97,7 @@ pub(super) fn connect(
             _ => None,
         },
         relays: Vec::new(),
+        local: interfaces::behind(advertised, network.bind),
     };
     let swim = swim::Config {
         id,
@@ -135,11 +137,30 @@ pub(super) fn connect(
 /// Where others reach this node. Bound to all addresses without a word on which, that is the one from which packets
 /// to the seeds leave, or to anywhere.
 ///
+/// A node that has run `before` also starts without DNS or a network. It corrects its address once they are back.
+///
 /// # Errors
-/// The name is unknown, or there is no way to others.
-pub(super) async fn advertised(network: &NetworkConfig, seeds: &[SocketAddr]) -> Result<IpAddr> {
+/// For a new node: the name is unknown, or there is no way to others.
+pub(super) async fn advertised(
+    network: &NetworkConfig,
+    seeds: &[SocketAddr],
+    before: Option<&Listening>,
+) -> Result<IpAddr> {
+    let error = match (look_up_address(network, seeds).await, before) {
+        (Err(error), Some(_)) => error,
+        (found, _) => return found,
+    };
+    let last = before.and_then(|before| before.address).filter(|_| network.advertise.is_some());
+    let bound = Some(network.bind).filter(|ip| !ip.is_unspecified());
+    let address = last.or(bound).or_else(|| interfaces::outgoing(network.bind, seeds.iter().copied()));
+    let address = address.unwrap_or(Ipv4Addr::LOCALHOST.into());
+    warn!(%address, "{error:#}; using this address until the network is back");
+    Ok(address)
+}
+
+async fn look_up_address(network: &NetworkConfig, seeds: &[SocketAddr]) -> Result<IpAddr> {
     if let Some(host) = &network.advertise {
-        return host.resolve().await.context("ADVERTISE_ADDR: resolve the name");
+        return seeds::resolve(host).await.with_context(|| format!("ADVERTISE_ADDR: resolve {host}"));
     }
     let found = interfaces::outgoing(network.bind, seeds.iter().copied()).with_context(|| {
         format!(

@@ -4,11 +4,11 @@
 //! than the node. A member finds the others in its peer table meanwhile; a new node waits.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use futures::future::join_all;
-use kepler_base::config::Seed;
+use kepler_base::config::{Host, Seed};
 use kepler_replication::Handles;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
@@ -69,8 +69,7 @@ impl Seeds {
 
 impl Entry {
     async fn refresh(&mut self) {
-        let resolved = timeout(RESOLVE_WITHIN, self.seed.host.resolve()).await;
-        let resolved = resolved.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+        let resolved = resolve(&self.seed.host).await;
         match (&resolved, self.is_failing) {
             (Ok(ip), true) => info!(seed = %self.seed, %ip, "the seed's name resolves again"),
             (Err(error), false) => {
@@ -81,4 +80,9 @@ impl Entry {
         self.is_failing = resolved.is_err();
         self.addr = resolved.ok().map(|ip| SocketAddr::new(ip, self.seed.port)).or(self.addr);
     }
+}
+
+/// The address of a host. Without a network, the resolver alone would take much longer to fail.
+pub(super) async fn resolve(host: &Host) -> io::Result<IpAddr> {
+    timeout(RESOLVE_WITHIN, host.resolve()).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }

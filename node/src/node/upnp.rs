@@ -1,88 +1,147 @@
 //! Port forwarding by UPnP, with `UPNP=on`: the gossip and transfer ports, never those for clients.
-//!
-//! libp2p's behaviour is polled here and not in the swarm, for two reasons. In the swarm it would forward only the TCP
-//! port, and to whichever interface came first. And it looks for the router and its address only once, so each renewal
-//! starts a new one.
 
-use std::future::poll_fn;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
+use igd_next::aio::tokio::{Tokio, search_gateway};
+use igd_next::{AddPortError, PortMappingProtocol, RequestError, SearchError, SearchOptions};
 use kepler_base::interfaces;
+use kepler_types::invitation::is_private;
 use kepler_types::view::Metadata;
-use libp2p::core::Multiaddr;
-use libp2p::core::transport::ListenerId;
-use libp2p::multiaddr::Protocol as Part;
-use libp2p::swarm::{FromSwarm, NetworkBehaviour as _, NewListenAddr, ToSwarm};
-use libp2p::upnp;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tracing::{info, warn};
 
-/// How often the forwarding is renewed, which also finds a new public address. The router drops it an hour after the
-/// last renewal.
+type Router = igd_next::aio::Gateway<Tokio>;
+
+/// How long the router keeps a forwarding that is not renewed.
+const LEASE_SECS: u32 = 3_600;
+
+/// How often the forwarding is renewed, which also finds a new public address.
 const RENEW_EVERY: Duration = Duration::from_secs(60);
 
 /// The pause after a first failure: the router may be starting.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
-/// How long the router has to be found and to answer. libp2p searches for 10 s, and does not report a refusal.
-const ANSWER_WITHIN: Duration = Duration::from_secs(20);
+/// How often a search is sent, and how long each waits. A router may take 3 s to answer.
+const SEARCHES: u32 = 3;
+const SEARCH_WITHIN: Duration = Duration::from_secs(4);
 
-/// Keeps the ports of `own` forwarded, and publishes the router's public address while they are. Never returns.
-pub(super) async fn keep_forwarded(bind: IpAddr, own: &Metadata, public: watch::Sender<Option<IpAddr>>) {
-    let mut failures = 0_u32;
-    loop {
-        match forward(bind, own).await {
-            Ok(ip) => {
-                failures = 0;
-                if public.send_replace(Some(ip)) != Some(ip) {
-                    info!(public_address = %ip, "the router forwards this node's ports");
-                }
-            }
-            Err(error) => {
-                failures = failures.saturating_add(1);
-                if failures == 1 {
-                    warn!("UPNP: cannot forward this node's ports: {error:#}");
-                } else {
-                    // Not after one lost packet: a change of address closes all connections.
-                    public.send_replace(None);
-                }
-            }
-        }
-        tokio::time::sleep(if failures == 1 { RETRY_AFTER } else { RENEW_EVERY }).await;
+/// Why the ports are not forwarded.
+#[derive(Debug, thiserror::Error)]
+enum Miss {
+    /// Says nothing about the forwarding that was granted before.
+    #[error("{0}")]
+    Silent(String),
+    #[error("{0}")]
+    Refused(String),
+}
+
+/// The public address, and until when the router has promised to forward it.
+#[derive(Default)]
+struct Lease(Option<(IpAddr, Instant)>);
+
+impl Lease {
+    /// The address to announce after an attempt. Withdrawing it closes all connections, so silence alone does not.
+    fn after(&mut self, now: Instant, attempt: &Result<IpAddr, Miss>) -> Option<IpAddr> {
+        self.0 = match attempt {
+            Ok(ip) => Some((*ip, now + Duration::from_secs(LEASE_SECS.into()))),
+            Err(Miss::Silent(_)) => self.0.filter(|(_, until)| now < *until),
+            Err(Miss::Refused(_)) => None,
+        };
+        self.0.map(|(ip, _)| ip)
     }
 }
 
-/// Asks the router to forward both ports, and returns its public address.
-async fn forward(bind: IpAddr, own: &Metadata) -> Result<IpAddr> {
-    let local = if bind.is_unspecified() { interfaces::outgoing(bind, []) } else { Some(bind) };
-    let local = local.filter(|ip| matches!(ip, IpAddr::V4(ip) if ip.is_private()));
-    let local = local.context("this machine has no private IPv4 address")?;
-    let mut router = upnp::tokio::Behaviour::default();
-    let ports = [Part::Udp(own.gossip_port), Part::Tcp(own.transfer_port)];
-    let mut missing = ports.len();
-    for port in ports {
-        let addr = &Multiaddr::from(local).with(port);
-        let listener_id = ListenerId::next();
-        router.on_swarm_event(FromSwarm::NewListenAddr(NewListenAddr { listener_id, addr }));
-    }
-    let forwarding = async {
-        loop {
-            let ToSwarm::GenerateEvent(event) = poll_fn(|cx| router.poll(cx)).await else { continue };
-            match event {
-                upnp::Event::NewExternalAddr { external_addr, .. } => {
-                    missing -= 1;
-                    if let (0, Some(Part::Ip4(ip))) = (missing, external_addr.iter().next()) {
-                        return Ok(ip.into());
-                    }
-                }
-                upnp::Event::ExpiredExternalAddr { .. } => bail!("the router withdrew a port"),
-                upnp::Event::GatewayNotFound => bail!("no router answers; UPnP may be switched off there"),
-                upnp::Event::NonRoutableGateway => bail!("the router is behind another NAT itself"),
-            }
+/// Keeps the ports of `own` forwarded, and publishes the router's public address while they are. Never returns.
+pub(super) async fn keep_forwarded(bind: IpAddr, own: &Metadata, public: watch::Sender<Option<IpAddr>>) {
+    let (mut router, mut lease, mut last_miss) = (None, Lease::default(), None);
+    loop {
+        let attempt = renew(&mut router, bind, own).await;
+        let address = lease.after(Instant::now(), &attempt);
+        let is_new = public.send_replace(address) != address;
+        if let Some(ip) = address.filter(|_| is_new) {
+            info!(public_address = %ip, "the router forwards this node's ports");
         }
+        let miss = attempt.err().map(|miss| miss.to_string());
+        if let Some(miss) = miss.as_ref().filter(|_| miss != last_miss) {
+            warn!("UPNP: cannot forward this node's ports: {miss}");
+        }
+        let is_first_miss = miss.is_some() && last_miss.is_none();
+        last_miss = miss;
+        tokio::time::sleep(if is_first_miss { RETRY_AFTER } else { RENEW_EVERY }).await;
+    }
+}
+
+/// Asks the router to forward both ports, and returns its public address. After a failure the router is looked for again.
+async fn renew(known: &mut Option<Router>, bind: IpAddr, own: &Metadata) -> Result<IpAddr, Miss> {
+    let local = interfaces::private(bind);
+    let local = local.ok_or_else(|| Miss::Silent("this machine has no private IPv4 address".into()))?;
+    let router = match known.take() {
+        Some(router) => router,
+        None => search(local).await?,
     };
-    let refused = "the router refuses; another machine may have the same ports forwarded";
-    tokio::time::timeout(ANSWER_WITHIN, forwarding).await.ok().context(refused)?
+    let public = router.get_external_ip().await;
+    let public =
+        public.map_err(|error| Miss::Silent(format!("the router does not tell its address: {error}")))?;
+    if is_private(public) || public.is_unspecified() {
+        return Err(Miss::Refused(format!(
+            "the router has the address {public}: it is offline, or behind another NAT"
+        )));
+    }
+    forward(&router, PortMappingProtocol::UDP, (local, own.gossip_port).into()).await?;
+    forward(&router, PortMappingProtocol::TCP, (local, own.transfer_port).into()).await?;
+    *known = Some(router);
+    Ok(public)
+}
+
+async fn search(local: Ipv4Addr) -> Result<Router, Miss> {
+    let failed = |error: &dyn std::error::Error| Miss::Silent(format!("search for the router: {error}"));
+    // One port for all searches, so that a late answer to one arrives during the next.
+    let free = UdpSocket::bind((local, 0)).and_then(|socket| socket.local_addr());
+    let bind_addr = free.map_err(|error| failed(&error))?;
+    for _ in 0..SEARCHES {
+        let mut options = SearchOptions::default();
+        (options.bind_addr, options.timeout) = (bind_addr, Some(SEARCH_WITHIN));
+        match search_gateway(options).await {
+            Err(SearchError::NoResponseWithinTimeout) => {}
+            found => return found.map_err(|error| failed(&error)),
+        }
+    }
+    Err(Miss::Silent("no router answers; UPnP may be switched off there".into()))
+}
+
+async fn forward(router: &Router, protocol: PortMappingProtocol, to: SocketAddr) -> Result<(), Miss> {
+    let port = to.port();
+    let add = |lease_secs| router.add_port(protocol, port, to, lease_secs, "KeplerFS");
+    let added = match add(LEASE_SECS).await {
+        Err(AddPortError::OnlyPermanentLeasesSupported) => add(0).await,
+        added => added,
+    };
+    added.map_err(|error| match error {
+        AddPortError::PortInUse => Miss::Refused(format!(
+            "the router refuses {protocol} port {port}: it is forwarded to another machine"
+        )),
+        AddPortError::RequestError(error) if !matches!(error, RequestError::ErrorCode(..)) => {
+            Miss::Silent(format!("the router does not answer: {error}"))
+        }
+        error => Miss::Refused(format!("the router refuses {protocol} port {port}: {error}")),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_address_outlasts_a_silent_router_until_the_lease_ends_but_not_a_refusal() {
+        let (mut lease, now, ip) = (Lease::default(), Instant::now(), IpAddr::from([192, 0, 2, 1]));
+        let (silent, end) = (Err(Miss::Silent(String::new())), now + Duration::from_secs(LEASE_SECS.into()));
+        assert_eq!(lease.after(now, &silent), None);
+        assert_eq!(lease.after(now, &Ok(ip)), Some(ip));
+        assert_eq!([1, 2, 59].map(|tries| lease.after(now + RENEW_EVERY * tries, &silent)), [Some(ip); 3]);
+        assert_eq!(lease.after(end, &silent), None);
+        assert_eq!(lease.after(end, &Ok(ip)), Some(ip));
+        assert_eq!(lease.after(end, &Err(Miss::Refused(String::new()))), None);
+    }
 }

@@ -18,7 +18,7 @@ use crate::catalog::{Journal, SqlStorage};
 use crate::columns::{all, decode, encode, meta, one, set_meta};
 use crate::database::Database;
 use crate::error::DatabaseError;
-use crate::layout::{Layout, if_there, replace_file};
+use crate::layout::{Layout, if_there, replace_file, sync_folder};
 use crate::threads::joined;
 
 const LEAVING: &str = "leaving";
@@ -113,6 +113,20 @@ impl ClusterState {
     /// The database failed.
     pub async fn set_leaving(&self, leaving: bool) -> Result<(), DatabaseError> {
         self.db.execute(move |db| Ok(set_meta(db, LEAVING, i64::from(leaving))?)).await
+    }
+
+    /// Records durably whether this node has left its cluster.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub async fn set_left(&self, has_left: bool) -> io::Result<()> {
+        let (path, folder) = (self.layout.left(), self.layout.root.clone());
+        let write = move || match has_left {
+            true => replace_file(&path, 0o600, b"This node has left its cluster.\n"),
+            false if path.exists() => fs::remove_file(&path).and_then(|()| sync_folder(&folder)),
+            false => Ok(()),
+        };
+        tokio::task::spawn_blocking(write).await?
     }
 
     /// The databases by the roster that was last noted, and those that were dropped by then.

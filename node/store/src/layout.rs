@@ -31,6 +31,11 @@ impl Layout {
         self.root.join("cluster")
     }
 
+    /// Exists from when the node has left its cluster until it starts again.
+    pub(crate) fn left(&self) -> PathBuf {
+        self.root.join(kepler_api::LEFT_FILE)
+    }
+
     /// Counts the lost majorities that this node has acted on. It survives a lost database too.
     pub(crate) fn losses(&self) -> PathBuf {
         self.root.join("losses")

@@ -473,6 +473,7 @@ async fn peers_are_remembered() {
             level: kepler_types::level::CURRENT,
             host: None,
             relays: Vec::new(),
+            local: None,
         };
         let statement = Statement { id: id.parse().unwrap(), incarnation: 1, state: State::Alive, metadata };
         Record::sign(&key, statement)

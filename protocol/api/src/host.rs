@@ -82,3 +82,6 @@ pub struct Space {
     /// Can still be stored with all replicas on the members that are up.
     pub free: u64,
 }
+
+/// A file in the data directory of a node that has left its cluster. It keeps the machine's service from starting.
+pub const LEFT_FILE: &str = "left";

@@ -10,7 +10,7 @@ pub mod ledger;
 pub mod message;
 
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use crate::identity::ClusterId;
 use crate::level;
 use crate::node_id::NodeId;
 use crate::time::UnixMillis;
-use crate::view::{Member, State, View};
+use crate::view::{Member, Metadata, State, View};
 
 /// How long an invitation is valid unless its maker says otherwise.
 pub const DEFAULT_LIFETIME: Duration = Duration::from_secs(86_400);
@@ -87,6 +87,9 @@ pub struct Contact {
     /// Its transfer port (TCP).
     #[n(2)]
     pub port: u16,
+    /// Its address in its own home, if `host` is the router's.
+    #[n(3)]
+    pub local: Option<Ipv4Addr>,
 }
 
 impl Contact {
@@ -98,7 +101,8 @@ impl Contact {
 
 impl From<&Member> for Contact {
     fn from(member: &Member) -> Self {
-        Self { key: member.metadata.key, host: host(member), port: member.metadata.transfer_port }
+        let Metadata { key, transfer_port: port, local, .. } = member.metadata;
+        Self { key, host: host(member), port, local }
     }
 }
 
@@ -203,7 +207,7 @@ mod tests {
     use super::*;
 
     fn invitation(contacts: usize) -> Invitation {
-        let contact = Contact { key: [3; 32], host: "nas.example".to_owned(), port: 5000 };
+        let contact = Contact { key: [3; 32], host: "nas.example".to_owned(), port: 5000, local: None };
         Invitation {
             cluster: ClusterId([1; 16]),
             secret: Secret([2; 16]),
@@ -214,10 +218,12 @@ mod tests {
 
     #[test]
     fn the_string_is_as_recorded() {
+        let mut at_home = invitation(1);
+        at_home.contacts[0].local = Some([192, 168, 1, 10].into());
         vectors::hold(
             vectors::MESSAGES,
             "invitation",
-            &[invitation(1)],
+            &[invitation(1), at_home],
             |_| "String".to_owned(),
             |invitation| invitation.to_string().into_bytes(),
             |bytes| std::str::from_utf8(bytes).ok()?.parse().ok(),

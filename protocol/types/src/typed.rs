@@ -29,6 +29,11 @@ pub fn decode(bytes: &[u8]) -> String {
     }
 }
 
+/// Each line of a file as it is, whether lines end in LF, CR LF or CR.
+pub fn every_line(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().flat_map(|line| line.split_terminator('\r').chain(line.is_empty().then_some("")))
+}
+
 /// The lines of a file, trimmed, without empty lines and comments. A comment starts with a `#` at the start of a line or
 /// after a space.
 pub fn lines(text: &str) -> impl Iterator<Item = &str> {
@@ -62,6 +67,15 @@ pub fn value(text: &str) -> &str {
         false => before_comment(text, |rest| rest.chars().next().is_none_or(char::is_whitespace)),
     };
     unquoted(text).or_else(|| unquoted(bare)).unwrap_or(bare)
+}
+
+/// The name among `known` that `typed` resembles most, apart from case and dashes, with at most so many `typos`.
+pub fn likely_meant<'a>(typed: &str, known: &[&'a str], typos: usize) -> Option<&'a str> {
+    let typed = typed.to_ascii_uppercase().replace('-', "_");
+    // In a short name, one other letter makes another word.
+    let typos = typos.min(typed.len() / 5);
+    let distances = known.iter().map(|name| (strsim::damerau_levenshtein(&typed, name), *name));
+    distances.filter(|(distance, _)| *distance <= typos).min().map(|(_, name)| name)
 }
 
 /// Why a text is not taken as a path.

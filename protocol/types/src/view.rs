@@ -5,7 +5,7 @@
 //! view: `alive` and `suspect` members own chunks, all others own nothing.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use minicbor::{Decode, Encode};
 use serde::{Deserialize, Serialize};
@@ -113,6 +113,10 @@ pub struct Metadata {
     #[n(31)]
     #[cbor(default, skip_if = "Vec::is_empty")]
     pub relays: Vec<u64>,
+    /// If `addr` is a router's: the machine's own address, for members in the same home. Many routers do not loop their
+    /// public address back.
+    #[n(32)]
+    pub local: Option<Ipv4Addr>,
 }
 
 /// The most relays that a member announces.
@@ -235,6 +239,7 @@ impl Member {
             level: crate::level::CURRENT,
             host: None,
             relays: Vec::new(),
+            local: None,
         };
         Self { id: id.parse().unwrap(), state, incarnation: 1, metadata }
     }

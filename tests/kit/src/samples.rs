@@ -40,6 +40,7 @@ pub fn metadata(key: [u8; 32], level: Level) -> Metadata {
         level,
         host: None,
         relays: Vec::new(),
+        local: None,
     }
 }
 

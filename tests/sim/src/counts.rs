@@ -152,6 +152,7 @@ impl World {
                 level: kepler_types::level::CURRENT,
                 host: None,
                 relays: Vec::new(),
+                local: None,
             };
             Member { id: *id, state: State::Alive, incarnation: 1, metadata }
         };

@@ -269,6 +269,7 @@ impl Net {
                 level: kepler_types::level::CURRENT,
                 host: None,
                 relays: Vec::new(),
+                local: None,
             },
             keys: self.keys.clone(),
             epoch: entry.process,

@@ -1,6 +1,11 @@
 """The UPnP service of a test router: answers searches on the interface `lan`, and forwards ports with nftables.
 
-usage: upnp_router.py LAN_ADDRESS [TAKEN_PORT]
+usage: upnp_router.py LAN_ADDRESS [QUIRK...]
+
+ppp        its connection is a PPP one
+permanent  it grants only permanent leases
+lossy      it misses the first two searches
+NUMBER     that port is forwarded to another machine
 """
 
 import json
@@ -11,8 +16,8 @@ import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from xml.etree import ElementTree
 
-LAN, *TAKEN = sys.argv[1:]
-SERVICE = "urn:schemas-upnp-org:service:WANIPConnection:1"
+LAN, *QUIRKS = sys.argv[1:]
+SERVICE = "urn:schemas-upnp-org:service:" + ("WANPPPConnection:1" if "ppp" in QUIRKS else "WANIPConnection:1")
 ARGUMENTS = ["ExternalPort", "Protocol", "InternalPort", "InternalClient", "LeaseDuration"]
 PAGES = {
     "/device": f"<root><device><serviceList><service><serviceType>{SERVICE}</serviceType>"
@@ -21,9 +26,9 @@ PAGES = {
     + "".join(f"<argument><name>New{name}</name><direction>in</direction></argument>" for name in ARGUMENTS)
     + "</argumentList></action></actionList></scpd>",
 }
-CONFLICT = (
-    "<s:Fault><detail><UPnPError><errorCode>718</errorCode>"
-    "<errorDescription>ConflictInMappingEntry</errorDescription></UPnPError></detail></s:Fault>"
+FAULT = (
+    "<s:Fault><detail><UPnPError><errorCode>{}</errorCode>"
+    "<errorDescription>{}</errorDescription></UPnPError></detail></s:Fault>"
 )
 forwarded = set()
 
@@ -47,8 +52,12 @@ class Control(BaseHTTPRequestHandler):
     def do_POST(self):
         [[request]] = ElementTree.fromstring(self.rfile.read(int(self.headers["Content-Length"])))
         action, values = request.tag.split("}")[1], {field.tag: field.text for field in request}
-        if values.get("NewExternalPort") in TAKEN:
-            return self.answer_soap(500, CONFLICT)
+        if SERVICE not in self.headers["SOAPAction"]:
+            return self.answer_soap(500, FAULT.format(401, "Invalid Action"))
+        if values.get("NewExternalPort") in QUIRKS:
+            return self.answer_soap(500, FAULT.format(718, "ConflictInMappingEntry"))
+        if "permanent" in QUIRKS and values.get("NewLeaseDuration", "0") != "0":
+            return self.answer_soap(500, FAULT.format(725, "OnlyPermanentLeasesSupported"))
         if action == "AddPortMapping":
             forward(*(values[f"New{name}"] for name in ("Protocol", "ExternalPort", "InternalClient", "InternalPort")))
         result = f"<NewExternalIPAddress>{public_address()}</NewExternalIPAddress>" if action == "GetExternalIPAddress" else ""
@@ -72,6 +81,8 @@ searches = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 searches.bind(("239.255.255.250", 1900))
 searches.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, socket.inet_aton("239.255.255.250") + socket.inet_aton(LAN))
 print("ready", flush=True)
+for _ in range(2 if "lossy" in QUIRKS else 0):
+    searches.recvfrom(2048)
 while True:
     _, searcher = searches.recvfrom(2048)
     searches.sendto(f"HTTP/1.1 200 OK\r\nLOCATION: http://{LAN}:{control.server_port}/device\r\n\r\n".encode(), searcher)

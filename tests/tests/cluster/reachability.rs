@@ -223,12 +223,30 @@ async fn two_homes_that_defeat_hole_punching_use_the_relay_also_after_its_return
 }
 
 #[tokio::test]
-async fn members_behind_firewalls_use_a_relay_if_told_to_and_punch_holes() -> Result<()> {
+async fn members_behind_firewalls_find_that_they_need_a_relay_and_punch_holes() -> Result<()> {
     let homes = Homes::new(&[Router::None, Router::Firewall, Router::Firewall])?;
-    let mut cluster = homes.cluster(&[("USE_RELAY", "always")]).await?;
+    let mut cluster = homes.cluster(&[]).await?;
     start(&mut cluster).await?;
     await_path(&cluster, LinkPath::Direct).await?;
     await_writes(&cluster, "all").await
+}
+
+#[tokio::test]
+async fn a_relay_whose_clock_is_years_behind_serves_members_that_are_told_to_use_one() -> Result<()> {
+    let homes = Homes::new(&[Router::None, Router::SymmetricNat, Router::SymmetricNat])?;
+    let mut cluster = homes.cluster(&[("USE_RELAY", "always")]).await?;
+    for (name, value) in faked_clock("-700d")? {
+        cluster.nodes[0].set(name, &value);
+    }
+    start(&mut cluster).await?;
+    await_writes(&cluster, "all").await
+}
+
+/// The variables that give a node a clock with this offset, such as `-2h`.
+pub fn faked_clock(offset: &str) -> Result<[(&'static str, String); 3]> {
+    let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
+    ensure!(fs::exists(&library)?, "{}", kepler_tests::not_here("libfaketime"));
+    Ok([("LD_PRELOAD", library), ("FAKETIME", offset.into()), ("FAKETIME_DONT_FAKE_MONOTONIC", "1".into())])
 }
 
 /// Changes the address of each home in turn, and then of all at once. Only the first home announces a host name.
@@ -275,8 +293,8 @@ async fn servers_change_their_addresses_one_by_one_and_all_at_once() -> Result<(
 #[tokio::test]
 async fn upnp_makes_a_home_reachable_and_is_used_only_when_asked_for() -> Result<()> {
     let mut homes = Homes::new(&[Router::Nat, Router::SymmetricNat, Router::SymmetricNat])?;
-    homes.offer_upnp(0, None)?;
-    homes.offer_upnp(1, None)?;
+    homes.offer_upnp(0, &["ppp", "permanent", "lossy"])?;
+    homes.offer_upnp(1, &[])?;
     let mut cluster = homes.cluster(&[]).await?;
     cluster.nodes[0].unset("ADVERTISE_ADDR");
     cluster.nodes[0].set("UPNP", "on");
@@ -299,8 +317,8 @@ async fn upnp_makes_a_home_reachable_and_is_used_only_when_asked_for() -> Result
 #[ignore = "waits for the router's timeout and for a renewal"]
 async fn upnp_reports_a_taken_port_and_follows_the_routers_address() -> Result<()> {
     let mut homes = Homes::new(&[Router::None, Router::Nat, Router::Nat])?;
-    homes.offer_upnp(1, None)?;
-    homes.offer_upnp(2, Some(5000))?;
+    homes.offer_upnp(1, &[])?;
+    homes.offer_upnp(2, &["5000"])?;
     let mut cluster = homes.cluster(&[("UPNP", "on")]).await?;
     start(&mut cluster).await?;
     for _ in 0..2 {

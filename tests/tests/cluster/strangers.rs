@@ -119,6 +119,7 @@ impl Stranger {
             level,
             host: None,
             relays: Vec::new(),
+            local: None,
         };
         let swim = swim::Config {
             id,

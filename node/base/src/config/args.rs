@@ -114,7 +114,7 @@ pub struct NetworkArgs {
     #[arg(long, env = "TRUSTED_PROXIES", hide_env_values = true)]
     pub trusted_proxies: Option<String>,
 
-    /// When other members relay connections to this node: auto (behind a NAT), always (also behind a firewall) or never.
+    /// When other members relay connections to this node: auto (behind a NAT or firewall), always or never.
     #[arg(long, env = "USE_RELAY", hide_env_values = true, default_value = "auto")]
     pub use_relay: String,
 

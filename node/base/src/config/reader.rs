@@ -38,6 +38,8 @@ pub struct Reader {
     warnings: Vec<String>,
     /// `HOME`, for paths that start with `~`.
     home: Option<PathBuf>,
+    /// `JOURNAL_STREAM`.
+    journal: Option<String>,
 }
 
 impl Reader {
@@ -50,6 +52,8 @@ impl Reader {
         // clap would read the environment of the process by itself.
         let command = Arguments::command().mut_args(|arg| cleaning(arg).env(None));
         self.home = env.get(OsStr::new("HOME")).map(PathBuf::from);
+        self.journal = env.get(OsStr::new("JOURNAL_STREAM")).map(|text| text.to_string_lossy().into_owned());
+        self.warnings.extend(misspelt_variables(env));
         // The byte order mark of an environment file ends up in the name of its first variable.
         let lookup = |name: &str| {
             env.get(OsStr::new(name)).or_else(|| env.get(OsStr::new(&format!("\u{feff}{name}"))))
@@ -403,7 +407,11 @@ impl Reader {
             let wrong = |error| format!("{} is not a level or filter: {error}", parse::quoted(text));
             crate::telemetry::check_filter(text).map(|()| text.to_owned()).map_err(wrong)
         });
-        LogConfig { format: format.unwrap_or_default(), filter: filter.unwrap_or_default() }
+        LogConfig {
+            format: format.unwrap_or_default(),
+            filter: filter.unwrap_or_default(),
+            journal: self.journal.take(),
+        }
     }
 
     /// A number within bounds; its lowest where it is at fault, which never leaves this module.
@@ -506,4 +514,16 @@ fn cleaning(arg: clap::Arg) -> clap::Arg {
 fn is_set(variable: &str, value: &OsStr) -> bool {
     let is_blank = value.to_str().is_some_and(|text| typed::value(text).is_empty());
     if variable == "DATA_DIR" { !value.is_empty() } else { !is_blank }
+}
+
+/// Warnings about variables that look like a setting. The environment has many others, which are none of the node's business.
+fn misspelt_variables(env: &BTreeMap<OsString, OsString>) -> Vec<String> {
+    let command = Arguments::command();
+    let known: Vec<&str> = command.get_arguments().filter_map(|arg| arg.get_env()?.to_str()).collect();
+    let names = env.keys().filter_map(|name| Some(name.to_str()?.trim_start_matches('\u{feff}')));
+    let warning = |name: &str| {
+        let meant = typed::likely_meant(name, &known, 1).filter(|meant| *meant != name)?;
+        Some(format!("{name}: is no setting and has no effect; did you mean {meant}?"))
+    };
+    names.filter_map(warning).collect()
 }

@@ -5,13 +5,14 @@
 
 use std::io::{self, IsTerminal as _, Write as _};
 use std::sync::LazyLock;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::time::{Duration, Instant};
 
-use tracing::warn;
+use tracing::{Level, Metadata, warn};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::fmt::MakeWriter;
 
 /// Lines that wait to be written.
 const MAX_LINES: usize = 4_096;
@@ -51,18 +52,20 @@ const MODULES: [(&str, &[&str]); 17] = [
 ];
 
 /// Sends what `filter` lets through to standard error: a level, or directives such as
-/// `info,kepler_node::gateway=debug`.
+/// `info,kepler_node::gateway=debug`. If standard error is the `journal` (`DEVICE:INODE`), lines begin with their priority.
 ///
 /// # Errors
 /// The filter is malformed, or logging was set up before.
-pub fn init_logging(format: LogFormat, filter: &str) -> anyhow::Result<()> {
+pub fn init_logging(format: LogFormat, filter: &str, journal: Option<&str>) -> anyhow::Result<()> {
+    let stderr = rustix::fs::fstat(io::stderr()).map(|stat| format!("{}:{}", stat.st_dev, stat.st_ino));
+    IS_JOURNAL.store(stderr.is_ok_and(|stderr| journal == Some(&stderr)), Ordering::Relaxed);
     let mut parsed = EnvFilter::builder().parse(with_crate_targets(filter))?;
     // It tells of each refused request as of an error, and anybody can send those.
     if !filter.contains("s3s") {
         parsed = parsed.add_directive("s3s=off".parse()?);
     }
     let filter = parsed;
-    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(|| Lines);
+    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(Lines(Level::INFO));
     let done = match format {
         LogFormat::Text => {
             let colour = io::stderr().is_terminal();
@@ -97,9 +100,9 @@ fn with_crate_targets<'a>(filter: &'a str) -> String {
     directives.join(",")
 }
 
-/// Writes a line of plain text after what was logged before. What cannot be written is dropped.
+/// Writes an error as plain text after what was logged before. What cannot be written is dropped.
 pub fn say(text: &str) {
-    let _ = Lines.write_all(format!("{text}\n").as_bytes());
+    let _ = Lines(Level::ERROR).write_all(format!("{text}\n").as_bytes());
 }
 
 /// Waits a moment for what was logged to be written: the last thing that a process does.
@@ -157,12 +160,46 @@ enum Message {
     Flush(SyncSender<()>),
 }
 
-/// Takes lines, one a write.
-struct Lines;
+/// Whether journald reads standard error.
+static IS_JOURNAL: AtomicBool = AtomicBool::new(false);
+
+/// Takes entries of this level, one a write.
+#[derive(Clone, Copy)]
+struct Lines(Level);
+
+impl MakeWriter<'_> for Lines {
+    type Writer = Self;
+
+    fn make_writer(&self) -> Self {
+        *self
+    }
+
+    fn make_writer_for(&self, entry: &Metadata<'_>) -> Self {
+        Self(*entry.level())
+    }
+}
+
+/// Puts the syslog priority before each line of an entry, as sd-daemon(3) describes.
+fn with_priority(level: Level, entry: &[u8]) -> Vec<u8> {
+    let priority: &[u8] = match level {
+        Level::ERROR => b"<3>",
+        Level::WARN => b"<4>",
+        Level::INFO => b"<6>",
+        _ => b"<7>",
+    };
+    entry
+        .split_inclusive(|byte| *byte == b'\n')
+        .flat_map(|line| [priority, line])
+        .flatten()
+        .copied()
+        .collect()
+}
 
 impl io::Write for Lines {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        if let Err(TrySendError::Full(_)) = WAITING.try_send(Message::Line(line.to_vec())) {
+        let text =
+            if IS_JOURNAL.load(Ordering::Relaxed) { with_priority(self.0, line) } else { line.to_vec() };
+        if let Err(TrySendError::Full(_)) = WAITING.try_send(Message::Line(text)) {
             LEFT_OUT.fetch_add(1, Ordering::Relaxed);
         }
         Ok(line.len())

@@ -27,6 +27,7 @@ fn config(name: &str, key: u8, seeds: Vec<SocketAddr>) -> Config {
                 level: kepler_types::level::CURRENT,
                 host: None,
                 relays: Vec::new(),
+                local: None,
             },
             keys: KeyRing::open_to_all(),
             epoch: 1,

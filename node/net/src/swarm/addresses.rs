@@ -24,6 +24,11 @@ pub(super) const fn transfer_addr(member: &Metadata) -> SocketAddr {
     SocketAddr::new(member.addr, member.transfer_port)
 }
 
+/// The transfer port of a member in its own home, if it announces a router's address.
+pub(super) fn local_addr(member: &Metadata) -> Option<SocketAddr> {
+    member.local.map(|ip| SocketAddr::new(ip.into(), member.transfer_port))
+}
+
 /// The address of everything that `relay` relays for.
 pub(super) fn circuit(relay: PeerId, addr: SocketAddr) -> Multiaddr {
     multiaddr(addr).with(Part::P2p(relay)).with(Part::P2pCircuit)

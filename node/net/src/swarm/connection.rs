@@ -2,11 +2,12 @@
 //!
 //! Streams are opened on request. Those that a peer opens are served in tasks of their own, so that nothing a request does
 //! holds the connection up. A member is dialled at its own address and through its relays at the same time.
+//! Its local address is tried only on its own: in another home it may lead to another member, which would fail the whole dial.
 //!
 //! Invariant: a connection exists only to a member of the current view that is neither dead nor left,
 //! under the identity key that the view binds to it.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::convert::Infallible;
 use std::future::{Ready, ready};
 use std::net::IpAddr;
@@ -14,10 +15,10 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use kepler_types::node_id::NodeId;
-use kepler_types::view::View;
+use kepler_types::view::{State, View};
 use libp2p::core::transport::PortUse;
 use libp2p::core::upgrade::{InboundUpgrade, ReadyUpgrade, UpgradeInfo};
-use libp2p::core::{Endpoint, Multiaddr};
+use libp2p::core::{ConnectedPoint, Endpoint, Multiaddr};
 use libp2p::identity::PeerId;
 use libp2p::swarm::behaviour::{ConnectionClosed, ConnectionEstablished, DialFailure};
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
@@ -31,11 +32,12 @@ use libp2p::swarm::{
 use tokio::time::Instant;
 use tracing::debug;
 
-use super::addresses::{circuit, direct_ip, multiaddr, peer_id, transfer_addr};
+use super::addresses::{circuit, direct_ip, local_addr, multiaddr, peer_id, transfer_addr};
 use super::limits::{CONNECT, Server};
 use super::link::Link;
 use super::paths::Remote;
 use super::punching::leads;
+use super::unreached::Unreached;
 use super::{Lane, Open, OpenError, OpenHere, Peer, Protocol, Service, calls, line, transfer};
 
 /// A connection with fewer streams than this is not worth a second one beside it.
@@ -46,14 +48,17 @@ const BUSY_STREAMS: usize = 2;
 struct Target {
     peer: Peer,
     direct: Multiaddr,
+    /// Its address in its own home.
+    local: Option<Multiaddr>,
     circuits: Vec<Multiaddr>,
 }
 
 impl Target {
     /// Whether a further direct connection can be had beside `link`'s: not from a member that only relays reach.
     fn is_dialable(&self, link: &Link) -> bool {
-        let is_at_its_address = || link.remote() == direct_ip(&self.direct).map(Remote::Direct);
-        link.is_direct() && (self.circuits.is_empty() || is_at_its_address())
+        let is_at_its_address = |addr: &Multiaddr| link.remote() == direct_ip(addr).map(Remote::Direct);
+        link.is_direct()
+            && (self.circuits.is_empty() || self.local.iter().chain([&self.direct]).any(is_at_its_address))
     }
 }
 
@@ -64,6 +69,10 @@ pub(super) struct Members {
     by_node: BTreeMap<NodeId, PeerId>,
     by_peer: HashMap<PeerId, Target>,
     links: HashMap<PeerId, Link>,
+    /// The members whose latest direct connection was at their local address.
+    neighbours: HashSet<PeerId>,
+    suspects: HashSet<PeerId>,
+    unreached: Unreached,
     events: VecDeque<ToSwarm<Infallible, OpenHere>>,
 }
 
@@ -75,6 +84,9 @@ impl Members {
             by_node: BTreeMap::new(),
             by_peer: HashMap::new(),
             links: HashMap::new(),
+            neighbours: HashSet::new(),
+            suspects: HashSet::new(),
+            unreached: Unreached::default(),
             events: VecDeque::new(),
         }
     }
@@ -83,19 +95,27 @@ impl Members {
     pub(super) fn set_view(&mut self, view: &View) {
         let before = std::mem::take(&mut self.by_peer);
         self.by_node.clear();
+        self.suspects.clear();
         for member in view.members().filter(|m| m.state.is_reachable() && m.id != self.node) {
             let (id, key) = (peer_id(&member.metadata.key), member.metadata.key);
             let relays = view.relays_of(member).filter(|relay| relay.id != self.node);
             let target = Target {
                 peer: Peer { node: member.id, key },
                 direct: multiaddr(transfer_addr(&member.metadata)),
+                local: local_addr(&member.metadata).map(multiaddr),
                 circuits: relays
                     .map(|r| circuit(peer_id(&r.metadata.key), transfer_addr(&r.metadata)))
                     .collect(),
             };
+            if member.state == State::Suspect {
+                self.unreached.excused(Instant::now(), &id);
+                self.suspects.insert(id);
+            }
             self.by_node.insert(member.id, id);
             self.by_peer.insert(id, target);
         }
+        self.neighbours.retain(|peer| self.by_peer.get(peer).is_some_and(|target| target.local.is_some()));
+        self.unreached.retain(|peer| self.by_peer.contains_key(peer));
         for (peer_id, old) in before {
             let new = self.by_peer.get(&peer_id);
             let Some(link) = self.links.get_mut(&peer_id).filter(|_| new != Some(&old)) else { continue };
@@ -155,6 +175,16 @@ impl Members {
         again.into_iter().for_each(|peer_id| self.dial(peer_id));
     }
 
+    /// Whether a member that is up cannot be dialled.
+    pub(super) fn has_unreached(&self, now: Instant) -> bool {
+        self.unreached.any(now)
+    }
+
+    /// The members that are reached at their local address.
+    pub(super) const fn neighbours(&self) -> &HashSet<PeerId> {
+        &self.neighbours
+    }
+
     /// Records the address at which a member sees this node on a connection.
     pub(super) fn observed(&mut self, by: PeerId, connection: ConnectionId, ip: IpAddr) {
         if let Some(link) = self.links.get_mut(&by) {
@@ -171,15 +201,53 @@ impl Members {
 
     /// Dials a member, unless that is under way.
     fn dial(&mut self, peer_id: PeerId) {
+        self.try_address(peer_id, false);
+    }
+
+    /// The first try goes where the member was reached last, and the second to its other address.
+    fn try_address(&mut self, peer_id: PeerId, is_second_try: bool) {
         let link = self.links.get_mut(&peer_id).filter(|link| link.dialing.is_none());
         let Some((link, target)) = link.zip(self.by_peer.get(&peer_id)) else { return };
         let circuits = target.circuits.iter().filter(|_| !link.is_direct());
-        let addresses = [&target.direct].into_iter().chain(circuits).cloned().collect();
+        let addresses = match &target.local {
+            Some(local) if self.neighbours.contains(&peer_id) != is_second_try => vec![local.clone()],
+            _ => [&target.direct].into_iter().chain(circuits).cloned().collect(),
+        };
+        if !link.is_direct() && !self.suspects.contains(&peer_id) {
+            self.unreached.dialing(Instant::now(), peer_id);
+        }
+        link.is_second_try = is_second_try;
         // A port of its own: a second connection from the listening port would be the same one.
         let opts = DialOpts::peer_id(peer_id).condition(PeerCondition::Always);
         let opts = opts.addresses(addresses).allocate_new_port().build();
         link.dialing = Some(opts.connection_id());
         self.events.push_back(ToSwarm::Dial { opts });
+    }
+
+    /// Notes what a new direct connection says about the way to a member.
+    fn connected_directly(&mut self, peer_id: PeerId, endpoint: &ConnectedPoint) {
+        let Some(ip) = direct_ip(endpoint.get_remote_address()).filter(|_| !endpoint.is_relayed()) else {
+            return;
+        };
+        let Some(target) = self.by_peer.get(&peer_id) else { return };
+        // Holes are punched between the two listening ports.
+        let is_punched = match endpoint {
+            ConnectedPoint::Dialer { port_use, .. } => *port_use == PortUse::Reuse,
+            ConnectedPoint::Listener { send_back_addr, .. } => {
+                send_back_addr.iter().nth(1) == target.direct.iter().nth(1)
+            }
+        };
+        if is_punched {
+            self.unreached.excused(Instant::now(), &peer_id);
+        } else {
+            self.unreached.reached(&peer_id);
+        }
+        let local = target.local.as_ref().and_then(direct_ip);
+        if local == Some(ip) {
+            self.neighbours.insert(peer_id);
+        } else {
+            self.neighbours.remove(&peer_id);
+        }
     }
 
     fn fail_waiting(&mut self, peer_id: &PeerId, error: &OpenError) {
@@ -252,6 +320,7 @@ impl NetworkBehaviour for Members {
                 endpoint,
                 ..
             }) => {
+                self.connected_directly(peer_id, endpoint);
                 let link = self.links.entry(peer_id).or_default();
                 link.dialing.take_if(|dialing| *dialing == connection_id);
                 self.events.extend(closing(peer_id, link.add(Instant::now(), connection_id, endpoint)));
@@ -267,8 +336,11 @@ impl NetworkBehaviour for Members {
             FromSwarm::DialFailure(DialFailure { peer_id: Some(peer_id), connection_id, error }) => {
                 let Some(link) = self.links.get_mut(&peer_id) else { return };
                 let was_dialing = link.dialing.take_if(|dialing| *dialing == connection_id).is_some();
-                if was_dialing && link.connections.is_empty() {
-                    self.fail_waiting(&peer_id, &OpenError::Dial(error.to_string()));
+                let has_other = self.by_peer.get(&peer_id).is_some_and(|target| target.local.is_some());
+                match was_dialing && link.connections.is_empty() {
+                    true if has_other && !link.is_second_try => self.try_address(peer_id, true),
+                    true => self.fail_waiting(&peer_id, &OpenError::Dial(error.to_string())),
+                    false => {}
                 }
                 self.link_changed(&peer_id);
             }

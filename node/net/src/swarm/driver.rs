@@ -289,8 +289,10 @@ impl Driver {
     fn maintain(&mut self) {
         let now = Instant::now();
         let me = *self.swarm.local_peer_id();
-        self.swarm.behaviour_mut().members.maintain(now, me);
-        self.relays.maintain(now, &mut self.swarm);
+        let members = &mut self.swarm.behaviour_mut().members;
+        members.maintain(now, me);
+        let (has_unreached, neighbours) = (members.has_unreached(now), members.neighbours().clone());
+        self.relays.maintain(now, has_unreached, &neighbours, &mut self.swarm);
         self.server.counters.paths.set_relays(self.relays.reserved());
     }
 

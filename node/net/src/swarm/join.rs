@@ -98,6 +98,7 @@ mod tests {
             claim: secret,
             name,
             is_chosen: true,
+            may_replace: None,
         }
     }
 

@@ -83,6 +83,8 @@ pub(super) struct Link {
     /// Oldest first.
     pub connections: Vec<Connected>,
     pub dialing: Option<ConnectionId>,
+    /// That dial goes to the member's other address, because the first one failed.
+    pub is_second_try: bool,
     pub waiting: VecDeque<Open>,
     /// The earliest time of the next attempt at a direct connection; `None` is now.
     retry_at: Option<Instant>,

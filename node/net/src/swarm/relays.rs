@@ -1,9 +1,9 @@
-//! Relays: every member relays for other members, and a node behind a NAT keeps reservations with a few of them.
+//! Relays: every member relays for other members, and a node behind a NAT or firewall keeps reservations with a few of them.
 //!
 //! Only members can use a relay, because only members hold connections at all. Relayed connections are encrypted
 //! end to end, and prove the cluster key like direct ones.
 //!
-//! A member counts as a relay only after this node has dialled it at the address that it announces. A connection made by
+//! A member counts as a relay only after this node has dialled it at an address that it announces. A connection made by
 //! hole punching would carry a reservation as well, but no third node could get there.
 
 use std::collections::{HashMap, HashSet};
@@ -22,7 +22,7 @@ use libp2p::{Swarm, relay};
 use tokio::time::Instant;
 use tracing::info;
 
-use super::addresses::{circuit, multiaddr, peer_id, transfer_addr};
+use super::addresses::{circuit, local_addr, multiaddr, peer_id, transfer_addr};
 use super::limits::CONNECTIONS;
 
 /// The first wait after a member could not be used as a relay; doubled [`RETRY_DOUBLINGS`] times.
@@ -33,10 +33,15 @@ const RETRY_DOUBLINGS: u32 = 8;
 const MAX_CIRCUITS_PER_PEER: usize = 256;
 const MAX_CIRCUITS: usize = 1024;
 
+/// How long a reservation lasts. Its end is sent as a date, which the client compares with its own clock, so this is longer
+/// than any two clocks differ. A reservation ends with its connection anyway.
+const RESERVATION: Duration = Duration::from_secs(100 * 365 * 86_400);
+
 /// The relay's settings. Circuits carry file data, so libp2p's limits on their bytes, duration and rate are lifted.
 pub(super) fn server_config() -> relay::Config {
     relay::Config {
         max_reservations: CONNECTIONS as usize,
+        reservation_duration: RESERVATION,
         reservation_rate_limiters: Vec::new(),
         max_circuits: MAX_CIRCUITS,
         max_circuits_per_peer: MAX_CIRCUITS_PER_PEER,
@@ -54,6 +59,7 @@ pub(super) fn server_config() -> relay::Config {
 struct Candidate {
     peer: PeerId,
     addr: SocketAddr,
+    local: Option<SocketAddr>,
     tag: u64,
 }
 
@@ -105,7 +111,12 @@ impl Relays {
         members.sort_by_key(|m| (is_private(m.addr), !m.relays.is_empty(), m.key));
         let candidates = members.into_iter();
         self.candidates = candidates
-            .map(|m| Candidate { peer: peer_id(&m.key), addr: transfer_addr(m), tag: key_tag(&m.key) })
+            .map(|m| Candidate {
+                peer: peer_id(&m.key),
+                addr: transfer_addr(m),
+                local: local_addr(m),
+                tag: key_tag(&m.key),
+            })
             .collect();
         self.attempts.retain(|candidate, _| self.candidates.contains(candidate));
         let staying = view.members().filter(|m| m.state != State::Left);
@@ -131,14 +142,31 @@ impl Relays {
         self.seen_at.insert(by, ip).is_some_and(|before| before != ip)
     }
 
-    /// Dials the best candidates with which there is no reservation yet.
-    pub fn maintain(&mut self, now: Instant, swarm: &mut Swarm<impl NetworkBehaviour>) {
+    /// Dials the best candidates with which there is no reservation yet, or ends the reservations if none is needed.
+    /// `neighbours` are dialled at their local address.
+    pub fn maintain(
+        &mut self,
+        now: Instant,
+        has_unreached: bool,
+        neighbours: &HashSet<PeerId>,
+        swarm: &mut Swarm<impl NetworkBehaviour>,
+    ) {
         let wanted = match self.policy {
-            UseRelay::Auto => self.behind_nat,
+            UseRelay::Auto => self.behind_nat || has_unreached,
             UseRelay::Always => true,
             UseRelay::Never => false,
         };
-        let mut missing = if wanted { MAX_RELAYS } else { 0 };
+        if !wanted {
+            // libp2p panics if a reservation is granted after its listener was removed, so a pending one is left to finish.
+            self.attempts.retain(|_, attempt| {
+                if let Stage::Reserved(listener) = attempt.stage {
+                    swarm.remove_listener(listener);
+                }
+                matches!(attempt.stage, Stage::Reserving(_))
+            });
+            return;
+        }
+        let mut missing = MAX_RELAYS;
         for candidate in &self.candidates {
             if missing == 0 {
                 return;
@@ -152,7 +180,9 @@ impl Relays {
             missing -= 1;
             let Some(failures) = failures else { continue };
             let opts = DialOpts::peer_id(candidate.peer).condition(PeerCondition::Always);
-            let opts = opts.addresses(vec![multiaddr(candidate.addr)]).allocate_new_port().build();
+            let local = candidate.local.filter(|_| neighbours.contains(&candidate.peer));
+            let opts =
+                opts.addresses(vec![multiaddr(local.unwrap_or(candidate.addr))]).allocate_new_port().build();
             let mut attempt = Attempt { stage: Stage::Dialing(opts.connection_id()), failures };
             if swarm.dial(opts).is_err() {
                 attempt.fail(now);
@@ -246,6 +276,7 @@ mod tests {
             level: level::CURRENT,
             host: None,
             relays: Vec::new(),
+            local: None,
         };
         View::new(1, [Member { id: "relay".parse().expect("a node id"), state, incarnation: 0, metadata }])
     }

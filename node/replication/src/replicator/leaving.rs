@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use kepler_api::{Event, Status};
 use kepler_chunks::replicator::departure::{Stays, Step};
 use kepler_members::replica::Operator;
 use tokio::sync::oneshot;
@@ -118,14 +119,21 @@ impl Driver {
         info!("left the cluster: all chunks are replicated on other nodes");
         let (store, left) = (self.handles.store.clone(), self.left.clone());
         let stop = self.handles.tasks.stop().clone();
+        let (events, node) = (self.handles.events.clone(), self.handles.me);
         self.handles.tasks.spawn(async move {
-            while let Err(error) = store.cluster().set_leaving(false).await {
+            let record = async || {
+                store.cluster().set_left(true).await.map_err(|error| error.to_string())?;
+                store.cluster().set_leaving(false).await.map_err(|error| error.to_string())
+            };
+            while let Err(error) = record().await {
                 warn!(%error, "could not record that this node has left");
                 // Who is stopped meanwhile leaves at its next start.
                 if stop.run_until_cancelled(tokio::time::sleep(NOTE_AGAIN)).await.is_none() {
                     return;
                 }
             }
+            // A client behind the same NAT can ask no other member.
+            let _ = events.send(Event::Member { node, status: Status::Left });
             left.cancel();
         });
     }

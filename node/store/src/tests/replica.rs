@@ -107,6 +107,7 @@ fn a_second_node() -> Input {
         level: kepler_types::level::CURRENT,
         host: None,
         relays: Vec::new(),
+        local: None,
     };
     let member = Member { id: "node-b".parse().unwrap(), state: State::Alive, incarnation: 1, metadata };
     Input::View(Arc::new(View::new(1 << 30, [member])))

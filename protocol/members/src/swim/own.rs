@@ -1,6 +1,6 @@
 //! What this node says of itself, and what it answers to those who say otherwise.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use kepler_types::view::{MAX_RELAYS, Metadata, State};
 
@@ -31,9 +31,9 @@ impl Swim {
         self.speak(|own| own.metadata = Metadata { key, ..metadata });
     }
 
-    /// Announces another address.
-    pub fn set_addr(&mut self, addr: IpAddr) {
-        self.speak(|own| own.metadata.addr = addr);
+    /// Announces another address, and the machine's own if that is a router's.
+    pub fn set_addr(&mut self, addr: IpAddr, local: Option<Ipv4Addr>) {
+        self.speak(|own| (own.metadata.addr, own.metadata.local) = (addr, local));
     }
 
     /// Announces the members that relay for this node, by the tags of their keys.

@@ -3,7 +3,7 @@
 //! A member is identified by its key, never by an address, and there can be several ways to it:
 //!
 //! - the source address of its last datagram, which follows NATs and address changes;
-//! - the address that it announces;
+//! - the address that it announces, and its local one;
 //! - an address that the node has found for it, by its host name or from a direct connection;
 //! - through one of the relays that it announces, which forwards the sealed datagram unchanged.
 //!
@@ -56,7 +56,14 @@ impl Swim {
         }
         let announced = member.announced_addr();
         let resolved = self.resolved.get(&member.id()).map(|ip| SocketAddr::new(*ip, announced.port()));
-        for route in [announced].into_iter().chain(resolved).map(Route::direct).chain(self.relayed(member)) {
+        let local = member.statement().metadata.local.map(|ip| SocketAddr::new(ip.into(), announced.port()));
+        for route in [announced]
+            .into_iter()
+            .chain(resolved)
+            .chain(local)
+            .map(Route::direct)
+            .chain(self.relayed(member))
+        {
             if !routes.contains(&route) {
                 routes.push(route);
             }

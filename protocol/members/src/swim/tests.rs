@@ -56,6 +56,7 @@ fn config(name: &str, port: u16) -> Config {
             level: kepler_types::level::CURRENT,
             host: None,
             relays: Vec::new(),
+            local: None,
         },
         keys: KeyRing::open_to_all(),
         epoch: 1,

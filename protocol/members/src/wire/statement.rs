@@ -36,7 +36,7 @@ pub struct Statement {
 
 impl Statement {
     /// Whether members will still accept this statement once it has grown by everything that changes while a node
-    /// runs: the incarnation, an IPv6 address, relays.
+    /// runs: the incarnation, an IPv6 address, a local address, relays.
     pub(crate) fn has_room_to_grow(&self) -> bool {
         const GROWTH: usize = 64;
         minicbor::to_vec(self).is_ok_and(|body| body.len() + GROWTH <= MAX_STATEMENT)

@@ -69,8 +69,10 @@ pub struct Spent {
 pub enum NameUse {
     /// Nothing.
     Free,
-    /// It belongs to a member that is down, or to a machine that is about to join.
+    /// It belongs to a machine that is about to join, or to a member of which nothing is known.
     Reserved,
+    /// A member that is down has it.
+    Dead,
     /// A running member has it.
     Running,
 }
@@ -104,9 +106,12 @@ pub fn decide(
         None => {}
     }
     let name = match (name_use(&request.name), request.is_chosen) {
-        (NameUse::Free, _) | (NameUse::Reserved, true) => request.name,
+        (NameUse::Free, _) | (NameUse::Reserved | NameUse::Dead, true) => request.name,
         (NameUse::Running, true) => return Err(Refusal::NameTaken(request.name)),
-        (NameUse::Reserved | NameUse::Running, false) => {
+        (NameUse::Dead, false) if request.may_replace == Some(true) => {
+            return Err(Refusal::NameOfDead(request.name));
+        }
+        (NameUse::Reserved | NameUse::Dead | NameUse::Running, false) => {
             let numbered =
                 (2..=u16::MAX).filter_map(|number| format!("{:.57}-{number}", request.name).parse().ok());
             let mut free = numbered.filter(|name| name_use(name) == NameUse::Free);
@@ -134,7 +139,7 @@ mod tests {
 
     fn request(claim: u8, name: &str, is_chosen: bool) -> Request {
         let (cluster, secret, claim) = (ClusterId([1; 16]), Secret([2; 16]), Secret([claim; 16]));
-        Request { cluster, secret, expires: END, claim, name: id(name), is_chosen }
+        Request { cluster, secret, expires: END, claim, name: id(name), is_chosen, may_replace: None }
     }
 
     fn spent_by(request: &Request) -> Entry {
@@ -177,7 +182,8 @@ mod tests {
     fn a_host_name_never_takes_the_place_of_a_member() {
         let long = "x".repeat(63);
         let name_use = |name: &NodeId| match name.as_str() {
-            "off" | "pi-2" => NameUse::Reserved,
+            "off" => NameUse::Dead,
+            "pi-2" => NameUse::Reserved,
             name if name == "pi" || name == long => NameUse::Running,
             _ => NameUse::Free,
         };
@@ -189,6 +195,8 @@ mod tests {
         assert_eq!(given("off", false).unwrap(), "off-2");
         assert_eq!(given(&long, false).unwrap(), format!("{}-2", &long[..57]));
         assert_eq!(given("off", true).unwrap(), "off");
+        let asking = Request { may_replace: Some(true), ..request(1, "off", false) };
+        assert_eq!(decide(&asking, Some(&OPEN), EARLY, name_use), Err(Refusal::NameOfDead(id("off"))));
         assert_eq!(given("pi", true), Err(Refusal::NameTaken(id("pi"))));
     }
 

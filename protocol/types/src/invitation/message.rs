@@ -64,6 +64,9 @@ pub struct Request {
     /// A person chose the name. Otherwise it is only the host name, and gets a number if it is taken.
     #[n(5)]
     pub is_chosen: bool,
+    /// Set if the machine wants [`Refusal::NameOfDead`] instead of a numbered name.
+    #[n(6)]
+    pub may_replace: Option<bool>,
 }
 
 /// What a contact answers.
@@ -133,6 +136,10 @@ pub enum Refusal {
         "a running member is already named {0}: choose another name with --name; the invitation is still valid"
     )]
     NameTaken(#[n(0)] NodeId),
+    /// A member that is down has the host name, so the machine may be that member after a reinstallation.
+    #[n(4)]
+    #[error("a member named {0} is down: give --name {0} to take its place, or another name")]
+    NameOfDead(#[n(0)] NodeId),
 }
 
 #[cfg(test)]
@@ -150,7 +157,8 @@ mod tests {
     fn messages_are_as_recorded() {
         let (name, expires) = ("pi".parse().unwrap(), UnixMillis(1_800_000_000_000));
         let (cluster, secret, claim) = (ClusterId([1; 16]), Secret([2; 16]), Secret([3; 16]));
-        hold("join.request", &[Request { cluster, secret, expires, claim, name, is_chosen: true }]);
+        let request = Request { cluster, secret, expires, claim, name, is_chosen: true, may_replace: None };
+        hold("join.request", &[request.clone(), Request { may_replace: Some(true), ..request }]);
         let welcome = Welcome {
             name,
             seeds: vec!["nas:4000".to_owned()],
@@ -159,8 +167,13 @@ mod tests {
             replication_factor: 3,
             chunk_size_mb: 4,
         };
-        let refusals =
-            [Refusal::Unknown, Refusal::Expired(expires), Refusal::Used(name), Refusal::NameTaken(name)];
+        let refusals = [
+            Refusal::Unknown,
+            Refusal::Expired(expires),
+            Refusal::Used(name),
+            Refusal::NameTaken(name),
+            Refusal::NameOfDead(name),
+        ];
         let mut answers = vec![Answer::Welcome(welcome), Answer::Unavailable("busy".to_owned())];
         answers.extend(refusals.map(Answer::Refused));
         hold("join.answer", &answers);

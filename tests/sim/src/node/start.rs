@@ -100,6 +100,7 @@ impl Node {
                 level: setup.level,
                 host: None,
                 relays: Vec::new(),
+                local: None,
             },
             keys: KeyRing::open_to_all(),
             epoch: room.epoch,

@@ -28,6 +28,7 @@ fn statement(name: &str, key: &SigningKey) -> Statement {
             level: kepler_types::level::CURRENT,
             host: None,
             relays: Vec::new(),
+            local: None,
         },
     }
 }

@@ -69,7 +69,15 @@ impl<P: Process> Run<P> {
         }
         let machine = self.procedures.random.u8(..2);
         let (cluster, claim) = (ClusterId([0; 16]), Secret([machine; 16]));
-        let request = Request { cluster, secret, expires: NEVER, claim, name: node, is_chosen: false };
+        let request = Request {
+            cluster,
+            secret,
+            expires: NEVER,
+            claim,
+            name: node,
+            is_chosen: false,
+            may_replace: None,
+        };
         self.drive(host, spend(request, UnixMillis(0), |_| NameUse::Free), move |run, answer| {
             if let Ok(Ok(_)) = answer {
                 run.used_up("J1", digest, Some(machine));
