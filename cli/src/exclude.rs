@@ -8,10 +8,12 @@ use std::io::Read;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
+use kepler_protocol::typed;
 
 use crate::args::RuleArg;
 use crate::exit::Failure;
 use crate::glob::Glob;
+use crate::output::{complain, visible};
 
 /// The most rules of one sync.
 const MAX_RULES: usize = 10_000;
@@ -44,10 +46,10 @@ impl Filter {
             }
             let text = read_patterns(Path::new(&arg.value))
                 .with_context(|| format!("read patterns from {}", arg.value))?;
-            for (number, line) in (1..).zip(text.lines()) {
-                if !line.trim().is_empty() && !line.starts_with(['#', ';']) {
-                    filter.add(line, arg.include).with_context(|| format!("{}, line {number}", arg.value))?;
-                }
+            for (number, line) in (1..).zip(typed::every_line(&text)) {
+                filter
+                    .add_line(line, arg.include)
+                    .with_context(|| format!("{}, line {number}", arg.value))?;
             }
         }
         Ok(filter)
@@ -62,6 +64,20 @@ impl Filter {
         let path = String::from_utf8_lossy(path.strip_suffix(b"/").unwrap_or(path));
         let first = self.0.iter().find(|rule| (is_folder || !rule.folders_only) && rule.glob.matches(&path));
         first.is_some_and(|rule| !rule.include)
+    }
+
+    /// Adds a line of a file. Blanks or quotes around it, and a comment after it, may be part of a name as they are for rsync.
+    /// Mostly they are not, so the line counts with and without them.
+    fn add_line(&mut self, line: &str, include: bool) -> Result<(), Failure> {
+        let clean = typed::value(line);
+        if clean.is_empty() || line.trim_start().starts_with(['#', ';']) {
+            return Ok(());
+        }
+        self.add(clean, include)?;
+        if clean != line && clean != "!" && Rule::parse(line, include).is_ok() {
+            self.add(line, include)?;
+        }
+        Ok(())
     }
 
     /// Adds a pattern. A leading `+ ` or `- ` overrides `include`, and `!` clears the rules so far.
@@ -116,7 +132,12 @@ fn read_patterns(path: &Path) -> Result<String> {
     let mut bytes = Vec::new();
     source.take(MAX_FILE + 1).read_to_end(&mut bytes)?;
     anyhow::ensure!(bytes.len() as u64 <= MAX_FILE, "the file is larger than 1 MiB");
-    Ok(kepler_protocol::typed::decode(&bytes))
+    if encoding_rs::Encoding::for_bom(&bytes).is_some() || str::from_utf8(&bytes).is_ok() {
+        return Ok(typed::decode(&bytes));
+    }
+    let path = visible(&path.display().to_string());
+    complain(&format!("kepler: warning: the patterns in {path} are not UTF-8, and are read as Windows-1252"));
+    Ok(encoding_rs::WINDOWS_1252.decode(&bytes).0.into_owned())
 }
 
 #[cfg(test)]
@@ -127,7 +148,7 @@ mod tests {
         Filter::new(&[RuleArg { value: value.to_owned(), include: false, is_file }])
     }
 
-    fn from_file(text: &str) -> Result<Filter> {
+    fn from_file(text: impl AsRef<[u8]>) -> Result<Filter> {
         let file = tempfile::NamedTempFile::new()?;
         std::fs::write(&file, text)?;
         filter(file.path().to_str().context("a path")?, true)
@@ -167,8 +188,25 @@ mod tests {
     }
 
     #[test]
+    fn a_pattern_excludes_however_an_editor_saved_it() {
+        let files: [&[u8]; 5] = [
+            b"*.log \n\tPriv\xc3\xa9\t\n",
+            b"*.log\rPriv\xc3\xa9\r",
+            b"*.log\r\nPriv\xe9\r\n",
+            b"*.log # noise\n  # a comment\n\"Priv\xc3\xa9\"",
+            b"\xff\xfe*\0.\0l\0o\0g\0\n\0P\0r\0i\0v\0\xe9\0",
+        ];
+        for file in files {
+            let filter = from_file(file).expect("rules");
+            let excluded = ["a.log", "Priv\u{e9}", "keep"].map(|path| filter.excludes(path.as_bytes()));
+            assert_eq!(excluded, [true, true, false], "{}", file.escape_ascii());
+        }
+        assert!(from_file("odd \n").expect("rules").excludes(b"odd "), "the blank may be part of the name");
+    }
+
+    #[test]
     fn too_many_rules_are_refused() {
-        let error = from_file(&"#".repeat(MAX_FILE as usize + 1)).expect_err("too large");
+        let error = from_file("#".repeat(MAX_FILE as usize + 1)).expect_err("too large");
         assert!(format!("{error:#}").contains("1 MiB"), "{error:#}");
         let mut full = Filter(vec![Rule::parse("a", false).expect("a rule"); MAX_RULES]);
         assert!(full.add("b", false).is_err());
