@@ -88,6 +88,8 @@ pub struct Options {
     pub owner: (u32, u32),
     /// What the mount before could not publish is thrown away.
     pub discard: bool,
+    /// No node answers yet, so none is asked before the mount is there.
+    pub is_offline: bool,
     /// The folder of this mount point's own, for what was written.
     pub state: PathBuf,
     /// Where chunks that were read are kept.
@@ -132,8 +134,7 @@ pub async fn serve(
 /// The drive, with what the mount before has left.
 async fn open(client: Client, options: &Options) -> Result<Drive> {
     let Options { top, state, cache, .. } = options;
-    let Me { id, grants, knows_cluster, .. } = client.json("/v1/me").await?;
-    let names_chunks = Caller { id, grants, knows_cluster }.may_all(Right::Read, "");
+    let names_chunks = may_name_chunks(&client, options).await?;
     let client = client.watchful()?;
     let (noted, nodes) = (state.join("source.json"), client.nodes.to_string());
     if let Some((folder, before)) = state::load::<(String, String)>(&noted)?
@@ -154,6 +155,18 @@ async fn open(client: Client, options: &Options) -> Result<Drive> {
     drive.take_over(options.discard)?;
     state::save(&noted, &(top, nodes)).with_context(|| format!("write {}", noted.display()))?;
     Ok(drive)
+}
+
+/// Whether the key may ask for chunks by their CIDs. Without a node, the answer of the last mount here is taken.
+async fn may_name_chunks(client: &Client, options: &Options) -> Result<bool> {
+    let noted = options.state.join("names-chunks.json");
+    if options.is_offline {
+        return Ok(state::load(&noted)?.unwrap_or(false));
+    }
+    let Me { id, grants, knows_cluster, .. } = client.json("/v1/me").await?;
+    let may = Caller { id, grants, knows_cluster }.may_all(Right::Read, "");
+    state::save(&noted, &may).with_context(|| format!("write {}", noted.display()))?;
+    Ok(may)
 }
 
 async fn run(

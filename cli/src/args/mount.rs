@@ -37,6 +37,9 @@ pub struct Mount {
     /// How much of what was read is kept on this disk, in $XDG_CACHE_HOME or ~/.cache.
     #[arg(long, value_name = "SIZE", default_value = "1GiB")]
     pub cache_size: ByteSize,
+    /// Mount even if no node answers yet, as at boot. Programs then wait for one. A line of fstab implies this.
+    #[arg(long)]
+    pub offline: bool,
     /// Stay in the foreground until unmounted.
     #[arg(long)]
     pub foreground: bool,
@@ -76,7 +79,8 @@ pub fn from_fstab(arguments: Vec<OsString>) -> Vec<OsString> {
     if flag != "-o" || !source.to_str().is_some_and(|source| source.starts_with(SOURCE)) {
         return arguments;
     }
-    let (mut flags, mut urls) = (BTreeMap::new(), Vec::new());
+    // systemd tries a mount only once, and the nodes may start later than this machine.
+    let (mut flags, mut urls) = (BTreeMap::from([("offline".to_owned(), Some(""))]), Vec::new());
     let options = options.to_string_lossy();
     for option in options.split(',').filter(|option| !option.is_empty()) {
         let (key, value) = option.split_at(option.find('=').unwrap_or(option.len()));
@@ -116,15 +120,15 @@ mod tests {
         for (options, flags) in [
             (
                 "ro,_netdev,url=http://a,url=http://b,ca_file=/c_a,x-y=1",
-                "--ca-file=/c_a --read-only --url=http://a,http://b",
+                "--ca-file=/c_a --offline --read-only --url=http://a,http://b",
             ),
             (
                 "rw,noexec,nosuid,default_permissions,comment=systemd.automount,user=me,X-mount.mkdir,",
-                "--no-exec",
+                "--no-exec --offline",
             ),
             (
                 "ro,noexec,sync,rw,exec,async,uid=1,uid=1000,allow_other,allow_other",
-                "--allow-other --uid=1000",
+                "--allow-other --offline --uid=1000",
             ),
         ] {
             let typed = from_fstab(words(&format!("k kepler:a_b /mnt -o {options}")));

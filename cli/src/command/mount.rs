@@ -14,7 +14,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::history::client_at;
 use crate::args::Mount;
 use crate::client::Client;
-use crate::exit::Failure;
+use crate::exit::{Cause, Failure};
 use crate::given::{in_folder, parse};
 use crate::login::user_folder;
 use crate::mount::{
@@ -30,6 +30,9 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The pages of a thousand names that are listed before the past is mounted.
 const CHECKED_PAGES: usize = 10;
+
+/// How long `--offline` waits for a node before it mounts without one.
+const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 /// Mounts a folder; without `--foreground` it returns once that is there.
 ///
@@ -61,7 +64,7 @@ pub async fn run(client: Client, output: &Output, mount: Mount) -> Result<()> {
         "{} is already mounted: unmount it with `umount {0}`",
         dir.display()
     );
-    let options = Options {
+    let mut options = Options {
         top: in_folder(folder.trim_start_matches('/')),
         source: format!("kepler:{folder}"),
         read_only: mount.read_only || mount.at.is_some(),
@@ -73,12 +76,22 @@ pub async fn run(client: Client, output: &Output, mount: Mount) -> Result<()> {
             mount.gid.unwrap_or_else(|| getgid().as_raw()),
         ),
         discard: mount.discard,
+        is_offline: false,
         state,
         cache: user_folder("XDG_CACHE_HOME", ".cache")?.join("chunks"),
         cache_size: mount.cache_size.as_u64(),
     };
     let client = client_at(&client, output, &options.top, mount.at.as_deref()).await?;
-    check(&client, &dir, &options).await?;
+    check_places(&dir, &options)?;
+    options.is_offline = mount.offline && !answers(&client, &options.top).await;
+    if options.is_offline {
+        complain(&format!(
+            "kepler: warning: no node at {} is ready: programs wait until one is",
+            client.nodes
+        ));
+    } else {
+        check_folder(&client, &options).await?;
+    }
     if client.as_of.is_some() && std::env::var_os(DETACHED).is_none() {
         warn_of_inexact(&client, output, &options).await?;
     }
@@ -98,13 +111,19 @@ pub async fn run(client: Client, output: &Output, mount: Mount) -> Result<()> {
     };
     let mounted =
         || output.note(&format!("{} is mounted; unmount it with `umount {0}` or Ctrl-C", dir.display()));
-    let left = serve(client.with_members().await, &dir, options, mounted, stop).await?;
+    let client = if options.is_offline { client } else { client.with_members().await };
+    let left = serve(client, &dir, options, mounted, stop).await?;
     ensure!(left.is_empty(), "{}", describe_left(&left, &dir));
     Ok(())
 }
 
-/// Whatever is wrong with the nodes or the places is told now, and not by files that cannot be read.
-async fn check(client: &Client, dir: &Path, options: &Options) -> Result<()> {
+/// Whether a node answers soon. A refusal that waiting does not change, such as of the key, is an answer.
+async fn answers(client: &Client, top: &str) -> bool {
+    let page = tokio::time::timeout(ANSWER_WITHIN, client.page(top, None, None, 1)).await;
+    page.is_ok_and(|page| page.err().is_none_or(|error| Cause::of(&error) != Cause::Unavailable))
+}
+
+fn check_places(dir: &Path, options: &Options) -> Result<()> {
     if let Some(own) = [&options.state, &options.cache].into_iter().find(|own| own.starts_with(dir)) {
         bail!(
             "a mount at {} would hide {}, which it needs: choose an empty folder",
@@ -115,6 +134,11 @@ async fn check(client: &Client, dir: &Path, options: &Options) -> Result<()> {
     if !options.top.is_empty() {
         parse(&options.top)?;
     }
+    Ok(())
+}
+
+/// Whatever is wrong with the nodes or the key is told now, and not by files that cannot be read.
+async fn check_folder(client: &Client, options: &Options) -> Result<()> {
     let (page, is_whole) = client.page(&options.top, None, None, 1).await?;
     // No error: the first file that is written creates the folder, and scripts rely on that.
     if page.files.is_empty() && is_whole && !options.top.is_empty() && std::env::var_os(DETACHED).is_none() {
