@@ -27,7 +27,7 @@ pub use self::groups::parse;
 pub use self::history::{History, Log, Purge, Restore, Snapshot};
 pub use self::mount::{Mount, from_fstab};
 pub use self::prefix::in_store;
-pub use self::setup::{Invite, Join, Scope, Setup};
+pub use self::setup::{Invite, Join, Reset, Scope, Setup};
 pub use self::sync::{RuleArg, Sync};
 
 /// The command line client of KeplerFS, a leaderless file store for a few unreliable machines.
@@ -357,6 +357,10 @@ In /etc/fstab:
         #[arg(long, value_name = "NODE")]
         if_down: Option<NodeId>,
     },
+    /// Show health, space and members on one screen.
+    #[command(after_help = "Example:
+  kepler status")]
+    Status,
     /// Show the cluster's health and the reasons for it.
     ///
     /// ok: all data is fully replicated. degraded: a node is down or behind, but one more failure loses
@@ -374,10 +378,11 @@ In /etc/fstab:
         #[arg(long)]
         watch: bool,
     },
-    /// Check the cluster's setup, and show a fix for each finding.
+    /// Find the most likely cause of a problem, and show its fix.
     ///
-    /// Checks ports, connections between members, clocks, file systems, limits, free space, certificate expiry, API
-    /// tokens, versions and zones. It changes nothing. Run it where each member's HTTP port can be reached.
+    /// Starts with this machine's node, which need not be running: its settings, ports, data directory and log. Then checks
+    /// connections between members, clocks, disks, limits, free space, certificates, API tokens, versions and zones. It
+    /// changes nothing. With the package, run it as root.
     ///
     /// Exit codes: 0 nothing to fix, 1 a warning or a problem, 5 no node answers.
     #[command(after_help = "Examples:
@@ -482,6 +487,12 @@ In /etc/fstab:
     #[command(after_help = "Example:
   kepler stop")]
     Stop(Scope),
+    /// Remove this machine's node, with its data and secrets.
+    ///
+    /// The node must have left its cluster, by `kepler cluster leave`. Other files in its folders stay.
+    #[command(after_help = "Example:
+  kepler cluster leave && sudo kepler reset")]
+    Reset(Reset),
     /// Run kepler-node, found beside this program or on PATH.
     #[command(
         disable_help_flag = true,

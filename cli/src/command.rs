@@ -26,6 +26,7 @@ mod redundancy;
 mod relocate;
 mod remove;
 mod setup;
+mod status;
 mod sync;
 mod target;
 mod verify;
@@ -60,6 +61,8 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Join(flags) => return setup::join(output, flags, given).await,
         Command::Start(scope) => return setup::start(output, scope),
         Command::Stop(scope) => return setup::stop(output, scope),
+        Command::Reset(flags) => return setup::reset::run(output, flags).await,
+        Command::Doctor => return doctor::run(client.await?, output, given).await,
         Command::Dev(options) => return dev::run(output, options).await,
         Command::Key(args::Key::Generate) => return key(output),
         Command::Completions { shell } => return completions(shell),
@@ -144,7 +147,7 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Health { watch: false } => health::run(&client, output).await,
         Command::Health { watch: true } => health::watch(&client, output).await,
         Command::Disk(command) => disk::run(&client, output, command).await,
-        Command::Doctor => doctor::run(&client, output).await,
+        Command::Status => status::run(&client, output).await,
         Command::Verify { all } => verify::run(&client, output, all).await,
         Command::Scrub { steer } => operate::scrub(&client, output, steer).await,
         Command::Repair { steer, bandwidth } => operate::repair(&client, output, steer, bandwidth).await,
@@ -159,6 +162,8 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         | Command::Join(_)
         | Command::Start(_)
         | Command::Stop(_)
+        | Command::Reset(_)
+        | Command::Doctor
         | Command::Dev(_)
         | Command::Key(args::Key::Generate)
         | Command::Login { .. }

@@ -80,9 +80,16 @@ pub fn is_interactive(json: bool) -> bool {
 /// # Errors
 /// The answer is not yes, or standard input cannot be read.
 pub async fn require_yes(question: &str) -> Result<()> {
-    let answer = ask(&format!("{question} [y/N]")).await?;
-    anyhow::ensure!(matches!(answer.as_str(), "y" | "yes"), "cancelled: nothing was changed");
+    anyhow::ensure!(is_yes(question).await?, "cancelled: nothing was changed");
     Ok(())
+}
+
+/// Asks a question whose default answer is no.
+///
+/// # Errors
+/// Standard input cannot be read.
+pub async fn is_yes(question: &str) -> Result<bool> {
+    Ok(matches!(ask(&format!("{question} [y/N]")).await?.as_str(), "y" | "yes"))
 }
 
 /// Prints a prompt and returns the answer in lower case.

@@ -106,6 +106,8 @@ fn a_node_that_is_not_there_is_exit_code_5_and_the_error_says_what_to_set() {
         &["cluster", "leave"],
         &["cluster", "forget", "--lost", "a", "b"],
         &["health"],
+        &["status"],
+        &["doctor"],
         &["verify", "--all"],
         &["scrub"],
         &["repair", "--all", "--bandwidth", "2.5"],

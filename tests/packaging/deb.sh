@@ -140,7 +140,8 @@ eventually on attic grep -qx STATUS=ready /run/kepler-node/notified
 on attic dpkg --purge keplerfs >/dev/null
 on attic grep -qx STOPPING=1 /run/kepler-node/notified || fail "removing the package did not stop the node"
 on attic test ! -e /usr/bin/kepler-node
-on attic sh -c 'dpkg --install keplerfs_*.deb && systemctl start kepler-node' >/dev/null
+on attic sh -c 'dpkg --install keplerfs_*.deb && kepler start' >/dev/null
+on attic test -e /etc/systemd/system/multi-user.target.wants/kepler-node.service || fail "kepler start did not enable the unit"
 eventually on attic grep -qx STATUS=ready /run/kepler-node/notified
 # With this node down, a majority needs the one that was purged.
 on nas systemctl stop kepler-node
@@ -148,3 +149,14 @@ on attic test -n "$(on attic find /var/disk/kepler/chunks -type f -not -newer /r
 eventually on pi kepler --url https://attic:3000 put -q --force ca.pem after/ca.pem
 on pi kepler --url https://attic:3000 cat "tree/large one" | cmp - "$tree/large one"
 ok "an upgrade restarts the node; a purge stops it and keeps its data and settings"
+
+on nas systemctl start kepler-node
+eventually alive 3 on nas kepler --url https://nas:3000
+on attic kepler --url https://attic:3000 cluster leave --fewer-copies >/dev/null
+eventually on attic test ! -e /run/kepler-node/pid
+on attic systemctl start kepler-node
+on attic test ! -e /run/kepler-node/pid || fail "the service of a machine that has left started again"
+on attic kepler reset >/dev/null
+on attic test ! -e /etc/systemd/system/multi-user.target.wants/kepler-node.service -a ! -e /etc/kepler/kepler.env
+[ -z "$(on attic ls -A /var/disk/kepler)" ] || fail "reset left data behind"
+ok "the service of a machine that has left stays off, and reset removes its data and secrets"

@@ -16,10 +16,10 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("File commands", &["ls", "find", "stat", "du", "mkdir", "cp", "mv", "rm", "watch"]),
     ("History commands", &["log", "restore", "snapshot", "history"]),
     ("Access commands", &["login", "logout", "share", "key", "quota"]),
-    ("Setup commands", &["init", "invite", "join", "start", "stop", "node", "dev"]),
+    ("Setup commands", &["init", "invite", "join", "start", "stop", "reset", "node", "dev"]),
     (
         "Operator commands",
-        &["health", "doctor", "cluster", "disk", "verify", "scrub", "repair", "locate", "events"],
+        &["status", "health", "doctor", "cluster", "disk", "verify", "scrub", "repair", "locate", "events"],
     ),
 ];
 const OTHER: &str = "Other commands";

@@ -1,4 +1,4 @@
-//! `kepler init`, `invite`, `join`, `start` and `stop`: flags and help texts.
+//! `kepler init`, `invite`, `join`, `start`, `stop` and `reset`: flags and help texts.
 
 use std::time::Duration;
 
@@ -41,6 +41,15 @@ pub struct Join {
     pub invitation: Vec<String>,
     #[command(flatten)]
     pub setup: Setup,
+}
+
+#[derive(ClapArgs, Debug)]
+pub struct Reset {
+    /// Do not ask, and also remove a node that has not left its cluster. That destroys files of which it has the only copy.
+    #[arg(short, long)]
+    pub force: bool,
+    #[command(flatten)]
+    pub scope: Scope,
 }
 
 #[derive(ClapArgs, Debug)]

@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use kepler_protocol::api::{Cluster, LinkPath, MemberInfo, NodeStatus};
+use kepler_protocol::node_id::NodeId;
 use serde_json::json;
 
 use crate::client::Client;
@@ -24,29 +25,30 @@ pub async fn status(client: &Client, output: &Output) -> Result<()> {
         if let Some(id) = cluster.roster.as_ref().and_then(|roster| roster.cluster_id) {
             text.push_str(&format!("cluster id {id}\n"));
         }
-        let rows = cluster.members.iter().map(|m| {
-            let share = format!("{:.1} %", m.share * 100.0);
-            // The API says 0 for a member that has not answered since this node started.
-            let is_unknown = m.used == 0 && m.link.is_none() && m.id != status.id;
-            let [round_trip, send, receive] = m.link.unwrap_or_default().columns();
-            [
-                m.id.to_string(),
-                word(&m.status),
-                share,
-                if is_unknown { "-".to_owned() } else { size(m.used) },
-                m.version.clone(),
-                path(m),
-                round_trip,
-                send,
-                receive,
-            ]
-        });
-        text.push_str(&table(
-            ["NODE", "STATE", "SHARE", "USED", "VERSION", "PATH", "RTT", "SEND", "RECEIVE"],
-            rows,
-        ));
-        text
+        text + &member_table(&cluster, status.id)
     })
+}
+
+/// One line for each member, with its link from the node that was `asked`.
+pub fn member_table(cluster: &Cluster, asked: NodeId) -> String {
+    let rows = cluster.members.iter().map(|m| {
+        let share = format!("{:.1} %", m.share * 100.0);
+        // The API says 0 for a member that has not answered since this node started.
+        let is_unknown = m.used == 0 && m.link.is_none() && m.id != asked;
+        let [round_trip, send, receive] = m.link.unwrap_or_default().columns();
+        [
+            m.id.to_string(),
+            word(&m.status),
+            share,
+            if is_unknown { "-".to_owned() } else { size(m.used) },
+            m.version.clone(),
+            path(m),
+            round_trip,
+            send,
+            receive,
+        ]
+    });
+    table(["NODE", "STATE", "SHARE", "USED", "VERSION", "PATH", "RTT", "SEND", "RECEIVE"], rows)
 }
 
 /// How the node that was asked is connected to a member.

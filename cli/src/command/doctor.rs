@@ -1,22 +1,34 @@
-//! `kepler doctor`: checks how a cluster and its machines are set up, and gives a fix for each finding.
+//! `kepler doctor`: finds the most likely cause of a problem, starting at this machine, and gives a fix for each finding.
 //!
-//! [`survey`] collects the facts and [`checks`] judges them.
+//! [`machine`] examines this machine's node, which need not run. [`survey`] collects the facts of the cluster, and [`checks`]
+//! and [`isolation`] judge them.
 
 mod checks;
+mod isolation;
+mod machine;
 mod survey;
 
+use std::cmp::Reverse;
+
 use anyhow::Result;
+use kepler_protocol::node_id::NodeId;
 use serde::Serialize;
 
-use self::checks::{Check, Severity};
+use self::checks::{Check, Finding, Severity};
+use self::machine::Machine;
+use self::survey::Survey;
 use crate::client::Client;
 use crate::exit::Failure;
+use crate::login::Given;
 use crate::output::Output;
 
 #[derive(Serialize)]
 struct Report {
     /// The severity of the worst check.
     status: Severity,
+    /// The finding to deal with first; absent if there is no warning or problem.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cause: Option<Finding>,
     checks: Vec<Check>,
 }
 
@@ -24,15 +36,56 @@ struct Report {
 ///
 /// # Errors
 /// Exit code 1 if there is a warning or a problem; as [`Client::send`] if the cluster cannot be asked.
-pub async fn run(client: &Client, output: &Output) -> Result<()> {
-    let checks = checks::run(&survey::take(client, output).await?);
+pub async fn run(client: Client, output: &Output, given: Given) -> Result<()> {
+    let mut machine = Machine::examine(&client, &given);
+    let survey = match (survey::take(&client, output).await, &mut machine) {
+        (Err(error), Some(machine)) => survey_by_settings(machine, output, given, error).await,
+        (survey, _) => survey,
+    };
+    let mut checks = Vec::from_iter(machine.as_ref().map(|it| Check::new("machine", it.findings.clone())));
+    checks.extend(survey.iter().flat_map(|survey| checks::run(survey, machine.as_ref())));
     let status = checks.iter().map(|check| check.status).max().unwrap_or(Severity::Ok);
-    output.print(&Report { status, checks }, text)?;
+    let cause = cause(&checks, survey.as_ref().ok().map(|survey| survey.asked)).cloned();
+    if survey.is_ok() || status > Severity::Ok {
+        output.print(&Report { status, cause, checks }, text)?;
+    }
+    survey?;
     if status >= Severity::Warning { Err(Failure::Told(1).into()) } else { Ok(()) }
 }
 
+/// Asks this machine's node as its settings say, after the saved login has failed with `error`.
+async fn survey_by_settings(
+    machine: &mut Machine,
+    output: &Output,
+    given: Given,
+    error: anyhow::Error,
+) -> Result<Survey> {
+    let Some(client) = machine.client(given) else { return Err(error) };
+    let Ok(survey) = survey::take(&client, output).await else { return Err(error) };
+    machine.note_stale_login();
+    Ok(survey)
+}
+
+/// The worst finding. Among equals, one about this machine comes first, and then that of the earlier check.
+fn cause(checks: &[Check], asked: Option<NodeId>) -> Option<&Finding> {
+    let findings =
+        checks.iter().flat_map(|check| check.findings.iter().map(move |finding| (check.name, finding)));
+    let weight = |(check, finding): &(&str, &Finding)| {
+        let is_here = *check == "machine" || asked.is_some_and(|asked| finding.nodes.contains(&asked));
+        // Health names the effects of what the other checks find, so it wins only if it is worse.
+        Reverse((finding.severity, *check != "health", is_here))
+    };
+    findings
+        .filter(|(_, finding)| finding.severity >= Severity::Warning)
+        .min_by_key(weight)
+        .map(|(_, finding)| finding)
+}
+
 fn text(report: &Report) -> String {
-    let mut lines = Vec::new();
+    let mut lines = vec![match &report.cause {
+        Some(cause) => format!("most likely cause: {}\nfix: {}\n", cause.problem, cause.fix),
+        None => "nothing to fix\n".to_owned(),
+    }];
     for check in &report.checks {
         lines.push(format!("{:8} {}", super::cluster::word(&check.status), check.name));
         for finding in &check.findings {

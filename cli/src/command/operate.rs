@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use anyhow::Result;
 use kepler_protocol::api::{
-    Accepted, BANDWIDTH_MBPS, Cluster, NodeStatus, Release, RepairRequest, ScrubRequest, Status,
+    Accepted, BANDWIDTH_MBPS, Cluster, Event, NodeStatus, Release, RepairRequest, ScrubRequest, Status,
 };
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::version::Dot;
-use reqwest::Method;
+use reqwest::{Method, Response};
 use serde::Serialize;
 use serde_json::json;
 
@@ -129,6 +129,8 @@ pub async fn leave(client: &Client, output: &Output, wait: bool, fewer_copies: b
     let status: NodeStatus = client.json("/v1/status").await?;
     let cluster: Cluster = client.json("/v1/cluster").await?;
     let path = if fewer_copies { "/v1/cluster/leave?fewer_copies=1" } else { "/v1/cluster/leave" };
+    // Before the request, so that the last event is not missed. Without events, the other members are asked.
+    let events = client.send(client.request(Method::GET, "/v1/events")).await.ok();
     client.send(client.request(Method::POST, path)).await?;
     let node = status.id;
     if !wait {
@@ -137,6 +139,29 @@ pub async fn leave(client: &Client, output: &Output, wait: bool, fewer_copies: b
         });
     }
     output.note(&format!("{node} is leaving; interrupting this command does not stop it"));
+    tokio::select! {
+        biased;
+        Some(()) = last_word(client, events, node) => farewell(output, node),
+        ended = watch_leave(client, output, &cluster, node) => ended,
+    }
+}
+
+/// Ends with `Some` if the node says itself that it has left. Behind a NAT, no other member can be asked.
+async fn last_word(client: &Client, events: Option<Response>, node: NodeId) -> Option<()> {
+    let (left, mut has_left) = (Event::Member { node, status: Status::Left }, false);
+    let each = |line: &str| {
+        has_left |= line
+            .strip_prefix("data:")
+            .is_some_and(|json| serde_json::from_str(json).is_ok_and(|it: Event| it == left));
+        Ok(())
+    };
+    // The stream ends with the node, and may be cut off then.
+    let _ = client.lines(events?, each).await;
+    has_left.then_some(())
+}
+
+/// Shows the progress of a leave, and asks the members of `cluster` how it ended.
+async fn watch_leave(client: &Client, output: &Output, cluster: &Cluster, node: NodeId) -> Result<()> {
     let mut told = None;
     while let Ok(status) = client.json::<NodeStatus>("/v1/status").await {
         let left = status.healing.map(|healing| healing.surplus);
@@ -183,7 +208,9 @@ pub async fn leave(client: &Client, output: &Output, wait: bool, fewer_copies: b
 }
 
 fn farewell(output: &Output, node: NodeId) -> Result<()> {
-    output.print(&json!({ "node": node, "left": true }), |_| format!("{node} has left"))
+    output.print(&json!({ "node": node, "left": true }), |_| {
+        format!("{node} has left. On its machine, `kepler reset` removes its data and secrets")
+    })
 }
 
 /// A member's state in the eyes of another node; `left` where it is on no list any more.

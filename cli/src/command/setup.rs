@@ -1,21 +1,26 @@
-//! `kepler init`, `join`, `start` and `stop`.
+//! `kepler init`, `join`, `start`, `stop` and `reset`.
 
 mod finish;
+pub mod reset;
 
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
+use std::net::IpAddr;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, anyhow};
-use kepler_protocol::invitation::message::Request;
+use kepler_protocol::api::LEFT_FILE;
+use kepler_protocol::invitation::message::{Refusal, Request, Welcome};
 use kepler_protocol::invitation::{Invitation, Malformed, Secret};
 use kepler_protocol::typed;
 use serde_json::json;
 
+pub use self::finish::local_login;
 use self::finish::{Outcome, finish};
 use crate::args::{Join, Scope, Setup};
+use crate::confirm::{is_interactive, is_yes};
 use crate::exit::Failure;
 use crate::login::Given;
-use crate::output::{Output, complain};
+use crate::output::{Output, complain, visible};
 use crate::setup::draft::{Draft, holds_node, own_address};
 use crate::setup::redeem::redeem;
 use crate::setup::service::Service;
@@ -28,6 +33,7 @@ const MAX_INPUT: u64 = 16 << 10;
 pub async fn init(output: &Output, flags: Setup, given: Given) -> Result<()> {
     let mut draft = Draft::open(&flags)?;
     if !draft.is_new() {
+        refuse_if_left(&draft.service, &draft.settings)?;
         draft.check(&flags)?;
         return finish(output, draft, Outcome::Unchanged, given).await;
     }
@@ -58,21 +64,33 @@ pub async fn join(output: &Output, Join { invitation, setup: flags }: Join, give
     let invitation = read_invitation(&invitation)?;
     let mut draft = Draft::open(&flags)?;
     let (cluster, data_dir) = (invitation.cluster.to_string(), draft.data_dir());
-    if draft.settings.get("CLUSTER_ID").is_some_and(|own| own.eq_ignore_ascii_case(&cluster)) {
+    let is_same_cluster =
+        draft.settings.get("CLUSTER_ID").is_some_and(|own| own.eq_ignore_ascii_case(&cluster));
+    let returns = is_same_cluster && draft.has_left();
+    if is_same_cluster && !returns {
         output.note("this machine is already in that cluster, so the invitation is not used now");
         draft.check(&flags)?;
         return finish(output, draft, Outcome::Unchanged, given).await;
     }
     let is_chosen = draft.settings.get("NODE_ID").is_some();
-    refuse_other_node(&draft, is_chosen)?;
+    if !returns {
+        refuse_other_node(&draft, is_chosen)?;
+    }
     draft.check(&flags)?;
 
     let claim = claim(&draft.service.claim_file())?;
     let Invitation { secret, expires, .. } = invitation;
-    let request =
-        Request { cluster: invitation.cluster, secret, expires, claim, name: draft.name()?, is_chosen, may_replace: None };
+    let request = Request {
+        cluster: invitation.cluster,
+        secret,
+        expires,
+        claim,
+        name: draft.name()?,
+        is_chosen,
+        may_replace: Some(true),
+    };
     output.note(&format!("asking {} to admit this machine", invitation.contacts[0].address()));
-    let (welcome, own) = redeem(&invitation, &request)?;
+    let (welcome, own) = ask_for_welcome(output, &invitation, request).await?;
 
     draft.settings.set("NODE_ID", welcome.name.as_str())?;
     draft.settings.set_default("DATA_DIR", &data_dir.to_string_lossy())?;
@@ -87,22 +105,68 @@ pub async fn join(output: &Output, Join { invitation, setup: flags }: Join, give
         draft.settings.set(name, &value)?;
     }
     draft.settings.set_default("CHUNK_SIZE_MB", &welcome.chunk_size_mb.to_string())?;
+    if returns {
+        // Saved first: without the file, the next boot starts the node with whatever settings there are.
+        draft.settings.save(&draft.service.settings_file())?;
+        let left = data_dir.join(LEFT_FILE);
+        std::fs::remove_file(&left).with_context(|| format!("remove {}", left.display()))?;
+    }
     finish(output, draft, Outcome::Joined, given).await
+}
+
+/// Redeems the invitation. If a dead member has this machine's host name, a person may have it take that place.
+async fn ask_for_welcome(
+    output: &Output,
+    invitation: &Invitation,
+    request: Request,
+) -> Result<(Welcome, IpAddr)> {
+    let answer = redeem(invitation, &request);
+    let Some(&Refusal::NameOfDead(dead)) = answer.as_ref().err().and_then(anyhow::Error::downcast_ref) else {
+        return answer;
+    };
+    let question = format!(
+        "a member named {dead} is down. Is its data gone for good, and does this machine take its place?"
+    );
+    let is_chosen = is_interactive(output.is_json()) && is_yes(&question).await?;
+    let (welcome, own) = redeem(invitation, &Request { is_chosen, may_replace: None, ..request })?;
+    if !is_chosen {
+        output.note(&format!(
+            "a member named {dead} is down, so this machine joins as {}. If it replaces that member, run `kepler cluster \
+             forget {dead}` afterwards. With --name {dead}, a machine takes such a place at once",
+            welcome.name
+        ));
+    }
+    Ok((welcome, own))
+}
+
+/// The node of a machine that has left stays off until someone asks it to join.
+fn refuse_if_left(service: &Service, settings: &Settings) -> Result<(), Failure> {
+    let why = "this machine has left its cluster: `kepler join` with a new invitation makes it a member again, and \
+               `kepler reset` removes its data and secrets";
+    if service.has_left(settings) { Err(Failure::Exists(why.to_owned())) } else { Ok(()) }
+}
+
+/// Names the lines of the settings file that have no effect. The node starts anyway.
+fn warn_of_mistakes(service: &Service, settings: &Settings) {
+    // Settings that the node refuses are reported by its start.
+    if let Ok(Ok(review)) = service.review(settings) {
+        for mistake in service.mistakes(settings, &review) {
+            complain(&visible(&format!("kepler: warning: {mistake}")));
+        }
+    }
 }
 
 /// Refuses to join where that would replace another cluster's secrets, or use a node's data by accident.
 fn refuse_other_node(draft: &Draft, is_named: bool) -> Result<(), Failure> {
-    let (file, data_dir) = (draft.service.settings_file(), draft.data_dir());
+    let data_dir = draft.data_dir();
     let why = if !draft.is_new() {
         let cluster = draft
             .settings
             .get("CLUSTER_ID")
             .map_or("a cluster".to_owned(), |id| format!("another cluster, {id}"));
         format!(
-            "this machine is already set up for {cluster}. If you no longer need that node and its files, run `kepler stop`, \
-             move {} and {} away, and join again",
-            file.display(),
-            data_dir.display()
+            "this machine is already set up for {cluster}. If you no longer need that node and its files, run `kepler reset`, \
+             and join again"
         )
     } else if holds_node(&data_dir) && !is_named {
         format!(
@@ -119,8 +183,12 @@ fn refuse_other_node(draft: &Draft, is_named: bool) -> Result<(), Failure> {
 /// Starts the node that `init` or `join` has set up.
 pub fn start(output: &Output, scope: Scope) -> Result<()> {
     let (service, settings) = existing(scope)?;
+    refuse_if_left(&service, &settings)?;
+    warn_of_mistakes(&service, &settings);
     let was_running = service.is_running();
     service.start(&settings)?;
+    // Purging the package disables the unit.
+    service.enable(&settings)?;
     let text = if was_running {
         "the node is already running"
     } else {

@@ -1,6 +1,6 @@
 //! The settings that `init` or `join` is about to save: the file, the flags and defaults, checked as a whole.
 
-use std::net::{IpAddr, TcpListener, ToSocketAddrs as _, UdpSocket};
+use std::net::{IpAddr, ToSocketAddrs as _, UdpSocket};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
@@ -8,7 +8,7 @@ use kepler_protocol::invitation::is_private;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::typed;
 
-use super::service::{Service, node_program};
+use super::service::{Review, Service};
 use super::settings::{Port, Settings};
 use crate::args::Setup;
 use crate::exit::Failure;
@@ -67,6 +67,11 @@ impl Draft {
     /// Whether this machine has not been given a cluster yet.
     pub fn is_new(&self) -> bool {
         !self.saved.has_cluster()
+    }
+
+    /// Whether its node has left the cluster.
+    pub fn has_left(&self) -> bool {
+        self.service.has_left(&self.settings)
     }
 
     /// The data directory.
@@ -131,20 +136,15 @@ impl Draft {
     /// # Errors
     /// The node would refuse a setting, a port is in use, or the folder is not fit for the node.
     pub fn check(&self, flags: &Setup) -> Result<()> {
-        let mut command = self.service.command(&self.settings);
-        command.env("NODE_ID", self.name()?.as_str()).arg("--print-config");
-        if !self.settings.has_cluster() {
+        let mut settings = self.settings.clone();
+        settings.set("NODE_ID", self.name()?.as_str())?;
+        if !settings.has_cluster() {
             // The secrets are not known yet, and nothing is started with these.
-            command.env("CLUSTER_KEY", "1".repeat(64)).env("API_TOKEN", "1".repeat(16));
+            settings.set("CLUSTER_KEY", &"1".repeat(64))?;
+            settings.set("API_TOKEN", &"1".repeat(16))?;
         }
-        let output = command
-            .output()
-            .with_context(|| format!("run {}: is it installed?", node_program().display()))?;
-        if !output.status.success() {
-            return Err(Failure::Usage(String::from_utf8_lossy(&output.stderr).trim().to_owned()).into());
-        }
-        let known = String::from_utf8_lossy(&output.stdout);
-        let is_known = |name: &str| known.lines().any(|line| line.split('=').next() == Some(name));
+        let Review { known, .. } = self.service.review(&settings)?.map_err(Failure::Usage)?;
+        let is_known = |name: &String| known.contains(name);
         if let Some((name, _)) = flags.set.iter().find(|(name, _)| !is_known(name)) {
             return Err(Failure::Usage(format!(
                 "--set {name}: no such setting; `kepler-node --help` lists them"
@@ -173,18 +173,12 @@ impl Draft {
 
     fn check_ports(&self) -> Result<()> {
         let is_running = self.service.is_running();
-        for (port, is_udp) in [(Port::HTTP, false), (Port::GOSSIP, true), (Port::TRANSFER, false)] {
+        for port in Port::ALL {
             let number = self.settings.port(port)?;
             if is_running && self.saved.port(port).is_ok_and(|own| own == number) {
                 continue;
             }
-            let address = (IpAddr::from([0; 4]), number);
-            let bound = if is_udp {
-                UdpSocket::bind(address).map(drop)
-            } else {
-                TcpListener::bind(address).map(drop)
-            };
-            if let Err(error) = bound {
+            if let Err(error) = port.try_listen(number) {
                 let setting = port.setting;
                 bail!(
                     "cannot listen on port {number}: {error}; free it, or choose another with --set {setting}=NUMBER"
@@ -252,7 +246,10 @@ pub fn own_address() -> Option<IpAddr> {
 }
 
 /// One address of a host, IPv4 preferred as by the node.
-fn resolve(host: &str) -> Result<IpAddr, Failure> {
+///
+/// # Errors
+/// It has none.
+pub fn resolve(host: &str) -> Result<IpAddr, Failure> {
     let found = (host.trim_matches(['[', ']']), 0).to_socket_addrs().ok();
     let found = found.and_then(|found| found.map(|address| address.ip()).min_by_key(IpAddr::is_ipv6));
     found.ok_or_else(|| {

@@ -11,6 +11,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use kepler_protocol::api::LEFT_FILE;
 
 use super::settings::{Port, Settings};
 use crate::exit::Failure;
@@ -19,6 +20,10 @@ use crate::platform::users::{self, User};
 use crate::platform::{files, process};
 
 const UNIT: &str = "kepler-node.service";
+
+/// The folder of the unit's drop-ins, and the one that names another data directory.
+const DROP_INS: &str = "/etc/systemd/system/kepler-node.service.d";
+const DATA_DIR_DROP_IN: &str = "data-dir.conf";
 
 /// Where the package, the tarball or an administrator puts the unit.
 const UNIT_FOLDERS: [&str; 4] = [
@@ -42,12 +47,24 @@ const POLL_EVERY: Duration = Duration::from_millis(50);
 /// A log larger than this is set aside at the next start.
 const MAX_LOG_BYTES: u64 = 16 << 20;
 
-/// The node of this machine. Only one command at a time holds this.
+/// The package's folder of settings, and its default data directory.
+const PACKAGE_FOLDERS: (&str, &str) = ("/etc/kepler", "/var/lib/kepler");
+
+/// What the node says of settings that it accepts.
+pub struct Review {
+    /// The names of all settings.
+    pub known: Vec<String>,
+    /// What works, but should be changed.
+    pub warnings: Vec<String>,
+}
+
+/// The node of this machine.
 pub struct Service {
     folder: PathBuf,
     default_data_dir: PathBuf,
     manager: Manager,
-    _lock: File,
+    /// Held by the one command that may change the node.
+    lock: Option<File>,
 }
 
 enum Manager {
@@ -63,23 +80,13 @@ impl Service {
     /// # Errors
     /// The package's node needs root; or another command is changing the node.
     pub fn open(as_user: bool) -> Result<Self> {
-        let has_unit = UNIT_FOLDERS.iter().any(|folder| Path::new(folder).join(UNIT).exists());
-        let is_packaged = has_unit && Path::new("/run/systemd/system").is_dir() && !as_user;
-        let (folder, default_data_dir, manager) = if is_packaged {
-            if !users::is_root() {
-                let why = "the package's node belongs to root: run this command with sudo, or add --user for a node of your own";
-                return Err(Failure::Usage(why.to_owned()).into());
-            }
-            let user = User::find("kepler").context(
-                "the user kepler does not exist: create it with `useradd --system --user-group --home-dir /var/lib/kepler kepler`",
-            )?;
-            ("/etc/kepler".into(), "/var/lib/kepler".into(), Manager::Systemd(user))
-        } else {
-            let state = user_folder("XDG_STATE_HOME", ".local/state")?;
-            let data_dir = user_folder("XDG_DATA_HOME", ".local/share")?;
-            (user_folder("XDG_CONFIG_HOME", ".config")?, data_dir, Manager::Background { state })
-        };
-        let lock = files::create_private_folder(&folder).and_then(|()| File::open(&folder));
+        if is_packaged() && !as_user && !users::is_root() {
+            let why = "the package's node belongs to root: run this command with sudo, or add --user for a node of your own";
+            return Err(Failure::Usage(why.to_owned()).into());
+        }
+        let mut service = Self::of(is_packaged() && !as_user)?;
+        let folder = &service.folder;
+        let lock = files::create_private_folder(folder).and_then(|()| File::open(folder));
         let lock = lock.with_context(|| format!("create {}", folder.display()))?;
         match lock.try_lock() {
             Err(TryLockError::WouldBlock) => {
@@ -87,7 +94,59 @@ impl Service {
             }
             locked => locked.with_context(|| format!("lock {}", folder.display()))?,
         }
-        Ok(Self { folder, default_data_dir, manager, _lock: lock })
+        service.lock = Some(lock);
+        Ok(service)
+    }
+
+    /// The node that this machine has, to look at: this user's, or else the package's. Nothing is created or locked.
+    pub fn find() -> Option<Self> {
+        // Only root may look into the package's folder.
+        let is_set_up = |service: &Self| service.settings_file().try_exists().unwrap_or(true);
+        let own = Self::of(false).ok().filter(is_set_up);
+        own.or_else(|| is_packaged().then(|| Self::of(true).ok().filter(is_set_up))?)
+    }
+
+    fn of(is_packaged: bool) -> Result<Self> {
+        let (folder, default_data_dir, manager) = if is_packaged {
+            let user = User::find("kepler").context(
+                "the user kepler does not exist: create it with `useradd --system --user-group --home-dir /var/lib/kepler kepler`",
+            )?;
+            (PACKAGE_FOLDERS.0.into(), PACKAGE_FOLDERS.1.into(), Manager::Systemd(user))
+        } else {
+            let state = user_folder("XDG_STATE_HOME", ".local/state")?;
+            let data_dir = user_folder("XDG_DATA_HOME", ".local/share")?;
+            (user_folder("XDG_CONFIG_HOME", ".config")?, data_dir, Manager::Background { state })
+        };
+        Ok(Self { folder, default_data_dir, manager, lock: None })
+    }
+
+    /// Whether the node has left its cluster, and has not joined again.
+    pub fn has_left(&self, settings: &Settings) -> bool {
+        self.data_dir(settings).join(LEFT_FILE).exists()
+    }
+
+    /// Has the node check these settings without starting. The inner error is what it says of those that it refuses.
+    ///
+    /// # Errors
+    /// The node's program cannot be run.
+    pub fn review(&self, settings: &Settings) -> Result<Result<Review, String>> {
+        let output = self.command(settings).arg("--print-config").output();
+        let output = output.with_context(|| format!("run {}: is it installed?", node_program().display()))?;
+        let (shown, said) =
+            (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+        if !output.status.success() {
+            return Ok(Err(said.trim().to_owned()));
+        }
+        let known = shown.lines().filter_map(|line| Some(line.split_once('=')?.0.to_owned())).collect();
+        let warnings = said.lines().filter_map(|line| Some(line.strip_prefix("warning: ")?.to_owned()));
+        Ok(Ok(Review { known, warnings: warnings.collect() }))
+    }
+
+    /// A sentence for each line of the settings file that has no effect.
+    pub fn mistakes(&self, settings: &Settings, review: &Review) -> Vec<String> {
+        let known: Vec<&str> = review.known.iter().map(String::as_str).collect();
+        let mistakes = settings.mistakes(&known, self.starts_at_boot()).into_iter();
+        mistakes.map(|mistake| format!("{}, {mistake}", self.settings_file().display())).collect()
     }
 
     /// The environment file.
@@ -122,7 +181,7 @@ impl Service {
     }
 
     /// The node's program with these settings, and nothing else of this process's environment that it would read.
-    pub fn command(&self, settings: &Settings) -> Command {
+    fn command(&self, settings: &Settings) -> Command {
         let mut command = Command::new(node_program());
         let inherited = ["PATH", "HOME"].into_iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
         command.env_clear().envs(inherited).env("DATA_DIR", &self.default_data_dir).current_dir("/");
@@ -173,14 +232,42 @@ impl Service {
         }
         let data_dir = self.data_dir(settings);
         if data_dir != self.default_data_dir {
-            let folder = PathBuf::from(format!("/etc/systemd/system/{UNIT}.d"));
+            let folder = Path::new(DROP_INS);
             let text = format!("[Unit]\nRequiresMountsFor=\"{}\"\n", data_dir.display()).replace('%', "%%");
             let written =
-                fs::create_dir_all(&folder).and_then(|()| fs::write(folder.join("data-dir.conf"), text));
+                fs::create_dir_all(folder).and_then(|()| fs::write(folder.join(DATA_DIR_DROP_IN), text));
             written.with_context(|| format!("write to {}", folder.display()))?;
             systemctl(&["daemon-reload"])?;
         }
         systemctl(&["enable", UNIT])
+    }
+
+    /// Undoes [`Service::enable`].
+    ///
+    /// # Errors
+    /// `systemctl` fails.
+    pub fn disable(&self) -> Result<()> {
+        if !self.starts_at_boot() {
+            return Ok(());
+        }
+        let drop_in = Path::new(DROP_INS).join(DATA_DIR_DROP_IN);
+        if drop_in.exists() {
+            fs::remove_file(&drop_in).with_context(|| format!("remove {}", drop_in.display()))?;
+        }
+        systemctl(&["disable", UNIT])
+    }
+
+    /// The error with which the node ended, if the last line of its log is one.
+    pub fn last_error(&self) -> Option<String> {
+        let tail = match &self.manager {
+            Manager::Systemd(_) => {
+                let mut journal = Command::new("journalctl");
+                journal.args([&format!("_SYSTEMD_UNIT={UNIT}"), "--lines=1", "--output=cat", "--no-pager"]);
+                String::from_utf8_lossy(&journal.output().ok()?.stdout).into_owned()
+            }
+            Manager::Background { state } => last_lines(&state.join("node.log"), 1),
+        };
+        Some(tail.trim().strip_prefix("kepler-node: ")?.to_owned())
     }
 
     /// Whether the node's process exists.
@@ -268,6 +355,12 @@ impl Service {
     }
 }
 
+/// Whether the unit is installed and systemd runs.
+fn is_packaged() -> bool {
+    let has_unit = UNIT_FOLDERS.iter().any(|folder| Path::new(folder).join(UNIT).exists());
+    has_unit && Path::new("/run/systemd/system").is_dir()
+}
+
 /// Refuses a folder that the unit cannot write. `setting` is where it was given.
 fn check_sandbox(path: &Path, setting: &str) -> Result<(), Failure> {
     match SANDBOXED.iter().find(|folder| path.starts_with(folder)) {
@@ -286,6 +379,10 @@ pub fn node_program() -> PathBuf {
 
 /// The last lines of a node's log, and where the rest is.
 pub fn log_tail(log: &Path) -> String {
+    format!("its log ends with\n{}\nthe rest is in {}", last_lines(log, 5), log.display())
+}
+
+fn last_lines(log: &Path, count: usize) -> String {
     let mut bytes = Vec::new();
     // An unreadable log only makes the message shorter.
     let _ = File::open(log).and_then(|mut file| {
@@ -294,8 +391,7 @@ pub fn log_tail(log: &Path) -> String {
     });
     let text = String::from_utf8_lossy(&bytes);
     let lines: Vec<&str> = text.lines().collect();
-    let last = lines[lines.len().saturating_sub(5)..].join("\n");
-    format!("its log ends with\n{last}\nthe rest is in {}", log.display())
+    lines[lines.len().saturating_sub(count)..].join("\n")
 }
 
 /// Where a client on this machine reaches the gateway.

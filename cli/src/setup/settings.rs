@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
@@ -31,7 +32,7 @@ impl Settings {
     }
 
     fn parse(text: &str) -> Self {
-        Self(text.lines().map(str::to_owned).collect())
+        Self(typed::every_line(text).map(str::to_owned).collect())
     }
 
     /// Replaces the file durably.
@@ -51,6 +52,33 @@ impl Settings {
     pub fn get(&self, name: &str) -> Option<String> {
         let last = self.variables().filter(|(found, _)| *found == name).last();
         last.map(|(_, value)| value).filter(|value| !value.is_empty())
+    }
+
+    /// A sentence for each line that has no effect: No value is repeated, since it may be a secret. `known` are the node's
+    /// settings, and `is_for_systemd` says that systemd reads the file.
+    pub fn mistakes(&self, known: &[&str], is_for_systemd: bool) -> Vec<String> {
+        let mistake = |line: &str| {
+            let line = line.trim();
+            if line.is_empty() || line.starts_with(['#', ';']) {
+                return None;
+            }
+            let word =
+                line.trim_start_matches("export ").split(['=', ':', ' ', '\t']).next().unwrap_or_default();
+            match (assignment(line).map(|(name, _)| name), typed::likely_meant(word, known, 3)) {
+                (Some(name), _) if is_for_systemd && line.starts_with("export ") => {
+                    Some(format!("systemd ignores `export {name}`; remove the word export"))
+                }
+                (Some(name), _) if known.contains(&name) || is_for_runtime(name) => None,
+                (Some(name), Some(meant)) => Some(format!("{name} is no setting; did you mean {meant}?")),
+                (Some(name), None) => Some(format!("{name} is no setting; `kepler-node --help` lists them")),
+                (None, Some(meant)) => Some(format!("{word} is not set this way; write {meant}=VALUE")),
+                (None, None) => Some("this is neither NAME=VALUE nor a comment".to_owned()),
+            }
+        };
+        let numbered = (1..).zip(&self.0);
+        numbered
+            .filter_map(|(number, line)| Some(format!("line {number} has no effect: {}", mistake(line)?)))
+            .collect()
     }
 
     /// Whether they were ever given a cluster.
@@ -108,15 +136,27 @@ pub struct Port {
     /// Its variable.
     pub setting: &'static str,
     default: u16,
+    is_udp: bool,
 }
 
 impl Port {
+    /// All three.
+    pub const ALL: [Self; 3] = [Self::HTTP, Self::GOSSIP, Self::TRANSFER];
     /// The gateway (TCP).
-    pub const HTTP: Self = Self { setting: "HTTP_PORT", default: 3000 };
+    pub const HTTP: Self = Self { setting: "HTTP_PORT", default: 3000, is_udp: false };
     /// Gossip (UDP).
-    pub const GOSSIP: Self = Self { setting: "GOSSIP_PORT", default: 4000 };
+    pub const GOSSIP: Self = Self { setting: "GOSSIP_PORT", default: 4000, is_udp: true };
     /// Transfers between members (TCP).
-    pub const TRANSFER: Self = Self { setting: "TRANSFER_PORT", default: 5000 };
+    pub const TRANSFER: Self = Self { setting: "TRANSFER_PORT", default: 5000, is_udp: false };
+
+    /// Tries to listen on it under this number.
+    ///
+    /// # Errors
+    /// Another program has it, or it needs privileges.
+    pub fn try_listen(self, number: u16) -> io::Result<()> {
+        let address = (Ipv4Addr::UNSPECIFIED, number);
+        if self.is_udp { UdpSocket::bind(address).map(drop) } else { TcpListener::bind(address).map(drop) }
+    }
 }
 
 /// Replaces a file that only this user can read, whole or not at all, and syncs it and its folder.
@@ -135,6 +175,12 @@ pub fn replace_private(path: &Path, text: &str) -> Result<()> {
         path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
     };
     write().with_context(|| format!("write {}", path.display()))
+}
+
+/// Whether the node's libraries read this variable.
+fn is_for_runtime(name: &str) -> bool {
+    name == "TZ"
+        || ["RUST_", "TOKIO_", "MALLOC_", "LD_", "SSL_"].iter().any(|prefix| name.starts_with(prefix))
 }
 
 fn assignment(line: &str) -> Option<(&str, &str)> {
@@ -177,6 +223,22 @@ mod tests {
             settings.0,
             ["# ZONE=old", "ZONE = \"attic\" # upstairs", "export A=1", "A=3", "B=", "C=4"]
         );
+    }
+
+    #[test]
+    fn each_line_without_effect_is_named_with_the_right_spelling_and_without_its_value() {
+        let known = ["HISTORY_DAYS", "CAPACITY", "ZONE"];
+        let text = "# a\r\rHISTORY_DAY=30\rcapacity=500GB\nZONE: attic\nZONE=a\nTZ=UTC\nCOLOUR=red\nsecret\nexport ZONE=b";
+        let expected = [
+            "line 3 has no effect: HISTORY_DAY is no setting; did you mean HISTORY_DAYS?",
+            "line 4 has no effect: capacity is no setting; did you mean CAPACITY?",
+            "line 5 has no effect: ZONE is not set this way; write ZONE=VALUE",
+            "line 8 has no effect: COLOUR is no setting; `kepler-node --help` lists them",
+            "line 9 has no effect: this is neither NAME=VALUE nor a comment",
+            "line 10 has no effect: systemd ignores `export ZONE`; remove the word export",
+        ];
+        assert_eq!(Settings::parse(text).mistakes(&known, true), expected);
+        assert_eq!(Settings::parse(text).mistakes(&known, false), expected[..5]);
     }
 
     #[test]

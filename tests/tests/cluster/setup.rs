@@ -1,6 +1,8 @@
 //! `kepler init`, `invite` and `join`, as an ordinary user types them. `tests/packaging/deb.sh` does the same with the package.
 
+mod faults;
 mod homes;
+mod life;
 mod machine;
 
 use std::fs;

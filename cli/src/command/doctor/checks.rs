@@ -9,6 +9,8 @@ use kepler_protocol::invitation::is_private;
 use kepler_protocol::node_id::NodeId;
 use serde::Serialize;
 
+use super::isolation;
+use super::machine::Machine;
 use super::survey::{Answer, Member, Report, Survey};
 use crate::output::{list, size};
 
@@ -38,24 +40,32 @@ pub struct Check {
     pub findings: Vec<Finding>,
 }
 
+impl Check {
+    pub fn new(name: &'static str, findings: Vec<Finding>) -> Self {
+        let status = findings.iter().map(|finding| finding.severity).max().unwrap_or(Severity::Ok);
+        Self { name, status, findings }
+    }
+}
+
 /// Something that is wrong, and what to do about it.
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 pub struct Finding {
-    severity: Severity,
-    nodes: Vec<NodeId>,
+    pub severity: Severity,
+    pub nodes: Vec<NodeId>,
     pub problem: String,
     pub fix: String,
 }
 
-fn finding(severity: Severity, nodes: &[NodeId], problem: String, fix: impl Into<String>) -> Finding {
+/// A finding about these members.
+pub fn finding(severity: Severity, nodes: &[NodeId], problem: String, fix: impl Into<String>) -> Finding {
     Finding { severity, nodes: nodes.to_vec(), problem, fix: fix.into() }
 }
 
 /// Runs every check.
-pub fn run(survey: &Survey) -> Vec<Check> {
+pub fn run(survey: &Survey, machine: Option<&Machine>) -> Vec<Check> {
     let checks = [
         ("ports", ports(survey)),
-        ("peers", peers(survey)),
+        ("peers", isolation::cause(survey, machine).map_or_else(|| peers(survey), |cause| vec![cause])),
         ("clocks", clocks(survey)),
         ("file-system", file_systems(survey)),
         ("disks", disks(survey)),
@@ -67,11 +77,7 @@ pub fn run(survey: &Survey) -> Vec<Check> {
         ("zones", zones(survey)),
         ("health", health(survey)),
     ];
-    let check = |(name, findings): (_, Vec<Finding>)| {
-        let status = findings.iter().map(|finding| finding.severity).max().unwrap_or(Severity::Ok);
-        Check { name, status, findings }
-    };
-    checks.into_iter().map(check).collect()
+    checks.into_iter().map(|(name, findings)| Check::new(name, findings)).collect()
 }
 
 /// The members that answer the node that was asked.
@@ -109,7 +115,7 @@ fn unanswered_seeds(survey: &Survey) -> Option<Finding> {
 /// A firewall may keep this machine out on purpose, so closed TCP ports are notes. [`peers`] checks what the members need.
 fn ports(survey: &Survey) -> Vec<Finding> {
     let mut findings = Vec::from_iter(unanswered_seeds(survey));
-    for Member { info, closed_ports, answer } in running(survey) {
+    for Member { info, closed_ports, answer, .. } in running(survey) {
         let (id, addr) = (info.id, &info.addr);
         for (setting, port) in closed_ports {
             let problem =
@@ -183,7 +189,7 @@ fn peers(survey: &Survey) -> Vec<Finding> {
 
 /// How to get a silent member back. `silent_relays` are the silent members that have a public address.
 fn revival(member: &MemberInfo, silent_relays: &[NodeId]) -> String {
-    let start = "run `kepler start` on its machine, which says why if it fails";
+    let start = "switch its machine on, and run `kepler doctor` there";
     if !silent_relays.is_empty() && !is_public(member) {
         format!(
             "start {} first: behind a NAT, {} may be running and only lack its relay",
@@ -198,7 +204,8 @@ fn revival(member: &MemberInfo, silent_relays: &[NodeId]) -> String {
     }
 }
 
-fn is_public(member: &MemberInfo) -> bool {
+/// Whether it announces an address that the internet can reach.
+pub fn is_public(member: &MemberInfo) -> bool {
     member.addr.parse().is_ok_and(|ip| !is_private(ip))
 }
 
@@ -369,6 +376,10 @@ mod tests {
 
     const NOW: u64 = 1_800_000_000_000;
 
+    fn asked() -> NodeId {
+        "node-a".parse().expect("an id")
+    }
+
     /// The checks that are not ok after `change` is made to a sound machine.
     fn failed(
         change: impl FnOnce(&mut HostStatus, &mut Vec<(String, UnixMillis)>),
@@ -379,7 +390,10 @@ mod tests {
         change(&mut host, &mut certificates);
         let node = NodeHealth { host: Some(host), ..NodeHealth::idle("node-a".parse().expect("an id")) };
         let health = Health { nodes: vec![node], ..Health::default() };
-        let checks = run(&Survey { now: UnixMillis(NOW), health, members: Vec::new(), certificates });
+        let checks = run(
+            &Survey { now: UnixMillis(NOW), health, members: Vec::new(), certificates, asked: asked() },
+            None,
+        );
         checks
             .iter()
             .filter(|check| check.status != Severity::Ok)
@@ -400,8 +414,16 @@ mod tests {
     fn a_check_that_an_old_member_cannot_answer_is_not_ok() {
         let nodes = vec![NodeHealth { host: None, ..NodeHealth::idle("node-a".parse().expect("an id")) }];
         let health = Health { nodes, ..Health::default() };
-        let checks =
-            run(&Survey { now: UnixMillis(NOW), health, members: Vec::new(), certificates: Vec::new() });
+        let checks = run(
+            &Survey {
+                now: UnixMillis(NOW),
+                health,
+                members: Vec::new(),
+                certificates: Vec::new(),
+                asked: asked(),
+            },
+            None,
+        );
         let noted: Vec<_> =
             checks.iter().filter(|check| check.status == Severity::Note).map(|check| check.name).collect();
         assert_eq!(noted, ["clocks", "file-system", "limits", "zones"]);
@@ -415,9 +437,10 @@ mod tests {
                 "http_port": 3000, "capacity": 1, "used": 0, "version": "0.2.0", "share": 0.0,
             });
             let info = serde_json::from_value(info).expect("a member");
-            let members = vec![Member { info, closed_ports: Vec::new(), answer: Answer::Unauthorized }];
+            let members =
+                vec![Member { info, closed_ports: Vec::new(), answer: Answer::Unauthorized, reach: None }];
             let (now, health) = (UnixMillis(NOW), Health::default());
-            ports(&Survey { now, health, members, certificates: Vec::new() }).len()
+            ports(&Survey { now, health, members, certificates: Vec::new(), asked: asked() }).len()
         };
         assert_eq!([ports_of("joining"), ports_of("alive")], [1, 0]);
     }

@@ -11,6 +11,7 @@ use reqwest::tls::TlsInfo;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use super::checks::is_public;
 use crate::client::Client;
 use crate::exit::Failure;
 use crate::output::Output;
@@ -24,6 +25,8 @@ const CONCURRENCY: usize = 8;
 
 /// Everything that the checks look at.
 pub struct Survey {
+    /// The node that was asked.
+    pub asked: NodeId,
     /// This machine's clock.
     pub now: UnixMillis,
     /// The cluster's health according to the node that was asked.
@@ -40,6 +43,17 @@ pub struct Member {
     /// The settings of its TCP ports that refuse this machine, with their numbers.
     pub closed_ports: Vec<(&'static str, u16)>,
     pub answer: Answer,
+    /// For a member with a public address that does not answer the node: what this machine finds at its transfer port.
+    pub reach: Option<Reach>,
+}
+
+/// How far a connection gets.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reach {
+    /// The host name does not resolve.
+    NoAddress,
+    Closed,
+    Open,
 }
 
 /// What came back from a member's own HTTP port.
@@ -68,8 +82,13 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
     let infos: Vec<_> = cluster.members.into_iter().filter(|member| member.status != Status::Left).collect();
     let bar = output.counter("members");
     bar.set_length(infos.len() as u64);
-    let probes =
-        futures::stream::iter(infos).map(|info| probe(client, status.id, info)).buffered(CONCURRENCY);
+    let examine = async |info: MemberInfo| {
+        let is_silent = health.nodes.iter().any(|node| node.node == info.id && !node.answered);
+        let reach = async { if is_silent && is_public(&info) { Some(reach(&info).await) } else { None } };
+        let (member, reach) = futures::join!(probe(client, status.id, info.clone()), reach);
+        Member { reach, ..member }
+    };
+    let probes = futures::stream::iter(infos).map(examine).buffered(CONCURRENCY);
     let members: Vec<Member> = probes.inspect(|_| bar.inc(1)).collect().await;
     bar.finish_and_clear();
 
@@ -82,7 +101,7 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
     let expiries =
         futures::stream::iter(urls).map(async |url| certificate_expiry(&url).await.map(|at| (url, at)));
     let certificates = expiries.buffered(CONCURRENCY).filter_map(std::future::ready).collect().await;
-    Ok(Survey { now, health, members, certificates })
+    Ok(Survey { asked: status.id, now, health, members, certificates })
 }
 
 async fn report(client: &Client) -> Result<Report> {
@@ -111,7 +130,7 @@ async fn probe(client: &Client, asked: NodeId, info: MemberInfo) -> Member {
     if let Some(why) = obstacle(client, &info) {
         let own = if info.id == asked { report(client).await.ok() } else { None };
         let answer = own.map_or_else(|| Answer::None(why.to_owned()), |own| Answer::Report(Box::new(own)));
-        return Member { info, closed_ports: Vec::new(), answer };
+        return Member { info, closed_ports: Vec::new(), answer, reach: None };
     }
     let mut closed_ports = Vec::new();
     for (setting, port) in [("HTTP_PORT", info.http_port), ("TRANSFER_PORT", info.transfer_port)] {
@@ -135,7 +154,18 @@ async fn probe(client: &Client, asked: NodeId, info: MemberInfo) -> Member {
         },
         Err(_) => Answer::None("it did not answer in time".to_owned()),
     };
-    Member { info, closed_ports, answer }
+    Member { info, closed_ports, answer, reach: None }
+}
+
+async fn reach(member: &MemberInfo) -> Reach {
+    let place = (member.host.as_ref().unwrap_or(&member.addr).as_str(), member.transfer_port);
+    let Ok(Ok(addresses)) = timeout(CONNECT_TIMEOUT, tokio::net::lookup_host(place)).await else {
+        return Reach::NoAddress;
+    };
+    match timeout(CONNECT_TIMEOUT, TcpStream::connect(&addresses.collect::<Vec<_>>()[..])).await {
+        Ok(Ok(_)) => Reach::Open,
+        _ => Reach::Closed,
+    }
 }
 
 fn https_url(MemberInfo { addr, http_port, .. }: &MemberInfo) -> String {

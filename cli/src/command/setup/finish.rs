@@ -51,6 +51,7 @@ struct Report {
 /// Saves the draft and brings its node into service.
 pub async fn finish(output: &Output, mut draft: Draft, outcome: Outcome, given: Given) -> Result<()> {
     let login = local_login(&draft.settings, given)?;
+    super::warn_of_mistakes(&draft.service, &draft.settings);
     draft.apply()?;
     // The settings have the secrets now. A claim that stays behind is harmless.
     let _ = std::fs::remove_file(draft.service.claim_file());
@@ -79,7 +80,10 @@ pub async fn finish(output: &Output, mut draft: Draft, outcome: Outcome, given: 
 }
 
 /// How `kepler` on this machine reaches the node.
-fn local_login(settings: &Settings, given: Given) -> Result<Login> {
+///
+/// # Errors
+/// A setting is invalid, or the token file cannot be read.
+pub fn local_login(settings: &Settings, given: Given) -> Result<Login> {
     let in_file = |path| {
         std::fs::read(&path).map(|bytes| typed::decode(&bytes)).with_context(|| format!("read {path}"))
     };

@@ -73,6 +73,11 @@ impl<'a> Machine<'a> {
         Ok(said)
     }
 
+    /// Runs a shell script that must succeed. `$ENV` is the settings file.
+    pub fn shell(&self, script: &str) -> Result<String> {
+        self.succeeds(self.command("bash").env("ENV", self.settings_file()).args(["-euc", script]))
+    }
+
     pub fn json(&self, arguments: &[&str]) -> Result<Value> {
         Ok(serde_json::from_str(&self.run(&[&["--json"], arguments].concat())?)?)
     }

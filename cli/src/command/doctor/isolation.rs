@@ -1,0 +1,92 @@
+//! Explains why a node reaches no other member. One fault at its own end is likelier than one at each of the others.
+
+use kepler_protocol::api::MemberInfo;
+
+use super::checks::{Finding, Severity, finding, is_public};
+use super::machine::Machine;
+use super::survey::{Member, Reach, Survey};
+use crate::output::list;
+
+/// The cause, if no other member answers the node that was asked.
+pub fn cause(survey: &Survey, machine: Option<&Machine>) -> Option<Finding> {
+    let (own, others): (Vec<&Member>, Vec<&Member>) =
+        survey.members.iter().partition(|member| member.info.id == survey.asked);
+    let (me, id) = (&own.first()?.info, survey.asked);
+    let answers = |member: &&Member| {
+        survey.health.nodes.iter().any(|node| node.node == member.info.id && node.answered)
+    };
+    if others.is_empty() || others.iter().any(answers) {
+        return None;
+    }
+    let here = |problem: String, fix: String| Some(finding(Severity::Problem, &[id], problem, fix));
+    if let Some(machine) = machine.filter(|machine| machine.has_other_key) {
+        let problem = format!("CLUSTER_KEY is not the key with which {id} last reached the other members");
+        let file = &machine.settings_file;
+        return here(
+            problem,
+            format!("copy it from another member into {file}, and run `kepler stop` and `kepler start`"),
+        );
+    }
+    // A cluster on one network needs no default route.
+    let hubs: Vec<&Member> = others.iter().copied().filter(|member| is_public(&member.info)).collect();
+    if machine.is_some_and(|machine| machine.address.is_none()) && (!hubs.is_empty() || is_public(me)) {
+        return here(
+            "this machine has no network".to_owned(),
+            "check its cable or Wi-Fi, and its router".to_owned(),
+        );
+    }
+    // A member behind a firewall has a public address too, and is closed in any case.
+    let is_forwarded = machine.is_some_and(|machine| machine.is_forwarded);
+    if is_public(me) && hubs.iter().all(|hub| is_forwarded && hub.reach != Some(Reach::Open)) {
+        let names = list(&others.iter().map(|member| member.info.id).collect::<Vec<_>>());
+        let problem = format!("no member reaches {id} at {}", host(me));
+        return here(problem, format!("{}. If that is so, start {names}", own_ports(me, machine)));
+    }
+    hubs.iter().max_by_key(|hub| hub.reach).and_then(|hub| unreachable_hub(hub))
+}
+
+/// What must hold for others to reach this node.
+fn own_ports(me: &MemberInfo, machine: Option<&Machine>) -> String {
+    let ports = format!("TCP {} and UDP {}", me.transfer_port, me.gossip_port);
+    match machine.filter(|machine| machine.is_forwarded).and_then(|machine| machine.address) {
+        Some(address) => {
+            format!(
+                "check that the router forwards {ports} to {address}, and that {} is its public address",
+                host(me)
+            )
+        }
+        None => format!("check that firewalls and routers let {ports} through to it"),
+    }
+}
+
+/// Why a member with a public address does not answer.
+fn unreachable_hub(Member { info, reach, .. }: &Member) -> Option<Finding> {
+    let (id, host) = (info.id, host(info));
+    let (problem, fix) = match (*reach)? {
+        Reach::NoAddress => (
+            format!("{host}, the name of {id}, does not resolve here"),
+            "check this machine's internet connection and DNS, and that name's record".to_owned(),
+        ),
+        Reach::Closed => (
+            format!(
+                "{id} cannot be reached at {host}, TCP {}; members behind a NAT may be running and only lack its relay",
+                info.transfer_port
+            ),
+            format!(
+                "if this machine's internet connection works, run `kepler doctor` on the machine of {id}"
+            ),
+        ),
+        Reach::Open => (
+            format!("{id} accepts connections at {host}, but does not answer on UDP {}", info.gossip_port),
+            format!(
+                "forward and open UDP {} on the way to {id}, and check that both have one CLUSTER_KEY",
+                info.gossip_port
+            ),
+        ),
+    };
+    Some(finding(Severity::Problem, &[id], problem, fix))
+}
+
+fn host(member: &MemberInfo) -> &str {
+    member.host.as_ref().unwrap_or(&member.addr)
+}
