@@ -98,6 +98,11 @@ fn gossip_is_written_and_read_as_recorded() {
     };
     vectors::hold(MESSAGES, "gossip.update", &updates, |u| format!("{u:?}"), Update::to_bytes, update);
 
+    let own = statement("a", &SigningKey::from_bytes(&[1; 32])).metadata;
+    let behind_router = [Metadata { zone: None, local: Some([192, 168, 1, 10].into()), level: 7, ..own }];
+    let (write, read) = (kepler_testkit::fuzz::encode, |bytes: &[u8]| minicbor::decode(bytes).ok());
+    vectors::hold(MESSAGES, "gossip.metadata", &behind_router, |m| format!("{m:?}"), write, read);
+
     let heads = [ExchangeHead { cluster: None }, ExchangeHead { cluster: Some(ClusterId([7; 16])) }];
     let write = |head: &ExchangeHead| minicbor::to_vec(head).unwrap();
     let head = |bytes: &[u8]| Some(ExchangeHead::decode(bytes).ok()?.0);
