@@ -130,6 +130,7 @@ fn a_line_of_fstab_mounts_before_any_node_is_up() -> Result<()> {
     let [machine] = founded(&homes)?;
     machine.shell("echo kept | kepler put -q - photos/f; kepler stop; mkdir at")?;
     machine.fails(5, "no response", &["mount", "at"])?;
+    machine.shell("kepler mount --offline at; umount at")?;
     let script = "kepler kepler:photos at -o rw,_netdev,nofail; trap 'umount at' EXIT; mountpoint -q at
                   cat at/f > read & kepler start >/dev/null; wait $!; cat read";
     ensure!(machine.shell(script)? == "kept\n");
