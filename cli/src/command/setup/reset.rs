@@ -23,12 +23,12 @@ use crate::setup::settings::Settings;
 /// The file that shows a folder of `CHUNK_DIRS` to be in use.
 const DISK_MARKER: &str = "kepler-disk.json";
 
-/// What a node creates in its folders, beside the side files of the database.
-const NODE_FILES: [&str; 15] = [
+/// What a node creates in its folders, beside the side files of the database. `adopted/` stays, since it may hold files
+/// that the cluster does not know.
+const NODE_FILES: [&str; 14] = [
     "chunks",
     "packs",
     "quarantine",
-    "adopted",
     "database-copies",
     "thumbnail-cache",
     "kepler.db",
