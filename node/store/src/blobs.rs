@@ -44,7 +44,7 @@ pub(crate) use self::packs::{FIRST, IN_DATABASE, Packs, forget_bytes, read_packe
 use crate::capacity::Arriving;
 use crate::columns::{one, unsigned_at};
 use crate::database::Database;
-use crate::disks::adopt::keep_inherited;
+use crate::disks::inherited::keep_inherited;
 use crate::disks::set::{Claim, Disk, DiskSet};
 use crate::error::{DatabaseError, DiskError, OpenError, ReadError, Stalled, WriteError};
 use crate::layout::{Layout, sync_folder};

@@ -9,9 +9,10 @@
 //! - A file is removed only after the chunk's other file was read and verified, and the row that names that one is committed
 //!   (`drain`, `scan`).
 
-pub(crate) mod adopt;
+mod adopt;
 mod drain;
 pub(crate) mod gate;
+pub(crate) mod inherited;
 pub(crate) mod probe;
 mod scan;
 pub(crate) mod set;
@@ -29,8 +30,8 @@ use kepler_types::chunk::ChunkId;
 use rusqlite::{Connection, params};
 use tracing::{info, warn};
 
-use self::adopt::Adoption;
 pub(crate) use self::scan::index_unknown_disks;
+use self::set::Adoption;
 use self::watch::DiskWatch;
 use crate::blobs::Blobs;
 use crate::chunks::{StoredChunks, forget_lost};
@@ -153,7 +154,8 @@ impl Disks {
             {
                 let (this, scanned) = (self.clone(), disk.clone());
                 let (found, has_adopted_folder) =
-                    blocking(move || (this.scan(&scanned), adopt::is_adopted(&scanned.state().layout))).await;
+                    blocking(move || (this.scan(&scanned), inherited::is_adopted(&scanned.state().layout)))
+                        .await;
                 worked.holdings_changed |=
                     found.inspect_err(|_| disk.update(|state| state.needs_scan = true))? > 0;
                 disk.update(|state| {

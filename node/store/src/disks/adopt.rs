@@ -6,7 +6,6 @@
 //! The lost member may have known files that no other node knows, so nothing that it wrote is ever deleted. It moves to the
 //! folder `adopted/` instead, until the operator removes that folder.
 
-mod inherited;
 mod small;
 
 use std::collections::BTreeMap;
@@ -18,20 +17,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_api::Adopted;
 use kepler_types::node_id::NodeId;
 use tracing::warn;
 
-pub(crate) use self::inherited::keep_inherited;
 use super::Disks;
+use super::inherited::{self, NOTE, is_adopted};
 use super::probe::{self, Depth, Marker, Owner};
-use super::set::{Disk, DiskSet, Failure};
+use super::set::{Adoption, Disk, DiskSet, Failure};
 use crate::error::{DiskCommandError, DiskError};
 use crate::layout::{Layout, if_there, replace_file, sync_folder};
 use crate::threads::blocking;
 
-/// The name and text of a file in `adopted/`. The disk counts as adopted while it exists.
-const NOTE: &str = "README";
+/// The text of [`NOTE`].
 const NOTE_TEXT: &str = "This disk was adopted from another node. What it had then is moved here instead of being \
     deleted.\n`kepler-node export` reads it. Delete this folder once `kepler health` says so.\n";
 
@@ -39,34 +36,21 @@ const NOTE_TEXT: &str = "This disk was adopted from another node. What it had th
 const INCOMPLETE: &str = "INCOMPLETE";
 
 /// What moves from an adopted data directory to `adopted/`, beside the files whose names begin with `kepler.db`.
-const OF_THE_NODE: [&str; 8] = [
+const OF_THE_NODE: [&str; 10] = [
     "packs",
     "identity.key",
     "cluster",
     "losses",
     "disks.json",
     "addresses.json",
+    "accepted-keys",
+    kepler_api::LEFT_FILE,
     "ballast",
     "thumbnail-cache",
 ];
 
 /// How soon an adoption that could not be completed is tried again.
 const RETRY_AFTER: Duration = Duration::from_secs(600);
-
-/// What is known of a disk's folder `adopted/`. It is kept in memory, so that health does not wake the disk.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Adoption {
-    pub bytes: u64,
-    is_complete: bool,
-    failure: Option<Failure>,
-}
-
-impl Adoption {
-    pub(super) fn report(&self) -> Adopted {
-        let failure = self.failure.as_ref().map(|failure| failure.cause.clone());
-        Adopted { bytes: self.bytes, complete: self.is_complete, failure }
-    }
-}
 
 /// Marks another node's disk in the listed folder `layout` as a disk of `node`. Blocks.
 pub(super) fn adopt(
@@ -123,11 +107,6 @@ pub(super) fn adopt(
 fn cluster_of(data_dir: &Layout) -> Result<Option<String>, DiskError> {
     let text = if_there(fs::read_to_string(data_dir.cluster()));
     Ok(text.map_err(DiskError::when("read", &data_dir.cluster()))?.map(|text| text.trim().to_owned()))
-}
-
-/// Whether a disk has its folder `adopted/`. A read error does not prove that it is gone. Blocks.
-pub(super) fn is_adopted(layout: &Layout) -> bool {
-    fs::exists(layout.adopted().join(NOTE)).unwrap_or(true)
 }
 
 impl Disks {

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kepler_api::{DiskId, DiskState};
+use kepler_api::{Adopted, DiskId, DiskState};
 use kepler_chunks::disks::Volume;
 use kepler_chunks::disks::inventory::Role;
 use kepler_chunks::disks::outage::Outage;
@@ -13,13 +13,27 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::time::Instant;
 use parking_lot::{Mutex, RwLock};
 
-use super::adopt::Adoption;
 use super::gate::{Gate, Turn};
 use crate::error::Stalled;
 use crate::layout::Layout;
 
 /// About how long it takes until the next check of the disks.
 const UNTIL_CHECKED: Duration = Duration::from_secs(1);
+
+/// What is known of a disk's folder `adopted/`. It is kept in memory, so that health does not wake the disk.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Adoption {
+    pub bytes: u64,
+    pub is_complete: bool,
+    pub failure: Option<Failure>,
+}
+
+impl Adoption {
+    pub(super) fn report(&self) -> Adopted {
+        let failure = self.failure.as_ref().map(|failure| failure.cause.clone());
+        Adopted { bytes: self.bytes, complete: self.is_complete, failure }
+    }
+}
 
 /// All disks of a node.
 pub(crate) struct DiskSet {

@@ -12,8 +12,15 @@ use std::path::{Path, PathBuf};
 
 use kepler_types::chunk::ChunkId;
 
-use super::is_adopted;
 use crate::layout::{Layout, if_there, sync_folder};
+
+/// A file in `adopted/`. The disk counts as adopted while it exists.
+pub(super) const NOTE: &str = "README";
+
+/// Whether a disk has its folder `adopted/`. A read error does not prove that it is gone. Blocks.
+pub(super) fn is_adopted(layout: &Layout) -> bool {
+    fs::exists(layout.adopted().join(NOTE)).unwrap_or(true)
+}
 
 /// A chunk's two folders and the beginning of its digest, so that keys sort like paths. The shards of a chunk share one.
 type Key = [u8; 10];
