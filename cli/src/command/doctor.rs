@@ -4,6 +4,7 @@
 //! and [`isolation`] judge them.
 
 mod checks;
+mod findings;
 mod isolation;
 mod machine;
 mod survey;
@@ -14,7 +15,7 @@ use anyhow::Result;
 use kepler_protocol::node_id::NodeId;
 use serde::Serialize;
 
-use self::checks::{Check, Finding, Severity};
+use self::findings::{Check, Finding, Severity};
 use self::machine::Machine;
 use self::survey::Survey;
 use crate::client::Client;

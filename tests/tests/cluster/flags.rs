@@ -65,6 +65,7 @@ fn every_flag_of_the_command_line_is_used_by_a_test() -> Result<()> {
         include_str!("recovery/damaged.rs"),
         include_str!("setup.rs"),
         include_str!("setup/homes.rs"),
+        include_str!("setup/life.rs"),
         include_str!("sharing.rs"),
         include_str!("trees.rs"),
         include_str!("undo.rs"),

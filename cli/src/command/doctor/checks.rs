@@ -5,13 +5,12 @@ use std::collections::BTreeMap;
 use kepler_protocol::api::{
     HealthStatus, HostFindingKind, HostStatus, MIN_OPEN_FILES, MemberInfo, Status, describe_disk,
 };
-use kepler_protocol::invitation::is_private;
 use kepler_protocol::node_id::NodeId;
-use serde::Serialize;
 
+use super::findings::{Check, Finding, Severity, finding};
 use super::isolation;
 use super::machine::Machine;
-use super::survey::{Answer, Member, Report, Survey};
+use super::survey::{Answer, Member, Report, Survey, is_public};
 use crate::output::{list, size};
 
 const DAY_MS: u64 = 86_400_000;
@@ -19,47 +18,6 @@ const DAY_MS: u64 = 86_400_000;
 const CERTIFICATE_DAYS: u64 = 14;
 /// How far this machine's clock may differ from every node's. S3 signatures fail at 15 minutes.
 const LOCAL_CLOCK_MS: u64 = 5 * 60_000;
-
-/// How serious a finding is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Severity {
-    Ok,
-    /// Something could not be checked, or may be intended.
-    Note,
-    Warning,
-    Problem,
-}
-
-/// The result of one check.
-#[derive(Serialize)]
-pub struct Check {
-    pub name: &'static str,
-    /// The severity of its worst finding.
-    pub status: Severity,
-    pub findings: Vec<Finding>,
-}
-
-impl Check {
-    pub fn new(name: &'static str, findings: Vec<Finding>) -> Self {
-        let status = findings.iter().map(|finding| finding.severity).max().unwrap_or(Severity::Ok);
-        Self { name, status, findings }
-    }
-}
-
-/// Something that is wrong, and what to do about it.
-#[derive(Clone, Serialize)]
-pub struct Finding {
-    pub severity: Severity,
-    pub nodes: Vec<NodeId>,
-    pub problem: String,
-    pub fix: String,
-}
-
-/// A finding about these members.
-pub fn finding(severity: Severity, nodes: &[NodeId], problem: String, fix: impl Into<String>) -> Finding {
-    Finding { severity, nodes: nodes.to_vec(), problem, fix: fix.into() }
-}
 
 /// Runs every check.
 pub fn run(survey: &Survey, machine: Option<&Machine>) -> Vec<Check> {
@@ -202,11 +160,6 @@ fn revival(member: &MemberInfo, silent_relays: &[NodeId]) -> String {
     } else {
         format!("{start}; if it is running, check its connection to {}", list(&member.relays))
     }
-}
-
-/// Whether it announces an address that the internet can reach.
-pub fn is_public(member: &MemberInfo) -> bool {
-    member.addr.parse().is_ok_and(|ip| !is_private(ip))
 }
 
 /// The members whose failure to reach `id` points at `id`. `failures` are pairs of a member and one that it cannot reach.

@@ -2,9 +2,9 @@
 
 use kepler_protocol::api::MemberInfo;
 
-use super::checks::{Finding, Severity, finding, is_public};
+use super::findings::{Finding, Severity, finding};
 use super::machine::Machine;
-use super::survey::{Member, Reach, Survey};
+use super::survey::{Member, Reach, Survey, is_public};
 use crate::output::list;
 
 /// The cause, if no other member answers the node that was asked.

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, UdpSocket};
 
-use super::checks::{Finding, Severity, finding};
+use super::findings::{Finding, Severity, finding};
 use crate::client::Client;
 use crate::command::setup::local_login;
 use crate::login::Given;

@@ -5,13 +5,13 @@ use std::time::{Duration, SystemTime};
 use anyhow::Result;
 use futures::StreamExt as _;
 use kepler_protocol::api::{Cluster, Health, MemberInfo, NodeStatus, Status};
+use kepler_protocol::invitation::is_private;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::time::UnixMillis;
 use reqwest::tls::TlsInfo;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::checks::is_public;
 use crate::client::Client;
 use crate::exit::Failure;
 use crate::output::Output;
@@ -31,7 +31,7 @@ pub struct Survey {
     pub now: UnixMillis,
     /// The cluster's health according to the node that was asked.
     pub health: Health,
-    /// The members that have not left.
+    /// The members that have neither left nor been forgotten.
     pub members: Vec<Member>,
     /// The expiry of the certificate at each https address: those given, which may be proxies, and the members'.
     pub certificates: Vec<(String, UnixMillis)>,
@@ -79,7 +79,10 @@ pub struct Report {
 pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
     let Report { cluster, health, status } = report(client).await?;
     let now = SystemTime::now().into();
-    let infos: Vec<_> = cluster.members.into_iter().filter(|member| member.status != Status::Left).collect();
+    // Gossip goes on listing a forgotten member as dead, while health no longer asks it.
+    let is_asked = |member: &MemberInfo| health.nodes.iter().any(|node| node.node == member.id);
+    let infos: Vec<_> =
+        cluster.members.into_iter().filter(|it| it.status != Status::Left && is_asked(it)).collect();
     let bar = output.counter("members");
     bar.set_length(infos.len() as u64);
     let examine = async |info: MemberInfo| {
@@ -155,6 +158,11 @@ async fn probe(client: &Client, asked: NodeId, info: MemberInfo) -> Member {
         Err(_) => Answer::None("it did not answer in time".to_owned()),
     };
     Member { info, closed_ports, answer, reach: None }
+}
+
+/// Whether it announces an address that the internet can reach.
+pub fn is_public(member: &MemberInfo) -> bool {
+    member.addr.parse().is_ok_and(|ip| !is_private(ip))
 }
 
 async fn reach(member: &MemberInfo) -> Reach {

@@ -90,7 +90,9 @@ async fn a_reinstalled_machine_is_offered_its_old_place() -> Result<()> {
     let said = third.shell(&format!("kepler join {invitation} 2>&1"))?;
     ensure!(said.contains(&format!("kepler cluster forget {name}")), "{said}");
     ensure!(third.setting("NODE_ID")? == format!("{name}-2"), "a script never takes a place by accident");
-    Ok(())
+    first.run(&["cluster", "forget", &name])?;
+    let is_well = async || first.run(&["doctor"]).is_ok();
+    eventually("doctor no longer misses the forgotten member", PATIENCE, is_well).await
 }
 
 #[test]
@@ -130,7 +132,11 @@ fn a_line_of_fstab_mounts_before_any_node_is_up() -> Result<()> {
     let [machine] = founded(&homes)?;
     machine.shell("echo kept | kepler put -q - photos/f; kepler stop; mkdir at")?;
     machine.fails(5, "no response", &["mount", "at"])?;
-    machine.shell("kepler mount --offline at; umount at")?;
+    machine.succeeds(machine.command("sh").args([
+        "-c",
+        "kepler mount \"$0\" at && umount at",
+        "--offline",
+    ]))?;
     let script = "kepler kepler:photos at -o rw,_netdev,nofail; trap 'umount at' EXIT; mountpoint -q at
                   cat at/f > read & kepler start >/dev/null; wait $!; cat read";
     ensure!(machine.shell(script)? == "kept\n");
