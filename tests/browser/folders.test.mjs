@@ -84,7 +84,8 @@ test('nothing is replaced without a question, and what is replaced comes back', 
 	await eventually('it is replaced', async () => String(await stored(node, 'taken/there/a.txt')) === 'comes');
 	await eventually('its old name is gone', async () => (await names('taken/')).join() === 'taken/there/a.txt');
 	await page.goto(`${node.url}/file/taken/there/a.txt`);
-	await page.getByRole('button', { name: /^Restore the version/ }).click();
+	// The list also has the file that came, under its old name.
+	await page.getByRole('listitem').filter({ hasText: '9 B' }).getByRole('button', { name: /^Restore the version/ }).click();
 	await eventually('what was there is back', async () => String(await stored(node, 'taken/there/a.txt')) === 'was there');
 	await close(page);
 });
@@ -131,7 +132,7 @@ test('a folder is given a limit, shows what is left of it, and says why a file d
 	assert.deepEqual(await violations(page), []);
 	await dialog(page).getByRole('button', { name: 'Set the limit' }).click();
 	await dialog(page).waitFor({ state: 'detached' });
-	assert.deepEqual((await node.json('/v1/quotas')).quotas, [{ folder: 'limited/', bytes: 524_288, used: 400_000 }]);
+	assert.deepEqual((await node.json('/v1/quotas')).quotas, [{ folder: 'limited/', bytes: 524_288, used: 400_000, history: 0, protected_history: 0 }]);
 
 	await row(page, 'limited/').getByRole('link').click();
 	await page.getByText('391 KiB of 512 KiB used in limited/').waitFor();

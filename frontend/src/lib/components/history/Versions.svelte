@@ -102,7 +102,7 @@
 		</Loaded>
 		{#if policy.value}
 			<p class="muted small note">
-				{#if isKept(policy.value)}Earlier versions are kept for {period(policy.value.keep_secs)}. Of saves that follow each other within ten minutes, only some are kept.
+				{#if isKept(policy.value)}Earlier versions are kept for {period(policy.value.keep_secs)}. Of saves less than ten minutes apart, only some are kept.
 				{:else}History is off, so an earlier version can be restored for only about an hour.{/if}
 				<a href={historyHref(folder(name))}>History of this folder</a>
 			</p>
