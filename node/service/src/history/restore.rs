@@ -120,7 +120,7 @@ impl Changed {
 
 /// The result for one name.
 enum Outcome {
-    Changed(Changed),
+    Changed(Box<Changed>),
     /// It is as wanted.
     Unchanged,
     /// It is neither wanted nor there, or history cannot tell what is wanted.
@@ -427,7 +427,7 @@ impl Restorer {
         if let Some(room) = restore.room.get() {
             self.apply(change, restore.by.clone(), room).await?;
         }
-        Ok((Outcome::Changed(changed), state.doubt))
+        Ok((Outcome::Changed(Box::new(changed)), state.doubt))
     }
 
     async fn apply(

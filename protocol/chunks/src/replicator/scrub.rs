@@ -187,7 +187,7 @@ mod tests {
             for left in (0..=chunks / STEP as u64).rev() {
                 now = scrub.poll_timeout().expect("a step is due");
                 assert!(scrub.next(now).is_some());
-                now = now + Duration::from_millis(step_millis);
+                now += Duration::from_millis(step_millis);
                 scrub.stepped(now, &Scrubbed { checked: 16, finished: left == 0, ..Scrubbed::default() });
             }
             scrub.counted(now, chunks);
