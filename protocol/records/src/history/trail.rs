@@ -162,12 +162,20 @@ pub fn is_set_aside(last: &PastVersion, next: &Version) -> bool {
 
 /// Whether `next` is a later version of the same file, as its user sees it.
 fn is_continued(last: &PastVersion, next: &Version) -> bool {
-    last.end().is_some_and(|end| match end.why {
+    last.end().is_some_and(|end| match &end.why {
         Why::Replaced => true,
         // The file came back from the trash.
         Why::Deleted => is_same_file(&last.version, next),
-        Why::Moved { .. } => is_set_aside(last, next),
+        // A scanner or a downloader passes unrelated files through one name, just as quickly as an editor saves.
+        Why::Moved { name, .. } => is_backup_name(name) && is_set_aside(last, next),
     })
+}
+
+/// Whether editors give such a name to the file that a save replaces, such as `notes.txt~` or `~WRL0001.tmp`.
+fn is_backup_name(name: &Name) -> bool {
+    const ENDINGS: [&str; 6] = [".bak", ".backup", ".old", ".orig", ".tmp", "_old___"];
+    let file = name.as_str().rsplit('/').next().unwrap_or_default().to_ascii_lowercase();
+    file.starts_with('.') || file.contains('~') || ENDINGS.iter().any(|ending| file.ends_with(ending))
 }
 
 fn arrives_in(moved: &PastVersion, stay: &[Position]) -> bool {

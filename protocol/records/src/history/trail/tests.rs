@@ -91,6 +91,19 @@ fn a_move_onto_a_file_is_undone_by_that_file_and_temporary_files_stay_out_of_the
 }
 
 #[test]
+fn files_that_pass_through_one_name_do_not_share_their_history() {
+    for (to, is_backup) in [("d/tax", false), ("d/scan.1", false), ("d/scan~", true), ("d/5A3F.TMP", true)] {
+        let mut world = world();
+        let first = world.save("d/scan", "tax");
+        world.rename("d/scan", to);
+        world.save("d/scan", "letter");
+        world.rename("d/scan", "d/letter");
+        assert_eq!(undone(&world, "d/letter"), is_backup.then_some(first), "{to}");
+        assert_eq!(log(&world, "d/letter", "").contains(&first), is_backup, "{to}");
+    }
+}
+
+#[test]
 fn a_trail_is_bounded_also_if_it_runs_in_circles() {
     let mut world = world();
     world.save("a", "text");
