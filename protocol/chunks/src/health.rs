@@ -227,10 +227,11 @@ fn data(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth], findings: &mut
         } else if nodes.iter().any(|n| n.comparing) {
             "no known copy, but the members are still comparing their chunks; `kepler verify --all` lists the affected files"
         } else {
+            // Members report a loss until their next attempt to fetch the chunk, so this must advise nothing destructive.
             "no intact copy left on any node: `kepler verify --all` lists the affected files. If a disk of a former \
              member is left, use it with `kepler disk adopt`, or read it with `kepler-node export`. Otherwise upload \
-             those files again, or save the rest with `kepler get --salvage`. Only then remove them with \
-             `kepler rm --purge`; add `--version` for a past version"
+             those files again, or save the rest with `kepler get --salvage`. This message can outlast a \
+             repair by half a minute"
         };
         findings.unavailable(format!("{chunks_have}{shards} {what}"));
     }

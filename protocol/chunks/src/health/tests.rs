@@ -91,6 +91,12 @@ fn chunks_on_a_missing_disk_are_not_given_up() {
 }
 
 #[test]
+fn a_loss_that_may_be_repaired_by_now_gets_no_destructive_advice() {
+    let said = reasons(&health(3, &[], |n, node| node.missing = if n == 0 { 2 } else { 0 }));
+    assert!(said.contains("no intact copy left") && !said.contains("purge"), "{said}");
+}
+
+#[test]
 fn a_whole_cluster_is_ok_and_has_nothing_to_say() {
     let health = health(3, &[], |_, _| ());
     assert_eq!((health.status, health.reasons.len()), (HealthStatus::Ok, 0), "{health:?}");
