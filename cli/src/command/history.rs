@@ -52,8 +52,12 @@ pub async fn client_at(client: &Client, output: &Output, folder: &str, at: Optio
 async fn resolve(client: &Client, output: &Output, folder: &str, at: &str) -> Result<(AsOf, bool)> {
     let query =
         [("folder", folder_parameter(folder)?), ("as_of", in_local_zone(client, output, folder, at).await?)];
-    let FolderHistory { as_of, incomplete, .. } =
+    let FolderHistory { as_of, incomplete, may_be_stale, .. } =
         client.fetch(client.request(Method::GET, "/v1/history").query(&query)).await?;
+    if may_be_stale {
+        let text = "files may be missing or outdated: too few nodes are up to confirm them";
+        output.warn(&json!({ "type": "stale" }), text);
+    }
     for folder in &incomplete {
         let line = json!({ "type": "incomplete", "folder": folder });
         output.warn(

@@ -263,6 +263,9 @@ pub struct FolderHistory {
     /// The subfolders whose history does not reach back to `as_of`, so that files may be missing there.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub incomplete: Vec<String>,
+    /// Whether the node has no majority, and may have missed changes from before `as_of`.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub may_be_stale: bool,
 }
 
 /// A point in a folder's history.

@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::CreatedKey;
-use kepler_tests::cluster::{API_TOKEN, Cluster, Node, client, eventually};
+use kepler_tests::cluster::{API_TOKEN, Cluster, Node, binary, client, eventually};
 use kepler_tests::signed::{self, Key};
 use reqwest::{Method, Response, StatusCode};
 use serde_json::{Value, json};
@@ -48,6 +48,7 @@ async fn a_lone_node_serves_the_versions_that_it_holds_and_denies_none() -> Resu
     cluster.nodes[0].kill();
     let missed = put_object(&cluster.nodes[1], &key, "third").await?;
     post(&cluster.nodes[1], "/v1/snapshots", json!({"folder": "bucket/", "name": "missed"})).await?;
+    cluster.nodes[1].put("folder/new", "new").await?;
     cluster.nodes[1..].iter_mut().for_each(Node::kill);
     cluster.nodes[0].start()?;
     let lone = &cluster.nodes[0];
@@ -59,6 +60,7 @@ async fn a_lone_node_serves_the_versions_that_it_holds_and_denies_none() -> Resu
     let get = async |name: &str, query: &str| {
         lone.client().get(format!("{}?{query}", lone.file_url(name))).send().await
     };
+    let ask = async |path: &str| lone.client().get(format!("{}{path}", lone.url())).send().await;
     let by_id =
         async |id: &str| s3(lone, &key, Method::GET, &format!("versionId={id}"), "/bucket/file", "").await;
     for (what, response, content) in [
@@ -73,10 +75,18 @@ async fn a_lone_node_serves_the_versions_that_it_holds_and_denies_none() -> Resu
         ("a version", get("bucket/file", &format!("version={missed}")).await?),
         ("an S3 version", by_id(&missed).await?),
         ("a snapshot", get("bucket/file", "as_of=missed").await?),
+        ("a snapshot's name", ask("/v1/history?folder=bucket/&as_of=missed").await?),
+        ("a file's log", ask("/v1/versions/folder/new").await?),
     ] {
         ensure!(response.status() == StatusCode::SERVICE_UNAVAILABLE, "{what} that it missed: {response:?}");
     }
     let absent = get("folder/never", "as_of=before").await?.status();
     ensure!(absent == StatusCode::NOT_FOUND, "it knows all of this snapshot, and answers {absent}");
+    for (at, is_warned) in [("before", false), ("0s ago", true)] {
+        let arguments = ["--url", &lone.url(), "--token", API_TOKEN, "ls", "folder", "--at", at];
+        let said =
+            String::from_utf8(std::process::Command::new(binary("kepler")).args(arguments).output()?.stderr)?;
+        ensure!(said.contains("may be missing or outdated") == is_warned, "{at}: {said}");
+    }
     Ok(())
 }

@@ -115,13 +115,19 @@ impl Guarded {
         follow: bool,
     ) -> Result<api::Versions, HistoryError> {
         self.check_read(name)?;
-        self.enter_history(name.as_str()).await?;
+        let consistency = self.enter_history(name.as_str()).await?;
         let reader = &self.services.history_reader;
         let trail = match follow {
             true => Some(reader.trail(name, |earlier| self.check_read(earlier).is_ok()).await?),
             false => None,
         };
-        let mut page = reader.versions(name, after, limit, trail.as_ref()).await?;
+        let mut page = match reader.versions(name, after, limit, trail.as_ref()).await {
+            // This node may have missed the file.
+            Err(ReadError::NotFound(_)) if consistency == Consistency::Local => {
+                return Err(self.services.names.no_quorum().into());
+            }
+            page => page?,
+        };
         for end in page.versions.iter_mut().filter_map(|version| version.ended.as_mut()) {
             end.moved_to.take_if(|to| !self.caller.may_list(to));
         }
@@ -220,14 +226,16 @@ impl Guarded {
         // A key for one file names that file as the folder.
         let prefix = folder.as_str();
         let file = prefix.strip_suffix('/').filter(|_| !self.caller.touches(prefix));
-        self.enter_history(file.unwrap_or(prefix)).await?;
+        let consistency = self.enter_history(file.unwrap_or(prefix)).await?;
         let reader = &self.services.history_reader;
-        let (as_of, mut incomplete) = match as_of {
+        let (as_of, mut incomplete, may_be_stale) = match as_of {
             Some(text) => {
-                let moment = reader.resolve(prefix, text).await?;
-                (Some(moment.as_of), reader.incomplete(folder, &moment.point).await?)
+                let moment = self.resolve(prefix, text, consistency).await?;
+                let is_sure =
+                    consistency == Consistency::Majority || reader.has_all_of(&moment.point).await?;
+                (Some(moment.as_of), reader.incomplete(folder, &moment.point).await?, !is_sure)
             }
-            None => (None, Vec::new()),
+            None => (None, Vec::new(), false),
         };
         incomplete.retain(|below| self.caller.touches(below.as_str()));
         let policy = self.services.history.policies.effective(folder).await?;
@@ -239,6 +247,7 @@ impl Guarded {
             reaches_back_to: reader.is_on().await?.then_some(policy.reach),
             as_of,
             incomplete: incomplete.iter().map(Folder::to_string).collect(),
+            may_be_stale,
         })
     }
 

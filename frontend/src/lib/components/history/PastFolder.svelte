@@ -23,9 +23,9 @@
 	const REFUSALS: Record<string, string> = { 'before-history': 'The history of this folder does not reach back that far', 'history-off': 'History is off' };
 
 	const past = new Remote(async (signal) => {
-		const { as_of: asOf, incomplete = [] } = await api.history.policy(prefix, at, signal);
+		const { as_of: asOf, incomplete = [], may_be_stale: mayBeStale } = await api.history.policy(prefix, at, signal);
 		if (!asOf) throw new Error('the node did not resolve the time');
-		return { asOf, incomplete, list: await readPast(prefix, asOf.token, signal) };
+		return { asOf, incomplete, mayBeStale, list: await readPast(prefix, asOf.token, signal) };
 	});
 	const refusal = $derived(past.error instanceof ApiError ? REFUSALS[past.error.kind] : undefined);
 	let restoring = $state<string | null>(null);
@@ -48,7 +48,7 @@
 		<div class="card empty"><Icon name="history" size={34} /><strong>{refusal}</strong></div>
 	{:else}
 		<Loaded remote={past}>
-			{#snippet children({ asOf, incomplete, list })}
+			{#snippet children({ asOf, incomplete, mayBeStale, list })}
 				<div class="notice tone-info">
 					<Icon name="history" />
 					<p class="break">
@@ -56,6 +56,7 @@
 						<a href={folderHref(prefix)}>Back to today</a>
 					</p>
 				</div>
+				{#if mayBeStale}<p class="notice tone-warn">Files may be missing or outdated: too few nodes are up to confirm them.</p>{/if}
 				{#if incomplete.length > 0}<p class="notice tone-warn break">Files may be missing in {visible(incomplete.join(', '))}, where history does not reach back that far.</p>{/if}
 				{#if list.inexact.size > 0}<Problems problems={list.inexact} failed={list.inexact.size} verb="shown exactly" />{/if}
 				<section class="card">
@@ -66,7 +67,7 @@
 						href={(name) => pastHref(name, asOf.token)}
 						{describe}
 						onrestore={({ name }) => (restoring = name)}
-						onmore={() => void past.load(async (signal) => ({ asOf, incomplete, list: await readPast(prefix, asOf.token, signal, list) }))}
+						onmore={() => void past.load(async (signal) => ({ asOf, incomplete, mayBeStale, list: await readPast(prefix, asOf.token, signal, list) }))}
 					>
 						{#snippet empty()}<Icon name="folder" size={34} /><strong>There were no files here at that time</strong>{/snippet}
 					</EntryList>
