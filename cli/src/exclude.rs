@@ -3,12 +3,14 @@
 //! The first rule that matches a path decides. A path that no rule matches is included. Nothing below an excluded folder is
 //! looked at, so a rule cannot include it again.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
 use kepler_protocol::typed;
+use unicode_normalization::UnicodeNormalization as _;
 
 use crate::args::RuleArg;
 use crate::exit::Failure;
@@ -20,6 +22,8 @@ const MAX_RULES: usize = 10_000;
 
 /// The largest file of patterns, in bytes.
 const MAX_FILE: u64 = 1 << 20;
+
+const WILDCARDS: [char; 3] = ['*', '?', '['];
 
 /// Rules in the order in which they were given.
 #[derive(Clone, Debug, Default)]
@@ -67,15 +71,22 @@ impl Filter {
     }
 
     /// Adds a line of a file. Blanks or quotes around it, and a comment after it, may be part of a name as they are for rsync.
-    /// Mostly they are not, so the line counts with and without them.
+    /// Mostly they are not, so the line counts with and without them. It also counts with accents composed and decomposed,
+    /// and with Windows' backslashes as slashes.
     fn add_line(&mut self, line: &str, include: bool) -> Result<(), Failure> {
         let clean = typed::value(line);
         if clean.is_empty() || line.trim_start().starts_with(['#', ';']) {
             return Ok(());
         }
         self.add(clean, include)?;
-        if clean != line && clean != "!" && Rule::parse(line, include).is_ok() {
-            self.add(line, include)?;
+        let slashed = if clean.contains(WILDCARDS) { clean.to_owned() } else { clean.replace('\\', "/") };
+        let mut spellings = BTreeSet::from([line.to_owned(), slashed.nfc().collect()]);
+        // A decomposed letter in a character class would match its bare letter.
+        spellings.extend((!clean.contains('[')).then(|| slashed.nfd().collect()));
+        for spelling in spellings.iter().filter(|spelling| *spelling != clean && clean != "!") {
+            if Rule::parse(spelling, include).is_ok() {
+                self.add(spelling, include)?;
+            }
         }
         Ok(())
     }
@@ -116,7 +127,7 @@ impl Rule {
         }
         // A backslash is an escape only in a pattern that has wildcards.
         let pattern =
-            if pattern.contains(['*', '?', '[']) { pattern.to_owned() } else { pattern.replace('\\', r"\\") };
+            if pattern.contains(WILDCARDS) { pattern.to_owned() } else { pattern.replace('\\', r"\\") };
         let glob = match anchored {
             Some(_) => pattern.parse()?,
             None => Glob::at_any_depth(pattern.strip_prefix("**/").unwrap_or(&pattern))?,
@@ -132,7 +143,12 @@ fn read_patterns(path: &Path) -> Result<String> {
     let mut bytes = Vec::new();
     source.take(MAX_FILE + 1).read_to_end(&mut bytes)?;
     anyhow::ensure!(bytes.len() as u64 <= MAX_FILE, "the file is larger than 1 MiB");
-    if encoding_rs::Encoding::for_bom(&bytes).is_some() || str::from_utf8(&bytes).is_ok() {
+    let has_bom = encoding_rs::Encoding::for_bom(&bytes).is_some();
+    anyhow::ensure!(
+        has_bom || !bytes.contains(&0),
+        "the file has NUL bytes, as UTF-16 does: save it as UTF-8"
+    );
+    if has_bom || str::from_utf8(&bytes).is_ok() {
         return Ok(typed::decode(&bytes));
     }
     let path = visible(&path.display().to_string());
@@ -189,7 +205,8 @@ mod tests {
 
     #[test]
     fn a_pattern_excludes_however_an_editor_saved_it() {
-        let files: [&[u8]; 5] = [
+        let files: [&[u8]; 6] = [
+            b"*.log\nPrive\xcc\x81",
             b"*.log \n\tPriv\xc3\xa9\t\n",
             b"*.log\rPriv\xc3\xa9\r",
             b"*.log\r\nPriv\xe9\r\n",
@@ -202,6 +219,10 @@ mod tests {
             assert_eq!(excluded, [true, true, false], "{}", file.escape_ascii());
         }
         assert!(from_file("odd \n").expect("rules").excludes(b"odd "), "the blank may be part of the name");
+        assert!(from_file("app\\cache\\").expect("rules").excludes(b"app/cache/"));
+        assert!(from_file("Priv\u{e9}").expect("rules").excludes(b"Prive\xcc\x81"), "as macOS writes names");
+        assert!(!from_file("[\u{e9}]").expect("rules").excludes(b"e"));
+        assert!(from_file("a\0\n\0").is_err(), "UTF-16 without its mark would exclude nothing");
     }
 
     #[test]
