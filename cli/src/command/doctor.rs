@@ -12,7 +12,7 @@ mod survey;
 use std::cmp::Reverse;
 
 use anyhow::Result;
-use kepler_protocol::node_id::NodeId;
+use kepler_protocol::api::HealthStatus;
 use serde::Serialize;
 
 use self::findings::{Check, Finding, Severity};
@@ -46,11 +46,16 @@ pub async fn run(client: Client, output: &Output, given: Given) -> Result<()> {
     let mut checks = Vec::from_iter(machine.as_ref().map(|it| Check::new("machine", it.findings.clone())));
     checks.extend(survey.iter().flat_map(|survey| checks::run(survey, machine.as_ref())));
     let status = checks.iter().map(|check| check.status).max().unwrap_or(Severity::Ok);
-    let cause = cause(&checks, survey.as_ref().ok().map(|survey| survey.asked)).cloned();
+    let cause = cause(&checks, survey.as_ref().ok()).cloned();
     if survey.is_ok() || status > Severity::Ok {
         output.print(&Report { status, cause, checks }, text)?;
     }
-    survey?;
+    if let Err(error) = survey {
+        // Another program may have answered on the port of a stopped node.
+        let is_stopped = client.nodes.is_local() && machine.is_some_and(|machine| machine.is_stopped);
+        let is_foreign = is_stopped && !matches!(error.downcast_ref(), Some(Failure::Unreachable { .. }));
+        return Err(if is_foreign { client.silent("another program has its port").into() } else { error });
+    }
     if status >= Severity::Warning { Err(Failure::Told(1).into()) } else { Ok(()) }
 }
 
@@ -68,13 +73,17 @@ async fn survey_by_settings(
 }
 
 /// The worst finding. Among equals, one about this machine comes first, and then that of the earlier check.
-fn cause(checks: &[Check], asked: Option<NodeId>) -> Option<&Finding> {
+fn cause<'a>(checks: &'a [Check], survey: Option<&Survey>) -> Option<&'a Finding> {
+    let asked = survey.map(|survey| survey.asked);
+    // A lone node is always at risk, which explains no fault.
+    let is_usual = survey.is_some_and(|it| it.members.len() == 1 && it.health.status == HealthStatus::AtRisk);
     let findings =
         checks.iter().flat_map(|check| check.findings.iter().map(move |finding| (check.name, finding)));
     let weight = |(check, finding): &(&str, &Finding)| {
         let is_here = *check == "machine" || asked.is_some_and(|asked| finding.nodes.contains(&asked));
         // Health names the effects of what the other checks find, so it wins only if it is worse.
-        Reverse((finding.severity, *check != "health", is_here))
+        let is_effect = *check == "health";
+        Reverse((!(is_effect && is_usual), finding.severity, !is_effect, is_here))
     };
     findings
         .filter(|(_, finding)| finding.severity >= Severity::Warning)

@@ -185,7 +185,14 @@ pub fn start(output: &Output, scope: Scope) -> Result<()> {
     let (service, settings) = existing(scope)?;
     refuse_if_left(&service, &settings)?;
     warn_of_mistakes(&service, &settings);
-    let was_running = service.is_running();
+    let (was_running, data_dir) = (service.is_running(), service.data_dir(&settings));
+    if !was_running && settings.get("CLUSTER_ID").is_some() && !holds_node(&data_dir) {
+        let text = format!(
+            "the data directory {} is empty: unless its disk is new, run `kepler stop` and mount the disk",
+            data_dir.display()
+        );
+        output.warn(&json!({ "type": "empty-data-dir", "path": data_dir.to_string_lossy() }), &text);
+    }
     service.start(&settings)?;
     // Purging the package disables the unit.
     service.enable(&settings)?;

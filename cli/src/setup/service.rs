@@ -290,11 +290,13 @@ impl Service {
             Manager::Background { state } => state,
         };
         let gateway = gateway(settings)?;
+        // Another program's answers are not the node's. The node then exits, and its log names the port.
+        let is_taken = answers(gateway);
         let mut child =
             self.spawn(settings, state).with_context(|| format!("start {}", node_program().display()))?;
         let begun = Instant::now();
         // The node binds its gateway first, and answers there only once everything else has started.
-        while !answers(gateway) {
+        while is_taken || !answers(gateway) {
             ensure!(child.try_wait()?.is_none(), self.failure());
             ensure!(begun.elapsed() < START_WITHIN, "the node is still starting; see {}", self.log());
             std::thread::sleep(POLL_EVERY);

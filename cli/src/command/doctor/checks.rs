@@ -65,8 +65,8 @@ fn reported(survey: &Survey, kind: HostFindingKind, severity: Severity) -> Vec<F
 fn unanswered_seeds(survey: &Survey) -> Option<Finding> {
     let [Member { info, .. }] = &survey.members[..] else { return None };
     let problem = format!("no seed has answered {} by UDP", info.id);
-    let fix =
-        "check its SEEDS, open GOSSIP_PORT (UDP) on the seeds, and check that they share one CLUSTER_KEY";
+    let fix = "if it was a member before, check that the disk of its data directory is mounted. Otherwise check its SEEDS, \
+               open GOSSIP_PORT (UDP) on the seeds, and check that they share one CLUSTER_KEY";
     (info.status == Status::Joining).then(|| finding(Severity::Problem, &[info.id], problem, fix))
 }
 
@@ -108,7 +108,10 @@ fn peers(survey: &Survey) -> Vec<Finding> {
     let silent = survey.members.iter().filter(|member| is_silent(member));
     let silent_relays: Vec<NodeId> =
         silent.filter(|member| is_public(&member.info)).map(|member| member.info.id).collect();
-    for member in &survey.members {
+    // A silent relay comes first, because it explains the silence of others.
+    let mut members: Vec<&Member> = survey.members.iter().collect();
+    members.sort_by_key(|member| !silent_relays.contains(&member.info.id));
+    for member in members {
         let (info, id) = (&member.info, member.info.id);
         if is_silent(member) {
             let fix = revival(info, &silent_relays);
@@ -240,7 +243,7 @@ fn limits(survey: &Survey) -> Vec<Finding> {
 }
 
 fn free_space(survey: &Survey) -> Vec<Finding> {
-    const FIX: &str = "add a disk or a node, raise its CAPACITY if it has one, or delete files with `kepler rm --purge`, \
+    const FIX: &str = "add a disk or a node, check its CAPACITY and MIN_FREE_MB, or delete files with `kepler rm --purge`, \
                        which frees their space after GC_GRACE_SECS";
     let low = survey.health.nodes.iter().filter_map(|node| {
         let id = node.node;

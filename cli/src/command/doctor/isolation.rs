@@ -7,7 +7,7 @@ use super::machine::Machine;
 use super::survey::{Member, Reach, Survey, is_public};
 use crate::output::list;
 
-/// The cause, if no other member answers the node that was asked.
+/// The cause, if no other member answers the node that was asked, or none beyond the router that forwards its ports.
 pub fn cause(survey: &Survey, machine: Option<&Machine>) -> Option<Finding> {
     let (own, others): (Vec<&Member>, Vec<&Member>) =
         survey.members.iter().partition(|member| member.info.id == survey.asked);
@@ -15,7 +15,14 @@ pub fn cause(survey: &Survey, machine: Option<&Machine>) -> Option<Finding> {
     let answers = |member: &&Member| {
         survey.health.nodes.iter().any(|node| node.node == member.info.id && node.answered)
     };
-    if others.is_empty() || others.iter().any(answers) {
+    let (running, others): (Vec<&Member>, Vec<&Member>) = others.into_iter().partition(answers);
+    let is_forwarded = machine.is_some_and(|machine| machine.is_forwarded);
+    // A machine in another home can have this machine's private address.
+    let is_at_home = |member: &&Member| {
+        member.reach == Some(Reach::Open)
+            && member.info.addr.parse().ok() != machine.and_then(|it| it.address)
+    };
+    if others.is_empty() || !running.iter().all(|member| is_forwarded && is_at_home(member)) {
         return None;
     }
     let here = |problem: String, fix: String| Some(finding(Severity::Problem, &[id], problem, fix));
@@ -36,11 +43,13 @@ pub fn cause(survey: &Survey, machine: Option<&Machine>) -> Option<Finding> {
         );
     }
     // A member behind a firewall has a public address too, and is closed in any case.
-    let is_forwarded = machine.is_some_and(|machine| machine.is_forwarded);
-    if is_public(me) && hubs.iter().all(|hub| is_forwarded && hub.reach != Some(Reach::Open)) {
+    if (is_public(me) || is_forwarded)
+        && hubs.iter().all(|hub| is_forwarded && hub.reach != Some(Reach::Open))
+    {
         let names = list(&others.iter().map(|member| member.info.id).collect::<Vec<_>>());
-        let problem = format!("no member reaches {id} at {}", host(me));
-        return here(problem, format!("{}. If that is so, start {names}", own_ports(me, machine)));
+        let place = if running.is_empty() { "" } else { " outside this home" };
+        let problem = format!("no member{place} reaches {id} at {}", host(me));
+        return here(problem, format!("{}. If all that holds, start {names}", own_ports(me, machine)));
     }
     hubs.iter().max_by_key(|hub| hub.reach).and_then(|hub| unreachable_hub(hub))
 }
@@ -51,7 +60,8 @@ fn own_ports(me: &MemberInfo, machine: Option<&Machine>) -> String {
     match machine.filter(|machine| machine.is_forwarded).and_then(|machine| machine.address) {
         Some(address) => {
             format!(
-                "check that the router forwards {ports} to {address}, and that {} is its public address",
+                "check that the router forwards {ports} to {address}, and that {} is its public address. After a change, \
+                 restart the router, which otherwise keeps sending UDP to the old address",
                 host(me)
             )
         }

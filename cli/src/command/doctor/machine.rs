@@ -17,6 +17,8 @@ pub struct Machine {
     pub findings: Vec<Finding>,
     /// The settings of a node that runs.
     running: Option<Settings>,
+    /// The node is known not to run.
+    pub is_stopped: bool,
     /// The machine's address on its default route.
     pub address: Option<IpAddr>,
     /// A router has to forward the node's ports to this machine.
@@ -47,6 +49,7 @@ impl Machine {
         if service.is_running() {
             machine.running = Some(settings);
         } else {
+            machine.is_stopped = true;
             machine.explain_stop(&service, &settings);
         }
         Some(machine)

@@ -43,7 +43,8 @@ pub struct Member {
     /// The settings of its TCP ports that refuse this machine, with their numbers.
     pub closed_ports: Vec<(&'static str, u16)>,
     pub answer: Answer,
-    /// For a member with a public address that does not answer the node: what this machine finds at its transfer port.
+    /// What this machine finds at its transfer port. It is tried for a silent member with a public address. While several
+    /// members are silent, it is also tried for the running ones with a private address, which may be in this home.
     pub reach: Option<Reach>,
 }
 
@@ -85,9 +86,11 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
         cluster.members.into_iter().filter(|it| it.status != Status::Left && is_asked(it)).collect();
     let bar = output.counter("members");
     bar.set_length(infos.len() as u64);
+    let are_several_silent = health.nodes.iter().filter(|node| !node.answered).count() > 1;
     let examine = async |info: MemberInfo| {
         let is_silent = health.nodes.iter().any(|node| node.node == info.id && !node.answered);
-        let reach = async { if is_silent && is_public(&info) { Some(reach(&info).await) } else { None } };
+        let is_tried = if is_public(&info) { is_silent } else { !is_silent && are_several_silent };
+        let reach = async { if is_tried { Some(reach(&info).await) } else { None } };
         let (member, reach) = futures::join!(probe(client, status.id, info.clone()), reach);
         Member { reach, ..member }
     };

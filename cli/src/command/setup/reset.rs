@@ -18,6 +18,7 @@ use crate::confirm::{is_interactive, require_yes};
 use crate::exit::Failure;
 use crate::login::{self, Given, Login};
 use crate::output::Output;
+use crate::setup::draft::holds_node;
 use crate::setup::settings::Settings;
 
 /// The file that shows a folder of `CHUNK_DIRS` to be in use.
@@ -71,8 +72,18 @@ pub async fn run(output: &Output, Reset { force, scope }: Reset) -> Result<()> {
     service.disable()?;
     let secret_files = SECRET_FILES.iter().filter_map(|name| settings.get(name)).map(PathBuf::from);
     let mut report = Report { had_left, removed: Vec::new(), kept: secret_files.chain(absent).collect() };
+    let has_data = had_left || holds_node(&data_dir);
+    if !has_data {
+        output.note(&format!(
+            "warning: {} holds no node: if its disk is not mounted, the data stays there",
+            data_dir.display()
+        ));
+        report.kept.push(data_dir.clone());
+    }
     let bar = output.counter("folders");
-    for (folder, last) in disks.into_iter().map(|disk| (disk, DISK_MARKER)).chain([(data_dir, LEFT_FILE)]) {
+    for (folder, last) in
+        disks.into_iter().map(|disk| (disk, DISK_MARKER)).chain(has_data.then_some((data_dir, LEFT_FILE)))
+    {
         bar.set_message(format!("clearing {}", folder.display()));
         report.kept.extend(clear(&folder, last).with_context(|| format!("clear {}", folder.display()))?);
         report.removed.push(folder);

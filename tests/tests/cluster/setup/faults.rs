@@ -142,3 +142,22 @@ async fn doctor_finds_the_broken_part_of_the_network() -> Result<()> {
     homes.publish_names()?;
     is_mended(&nas).await
 }
+
+#[tokio::test]
+async fn doctor_finds_a_stale_forward_although_a_machine_in_the_same_home_answers() -> Result<()> {
+    let homes = Homes::new(&[
+        Router::PortForwarding,
+        Router::OfFirstHome,
+        Router::SymmetricNat,
+        Router::SymmetricNat,
+    ])?;
+    let machines: [Machine; 4] = Machine::all(&homes)?;
+    let nas = &machines[0];
+    nas.run(&["init", "--name", "nas", "--address", &Homes::host_name(0)])?;
+    for (machine, name) in machines[1..].iter().zip(["desk", "flat", "attic"]) {
+        machine.run(&["join", &nas.invite(&[])?, "--name", name, "--set", "ZONE=homes"])?;
+    }
+    homes.stop_forwarding(0, &["tcp dport 5000", "udp dport 4000"])?;
+    nas.shell(RESTART)?;
+    finds(nas, "no member outside this home reaches nas", "restart the router").await
+}

@@ -110,6 +110,9 @@ fn start_names_mistyped_settings_and_status_shows_the_cluster() -> Result<()> {
         ensure!(said.contains(part), "{part:?} in {said}");
     }
 
+    let said = machine.shell("kepler doctor | head -n 1")?;
+    ensure!(said.contains("CAPACITY") || said.contains("ZONE"), "a lone node's usual risk leads: {said}");
+
     // The gateway of a machine with a public address listens on loopback alone.
     let check = Path::new(env!("CARGO_MANIFEST_DIR")).join("../packaging/healthcheck");
     let check = format!("BIND_ADDR={} {}", homes.public_address(0), check.display());
@@ -122,6 +125,26 @@ fn start_names_mistyped_settings_and_status_shows_the_cluster() -> Result<()> {
         log.starts_with("<4>") && log.lines().last().is_some_and(|line| line.starts_with("<3>")),
         "{log}"
     );
+    Ok(())
+}
+
+#[test]
+fn start_and_reset_report_a_taken_port_and_a_missing_data_directory() -> Result<()> {
+    let homes = Homes::new(&[Router::None])?;
+    let [machine] = founded(&homes)?;
+    let said = machine.shell(
+        "kepler stop; python3 -m http.server 3000 >/dev/null 2>&1 & trap \"kill $!; wait\" EXIT
+         until ss -lnt | grep -q :3000; do sleep 0.1; done
+         kepler start 2>&1 || echo start: $?; kepler doctor || echo doctor: $?",
+    )?;
+    ensure!(["HTTP_PORT: listen", "start: 1", "doctor: 5"].iter().all(|part| said.contains(part)), "{said}");
+
+    let said = machine
+        .shell("mv .local/share/kepler disk; kepler start 2>&1; kepler stop; rm -r .local/share/kepler")?;
+    ensure!(said.contains("mount the disk"), "{said}");
+    let report = machine.json(&["reset", "--force"])?;
+    let lists_data = |list: &str| report[list].to_string().contains(".local/share/kepler");
+    ensure!(lists_data("kept") && !lists_data("removed"), "{report}");
     Ok(())
 }
 
