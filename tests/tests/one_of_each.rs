@@ -7,12 +7,13 @@ use std::path::PathBuf;
 use kepler_tests::sources::{crates_in, rust_files, workspace};
 
 /// The machines, the module each comes from, and how one is made or asked.
-const MACHINES: [(&str, &str, &[&str]); 11] = [
+const MACHINES: [(&str, &str, &[&str]); 12] = [
     ("Swim", "swim", &["Swim::new("]),
     ("Council", "council", &["Council::open("]),
     ("Catalog", "catalog", &["Catalog::open("]),
     ("Placement", "quorum", &["Placement::new("]),
     ("Placement", "coding::placement", &["Placement::new("]),
+    ("Retrieval", "retrieval", &["Retrieval::new("]),
     ("Replica", "replica", &["Replica::open("]),
     ("Replicator", "replicator", &["Replicator::new("]),
     // The node's own of this name has tasks wait for what the machine, its `Machine`, lets through.

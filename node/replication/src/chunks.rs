@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | `place`, `forward`, `place_shards` | write a chunk as copies or as shards |
 //! | `refer` | adds references to stored chunks |
-//! | `read`, `fetch`, `fetch_shards` | read a chunk from a copy or from whatever pieces it has |
+//! | `read`, `fetch` | read a chunk from its copies or shards; fetch one such piece |
 //! | `locate` | finds the holders of pieces |
 //! | `background`, `deliver_shards` | repair copies, and deliver owed ones |
 //! | `mend` | repairs and converts stripes |
@@ -16,7 +16,6 @@
 mod background;
 mod deliver_shards;
 mod fetch;
-mod fetch_shards;
 mod forward;
 mod locate;
 mod mend;
@@ -34,6 +33,7 @@ use bytes::Bytes;
 use kepler_api as api;
 use kepler_api::Durability;
 use kepler_base::telemetry::{Direction, Purpose};
+use kepler_chunks::cluster::Cluster;
 use kepler_chunks::coding::MIN_CODED_BYTES;
 use kepler_chunks::replicator::message::Question;
 use kepler_net::swarm::{PeerError, Service};
@@ -223,7 +223,7 @@ struct Shared {
     ack_grace: Duration,
     /// What a chunk counts for in a budget that is not here.
     unknown_bytes: usize,
-    /// Held while a read chooses its replica and queues there, so that concurrent reads see each other.
+    /// Held while a read chooses its holders and queues there, so that concurrent reads see each other.
     choosing: Mutex<()>,
     /// See [`Chunks::sending`].
     sending: Mutex<BTreeMap<(NodeId, ChunkId), Weak<SendLock>>>,
@@ -297,6 +297,31 @@ impl Chunks {
     /// This node.
     pub fn me(&self) -> NodeId {
         self.handles.me
+    }
+
+    /// Calls `decide` with what this node knows of the cluster now.
+    fn with_cluster<T>(&self, decide: impl FnOnce(&Cluster<'_>) -> T) -> T {
+        let (view, links) = (self.view(), self.handles.swarm.links());
+        let status = self.handles.roster_status.borrow().clone();
+        let (roster, link) = (status.roster.as_deref(), &|peer| links.to(peer).measured());
+        decide(&Cluster {
+            me: self.me(),
+            now: links.now(),
+            view: &view,
+            roster,
+            roster_ring: &status.ring,
+            link,
+        })
+    }
+
+    /// Waits for the `next` event of a read or write; `None` if its timer is `due` first.
+    async fn until<T>(&self, due: Option<Instant>, next: impl Future<Output = Option<T>>) -> Option<T> {
+        let left = due.map_or(Duration::MAX, |due| due.since(self.handles.swarm.links().now()));
+        tokio::select! {
+            biased;
+            Some(event) = next => Some(event),
+            () = tokio::time::sleep(left) => None,
+        }
     }
 
     /// The lock that is held while a chunk is sent to a peer. Background traffic waits for it, and then finds the chunk

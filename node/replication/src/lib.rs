@@ -30,7 +30,7 @@ use kepler_store::Store;
 use kepler_types::identity::DatabaseId;
 use kepler_types::node_id::NodeId;
 use kepler_types::ring::Ring;
-use kepler_types::shard::{Redundancy, Scheme};
+use kepler_types::shard::Redundancy;
 use kepler_types::view::View;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, broadcast, watch};
 use tracing::debug;
@@ -115,11 +115,6 @@ impl RosterStatus {
     /// How large chunks are stored; `None` if the cluster has never been coded, so that no shard exists.
     pub fn redundancy(&self) -> Option<Redundancy> {
         self.roster.as_ref()?.redundancy
-    }
-
-    /// The owners of a chunk's shards if every member of the roster were up.
-    pub fn shard_owners(&self, key: u64, scheme: Scheme) -> Vec<NodeId> {
-        self.ring.spread(key, scheme.width())
     }
 
     /// The roster, once there is one.

@@ -9,7 +9,6 @@
 //! | [`stripe`] | how many lost nodes a stripe survives, which owner or stand-in keeps which index, and what is left to do |
 //! | [`placement`] | whether a write is stored as shards or falls back to copies |
 //! | [`reference`](mod@reference) | whether a move or copy can use a stripe that lacks shards |
-//! | [`retrieval`] | which pieces a reader asks for, and when it decodes |
 //! | [`forecast`] | what a change of the redundancy would cost, and whether it fits |
 //! | [`conversion`] | whether such a change is complete |
 //! | [`inspection`] | what `locate`, `stat` and `verify` say of a stripe |
@@ -22,7 +21,6 @@ pub mod forecast;
 pub mod inspection;
 pub mod placement;
 pub mod reference;
-pub mod retrieval;
 pub mod stripe;
 
 use kepler_types::chunk::{ChunkId, Codec};

@@ -3,8 +3,10 @@
 //! | module | owns |
 //! | --- | --- |
 //! | [`upload`] | what a write has left to do, from its first chunk to its end |
+//! | [`cluster`] | the members and links that reads and writes decide by |
+//! | [`retrieval`] | the read of one chunk, from copies or shards |
 //! | [`quorum`], [`hint`] | when enough owners have a copy, and where an owed copy goes when the owners change |
-//! | [`coding`] | erasure coding: the codec, and the placement, retrieval and conversion of shards |
+//! | [`coding`] | erasure coding: the codec, and the placement and conversion of shards |
 //! | [`replicator`] | repair, handoff, scrub, garbage collection and decommissioning |
 //! | [`unclaimed`] | when chunks that no file names are kept for an operator |
 //! | [`forwarding`], [`throttle`] | when owners fetch a new chunk from each other; the limit on background traffic |
@@ -13,6 +15,7 @@
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
+pub mod cluster;
 pub mod coding;
 pub mod disks;
 pub mod forwarding;
@@ -20,6 +23,7 @@ pub mod health;
 pub mod hint;
 pub mod quorum;
 pub mod replicator;
+pub mod retrieval;
 pub mod space;
 pub mod throttle;
 pub mod unclaimed;

@@ -12,10 +12,9 @@
 //! | [`start`] | how a process begins |
 //! | [`inputs`], [`carry`] | which machine an input is handed to; what the machines say, until all are silent |
 //! | [`commands`], [`uploads`], [`reads`] | what clients asked of the catalog; where their chunks go; where they are found |
-//! | [`assembly`] | whether a chunk can be read from a copy or from k distinct shards |
+//! | [`retrievals`] | nothing: it carries out the read of one chunk |
 //! | [`hints`], [`healing`] | delivering what uploads still owe; what the replicator wants done |
 
-mod assembly;
 mod carry;
 mod commands;
 mod healing;
@@ -25,6 +24,7 @@ mod message;
 mod queue;
 mod reads;
 mod requests;
+mod retrievals;
 mod room;
 mod setup;
 mod start;
@@ -36,11 +36,11 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use assembly::Assemblies;
 use commands::Commands;
 use healing::Healing;
 use hints::Delivery;
 use kepler_catalog::seen::Seen;
+use kepler_chunks::cluster::Cluster;
 use kepler_chunks::replicator::departure::Departure;
 use kepler_chunks::replicator::health::Health;
 use kepler_chunks::replicator::rules::{Reference, databases};
@@ -48,6 +48,7 @@ use kepler_members::replica::Replica;
 use kepler_members::swim::Swim;
 use kepler_types::chunk::ChunkId;
 use kepler_types::identity::DatabaseId;
+use kepler_types::link::Link;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bugs;
@@ -59,6 +60,7 @@ use kepler_types::view::View;
 pub use message::{Addressed, Question, Reply};
 use reads::Reads;
 use requests::Requests;
+use retrievals::Retrievals;
 pub use room::Room;
 pub use setup::Setup;
 use uploads::Uploads;
@@ -79,12 +81,14 @@ pub struct Node {
     stirred: bool,
     view: Arc<View>,
     roster_ring: (u64, Ring),
+    /// What writes have learnt of their peers. Chunks take no time here, so no throughput is measured.
+    links: BTreeMap<NodeId, Link>,
     healing: Healing,
     delivery: Delivery,
     departure: Departure,
     has_left: bool,
     reads: Reads,
-    assemblies: Assemblies,
+    retrievals: Retrievals,
     requests: Requests,
     commands: Commands,
     uploads: Uploads,
@@ -101,15 +105,17 @@ impl Node {
         self.seat.ids.iter().position(|id| id == node)
     }
 
-    /// Who owns a chunk by the ring over the whole roster.
-    pub(super) fn roster_owners(&mut self, chunk: &ChunkId) -> Vec<NodeId> {
+    /// Calls `decide` with what this node knows of the cluster.
+    fn with_cluster<T>(&mut self, now: Instant, decide: impl FnOnce(&Cluster<'_>) -> T) -> T {
         let number = self.replica.council().number().unwrap_or(0);
         if self.roster_ring.0 != number
             && let Some(roster) = self.replica.council().roster()
         {
             self.roster_ring = (number, roster.ring_after(&self.roster_ring.1));
         }
-        self.roster_ring.1.owners(chunk.key(), self.replica.council().replicas())
+        let (me, roster) = (self.seat.id, self.replica.council().roster());
+        let link = &|peer| self.links.get(&peer).copied().unwrap_or_default();
+        decide(&Cluster { me, now, view: &self.view, roster, roster_ring: &self.roster_ring.1, link })
     }
 }
 
@@ -154,6 +160,7 @@ impl Process for Node {
             .flatten()
             .chain(self.departure.poll_timeout())
             .chain(self.healing.poll_timeout())
+            .chain(self.retrievals.poll_timeout())
             .chain(self.delivery.next)
             .min()
     }

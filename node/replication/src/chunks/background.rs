@@ -2,20 +2,21 @@
 //! throttle, and they have turns and slots of their own, so that no client waits for one of them.
 
 use kepler_base::telemetry::{Direction, Purpose};
-use kepler_chunks::coding::retrieval::Holder;
-use kepler_chunks::coding::{MIN_CODED_BYTES, is_codable, retrieval};
+use kepler_chunks::coding::{MIN_CODED_BYTES, is_codable};
 use kepler_chunks::replicator::{Done, Sent};
+use kepler_chunks::retrieval;
+use kepler_chunks::retrieval::Holder;
 use kepler_chunks::throttle::Pace;
 use kepler_net::swarm::{How, MAX_DOTS, MAX_PACK_BYTES, MAX_PACKED, PeerError};
 use kepler_store::{DueRow, Entry, ReadError, WriteError};
-use kepler_types::chunk::{Chunk, ChunkId, Codec};
+use kepler_types::chunk::{Chunk, ChunkId};
 use kepler_types::level::PACKS;
 use kepler_types::node_id::NodeId;
 use kepler_types::version::Dot;
 use tracing::{debug, warn};
 
 use super::mend::CHUNKS_IN_MEMORY;
-use super::{Chunks, HOLDERS_WITHIN, Unavailable};
+use super::{Chunks, HOLDERS_WITHIN};
 use crate::Handles;
 
 /// Chunks with more references go alone.
@@ -63,7 +64,7 @@ impl Chunks {
         let _share = self.shared.background.take(usize::try_from(bytes).unwrap_or(usize::MAX)).await;
         let chunk = match store.chunks().read(id).await {
             Ok(chunk) => chunk,
-            Err(_) => self.gather(id, &[]).await?,
+            Err(_) => self.gather(id, Vec::new(), Pace::Full).await?,
         };
         if is_coded && self.deliver_shards(id, dots, Some(&chunk)).await {
             return Ok(());
@@ -195,7 +196,8 @@ impl Chunks {
         if let Ok(true) = self.handles.store.chunks().adopt(id, &[]).await {
             return Done::Fetched(Some(0));
         }
-        let chunk = match self.gather(id, from).await {
+        let known = from.iter().filter(|node| **node != self.me()).map(|node| (*node, None)).collect();
+        let chunk = match self.gather(id, known, Pace::Full).await {
             Ok(chunk) => chunk,
             Err(error) => {
                 debug!(chunk = %id, %error, "a lost chunk was not found");
@@ -208,34 +210,6 @@ impl Chunks {
             Ok(()) => Done::Fetched(Some(bytes)),
             Err(WriteError::DiskFull { .. } | WriteError::AtCapacity { .. }) => Done::NoRoom,
             Err(_) => Done::Fetched(None),
-        }
-    }
-
-    /// Gets a chunk from one of `first`, else from the other members, one after another, else from its shards.
-    pub async fn gather(&self, id: ChunkId, first: &[NodeId]) -> Result<Chunk, Unavailable> {
-        let Handles { me, store, swarm, roster_status, .. } = &self.handles;
-        let wanted = roster_status.borrow().roster().map_or(1, |roster| roster.copies());
-        let others = self.view().sources(id.key(), wanted, *me, |_| 0.0);
-        let others = others.into_iter().filter(|node| !first.contains(node));
-        let candidates: Vec<NodeId> = first.iter().copied().filter(|n| n != me).chain(others).collect();
-        for peer in candidates {
-            let started = store.now();
-            match swarm.fetch(peer, id, Some(Pace::Full)).await {
-                Ok(chunk) => {
-                    let bytes = chunk.bytes().len() as u64;
-                    self.count(Direction::In, Purpose::Background, Some(bytes), started);
-                    return Ok(chunk);
-                }
-                Err(PeerError::Missing) => {}
-                Err(error) => {
-                    self.count(Direction::In, Purpose::Background, None, started);
-                    debug!(chunk = %id, %peer, %error, "fetching a chunk failed");
-                }
-            }
-        }
-        match id.codec() == Codec::Raw && self.redundancy().is_some() {
-            true => Box::pin(self.assemble(id, &[], Some(Pace::Full))).await,
-            false => Err(Unavailable { id, nowhere: false }),
         }
     }
 
@@ -269,6 +243,8 @@ fn without_room(id: ChunkId, holders: Result<Vec<Vec<Holder>>, ReadError>) -> Do
 
 #[cfg(test)]
 mod tests {
+    use kepler_types::chunk::Codec;
+
     use super::*;
 
     #[test]

@@ -9,8 +9,8 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
-use kepler_chunks::coding::retrieval;
-use kepler_chunks::coding::retrieval::Holder;
+use kepler_chunks::retrieval;
+use kepler_chunks::retrieval::Holder;
 use kepler_store::{DatabaseError, ReadError};
 use kepler_types::chunk::ChunkId;
 use kepler_types::link::HEDGE_AFTER;
@@ -94,22 +94,9 @@ impl Chunks {
         Ok(found)
     }
 
-    /// Where the pieces of a chunk probably are.
-    pub(super) fn likely_holders(&self, id: ChunkId) -> Vec<Holder> {
-        self.was_located(id).unwrap_or_else(|| {
-            let Some(scheme) = self.scheme() else { return Vec::new() };
-            let mut owners = self.view().ring().spread(id.key(), scheme.width());
-            if owners.len() < scheme.width() {
-                // No node can stand in for those that are away, so the others still have their places.
-                owners = self.handles.roster_status.borrow().shard_owners(id.key(), scheme);
-            }
-            owners.into_iter().zip(scheme.shards().map(Some)).collect()
-        })
-    }
-
-    /// The holders that a recent lookup has found.
-    pub(super) fn was_located(&self, id: ChunkId) -> Option<Vec<Holder>> {
-        self.shared.located.recall(self.handles.store.now(), id)
+    /// The holders that a recent lookup has found, if any.
+    pub(super) fn located(&self, id: ChunkId) -> Vec<Holder> {
+        self.shared.located.recall(self.handles.store.now(), id).unwrap_or_default()
     }
 
     /// Looks up a chunk for a reader, and with it those that the reader wants next. Once the chunk is readable, silent members

@@ -150,7 +150,8 @@ impl Chunks {
 
     /// All pieces of the redundancy that `piece` belongs to; none if that fails.
     async fn make(&self, piece: ChunkId, sources: &[(NodeId, ChunkId)], pace: Pace) -> Vec<Chunk> {
-        let chunk = match self.assemble(piece.whole(), sources, Some(pace)).await {
+        let known = sources.iter().map(|(node, piece)| (*node, piece.shard())).collect();
+        let chunk = match self.gather(piece, known, pace).await {
             Ok(chunk) => chunk,
             Err(error) => {
                 debug!(chunk = %piece, %error, "could not rebuild a piece");

@@ -212,7 +212,12 @@ impl Placing<'_> {
             Form::Whole(source) => source,
             Form::Coded(mut shards) => {
                 shards.truncate(scheme.data());
-                Source::Chunk(chunks.decode(shards).await.ok_or(Unavailable { id, nowhere: false })?)
+                Source::Chunk(
+                    chunks
+                        .decode(shards, kepler_chunks::coding::codec::decode)
+                        .await
+                        .ok_or(Unavailable { id, nowhere: false })?,
+                )
             }
         };
         debug!(chunk = %id, "storing a chunk as copies, because not all owners took their shards");

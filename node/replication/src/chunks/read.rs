@@ -1,15 +1,64 @@
-//! Clients' reads of chunks: chooses between `fetch`, which reads copies, and `fetch_shards`, which reads any pieces.
+//! Reads a chunk from its copies or shards. [`Retrieval`] decides which pieces to ask for; this file fetches and decodes them.
 //!
-//! A cluster that was never coded uses only the former.
+//! A reader also starts the repair of what it finds: it queues missing copies, asks for the review of a stripe that lacks a
+//! shard, and has wrong shards replaced.
 
-use kepler_chunks::coding;
-use kepler_chunks::coding::MIN_CODED_BYTES;
-use kepler_types::chunk::{Chunk, ChunkId};
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
+use kepler_chunks::coding::codec;
+use kepler_chunks::coding::codec::DecodeError;
+use kepler_chunks::retrieval::{Answer, Holder, Request, Retrieval, Step, Wanted, lacks_shards, piece_bytes};
+use kepler_chunks::throttle::Pace;
+use kepler_chunks::upload::Owed;
+use kepler_net::swarm::Part;
+use kepler_types::chunk::{Chunk, ChunkId, Codec, SMALL_BYTES};
+use kepler_types::link::{Direction, Link};
 use kepler_types::manifest::LeafRead;
+use kepler_types::node_id::NodeId;
+use kepler_types::shard;
 use kepler_types::version::Dot;
+use tracing::warn;
 
-use super::fetch_shards::{Failure, Wanted};
+use super::fetch::Reply;
+use super::locate::Lookup;
 use super::{Chunks, Fetched, Retrieved, Unavailable};
+
+/// How a chunk is read.
+#[derive(Default)]
+struct Options<'a> {
+    /// The size of the chunk, if it is known.
+    size: Option<u64>,
+    part: Option<Range<u64>>,
+    /// The version that is read.
+    reader: Option<Dot>,
+    /// The chunks that the reader wants next.
+    following: &'a [ChunkId],
+    /// The pace of background traffic.
+    pace: Option<Pace>,
+}
+
+enum Event {
+    Replied(usize, Reply),
+    Found(Lookup),
+}
+
+/// One read in progress.
+struct Reading<'a> {
+    chunks: &'a Chunks,
+    id: ChunkId,
+    options: Options<'a>,
+    machine: Retrieval,
+    work: FuturesUnordered<BoxFuture<'a, Event>>,
+    replies: BTreeMap<usize, Reply>,
+    /// The shards of the attempts to decode that have failed, by request, with their holders.
+    suspects: BTreeMap<usize, (NodeId, Chunk)>,
+    /// Whether this node's copy was quarantined, and is to be replaced by the result.
+    replaces_copy: bool,
+}
 
 impl Chunks {
     /// A chunk from here or from another member, verified.
@@ -32,14 +81,12 @@ impl Chunks {
         size: Option<u64>,
         reader: Option<Dot>,
     ) -> Result<Chunk, Unavailable> {
-        if self.expects_shards(id, size)
-            && let Ok(chunk) = self.handles.store.chunks().read(id).await
-        {
+        self.handles.swarm.throttle().serves_client();
+        if let Ok(chunk) = self.handles.store.chunks().read(id).await {
             return Ok(chunk);
         }
-        let wanted = Wanted { id, size, part: None, following: &[], pace: None };
-        let copy = || self.fetch_copy(id, size, reader);
-        self.fetch_any(&wanted, copy, Retrieved::into_whole).await
+        let options = Options { size, reader, ..Options::default() };
+        self.read(id, self.located(id), options).await.map(Retrieved::into_whole)
     }
 
     /// The wanted bytes of a leaf of the version `reader`, or all of it. `following` are the file's next leaves: if this one
@@ -57,48 +104,222 @@ impl Chunks {
         if let Some(pieces) = self.handles.store.chunks().read_part(id, size, skip..skip + take).await {
             return Ok(Retrieved::Parts(vec![Fetched::Pieces(pieces)]));
         }
-        let wanted = Wanted { id, size: Some(size), part: Some(skip..skip + take), following, pace: None };
-        let copy = || async {
-            Ok(match self.fetch_part(leaf, reader).await? {
-                Some(bytes) => Retrieved::Parts(vec![Fetched::InChunk(bytes)]),
-                None => Retrieved::Whole(self.fetch_copy(id, Some(size), Some(reader)).await?),
-            })
-        };
-        self.fetch_any(&wanted, copy, |retrieved| retrieved).await
+        let part = Some(skip..skip + take);
+        let options = Options { size: Some(size), part, reader: Some(reader), following, pace: None };
+        self.read(id, self.located(id), options).await
     }
 
-    /// Reads from a `copy` or from the chunk's pieces, first the way that the cluster's redundancy suggests.
-    async fn fetch_any<T, F: Future<Output = Result<T, Unavailable>>>(
+    /// A chunk of which this node has no intact copy, verified, as background traffic. The `known` pieces are tried first.
+    ///
+    /// # Errors
+    /// As [`Chunks::fetch`].
+    pub async fn gather(&self, id: ChunkId, known: Vec<Holder>, pace: Pace) -> Result<Chunk, Unavailable> {
+        let options = Options { pace: Some(pace), ..Options::default() };
+        self.read(id.whole(), known, options).await.map(Retrieved::into_whole)
+    }
+
+    /// The future is boxed, or every read of a local copy would carry its kilobytes along.
+    fn read<'a>(
+        &'a self,
+        id: ChunkId,
+        known: Vec<Holder>,
+        options: Options<'a>,
+    ) -> BoxFuture<'a, Result<Retrieved, Unavailable>> {
+        let size = options.size.unwrap_or(match id.codec() {
+            Codec::Raw => self.shared.unknown_bytes as u64,
+            Codec::DagPb => SMALL_BYTES as u64,
+        });
+        let wanted =
+            Wanted { chunk: id, size, part: options.part.clone(), is_background: options.pace.is_some() };
+        let machine = self.with_cluster(|cluster| Retrieval::new(cluster, wanted, known));
+        let (work, replies, suspects, replaces_copy) = Default::default();
+        Reading { chunks: self, id, options, machine, work, replies, suspects, replaces_copy }.run().boxed()
+    }
+
+    /// Runs `decode` on a blocking thread, within the memory for coding. A failure is logged.
+    pub(super) async fn decode<T: Send + 'static>(
         &self,
-        wanted: &Wanted<'_>,
-        copy: impl Fn() -> F,
-        convert: fn(Retrieved) -> T,
-    ) -> Result<T, Unavailable> {
-        let Wanted { id, size, .. } = *wanted;
-        let mut without_copy = None;
-        if !self.expects_shards(id, size) {
-            match copy().await {
-                Err(unavailable) if self.may_have_shards(id, size) => without_copy = Some(unavailable),
-                done => return done,
+        shards: Vec<Chunk>,
+        decode: impl FnOnce(&[Chunk]) -> Result<T, DecodeError> + Send + 'static,
+    ) -> Option<T> {
+        let id = shards.first()?.id().whole();
+        let _share = self.shared.coding.take(shards.iter().map(|shard| shard.bytes().len()).sum()).await;
+        let decoded = tokio::task::spawn_blocking(move || decode(&shards)).await.ok()?;
+        decoded.inspect_err(|error| warn!(chunk = %id, %error, "could not decode a chunk")).ok()
+    }
+}
+
+impl Reading<'_> {
+    async fn run(mut self) -> Result<Retrieved, Unavailable> {
+        let Self { chunks, id, .. } = self;
+        let retrieved = loop {
+            match self.poll() {
+                Step::Ask(..) | Step::Wait => self.wait().await,
+                Step::LookUp => {
+                    self.work.push(chunks.look_up(id, self.options.following).map(Event::Found).boxed())
+                }
+                Step::Join(ranges) => {
+                    let parts = ranges.into_iter().map(|(number, range)| self.part(number, range));
+                    break parts.collect::<Option<_>>().map(Retrieved::Parts);
+                }
+                Step::Take(number) => break self.whole(number).map(Retrieved::Whole),
+                Step::Decode(numbers) => {
+                    if let Some(decoded) = self.decode(numbers).await {
+                        break Some(decoded);
+                    }
+                }
+                Step::GiveUp => break None,
+            }
+        };
+        let Some(retrieved) = retrieved else {
+            return Err(Unavailable {
+                id,
+                nowhere: chunks.with_cluster(|cluster| self.machine.is_nowhere(cluster)),
+            });
+        };
+        for peer in self.machine.overtaken().filter(|node| *node != chunks.me()) {
+            chunks.handles.swarm.links().to(peer).record(Link::handle_failed_read);
+        }
+        self.work.clear();
+        self.repair(&retrieved).await;
+        Ok(retrieved)
+    }
+
+    /// Sends the machine's requests, and returns its first other step.
+    fn poll(&mut self) -> Step {
+        let chunks = self.chunks;
+        let _choosing = chunks.shared.choosing.lock();
+        chunks.with_cluster(|cluster| {
+            loop {
+                match self.machine.poll(cluster) {
+                    Step::Ask(number, request) => self.ask(number, request),
+                    step => return step,
+                }
+            }
+        })
+    }
+
+    fn ask(&mut self, number: usize, request: Request) {
+        let (chunks, (node, shard), size) = (self.chunks, request.holder, self.machine.wanted().size);
+        let (piece, take, pace) = (self.id.piece(shard), request.bytes(size), self.options.pace);
+        let part = request.part.map(|part| Part { size: piece_bytes(shard, size), skip: part.start, take });
+        if node == chunks.me() {
+            let fetching = chunks.fetch_local(piece, part);
+            return self.work.push(fetching.map(move |reply| Event::Replied(number, reply)).boxed());
+        }
+        let link = chunks.handles.swarm.links().to(node);
+        let mut ticket = pace.is_none().then(|| link.enqueue(Direction::Receive, take));
+        // A chunk of unknown size may be small, so it does not wait for the window.
+        let waits = self.options.size.is_some();
+        self.work.push(Box::pin(async move {
+            if let Some(ticket) = ticket.as_mut().filter(|_| waits) {
+                ticket.admit().await;
+            }
+            Event::Replied(number, chunks.fetch_remote(node, piece, part, pace).await)
+        }));
+    }
+
+    async fn wait(&mut self) {
+        let chunks = self.chunks;
+        match chunks.until(self.machine.poll_timeout(), self.work.next()).await {
+            Some(Event::Replied(number, reply)) => self.handle_reply(number, reply),
+            Some(Event::Found(Lookup { holders, is_complete })) => {
+                if is_complete && self.options.pace.is_none() && lacks_shards(&holders) {
+                    let nodes: Vec<NodeId> = holders.iter().map(|(node, _)| *node).collect();
+                    chunks.review(self.id.piece(holders[0].1), &nodes);
+                }
+                self.machine.handle_lookup(holders, is_complete);
+            }
+            None => chunks.with_cluster(|cluster| self.machine.handle_timeout(cluster)),
+        }
+    }
+
+    fn handle_reply(&mut self, number: usize, reply: Reply) {
+        let answer = match &reply {
+            Reply::Whole(_) | Reply::Part(_) => Answer::Delivered,
+            Reply::Quarantined => Answer::Damaged,
+            Reply::Nothing(answer) => *answer,
+        };
+        self.replaces_copy |=
+            matches!(reply, Reply::Quarantined) && self.machine.holder_of(number).1.is_none();
+        if self.replaces_copy
+            || matches!(&reply, Reply::Whole(piece) if !fits(piece, self.machine.wanted().size))
+        {
+            self.machine.want_whole();
+        }
+        self.replies.insert(number, reply);
+        self.machine.handle_answer(self.chunks.handles.swarm.links().now(), number, answer);
+    }
+
+    /// `None` if one of the shards is wrong. The machine then chooses others.
+    async fn decode(&mut self, numbers: Vec<usize>) -> Option<Retrieved> {
+        let shards: Vec<Chunk> = numbers.iter().filter_map(|number| self.whole(*number)).collect();
+        let part = self.machine.wanted().part.clone();
+        let decoding = self.chunks.decode(shards.clone(), |shards| {
+            let Some(part) = part else { return codec::decode(shards).map(Retrieved::Whole) };
+            Ok(Retrieved::Parts(
+                codec::decode_part(shards, part)?.into_iter().map(Fetched::InChunk).collect(),
+            ))
+        });
+        let decoded = decoding.await;
+        if decoded.is_none() {
+            self.machine
+                .handle_undecodable(shards[0].id().shard().expect("only shards are decoded").scheme());
+            for (number, shard) in numbers.into_iter().zip(shards) {
+                self.suspects.insert(number, (self.machine.holder_of(number).0, shard));
             }
         }
-        // Boxed, or every read of a copy would carry the kilobytes of this future along.
-        match Box::pin(self.retrieve(wanted, self.likely_holders(id))).await {
-            Ok(retrieved) => Ok(convert(retrieved)),
-            Err(Failure::TooFew) => Err(Unavailable { id, nowhere: false }),
-            // A member that is asked for a copy also says whether it has lost the chunk.
-            Err(Failure::NoTrace) => match without_copy {
-                Some(unavailable) => Err(unavailable),
-                None => Box::pin(copy()).await,
-            },
+        decoded
+    }
+
+    fn part(&mut self, number: usize, range: Range<u64>) -> Option<Fetched> {
+        match self.replies.remove(&number)? {
+            Reply::Part(part) => Some(part),
+            // The range lies within the piece, which fits the expected size.
+            Reply::Whole(piece) => {
+                Some(Fetched::InChunk(piece.bytes().slice(range.start as usize..range.end as usize)))
+            }
+            Reply::Quarantined | Reply::Nothing(_) => None,
         }
     }
 
-    fn may_have_shards(&self, id: ChunkId, size: Option<u64>) -> bool {
-        coding::is_codable(&id, size.unwrap_or(MIN_CODED_BYTES)) && self.redundancy().is_some()
+    fn whole(&self, number: usize) -> Option<Chunk> {
+        if let Reply::Whole(piece) = self.replies.get(&number)? { Some(piece.clone()) } else { None }
     }
 
-    fn expects_shards(&self, id: ChunkId, size: Option<u64>) -> bool {
-        self.may_have_shards(id, size) && (self.scheme().is_some() || self.was_located(id).is_some())
+    /// Replaces bad pieces, and queues missing copies. If many are being queued already, the next reader finds them again.
+    async fn repair(self, retrieved: &Retrieved) {
+        let Self { chunks, id, machine, replaces_copy, .. } = self;
+        let (store, mut size) = (&chunks.handles.store, machine.wanted().size);
+        if let Retrieved::Whole(chunk) = retrieved {
+            size = chunk.bytes().len() as u64;
+            chunks.replace_wrong(chunk, self.suspects.into_values().collect()).await;
+            // The references survived the quarantine; the bytes come back under them.
+            if replaces_copy && let Err(error) = store.chunks().put(chunk.clone(), &[]).await {
+                warn!(chunk = %id, %error, "could not replace a quarantined chunk");
+            }
+        }
+        let Some(dot) = self.options.reader else { return };
+        let mut owed = chunks.with_cluster(|cluster| machine.owed(cluster, size));
+        owed.retain(|owner| !replaces_copy || *owner != chunks.me());
+        if !owed.is_empty()
+            && let Ok(permit) = chunks.shared.repairs.clone().try_acquire_owned()
+        {
+            let rows: Vec<Owed> = owed.into_iter().map(|target| Owed { chunk: id, target, dot }).collect();
+            let store = store.clone();
+            chunks.handles.tasks.spawn(async move {
+                let _permit = permit;
+                if let Err(error) = store.queue().enqueue(rows).await {
+                    warn!(chunk = %id, %error, "could not queue a repair");
+                }
+            });
+        }
     }
+}
+
+/// Whether a piece is one of a chunk of `size` bytes.
+fn fits(piece: &Chunk, size: u64) -> bool {
+    let (shard, bytes) = (piece.id().shard(), piece.bytes());
+    bytes.len() as u64 == piece_bytes(shard, size)
+        && (shard.is_none() || shard::split(bytes).is_some_and(|(_, whole)| whole == size))
 }

@@ -34,7 +34,7 @@ impl Chunks {
     pub async fn rebuild(&self, shard: ChunkId) {
         let Ok(_permit) = self.shared.repairs.try_acquire() else { return };
         let _share = self.shared.background.take(CHUNKS_IN_MEMORY as usize * self.shared.unknown_bytes).await;
-        let Ok(chunk) = self.assemble(shard, &[], Some(Pace::Full)).await else { return };
+        let Ok(chunk) = self.gather(shard, Vec::new(), Pace::Full).await else { return };
         // The decoding may have used the local shard, and replaced it already.
         if let Ok(stored) = self.handles.store.chunks().read(shard).await
             && let Some(right) = shard_of(&chunk, shard).await.filter(|right| *right != stored)

@@ -5,9 +5,10 @@ use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use kepler_chunks::coding::retrieval;
 use kepler_chunks::replicator::Input;
 use kepler_chunks::replicator::rules::Databases;
+use kepler_chunks::retrieval;
+use kepler_chunks::throttle::Pace;
 use kepler_store::{DatabaseError, ReadError};
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::manifest::Node;
@@ -215,7 +216,7 @@ impl Worker {
     async fn children(&self, id: ChunkId) -> Option<Vec<ChunkId>> {
         let chunk = match self.handles.store.chunks().read(id).await {
             Ok(chunk) => chunk,
-            Err(_) => self.chunks.gather(id, &[]).await.ok()?,
+            Err(_) => self.chunks.gather(id, Vec::new(), Pace::Full).await.ok()?,
         };
         let node = Node::decode(chunk.bytes()).ok()?;
         Some(node.links().iter().map(|link| link.id).collect())

@@ -45,9 +45,6 @@ use super::setup::Setup;
 /// How long a push waits for its answer.
 const PUSH_DEADLINE: Duration = Duration::from_secs(8);
 
-/// How long a fetch waits for one holder.
-const FETCH_DEADLINE: Duration = Duration::from_secs(2);
-
 /// From the decision to delete until the file is unlinked: what a crash may fall into.
 const UNLINK_AFTER: Duration = Duration::from_millis(40);
 
@@ -65,9 +62,7 @@ pub struct Healing {
     database: DatabaseId,
     unlinks: VecDeque<Unlink>,
     lanes: Lanes,
-    fetches: BTreeMap<u64, (ActionId, ChunkId, VecDeque<NodeId>)>,
     mends: BTreeMap<ActionId, Mend>,
-    next: u64,
     /// Members that died, since when, as this process saw it.
     absent: BTreeMap<NodeId, Instant>,
     view: Option<View>,
@@ -101,9 +96,7 @@ impl Healing {
             database,
             unlinks,
             lanes: Lanes::new(throttle),
-            fetches: BTreeMap::new(),
             mends: BTreeMap::new(),
-            next: 0,
             absent: BTreeMap::new(),
             view: None,
         }
@@ -178,19 +171,8 @@ impl Node {
         self.healing.machine.handle(now, Told::Done { id, done: Done::Sent(sent) });
     }
 
-    /// A peer has the chunk that is fetched, or not.
-    pub(super) fn heal_fetched(&mut self, room: &mut Room, now: Instant, key: u64, reply: Option<Reply>) {
-        let Some((id, chunk, others)) = self.healing.fetches.remove(&key) else { return };
-        let found = matches!(reply, Some(Reply::Fetched(true)));
-        if found && room.take(chunk, &[], false).0 {
-            self.healing.machine.handle(now, Told::Done { id, done: Done::Fetched(Some(CHUNK_BYTES)) });
-            return;
-        }
-        self.fetch(now, id, chunk, others);
-    }
-
-    /// A chunk that is fetched was assembled from its pieces, or could not be.
-    pub(super) fn heal_assembled(
+    /// A chunk that is fetched was found, or not.
+    pub(super) fn heal_fetched(
         &mut self,
         room: &mut Room,
         now: Instant,
@@ -200,17 +182,6 @@ impl Node {
     ) {
         let size = (found && room.take(chunk, &[], false).0).then_some(CHUNK_BYTES);
         self.healing.machine.handle(now, Told::Done { id, done: Done::Fetched(size) });
-    }
-
-    fn fetch(&mut self, now: Instant, id: ActionId, chunk: ChunkId, mut from: VecDeque<NodeId>) {
-        let Some(next) = from.pop_front() else {
-            self.healing.machine.handle(now, Told::Done { id, done: Done::Fetched(None) });
-            return;
-        };
-        self.healing.next += 1;
-        let key = self.healing.next;
-        self.healing.fetches.insert(key, (id, chunk, from));
-        self.request(next, Question::Fetch(chunk), now + FETCH_DEADLINE, Sent::Fetch(key));
     }
 
     /// Does what is due.

@@ -1,23 +1,22 @@
 //! Delivering what uploads still owe: rows of the queue are re-aimed as the roster changes, gathered
 //! where this node lacks the chunk, and delivered at least once.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kepler_catalog::command::Command;
 use kepler_catalog::storage::{Storage as _, StorageError};
 use kepler_chunks::hint::{Aim, Aims};
 use kepler_chunks::upload::Owed;
-use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 use kepler_types::version::Dot;
 
 use super::Node;
-use super::assembly::Need;
 use super::commands::Issued;
 use super::message::{Question, Reply};
 use super::queue::Row;
 use super::requests::Sent;
+use super::retrievals::Need;
 use super::room::Room;
 
 /// How often the queue is looked at.
@@ -32,8 +31,6 @@ const SETTLE_BATCH: usize = 256;
 /// How long a row rests that could not be delivered.
 const REST: Duration = Duration::from_secs(4);
 
-const FETCH_DEADLINE: Duration = Duration::from_secs(2);
-
 const PUSH_DEADLINE: Duration = Duration::from_secs(8);
 
 /// What this process is about to deliver.
@@ -45,8 +42,6 @@ pub struct Delivery {
     /// With the dots that are handed over.
     under_way: BTreeMap<Row, BTreeSet<Dot>>,
     rests: BTreeMap<Row, Instant>,
-    /// What is looked for elsewhere, and who is still to be asked.
-    gathers: BTreeMap<Row, VecDeque<NodeId>>,
     /// What was got elsewhere, hashed on the way, and waits to be sent on.
     gathered: BTreeSet<Row>,
 }
@@ -125,38 +120,21 @@ impl Node {
             self.owed_done(room, now, row, taken);
         } else if held {
             self.heal_owed(now, row);
-        } else if self.was_coded() {
-            self.delivery.gathers.insert(row, VecDeque::new());
-            self.assemble(room, now, chunk, Need::Owed(row));
         } else {
-            // The target too: it may have got the chunk by another road, and then only has to hear what for.
-            let owners = self.delivery.aims.owners(chunk.key()).into_iter();
-            let others = owners.filter(|id| *id != self.seat.id).collect();
-            self.delivery.gathers.insert(row, others);
-            self.gather(room, now, row, false);
+            self.retrieve(room, now, chunk, Vec::new(), Need::Owed(row));
         }
     }
 
-    /// Who was asked for a chunk that is owed has it or not.
-    pub(super) fn gather(&mut self, room: &mut Room, now: Instant, row: Row, found: bool) {
+    /// A chunk that is owed was found on other nodes, or not.
+    pub(super) fn gathered(&mut self, room: &mut Room, now: Instant, row: Row, found: bool) {
         let (target, chunk) = row;
-        let Some(others) = self.delivery.gathers.get_mut(&row) else { return };
-        if found {
-            self.delivery.gathers.remove(&row);
-            if target != self.seat.id {
-                self.delivery.gathered.insert(row);
-                self.heal_owed(now, row);
-                return;
-            }
-            let dots: Vec<Dot> = self.delivery.under_way.get(&row).into_iter().flatten().copied().collect();
-            let taken = room.take(chunk, &dots, false).0;
-            self.owed_done(room, now, row, taken);
-        } else if let Some(next) = others.pop_front() {
-            self.request(next, Question::Fetch(chunk), now + FETCH_DEADLINE, Sent::Gather(row));
-        } else {
-            self.delivery.gathers.remove(&row);
-            self.owed_done(room, now, row, false);
+        if found && target != self.seat.id {
+            self.delivery.gathered.insert(row);
+            return self.heal_owed(now, row);
         }
+        let dots: Vec<Dot> = self.delivery.under_way.get(&row).into_iter().flatten().copied().collect();
+        let taken = found && room.take(chunk, &dots, false).0;
+        self.owed_done(room, now, row, taken);
     }
 
     /// The throttle let a chunk through that is owed.

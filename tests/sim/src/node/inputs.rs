@@ -156,17 +156,9 @@ impl Node {
             Some(Sent::Push(id)) => {
                 self.heal_pushed(room, now, id, response);
             }
-            Some(Sent::Fetch(key)) => {
-                self.heal_fetched(room, now, key, response);
-            }
-            Some(Sent::Read(key)) => {
+            Some(Sent::Fetch(key, number)) => {
                 self.requests.end(id);
-                let found = response.map(|reply| matches!(reply, Reply::Fetched(true)));
-                self.read_on(room, now, key, found);
-            }
-            Some(Sent::Gather(row)) => {
-                self.requests.end(id);
-                self.gather(room, now, row, matches!(response, Some(Reply::Fetched(true))));
+                self.fetched(room, now, key, number, response);
             }
             Some(Sent::Owed(row)) => {
                 self.requests.end(id);
@@ -175,7 +167,7 @@ impl Node {
             Some(Sent::Shard(key)) => self.shard_answered(room, now, key, node, response),
             Some(Sent::Pieces(key)) => {
                 self.requests.end(id);
-                self.pieces_came(room, now, key, response);
+                self.listed(room, now, key, node, response);
             }
             Some(Sent::Mend(action, target)) => self.mend_answered(room, now, action, target, response),
             Some(Sent::Exchange) => {
@@ -238,6 +230,7 @@ impl Node {
             self.replica.handle_timeout(&mut room.db, now)?;
         }
         self.uploads_timeout(room, now);
+        self.retrievals_timeout(room, now);
         self.pay(room, now)?;
         self.heal_timeout(room, now);
         Ok(())

@@ -22,7 +22,7 @@ pub enum Question {
     },
     /// To the store: have you this chunk?
     Fetch(ChunkId),
-    /// To the store: send every piece that you have of this chunk.
+    /// To the store: list every piece that you have of this chunk.
     Pieces(ChunkId),
     /// To the store: add an upload's reference to the shards that you have of this chunk.
     Refer(ChunkId, Scheme, Dot),
@@ -59,7 +59,7 @@ pub enum Reply {
     },
     /// From the store: whether its bytes come with this.
     Fetched(bool),
-    /// From the store: the intact pieces that come with this; `None` is a whole copy.
+    /// From the store: the intact pieces that it holds; `None` is a whole copy.
     Pieces(Vec<Option<Shard>>),
     /// From the store: the shards that have the reference now.
     Referred(Vec<Shard>),

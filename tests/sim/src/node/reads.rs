@@ -1,22 +1,18 @@
-//! Reads whose chunks are looked for: here, then at each owner. A copy begins with the same.
+//! Reads whose chunks are looked for, one after another. A copy begins with the same.
 //!
 //! Nobody has a chunk only where everybody who was asked says so: silence is no answer.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::time::Duration;
 
 use kepler_catalog::command::Command;
 use kepler_catalog::storage::StorageError;
 use kepler_types::chunk::ChunkId;
-use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 use kepler_types::version::{Version, head};
 
 use super::Node;
-use super::assembly::Need;
 use super::commands::{Issued, Upload};
-use super::message::Question;
-use super::requests::Sent;
+use super::retrievals::Need;
 use super::room::Room;
 use crate::client::shared_of;
 use crate::process::{Answer, Output};
@@ -26,10 +22,6 @@ struct Reading {
     purpose: Purpose,
     /// What is still to be found, the first being looked for.
     chunks: Vec<ChunkId>,
-    /// Who is still to be asked for the first.
-    candidates: VecDeque<NodeId>,
-    /// Somebody who may have it did not answer in time.
-    silent: bool,
 }
 
 /// What chunks are looked for for.
@@ -78,55 +70,30 @@ impl Node {
     }
 
     fn look_for(&mut self, room: &mut Room, now: Instant, purpose: Purpose, chunks: Vec<ChunkId>) {
-        let reading = Reading { purpose, chunks, candidates: VecDeque::new(), silent: false };
+        let reading = Reading { purpose, chunks };
         self.reads.last += 1;
         let key = self.reads.last;
         self.reads.under_way.insert(key, reading);
         self.look(room, now, key);
     }
 
-    /// Looks for the next chunk of a read here, then at its owners, then at every other member.
+    /// Looks for the next chunk of a read. Like a real node, it tries its own copy first.
     fn look(&mut self, room: &mut Room, now: Instant, key: u64) {
-        loop {
-            let Some(reading) = self.reads.under_way.get(&key) else { return };
-            let Some(chunk) = reading.chunks.first().copied() else {
-                self.read_ends(room, now, key, Found::All);
-                return;
-            };
-            if self.was_coded() {
-                return self.assemble(room, now, chunk, Need::Read(key));
-            }
-            if !self.hash(room, now, &chunk) {
-                let Some(reading) = self.reads.under_way.get_mut(&key) else { return };
-                let others = self.view.ring().preference(chunk.key(), 3);
-                reading.candidates = others.into_iter().filter(|id| *id != self.seat.id).collect();
-                self.read_on(room, now, key, Some(false));
-                return;
-            }
-            if let Some(reading) = self.reads.under_way.get_mut(&key) {
-                reading.chunks.remove(0);
-            }
+        match self.reads.under_way.get(&key).and_then(|reading| reading.chunks.first().copied()) {
+            Some(chunk) if self.hash(room, now, &chunk) => self.read_on(room, now, key, Some(true)),
+            Some(chunk) => self.retrieve(room, now, chunk, Vec::new(), Need::Read(key)),
+            None => self.read_ends(room, now, key, Found::All),
         }
     }
 
-    /// Who was asked for a chunk has it, or not, or has not answered.
+    /// A chunk was found or not; `None` if a member that may have it did not answer.
     pub(super) fn read_on(&mut self, room: &mut Room, now: Instant, key: u64, found: Option<bool>) {
         let Some(reading) = self.reads.under_way.get_mut(&key) else { return };
-        reading.silent |= found.is_none();
-        let Some(chunk) = reading.chunks.first().copied() else { return };
-        if found == Some(true) {
-            reading.chunks.remove(0);
-            // A later chunk may be assembled, which asks all members at once.
-            reading.candidates.clear();
-            reading.silent = false;
-            self.look(room, now, key);
-        } else if let Some(next) = reading.candidates.pop_front() {
-            let deadline = now + Duration::from_secs(2);
-            self.request(next, Question::Fetch(chunk), deadline, Sent::Read(key));
-        } else {
-            // Nobody has it only where everybody says so.
-            let found = if reading.silent { Found::Unsure } else { Found::Nowhere(chunk) };
-            self.read_ends(room, now, key, found);
+        let chunk = reading.chunks.remove(0);
+        match found {
+            Some(true) => self.look(room, now, key),
+            Some(false) => self.read_ends(room, now, key, Found::Nowhere(chunk)),
+            None => self.read_ends(room, now, key, Found::Unsure),
         }
     }
 

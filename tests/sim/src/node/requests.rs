@@ -32,17 +32,13 @@ pub enum Sent {
     Heal(ActionId),
     /// The replicator's copy.
     Push(ActionId),
-    /// A fetch of the replicator.
-    Fetch(u64),
-    /// A chunk of a read.
-    Read(u64),
-    /// A chunk that is owed and lacking here.
-    Gather(Row),
+    /// A request of a retrieval, by its number.
+    Fetch(u64, usize),
     /// A copy that is owed.
     Owed(Row),
     /// For the placement of shards.
     Shard(u64),
-    /// For the assembly of a chunk from its pieces.
+    /// The lookup of a retrieval.
     Pieces(u64),
     /// A target of the replicator's work on a stripe, by its index.
     Mend(ActionId, usize),

@@ -18,12 +18,12 @@ use kepler_types::ring::Ring;
 use kepler_types::time::UnixMillis;
 use kepler_types::view::{Metadata, View};
 
-use super::assembly::Assemblies;
 use super::commands::Commands;
 use super::healing::Healing;
 use super::hints::Delivery;
 use super::reads::Reads;
 use super::requests::Requests;
+use super::retrievals::Retrievals;
 use super::room::Room;
 use super::setup::Setup;
 use super::uploads::Uploads;
@@ -118,7 +118,8 @@ impl Node {
             departure: Departure::new(seat.id, setup.repair_delay),
             has_left: false,
             reads: Reads::default(),
-            assemblies: Assemblies::default(),
+            links: Default::default(),
+            retrievals: Retrievals::default(),
             key,
             replica,
             swim,

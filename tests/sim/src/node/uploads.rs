@@ -15,7 +15,6 @@ use kepler_chunks::quorum;
 use kepler_chunks::quorum::Placement;
 use kepler_chunks::upload::Progress;
 use kepler_types::chunk::ChunkId;
-use kepler_types::link::Link;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 use kepler_types::version::{Content, Dot};
@@ -45,8 +44,6 @@ struct Placing {
 pub(super) struct Uploads {
     placements: BTreeMap<u64, Placing>,
     codings: BTreeMap<u64, Coding>,
-    /// What writes have learnt of their peers. Chunks take no time here, so no throughput is measured.
-    links: BTreeMap<NodeId, Link>,
     last: u64,
     /// Writes whose second chunk is still to come.
     slow: VecDeque<(Instant, Upload, Progress)>,
@@ -87,7 +84,8 @@ impl Node {
             || quorum::Config::new(upload.durability, 0),
             |roster| quorum::Config::of(upload.durability, roster, &self.view),
         );
-        let owners = self.roster_owners(&chunk);
+        let replicas = self.replica.council().replicas();
+        let owners = self.with_cluster(now, |cluster| cluster.roster_ring.owners(chunk.key(), replicas));
         let preference = quorum::candidates(&self.view, chunk.key(), config.wanted, &owners);
         let placement = Placement::new(now, config, preference, owners, self.seat.id);
         self.uploads.last += 1;
@@ -187,7 +185,7 @@ impl Node {
     pub(super) fn placed(&mut self, room: &mut Room, now: Instant, id: u64, by: NodeId, stored: bool) {
         if let Some(Placing { placement, .. }) = self.uploads.placements.get_mut(&id) {
             if stored {
-                self.uploads.links.entry(by).or_default().handle_copy(now, true);
+                self.links.entry(by).or_default().handle_copy(now, true);
                 placement.handle_ack(now, by);
             } else {
                 placement.handle_failure(now, by);

@@ -1,13 +1,10 @@
 //! What the replicator wants done, carried out on the simulated disk and network.
 
-use std::collections::VecDeque;
-
 use kepler_chunks::replicator::memory::{Judge, Row};
 use kepler_chunks::replicator::message::{Inspected, Vouch};
 use kepler_chunks::replicator::rules::Reference;
 use kepler_chunks::replicator::{Action, ActionId, Done, Input as Told};
 use kepler_types::chunk::ChunkId;
-use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
 use kepler_types::version::Dot;
@@ -18,9 +15,9 @@ use super::lanes::{Cause, Sending};
 use super::mend::Mend;
 use crate::client::shared_of;
 use crate::node::Node;
-use crate::node::assembly::Need;
 use crate::node::message::{Question, Reply};
 use crate::node::requests::Sent;
+use crate::node::retrievals::Need;
 use crate::node::room::{CHUNK_BYTES, Room};
 use crate::process::Output;
 
@@ -96,14 +93,8 @@ impl Node {
                 if Bug::QuarantinedIsHeld.is_planted() && room.rows.has(&chunk) || room.adopt(chunk, &[]) {
                     return Some((id, Done::Fetched(Some(CHUNK_BYTES))));
                 }
-                if self.was_coded() {
-                    self.assemble(room, now, chunk, Need::Fetch(id));
-                    return None;
-                }
-                let mut all: VecDeque<NodeId> = from.into();
-                let others = self.seat.ids.iter().filter(|other| **other != self.seat.id);
-                all.extend(others.filter(|other| !all.contains(other)).copied().collect::<Vec<_>>());
-                self.fetch(now, id, chunk, all);
+                let known = from.into_iter().filter(|node| *node != self.seat.id).map(|node| (node, None));
+                self.retrieve(room, now, chunk, known.collect(), Need::Fetch(id));
                 return None;
             }
             Action::Release { id, claim } => {

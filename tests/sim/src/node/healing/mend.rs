@@ -11,9 +11,9 @@ use kepler_types::version::Dot;
 use super::PUSH_DEADLINE;
 use super::lanes::{Cause, Sending};
 use crate::node::Node;
-use crate::node::assembly::Need;
 use crate::node::message::{Question, Reply};
 use crate::node::requests::Sent;
+use crate::node::retrievals::Need;
 use crate::node::room::{CHUNK_BYTES, Room};
 
 /// A `Mend` under way.
@@ -51,10 +51,10 @@ impl Node {
         let is_made =
             |target: &(NodeId, ChunkId)| !mend.holders.contains(target) && !own.contains(&target.1.shard());
         let needs_chunk = !own.is_empty() && mend.targets.iter().any(is_made);
-        let holders = mend.holders.iter().map(|(holder, _)| *holder).collect();
+        let holders = mend.holders.iter().map(|(holder, piece)| (*holder, piece.shard())).collect();
         self.healing.mends.insert(id, mend);
         if needs_chunk {
-            self.assemble_from(room, now, chunk, holders, Need::Mend(id));
+            self.retrieve(room, now, chunk, holders, Need::Mend(id));
         } else {
             self.mend_assembled(room, now, id, !own.is_empty());
         }

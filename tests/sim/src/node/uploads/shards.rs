@@ -45,7 +45,7 @@ impl Node {
             return self.place_copies(room, now, upload, progress, chunk);
         };
         for peer in placement.peers() {
-            placement.handle_link(now, peer, self.uploads.links.entry(peer).or_default());
+            placement.handle_link(now, peer, self.links.entry(peer).or_default());
         }
         self.uploads.last += 1;
         let coding = Coding { upload, placement, progress, chunk, is_hit: true };
@@ -101,7 +101,7 @@ impl Node {
         for Coding { upload, placement, mut progress, chunk, is_hit } in over {
             let Some(Outcome::Coded(holders)) = placement.outcome() else {
                 for peer in placement.stragglers() {
-                    self.uploads.links.entry(*peer).or_default().handle_late_shard(clocks.now);
+                    self.links.entry(*peer).or_default().handle_late_shard(clocks.now);
                 }
                 self.place_copies(room, clocks.now, upload, progress, chunk);
                 continue;

@@ -1,13 +1,15 @@
 //! Reads under random schedules: holders answer in any order, miss, fail, are slow or silent, and convert the chunk meanwhile.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use fastrand::Rng;
 
+use super::tests::{CODED, NODES, measured};
 use super::*;
+use crate::cluster::tests::{chunk, node};
 
 const SEEDS: u64 = 3_000;
-const NODES: usize = 14;
+const NOW: Instant = Instant::ZERO;
 
 /// Far more steps than any read takes.
 const MOST_STEPS: usize = 5_000;
@@ -28,7 +30,7 @@ enum Conduct {
 enum Event {
     /// The holder gets to this request.
     Serve(usize),
-    ReportSlow(NodeId),
+    ReportSlow(usize),
     /// This node answers the lookup. The others do so at other times, so a lookup is no snapshot.
     List(NodeId),
     /// The conversion stores or releases its next piece.
@@ -52,10 +54,6 @@ struct World {
     /// The open requests to silent nodes.
     unanswered: Vec<usize>,
     listed: Vec<Holder>,
-}
-
-fn node(index: usize) -> NodeId {
-    format!("n{index}").parse().unwrap()
 }
 
 /// All pieces of one form, on random nodes.
@@ -106,7 +104,11 @@ impl World {
             is_readable: suffice(&held) && (!converts || suffice(&new)),
             conversion: new.iter().chain(&held).copied().filter(|_| converts).collect(),
             events: vec![Event::Convert; if converts { random.usize(1..8) } else { 0 }],
-            read: Retrieval::new(me, wanted.clone().map(|wanted| (size, wanted)), guess),
+            read: Retrieval::new(
+                &CODED.seen_by(me),
+                Wanted { chunk: chunk(), size, part: wanted.clone(), is_background: false },
+                guess,
+            ),
             requests: Vec::new(),
             answered: BTreeSet::new(),
             unanswered: Vec::new(),
@@ -129,8 +131,11 @@ impl World {
 
     /// Runs the read to its last step.
     fn run(&mut self) -> Result<Step, String> {
+        let links: BTreeMap<_, _> =
+            (0..NODES).map(|at| (node(at), measured(self.random.u64(0..20)))).collect();
+        let cluster = Cluster { link: &|peer| links[&peer], ..CODED.seen_by(node(0)) };
         for _ in 0..MOST_STEPS {
-            match self.read.poll() {
+            match self.read.poll(&cluster) {
                 Step::Ask(number, request) if number == self.requests.len() => self.ask(number, request),
                 Step::Ask(number, _) => return Err(format!("request {number} is out of order")),
                 Step::LookUp if self.is_looking() => return Err("two lookups run at once".into()),
@@ -147,10 +152,10 @@ impl World {
         self.requests.push(request);
         match self.conduct_of(node) {
             Conduct::Prompt | Conduct::Failing => self.events.push(Event::Serve(number)),
-            Conduct::Slow => self.events.extend([Event::Serve(number), Event::ReportSlow(node)]),
+            Conduct::Slow => self.events.extend([Event::Serve(number), Event::ReportSlow(number)]),
             Conduct::Silent => {
                 self.unanswered.push(number);
-                self.events.push(Event::ReportSlow(node));
+                self.events.push(Event::ReportSlow(number));
             }
         }
     }
@@ -159,25 +164,27 @@ impl World {
     fn wait(&mut self) -> Result<(), String> {
         if self.events.is_empty() {
             let number = self.unanswered.pop().ok_or("it waits for nothing")?;
-            self.read.handle_failure(number);
+            self.read.handle_answer(NOW, number, Answer::Failed);
             return Ok(());
         }
         match self.events.swap_remove(self.random.usize(..self.events.len())) {
             Event::Serve(number) => match self.requests[number].holder {
-                (node, _) if self.conduct_of(node) == Conduct::Failing => self.read.handle_failure(number),
+                (node, _) if self.conduct_of(node) == Conduct::Failing => {
+                    self.read.handle_answer(NOW, number, Answer::Failed)
+                }
                 holder if self.held.contains(&holder) => {
                     self.answered.insert(number);
-                    self.read.handle_answer(number);
+                    self.read.handle_answer(NOW, number, Answer::Delivered);
                 }
-                _ => self.read.handle_missing(number),
+                _ => self.read.handle_answer(NOW, number, Answer::Missing),
             },
-            Event::ReportSlow(node) => self.read.handle_slow(node),
+            Event::ReportSlow(number) => self.read.asked[number].is_late = true,
             Event::List(node) => {
                 if self.conduct_of(node) != Conduct::Silent {
                     self.listed.extend(self.held.iter().filter(|(holder, _)| *holder == node));
                 }
                 if !self.is_looking() {
-                    self.read.handle_holders(std::mem::take(&mut self.listed));
+                    self.read.handle_lookup(std::mem::take(&mut self.listed), true);
                 }
             }
             Event::Convert => {

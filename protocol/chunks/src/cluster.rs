@@ -1,0 +1,54 @@
+//! What a node knows of its cluster at one instant. Reads and writes of chunks decide by it.
+
+use kepler_catalog::roster::Roster;
+use kepler_types::chunk::ChunkId;
+use kepler_types::link::Link;
+use kepler_types::node_id::NodeId;
+use kepler_types::ring::Ring;
+use kepler_types::shard::Redundancy;
+use kepler_types::time::Instant;
+use kepler_types::view::{State, View};
+
+/// The cluster as one node sees it.
+#[derive(Clone, Copy)]
+pub struct Cluster<'a> {
+    /// This node.
+    pub me: NodeId,
+    /// The time, by the clock of the links.
+    pub now: Instant,
+    /// The members, as gossip reports them.
+    pub view: &'a View,
+    /// `None` until this node is admitted.
+    pub roster: Option<&'a Roster>,
+    /// The ring over the whole roster, dead members included.
+    pub roster_ring: &'a Ring,
+    /// The measurements of the link to a peer.
+    pub link: &'a dyn Fn(NodeId) -> Link,
+}
+
+impl Cluster<'_> {
+    /// `None` if the cluster has never been coded, so that no shard exists.
+    pub(crate) fn redundancy(&self) -> Option<Redundancy> {
+        self.roster?.redundancy
+    }
+
+    pub(crate) fn copies(&self) -> usize {
+        self.roster.map_or(1, Roster::copies)
+    }
+
+    /// The owners of a chunk's copies if every member were up.
+    pub(crate) fn owners(&self, chunk: ChunkId) -> Vec<NodeId> {
+        self.roster_ring.owners(chunk.key(), self.copies())
+    }
+
+    pub(crate) fn is_reachable(&self, node: NodeId) -> bool {
+        node == self.me || self.view.member(&node).is_some_and(|member| member.state.is_reachable())
+    }
+
+    pub(crate) fn is_suspect(&self, node: NodeId) -> bool {
+        self.view.member(&node).is_some_and(|member| member.state == State::Suspect)
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests;
