@@ -7,12 +7,11 @@ use std::path::PathBuf;
 use kepler_tests::sources::{crates_in, rust_files, workspace};
 
 /// The machines, the module each comes from, and how one is made or asked.
-const MACHINES: [(&str, &str, &[&str]); 12] = [
+const MACHINES: [(&str, &str, &[&str]); 11] = [
     ("Swim", "swim", &["Swim::new("]),
     ("Council", "council", &["Council::open("]),
     ("Catalog", "catalog", &["Catalog::open("]),
-    ("Placement", "quorum", &["Placement::new("]),
-    ("Placement", "coding::placement", &["Placement::new("]),
+    ("ChunkWrite", "write", &["ChunkWrite::new("]),
     ("Retrieval", "retrieval", &["Retrieval::new("]),
     ("Replica", "replica", &["Replica::open("]),
     ("Replicator", "replicator", &["Replicator::new("]),
@@ -28,8 +27,18 @@ const MACHINES: [(&str, &str, &[&str]); 12] = [
 const NOT_SIMULATED: [&str; 2] = ["Chunker", "Facts"];
 
 /// Other names of decisions that nobody may define again.
-const DECISIONS: [&str; 9] =
-    ["Ring", "Roster", "SeenSet", "Dot", "Origin", "Acceptor", "Proposer", "Suspicion", "Electorate"];
+const DECISIONS: [&str; 10] = [
+    "Ring",
+    "Roster",
+    "SeenSet",
+    "Dot",
+    "Origin",
+    "Acceptor",
+    "Proposer",
+    "Suspicion",
+    "Electorate",
+    "Placement",
+];
 
 /// The sources of the crates in a folder, with their texts.
 fn of(folder: &str) -> Vec<(PathBuf, String)> {

@@ -2,11 +2,11 @@
 //!
 //! | module | job |
 //! | --- | --- |
-//! | `place`, `forward`, `place_shards` | write a chunk as copies or as shards |
+//! | `place`, `send`, `forward` | write a chunk as copies or shards; send one such piece; have owners pass a copy on |
 //! | `refer` | adds references to stored chunks |
 //! | `read`, `fetch` | read a chunk from its copies or shards; fetch one such piece |
 //! | `locate` | finds the holders of pieces |
-//! | `background`, `deliver_shards` | repair copies, and deliver owed ones |
+//! | `background` | repairs copies, and delivers owed ones |
 //! | `mend` | repairs and converts stripes |
 //! | `wrong_shards` | replaces shards that have a valid checksum and the wrong content |
 //!
@@ -14,15 +14,14 @@
 //! checked by the shards' checksums, and a part of a piece by its holder's block checksums.
 
 mod background;
-mod deliver_shards;
 mod fetch;
 mod forward;
 mod locate;
 mod mend;
 mod place;
-mod place_shards;
 mod read;
 mod refer;
+mod send;
 mod wrong_shards;
 
 use std::collections::BTreeMap;
@@ -36,6 +35,7 @@ use kepler_base::telemetry::{Direction, Purpose};
 use kepler_chunks::cluster::Cluster;
 use kepler_chunks::coding::MIN_CODED_BYTES;
 use kepler_chunks::replicator::message::Question;
+pub use kepler_chunks::write::{PLACEMENT_DEADLINE, Placed};
 use kepler_net::swarm::{PeerError, Service};
 use kepler_store as store;
 use kepler_types::chunk::{Chunk, ChunkId, SMALL_BYTES};
@@ -53,9 +53,6 @@ use crate::{Budget, Handles, Share};
 
 /// Held while one chunk is being sent to one node.
 type SendLock = tokio::sync::Mutex<()>;
-
-/// A placement is refused when it has made no progress for this long.
-pub const PLACEMENT_DEADLINE: Duration = Duration::from_secs(9);
 
 /// Bytes of chunks that uploads have under way at once, over all clients.
 const UPLOAD_BYTES: usize = 32 << 20;
@@ -140,21 +137,6 @@ pub struct Unavailable {
     /// Every member of the roster, this node included, answered that it has none and keeps no reference to it:
     /// it was collected, or never stored. It is `false` where copies are only damaged or lost.
     pub nowhere: bool,
-}
-
-/// Where a chunk went.
-#[derive(Clone, Debug)]
-pub struct Placed {
-    /// The chunk.
-    pub id: ChunkId,
-    /// The nodes that hold it durably.
-    pub acked: Vec<NodeId>,
-    /// The scheme, if each of them holds a distinct shard instead of a copy.
-    pub scheme: Option<Scheme>,
-    /// Owners that do not, yet.
-    pub owed: Vec<NodeId>,
-    /// When a transfer for it last made progress, by the store's clock.
-    pub progressed: Option<Instant>,
 }
 
 /// Checked bytes of a leaf.
@@ -357,6 +339,16 @@ impl Chunks {
 
     fn report(&self, report: Report) {
         let _ = self.shared.reports.send(report);
+    }
+
+    /// Has an incomplete stripe reviewed. The result has its time by the store's clock, which callers use.
+    fn note_placed(&self, placed: Placed) -> Placed {
+        if placed.needs_review {
+            self.review(placed.id.piece(placed.scheme.and_then(|scheme| scheme.shard(0))), &placed.acked);
+        }
+        let Handles { store, swarm, .. } = &self.handles;
+        let by_store = |at| store.now().since(Instant::ZERO).saturating_sub(swarm.links().now().since(at));
+        Placed { progressed: placed.progressed.map(|at| Instant::ZERO + by_store(at)), ..placed }
     }
 
     /// Asks the replicator of one of `holders` to review the stripe of a piece; only a holder can pass on its references. A

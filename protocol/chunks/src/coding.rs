@@ -8,7 +8,6 @@
 //! | [`codec`] | the bytes of the shards |
 //! | [`stripe`] | how many lost nodes a stripe survives, which owner or stand-in keeps which index, and what is left to do |
 //! | [`placement`] | whether a write is stored as shards or falls back to copies |
-//! | [`reference`](mod@reference) | whether a move or copy can use a stripe that lacks shards |
 //! | [`forecast`] | what a change of the redundancy would cost, and whether it fits |
 //! | [`conversion`] | whether such a change is complete |
 //! | [`inspection`] | what `locate`, `stat` and `verify` say of a stripe |
@@ -20,7 +19,6 @@ pub mod conversion;
 pub mod forecast;
 pub mod inspection;
 pub mod placement;
-pub mod reference;
 pub mod stripe;
 
 use kepler_types::chunk::{ChunkId, Codec};

@@ -5,6 +5,7 @@
 //! | [`upload`] | what a write has left to do, from its first chunk to its end |
 //! | [`cluster`] | the members and links that reads and writes decide by |
 //! | [`retrieval`] | the read of one chunk, from copies or shards |
+//! | [`write`](mod@write), [`reference`](mod@reference) | the write of one chunk, as shards or copies; the reuse of stored pieces |
 //! | [`quorum`], [`hint`] | when enough owners have a copy, and where an owed copy goes when the owners change |
 //! | [`coding`] | erasure coding: the codec, and the placement and conversion of shards |
 //! | [`replicator`] | repair, handoff, scrub, garbage collection and decommissioning |
@@ -22,9 +23,11 @@ pub mod forwarding;
 pub mod health;
 pub mod hint;
 pub mod quorum;
+pub mod reference;
 pub mod replicator;
 pub mod retrieval;
 pub mod space;
 pub mod throttle;
 pub mod unclaimed;
 pub mod upload;
+pub mod write;

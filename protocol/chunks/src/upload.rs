@@ -2,7 +2,7 @@
 //!
 //! A write has begun when the catalog gave it a dot. Then, in this order:
 //!
-//! 1. Each of its chunks is placed ([`crate::quorum`]) under that dot.
+//! 1. Each of its chunks is placed ([`crate::write`]) under that dot.
 //! 2. What is still owed to owners is queued on disk, so that a crash forgets none of it.
 //! 3. The catalog publishes the version. From here on it owns the dot, and closes it if it refuses.
 //! 4. [`Progress::rest`] says what follows from its answer.

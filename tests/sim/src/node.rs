@@ -1,4 +1,4 @@
-//! A node of the real machines: `Council`, `Catalog` and `Placement` of the protocol crate, with a
+//! A node of the real machines: `Council`, `Catalog`, `ChunkWrite` and `Retrieval` of the protocol crate, with a
 //! glue that only carries things between them, the network and the disk.
 //!
 //! One input is one transaction: what the machines produced leaves after the commit, and a commit

@@ -153,7 +153,7 @@ impl Chunks {
     }
 }
 
-fn copies(held: impl Iterator<Item = bool>) -> Listing {
+pub(super) fn copies(held: impl Iterator<Item = bool>) -> Listing {
     held.map(|held| Vec::from_iter(held.then_some(None))).collect()
 }
 

@@ -1,58 +1,62 @@
-//! Placing a chunk on its owners. [`Placement`] decides which nodes to try and when enough have acknowledged; this file sends
-//! the copies and tells it how they progress.
+//! Writes a chunk as shards or copies. [`ChunkWrite`] decides what each node is sent and when that is enough; this file
+//! encodes, starts the requests, and reports how they progress.
+//!
+//! The whole chunk is dropped once it is encoded, so an upload holds only its shards. A fallback to copies decodes it again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{Either, join_all};
+use futures::future::{BoxFuture, Either, join_all};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use kepler_api::{Durability, LinkInfo};
-use kepler_base::telemetry::{Direction, Purpose};
-use kepler_chunks::quorum;
-use kepler_chunks::quorum::Placement;
-use kepler_net::swarm::{Link, PeerError, Refusal, Ticket};
-use kepler_types::chunk::{Chunk, SMALL_BYTES};
-use kepler_types::link;
+use kepler_chunks::coding::codec;
+use kepler_chunks::replicator::Sent;
+use kepler_chunks::throttle::Pace;
+use kepler_chunks::write::{Answer, ChunkWrite, Failure, Request, Step, Terms};
+use kepler_net::swarm::{PeerError, Refusal};
+use kepler_types::chunk::{Chunk, ChunkId, SMALL_BYTES};
+use kepler_types::link::{Direction, Link};
 use kepler_types::node_id::NodeId;
+use kepler_types::shard::Shard;
 use kepler_types::time::Instant;
 use kepler_types::version::Dot;
 use parking_lot::Mutex;
-use tokio::task::JoinError;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::debug;
 
 use super::forward::Role;
-use super::{Chunks, PLACEMENT_DEADLINE, PlaceError, Placed, Source};
-use crate::Handles;
+use super::mend::encode;
+use super::send::Phase;
+use super::{Chunks, PLACEMENT_DEADLINE, PlaceError, Placed, Source, Unavailable};
+use crate::Share;
 
 /// A copy to a straggler is left to the queue when its link has moved nothing for this long.
 const STRAGGLER_STALL: Duration = Duration::from_secs(10);
 
-/// What a copy to one node is doing.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum Phase {
-    /// No byte has been sent: it waits for the link's window, or is written to this node's disk.
-    #[default]
-    Waiting,
-    /// Its bytes are fetched from another node first.
-    Fetching,
-    /// It waits until this node has the chunk, to be fetched from there.
-    Following(NodeId),
-    /// Its bytes move, from here or from the source of its chain.
-    Sending,
-}
+/// How a request ended.
+type Ended = (NodeId, Request, Result<Answer, PlaceError>);
 
-/// A copy that has not ended.
-pub(super) struct Pending {
-    /// `None` for this node.
-    link: Option<Link>,
-    phase: Arc<Mutex<Phase>>,
+/// One write in progress.
+struct Placing<'a> {
+    chunks: &'a Chunks,
+    id: ChunkId,
+    dot: Dot,
+    terms: Terms,
+    machine: ChunkWrite,
+    started: Instant,
+    /// The chunk; only its id while `shards` has its bytes.
+    source: Source,
+    shards: Vec<Chunk>,
+    /// The memory for a stored chunk that had to be fetched; an upload has its own.
+    share: Option<Share>,
+    /// The pieces that are on their way.
+    pending: BTreeMap<NodeId, Arc<Mutex<Phase>>>,
+    work: FuturesUnordered<BoxFuture<'static, Ended>>,
+    /// Why this node did not store its own copy.
+    local_failure: Option<PlaceError>,
 }
-
-/// How the task of a copy ended.
-pub(super) type Ended = (NodeId, Result<Result<(), PlaceError>, JoinError>);
 
 impl Chunks {
     /// Brings copies of a chunk to its owners under `dot`, as `durability` asks. It may take any time, but fails after `within` or
@@ -71,228 +75,234 @@ impl Chunks {
         durability: Durability,
         within: Duration,
     ) -> Result<Placed, PlaceError> {
-        let Handles { me, store, swarm, .. } = &self.handles;
-        swarm.throttle().serves_client();
-        let (id, links) = (source.id(), swarm.links());
-        let (started, started_by_store) = (links.now(), store.now());
-        let mut machine = self.placement(&source, durability, within, started)?;
-        let (mut pending, mut copies) = (BTreeMap::new(), FuturesUnordered::new());
-        let (mut local_failure, mut full, mut progressed) = (None, BTreeSet::new(), None);
-        loop {
-            let targets: Vec<NodeId> = std::iter::from_fn(|| machine.poll_transmit()).collect();
-            let mut roles = self.chain(&source, &targets);
-            for target in targets {
-                let (copy, task) = self.start_copy(target, source.clone(), dot, roles.remove(&target));
-                if copy.link.as_ref().is_some_and(|link| link.measured().is_lagging(started)) {
-                    machine.handle_lagging(target);
-                }
-                pending.insert(target, copy);
-                copies.push(Box::pin(task));
-            }
-            match machine.outcome() {
-                Some(quorum::Outcome::Done { acked, owed }) => {
-                    if let (Source::Chunk(chunk), Some(due)) = (&source, machine.stragglers_due()) {
-                        self.finish_stragglers(pending, copies, chunk.bytes().len(), due);
-                    }
-                    return Ok(Placed {
-                        id,
-                        acked: acked.clone(),
-                        scheme: None,
-                        owed: owed.clone(),
-                        progressed,
-                    });
-                }
-                Some(&quorum::Outcome::Failed { answered, needed }) => {
-                    return Err(match (local_failure, self.stalled_links(&source, &pending, started)) {
-                        (Some(error), _) => error,
-                        _ if answered + full.len() >= needed => PlaceError::NoRoom,
-                        (_, Some(links)) => PlaceError::Stalled { answered, needed, links },
-                        (_, None) => PlaceError::NoQuorum { answered, needed },
-                    });
-                }
-                None => {}
-            }
-            let timer = machine.poll_timeout().map_or(PLACEMENT_DEADLINE, |at| at - links.now());
-            let ended = tokio::select! {
-                Some(ended) = copies.next() => Some(ended),
-                () = tokio::time::sleep(timer) => None,
-            };
-            for (target, copy) in &pending {
-                let moved = match *copy.phase.lock() {
-                    Phase::Fetching => links.last_received(),
-                    Phase::Following(source) => links.to(source).moved(link::Direction::Send),
-                    Phase::Waiting | Phase::Sending => {
-                        copy.link.as_ref().and_then(|link| link.moved(link::Direction::Send))
-                    }
-                };
-                if let Some(at) = moved.filter(|at| *at > started) {
-                    machine.handle_progress(at, *target);
-                    progressed = progressed.max(Some(started_by_store + at.since(started)));
-                }
-            }
-            let Some((target, result)) = ended else {
-                machine.handle_timeout(links.now());
-                continue;
-            };
-            let link = pending.remove(&target).and_then(|copy| copy.link);
-            match result {
-                Ok(Ok(())) => {
-                    if let Some(link) = link {
-                        link.record(|link, now| link.handle_copy(now, true));
-                        progressed = Some(store.now());
-                    }
-                    machine.handle_ack(links.now(), target);
-                    continue;
-                }
-                Ok(Err(error)) => {
-                    debug!(peer = %target, chunk = %id, %error, "a copy failed");
-                    if target == *me {
-                        local_failure = Some(error);
-                    } else if matches!(error, PlaceError::Transfer(PeerError::Refused(Refusal::DiskFull))) {
-                        full.insert(target);
-                    }
-                }
-                Err(_) => {}
-            }
-            machine.handle_failure(links.now(), target);
-        }
+        self.write(source, None, dot, durability, Some(within)).await
     }
 
-    fn placement(
+    /// Places a leaf of `size` bytes: as shards if the cluster has a scheme and all their owners take them, else as copies.
+    ///
+    /// # Errors
+    /// As [`Chunks::place`].
+    pub async fn place_leaf(
         &self,
-        source: &Source,
+        source: Source,
+        size: usize,
+        dot: Dot,
         durability: Durability,
         within: Duration,
-        now: Instant,
-    ) -> Result<Placement, PlaceError> {
-        let roster_status = self.handles.roster_status.borrow().clone();
-        let roster = roster_status.roster().ok_or_else(|| PlaceError::NotReady(roster_status.reason()))?;
-        let (view, key) = (self.view(), source.id().key());
-        let config = quorum::Config {
-            ack_grace: self.shared.ack_grace,
-            deadline: within.min(PLACEMENT_DEADLINE),
-            ..quorum::Config::of(durability, roster, &view)
+    ) -> Result<Placed, PlaceError> {
+        self.write(source, Some(size as u64), dot, durability, Some(within)).await
+    }
+
+    /// Pays an owed copy with shards, as background traffic: the copy would only be converted and released again. Returns
+    /// whether a stripe has all these references now. With the `chunk` in hand, missing shards are made and sent.
+    pub(super) async fn deliver_shards(&self, id: ChunkId, dots: &[Dot], chunk: Option<&Chunk>) -> bool {
+        let (Some(scheme), size) = (self.scheme(), chunk.map(|chunk| chunk.bytes().len() as u64)) else {
+            return false;
         };
-        let owners = roster_status.owners(key);
-        let candidates = quorum::candidates(&view, key, config.wanted, &owners);
-        Ok(Placement::new(now, config, candidates, owners, self.handles.me))
-    }
-
-    /// Starts a copy in a task of its own. Dropping the returned future ends a copy to a peer.
-    pub(super) fn start_copy(
-        &self,
-        target: NodeId,
-        source: Source,
-        dot: Dot,
-        role: Option<Role>,
-    ) -> (Pending, impl Future<Output = Ended> + use<>) {
-        let Handles { me, swarm, tasks, .. } = &self.handles;
-        let link = (target != *me).then(|| swarm.links().to(target));
-        let (chunks, phase) = (self.clone(), Arc::<Mutex<Phase>>::default());
-        let pending = Pending { link, phase: phase.clone() };
-        let task = tasks.spawn(async move { chunks.copy_to(target, source, dot, role, &phase).await });
-        let task =
-            if target == *me { Either::Left(task) } else { Either::Right(AbortOnDropHandle::new(task)) };
-        (pending, task.map(move |result| (target, result)))
-    }
-
-    async fn copy_to(
-        &self,
-        target: NodeId,
-        source: Source,
-        dot: Dot,
-        role: Option<Role>,
-        phase: &Mutex<Phase>,
-    ) -> Result<(), PlaceError> {
-        let Handles { me, store, swarm, .. } = &self.handles;
-        let (dots, is_here) = (&[dot], target == *me);
-        let chunk = match source {
-            Source::Chunk(chunk) => chunk,
-            Source::Id(id) => {
-                let has_it = match is_here {
-                    true => matches!(store.chunks().adopt(id, dots).await, Ok(true)),
-                    false => matches!(swarm.adopt(target, id, dots).await, Ok(true)),
-                };
-                if has_it {
-                    return Ok(());
-                }
-                *phase.lock() = Phase::Fetching;
-                let chunk = self.fetch(id, None).await?;
-                *phase.lock() = Phase::Waiting;
-                chunk
+        for dot in dots {
+            let is_placed = match chunk.cloned().map(Source::Chunk) {
+                Some(source) => self.write(source, size, *dot, Durability::Quorum, None).await.is_ok(),
+                None => self.refer_owed(id, scheme, *dot).await,
+            };
+            if !is_placed {
+                return false;
             }
-        };
-        if is_here {
-            return Ok(store.chunks().put(chunk, dots).await?);
         }
-        match role {
-            Some(Role::Source(ticket, stored)) => {
-                stored.send_replace(self.send_copy(target, chunk, dots, ticket, phase).await?);
-                return Ok(());
-            }
-            Some(Role::Follower(mut upstream)) => {
-                *phase.lock() = Phase::Following(upstream.node);
-                if let Some(first_hop) = self.await_source(target, &mut upstream).await {
-                    *phase.lock() = Phase::Sending;
-                    if self.forward(upstream.node, target, &chunk, dots, first_hop).await {
-                        return Ok(());
+        !dots.is_empty()
+    }
+
+    fn write(
+        &self,
+        source: Source,
+        leaf_size: Option<u64>,
+        dot: Dot,
+        durability: Durability,
+        within: Option<Duration>,
+    ) -> BoxFuture<'_, Result<Placed, PlaceError>> {
+        if within.is_some() {
+            self.handles.swarm.throttle().serves_client();
+        }
+        let (id, terms) =
+            (source.id(), Terms { leaf_size, durability, ack_grace: self.shared.ack_grace, within });
+        let (machine, started) =
+            self.with_cluster(|cluster| (ChunkWrite::new(cluster, id, terms), cluster.now));
+        let (shards, share, pending, work, local_failure) = Default::default();
+        let placing = Placing {
+            chunks: self,
+            id,
+            dot,
+            terms,
+            machine,
+            started,
+            source,
+            shards,
+            share,
+            pending,
+            work,
+            local_failure,
+        };
+        placing.run().boxed()
+    }
+}
+
+impl Placing<'_> {
+    async fn run(mut self) -> Result<Placed, PlaceError> {
+        let chunks = self.chunks;
+        loop {
+            match chunks.with_cluster(|cluster| self.machine.poll(cluster)) {
+                Step::Send(requests) => self.send(requests).await?,
+                Step::FallBack(late) => self.fall_back(late).await?,
+                Step::Wait(due) => {
+                    let ended = chunks.until(due, self.work.next()).await;
+                    self.report_progress();
+                    match ended {
+                        Some(ended) => self.handle_end(ended),
+                        None => chunks.with_cluster(|cluster| self.machine.handle_timeout(cluster)),
                     }
                 }
-                *phase.lock() = Phase::Waiting;
+                Step::End(Ok(placed)) => {
+                    self.finish_stragglers();
+                    return Ok(chunks.note_placed(placed));
+                }
+                Step::End(Err(failure)) => {
+                    // Background work finishes its other shards, so that a retry need not send them again.
+                    while self.terms.within.is_none() && self.work.next().await.is_some() {}
+                    return Err(self.local_failure.take().unwrap_or_else(|| self.error(failure)));
+                }
             }
-            None => {}
         }
-        let ticket = swarm.links().to(target).enqueue(link::Direction::Send, chunk.bytes().len() as u64);
-        self.send_copy(target, chunk, dots, ticket, phase).await?;
+    }
+
+    async fn send(&mut self, requests: Vec<(NodeId, Request)>) -> Result<(), Unavailable> {
+        let copies = requests.iter().filter(|(_, request)| *request == Request::Store(None));
+        let mut roles = self.chunks.chain(&self.source, &Vec::from_iter(copies.map(|(node, _)| *node)));
+        for (node, request) in requests {
+            match request {
+                Request::Refer(scheme) => {
+                    let (chunks, id, dot) = (self.chunks.clone(), self.id, self.dot);
+                    self.work.push(Box::pin(async move {
+                        let intact = chunks.refer_intact(node, id, scheme, dot).await;
+                        (node, request, Ok(intact.map_or(Answer::Failed, Answer::Referred)))
+                    }));
+                }
+                Request::Store(None) => self.store(node, self.source.clone(), roles.remove(&node)),
+                Request::Store(Some(shard)) => {
+                    let shard = self.shard(shard).await?;
+                    self.machine.handle_progress(self.chunks.handles.swarm.links().now(), node);
+                    self.store(node, Source::Chunk(shard), None);
+                }
+            }
+        }
         Ok(())
     }
 
-    /// Sends a chunk to a peer once the link's window has room. Returns how long it took from then.
-    async fn send_copy(
-        &self,
-        target: NodeId,
-        chunk: Chunk,
-        dots: &[Dot],
-        mut ticket: Ticket,
-        phase: &Mutex<Phase>,
-    ) -> Result<Duration, PeerError> {
-        let Handles { store, swarm, .. } = &self.handles;
-        let bytes = chunk.bytes().len();
-        ticket.admit().await;
-        *phase.lock() = Phase::Sending;
-        // A client never waits for the lock: its holder may be throttled.
-        let _only_copy = (bytes > SMALL_BYTES).then(|| self.sending(target, chunk.id()).try_lock_owned());
-        let started = store.now();
-        let result = swarm.push(target, chunk, dots).await;
-        self.count(Direction::Out, Purpose::Client, result.is_ok().then_some(bytes as u64), started);
-        result.map(|()| store.now().since(started))
+    /// Stores a piece in a task of its own. Dropping the work ends that, unless the piece is for this node.
+    fn store(&mut self, node: NodeId, piece: Source, role: Option<Role>) {
+        let (chunks, dot, phase) = (self.chunks.clone(), self.dot, Arc::<Mutex<Phase>>::default());
+        let (request, is_background) = (Request::Store(piece.id().shard()), self.terms.within.is_none());
+        self.pending.insert(node, phase.clone());
+        let task = self.chunks.handles.tasks.spawn(async move {
+            if is_background && let Source::Chunk(shard) = &piece {
+                let sent = Box::pin(chunks.store_piece(node, shard, &[dot], false, Pace::Full)).await;
+                return Ok(if matches!(sent, Sent::Stored(_)) { Answer::Stored } else { Answer::Failed });
+            }
+            chunks.send_piece(node, piece, dot, role, &phase).await.map(|()| Answer::Stored)
+        });
+        let task = if node == self.chunks.me() {
+            Either::Left(task)
+        } else {
+            Either::Right(AbortOnDropHandle::new(task))
+        };
+        self.work.push(task.map(move |ended| (node, request, ended.unwrap_or(Ok(Answer::Failed)))).boxed());
+    }
+
+    /// One shard. The first call fetches the chunk if necessary, and encodes it.
+    async fn shard(&mut self, shard: Shard) -> Result<Chunk, Unavailable> {
+        let (chunks, id, size) = (self.chunks, self.id, self.terms.leaf_size);
+        if self.shards.is_empty() {
+            let chunk = match std::mem::replace(&mut self.source, Source::Id(id)) {
+                Source::Chunk(chunk) => chunk,
+                Source::Id(_) => {
+                    self.share =
+                        Some(chunks.upload_share(size.unwrap_or(0) as usize, Durability::Quorum).await);
+                    chunks.fetch_sized(id, size, None).await?
+                }
+            };
+            let _share = chunks.shared.coding.take(chunk.bytes().len()).await;
+            self.shards = encode(chunk, shard.scheme()).await.ok_or(Unavailable { id, nowhere: false })?;
+        }
+        Ok(self.shards[shard.index()].clone())
+    }
+
+    /// Gives up the shards that are on their way to peers, and gets the whole chunk back.
+    async fn fall_back(&mut self, late: Vec<NodeId>) -> Result<(), Unavailable> {
+        let (id, links) = (self.id, self.chunks.handles.swarm.links());
+        debug!(chunk = %id, "storing a chunk as copies, because not all owners took their shards");
+        late.into_iter().for_each(|peer| links.to(peer).record(Link::handle_late_shard));
+        (self.work, self.pending, self.local_failure) = Default::default();
+        if let Some(shard) = self.shards.first().and_then(|shard| shard.id().shard()) {
+            self.shards.truncate(shard.scheme().data());
+            let chunk = self.chunks.decode(std::mem::take(&mut self.shards), codec::decode).await;
+            self.source = Source::Chunk(chunk.ok_or(Unavailable { id, nowhere: false })?);
+        }
+        self.started = links.now();
+        Ok(())
+    }
+
+    fn report_progress(&mut self) {
+        let links = self.chunks.handles.swarm.links();
+        for (node, phase) in &self.pending {
+            let moved = match *phase.lock() {
+                Phase::Fetching => links.last_received(),
+                Phase::Following(source) => links.to(source).moved(Direction::Send),
+                Phase::Waiting | Phase::Sending if *node == self.chunks.me() => None,
+                Phase::Waiting | Phase::Sending => links.to(*node).moved(Direction::Send),
+            };
+            if let Some(at) = moved.filter(|at| *at > self.started) {
+                self.machine.handle_progress(at, *node);
+            }
+        }
+    }
+
+    fn handle_end(&mut self, (node, request, result): Ended) {
+        let (links, is_here) = (self.chunks.handles.swarm.links(), node == self.chunks.me());
+        self.pending.remove(&node);
+        let answer = result.unwrap_or_else(|error| {
+            debug!(peer = %node, chunk = %self.id, ?request, %error, "a piece was not stored");
+            match error {
+                PlaceError::Transfer(PeerError::Refused(Refusal::DiskFull)) => return Answer::Full,
+                error if is_here => self.local_failure = Some(error),
+                _ => {}
+            }
+            Answer::Failed
+        });
+        if !is_here && request == Request::Store(None) && answer == Answer::Stored {
+            links.to(node).record(|link, now| link.handle_copy(now, true));
+        }
+        self.machine.handle_answer(links.now(), node, request, answer);
     }
 
     /// Lets copies to stragglers go on, as far as memory allows, so that the queue need not send their bytes again. If no
     /// byte was sent yet they are left to the queue. A copy that ends after `due` counts against its peer.
-    fn finish_stragglers(
-        &self,
-        mut pending: BTreeMap<NodeId, Pending>,
-        mut copies: FuturesUnordered<impl Future<Output = Ended> + Send + 'static>,
-        bytes: usize,
-        due: Instant,
-    ) {
-        let has_begun = |copy: &&Pending| bytes <= SMALL_BYTES || *copy.phase.lock() == Phase::Sending;
-        let begun: Vec<Link> =
-            pending.values().filter(has_begun).filter_map(|copy| copy.link.clone()).collect();
+    fn finish_stragglers(self) {
+        let Self { chunks, mut work, mut pending, .. } = self;
+        let (Source::Chunk(chunk), Some(due)) = (self.source, self.machine.stragglers_due()) else { return };
+        let (bytes, links) = (chunk.bytes().len(), chunks.handles.swarm.links());
+        pending.remove(&chunks.me());
+        let begun =
+            pending.iter().filter(|(_, phase)| bytes <= SMALL_BYTES || *phase.lock() == Phase::Sending);
+        let begun: Vec<_> = begun.map(|(peer, _)| links.to(*peer)).collect();
         if begun.is_empty() {
             return;
         }
-        let Some(share) = self.shared.stragglers.try_take(bytes) else { return };
-        let stop = self.handles.tasks.stop().clone();
-        self.handles.tasks.spawn(async move {
+        let Some(share) = chunks.shared.stragglers.try_take(bytes) else { return };
+        let (swarm, stop) = (chunks.handles.swarm.clone(), chunks.handles.tasks.stop().clone());
+        chunks.handles.tasks.spawn(async move {
             let _share = share;
             let finishing = async {
-                while let Some((target, result)) = copies.next().await {
-                    if let (Ok(Ok(())), Some(link)) =
-                        (result, pending.remove(&target).and_then(|copy| copy.link))
-                    {
-                        link.record(|link, now| link.handle_copy(now, now <= due));
+                while let Some((node, _, result)) = work.next().await {
+                    if matches!(result, Ok(Answer::Stored)) && pending.contains_key(&node) {
+                        swarm.links().to(node).record(|link, now| link.handle_copy(now, now <= due));
                     }
                 }
             };
@@ -304,24 +314,32 @@ impl Chunks {
         });
     }
 
+    fn error(&self, failure: Failure) -> PlaceError {
+        match (failure, self.stalled_links()) {
+            (Failure::NotTried, _) => {
+                PlaceError::NotReady(self.chunks.handles.roster_status.borrow().reason())
+            }
+            (Failure::NoRoom, _) => PlaceError::NoRoom,
+            (Failure::NoQuorum { answered, needed }, Some(links)) => {
+                PlaceError::Stalled { answered, needed, links }
+            }
+            (Failure::NoQuorum { answered, needed }, None) => PlaceError::NoQuorum { answered, needed },
+        }
+    }
+
     /// Describes the links on which a large chunk moved and then stopped, although their peers are still members in good
     /// standing. `None` if there is none: then the peers are down, not slow.
-    fn stalled_links(
-        &self,
-        source: &Source,
-        pending: &BTreeMap<NodeId, Pending>,
-        started: Instant,
-    ) -> Option<String> {
-        if !matches!(source, Source::Chunk(chunk) if chunk.bytes().len() > SMALL_BYTES) {
+    fn stalled_links(&self) -> Option<String> {
+        if !matches!(&self.source, Source::Chunk(chunk) if chunk.bytes().len() > SMALL_BYTES) {
             return None;
         }
-        let (view, now) = (self.view(), self.handles.swarm.links().now());
-        let stalled = pending.iter().filter_map(|(peer, copy)| {
-            let link = copy.link.as_ref()?.measured();
+        let (view, links) = (self.chunks.view(), self.chunks.handles.swarm.links());
+        let stalled = self.pending.keys().filter(|node| **node != self.chunks.me()).filter_map(|peer| {
+            let link = links.to(*peer).measured();
             let is_up = view.member(peer).is_some_and(|member| member.state.is_reachable());
             let measured = LinkInfo::from(&link).sending();
-            let moved = link.half(link::Direction::Send).moved?;
-            (is_up && moved > started && now.since(moved) >= PLACEMENT_DEADLINE / 2)
+            let moved = link.half(Direction::Send).moved?;
+            (is_up && moved > self.started && links.now().since(moved) >= PLACEMENT_DEADLINE / 2)
                 .then(|| format!("{peer} ({measured})"))
         });
         let stalled: Vec<String> = stalled.collect();

@@ -54,8 +54,8 @@ pub enum Outcome {
 
 /// The placement of one chunk on its shard owners.
 ///
-/// It is driven like [`crate::quorum::Placement`]. For a hit no [`Transmit::Shard`] comes, so the chunk's bytes are needed
-/// only with the first one. A driver without deadlines reports neither links nor time.
+/// [`crate::write::ChunkWrite`] runs it. For a hit no [`Transmit::Shard`] comes, so the chunk's bytes are needed
+/// only with the first one. Background work reports neither links nor time.
 #[derive(Clone, Debug)]
 pub struct Placement {
     me: NodeId,
@@ -101,18 +101,6 @@ impl Placement {
     ) -> Option<Self> {
         let is_coded = durability != Durability::Fast && is_codable(&chunk, size);
         let scheme = roster.redundancy().scheme().filter(|_| is_coded)?;
-        Self::with_scheme(now, me, chunk, scheme, durability, view)
-    }
-
-    /// The same under any scheme, to find a hit among the shards of an earlier one. `None` if the ring is too small for a hit.
-    pub fn with_scheme(
-        now: Instant,
-        me: NodeId,
-        chunk: ChunkId,
-        scheme: Scheme,
-        durability: Durability,
-        view: &View,
-    ) -> Option<Self> {
         let owners = view.ring().spread(chunk.key(), scheme.width());
         let awaited = |owner: &NodeId| {
             let is_suspect = view.member(owner).is_some_and(|member| member.state == State::Suspect);
@@ -134,11 +122,6 @@ impl Placement {
             layout: Layout { redundancy: Redundancy::Coded(scheme), owners, wanted: scheme.width() },
             outcome: None,
         })
-    }
-
-    /// The chunk.
-    pub const fn chunk(&self) -> ChunkId {
-        self.stripe.chunk()
     }
 
     /// The scheme that the chunk is coded with.
@@ -186,9 +169,12 @@ impl Placement {
         if self.is_sending { self.end(Outcome::Copies) } else { self.decide(now) }
     }
 
-    /// The shard for `node` leaves only now, because the chunk had to be fetched and encoded first.
-    pub fn handle_sent(&mut self, now: Instant, node: NodeId) {
-        self.note_progress(now, node);
+    /// The request to `node` made progress at this instant. Fetching and encoding the chunk count as progress.
+    pub fn handle_progress(&mut self, at: Instant, node: NodeId) {
+        if let Some(awaited) = self.open.get_mut(&node) {
+            awaited.moved = awaited.moved.max(at);
+            self.progressed = self.progressed.max(at);
+        }
     }
 
     /// What is known now of the link to one of [`Placement::peers`]. Report each before the first transmit and before
@@ -200,7 +186,7 @@ impl Placement {
             awaited.backlog = awaited.backlog.max(half.queued);
         }
         if let Some(at) = half.moved {
-            self.note_progress(at, node);
+            self.handle_progress(at, node);
         }
         if !self.is_sending && link.is_left_out_of_stripes(now) {
             self.handle_failure(now, node);
@@ -235,21 +221,9 @@ impl Placement {
         &self.stragglers
     }
 
-    /// Whether an owner has stored a shard. After a fallback that shard is part of an incomplete stripe.
-    pub const fn has_stored(&self) -> bool {
-        !self.stored.is_empty()
-    }
-
     /// When a request last made progress.
     pub const fn progressed(&self) -> Instant {
         self.progressed
-    }
-
-    fn note_progress(&mut self, at: Instant, node: NodeId) {
-        if let Some(awaited) = self.open.get_mut(&node) {
-            awaited.moved = awaited.moved.max(at);
-            self.progressed = self.progressed.max(at);
-        }
     }
 
     /// When each owner that is waited for is given up.
@@ -310,7 +284,7 @@ impl Placement {
 
 /// How many holders of distinct shards must record a reference for a deduplication hit. With k+1 the chunk survives the
 /// loss of any one disk.
-fn hit_needs(scheme: Scheme, durability: Durability) -> usize {
+pub(crate) fn hit_needs(scheme: Scheme, durability: Durability) -> usize {
     match durability {
         _ if Bug::ReferenceMissesHolder.is_planted() => scheme.data(),
         Durability::All => scheme.width(),

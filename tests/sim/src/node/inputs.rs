@@ -144,9 +144,7 @@ impl Node {
                 let input = replica::Input::Response { id, from: node, result };
                 self.replica.handle(&mut room.db, now, input)?;
             }
-            Some(Sent::Store(id)) => {
-                self.placed(room, now, id, node, matches!(response, Some(Reply::Stored(true))));
-            }
+            Some(Sent::Store(id, request)) => self.placed(room, now, id, node, request, response),
             Some(Sent::Probe(probe)) => {
                 self.swim.handle_stream_probe(now, probe, response.is_some());
             }
@@ -164,7 +162,6 @@ impl Node {
                 self.requests.end(id);
                 self.owed_answered(room, now, row, response);
             }
-            Some(Sent::Shard(key)) => self.shard_answered(room, now, key, node, response),
             Some(Sent::Pieces(key)) => {
                 self.requests.end(id);
                 self.listed(room, now, key, node, response);

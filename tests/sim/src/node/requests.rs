@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use kepler_chunks::replicator::ActionId;
+use kepler_chunks::write::Request;
 use kepler_members::replica::CallId;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
@@ -23,7 +24,7 @@ pub enum Sent {
     /// For the replica, under its id.
     Replica(CallId),
     /// For a placement.
-    Store(u64),
+    Store(u64, Request),
     /// For membership: whether somebody is there.
     Probe(u64),
     /// For membership: what another knows.
@@ -36,8 +37,6 @@ pub enum Sent {
     Fetch(u64, usize),
     /// A copy that is owed.
     Owed(Row),
-    /// For the placement of shards.
-    Shard(u64),
     /// The lookup of a retrieval.
     Pieces(u64),
     /// A target of the replicator's work on a stripe, by its index.

@@ -3,47 +3,72 @@
 //! A write's first chunk, which it may share with others, is durable before its second is placed, and both
 //! are before the version is published.
 
-mod shards;
-
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use kepler_api::Durability;
 use kepler_catalog::command::Command;
 use kepler_catalog::storage::StorageError;
-use kepler_chunks::quorum;
-use kepler_chunks::quorum::Placement;
 use kepler_chunks::upload::Progress;
+use kepler_chunks::write::{Answer, ChunkWrite, PLACEMENT_DEADLINE, Placed, Request, Step, Terms};
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 use kepler_types::version::{Content, Dot};
-use shards::Coding;
 
 use super::Node;
 use super::commands::{Issued, Upload};
-use super::message::Question;
+use super::message::{Question, Reply};
 use super::requests::Sent;
-use super::room::Room;
+use super::room::{CHUNK_BYTES, Room};
 use crate::client::shared_of;
 use crate::process::Clocks;
 
 /// Between the chunks of a slow upload.
 const SLOW: Duration = Duration::from_secs(34);
 
+/// How long an owner is waited for.
+const DEADLINE: Duration = Duration::from_secs(5);
+
+/// The default of `ACK_GRACE_MS`.
+const ACK_GRACE: Duration = Duration::from_millis(500);
+
 /// A chunk of a write that is being placed.
 struct Placing {
     upload: Upload,
     progress: Progress,
     chunk: ChunkId,
-    placement: Placement,
+    machine: ChunkWrite,
+    due: Option<Instant>,
+    /// Whether no piece had to be sent so far.
+    is_hit: bool,
+}
+
+impl Placing {
+    fn question(&self, request: Request) -> Question {
+        match request {
+            Request::Refer(scheme) => Question::Refer(self.chunk, scheme, self.upload.dot),
+            Request::Store(shard) => Question::Store(self.chunk.piece(shard), self.upload.dot),
+        }
+    }
+
+    /// Carries out a request to this node.
+    fn serve(&self, room: &mut Room, request: Request) -> Answer {
+        let (chunk, dot) = (self.chunk, self.upload.dot);
+        match request {
+            Request::Refer(scheme) => Answer::Referred(room.refer(chunk, scheme, dot)),
+            Request::Store(shard) if room.take(chunk.piece(shard), &[dot], false).0 => Answer::Stored,
+            Request::Store(_) => Answer::Failed,
+        }
+    }
 }
 
 /// What is being placed.
 #[derive(Default)]
 pub(super) struct Uploads {
     placements: BTreeMap<u64, Placing>,
-    codings: BTreeMap<u64, Coding>,
+    /// Placements that have just ended; `None` if one failed.
+    ended: Vec<(Placing, Option<Placed>)>,
     last: u64,
     /// Writes whose second chunk is still to come.
     slow: VecDeque<(Instant, Upload, Progress)>,
@@ -52,16 +77,14 @@ pub(super) struct Uploads {
 impl Uploads {
     /// When [`Node::uploads_timeout`] is due.
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        let placements = self.placements.values().filter_map(|placing| placing.placement.poll_timeout());
-        let codings = self.codings.values().filter_map(|coding| coding.placement.poll_timeout());
-        placements.chain(codings).chain(self.slow.front().map(|(due, ..)| *due)).min()
+        let placements = self.placements.values().filter_map(|placing| placing.due);
+        placements.chain(self.slow.front().map(|(due, ..)| *due)).min()
     }
 
     /// The versions whose uploads are not over.
     pub(super) fn dots(&self) -> Vec<Dot> {
         let slow = self.slow.iter().map(|(_, upload, _)| upload.dot);
-        let codings = self.codings.values().map(|coding| coding.upload.dot);
-        self.placements.values().map(|placing| placing.upload.dot).chain(codings).chain(slow).collect()
+        self.placements.values().map(|placing| placing.upload.dot).chain(slow).collect()
     }
 }
 
@@ -71,63 +94,62 @@ impl Node {
         self.place(room, now, upload, Progress::new(upload.dot), shared_of(&upload.value));
     }
 
-    fn place_copies(
-        &mut self,
-        room: &mut Room,
-        now: Instant,
-        upload: Upload,
-        progress: Progress,
-        chunk: ChunkId,
-    ) {
-        let roster = self.replica.council().roster();
-        let config = roster.map_or_else(
-            || quorum::Config::new(upload.durability, 0),
-            |roster| quorum::Config::of(upload.durability, roster, &self.view),
-        );
-        let replicas = self.replica.council().replicas();
-        let owners = self.with_cluster(now, |cluster| cluster.roster_ring.owners(chunk.key(), replicas));
-        let preference = quorum::candidates(&self.view, chunk.key(), config.wanted, &owners);
-        let placement = Placement::new(now, config, preference, owners, self.seat.id);
+    fn place(&mut self, room: &mut Room, now: Instant, upload: Upload, progress: Progress, chunk: ChunkId) {
+        let (leaf_size, within) = (Some(CHUNK_BYTES), Some(PLACEMENT_DEADLINE));
+        let terms = Terms { leaf_size, durability: upload.durability, ack_grace: ACK_GRACE, within };
+        let machine = self.with_cluster(now, |cluster| ChunkWrite::new(cluster, chunk, terms));
         self.uploads.last += 1;
-        self.uploads.placements.insert(self.uploads.last, Placing { upload, progress, chunk, placement });
-        self.step_placement(room, now, self.uploads.last);
+        let placing = Placing { upload, progress, chunk, machine, due: None, is_hit: true };
+        self.step_placement(room, now, self.uploads.last, placing);
     }
 
-    fn step_placement(&mut self, room: &mut Room, now: Instant, id: u64) {
+    fn step_placement(&mut self, room: &mut Room, now: Instant, id: u64, mut placing: Placing) {
         loop {
-            let Some(Placing { upload, chunk, placement, .. }) = self.uploads.placements.get_mut(&id) else {
-                return;
-            };
-            let Some(to) = placement.poll_transmit() else { return };
-            let (chunk, dot) = (*chunk, upload.dot);
-            if to == self.seat.id {
-                if room.take(chunk, &[dot], false).0 {
-                    placement.handle_ack(now, to);
-                } else {
-                    placement.handle_failure(now, to);
+            match self.with_cluster(now, |cluster| placing.machine.poll(cluster)) {
+                Step::Send(requests) => {
+                    for (to, request) in requests {
+                        placing.is_hit &= matches!(request, Request::Refer(_));
+                        if to == self.seat.id {
+                            placing.machine.handle_answer(now, to, request, placing.serve(room, request));
+                        } else {
+                            self.request(
+                                to,
+                                placing.question(request),
+                                now + DEADLINE,
+                                Sent::Store(id, request),
+                            );
+                        }
+                    }
                 }
-            } else {
-                let deadline = now + Duration::from_secs(5);
-                self.request(to, Question::Store(chunk, dot), deadline, Sent::Store(id));
+                Step::FallBack(late) => late
+                    .into_iter()
+                    .for_each(|peer| self.links.entry(peer).or_default().handle_late_shard(now)),
+                Step::Wait(due) => {
+                    return drop(self.uploads.placements.insert(id, Placing { due, ..placing }));
+                }
+                Step::End(result) => return self.uploads.ended.push((placing, result.ok())),
             }
         }
     }
 
-    /// Takes up what placements came to.
+    /// Goes on with the writes whose placement has ended; whether there were any.
     pub(super) fn end_placements(&mut self, room: &mut Room, clocks: Clocks) -> Result<bool, StorageError> {
-        let any = self.end_codings(room, clocks)?;
-        let ended = |(id, placing): (&u64, &Placing)| Some((*id, placing.placement.outcome()?.clone()));
-        let over: Vec<(u64, quorum::Outcome)> = self.uploads.placements.iter().filter_map(ended).collect();
-        let any = any || !over.is_empty();
-        for (id, outcome) in over {
-            let Some(placing) = self.uploads.placements.remove(&id) else { continue };
-            let Placing { upload, mut progress, chunk, .. } = placing;
-            let quorum::Outcome::Done { acked, owed } = outcome else {
+        let any = !self.uploads.ended.is_empty();
+        for (Placing { upload, mut progress, chunk, is_hit, .. }, placed) in
+            std::mem::take(&mut self.uploads.ended)
+        {
+            let Some(Placed { acked, scheme, owed, .. }) = placed else {
                 let issued = Issued::Abort { operation: upload.operation };
                 self.command(room, clocks.now, Command::Abort { dot: upload.dot }, issued)?;
                 continue;
             };
-            progress.placed(chunk, &acked, &owed);
+            if let Some(scheme) = scheme {
+                room.witness.hits += u64::from(is_hit);
+                room.witness.coded += u64::from(!is_hit);
+                progress.coded(scheme, &acked);
+            } else {
+                progress.placed(chunk, &acked, &owed);
+            }
             self.after_chunk(room, clocks, upload, progress, chunk)?;
         }
         Ok(any)
@@ -181,35 +203,37 @@ impl Node {
         self.command(room, clocks.now, command, Issued::Publish { upload, progress: Box::new(progress) })
     }
 
-    /// A node keeps a chunk that it was asked to, or does not.
-    pub(super) fn placed(&mut self, room: &mut Room, now: Instant, id: u64, by: NodeId, stored: bool) {
-        if let Some(Placing { placement, .. }) = self.uploads.placements.get_mut(&id) {
-            if stored {
-                self.links.entry(by).or_default().handle_copy(now, true);
-                placement.handle_ack(now, by);
-            } else {
-                placement.handle_failure(now, by);
-            }
-            self.step_placement(room, now, id);
+    /// A peer answered a request of a placement, or did not.
+    pub(super) fn placed(
+        &mut self,
+        room: &mut Room,
+        now: Instant,
+        id: u64,
+        by: NodeId,
+        request: Request,
+        reply: Option<Reply>,
+    ) {
+        let Some(mut placing) = self.uploads.placements.remove(&id) else { return };
+        let answer = match reply {
+            Some(Reply::Referred(shards)) => Answer::Referred(shards),
+            Some(Reply::Stored(true)) => Answer::Stored,
+            _ => Answer::Failed,
+        };
+        if request == Request::Store(None) && answer == Answer::Stored {
+            self.links.entry(by).or_default().handle_copy(now, true);
         }
+        placing.machine.handle_answer(now, by, request, answer);
+        self.step_placement(room, now, id, placing);
     }
 
     /// Does what is due.
     pub(super) fn uploads_timeout(&mut self, room: &mut Room, now: Instant) {
-        let due: Vec<u64> = self
-            .uploads
-            .placements
-            .iter()
-            .filter(|(_, placing)| placing.placement.poll_timeout().is_some_and(|at| at <= now))
-            .map(|(id, _)| *id)
-            .collect();
-        for id in due {
-            if let Some(Placing { placement, .. }) = self.uploads.placements.get_mut(&id) {
-                placement.handle_timeout(now);
-            }
-            self.step_placement(room, now, id);
+        let due =
+            self.uploads.placements.extract_if(.., |_, placing| placing.due.is_some_and(|at| at <= now));
+        for (id, mut placing) in Vec::from_iter(due) {
+            self.with_cluster(now, |cluster| placing.machine.handle_timeout(cluster));
+            self.step_placement(room, now, id, placing);
         }
-        self.uploads.codings.values_mut().for_each(|coding| coding.placement.handle_timeout(now));
         while self.uploads.slow.front().is_some_and(|(due, ..)| *due <= now) {
             if let Some((_, upload, progress)) = self.uploads.slow.pop_front() {
                 self.place(room, now, upload, progress, upload.value);

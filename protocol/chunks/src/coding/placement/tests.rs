@@ -1,8 +1,7 @@
-use kepler_catalog::roster::{Constants, Entry};
 use kepler_types::chunk::Codec;
-use kepler_types::identity::{ClusterId, DatabaseId};
 
 use super::*;
+use crate::cluster::tests::{Members, node};
 use crate::coding::MIN_CODED_BYTES;
 
 const SCHEME: Scheme = Scheme::FourPlusTwo;
@@ -10,29 +9,10 @@ const NOW: Instant = Instant::ZERO;
 const SHARD_BYTES: u64 = 2 << 20;
 const TICK: Duration = Duration::from_millis(50);
 
-fn node(number: usize) -> NodeId {
-    format!("n{number}").parse().unwrap()
-}
-
 /// A write in a cluster of six at 4+2, of which `alive` are on the ring. The writer is no owner.
 fn begin(codec: Codec, size: u64, durability: Durability, alive: usize) -> Option<Placement> {
-    let ids: Vec<NodeId> = (0..6).map(node).collect();
-    let entry = Entry { key: [0; 32], database: DatabaseId([0; 16]), zone: None, capacity: 1 };
-    let roster = Roster {
-        number: 1,
-        constants: Constants {
-            cluster: ClusterId([1; 16]),
-            reference_capacity: 1,
-            replication_factor: 3,
-            history: None,
-        },
-        members: ids.iter().map(|id| (*id, entry.clone())).collect(),
-        redundancy: Some(Redundancy::Coded(SCHEME)),
-    };
-    let view = View::new(
-        1 << 30,
-        ids[..alive].iter().map(|id| kepler_testkit::samples::member(id.as_str(), State::Alive)),
-    );
+    let states: Vec<State> = (0..6).map(|at| if at < alive { State::Alive } else { State::Dead }).collect();
+    let Members { roster, view } = Members::new(&states, Some(Redundancy::Coded(SCHEME)));
     Placement::new(NOW, node(99), ChunkId::of(codec, b"a"), size, durability, &roster, &view)
 }
 
@@ -115,7 +95,8 @@ fn at_home(now: Instant, state: State) -> Placement {
     let members = [("n0", State::Alive), ("n1", State::Alive), ("n2", state)];
     let view = View::new(1 << 30, members.map(|(id, state)| kepler_testkit::samples::member(id, state)));
     let chunk = ChunkId::of(Codec::Raw, b"a");
-    Placement::with_scheme(now, node(0), chunk, Scheme::TwoPlusOne, Durability::Quorum, &view).unwrap()
+    let roster = Members::new(&[State::Alive; 3], Some(Redundancy::Coded(Scheme::TwoPlusOne))).roster;
+    Placement::new(now, node(0), chunk, MIN_CODED_BYTES, Durability::Quorum, &roster, &view).unwrap()
 }
 
 fn link(round_trip_ms: u64) -> Link {
@@ -150,12 +131,12 @@ fn a_slow_owner_is_waited_for_and_a_stalled_one_is_not() {
 fn the_local_disk_is_waited_for_from_when_the_shard_is_encoded_and_is_no_straggler() {
     let (mut placement, encoded) = (at_home(NOW, State::Alive), NOW + 10 * STALL);
     hold_nothing(&mut placement, NOW, &[0, 1, 2]);
-    (0..3).for_each(|owner| placement.handle_sent(encoded, node(owner)));
+    (0..3).for_each(|owner| placement.handle_progress(encoded, node(owner)));
     (1..3).for_each(|owner| placement.handle_ack(encoded, node(owner)));
     assert_eq!(placement.poll_timeout(), Some(encoded + LONG_STALL));
     placement.handle_timeout(encoded + LONG_STALL);
     assert_eq!((placement.outcome(), placement.stragglers()), (Some(&Outcome::Copies), &[][..]));
-    assert_eq!((placement.has_stored(), placement.progressed()), (true, encoded));
+    assert_eq!((!placement.stored.is_empty(), placement.progressed()), (true, encoded));
 }
 
 #[test]

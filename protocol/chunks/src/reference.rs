@@ -1,0 +1,165 @@
+//! When a move or copy can use the pieces that are stored already, so that no byte of a chunk is read.
+//!
+//! In a cluster that has been coded, a chunk may be stored in any form. The forms are tried one after another, the cluster's
+//! present one first. Conversion carries a reference over, because a piece is released only after its successors have it.
+//!
+//! If no form is complete enough, k shards will do.
+//! Such a write brings no bytes, so k shards with its reference leave the new name as safe as the old one. Making copies instead
+//! would fill the disks whenever a folder is renamed while a member is away. That member keeps its shard, because a shard is
+//! collected only if no other holder has a reference, and gets the reference by anti-entropy.
+//!
+//! That is the last resort: k shards may be the remains of a failed write, beside a complete set of pieces in another form.
+
+use kepler_api::Durability;
+use kepler_types::chunk::ChunkId;
+use kepler_types::node_id::NodeId;
+use kepler_types::shard::{Redundancy, Scheme, Shard};
+
+use crate::cluster::Cluster;
+use crate::coding::FORMER_OWNERS;
+use crate::coding::placement::hit_needs;
+use crate::coding::stripe::{Layout, Piece, Stripe};
+use crate::quorum;
+use crate::write::Placed;
+
+/// A node that was asked, with those of its pieces that took the reference; `None` stands for a whole copy.
+pub type Referred = (NodeId, Vec<Option<Shard>>);
+
+/// One way in which a stored chunk can take a reference.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Attempt {
+    /// All owners have a copy, or for `fast` this node has.
+    Copies,
+    /// The owners have enough shards for a deduplication hit.
+    Stripe(Scheme),
+    /// The owners and their possible stand-ins have k shards.
+    Remains(Scheme),
+}
+
+impl Attempt {
+    /// The attempts of a write, in order.
+    pub fn all(cluster: &Cluster<'_>, durability: Durability) -> Vec<Self> {
+        let Some(present) = cluster.redundancy() else { return vec![Self::Copies] };
+        let mut all = vec![Self::Copies];
+        all.extend(Scheme::ALL.map(Self::Stripe));
+        // `all` asks for every shard.
+        all.extend(Scheme::ALL.map(Self::Remains).into_iter().filter(|_| durability != Durability::All));
+        let first = present.scheme().filter(|_| durability != Durability::Fast);
+        all.sort_by_key(|it| {
+            (matches!(it, Self::Remains(_)), it.scheme() != first, it.scheme() != present.scheme())
+        });
+        all
+    }
+
+    /// The scheme whose shards get the reference; `None` for copies.
+    pub const fn scheme(self) -> Option<Scheme> {
+        match self {
+            Self::Copies => None,
+            Self::Stripe(scheme) | Self::Remains(scheme) => Some(scheme),
+        }
+    }
+
+    /// The nodes to ask. Suspects are not asked for shards, because nothing would end the wait soon.
+    pub fn targets(self, cluster: &Cluster<'_>, chunk: ChunkId, durability: Durability) -> Vec<NodeId> {
+        let (Some(roster), ring, key) = (cluster.roster, cluster.view.ring(), chunk.key()) else {
+            return Vec::new();
+        };
+        let mut nodes = match self {
+            Self::Copies if durability == Durability::Fast => return vec![cluster.me],
+            Self::Copies => {
+                let wanted = quorum::Config::of(durability, roster, cluster.view).wanted;
+                let candidates = quorum::candidates(cluster.view, key, wanted, &cluster.owners(chunk));
+                return candidates.into_iter().take(wanted).collect();
+            }
+            Self::Stripe(scheme) if ring.len() < hit_needs(scheme, durability) => return Vec::new(),
+            Self::Stripe(scheme) => ring.spread(key, scheme.width()),
+            Self::Remains(scheme) => {
+                let near = ring.candidates(key, roster.copies(), scheme.width() + FORMER_OWNERS);
+                [ring.spread(key, scheme.width()), near].concat()
+            }
+        };
+        nodes.sort();
+        nodes.dedup();
+        nodes.retain(|node| !cluster.is_suspect(*node));
+        nodes
+    }
+
+    /// Where the chunk is, if the attempt has succeeded. `referred` has every target, and no piece for a silent one.
+    pub fn judge(
+        self,
+        cluster: &Cluster<'_>,
+        chunk: ChunkId,
+        durability: Durability,
+        referred: &[Referred],
+    ) -> Option<Placed> {
+        let holders = referred.iter().filter(|(_, pieces)| !pieces.is_empty());
+        let holders: Vec<NodeId> = holders.map(|(node, _)| *node).collect();
+        let (scheme, needed) = match self {
+            Self::Copies if holders.len() < referred.len().max(1) => return None,
+            Self::Copies => {
+                let owed =
+                    cluster.owners(chunk).into_iter().filter(|owner| !holders.contains(owner)).collect();
+                return Some(Placed::copies(chunk, holders, owed));
+            }
+            Self::Stripe(scheme) => (scheme, hit_needs(scheme, durability)),
+            Self::Remains(scheme) => (scheme, scheme.data()),
+        };
+        let mut stripe = Stripe::new(chunk);
+        let piece = |shard: &Option<Shard>| Piece { shard: *shard, references: 0, kept: true };
+        referred.iter().for_each(|(node, shards)| stripe.answer(*node, shards.iter().map(piece).collect()));
+        let layout =
+            Layout { redundancy: Redundancy::Coded(scheme), owners: holders, wanted: scheme.width() };
+        let slots = stripe.assign(&layout).into_iter().filter(|slot| slot.held.is_some());
+        let distinct: Vec<NodeId> = slots.map(|slot| slot.node).collect();
+        (distinct.len() >= needed).then(|| Placed::shards(cluster.now, chunk, scheme, distinct))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kepler_types::view::State::{Alive, Dead, Suspect};
+
+    use super::*;
+    use crate::cluster::tests::{Members, chunk, node};
+
+    const SCHEME: Scheme = Scheme::TwoPlusOne;
+    const REMAINS: Attempt = Attempt::Remains(SCHEME);
+
+    fn members() -> Members {
+        Members::new(&[Alive, Alive, Alive, Alive, Suspect, Dead], Some(Redundancy::Coded(SCHEME)))
+    }
+
+    /// How many holders count if the nodes have referred the pieces with these indexes.
+    fn counted(attempt: Attempt, indexes: &[&[usize]]) -> Option<usize> {
+        let pieces =
+            |indexes: &&[usize]| indexes.iter().map(|index| attempt.scheme()?.shard(*index)).collect();
+        let referred: Vec<Referred> = (0..).map(node).zip(indexes.iter().map(pieces)).collect();
+        Some(attempt.judge(&members().seen_by(node(0)), chunk(), Durability::Quorum, &referred)?.acked.len())
+    }
+
+    #[test]
+    fn k_distinct_shards_on_distinct_nodes_are_enough() {
+        assert_eq!(counted(REMAINS, &[&[0], &[2]]), Some(2));
+        assert_eq!(counted(REMAINS, &[&[], &[1], &[1], &[], &[2], &[0]]), Some(3));
+        assert_eq!(counted(REMAINS, &[&[1], &[1], &[]]), None);
+        assert_eq!(counted(REMAINS, &[&[0, 1], &[]]), None);
+    }
+
+    #[test]
+    fn members_beyond_the_owners_are_asked_but_no_suspect_and_none_at_all() {
+        let members = members();
+        let cluster = members.seen_by(node(0));
+        assert_eq!(REMAINS.targets(&cluster, chunk(), Durability::Quorum), [0, 1, 2, 3].map(node));
+        assert!(!Attempt::all(&cluster, Durability::All).contains(&REMAINS));
+    }
+
+    #[test]
+    fn complete_forms_come_first_and_need_every_copy_or_a_spare_shard() {
+        let all = Attempt::all(&members().seen_by(node(0)), Durability::Quorum);
+        assert_eq!((all[0], all[1], all[4]), (Attempt::Stripe(SCHEME), Attempt::Copies, REMAINS));
+        for attempt in [Attempt::Copies, Attempt::Stripe(SCHEME)] {
+            assert_eq!(counted(attempt, &[&[0], &[1], &[2]]), Some(3));
+            assert_eq!((counted(attempt, &[&[0], &[1], &[]]), counted(attempt, &[])), (None, None));
+        }
+    }
+}

@@ -1,0 +1,351 @@
+//! The write of one chunk: as shards if the cluster has a scheme and all their owners take them, else as copies.
+//!
+//! [`ChunkWrite`] is what the node and the simulator drive. It runs the rules for shards ([`placement`]), and then if necessary
+//! those for copies ([`quorum`]). Each answer names its request, so a late shard never counts as a copy.
+
+use std::collections::BTreeSet;
+use std::iter::from_fn;
+use std::time::Duration;
+
+use kepler_api::Durability;
+use kepler_types::chunk::ChunkId;
+use kepler_types::node_id::NodeId;
+use kepler_types::shard::{Scheme, Shard};
+use kepler_types::time::Instant;
+
+use crate::cluster::Cluster;
+use crate::coding::placement;
+use crate::coding::placement::Transmit;
+use crate::quorum;
+
+/// A write is refused when it has made no progress for this long.
+pub const PLACEMENT_DEADLINE: Duration = Duration::from_secs(9);
+
+/// How often the links to the owners of shards are sampled.
+const CHECK_EVERY: Duration = Duration::from_millis(250);
+
+/// The least time that copies may go without progress after shards have stalled.
+const FALLBACK_WITHIN: Duration = Duration::from_secs(2);
+
+/// How a chunk is written.
+#[derive(Clone, Copy, Debug)]
+pub struct Terms {
+    /// The size of a leaf that may be coded; `None` for copies in any case.
+    pub leaf_size: Option<u64>,
+    /// What is asked for.
+    pub durability: Durability,
+    /// See [`quorum::Config::ack_grace`].
+    pub ack_grace: Duration,
+    /// How long a client's write may go without progress, up to [`PLACEMENT_DEADLINE`]. `None` for background work, which
+    /// has no deadlines and places only shards.
+    pub within: Option<Duration>,
+}
+
+/// What a node is asked to do, which may be this one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Request {
+    /// Add the reference to the shards that it holds under this scheme, and verify them.
+    Refer(Scheme),
+    /// Store this shard with the reference; `None` stands for a whole copy.
+    Store(Option<Shard>),
+}
+
+/// How a request ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Answer {
+    /// These intact shards, which may be none, have the reference durably.
+    Referred(Vec<Shard>),
+    /// The piece is synced to the node's disk.
+    Stored,
+    /// The node has no room.
+    Full,
+    /// The node did not answer, or refused for another reason.
+    Failed,
+}
+
+/// What the writer does next.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// Send these requests, and report how each ends.
+    Send(Vec<(NodeId, Request)>),
+    /// Drop the open requests, because copies follow. Tell the links to these peers that their shards were late.
+    FallBack(Vec<NodeId>),
+    /// Wait for an answer, or call [`ChunkWrite::handle_timeout`] at this time.
+    Wait(Option<Instant>),
+    /// The write is over.
+    End(Result<Placed, Failure>),
+}
+
+/// Where a chunk went.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Placed {
+    /// The chunk.
+    pub id: ChunkId,
+    /// The nodes that hold it durably.
+    pub acked: Vec<NodeId>,
+    /// The scheme, if each of them holds a distinct shard instead of a copy.
+    pub scheme: Option<Scheme>,
+    /// Owners that do not, yet.
+    pub owed: Vec<NodeId>,
+    /// When a transfer for it last made progress.
+    pub progressed: Option<Instant>,
+    /// Whether its stripe is incomplete, so that a replicator should review it.
+    pub needs_review: bool,
+}
+
+impl Placed {
+    pub(crate) fn copies(id: ChunkId, acked: Vec<NodeId>, owed: Vec<NodeId>) -> Self {
+        Self { id, acked, scheme: None, owed, progressed: None, needs_review: false }
+    }
+
+    pub(crate) fn shards(now: Instant, id: ChunkId, scheme: Scheme, acked: Vec<NodeId>) -> Self {
+        let needs_review = acked.len() < scheme.width();
+        Self { id, acked, scheme: Some(scheme), owed: Vec::new(), progressed: Some(now), needs_review }
+    }
+}
+
+/// Why a chunk did not reach its durability.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Failure {
+    /// No copies were tried: this node has no roster yet, or the write is background work.
+    NotTried,
+    /// There were enough nodes, but some are full.
+    NoRoom,
+    /// Too few nodes acknowledged in time.
+    NoQuorum {
+        /// How many acknowledged.
+        answered: usize,
+        /// How many were needed.
+        needed: usize,
+    },
+}
+
+#[derive(Clone, Debug)]
+enum Stage {
+    Shards(Box<placement::Placement>),
+    /// Copies begin with the next poll, when the driver has the whole chunk.
+    BeforeCopies,
+    Copies(Box<quorum::Placement>),
+}
+
+/// The write of one chunk. Call [`ChunkWrite::poll`] until it ends.
+#[derive(Clone, Debug)]
+pub struct ChunkWrite {
+    me: NodeId,
+    chunk: ChunkId,
+    terms: Terms,
+    stage: Stage,
+    /// The nodes that had no room for a copy.
+    full: BTreeSet<NodeId>,
+    /// Whether an owner has stored or refused a shard. After a fallback, a review completes the stripe or finds a stand-in.
+    has_begun_stripe: bool,
+    progressed: Option<Instant>,
+}
+
+impl ChunkWrite {
+    /// Begins a write.
+    pub fn new(cluster: &Cluster<'_>, chunk: ChunkId, terms: Terms) -> Self {
+        let Cluster { me, now, view, roster, .. } = *cluster;
+        let begin = |size| placement::Placement::new(now, me, chunk, size, terms.durability, roster?, view);
+        let stage = terms.leaf_size.and_then(begin).map(Box::new).map_or(Stage::BeforeCopies, Stage::Shards);
+        Self { me, chunk, terms, stage, full: BTreeSet::new(), has_begun_stripe: false, progressed: None }
+    }
+
+    /// The next step.
+    pub fn poll(&mut self, cluster: &Cluster<'_>) -> Step {
+        self.sample_links(cluster);
+        let (now, requests) = (cluster.now, self.requests(cluster));
+        if !requests.is_empty() {
+            return Step::Send(requests);
+        }
+        let within = self.terms.within;
+        match &self.stage {
+            Stage::Shards(shards) => match (shards.outcome(), within) {
+                (None, _) => Step::Wait(within.and(shards.poll_timeout()).min(Some(now + CHECK_EVERY))),
+                (Some(placement::Outcome::Coded(holders)), _) => {
+                    Step::End(Ok(Placed::shards(now, self.chunk, shards.scheme(), holders.clone())))
+                }
+                (Some(placement::Outcome::Copies), None) => Step::End(Err(Failure::NotTried)),
+                (Some(placement::Outcome::Copies), Some(within)) => {
+                    let left = within.min(PLACEMENT_DEADLINE).saturating_sub(now.since(shards.progressed()));
+                    let late = shards.stragglers().to_vec();
+                    self.terms.within = Some(left.max(FALLBACK_WITHIN.min(within)));
+                    // The time that the shards took was no stall of the upload.
+                    (self.stage, self.progressed) = (Stage::BeforeCopies, Some(now));
+                    Step::FallBack(late)
+                }
+            },
+            Stage::BeforeCopies => {
+                let Some(copies) = self.begin_copies(cluster) else {
+                    return Step::End(Err(Failure::NotTried));
+                };
+                self.stage = Stage::Copies(Box::new(copies));
+                self.poll(cluster)
+            }
+            Stage::Copies(copies) => match copies.outcome() {
+                None => Step::Wait(copies.poll_timeout()),
+                Some(outcome) => Step::End(self.result(outcome.clone())),
+            },
+        }
+    }
+
+    /// A request has ended.
+    pub fn handle_answer(&mut self, now: Instant, node: NodeId, request: Request, answer: Answer) {
+        self.has_begun_stripe |= matches!(request, Request::Store(Some(_)));
+        match (&mut self.stage, request, answer) {
+            (Stage::Shards(shards), _, Answer::Referred(held)) => shards.handle_referred(now, node, &held),
+            (Stage::Shards(shards), _, Answer::Stored) => shards.handle_ack(now, node),
+            (Stage::Shards(shards), ..) => shards.handle_failure(now, node),
+            (Stage::Copies(copies), Request::Store(None), Answer::Stored) => {
+                self.progressed = self.progressed.max((node != self.me).then_some(now));
+                copies.handle_ack(now, node);
+            }
+            (Stage::Copies(copies), Request::Store(None), answer) => {
+                self.full.extend((answer == Answer::Full).then_some(node));
+                copies.handle_failure(now, node);
+            }
+            (Stage::BeforeCopies | Stage::Copies(_), ..) => {}
+        }
+    }
+
+    /// The piece for `node` made progress at this instant: it was encoded, or bytes moved that it waits for.
+    pub fn handle_progress(&mut self, at: Instant, node: NodeId) {
+        self.progressed = self.progressed.max(Some(at));
+        match &mut self.stage {
+            Stage::Shards(shards) => shards.handle_progress(at, node),
+            Stage::BeforeCopies => {}
+            Stage::Copies(copies) => copies.handle_progress(at, node),
+        }
+    }
+
+    /// The time of [`Step::Wait`] has come. Report progress first.
+    pub fn handle_timeout(&mut self, cluster: &Cluster<'_>) {
+        self.sample_links(cluster);
+        match &mut self.stage {
+            Stage::Shards(shards) => shards.handle_timeout(cluster.now),
+            Stage::BeforeCopies => {}
+            Stage::Copies(copies) => copies.handle_timeout(cluster.now),
+        }
+    }
+
+    /// See [`quorum::Placement::stragglers_due`]. Shards have no stragglers.
+    pub fn stragglers_due(&self) -> Option<Instant> {
+        if let Stage::Copies(copies) = &self.stage { copies.stragglers_due() } else { None }
+    }
+
+    fn sample_links(&mut self, cluster: &Cluster<'_>) {
+        if let (Stage::Shards(shards), Some(_)) = (&mut self.stage, self.terms.within) {
+            for peer in shards.peers() {
+                shards.handle_link(cluster.now, peer, &(cluster.link)(peer));
+            }
+        }
+    }
+
+    fn requests(&mut self, cluster: &Cluster<'_>) -> Vec<(NodeId, Request)> {
+        let next = || match &mut self.stage {
+            Stage::Shards(shards) => Some(match shards.poll_transmit()? {
+                (node, Transmit::Refer) => (node, Request::Refer(shards.scheme())),
+                (node, Transmit::Shard(shard)) => (node, Request::Store(Some(shard))),
+            }),
+            Stage::BeforeCopies => None,
+            Stage::Copies(copies) => {
+                let node = copies.poll_transmit()?;
+                if node != cluster.me && (cluster.link)(node).is_lagging(cluster.now) {
+                    copies.handle_lagging(node);
+                }
+                Some((node, Request::Store(None)))
+            }
+        };
+        from_fn(next).collect()
+    }
+
+    fn begin_copies(&self, cluster: &Cluster<'_>) -> Option<quorum::Placement> {
+        let config = quorum::Config {
+            ack_grace: self.terms.ack_grace,
+            deadline: self.terms.within?.min(PLACEMENT_DEADLINE),
+            ..quorum::Config::of(self.terms.durability, cluster.roster?, cluster.view)
+        };
+        let owners = cluster.owners(self.chunk);
+        let candidates = quorum::candidates(cluster.view, self.chunk.key(), config.wanted, &owners);
+        Some(quorum::Placement::new(cluster.now, config, candidates, owners, self.me))
+    }
+
+    fn result(&self, outcome: quorum::Outcome) -> Result<Placed, Failure> {
+        let (progressed, needs_review) = (self.progressed, self.has_begun_stripe);
+        match outcome {
+            quorum::Outcome::Done { acked, owed } => {
+                Ok(Placed { progressed, needs_review, ..Placed::copies(self.chunk, acked, owed) })
+            }
+            quorum::Outcome::Failed { answered, needed } if answered + self.full.len() >= needed => {
+                Err(Failure::NoRoom)
+            }
+            quorum::Outcome::Failed { answered, needed } => Err(Failure::NoQuorum { answered, needed }),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kepler_types::shard::Redundancy;
+    use kepler_types::view::State;
+
+    use super::*;
+    use crate::cluster::tests::{Members, chunk, node};
+
+    fn members() -> Members {
+        Members::new(&[State::Alive; 3], Some(Redundancy::Coded(Scheme::TwoPlusOne)))
+    }
+
+    fn sends(write: &mut ChunkWrite, cluster: &Cluster<'_>) -> Vec<(NodeId, Request)> {
+        let Step::Send(requests) = write.poll(cluster) else { panic!("nothing is sent: {write:?}") };
+        requests
+    }
+
+    fn answer(write: &mut ChunkWrite, requests: &[(NodeId, Request)], answer: &Answer) {
+        for (node, request) in requests {
+            write.handle_answer(Instant::ZERO, *node, *request, answer.clone());
+        }
+    }
+
+    /// A write of a new chunk, with the shards that it has sent.
+    fn sending(cluster: &Cluster<'_>, within: Option<Duration>) -> (ChunkWrite, Vec<(NodeId, Request)>) {
+        let terms = Terms {
+            leaf_size: Some(1 << 20),
+            durability: Durability::Quorum,
+            ack_grace: CHECK_EVERY,
+            within,
+        };
+        let mut write = ChunkWrite::new(cluster, chunk(), terms);
+        let references = sends(&mut write, cluster);
+        answer(&mut write, &references, &Answer::Referred(Vec::new()));
+        let shards = sends(&mut write, cluster);
+        (write, shards)
+    }
+
+    #[test]
+    fn after_a_fallback_only_copies_count_and_the_stripe_is_reviewed() {
+        let members = members();
+        let cluster = members.seen_by(node(0));
+        let (mut write, shards) = sending(&cluster, Some(PLACEMENT_DEADLINE));
+        answer(&mut write, &shards[..1], &Answer::Full);
+        assert_eq!(write.poll(&cluster), Step::FallBack(Vec::new()));
+        let copies = sends(&mut write, &cluster);
+        answer(&mut write, &shards, &Answer::Stored);
+        assert!(matches!(write.poll(&cluster), Step::Wait(Some(_))));
+        answer(&mut write, &copies, &Answer::Stored);
+        assert!(matches!(
+            write.poll(&cluster),
+            Step::End(Ok(Placed { scheme: None, needs_review: true, .. }))
+        ));
+    }
+
+    #[test]
+    fn background_work_has_no_deadline_and_makes_no_copies() {
+        let members = members();
+        let cluster = members.seen_by(node(0));
+        let (mut write, shards) = sending(&cluster, None);
+        assert_eq!(write.poll(&cluster), Step::Wait(None));
+        answer(&mut write, &shards[..1], &Answer::Failed);
+        assert_eq!(write.poll(&cluster), Step::End(Err(Failure::NotTried)));
+    }
+}
