@@ -72,7 +72,8 @@ impl Node {
         need: Need,
     ) {
         let is_background = !matches!(need, Need::Read(_));
-        let part = (!is_background).then_some(0..CHUNK_BYTES);
+        // Clients take turns: a range joins data shards, and a read by CID decodes and verifies the whole chunk.
+        let part = (!is_background && self.retrievals.last.is_multiple_of(2)).then_some(0..CHUNK_BYTES);
         let wanted = Wanted { chunk, size: CHUNK_BYTES, part, is_background };
         let machine = self.with_cluster(now, |cluster| Retrieval::new(cluster, wanted, known));
         let read = Retrieving { machine, need, listed: Vec::new(), awaited: 0, all_answered: true };
