@@ -9,7 +9,7 @@
 //! | --- | --- |
 //! | `limits` | every bound and deadline, the slots that keep them, and what is counted |
 //! | `links`, `backlog` | the measured link to each peer; short queues below Yamux |
-//! | `transport`, `tls`, `proof` | from a TCP socket to streams of a proved peer |
+//! | `transport`, `tls`, `gather`, `proof` | from a TCP socket to streams of a proved peer |
 //! | `join` | what a new machine presents instead of that proof: its invitation |
 //! | `connection`, `link`, `addresses` | which peers may connect, where members are, opening and serving streams |
 //! | `relays`, `punching`, `paths` | reaching members behind NATs, and reporting how each member is reached |
@@ -31,6 +31,7 @@ mod calls;
 mod codec;
 mod connection;
 mod driver;
+mod gather;
 mod handle;
 mod join;
 mod limits;

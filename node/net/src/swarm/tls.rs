@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use futures::future::BoxFuture;
-use futures::io::BufWriter;
 use futures::{AsyncRead, AsyncWrite};
 use futures_rustls::rustls::client::Resumption;
 use futures_rustls::rustls::client::danger::{
@@ -30,14 +29,15 @@ use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade,
 use libp2p::identity::{Keypair, PeerId};
 use libp2p::tls::certificate;
 
+use super::gather::{Gather, HELD_BYTES};
 use super::join::JoinListener;
-use super::limits::Counters;
+use super::limits::{Counters, PIECE_BYTES};
 use super::proof::{self, ClusterKeys, DIALER, LISTENER, ProofError};
 
 const ALPN: &[u8] = b"libp2p";
 
-/// Gathers Yamux's headers and small frames into whole TLS records.
-const WRITE_BUFFER_BYTES: usize = 64 << 10;
+/// What TLS encrypts before it writes to the socket: the largest frame with its header.
+const WRITE_BUFFER_BYTES: usize = PIECE_BYTES + HELD_BYTES;
 
 /// Why a peer was not let in.
 #[derive(Debug, thiserror::Error)]
@@ -134,7 +134,11 @@ impl Tls {
         if let Some(suite) = stream.get_ref().1.negotiated_cipher_suite() {
             self.counters.cipher_suite.store(u16::from(suite.suite()), Ordering::Relaxed);
         }
-        Ok((peer, BufWriter::with_capacity(WRITE_BUFFER_BYTES, stream)))
+        match &mut stream {
+            TlsStream::Client(dialed) => dialed.get_mut().1.set_buffer_limit(Some(WRITE_BUFFER_BYTES)),
+            TlsStream::Server(accepted) => accepted.get_mut().1.set_buffer_limit(Some(WRITE_BUFFER_BYTES)),
+        }
+        Ok((peer, Gather::new(stream)))
     }
 }
 
@@ -148,7 +152,7 @@ impl UpgradeInfo for Tls {
 }
 
 /// An encrypted stream.
-pub(super) type Encrypted<C> = BufWriter<TlsStream<C>>;
+pub(super) type Encrypted<C> = Gather<TlsStream<C>>;
 
 impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrade<C> for Tls {
     type Output = (PeerId, Encrypted<C>);
@@ -305,7 +309,7 @@ mod tests {
         let (dialed, heard) = tokio::join!(dialer.upgrade_outbound(a, ""), listener.upgrade_inbound(b, ""));
         let ((peer, stream), (caller, _)) = (dialed.expect("it is let in"), heard.expect("it lets in"));
         assert_eq!((peer, caller), (them.public().to_peer_id(), us.public().to_peer_id()));
-        let suite = stream.get_ref().get_ref().1.negotiated_cipher_suite().expect("TLS is up");
+        let suite = stream.io.get_ref().1.negotiated_cipher_suite().expect("TLS is up");
         assert_eq!(suite.suite(), rustls::CipherSuite::TLS13_AES_128_GCM_SHA256);
     }
 
