@@ -218,8 +218,9 @@ pub trait ChunkStore: Send + Sync + 'static {
     /// It cannot be read, or is corrupt.
     async fn read(&self, id: ChunkId) -> Result<Option<Chunk>, Refusal>;
 
-    /// Reads a part of a chunk of `size` bytes, checked by the sums of its blocks. `None` says nothing of the chunk: read it whole.
-    async fn read_part(&self, _id: ChunkId, _size: u64, _part: Range<u64>) -> Option<Bytes> {
+    /// Reads a part of a chunk of `size` bytes in pieces, checked by the sums of its blocks. `None` says nothing of the
+    /// chunk: read it whole.
+    async fn read_part(&self, _id: ChunkId, _size: u64, _part: Range<u64>) -> Option<Vec<Bytes>> {
         None
     }
 

@@ -2,6 +2,7 @@
 //!
 //! A stalled client must not hold a chunk in memory while another reader waits for room. So each piece that a client gets
 //! has memory of its own, and the chunk is released during the stall and read again when the client resumes.
+//! The exception saves that copy: while a small budget of its own lasts, a client is lent the buffers that came from peers.
 
 mod manifests;
 
@@ -45,6 +46,9 @@ const PIECE: usize = 256 << 10;
 /// The size of pieces once the budget for them is used up. The HTTP library buffers at most 16.
 const SMALL_PIECE: usize = 8 << 10;
 
+/// The most bytes of buffers that are lent to clients. They also count towards the budget for pieces.
+const LENT_BYTES: usize = 24 << 20;
+
 /// Pieces that wait for the client, beside what the HTTP library has taken.
 const WAITING: usize = 2;
 
@@ -61,12 +65,20 @@ pub struct Reader {
     chunks: Chunks,
     chunk_size: usize,
     manifests: Manifests,
+    lent: Budget,
 }
 
 impl Reader {
     pub fn new(handles: &Handles, chunks: Chunks, chunk_size: usize) -> Self {
         let Handles { swarm, tasks, .. } = handles.clone();
-        Self { swarm, tasks, chunks, chunk_size, manifests: Manifests::default() }
+        Self {
+            swarm,
+            tasks,
+            chunks,
+            chunk_size,
+            manifests: Manifests::default(),
+            lent: Budget::new(LENT_BYTES),
+        }
     }
 
     /// Fetches a chunk by its id.
@@ -109,7 +121,7 @@ impl Reader {
     {
         let (sender, mut receiver) = mpsc::channel(WAITING);
         let (reading, pieces) = (self.chunks.reading().clone(), self.chunks.downloads().clone());
-        let client = Arc::new(PieceSender { sender, reading, pieces });
+        let client = Arc::new(PieceSender { sender, reading, pieces, lent: self.lent.clone() });
         let sending = send(Arc::clone(&client));
         self.tasks.spawn(async move {
             let sent = tokio::select! {
@@ -166,7 +178,7 @@ impl Reader {
                         Retrieved::Parts(parts) => parts,
                         Retrieved::Whole(chunk) => vec![Fetched::InChunk(leaf.slice(&chunk)?)],
                     };
-                    Ok::<_, ReadError>((parts, share))
+                    Ok::<_, ReadError>((parts, leaf.take == leaf.size, share))
                 })));
             }
             if leaves.is_empty()
@@ -177,13 +189,15 @@ impl Reader {
                 continue;
             }
             let Some(next) = ahead.next().await else { return Ok(None) };
-            let (parts, _share) = next.map_err(|e| ReadError::Store(e.into()))??;
+            let (parts, is_whole, _share) = next.map_err(|e| ReadError::Store(e.into()))??;
             for part in parts {
                 let (length, passed) = match part {
                     Fetched::Pieces(pieces) => {
                         let length: usize = pieces.iter().map(Vec::len).sum();
                         (length, client.pass_pieces(pieces.into_iter().map(Cow::Owned)).await)
                     }
+                    // A part of a leaf may keep a much larger buffer alive.
+                    Fetched::InChunk(bytes) if is_whole => (bytes.len(), client.lend(bytes).await),
                     Fetched::InChunk(bytes) => (bytes.len(), client.pass(&bytes).await),
                 };
                 match passed {
@@ -323,6 +337,7 @@ struct PieceSender {
     sender: mpsc::Sender<Result<Bytes, ReadError>>,
     reading: Budget,
     pieces: Budget,
+    lent: Budget,
 }
 
 /// How much the client took.
@@ -336,10 +351,14 @@ enum Passed {
     Gone,
 }
 
-/// A piece that holds its share of the budget until it is sent.
+/// A piece that holds its share of a budget until it is sent.
 struct Piece {
-    bytes: Vec<u8>,
+    bytes: Bytes,
     _share: Share,
+}
+
+fn counted(bytes: Bytes, share: Share) -> Bytes {
+    Bytes::from_owner(Piece { bytes, _share: share })
 }
 
 impl AsRef<[u8]> for Piece {
@@ -360,20 +379,14 @@ impl PieceSender {
         for mut piece in pieces {
             let mut given = 0;
             while given < piece.len() {
-                let slow = async {
-                    tokio::time::sleep(PATIENCE).await;
-                    self.reading.wanted().await;
+                let permit = match self.reserve(passed).await {
+                    Ok(permit) => permit,
+                    Err(stopped) => return stopped,
                 };
-                let permit = tokio::select! {
-                    biased;
-                    permit = self.sender.reserve() => permit,
-                    () = slow => return Passed::Some(passed),
-                };
-                let Ok(permit) = permit else { return Passed::Gone };
                 let next = match self.pieces.try_take(piece.len()) {
                     Some(share) => {
                         let bytes = std::mem::take(&mut piece).into_owned();
-                        Bytes::from_owner(Piece { bytes, _share: share }).slice(given..)
+                        counted(bytes.into(), share).slice(given..)
                     }
                     None => Bytes::copy_from_slice(&piece[given..piece.len().min(given + SMALL_PIECE)]),
                 };
@@ -383,6 +396,36 @@ impl PieceSender {
             }
         }
         Passed::All
+    }
+
+    /// Like [`PieceSender::pass`] for a whole buffer, which is not copied if the budgets have room for it.
+    async fn lend(&self, buffer: Bytes) -> Passed {
+        let size = buffer.len();
+        let lent = self.lent.try_take(size).filter(|_| size <= LENT_BYTES);
+        let Some((lent, share)) = lent.zip(self.pieces.try_take(size)) else {
+            return self.pass(&buffer).await;
+        };
+        let buffer = counted(counted(buffer, lent), share);
+        for start in (0..size).step_by(PIECE) {
+            match self.reserve(start).await {
+                Ok(permit) => permit.send(Ok(buffer.slice(start..size.min(start + PIECE)))),
+                Err(stopped) => return stopped,
+            }
+        }
+        Passed::All
+    }
+
+    /// Waits until the client takes another piece, after `passed` bytes.
+    async fn reserve(&self, passed: usize) -> Result<mpsc::Permit<'_, Result<Bytes, ReadError>>, Passed> {
+        let slow = async {
+            tokio::time::sleep(PATIENCE).await;
+            self.reading.wanted().await;
+        };
+        tokio::select! {
+            biased;
+            permit = self.sender.reserve() => permit.map_err(|_| Passed::Gone),
+            () = slow => Err(Passed::Some(passed)),
+        }
     }
 
     /// Waits until the client resumes; `false` if it has disconnected.
@@ -397,7 +440,8 @@ mod tests {
 
     fn client(reading: usize, pieces: usize) -> (PieceSender, mpsc::Receiver<Result<Bytes, ReadError>>) {
         let (sender, receiver) = mpsc::channel(WAITING);
-        (PieceSender { sender, reading: Budget::new(reading), pieces: Budget::new(pieces) }, receiver)
+        let [reading, pieces, lent] = [reading, pieces, PIECE].map(Budget::new);
+        (PieceSender { sender, reading, pieces, lent }, receiver)
     }
 
     #[tokio::test]
@@ -454,7 +498,8 @@ mod tests {
         let mut passed = 0;
         for _ in 0..40 {
             let (sender, receiver) = mpsc::channel(WAITING);
-            let sender = PieceSender { sender, reading: waits.clone(), pieces: first.pieces.clone() };
+            let (pieces, lent) = (first.pieces.clone(), first.lent.clone());
+            let sender = PieceSender { sender, reading: waits.clone(), pieces, lent };
             match sender.pass(&[7; 4 << 20]).await {
                 Passed::Some(bytes) => passed += bytes,
                 other => panic!("{other:?}"),
@@ -463,5 +508,19 @@ mod tests {
         }
         assert!(passed <= (1 << 20) + 40 * WAITING * SMALL_PIECE, "{passed} bytes wait for 40 clients");
         waiting.abort();
+    }
+
+    #[tokio::test]
+    async fn buffers_are_lent_within_their_budget_and_copied_beyond_it() {
+        let (sender, mut receiver) = client(1 << 20, 1 << 20);
+        let buffer = Bytes::from(vec![7; PIECE]);
+        let mut next = async || {
+            assert_eq!(sender.lend(buffer.clone()).await, Passed::All);
+            receiver.recv().await.expect("a piece").expect("no error")
+        };
+        let (lent, copied) = (next().await, next().await);
+        assert!(lent.as_ptr() == buffer.as_ptr() && copied.as_ptr() != buffer.as_ptr() && lent == copied);
+        drop(lent);
+        assert_eq!(next().await.as_ptr(), buffer.as_ptr());
     }
 }

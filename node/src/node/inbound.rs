@@ -215,8 +215,8 @@ impl swarm::ChunkStore for PeerStore {
         }
     }
 
-    async fn read_part(&self, id: ChunkId, size: u64, part: Range<u64>) -> Option<Bytes> {
-        Some(self.store.chunks().read_part(id, size, part).await?.concat().into())
+    async fn read_part(&self, id: ChunkId, size: u64, part: Range<u64>) -> Option<Vec<Bytes>> {
+        Some(self.store.chunks().read_part(id, size, part).await?.into_iter().map(Bytes::from).collect())
     }
 
     async fn store(

@@ -448,15 +448,17 @@ async fn give(
     }
     let slots = if background { &server.background_serve_slots } else { &server.serve_slots };
     let slot = server.slot(slots, from).await?;
-    let Some((reply, bytes)) = server.ask(look_up(id, part, server)).await? else {
+    let Some((reply, pieces)) = server.ask(look_up(id, part, server)).await? else {
         return Ok(Some(Reply::Missing));
     };
-    let (hop, size) = (Hop::of(from, server), bytes.len());
+    let (hop, size) = (Hop::of(from, server), pieces.iter().map(Bytes::len).sum::<usize>());
     within(limits.stall, write_message(io, &reply)).await?;
     let flow = hop.link.flow(Direction::Send, size as u64);
     // Progress shows here only as window updates, which are far apart on a slow link. The reader sees a stall sooner.
-    write_chunk(io, &bytes, background.then_some(Pace::Full), &hop, &flow, limits.answer).await?;
-    drop((bytes, slot));
+    for piece in pieces {
+        write_chunk(io, &piece, background.then_some(Pace::Full), &hop, &flow, limits.answer).await?;
+    }
+    drop(slot);
     // The reader ends the stream when it has everything, which completes the measurement.
     if size > SMALL_BYTES && tokio::time::timeout(limits.stall, io.read(&mut [0])).await.is_ok() {
         flow.complete();
@@ -469,17 +471,17 @@ async fn look_up(
     id: ChunkId,
     part: Option<Part>,
     server: &Server,
-) -> Result<Option<(Reply, Bytes)>, Refusal> {
+) -> Result<Option<(Reply, Vec<Bytes>)>, Refusal> {
     if let Some(part) = part {
         let range = part.range().ok_or(Refusal::Malformed)?;
-        if let Some(bytes) = server.chunks.read_part(id, part.size, range).await {
-            return Ok(Some((Reply::Part, bytes)));
+        if let Some(pieces) = server.chunks.read_part(id, part.size, range).await {
+            return Ok(Some((Reply::Part, pieces)));
         }
     }
     let Some(chunk) = server.chunks.read(id).await? else { return Ok(None) };
     Ok(Some(match part.and_then(|part| part.of(&chunk)) {
-        Some(bytes) => (Reply::Part, bytes),
-        None => (Reply::Found(chunk.bytes().len() as u64), chunk.into_bytes()),
+        Some(bytes) => (Reply::Part, vec![bytes]),
+        None => (Reply::Found(chunk.bytes().len() as u64), vec![chunk.into_bytes()]),
     }))
 }
 
