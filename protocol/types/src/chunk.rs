@@ -359,6 +359,16 @@ impl Verifier {
         }
     }
 
+    /// The CRC-64/NVME of a fixed prefix and all bytes so far, if the check computes one. A shard's leaves out the end of
+    /// its trailer, so there is none from then on.
+    pub fn crc(&self) -> Option<u64> {
+        match &self.check {
+            Check::Hash(_) => None,
+            Check::Checksum(crc, _) => Some(crc.finalize()),
+            Check::Trailer(trailer) => trailer.crc(),
+        }
+    }
+
     /// Ends the check.
     ///
     /// # Errors

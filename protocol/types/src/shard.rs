@@ -261,6 +261,11 @@ impl Verifier {
         self.checksum.extend(rest.iter().take(room));
     }
 
+    /// The running CRC, as long as it covers all bytes so far.
+    pub(crate) fn crc(&self) -> Option<u64> {
+        self.checksum.is_empty().then(|| self.crc.finalize())
+    }
+
     /// Whether the bytes were the expected shard.
     pub fn is_intact(&self) -> bool {
         self.checksum == self.crc.finalize().to_le_bytes()

@@ -11,7 +11,7 @@ use std::os::unix::fs::MetadataExt as _;
 use crc_fast::CrcAlgorithm::Crc64Nvme;
 use crc_fast::Digest;
 use kepler_api::DiskId;
-use kepler_types::chunk::ChunkId;
+use kepler_types::chunk::{ChunkId, Verifier};
 use rusqlite::{Connection, params};
 use rustix::buffer::spare_capacity;
 use rustix::io::{Errno, ReadWriteFlags, pread, preadv2};
@@ -24,6 +24,28 @@ pub(super) const BLOCK: usize = 64 << 10;
 
 /// Bytes that are read at a time, and checked while the processor still has them.
 const PIECE: u64 = 4 * BLOCK as u64;
+
+/// The polynomial of CRC-64/NVME. As in its checksums, the highest bit stands for x^0.
+const POLYNOMIAL: u64 = 0x9a6c_9329_ac4b_c9b5;
+
+/// x to the power of a block's bits. For a block b, crc(a ‖ b) = crc(a) · `BLOCK_SHIFT` + crc(b).
+const BLOCK_SHIFT: u64 = {
+    let (mut power, mut exponent) = (1 << 62, 1);
+    while exponent < 8 * BLOCK {
+        (power, exponent) = (multiply(power, power), 2 * exponent);
+    }
+    power
+};
+
+/// The product of two polynomials over GF(2), modulo [`POLYNOMIAL`].
+const fn multiply(mut left: u64, mut right: u64) -> u64 {
+    let mut product = 0;
+    while left != 0 {
+        product ^= (left >> 63) * right;
+        (left, right) = (left << 1, (right >> 1) ^ ((right & 1) * POLYNOMIAL));
+    }
+    product
+}
 
 /// Sums the blocks of bytes that come in pieces.
 #[derive(Default)]
@@ -43,6 +65,21 @@ impl Summing {
             match filled + now.len() {
                 BLOCK => self.sums.extend(digest.finalize().to_le_bytes()),
                 filled => self.open = Some((digest, filled)),
+            }
+        }
+    }
+
+    /// Hands bytes to a verifier, and sums them. If the verifier computes a CRC, the checksum of a whole block follows from
+    /// the CRCs before and after it, which saves a second pass.
+    pub(super) fn update_with(&mut self, verifier: &mut Verifier, bytes: &[u8]) {
+        for block in bytes.chunks(BLOCK) {
+            let before = verifier.crc().filter(|_| self.open.is_none() && block.len() == BLOCK);
+            verifier.update(block);
+            match before.zip(verifier.crc()) {
+                Some((before, after)) => {
+                    self.sums.extend((multiply(before, BLOCK_SHIFT) ^ after).to_le_bytes())
+                }
+                None => self.update(block),
             }
         }
     }
@@ -142,6 +179,9 @@ pub(super) fn read_at(file: &File, from: u64, most: usize) -> io::Result<Vec<u8>
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
+    use kepler_types::chunk::{Chunk, Codec};
+    use kepler_types::shard::{Scheme, TRAILER_BYTES};
+
     use super::*;
 
     #[test]
@@ -180,6 +220,27 @@ mod tests {
         for other in [&bytes[..bytes.len() - 1], &[&bytes[..], b"more"].concat()] {
             std::fs::write(&path, other).unwrap();
             assert_eq!(part(0..1), None, "{} bytes", other.len());
+        }
+    }
+
+    #[test]
+    fn checksums_derived_from_a_verifier_equal_computed_ones() {
+        // A shard's trailer ends a block, lies across two, or follows one.
+        for size in [5 * BLOCK - TRAILER_BYTES, 5 * BLOCK - 12, 5 * BLOCK - 4, 5 * BLOCK] {
+            let bytes: Vec<u8> = (0..size).map(|i| (i % 251) as u8).collect();
+            let copy = Chunk::with_checksum(Codec::Raw, bytes.clone().into());
+            let hashed = Chunk::new(Codec::Raw, copy.bytes().clone());
+            let shard = Chunk::seal(copy.id(), 1, Scheme::TwoPlusOne.shard(0).unwrap(), bytes);
+            for chunk in [copy, hashed, shard] {
+                for step in [4 * BLOCK, BLOCK + BLOCK / 2, 50_000] {
+                    let mut verifier =
+                        Verifier::new(chunk.id(), chunk.bytes().len() as u64, chunk.checksum());
+                    let mut summing = Summing::default();
+                    chunk.bytes().chunks(step).for_each(|piece| summing.update_with(&mut verifier, piece));
+                    verifier.finish().unwrap();
+                    assert_eq!(summing.finish(), block_sums(chunk.bytes()), "{chunk:?} in pieces of {step}");
+                }
+            }
         }
     }
 }

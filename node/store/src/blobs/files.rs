@@ -131,10 +131,10 @@ impl Sink {
             if self.written > self.expected {
                 return Err(self.wrong_size());
             }
-            if let Some(verifier) = &mut self.verifier {
-                verifier.update(bytes);
+            match &mut self.verifier {
+                Some(verifier) => self.blocks.update_with(verifier, bytes),
+                None => self.blocks.update(bytes),
             }
-            self.blocks.update(bytes);
         }
         let appended = self.appender.append(pieces).inspect_err(|_| self.claim.disk.suspect());
         Ok(appended.map_err(DiskError::when("write", &self.path))?)
