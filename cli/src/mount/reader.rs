@@ -3,6 +3,7 @@
 //! Sequential reads get whole chunks, which are fetched ahead and checked against their CIDs. Random reads get just their
 //! bytes, which the node checks. A key that may not name chunks reads in windows of the same size, and none is kept on disk.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -26,6 +27,9 @@ use crate::client::Client;
 
 /// Bytes that are kept in memory.
 const IN_MEMORY: u64 = 192 << 20;
+
+/// Of files that do not fit there, so many chunks stay after they were read to their end. The kernel's reads may come late.
+const MOST_PASSED: usize = 2;
 
 /// What a manifest node counts for there, and anything at least, in bytes.
 const LEAST: u64 = 64 << 10;
@@ -112,6 +116,29 @@ type Fetching = Shared<BoxFuture<'static, Result<Fetched, Arc<anyhow::Error>>>>;
 struct Memory {
     held: LruCache<Key, (Fetching, u64)>,
     bytes: u64,
+    /// The latest keys that sequential readers of large files have finished.
+    passed: VecDeque<Key>,
+}
+
+impl Memory {
+    fn new() -> Self {
+        Self { held: LruCache::new_unbounded(), bytes: 0, passed: VecDeque::new() }
+    }
+
+    fn remove(&mut self, key: &Key) {
+        self.bytes -= self.held.remove(key).map_or(0, |(_, size)| size);
+    }
+
+    /// Frees what a sequential reader has left behind. The next chunks then reuse its pages, and evict no other file.
+    fn note_passed(&mut self, key: Key) {
+        self.passed.retain(|earlier| *earlier != key);
+        self.passed.push_back(key);
+        if self.passed.len() > MOST_PASSED
+            && let Some(oldest) = self.passed.pop_front()
+        {
+            self.remove(&oldest);
+        }
+    }
 }
 
 /// Reads for one mount.
@@ -132,7 +159,7 @@ pub struct Reader {
 impl Reader {
     /// One with nothing in memory.
     pub fn new(client: Client, cache: Cache, names_chunks: bool) -> Self {
-        let memory = Mutex::new(Memory { held: LruCache::new_unbounded(), bytes: 0 });
+        let memory = Mutex::new(Memory::new());
         let (fetching, caching) = (Semaphore::new(AT_ONCE), Arc::new(Semaphore::new(AT_ONCE)));
         let collected = Mutex::new(LruCache::new(MOST_COLLECTED));
         let last_read = Mutex::new(LruCache::new(MOST_FILES));
@@ -185,6 +212,9 @@ impl Reader {
             }
             let whole = self.get(file, key, Some(place.clone())).await?.into_bytes();
             ensure!(whole.len() as u64 == size, "a chunk of {} has an unexpected size", file.name);
+            if pattern != Pattern::Random && wanted.end == place.end && file.size > IN_MEMORY {
+                self.memory.lock().note_passed(key);
+            }
             pieces.push(
                 whole.slice((wanted.start - place.start) as usize..(wanted.end - place.start) as usize),
             );
@@ -244,10 +274,7 @@ impl Reader {
         let size = place.as_ref().map_or(0, |place| place.end - place.start).max(LEAST);
         let (reader, file) = (Arc::clone(self), Arc::clone(file));
         let task = tokio::spawn(async move {
-            reader.fetch(&file, key, place).await.inspect_err(|_| {
-                let memory = &mut *reader.memory.lock();
-                memory.bytes -= memory.held.remove(&key).map_or(0, |(_, size)| size);
-            })
+            reader.fetch(&file, key, place).await.inspect_err(|_| reader.memory.lock().remove(&key))
         });
         let fetching = task.map(|ended| ended?).map(|fetched| fetched.map_err(Arc::new)).boxed().shared();
         memory.held.insert(key, (fetching.clone(), size));
@@ -371,5 +398,17 @@ mod tests {
             assert_eq!(reader.last_read.lock().len(), MOST_FILES);
         }
         Ok(())
+    }
+
+    #[test]
+    fn passed_chunks_are_freed_unless_they_repeat() {
+        let (mut memory, key) = (Memory::new(), |at| Key::Window(ChunkId::LEAST, at));
+        for at in 0..4 {
+            memory.held.insert(key(at), (std::future::pending().boxed().shared(), 1));
+            memory.bytes += 1;
+        }
+        [0, 0, 0, 1, 0, 2].into_iter().for_each(|at| memory.note_passed(key(at)));
+        let held: Vec<u64> = (0..4).filter(|at| memory.held.contains_key(&key(*at))).collect();
+        assert_eq!((held, memory.bytes), (vec![0, 2, 3], 3));
     }
 }
