@@ -37,7 +37,8 @@ def mounted(command):
         at = f"{home}/at"
         os.mkdir(at)
         keys = {"AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": SECRET, "AWSACCESSKEYID": KEY, "AWSSECRETACCESSKEY": SECRET}
-        with subprocess.Popen([*command, at], env={"PATH": os.environ["PATH"], "HOME": home, **keys}, stdout=sys.stderr) as process:
+        environment = {"PATH": os.environ["PATH"], "HOME": home, "AWS_EC2_METADATA_DISABLED": "true", **keys}
+        with subprocess.Popen([*command, at], env=environment, stdout=sys.stderr) as process:
             while not os.path.ismount(at):
                 assert process.poll() is None, f"{command[0]} ended"
                 time.sleep(0.05)

@@ -2,6 +2,7 @@
 """The loads and the report of `tests/rivals`, which starts the clusters.
 
     rivals.py measure LABEL FOLDER [--http]   loads the cluster that FOLDER/env.sh describes; prints a JSON line for each figure
+    rivals.py disk                            prints such a line for `dd` on the disk that the clusters use
     rivals.py report                          turns such lines on standard input into Markdown tables
 
 `tests/rivals` describes the variables that choose loads and sizes.
@@ -23,7 +24,7 @@ from typing import Any
 Figures = dict[str, Any]
 
 BASE = Path(os.environ["B"])
-LOADS = os.environ.get("BENCH_LOADS", "large small range parts down").split()
+LOADS = os.environ.get("BENCH_LOADS", "large small single range parts down").split()
 LARGE_BYTES = int(os.environ.get("BENCH_LARGE_MIB", "1024")) << 20
 LARGE = f"{LARGE_BYTES >> 30} GiB" if LARGE_BYTES % (1 << 30) == 0 else f"{LARGE_BYTES >> 20} MiB"
 SETS = [pair.split(":") for pair in os.environ.get("BENCH_SETS", "4K:3000,64K:1500,4M:100").split(",")]
@@ -31,11 +32,16 @@ SETS = [pair.split(":") for pair in os.environ.get("BENCH_SETS", "4K:3000,64K:15
 # Time for the other nodes to notice that one was killed.
 NOTICE_SECONDS = 5
 
+# Puts of each size by a single client.
+SINGLE_PUTS = 50
+
 TITLES = {
+    "disk": "the disk (`dd` with fsync)",
     "kepler": "KeplerFS",
     "kepler-s3": "KeplerFS S3",
     "kepler-2+1": "KeplerFS 2+1",
     "kepler-2+1-s3": "KeplerFS 2+1 S3",
+    "kepler-slow-disk": "KeplerFS, 10 ms fsync",
     "minio": "MinIO 2+1",
     "garage": "Garage, no fsync",
     "garage-fsync": "Garage",
@@ -65,6 +71,20 @@ def large_file() -> Path:
             file.writelines(os.urandom(1 << 20) for _ in range(LARGE_BYTES >> 20))
     subprocess.run(["cat", path], stdout=subprocess.DEVNULL, check=True)
     return path
+
+
+def measure_disk() -> None:
+    """The faster of a direct and a buffered write of the large file, with fsync."""
+    target, seconds = BASE / "run" / "dd", []
+    for flags in (["oflag=direct"], []):
+        command = ["dd", f"if={large_file()}", f"of={target}", "bs=4M", "conv=fsync", *flags]
+        os.sync()
+        began = time.monotonic()
+        # Not every file system can write directly.
+        if subprocess.run(command, check=False).returncode == 0:
+            seconds.append(time.monotonic() - began)
+        target.unlink(missing_ok=True)
+    print(json.dumps({"label": "disk", "row": f"put {LARGE}", "limit": LARGE_BYTES / 1e6 / min(seconds)}))
 
 
 class Cluster:
@@ -138,10 +158,12 @@ class Cluster:
             seconds.append(float(run(request)))
         return {"ms": 1000 * statistics.median(seconds)}
 
-    def many(self, operation: str, size: str, count: str) -> Figures:
-        """16 clients. Gets compare every byte, which costs the client far less than hashing would."""
+    def many(self, operation: str, size: str, count: str, clients: int = 16) -> Figures:
+        """Gets compare every byte, which costs the client far less than hashing would."""
         os.sync()
-        load = ["--op", operation, "--size", size, "--count", count, "--prefix", size, "--concurrency", "16"]
+        load = ["--op", operation, "--size", size, "--count", count, "--concurrency", str(clients)]
+        # Each number of clients has its own names and bytes, so that nothing is overwritten or deduplicated.
+        load += ["--prefix", f"{size}-{clients}", "--seed", str(clients)]
         order = ["--shuffle"] if operation == "get" else []
         cpu = self.cpu_seconds()
         result = json.loads(run([*self.loader, *load, *order, "--verify", "bytes", "--max-seconds", "150"]))
@@ -186,6 +208,8 @@ class Cluster:
         for name, size, count in sets:
             for operation in ("put", "get"):
                 yield f"{operation} {name}", lambda load=(operation, size, count): self.many(*load)
+            if "single" in LOADS:
+                yield f"put {name}, one client", lambda size=size: self.many("put", size, str(SINGLE_PUTS), clients=1)
         if "large" in LOADS and "range" in LOADS:
             yield "first byte of a range, warm", lambda: self.first_byte(is_cold=False)
             yield "first byte of a range, cold", lambda: self.first_byte(is_cold=True)
@@ -221,6 +245,7 @@ def cell(figures: Figures) -> str:
         "failed": "failed",
         "mb_per_s": "{mb_per_s:.0f} MB/s, {cpu:.1f} s",
         "per_s": "{per_s:.0f}/s, {p50:.1f} / {p99:.1f} ms, {cpu:.1f} s",
+        "limit": "{limit:.0f} MB/s",
         "ms": "{ms:.1f} ms",
         "mib": "{mib:.0f} MiB",
     }
@@ -239,15 +264,29 @@ def print_table(labels: list[str], rows: dict[str, list[str]]) -> None:
         print(f"| {row} | {' | '.join(cells)} |")
 
 
+def print_disk_shares(puts: dict[str, Figures]) -> None:
+    """All three nodes write to one disk, which so limits a put to its own rate divided by the redundancy."""
+    limit = puts["disk"]["limit"]
+    limits = {label: limit / (1.5 if "2+1" in TITLES[label] else 3) for label in puts if speed(puts[label])}
+    print("\nThe disk's limit for a put: its rate divided by 3 for copies, or by 1.5 for 2+1.\n")
+    rows = {
+        "limit": [f"{rate:.0f} MB/s" for rate in limits.values()],
+        f"put {LARGE}, to the limit": [f"{100 * speed(puts[label]) / rate:.0f} %" for label, rate in limits.items()],
+    }
+    print_table(list(limits), rows)
+
+
 def report(lines: list[Figures]) -> None:
     labels = list(dict.fromkeys(line["label"] for line in lines))
     rounds: dict[str, dict[str, list[Figures]]] = {}
     for line in lines:
         rounds.setdefault(line["row"], {}).setdefault(line["label"], []).append(line)
     table = {row: {label: medians(of[label]) if label in of else {} for label in labels} for row, of in rounds.items()}
-    print("Medians. Three copies and fsync, unless the column says otherwise. Cells show the rate, then for 16 clients the")
-    print("p50 / p99 latency, then the CPU seconds of all nodes.\n")
+    print("Medians. Three copies and fsync, unless the column says otherwise. Cells show the rate, then for small files the")
+    print("p50 / p99 latency, then the CPU seconds of all nodes. Small files have 16 clients, unless the row says otherwise.\n")
     print_table(labels, {row: [cell(figures) for figures in of.values()] for row, of in table.items()})
+    if "disk" in labels:
+        print_disk_shares(table[f"put {LARGE}"])
 
     ours = [label for label in labels if label.startswith("kepler")]
     ratios = {}
@@ -267,6 +306,9 @@ if __name__ == "__main__":
     match sys.argv[1:]:
         case ["measure", system, folder, *flags]:
             measure(system, Cluster(Path(folder), is_http=flags == ["--http"]))
+        case ["disk"]:
+            if "large" in LOADS:
+                measure_disk()
         case ["report"]:
             report([json.loads(line) for line in sys.stdin])
         case _:
