@@ -113,7 +113,7 @@ fn shards_follow_members_that_join_leave_and_are_forgotten() {
 
 #[test]
 fn rotten_shards_are_rebuilt() {
-    let sum = sweep("rot", full_or(80, 1), setup(), |seed| Plan::new(rotting(seed)));
+    let sum = sweep("rot", full_or(80, 2), setup(), |seed| Plan::new(rotting(seed)));
     assert!(sum.rot.iter().all(|count| *count > 2), "hardly anything rotted: {sum}");
 }
 
