@@ -82,7 +82,7 @@ browser: ## The browser UI in Chromium, against real clusters
 	tests/install
 	tests/all browser
 
-bench: ## Measure, and write reports to target/bench; T=nodes, browsing, history, rivals, mounts, homes or photos for one page
+bench: ## Measure, and write reports to target/bench; T=nodes, browsing, history, rivals, mounts, homes, backup or photos for one page
 	tests/bench
 
 fmt: ## Format all code

@@ -1,6 +1,7 @@
 //! Flags and help texts.
 
 mod access;
+mod backup;
 mod cluster;
 mod disk;
 mod files;
@@ -20,6 +21,7 @@ use kepler_protocol::name::Name;
 use kepler_protocol::node_id::NodeId;
 
 pub use self::access::{Create, Key, Share};
+pub use self::backup::{AddBackup, Alert, Backup};
 pub use self::cluster::{Cluster, Dev, Recode, Steer};
 pub use self::disk::Disk;
 pub use self::files::{Append, Copy, Durability, Find, Get, Most, Put, Replace};
@@ -435,6 +437,12 @@ In /etc/fstab:
     /// List a node's disks; drain, replace, adopt or give up one.
     #[command(subcommand)]
     Disk(Disk),
+    /// Back the cluster up to S3 or a disk, and restore it from there.
+    #[command(subcommand)]
+    Backup(Backup),
+    /// Get a message when health turns bad.
+    #[command(subcommand)]
+    Alert(Alert),
     /// Print a node's events until interrupted.
     ///
     /// Prints text on a terminal, and JSON lines in a pipe or with --json.

@@ -1,6 +1,8 @@
 //! One file a verb.
 
+mod alert;
 mod append;
+mod backup;
 mod cluster;
 mod dev;
 mod disk;
@@ -147,6 +149,8 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Health { watch: false } => health::run(&client, output).await,
         Command::Health { watch: true } => health::watch(&client, output).await,
         Command::Disk(command) => disk::run(&client, output, command).await,
+        Command::Backup(command) => backup::run(&client, output, command).await,
+        Command::Alert(command) => alert::run(&client, output, command).await,
         Command::Status => status::run(&client, output).await,
         Command::Verify { all } => verify::run(&client, output, all).await,
         Command::Scrub { steer } => operate::scrub(&client, output, steer).await,

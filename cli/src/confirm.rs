@@ -93,7 +93,7 @@ pub async fn is_yes(question: &str) -> Result<bool> {
 }
 
 /// Prints a prompt and returns the answer in lower case.
-async fn ask(prompt: &str) -> Result<String> {
+pub async fn ask(prompt: &str) -> Result<String> {
     let prompt = format!("\r\u{1b}[K{} ", visible(prompt));
     // A detached thread: transfers continue meanwhile, and the program can exit without an answer.
     let (sender, answer) = oneshot::channel();

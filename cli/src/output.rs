@@ -165,6 +165,16 @@ pub fn count(number: u64, word: &str) -> String {
     }
 }
 
+/// Seconds in the largest unit that divides them.
+pub fn period(secs: u64) -> String {
+    let units =
+        [(31_557_600, "year"), (2_630_016, "month"), (86_400, "day"), (3_600, "hour"), (60, "minute")];
+    let (length, unit) =
+        units.into_iter().find(|(length, _)| secs.is_multiple_of(*length)).unwrap_or((1, "second"));
+    let number = secs / length;
+    format!("{number} {unit}{}", if number == 1 { "" } else { "s" })
+}
+
 /// Nodes in a sentence.
 pub fn list(nodes: &[NodeId]) -> String {
     nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ")
@@ -173,6 +183,19 @@ pub fn list(nodes: &[NodeId]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_period_is_shown_exactly_in_its_largest_unit() {
+        for (secs, shown) in [
+            (31_557_600, "1 year"),
+            (2_592_000, "30 days"),
+            (86_400, "1 day"),
+            (129_600, "36 hours"),
+            (61, "61 seconds"),
+        ] {
+            assert_eq!(period(secs), shown);
+        }
+    }
 
     #[test]
     fn what_a_terminal_would_obey_is_written_out_and_all_else_stays() {

@@ -123,6 +123,7 @@ impl Node {
         let settings = service::Config {
             thumbnail_cache: config.node.data_dir.join("thumbnail-cache"),
             thumbnail_cache_bytes: config.storage.thumbnail_cache,
+            backup_dirs: config.node.backup_dirs.clone(),
             forget_after: config.timing.forget_after,
             chunk_size: config.storage.chunk_size,
             gc_grace: config.timing.gc_grace,
@@ -160,6 +161,8 @@ impl Node {
             services.clone().tidy(handles.store.activity().clone(), tasks.stop().clone()),
         );
         tasks.spawn_vital("history", services.sweeper.clone().run());
+        tasks.spawn_vital("backups", services.backups.clone().run());
+        tasks.spawn_vital("alerts", services.alerts.clone().run());
         tasks.spawn_vital("health", cluster.clone().watch_health());
         tasks.spawn_vital("loads", measure::loads(handles.clone(), cluster.clone()));
         tasks.spawn_vital("addresses", addresses::follow(handles.clone(), config.network.clone()));

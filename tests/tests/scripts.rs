@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `checks::NAME` | a formatter, a linter, or another check that reads the sources |
 //! | `browser::NAME` | `tests/browser/NAME.test.mjs`, which has a cluster and a browser of its own |
+//! | `offsite::NAME` | `tests/offsite/NAME.sh`: backups and alerts, with restic and MinIO |
 //! | `packaging::NAME` | `tests/packaging/NAME.sh`; those in `full/` only with `FULL=1` |
 
 use std::path::Path;
@@ -43,8 +44,10 @@ fn main() -> ExitCode {
         let command = format!("node --test --test-reporter=spec tests/browser/{name}.test.mjs");
         trials.push(trial(format!("browser::{name}"), command, &[NPM, CHROMIUM]));
     }
-    for name in names("tests/packaging", ".sh").into_iter().filter(|name| name != "lib") {
-        trials.push(trial(format!("packaging::{name}"), format!("tests/packaging/{name}.sh"), &[]));
+    for kind in ["offsite", "packaging"] {
+        for name in names(&format!("tests/{kind}"), ".sh").into_iter().filter(|name| name != "lib") {
+            trials.push(trial(format!("{kind}::{name}"), format!("tests/{kind}/{name}.sh"), &[]));
+        }
     }
     for name in names("tests/packaging/full", ".sh") {
         let command = format!("tests/packaging/full/{name}.sh");

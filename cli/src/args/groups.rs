@@ -19,7 +19,10 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Setup commands", &["init", "invite", "join", "start", "stop", "reset", "node", "dev"]),
     (
         "Operator commands",
-        &["status", "health", "doctor", "cluster", "disk", "verify", "scrub", "repair", "locate", "events"],
+        &[
+            "status", "health", "doctor", "cluster", "disk", "backup", "alert", "verify", "scrub", "repair",
+            "locate", "events",
+        ],
     ),
 ];
 const OTHER: &str = "Other commands";

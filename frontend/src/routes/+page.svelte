@@ -1,4 +1,5 @@
 <script lang="ts">
+	import Backups from '$lib/components/Backups.svelte';
 	import Chart from '$lib/components/Chart.svelte';
 	import Icon, { type IconName } from '$lib/components/Icon.svelte';
 	import LogLine from '$lib/components/LogLine.svelte';
@@ -134,6 +135,8 @@
 				</dd>
 			</div>
 		</dl>
+
+		{#if session.me && session.operates}<Backups />{/if}
 
 		<div class="grid two">
 			<section class="card">

@@ -64,6 +64,8 @@ pub struct NodeConfig {
     pub data_dir: PathBuf,
     /// `CHUNK_DIRS`, as absolute paths. None of them is, contains or lies in another one or the data directory.
     pub chunk_dirs: Vec<PathBuf>,
+    /// `BACKUP_DIRS`, under the same rules.
+    pub backup_dirs: Vec<PathBuf>,
     /// `CLUSTER_ID`: the only cluster that this node may belong to. With it, the node never founds one.
     pub cluster: Option<ClusterId>,
     /// `ZONE`.

@@ -6,7 +6,9 @@
 use bytesize::ByteSize;
 use headers::{ContentRange, HeaderMapExt as _};
 use kepler_api::{Problem, Quota};
-use kepler_service::{BodyError, HistoryError, InviteError, OperatorError, ReadError, WriteError};
+use kepler_service::{
+    BodyError, HistoryError, InviteError, OffsiteError, OperatorError, ReadError, WriteError,
+};
 use kepler_types::version::Dot;
 use tracing::{error, warn};
 use warp::http::header::{self, HeaderName, HeaderValue};
@@ -382,6 +384,20 @@ impl From<OperatorError> for Failure {
 }
 
 /// Inviting a machine.
+impl From<OffsiteError> for Failure {
+    fn from(error: OffsiteError) -> Self {
+        match error {
+            OffsiteError::Invalid(why) => Self::bad_parameter(why),
+            OffsiteError::NotFound(why) => Self::not_found(why),
+            OffsiteError::Conflict(why) => Self::new(StatusCode::CONFLICT, "conflict", why),
+            OffsiteError::Target(why) => Self::new(StatusCode::FAILED_DEPENDENCY, "target-failed", why),
+            OffsiteError::Operator(error) => error.into(),
+            OffsiteError::Read(error) => error.into(),
+            OffsiteError::Write(error) => error.into(),
+        }
+    }
+}
+
 impl From<InviteError> for Failure {
     fn from(error: InviteError) -> Self {
         match error {

@@ -10,13 +10,13 @@ use kepler_records::history::{Folder, purge};
 use kepler_service::{Restore, Subject};
 use kepler_types::name::InvalidName;
 use kepler_types::typed;
-use warp::http::{Method, StatusCode};
+use warp::http::Method;
 use warp::reply::Response;
 
 use crate::error::Failure;
 use crate::files::{KEPLER_CONSISTENCY, MAX_PAGE, list_query, page_limit};
 use crate::url::{Query, version_of};
-use crate::{Call, json, json_lines, set, url};
+use crate::{Call, json, json_lines, no_content, set, url};
 
 /// The most bytes of a request's JSON: three names and a few words.
 const MAX_JSON: usize = 64 << 10;
@@ -164,10 +164,4 @@ fn new_label(text: &str) -> Result<Label, Failure> {
 fn snapshot_json((id, snapshot): (SnapshotId, Snapshot)) -> api::SnapshotInfo {
     let (folder, name) = (id.folder.to_string(), id.label.to_string());
     api::SnapshotInfo { folder, name, created_at: snapshot.created_at, by: snapshot.by }
-}
-
-fn no_content() -> Response {
-    let mut response = Response::default();
-    *response.status_mut() = StatusCode::NO_CONTENT;
-    response
 }

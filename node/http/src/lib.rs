@@ -10,7 +10,7 @@
 //! | [`access`], `ticket`, `handover` | authentication: tokens, keys and tickets |
 //! | [`routes`], [`url`] | the table of routes; names and parameters |
 //! | [`files`], `recipes`, `folders`, `multipart`, `history`, `chunks` | the handlers for files |
-//! | `cluster`, `keys`, `invitations`, `quotas`, `records` | the handlers for operators |
+//! | `cluster`, `keys`, `invitations`, `quotas`, `offsite`, `records` | the handlers for operators |
 //! | `archives`, `search`, `thumbnails`, `signins` | the handlers for people in a browser |
 //! | `openapi`, `assets` | the OpenAPI document; the web UI, or a plain page where it was not built |
 //! | [`body`], `json_body`, [`headers`], `conditions`, [`places`] | bodies, headers, preconditions and ranges |
@@ -37,6 +37,7 @@ mod invitations;
 mod json_body;
 mod keys;
 mod multipart;
+mod offsite;
 mod openapi;
 pub mod places;
 mod quotas;
@@ -69,7 +70,7 @@ use tokio_util::sync::CancellationToken;
 use warp::Filter as _;
 use warp::http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use warp::http::request::Parts;
-use warp::http::{Method, Request};
+use warp::http::{Method, Request, StatusCode};
 use warp::reply::{Reply as _, Response};
 
 pub use self::access::{Access, AccessControl};
@@ -260,6 +261,11 @@ async fn handle(route: Option<Route>, call: Call) -> Result<Response, Failure> {
         Route::Key => keys::revoke(call).boxed(),
         Route::Quotas => quotas::list(call).boxed(),
         Route::Quota => quotas::set(call).boxed(),
+        Route::Backups => offsite::backups(call).boxed(),
+        Route::Backup => offsite::backup(call).boxed(),
+        Route::BackupRestore => offsite::restore(call).boxed(),
+        Route::Alerts => offsite::alerts(call).boxed(),
+        Route::Alert => offsite::alert(call).boxed(),
         Route::Record => records::discard(call).boxed(),
         Route::Metrics => cluster::metrics(call).boxed(),
         Route::Healthz => cluster::healthz(call).boxed(),
@@ -290,6 +296,13 @@ fn json_lines<T: Serialize>(lines: impl Stream<Item = T> + Send + Sync + 'static
         Ok::<_, Infallible>(text)
     });
     fresh("application/jsonl", warp::reply::stream(lines).into_response())
+}
+
+/// 204.
+fn no_content() -> Response {
+    let mut response = Response::default();
+    *response.status_mut() = StatusCode::NO_CONTENT;
+    response
 }
 
 /// An uncacheable text response.

@@ -344,6 +344,22 @@ fn operations(s: &mut SchemaGenerator) -> Vec<Operation> {
         Operation(Route::Quotas, "get", "", &[], Nothing, of::<api::Quotas>(s)),
         Operation(Route::Quota, "put", "", &[], of::<api::NewQuota>(s), Nothing),
         Operation(Route::Quota, "delete", "", &[], Nothing, Nothing),
+        Operation(Route::Backups, "get", "", &[], Nothing, of::<api::Backups>(s)),
+        Operation(Route::Backups, "post", "", &[], of::<api::NewBackup>(s), of::<api::BackupInfo>(s)),
+        Operation(Route::Backup, "post", "", &[], of::<api::BackupRequest>(s), of::<api::BackupInfo>(s)),
+        Operation(Route::Backup, "delete", "", &[], Nothing, Nothing),
+        Operation(
+            Route::BackupRestore,
+            "post",
+            "",
+            &[],
+            of::<api::BackupRestore>(s),
+            lines::<api::BackupRestoreLine>(s),
+        ),
+        Operation(Route::Alerts, "get", "", &[], Nothing, of::<api::Alerts>(s)),
+        Operation(Route::Alerts, "post", "", &[], of::<api::NewAlert>(s), of::<api::AlertInfo>(s)),
+        Operation(Route::Alert, "post", "", &[], Nothing, Nothing),
+        Operation(Route::Alert, "delete", "", &[], Nothing, Nothing),
         Operation(Route::Record, "delete", "", &[], Nothing, Nothing),
     ]
 }

@@ -63,6 +63,11 @@ pub enum Route {
     Key,
     Quotas,
     Quota,
+    Backups,
+    Backup,
+    BackupRestore,
+    Alerts,
+    Alert,
     Record,
 }
 
@@ -169,6 +174,11 @@ static ROUTES: &[(Route, &str, &str, &str)] = &[
     (Route::Key, "/v1/keys/{id}", "DELETE", "revoke a key"),
     (Route::Quotas, "/v1/quotas", READ, "quotas and usage"),
     (Route::Quota, "/v1/quotas/{name}", "PUT, DELETE", "set or remove a folder's quota"),
+    (Route::Backups, "/v1/backups", "GET, HEAD, POST", "list the off-site backups; add one"),
+    (Route::Backup, "/v1/backups/{name}", "POST, DELETE", "queue a task of a backup; remove the backup"),
+    (Route::BackupRestore, "/v1/backup-restore", "POST", "restore from a backup; progress as JSON lines"),
+    (Route::Alerts, "/v1/alerts", "GET, HEAD, POST", "list the alerts; add one"),
+    (Route::Alert, "/v1/alerts/{id}", "POST, DELETE", "send a test message; remove the alert"),
     (Route::Record, "/v1/records/{version}", "DELETE", "delete an internal record that cannot be decoded"),
 ];
 

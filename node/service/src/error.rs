@@ -506,3 +506,29 @@ impl From<WalkError> for ReadError {
         Self::Manifest(error.to_string())
     }
 }
+
+/// Why a request about a backup or an alert failed. No text contains a secret.
+#[derive(Debug, thiserror::Error)]
+pub enum OffsiteError {
+    /// A name, target or time is malformed.
+    #[error("{0}")]
+    Invalid(String),
+    /// There is no such backup or alert.
+    #[error("{0}")]
+    NotFound(String),
+    /// It exists already, or there are too many.
+    #[error("{0}")]
+    Conflict(String),
+    /// The outside server failed.
+    #[error("{0}")]
+    Target(String),
+    /// The caller is no admin.
+    #[error(transparent)]
+    Operator(#[from] OperatorError),
+    /// Reading a record failed.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    /// Writing a record failed.
+    #[error(transparent)]
+    Write(#[from] WriteError),
+}

@@ -7,6 +7,7 @@ mod browsing;
 mod history;
 mod listing;
 mod object_versions;
+mod offsite;
 mod retention;
 mod signins;
 

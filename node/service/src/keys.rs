@@ -236,6 +236,29 @@ impl Keys {
         }
     }
 
+    /// Encrypts a secret for a record. It uses the master secret, so a new cluster key changes nothing.
+    pub(crate) async fn seal(&self, plain: &[u8]) -> Result<Vec<u8>, WriteError> {
+        secret::seal(&self.create_master_secret().await?.0, plain).map_err(WriteError::Store)
+    }
+
+    /// Undoes [`Keys::seal`].
+    pub(crate) async fn unseal(&self, sealed: &[u8]) -> Result<Vec<u8>, ReadError> {
+        let opened = self.master_secret().await?.and_then(|master| secret::open(&master.0, sealed));
+        opened.ok_or_else(|| {
+            ReadError::NotReady("the master secret does not decrypt a stored secret".to_owned())
+        })
+    }
+
+    /// The master secret, for a backup.
+    pub(crate) async fn export_secret(&self) -> Result<Option<[u8; 32]>, ReadError> {
+        Ok(self.master_secret().await?.map(|master| master.0))
+    }
+
+    /// Takes the master secret of a backup unless this cluster has another, and returns whether it has that one now.
+    pub(crate) async fn adopt_secret(&self, secret: [u8; 32]) -> Result<bool, WriteError> {
+        Ok(self.master_secret_or(Secret(secret)).await?.0 == secret)
+    }
+
     /// A new key that is checked and not stored yet.
     async fn draft(&self, new: api::NewKey, made_by: CallerId) -> Result<Key, WriteError> {
         let api::NewKey { name, kind, grants, expires_in_secs, password } = new;
@@ -295,10 +318,15 @@ impl Keys {
 
     /// The master secret, which is generated if there is none. Of two nodes that do so at once, one wins.
     async fn create_master_secret(&self) -> Result<Secret, WriteError> {
+        self.master_secret_or(Secret::draw().map_err(WriteError::Store)?).await
+    }
+
+    /// The master secret, which becomes `proposed` if there is none.
+    async fn master_secret_or(&self, proposed: Secret) -> Result<Secret, WriteError> {
         if let Some(secret) = self.master_secret().await? {
             return Ok(secret);
         }
-        let sealed = Secret::draw().and_then(|secret| secret.seal(&self.known.cluster_keys()));
+        let sealed = proposed.seal(&self.known.cluster_keys());
         let drawn = SealedSecret(sealed.map_err(WriteError::Store)?);
         self.procedures
             .update(Singleton, move |stored: Option<SealedSecret>| Ok(stored.or_else(|| Some(drawn.clone()))))

@@ -11,6 +11,7 @@
 //! | `archives`, `search`, `thumbnails` | folders as ZIP files, search by name, small versions of images |
 //! | `keys`, `quotas`, `locks`, `invitations` | access keys, quota settings, WebDAV locks, invitations for new machines |
 //! | `cluster`, `operations`, `inspection` | status, health and membership; locate, scrub, repair and verify |
+//! | `backups`, `alerts` | off-site backups; messages about health |
 //! | `names`, `reader` | reading the versions of names; streaming a file's bytes |
 //! | `writer`, `admission` | storing chunks and publishing versions; reserving quota for writes in progress |
 //! | `records`, `procedures` | typed records under system names; the calls of the procedures that use them |
@@ -21,7 +22,9 @@
 //! This crate is internal to KeplerFS: any release may change it.
 
 mod admission;
+mod alerts;
 mod archives;
+mod backups;
 mod cluster;
 mod error;
 mod files;
@@ -59,17 +62,19 @@ use kepler_replication::catalog::CatalogHandle;
 use kepler_replication::chunks::Chunks;
 use kepler_replication::{Handles, replicator};
 pub use kepler_store::{HistoryPage, Listed, NameHistory, Page, PastUsage, Select};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use self::admission::Admission;
+pub use self::alerts::Alerts;
 use self::archives::Archives;
 pub use self::archives::{Archive, ArchiveError};
+pub use self::backups::{BackupRestoreStream, Backups};
 pub use self::cluster::Cluster;
 use self::cluster::HealthSources;
-pub use self::error::{BodyError, Missing, OperatorError, ReadError, WriteError};
+pub use self::error::{BodyError, Missing, OffsiteError, OperatorError, ReadError, WriteError};
 use self::files::Files;
 pub use self::files::OpenFile;
 use self::folders::Folders;
@@ -125,6 +130,8 @@ pub struct Config {
     pub thumbnail_cache: PathBuf,
     /// `THUMBNAIL_CACHE_MB`, in bytes.
     pub thumbnail_cache_bytes: u64,
+    /// `BACKUP_DIRS`.
+    pub backup_dirs: Vec<PathBuf>,
     /// `FORGET_AFTER_SECS`.
     pub forget_after: Duration,
     /// `CHUNK_SIZE_MB`, in bytes.
@@ -157,6 +164,10 @@ pub struct Services {
     pub multipart: Arc<Multipart>,
     /// Thins and expires history.
     pub sweeper: Arc<Sweeper>,
+    /// Off-site backups.
+    pub backups: Arc<Backups>,
+    /// Messages about health.
+    pub alerts: Arc<Alerts>,
     history: Arc<History>,
     history_reader: Arc<HistoryReader>,
     restorer: Arc<Restorer>,
@@ -235,7 +246,8 @@ impl Services {
             keys: keys.clone(),
             records: records.clone(),
         };
-        let cluster = Cluster::new(handles, catalog.clone(), replicator, sources, config.forget_after);
+        let cluster =
+            Arc::new(Cluster::new(handles, catalog.clone(), replicator, sources, config.forget_after));
         let base = history::Base {
             handles: handles.clone(),
             names: names.clone(),
@@ -279,6 +291,27 @@ impl Services {
         );
         let multipart = Arc::new(multipart);
         Self {
+            backups: Arc::new(Backups {
+                handles: handles.clone(),
+                chunks: chunks.clone(),
+                names: names.clone(),
+                records: records.clone(),
+                procedures: procedures.clone(),
+                keys: keys.clone(),
+                history: history.clone(),
+                past: past.clone(),
+                reader: reader.clone(),
+                writer: writer.clone(),
+                backup_dirs: config.backup_dirs,
+                restores: Arc::new(Semaphore::new(1)),
+            }),
+            alerts: Arc::new(Alerts {
+                handles: handles.clone(),
+                names: names.clone(),
+                records: records.clone(),
+                keys: keys.clone(),
+                cluster: cluster.clone(),
+            }),
             files: Files::new(
                 handles,
                 chunks.clone(),
@@ -320,7 +353,7 @@ impl Services {
                 config.limits,
             ),
             invitations: Arc::new(invitations),
-            cluster: Arc::new(cluster),
+            cluster,
             keys,
             responder,
             recent,

@@ -9,6 +9,7 @@
 //! | `history` | versions, the trash, restores, policies, snapshots and purges |
 //! | `access`, `invitation` | keys, quotas and invitations |
 //! | `cluster`, `redundancy` | members, health and erasure coding |
+//! | `backup` | off-site backups and alerts |
 //! | `recovery` | chunks that no file names, and where a node stands in the roster |
 //! | `host`, `disks`, `link` | a node's machine, its disks, and its links to other nodes |
 //! | `operations`, `events` | an operator's commands and verifications; events and samples |
@@ -22,6 +23,7 @@ pub mod wire;
 
 mod access;
 mod archive;
+mod backup;
 mod cluster;
 mod disks;
 mod events;
@@ -36,6 +38,7 @@ mod writing;
 
 pub use access::*;
 pub use archive::*;
+pub use backup::*;
 pub use cluster::*;
 pub use disks::*;
 pub use events::*;

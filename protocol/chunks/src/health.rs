@@ -144,6 +144,15 @@ pub fn with_unreadable_catalog(mut health: Health, node: NodeId, error: &str) ->
     Health { status: health.status.max(HealthStatus::Degraded), ..health }
 }
 
+/// Adds that a backup is late or damaged.
+pub fn with_backup_problem(mut health: Health, reason: String) -> Health {
+    // The reasons of a good health are no faults, so this one goes before them.
+    let at = if health.status == HealthStatus::Ok { 0 } else { health.reasons.len() };
+    health.reasons.insert(at, reason);
+    health.about.insert(at, None);
+    Health { status: health.status.max(HealthStatus::Degraded), ..health }
+}
+
 /// How long the copies that owners lack take, if it goes on like this: as long as the node that takes longest, and no less
 /// than all take at the rate of all: who stands still counts too.
 fn time_left(nodes: &[NodeHealth], lacking: u64, all: RepairProgress) -> Option<u64> {

@@ -62,3 +62,6 @@ pub const MAX_RETENTION: Level = 7;
 
 /// An eviction is recorded for its folder, and not for the whole store.
 pub const FOLDER_EVICTIONS: Level = 7;
+
+/// A member runs backups and sends alerts.
+pub const BACKUPS: Level = 7;

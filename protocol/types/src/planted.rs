@@ -177,6 +177,11 @@ pub enum Bug {
     ThinsByClock,
     /// A name without a version for a time is taken to have had no file then.
     GapIsAbsence,
+    // In backups.
+    /// An index file lists a pack whose upload has not ended.
+    IndexBeforePack,
+    /// A backup runs beside a prune.
+    BackupIgnoresLocks,
 }
 
 impl Bug {

@@ -72,6 +72,9 @@ fn every_flag_of_the_command_line_is_used_by_a_test() -> Result<()> {
         include_str!("healing.rs"),
         include_str!("healing/leaving.rs"),
         include_str!("healing/verbs.rs"),
+        include_str!("../../offsite/alerts.sh"),
+        include_str!("../../offsite/bucket.sh"),
+        include_str!("../../offsite/disk.sh"),
     ]
     .concat();
     let mut found = BTreeSet::new();

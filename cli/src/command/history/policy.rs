@@ -13,7 +13,7 @@ use crate::client::Client;
 use crate::command::folders::is_there;
 use crate::confirm::{is_interactive, require_yes};
 use crate::given::as_folder;
-use crate::output::{Output, count, size};
+use crate::output::{Output, count, period, size};
 
 /// What the command prints.
 #[derive(Serialize)]
@@ -105,32 +105,4 @@ fn describe(Shown { history, versions, bytes }: &Shown) -> String {
     let reach = reaches_back_to.map_or_else(|| "-".to_owned(), |at| at.to_string());
     let holds = format!("{}, {}", count(*versions, "earlier version"), size(*bytes));
     format!("{folder}\n  keeps    {keeps}\n  set on   {set_on}\n  back to  {reach}\n  holds    {holds}")
-}
-
-/// Seconds in the largest unit that divides them.
-fn period(secs: u64) -> String {
-    let units =
-        [(31_557_600, "year"), (2_630_016, "month"), (86_400, "day"), (3_600, "hour"), (60, "minute")];
-    let (length, unit) =
-        units.into_iter().find(|(length, _)| secs.is_multiple_of(*length)).unwrap_or((1, "second"));
-    let number = secs / length;
-    format!("{number} {unit}{}", if number == 1 { "" } else { "s" })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_period_is_shown_exactly_in_its_largest_unit() {
-        for (secs, shown) in [
-            (31_557_600, "1 year"),
-            (2_592_000, "30 days"),
-            (86_400, "1 day"),
-            (129_600, "36 hours"),
-            (61, "61 seconds"),
-        ] {
-            assert_eq!(period(secs), shown);
-        }
-    }
 }

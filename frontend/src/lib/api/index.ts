@@ -1,4 +1,5 @@
 import * as access from './access';
+import * as backups from './backups';
 import * as browse from './browse';
 import * as client from './client';
 import * as folders from './folders';
@@ -7,7 +8,7 @@ import * as history from './history';
 import * as quotas from './quotas';
 import * as restore from './restore';
 
-export const api = { ...client, access, browse, folders, handover, history, quotas, restore };
+export const api = { ...client, access, backups, browse, folders, handover, history, quotas, restore };
 export { ApiError, Unreachable } from './http';
 export type { Picture } from './browse';
 export type { Head } from './client';

@@ -45,6 +45,10 @@ pub struct NodeArgs {
     #[arg(long, env = "CHUNK_DIRS", hide_env_values = true)]
     pub chunk_dirs: Option<String>,
 
+    /// Folders in which an admin may put a backup, separated by commas or colons.
+    #[arg(long, env = "BACKUP_DIRS", hide_env_values = true)]
+    pub backup_dirs: Option<String>,
+
     /// Id of the cluster that this node belongs to, as `kepler cluster status` shows it. With it, a node that finds its data
     /// directory empty waits for that cluster instead of founding a new one.
     #[arg(long, env = "CLUSTER_ID", hide_env_values = true)]

@@ -115,11 +115,9 @@ impl Reader {
         };
         self.show("DATA_DIR", &data_dir.to_string_lossy());
         let home = self.home.clone();
-        let chunk_dirs = self
-            .read("CHUNK_DIRS", args.chunk_dirs.as_deref(), |text| {
-                chunk_dirs::parse(text, home.as_deref(), &data_dir)
-            })
-            .unwrap_or_default();
+        let folders = |text: &str| chunk_dirs::parse(text, home.as_deref(), &data_dir);
+        let chunk_dirs = self.read("CHUNK_DIRS", args.chunk_dirs.as_deref(), folders).unwrap_or_default();
+        let backup_dirs = self.read("BACKUP_DIRS", args.backup_dirs.as_deref(), folders).unwrap_or_default();
         let cluster = self.read("CLUSTER_ID", args.cluster_id.as_deref(), |text| {
             // The value is not repeated: it may be the cluster key, pasted into the wrong line.
             text.parse().map_err(|_| "is not 32 hex digits: `kepler cluster status` shows the id".to_owned())
@@ -129,7 +127,7 @@ impl Reader {
             let bytes = parse::size(text)?;
             if bytes < 1 << 20 { Err("is less than 1 MiB".to_owned()) } else { Ok(bytes) }
         });
-        NodeConfig { id, data_dir, chunk_dirs, cluster, zone, capacity }
+        NodeConfig { id, data_dir, chunk_dirs, backup_dirs, cluster, zone, capacity }
     }
 
     /// Earlier releases took the text literally, quotes and all. A node that was stored there keeps its directory.

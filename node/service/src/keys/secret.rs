@@ -1,5 +1,5 @@
-//! What all keys of a cluster are proved by: one random secret. It is kept sealed by the cluster key, so whoever reads a
-//! disk without that makes no keys.
+//! The master secret, from which the secrets of all keys are derived. It is stored encrypted with the cluster key, so a disk
+//! alone yields no key.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use aws_lc_rs::{constant_time, hmac};
@@ -14,7 +14,7 @@ const NO_KEY: [u8; 32] = [0; 32];
 
 /// The secret of a cluster, from which those of its keys follow.
 #[derive(Clone)]
-pub struct Secret([u8; 32]);
+pub struct Secret(pub(super) [u8; 32]);
 
 /// What a secret is for that does not prove a key.
 #[derive(Clone, Copy, Debug)]
@@ -55,23 +55,30 @@ impl Secret {
     /// # Errors
     /// The system gives no randomness.
     pub fn seal(&self, keys: &[ClusterKey]) -> anyhow::Result<Vec<u8>> {
-        let nonce: [u8; NONCE_LEN] = random()?;
-        let mut sealed = self.0.to_vec();
-        sealing_key(keys.first().map_or(&NO_KEY, ClusterKey::expose))
-            .seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::from(PURPOSE), &mut sealed)
-            .expect("32 bytes can be sealed");
-        Ok([&nonce[..], &sealed].concat())
+        seal(keys.first().map_or(&NO_KEY, ClusterKey::expose), &self.0)
     }
 
     /// Opens it, and says whether the first of the keys sealed it. None if no key did.
     pub fn open(sealed: &[u8], keys: &[ClusterKey]) -> Option<(Self, bool)> {
-        let (nonce, sealed) = sealed.split_first_chunk::<NONCE_LEN>()?;
-        keys.iter().map(ClusterKey::expose).chain([&NO_KEY]).enumerate().find_map(|(number, key)| {
-            let (nonce, mut bytes) = (Nonce::assume_unique_for_key(*nonce), sealed.to_vec());
-            let opened = sealing_key(key).open_in_place(nonce, Aad::from(PURPOSE), &mut bytes).ok()?;
-            Some((Self((&*opened).try_into().ok()?), number == 0))
-        })
+        let mut keys = keys.iter().map(ClusterKey::expose).chain([&NO_KEY]).enumerate();
+        keys.find_map(|(number, key)| Some((Self(open(key, sealed)?.try_into().ok()?), number == 0)))
     }
+}
+
+/// Encrypts `plain` with a cluster key or the master secret. Fails if the system gives no randomness.
+pub fn seal(key: &[u8; 32], plain: &[u8]) -> anyhow::Result<Vec<u8>> {
+    let (nonce, mut sealed) = (random::<NONCE_LEN>()?, plain.to_vec());
+    sealing_key(key)
+        .seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::from(PURPOSE), &mut sealed)
+        .expect("a short text can be sealed");
+    Ok([&nonce[..], &sealed].concat())
+}
+
+/// Undoes [`seal`]. `None` if another key was used.
+pub fn open(key: &[u8; 32], sealed: &[u8]) -> Option<Vec<u8>> {
+    let (nonce, sealed) = sealed.split_first_chunk::<NONCE_LEN>()?;
+    let (nonce, mut bytes) = (Nonce::assume_unique_for_key(*nonce), sealed.to_vec());
+    Some(sealing_key(key).open_in_place(nonce, Aad::from(PURPOSE), &mut bytes).ok()?.to_vec())
 }
 
 /// Whether two secrets are the same, in the same time wherever they differ.

@@ -1,0 +1,154 @@
+//! `kepler backup`: off-site backups. The nodes do the work, and these commands queue and follow it.
+
+mod restore;
+mod secrets;
+mod status;
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, bail};
+use kepler_protocol::api::{BackupInfo, BackupRequest, BackupRestore, BackupSecrets, BackupTask, NewBackup};
+use reqwest::Method;
+use serde_json::json;
+
+use crate::args::{AddBackup, Backup};
+use crate::client::Client;
+use crate::exit::Failure;
+use crate::output::{Output, size};
+
+const POLL_EVERY: Duration = Duration::from_millis(400);
+
+/// A task that runs renews its lease far more often than this.
+const STALL: Duration = Duration::from_secs(180);
+
+/// Runs a subcommand.
+///
+/// # Errors
+/// As [`Client::send`]; or the task has failed.
+pub async fn run(client: &Client, output: &Output, command: Backup) -> Result<()> {
+    let finish =
+        async |name: &str, task| wait(client, output, request(client, name, task).await?, task).await;
+    match command {
+        Backup::Add(flags) => add(client, output, flags).await,
+        Backup::Status { name } => status::run(client, output, name.as_deref()).await,
+        Backup::Run { name, wait: false } => {
+            let queued = request(client, &name, BackupTask::Run).await?;
+            output.print(&queued, |_| format!("queued a run of {name}: `kepler backup status` follows it"))
+        }
+        Backup::Run { name, wait: true } => {
+            let backup = finish(&name, BackupTask::Run).await?;
+            output.print(&backup, status::describe)?;
+            if backup.last.is_some_and(|last| last.skipped == 0) {
+                Ok(())
+            } else {
+                Err(Failure::Told(1).into())
+            }
+        }
+        Backup::Check { name } => output
+            .print(&finish(&name, BackupTask::Check).await?, |_| format!("{name}: every snapshot is intact")),
+        Backup::Prune { name } => output.print(&finish(&name, BackupTask::Prune).await?, |_| {
+            format!("{name} was pruned; the space is freed a day later")
+        }),
+        Backup::Remove { name } => {
+            remove(client, &name).await?;
+            output.print(&json!({ "removed": name }), |_| {
+                format!("removed {name}; its repository stays at the target")
+            })
+        }
+        Backup::Restore { target, password_file, snapshot } => {
+            let s3 = secrets::credentials(&target)?;
+            let password =
+                password_file.map_or_else(secrets::ask_password, |file| secrets::read_password(&file))?;
+            restore::run(
+                client,
+                output,
+                &BackupRestore { target, secrets: BackupSecrets { password, s3 }, snapshot },
+            )
+            .await
+        }
+    }
+}
+
+async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
+    let AddBackup { name, target, password_file, every, append_only } = flags;
+    let s3 = secrets::credentials(&target)?;
+    // Fail before a person writes a password down, if the cluster cannot be asked.
+    status::find(client, None).await?;
+    let password = match &password_file {
+        Some(file) => secrets::read_password(file)?,
+        None => secrets::new_password(output, &target).await?,
+    };
+    let (secrets, every_secs) = (BackupSecrets { password, s3 }, every.map(|every| every.as_secs()));
+    let new = NewBackup { name: name.clone(), target, secrets, every_secs, append_only };
+    let added = client.fetch(client.request(Method::POST, "/v1/backups").json(&new)).await?;
+    match wait(client, output, added, BackupTask::Open).await {
+        Ok(backup) => output.print(&backup, |backup| {
+            let sheet = password_file.map(|file| {
+                secrets::sheet(
+                    &backup.target,
+                    &format!("________________  (copy it here from {})", file.display()),
+                ) + "\n"
+            });
+            format!(
+                "{}added {name}. Its first run starts now: `kepler backup status` follows it",
+                sheet.unwrap_or_default()
+            )
+        }),
+        Err(error) => {
+            remove(client, &name)
+                .await
+                .with_context(|| format!("{error:#}. Run `kepler backup remove {name}`, which failed too"))?;
+            Err(error.context("the backup was not added"))
+        }
+    }
+}
+
+async fn request(client: &Client, name: &str, task: BackupTask) -> Result<BackupInfo> {
+    client
+        .fetch(client.request(Method::POST, &format!("/v1/backups/{name}")).json(&BackupRequest { task }))
+        .await
+}
+
+async fn remove(client: &Client, name: &str) -> Result<()> {
+    client.send(client.request(Method::DELETE, &format!("/v1/backups/{name}"))).await.map(drop)
+}
+
+/// Waits until a task that was queued in `backup` has succeeded.
+async fn wait(
+    client: &Client,
+    output: &Output,
+    mut backup: BackupInfo,
+    task: BackupTask,
+) -> Result<BackupInfo> {
+    let bar = output.counter("").with_finish(indicatif::ProgressFinish::AndClear);
+    let mut changed = Instant::now();
+    loop {
+        let is_open =
+            backup.queued.contains(&task) || backup.running.is_some_and(|running| running.task == task);
+        if let Some(attempt) = backup.attempts.iter().find(|attempt| attempt.task == task && !is_open) {
+            let Some(error) = &attempt.error else { return Ok(backup) };
+            bail!("{}: {error}", backup.name);
+        }
+        if let Some(node) = backup.waiting_for {
+            bail!(Failure::Unavailable(format!("{node}, which has the disk, is down")));
+        }
+        if changed.elapsed() > STALL {
+            bail!(Failure::Unavailable(
+                "no node works on it: see `kepler backup status` and `kepler health`".to_owned()
+            ));
+        }
+        if let Some(running) = backup.running {
+            bar.set_length(running.total);
+            bar.set_position(running.done);
+            bar.set_message(format!("{}, {} transferred", status::activity(&running), size(running.bytes)));
+        }
+        tokio::time::sleep(POLL_EVERY).await;
+        let now = status::find(client, Some(&backup.name)).await?.remove(0);
+        if now.revision > backup.revision {
+            changed = Instant::now();
+        }
+        if now.revision >= backup.revision {
+            backup = now;
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! Gives the procedures of a backup their target, the clock and randomness.
+
+use std::ops::Range;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::future::LocalBoxFuture;
+use kepler_api::S3Credentials;
+use kepler_backup::io::{Error, Folder, Io, Listed, Result};
+use kepler_backup::target::Target;
+use kepler_base::clock::wall_clock;
+use kepler_base::throttle::Throttle;
+use kepler_types::time::UnixMillis;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::disk::Disk;
+use crate::s3::S3;
+use crate::storage::{Meter, Progress, Storage};
+
+/// How a target is used.
+pub struct Options {
+    /// `BACKUP_DIRS`.
+    pub backup_dirs: Vec<PathBuf>,
+    /// Required for a bucket.
+    pub credentials: Option<S3Credentials>,
+    /// Whether a missing folder or bucket is created.
+    pub may_create: bool,
+    /// The bandwidth limit.
+    pub throttle: Option<Throttle>,
+    /// Receives the progress.
+    pub progress: Arc<Progress>,
+    /// Makes every operation fail but a delete, so that the procedure ends and releases its lock.
+    pub cancel: CancellationToken,
+}
+
+/// A target that is in use.
+pub struct Connection {
+    storage: Arc<dyn Storage>,
+    progress: Arc<Progress>,
+    cancel: CancellationToken,
+}
+
+impl Connection {
+    /// Begins to use a target.
+    ///
+    /// # Errors
+    /// A disk is missing or outside `BACKUP_DIRS`, or a bucket has no credentials.
+    pub async fn open(target: &Target, options: Options) -> Result<Self> {
+        let Options { backup_dirs, credentials, may_create, throttle, progress, cancel } = options;
+        let meter = Meter { throttle, progress: progress.clone() };
+        let storage: Arc<dyn Storage> = match target {
+            Target::Disk { path, .. } => {
+                Arc::new(Disk::open(path.into(), backup_dirs, may_create, meter).await.map_err(failed)?)
+            }
+            Target::S3 { endpoint, bucket, prefix } => {
+                Arc::new(S3::new(endpoint, bucket, prefix, credentials, may_create, meter).map_err(failed)?)
+            }
+        };
+        Ok(Self { storage, progress, cancel })
+    }
+}
+
+#[async_trait(?Send)]
+impl Io for Connection {
+    async fn list(&self, folder: Folder) -> Result<Vec<Listed>> {
+        unless(&self.cancel, self.storage.list(folder)).await
+    }
+
+    async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Option<Bytes>> {
+        unless(&self.cancel, self.storage.get(path, range)).await
+    }
+
+    fn put(&self, path: String, bytes: Bytes) -> LocalBoxFuture<'static, Result<()>> {
+        let (storage, cancel) = (self.storage.clone(), self.cancel.clone());
+        let task =
+            AbortOnDropHandle::new(tokio::spawn(
+                async move { unless(&cancel, storage.put(&path, bytes)).await },
+            ));
+        Box::pin(async { task.await.map_err(|error| failed(error.into()))? })
+    }
+
+    async fn delete(&self, path: &str) -> Result<()> {
+        self.storage.delete(path).await.map_err(failed)
+    }
+
+    async fn sleep(&self, time: Duration) {
+        tokio::time::sleep(time).await;
+    }
+
+    fn now(&self) -> UnixMillis {
+        wall_clock()
+    }
+
+    fn fill_random(&self, bytes: &mut [u8]) {
+        getrandom::fill(bytes).expect("the system gave randomness when the node started");
+    }
+
+    fn report(&self, done: u64, total: u64) {
+        self.progress.done.store(done, Ordering::Relaxed);
+        self.progress.total.store(total, Ordering::Relaxed);
+    }
+}
+
+async fn unless<T>(cancel: &CancellationToken, work: impl Future<Output = anyhow::Result<T>>) -> Result<T> {
+    cancel
+        .run_until_cancelled(work)
+        .await
+        .ok_or_else(|| Error::Io("it was interrupted".to_owned()))?
+        .map_err(failed)
+}
+
+fn failed(error: anyhow::Error) -> Error {
+    Error::Io(format!("{error:#}"))
+}

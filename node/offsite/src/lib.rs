@@ -1,0 +1,21 @@
+//! Reaches the targets of backups and alerts. It connects only to the address that an admin gave: it uses no proxy, follows no
+//! redirect, and looks for no credentials.
+//!
+//! | module | owns |
+//! | --- | --- |
+//! | `connection` | a target as the procedures of [`kepler_backup`] use it |
+//! | `storage` | what the two kinds of target share: their operations, the bandwidth limit and the stall timeout |
+//! | `disk`, `s3` | a folder below `BACKUP_DIRS`; a bucket |
+//! | `http`, [`webhook`] | the HTTP client; posting an alert |
+//!
+//! This crate is internal to KeplerFS: any release may change it.
+
+mod connection;
+mod disk;
+mod http;
+mod s3;
+mod storage;
+pub mod webhook;
+
+pub use self::connection::{Connection, Options};
+pub use self::storage::Progress;

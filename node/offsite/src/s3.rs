@@ -1,0 +1,234 @@
+//! A repository in an S3 bucket. A request that is throttled or interrupted is repeated with backoff.
+
+use std::convert::Infallible;
+use std::ops::Range;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::stream;
+use kepler_api::S3Credentials;
+use kepler_backup::format::MAX_BYTES;
+use kepler_backup::io::{Folder, Listed};
+use md5::{Digest as _, Md5};
+use reqwest::header::{CONTENT_LENGTH, RANGE};
+use reqwest::{Body, RequestBuilder, StatusCode, Url};
+use rusty_s3::actions::ListObjectsV2;
+use rusty_s3::{Bucket, Credentials, S3Action as _, UrlStyle};
+
+use crate::http;
+use crate::storage::{Meter, STALL, Storage};
+
+/// How long a signed request is valid.
+const VALID_FOR: Duration = Duration::from_secs(3_600);
+
+/// The pause doubles with each retry, so these take about two minutes.
+const RETRIES: u32 = 9;
+const FIRST_PAUSE: Duration = Duration::from_millis(250);
+
+/// The retries for a new target, whose admin is waiting.
+const FIRST_RETRIES: u32 = 4;
+
+/// The bytes of an upload that pass the bandwidth limit at a time.
+const PIECE: usize = 64 << 10;
+
+pub struct S3 {
+    client: reqwest::Client,
+    bucket: Bucket,
+    prefix: String,
+    credentials: Credentials,
+    may_create: bool,
+    meter: Meter,
+}
+
+struct Answer {
+    status: StatusCode,
+    body: Bytes,
+}
+
+impl Answer {
+    /// S3's error code. The rest of an error may repeat the credentials, so it is never shown.
+    fn code(&self) -> &str {
+        let text =
+            str::from_utf8(if self.status.is_success() { &[] } else { &self.body }).unwrap_or_default();
+        let code = text.split_once("<Code>").and_then(|(_, rest)| Some(rest.split_once("</Code>")?.0));
+        code.filter(|code| code.len() <= 64 && code.bytes().all(|byte| byte.is_ascii_alphanumeric()))
+            .unwrap_or_default()
+    }
+
+    fn is_passing(&self) -> bool {
+        matches!(self.status.as_u16(), 408 | 429 | 500 | 502..=504) || self.code() == "RequestTimeout"
+    }
+
+    fn into_body(self) -> Result<Bytes> {
+        let advice = match (self.status.as_u16(), self.code()) {
+            (200..=299, _) => return Ok(self.body),
+            (status, code) if status == 507 || code.contains("Quota") || code.contains("Full") => {
+                "the target is full"
+            }
+            (300..=399, _) => "redirects are not followed, so give the address of the bucket's region",
+            (401 | 403, _) => {
+                "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, their permissions, and the node's clock"
+            }
+            _ if self.is_passing() => "the server keeps failing or throttling",
+            _ => "check the target's address and AWS_DEFAULT_REGION",
+        };
+        bail!("the S3 server answered {}: {advice}", format!("{} {}", self.status, self.code()).trim_end())
+    }
+}
+
+impl S3 {
+    pub fn new(
+        endpoint: &Url,
+        bucket: &str,
+        prefix: &str,
+        credentials: Option<S3Credentials>,
+        may_create: bool,
+        meter: Meter,
+    ) -> Result<Self> {
+        let S3Credentials { key_id, secret, token, region } =
+            credentials.context("an S3 target needs credentials")?;
+        let region = region.unwrap_or_else(|| region_of(endpoint.host_str().unwrap_or_default()).to_owned());
+        let credentials = match token {
+            Some(token) => Credentials::new_with_token(key_id, secret, token),
+            None => Credentials::new(key_id, secret),
+        };
+        let bucket = Bucket::new(endpoint.clone(), UrlStyle::Path, bucket.to_owned(), region)?;
+        Ok(Self {
+            client: http::client()?,
+            bucket,
+            prefix: prefix.to_owned(),
+            credentials,
+            may_create,
+            meter,
+        })
+    }
+
+    /// Sends a request that is safe to repeat.
+    async fn send(&self, request: &(dyn Fn() -> RequestBuilder + Sync)) -> Result<Answer> {
+        for retry in 0..if self.may_create { FIRST_RETRIES } else { RETRIES } {
+            match self.exchange(request()).await {
+                Ok(answer) if self.may_create && answer.code() == "NoSuchBucket" => {
+                    let create =
+                        self.client.put(self.bucket.create_bucket(&self.credentials).sign(VALID_FOR));
+                    self.exchange(create.header(CONTENT_LENGTH, 0))
+                        .await?
+                        .into_body()
+                        .context("create the missing bucket")?;
+                }
+                Ok(answer) if !answer.is_passing() => return Ok(answer),
+                _ => tokio::time::sleep(FIRST_PAUSE * (1 << retry)).await,
+            }
+        }
+        self.exchange(request()).await
+    }
+
+    async fn exchange(&self, request: RequestBuilder) -> Result<Answer> {
+        let exchange = async {
+            let (mut response, mut body) = (request.send().await.map_err(http::cause)?, Vec::new());
+            while let Some(piece) = response.chunk().await.map_err(http::cause)? {
+                ensure!(
+                    body.len() + piece.len() <= MAX_BYTES,
+                    "its answer is larger than {} MiB",
+                    MAX_BYTES >> 20
+                );
+                body.extend_from_slice(&piece);
+                self.meter.pass(piece.len()).await;
+            }
+            Ok(Answer { status: response.status(), body: body.into() })
+        };
+        self.meter
+            .watch(STALL, exchange)
+            .await
+            .with_context(|| format!("no answer from {}", self.bucket.base_url()))
+    }
+
+    fn key(&self, path: &str) -> String {
+        format!("{}{path}", self.prefix)
+    }
+}
+
+#[async_trait]
+impl Storage for S3 {
+    async fn list(&self, folder: Folder) -> Result<Vec<Listed>> {
+        let (mut action, mut files, mut token) =
+            (self.bucket.list_objects_v2(Some(&self.credentials)), Vec::new(), None);
+        action.with_prefix(self.key(folder.as_str()) + "/");
+        loop {
+            let body = self.send(&|| self.client.get(action.sign(VALID_FOR))).await?.into_body()?;
+            let page = ListObjectsV2::parse_response(&String::from_utf8_lossy(&body))
+                .ok()
+                .context("the target's listing is not S3's")?;
+            files.extend(page.contents.into_iter().filter_map(|object| {
+                let (id, written_at) = (
+                    object.key.rsplit('/').next()?.parse().ok()?,
+                    object.last_modified.and_then(|at| at.parse().ok()),
+                );
+                Some(Listed { id, size: object.size.unwrap_or(u64::MAX), written_at })
+            }));
+            let Some(next) = page.next_continuation_token else { return Ok(files) };
+            ensure!(
+                token.replace(next.clone()).as_ref() != Some(&next),
+                "the target's listing does not advance"
+            );
+            action.with_continuation_token(next);
+        }
+    }
+
+    async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Option<Bytes>> {
+        let key = self.key(path);
+        let request = || {
+            let request =
+                self.client.get(self.bucket.get_object(Some(&self.credentials), &key).sign(VALID_FOR));
+            let Some(Range { start, end }) = range else { return request };
+            request.header(RANGE, format!("bytes={start}-{}", end.saturating_sub(1)))
+        };
+        let answer = self.send(&request).await?;
+        match answer.status {
+            StatusCode::NOT_FOUND if answer.code() == "NoSuchKey" => Ok(None),
+            StatusCode::RANGE_NOT_SATISFIABLE => Ok(Some(Bytes::new())),
+            StatusCode::OK if range.is_some_and(|range| range.start > 0) => {
+                bail!("the S3 server ignores ranges")
+            }
+            _ => answer.into_body().map(Some),
+        }
+    }
+
+    async fn put(&self, path: &str, bytes: Bytes) -> Result<()> {
+        // The server checks it, and a bucket with object lock requires it.
+        let (key, hashed) = (self.key(path), bytes.clone());
+        let md5 = base64_simd::STANDARD
+            .encode_to_string(tokio::task::spawn_blocking(move || Md5::digest(hashed)).await?);
+        let mut action = self.bucket.put_object(Some(&self.credentials), &key);
+        action.headers_mut().insert("content-md5", md5.as_str());
+        let request = || {
+            let pieces =
+                stream::unfold((bytes.clone(), self.meter.clone()), |(mut rest, meter)| async move {
+                    let piece = rest.split_to(rest.len().min(PIECE));
+                    meter.pass(piece.len()).await;
+                    (!piece.is_empty()).then_some((Ok::<_, Infallible>(piece), (rest, meter)))
+                });
+            let request = self.client.put(action.sign(VALID_FOR)).header("content-md5", &md5);
+            request.header(CONTENT_LENGTH, bytes.len()).body(Body::wrap_stream(pieces))
+        };
+        self.send(&request).await?.into_body().map(drop).with_context(|| format!("write {path}"))
+    }
+
+    async fn delete(&self, path: &str) -> Result<()> {
+        let key = self.key(path);
+        let action = self.bucket.delete_object(Some(&self.credentials), &key);
+        match self.send(&|| self.client.delete(action.sign(VALID_FOR))).await? {
+            answer if answer.code() == "NoSuchKey" => Ok(()),
+            answer => answer.into_body().map(drop).with_context(|| format!("delete {path}")),
+        }
+    }
+}
+
+/// The region in a host name like `s3.eu-central-1.amazonaws.com`.
+fn region_of(host: &str) -> &str {
+    match host.split('.').collect::<Vec<_>>()[..] {
+        ["s3", region, _, _, ..] if region.contains('-') => region,
+        _ => "us-east-1",
+    }
+}

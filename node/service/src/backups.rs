@@ -1,0 +1,76 @@
+//! Off-site backups. [`kepler_backup`] decides, and these parts read and write.
+//!
+//! | module | owns |
+//! | --- | --- |
+//! | `registry` | the records: adding, listing and removing backups, and queuing their tasks |
+//! | `runner` | starting the tasks that are due here, and holding their leases |
+//! | `source`, `settings` | the cluster's files, keys, quotas and policies as a run reads them |
+//! | `restore` | writing a snapshot into this cluster |
+
+mod registry;
+mod restore;
+mod runner;
+mod settings;
+mod source;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use kepler_backup::io::{Error, Result};
+use kepler_backup::repository::{Client, Limits};
+use kepler_replication::Handles;
+use kepler_replication::chunks::Chunks;
+use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
+use tokio::task::JoinHandle;
+
+pub(crate) use self::registry::problems;
+pub use self::restore::BackupRestoreStream;
+use crate::history::History;
+use crate::history::past_versions::Past;
+use crate::keys::Keys;
+use crate::names::Names;
+use crate::procedures::Procedures;
+use crate::reader::Reader;
+use crate::records::Records;
+use crate::writer::Writer;
+
+/// The cluster's backups.
+pub struct Backups {
+    pub(crate) handles: Handles,
+    pub(crate) chunks: Chunks,
+    pub(crate) names: Arc<Names>,
+    pub(crate) records: Records,
+    pub(crate) procedures: Arc<Procedures>,
+    pub(crate) keys: Arc<Keys>,
+    pub(crate) history: Arc<History>,
+    pub(crate) past: Arc<Past>,
+    pub(crate) reader: Arc<Reader>,
+    pub(crate) writer: Arc<Writer>,
+    /// `BACKUP_DIRS`.
+    pub(crate) backup_dirs: Vec<PathBuf>,
+    /// A permit for each restore that may run at once.
+    pub(crate) restores: Arc<Semaphore>,
+}
+
+impl Backups {
+    /// This node as the user of the repository of the backup `name`.
+    fn client(&self, name: &str) -> Result<Client> {
+        let roster_status = self.handles.roster_status.borrow();
+        let cluster =
+            roster_status.roster().ok_or_else(|| Error::Io(roster_status.reason()))?.constants.cluster;
+        let (cluster, runner) =
+            (format!("kepler-{:.12}", cluster.to_string()), format!("{name}@{}", self.handles.me));
+        Ok(Client { cluster, runner, limits: Limits::default() })
+    }
+}
+
+/// Runs a procedure on a thread of its own, because it compresses and encrypts between its calls.
+fn on_own_thread<T: Send + 'static>(work: impl AsyncFnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+    tokio::task::spawn_blocking(move || Handle::current().block_on(Box::pin(work())))
+}
+
+/// A failure of the cluster, as the error of a procedure.
+fn failed(error: impl Into<anyhow::Error>) -> Error {
+    Error::Io(format!("{:#}", error.into()))
+}

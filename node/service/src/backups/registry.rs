@@ -1,0 +1,180 @@
+//! Adds, lists and removes backups. An admin's request only changes a record, on which the responsible node then acts.
+
+use std::time::Duration;
+
+use kepler_api::{BackupInfo, BackupSecrets, BackupTask, DAY, Durability, NewBackup};
+use kepler_backup::schedule::{Backup, State};
+use kepler_backup::target::Target;
+use kepler_base::clock::wall_clock;
+use kepler_records::history::Folder;
+use kepler_types::level;
+use kepler_types::node_id::NodeId;
+use kepler_types::record::Stored;
+use tracing::info;
+
+use super::Backups;
+use crate::records::Records;
+use crate::{OffsiteError, ReadError, WriteError, random};
+
+const MAX_BACKUPS: usize = 8;
+const MAX_NAME: usize = 40;
+
+impl Backups {
+    pub(crate) async fn add(&self, new: NewBackup) -> Result<BackupInfo, OffsiteError> {
+        let NewBackup { name, target, secrets, every_secs, append_only } = new;
+        let (target, every) = (parse_target(&target, &secrets)?, every_secs.map_or(DAY, Duration::from_secs));
+        if !(1..=MAX_NAME).contains(&name.len())
+            || !name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
+        {
+            return Err(OffsiteError::Invalid(format!(
+                "a backup's name has 1 to {MAX_NAME} ASCII letters, digits, - and _"
+            )));
+        }
+        if every.is_zero() || every > DAY * 366 {
+            return Err(OffsiteError::Invalid(
+                "the time between two runs must be from a second to a year".to_owned(),
+            ));
+        }
+        if let Some(node) = target.node().filter(|node| !self.names.voters().contains(node)) {
+            return Err(OffsiteError::Invalid(ReadError::NotAMember(node).to_string()));
+        }
+        self.names.requires(level::BACKUPS).await?;
+        self.past.sync_with_majority().await?;
+        let (others, target) = (self.records.scan::<Backup>().await?.records, target.to_string());
+        if let Some(other) = others.iter().find(|other| other.key == name || other.value.target == target) {
+            return Err(OffsiteError::Conflict(format!(
+                "the backup {} to {} exists already",
+                other.key, other.value.target
+            )));
+        }
+        if others.len() >= MAX_BACKUPS {
+            return Err(OffsiteError::Conflict(format!("a cluster has at most {MAX_BACKUPS} backups")));
+        }
+        let sealed = self.keys.seal(&serde_json::to_vec(&secrets).expect("secrets are text")).await?;
+        let id = u64::from_le_bytes(random::bytes()?);
+        let backup = Backup { id, target, sealed, every, append_only, added_at: wall_clock() };
+        self.records.put(&name, &backup, Durability::Quorum).await?;
+        info!(backup = name, target = backup.target, "added a backup");
+        Ok(self.describe(name, backup, State::default()))
+    }
+
+    /// The backups as this node knows them, after catching up if it can.
+    pub(crate) async fn list(&self) -> Result<Vec<BackupInfo>, ReadError> {
+        self.names.catch_up().await?;
+        Ok(local(&self.records)
+            .await?
+            .into_iter()
+            .map(|(name, backup, state)| self.describe(name, backup, state))
+            .collect())
+    }
+
+    pub(crate) async fn request(&self, name: String, task: BackupTask) -> Result<BackupInfo, OffsiteError> {
+        let backup = self.find(&name).await?;
+        if task == BackupTask::Prune && backup.append_only {
+            return Err(OffsiteError::Conflict(format!("the backup {name} is append-only")));
+        }
+        let state = self.change(&backup, Box::new(move |state| Some(state.request(task)))).await?;
+        Ok(self.describe(name, backup, state))
+    }
+
+    /// Forgets a backup. Its repository stays as it is.
+    pub(crate) async fn remove(&self, name: &String) -> Result<(), OffsiteError> {
+        let backup = self.find(name).await?;
+        self.delete_snapshots(&snapshot_prefix(name, &backup)).await?;
+        self.records.delete::<Backup>(name).await?;
+        info!(backup = name, "removed a backup");
+        // A state without its backup is never read.
+        let _ = self.records.delete::<State>(&backup.id).await;
+        Ok(())
+    }
+
+    /// Changes the state unless `change` returns `None`, and returns what is stored then.
+    pub(super) async fn change(
+        &self,
+        backup: &Backup,
+        change: Box<dyn Fn(State) -> Option<State> + Send>,
+    ) -> Result<State, WriteError> {
+        Box::pin(
+            self.procedures
+                .update(backup.id, move |state: Option<State>| Ok(change(state.unwrap_or_default()))),
+        )
+        .await?;
+        Ok(self.records.get(&backup.id).await?.map(|stored| stored.value).unwrap_or_default())
+    }
+
+    /// Deletes the snapshots of the whole store whose names begin with `prefix`.
+    pub(super) async fn delete_snapshots(&self, prefix: &str) -> Result<(), WriteError> {
+        let snapshots = &self.history.snapshots;
+        for (id, _) in snapshots.around(&Folder::ROOT).await? {
+            if id.folder == Folder::ROOT && id.label.as_str().starts_with(prefix) {
+                match Box::pin(snapshots.delete(&id)).await {
+                    Err(WriteError::NotFound(_)) => {}
+                    deleted => deleted?,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn find(&self, name: &String) -> Result<Backup, OffsiteError> {
+        let missing = || {
+            OffsiteError::NotFound(format!("there is no backup {name:?}: `kepler backup status` lists them"))
+        };
+        Ok(self.records.get(name).await?.ok_or_else(missing)?.value)
+    }
+
+    fn describe(&self, name: String, backup: Backup, state: State) -> BackupInfo {
+        let waiting_for = disk_node(&backup).filter(|node| !self.names.is_reachable(node));
+        state.info(name, backup, waiting_for, wall_clock())
+    }
+}
+
+/// What health says of the backups.
+pub async fn problems(records: &Records) -> Vec<String> {
+    match local(records).await {
+        Ok(all) => all
+            .iter()
+            .filter_map(|(name, backup, state)| {
+                Some(format!(
+                    "the backup {name} {}: see `kepler backup status`",
+                    state.problem(backup, wall_clock())?
+                ))
+            })
+            .collect(),
+        // Health reports an unreadable catalog by itself.
+        Err(ReadError::Store(_)) => Vec::new(),
+        Err(error) => vec![format!("the state of the backups is unknown: {error}")],
+    }
+}
+
+/// The backups in this node's catalog.
+pub(super) async fn local(records: &Records) -> Result<Vec<(String, Backup, State)>, ReadError> {
+    let mut all = Vec::new();
+    for Stored { key, value, .. } in records.scan::<Backup>().await?.records {
+        let state = records.get_local(&value.id).await?.map(|stored| stored.value).unwrap_or_default();
+        all.push((key, value, state));
+    }
+    Ok(all)
+}
+
+pub(super) fn parse_target(text: &str, secrets: &BackupSecrets) -> Result<Target, OffsiteError> {
+    let why = match text.parse() {
+        Err(error) => format!("{error}"),
+        Ok(_) if secrets.password.is_empty() => "the password is empty".to_owned(),
+        Ok(Target::S3 { .. }) if secrets.s3.is_none() => {
+            "an S3 target needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".to_owned()
+        }
+        Ok(target) => return Ok(target),
+    };
+    Err(OffsiteError::Invalid(why))
+}
+
+/// The member that has the backup's disk.
+pub(super) fn disk_node(backup: &Backup) -> Option<NodeId> {
+    backup.target.parse::<Target>().ok()?.node()
+}
+
+/// What the names of a backup's snapshots in the cluster begin with.
+pub(super) fn snapshot_prefix(name: &str, backup: &Backup) -> String {
+    format!("backup-{name}-{:08x}-", backup.id >> 32)
+}

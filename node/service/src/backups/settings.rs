@@ -1,0 +1,97 @@
+//! The records that a backup holds beside the files. Links are left out, because they are bound to versions of this cluster.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Result, anyhow};
+use kepler_api::Durability;
+use kepler_records::history::bucket::Bucket;
+use kepler_records::history::lifecycle::Lifecycle;
+use kepler_records::history::policy::{Keep, Policy};
+use kepler_types::access::{Key, KeyKind};
+use kepler_types::name::Name;
+use kepler_types::quota::QuotaLimit;
+use kepler_types::record::{Record, to_cbor};
+use minicbor::{Decode, Encode};
+
+use super::Backups;
+
+/// `/cluster/settings.cbor`. A later release may add optional fields.
+#[derive(Default, Encode, Decode)]
+#[cbor(map)]
+pub(super) struct Settings {
+    /// The secrets of all keys follow from it.
+    #[cbor(n(0), with = "minicbor::bytes")]
+    pub master_secret: Option<[u8; 32]>,
+    #[n(1)]
+    pub keys: Vec<Key>,
+    #[n(2)]
+    quotas: BTreeMap<Name, u64>,
+    /// By folder.
+    #[n(3)]
+    policies: BTreeMap<String, Keep>,
+    #[n(4)]
+    buckets: BTreeMap<Name, Bucket>,
+    #[n(5)]
+    lifecycles: BTreeMap<Name, Lifecycle>,
+}
+
+impl Backups {
+    pub(super) async fn export_settings(&self) -> Result<Vec<u8>> {
+        let mut keys = Vec::new();
+        for (id, _) in self.all::<Key>().await?.filter(|(id, _)| id.kind() != KeyKind::Link) {
+            keys.extend(self.keys.key(&id).await?);
+        }
+        let policies = self
+            .all::<Policy>()
+            .await?
+            .filter_map(|(folder, policy)| Some((folder.0.as_str().to_owned(), policy.keep?)));
+        Ok(to_cbor(&Settings {
+            master_secret: self.keys.export_secret().await?,
+            keys,
+            quotas: self.all::<QuotaLimit>().await?.map(|(folder, limit)| (folder, limit.0)).collect(),
+            policies: policies.collect(),
+            buckets: self.all().await?.collect(),
+            lifecycles: self.all().await?.collect(),
+        }))
+    }
+
+    /// Writes the settings that this cluster lacks, and returns their number. Keys come last, so that no device meets a store
+    /// without its rules.
+    pub(super) async fn import_settings(&self, settings: Settings) -> Result<u64> {
+        let Settings { keys, quotas, policies, buckets, lifecycles, .. } = settings;
+        let mut written = 0;
+        for (folder, keep) in policies {
+            if self.records.get::<Policy>(&folder.parse()?).await?.is_none() {
+                Box::pin(self.history.policies.set(folder.parse()?, Some(keep))).await?;
+                written += 1;
+            }
+        }
+        if !buckets.is_empty() || !lifecycles.is_empty() {
+            self.past.enable().await?;
+        }
+        written += self.put_missing(buckets).await? + self.put_missing(lifecycles).await?;
+        written +=
+            self.put_missing(quotas.into_iter().map(|(folder, bytes)| (folder, QuotaLimit(bytes)))).await?;
+        Ok(written + self.put_missing(keys.into_iter().map(|key| (key.id.clone(), key))).await?)
+    }
+
+    /// The records of a type. One that cannot be decoded is an error, since the backup would lack it.
+    async fn all<R: Record>(&self) -> Result<impl Iterator<Item = (R::Key, R)>> {
+        let mut scan = self.records.scan::<R>().await?;
+        match scan.undecodable.pop() {
+            Some(record) => Err(anyhow!("{record}: see `kepler health`")),
+            None => Ok(scan.records.into_iter().map(|stored| (stored.key, stored.value))),
+        }
+    }
+
+    async fn put_missing<R: Record>(&self, records: impl IntoIterator<Item = (R::Key, R)>) -> Result<u64> {
+        let mut written = 0;
+        for (key, value) in records {
+            if self.records.get::<R>(&key).await?.is_none() {
+                self.records.put(&key, &value, Durability::Quorum).await?;
+                written += 1;
+            }
+        }
+        Ok(written)
+    }
+}

@@ -1,0 +1,199 @@
+//! What a run reads: a snapshot of the whole store, and then the past versions that object lock protects.
+
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::future::LocalBoxFuture;
+use kepler_backup::entry::{Entry, Role};
+use kepler_backup::io::{Error, Result};
+use kepler_backup::run::{Readable, Source};
+use kepler_base::clock::wall_clock;
+use kepler_catalog::history::{PastVersion, Position};
+use kepler_catalog::seen::Seen;
+use kepler_records::history::Folder;
+use kepler_records::history::bucket::Bucket;
+use kepler_records::history::object_lock::{VersionKey, VersionState, is_locked};
+use kepler_records::history::object_version::{Label, identity, initial_protection};
+use kepler_records::history::snapshot::{Snapshot, SnapshotId};
+use kepler_types::chunk::{ChunkId, Codec};
+use kepler_types::name::Name;
+use kepler_types::version::{Dot, MAX_CONTEXT, Version};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{Backups, failed};
+use crate::reader::Dag;
+use crate::{ListQuery, NameHistory, Select};
+
+/// Names, or past versions of one name, that are read at a time.
+const PAGE: usize = 500;
+
+/// The most leaves of a file, whose ids one tree must hold.
+const MAX_LEAVES: u64 = 1 << 20;
+
+/// A page that is still to be read.
+enum Page {
+    /// Of the snapshot's names, after this one.
+    Names(Option<String>),
+    /// Of the names with past versions in a bucket.
+    Bucket(Name, Option<String>),
+    /// Of one such name's older versions.
+    Older(Name, Position),
+}
+
+pub(super) struct ClusterSource<'a> {
+    backups: &'a Backups,
+    id: SnapshotId,
+    seen: Arc<Seen>,
+    count: u64,
+    /// The buckets with object lock.
+    buckets: Vec<Name>,
+    /// A stack.
+    pages: Vec<Page>,
+}
+
+impl<'a> ClusterSource<'a> {
+    /// Takes a snapshot, which the caller deletes.
+    pub(super) async fn take(backups: &'a Backups, label: &str) -> anyhow::Result<Self> {
+        let (id, snapshot) =
+            backups.history.snapshots.create(Folder::ROOT, Some(label.parse()?), None, true).await?;
+        let seen = Arc::new(snapshot.seen.context("the snapshot is incomplete")?);
+        // The snapshot can name a moved version that this node has not received yet.
+        backups.past.sync_with_majority().await?;
+        let buckets = backups.records.scan::<Bucket>().await?.records.into_iter();
+        let buckets: Vec<Name> = buckets.filter(|it| it.value.lock.is_some()).map(|it| it.key).collect();
+        let pages = buckets
+            .iter()
+            .map(|bucket| Page::Bucket(bucket.clone(), None))
+            .chain([Page::Names(None)])
+            .collect();
+        Ok(Self {
+            backups,
+            id,
+            seen,
+            count: backups.handles.store.space().usage().await?.files,
+            buckets,
+            pages,
+        })
+    }
+
+    async fn read_page(&mut self, page: Page) -> anyhow::Result<Vec<Entry>> {
+        let (past, mut versions) = (&self.backups.past, Vec::new());
+        let query = |prefix: &str, after| ListQuery {
+            prefix: prefix.to_owned(),
+            delimiter: None,
+            after,
+            limit: PAGE,
+        };
+        match page {
+            Page::Names(after) => {
+                let select = Select::Under(self.seen.clone());
+                let page = past.list(query("", after), select.clone()).await?;
+                self.pages.extend(page.next.map(|next| Page::Names(Some(next))));
+                for mut history in page.names {
+                    if history.more {
+                        history = past.of_name(&history.name, select.clone(), None, MAX_CONTEXT).await?;
+                    }
+                    let head = history.head().map(|head| head.dot);
+                    let all =
+                        history.live.into_iter().chain(history.past.into_iter().map(|past| past.version));
+                    versions.extend(
+                        all.map(|it| (if Some(it.dot) == head { Role::Head } else { Role::Conflict }, it)),
+                    );
+                }
+            }
+            Page::Bucket(bucket, after) => {
+                let page = past.list(query(bucket.as_str(), after), Select::WithPast).await?;
+                self.pages.extend(page.next.map(|next| Page::Bucket(bucket, Some(next))));
+                versions.extend(page.names.into_iter().flat_map(|history| self.ended(history)));
+            }
+            Page::Older(name, before) => {
+                versions = self.ended(past.of_name(&name, Select::All, Some(before), PAGE).await?)
+            }
+        }
+        let mut entries = Vec::with_capacity(versions.len());
+        for (role, version) in versions {
+            entries.extend(self.entry(role, version).await?);
+        }
+        Ok(entries)
+    }
+
+    /// The versions of a name that had ended before the snapshot.
+    fn ended(&mut self, NameHistory { name, past, more, .. }: NameHistory) -> Vec<(Role, Version)> {
+        self.pages.extend(past.last().filter(|_| more).map(|last| Page::Older(name, last.position())));
+        let had_ended =
+            |past: &PastVersion| self.seen.contains(&past.dot()) && !past.was_current_under(&self.seen);
+        past.into_iter().filter(had_ended).map(|past| (Role::Locked, past.version)).collect()
+    }
+
+    /// A version's label is kept only for its present lock. A past version without one is left out.
+    async fn entry(&self, role: Role, version: Version) -> anyhow::Result<Option<Entry>> {
+        let Version { name, dot, created_at, content: Some(mut content), .. } = version else {
+            return Ok(None);
+        };
+        let mut label = None;
+        if self.buckets.iter().any(|bucket| name.as_str().starts_with(bucket.as_str())) {
+            let key = VersionKey { name: name.clone(), identity: identity(dot, &content.attributes) };
+            let state = self.backups.records.get_local::<VersionState>(&key).await?;
+            let protection =
+                state.map_or_else(|| initial_protection(&content.attributes), |it| it.value.protection);
+            label =
+                is_locked(&protection, wall_clock(), false).then(|| Label { protection, ..Label::default() });
+        }
+        // A file whose attributes are full is backed up without its lock.
+        let _ = Label::write(label.as_ref(), &mut content.attributes);
+        Ok((role != Role::Locked || label.is_some()).then_some(Entry {
+            name,
+            dot,
+            created_at,
+            content,
+            role,
+        }))
+    }
+}
+
+#[async_trait(?Send)]
+impl Source for ClusterSource<'_> {
+    fn count(&self) -> u64 {
+        self.count
+    }
+
+    async fn next(&mut self) -> Result<Option<Vec<Entry>>> {
+        let Some(page) = self.pages.pop() else { return Ok(None) };
+        self.read_page(page).await.map(Some).map_err(failed)
+    }
+
+    async fn leaves(&self, Entry { content, dot, .. }: &Entry) -> Readable<Vec<(ChunkId, u64)>> {
+        if content.chunks > MAX_LEAVES {
+            return Err(format!("it has more than {MAX_LEAVES} chunks"));
+        }
+        let (mut dag, mut leaves) =
+            (Dag::new(content, Some(*dot)).map_err(|error| error.to_string())?, Vec::new());
+        while let Some((id, size)) =
+            self.backups.reader.next_of(&mut dag).await.map_err(|error| error.to_string())?
+        {
+            leaves.extend((id.codec() == Codec::Raw).then_some((id, size)));
+        }
+        Ok(leaves)
+    }
+
+    fn read(&self, leaf: ChunkId, size: u64, dot: Dot) -> LocalBoxFuture<'static, Readable<Bytes>> {
+        let chunks = self.backups.chunks.clone();
+        let task = AbortOnDropHandle::new(self.backups.handles.tasks.spawn(async move {
+            // A `Chunk` that was fetched whole is verified against its CID.
+            let chunk = chunks.fetch_sized(leaf, Some(size), Some(dot)).await;
+            chunk
+                .map(|chunk| chunk.into_bytes())
+                .map_err(|_| "no reachable node has all its chunks intact".to_owned())
+        }));
+        Box::pin(async { task.await.map_err(|error| error.to_string())? })
+    }
+
+    async fn finish(&self) -> Result<Vec<u8>> {
+        if self.backups.records.get::<Snapshot>(&self.id).await.map_err(failed)?.is_none() {
+            return Err(Error::Io(format!("the snapshot {} was deleted during the run", self.id.describe())));
+        }
+        self.backups.export_settings().await.map_err(failed)
+    }
+}

@@ -1,0 +1,278 @@
+//! Off-site backups and alerts. The types with secrets have no `Debug`, so that no log can show them.
+
+use kepler_types::node_id::NodeId;
+use kepler_types::time::UnixMillis;
+use minicbor::{Decode, Encode};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// `POST /v1/backups`
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewBackup {
+    /// 1 to 40 letters, digits, `-` and `_`.
+    pub name: String,
+    /// `s3:https://HOST/BUCKET/PREFIX` or `NODE:/PATH`.
+    pub target: String,
+    /// What opens the repository.
+    pub secrets: BackupSecrets,
+    /// Seconds between two runs; a day if absent.
+    pub every_secs: Option<u64>,
+    /// Delete nothing but locks.
+    #[serde(default)]
+    pub append_only: bool,
+}
+
+/// What opens a repository.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+pub struct BackupSecrets {
+    /// The repository's password.
+    pub password: String,
+    /// Required for an S3 target.
+    pub s3: Option<S3Credentials>,
+}
+
+/// The credentials of an S3 target.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+pub struct S3Credentials {
+    /// `AWS_ACCESS_KEY_ID`
+    pub key_id: String,
+    /// `AWS_SECRET_ACCESS_KEY`
+    pub secret: String,
+    /// `AWS_SESSION_TOKEN`
+    pub token: Option<String>,
+    /// If absent, the one in a host name like `s3.REGION.example.com`, or `us-east-1`.
+    pub region: Option<String>,
+}
+
+/// `GET /v1/backups`
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Backups {
+    /// By name.
+    pub backups: Vec<BackupInfo>,
+}
+
+/// A backup and its state.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct BackupInfo {
+    /// Its name.
+    pub name: String,
+    /// Where it goes.
+    pub target: String,
+    /// Seconds between two runs.
+    pub every_secs: u64,
+    /// Whether it is never pruned.
+    pub append_only: bool,
+    /// Grows with each change. An answer with a lower one is outdated.
+    pub revision: u64,
+    /// The member that has its disk, while that is down.
+    pub waiting_for: Option<NodeId>,
+    /// The tasks that were asked for and have not begun.
+    pub queued: Vec<BackupTask>,
+    /// The task that runs.
+    pub running: Option<BackupProgress>,
+    /// The last finished attempt at each task.
+    pub attempts: Vec<BackupAttempt>,
+    /// The newest snapshot.
+    pub last: Option<BackupSnapshot>,
+    /// The time of the newest snapshot that has every file.
+    pub complete_at: Option<UnixMillis>,
+    /// Packs that are known to be corrupt or missing.
+    pub damaged_packs: u64,
+    /// Why it degrades health, such as "has damaged packs".
+    pub problem: Option<String>,
+}
+
+/// What a node does with a repository.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
+#[serde(rename_all = "lowercase")]
+#[cbor(index_only)]
+pub enum BackupTask {
+    /// Opens it. The first time, this creates it if the target is empty.
+    #[n(0)]
+    Open,
+    /// Backs the cluster up.
+    #[n(1)]
+    Run,
+    /// Reads everything back.
+    #[n(2)]
+    Check,
+    /// Deletes expired snapshots and their data.
+    #[n(3)]
+    Prune,
+}
+
+/// `POST /v1/backups/{name}`
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BackupRequest {
+    /// The task to queue.
+    pub task: BackupTask,
+}
+
+/// A task that runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
+#[cbor(map)]
+pub struct BackupProgress {
+    /// The task.
+    #[n(0)]
+    pub task: BackupTask,
+    /// The node that runs it.
+    #[n(1)]
+    pub node: NodeId,
+    /// The names of a run, or the packs of another task, that are done.
+    #[n(2)]
+    pub done: u64,
+    /// About how many there are.
+    #[n(3)]
+    pub total: u64,
+    /// Bytes that went to the target or came from it.
+    #[n(4)]
+    pub bytes: u64,
+}
+
+/// How a task ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
+#[cbor(map)]
+pub struct BackupAttempt {
+    /// The task.
+    #[n(0)]
+    pub task: BackupTask,
+    /// When it ended.
+    #[n(1)]
+    pub ended_at: UnixMillis,
+    /// Why it failed.
+    #[n(2)]
+    pub error: Option<String>,
+}
+
+/// A restic snapshot that a run has written.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
+#[cbor(map)]
+pub struct BackupSnapshot {
+    /// Its short id.
+    #[n(0)]
+    pub id: String,
+    /// The time whose state it has.
+    #[n(1)]
+    pub time: UnixMillis,
+    /// Its files and links.
+    #[n(2)]
+    pub files: u64,
+    /// Their size.
+    #[n(3)]
+    pub bytes: u64,
+    /// Bytes of files that the run had to read.
+    #[n(4)]
+    pub read_bytes: u64,
+    /// Bytes of packs that it wrote.
+    #[n(5)]
+    pub added_bytes: u64,
+    /// Files that could not be read. With any, the snapshot is incomplete.
+    #[n(6)]
+    pub skipped: u64,
+    /// The first ten of them.
+    #[n(7)]
+    pub skipped_files: Vec<SkippedFile>,
+}
+
+/// A file that was left out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
+#[cbor(map)]
+pub struct SkippedFile {
+    /// Its name.
+    #[n(0)]
+    pub name: String,
+    /// Why.
+    #[n(1)]
+    pub problem: String,
+}
+
+/// `POST /v1/backup-restore`
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BackupRestore {
+    /// An S3 target, or a disk of the node that is asked.
+    pub target: String,
+    /// What opens the repository.
+    pub secrets: BackupSecrets,
+    /// The first digits of a snapshot's id; the newest if absent.
+    pub snapshot: Option<String>,
+}
+
+/// A line of the answer to `POST /v1/backup-restore`.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "type", rename_all = "lowercase")]
+pub enum BackupRestoreLine {
+    /// Sent twice a second.
+    Progress {
+        /// Bytes of files.
+        done: u64,
+        /// Bytes of all files.
+        total: u64,
+    },
+    /// Something was not restored. The restore goes on.
+    Failed(SkippedFile),
+    /// The last line of a restore that could not go on.
+    Stopped {
+        /// Why.
+        problem: String,
+    },
+    /// The last line of any other.
+    Total(BackupRestored),
+}
+
+/// What a restore from a backup has done.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct BackupRestored {
+    /// The snapshot's short id.
+    pub snapshot: String,
+    /// The time whose state it has.
+    pub time: UnixMillis,
+    /// Files and links that were written.
+    pub restored: u64,
+    /// Those that were there already.
+    pub unchanged: u64,
+    /// Keys, quotas, policies and settings of buckets that were written.
+    pub settings: u64,
+    /// The number of `failed` lines.
+    pub failed: u64,
+}
+
+/// `POST /v1/alerts`
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewAlert {
+    /// Where messages are posted.
+    pub url: String,
+    /// Post regularly while health is good, instead of when it is bad.
+    #[serde(default)]
+    pub heartbeat: bool,
+    /// How long health must be bad; 600 if absent. A heartbeat is sent twice in that time.
+    pub after_secs: Option<u64>,
+}
+
+/// An alert, without the secret part of its URL.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
+#[cbor(map)]
+pub struct AlertInfo {
+    /// Its id.
+    #[n(0)]
+    pub id: String,
+    /// The scheme, host and port of its URL.
+    #[n(1)]
+    pub server: String,
+    /// Whether it is a heartbeat.
+    #[n(2)]
+    pub heartbeat: bool,
+    /// How long health must be bad.
+    #[n(3)]
+    pub after_secs: u64,
+}
+
+/// `GET /v1/alerts`
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Alerts {
+    /// By id.
+    pub alerts: Vec<AlertInfo>,
+}

@@ -1,0 +1,133 @@
+//! How a version becomes a node of a restic tree.
+//!
+//! restic restores the name, the time, the mode and a link's target. All else is in an extended attribute, from which
+//! `kepler backup restore` reads it.
+
+use kepler_types::attributes::Attributes;
+use kepler_types::name::Name;
+use kepler_types::time::{UnixMillis, format_rfc3339, parse_rfc3339};
+use kepler_types::version::{Content, Dot};
+use serde::{Deserialize, Serialize};
+
+use crate::format::documents::{ExtendedAttribute, Node};
+use crate::format::{Base64, Id, to_json};
+
+const ATTRIBUTE: &str = "user.kepler";
+
+/// ext4 has one block for all extended attributes of a file.
+const MAX_ATTRIBUTE: usize = 3_000;
+
+/// The bits of Go's `fs.FileMode`.
+const MODE_FOLDER: u32 = 1 << 31;
+const MODE_LINK: u32 = 1 << 27;
+
+/// A version that is backed up.
+#[derive(Clone, Debug)]
+pub struct Entry {
+    /// Its name.
+    pub name: Name,
+    /// The version.
+    pub dot: Dot,
+    /// When it was written.
+    pub created_at: UnixMillis,
+    /// Its file.
+    pub content: Content,
+    /// Why it is backed up.
+    pub role: Role,
+}
+
+/// What a version is to its name.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    /// The version that a read returns.
+    #[default]
+    Head,
+    /// A concurrent version.
+    Conflict,
+    /// A past version under object lock.
+    Locked,
+}
+
+/// What restic's own fields do not say of a version.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Details {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub content_type: Option<String>,
+    #[serde(skip_serializing_if = "Attributes::is_empty")]
+    pub attributes: Attributes,
+    /// In `/extra`, its real name and its role.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub origin: Option<(Name, Role)>,
+}
+
+impl Details {
+    /// `None` for a node that stands for no version, such as a folder without a marker.
+    pub fn of(node: &Node) -> Option<Self> {
+        let attribute = node.extended_attributes.iter().find(|attribute| attribute.name == ATTRIBUTE);
+        serde_json::from_slice(&attribute.map(|attribute| &attribute.value).or(node.kepler.as_ref())?.0).ok()
+    }
+
+    pub fn attach(&self, node: Node) -> Node {
+        let value = Base64(to_json(self));
+        // Linux allows no attributes of users on a link.
+        if node.linktarget.is_some() || value.0.len() > MAX_ATTRIBUTE {
+            return Node { kepler: Some(value), extended_attributes: Vec::new(), ..node };
+        }
+        Node {
+            kepler: None,
+            extended_attributes: vec![ExtendedAttribute { name: ATTRIBUTE.to_owned(), value }],
+            ..node
+        }
+    }
+}
+
+impl Entry {
+    /// Its node, which has no name yet. A folder's marker gives an empty file, until [`into_folder`] is applied.
+    pub(crate) fn into_node(self, leaves: Vec<Id>) -> Node {
+        let Content { size, content_type, attributes, .. } = self.content;
+        let text = |key| str::from_utf8(attributes.get(key)?).ok();
+        let stored = text("mtime").and_then(parse_rfc3339).map(|time| format_rfc3339(time, 9));
+        // An offset can move a time before the year 0, which restic cannot parse.
+        let mtime =
+            stored.filter(|time| !time.starts_with('-')).unwrap_or_else(|| self.created_at.to_string());
+        let usual = if self.name.is_folder() { 0o755 } else { 0o644 };
+        let mode = text("mode")
+            .and_then(|mode| u32::from_str_radix(mode, 8).ok())
+            .map_or(usual, |mode| mode & 0o777);
+        let mut node = file(mode, mtime, size, leaves);
+        let is_link = |to: &&[u8]| {
+            size == 0 && !self.name.is_folder() && (1..4096).contains(&to.len()) && !to.contains(&0)
+        };
+        if let Some(to) = attributes.get("link").filter(is_link) {
+            node.linktarget = Some(String::from_utf8_lossy(to).into_owned());
+            node.linktarget_raw = str::from_utf8(to).is_err().then(|| Base64(to.to_vec()));
+            (node.kind, node.mode, node.content) = ("symlink".to_owned(), MODE_LINK | 0o777, None);
+        }
+        Details { content_type, attributes, origin: None }.attach(node)
+    }
+}
+
+pub(crate) fn file(mode: u32, mtime: String, size: u64, content: Vec<Id>) -> Node {
+    Node {
+        kind: "file".to_owned(),
+        mode,
+        atime: mtime.clone(),
+        mtime,
+        size,
+        content: Some(content),
+        ..Node::default()
+    }
+}
+
+/// A folder with the time, the mode and the attributes of `node`.
+pub(crate) fn into_folder(node: Node, subtree: Id) -> Node {
+    Node {
+        kind: "dir".to_owned(),
+        mode: MODE_FOLDER | node.mode,
+        content: None,
+        subtree: Some(subtree),
+        ..node
+    }
+}

@@ -1,0 +1,69 @@
+//! Packs: encrypted blobs of one kind, followed by an encrypted list of them.
+
+use serde::{Deserialize, Serialize};
+
+use super::cipher::{Key, Nonce};
+use super::{Id, MAX_BYTES, compress, decompress};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Kind {
+    Data = 0,
+    Tree = 1,
+}
+
+/// A blob in its pack, as an index lists it.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Blob {
+    pub id: Id,
+    #[serde(rename = "type")]
+    pub kind: Kind,
+    pub offset: u32,
+    pub length: u32,
+    /// Present if it is compressed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uncompressed_length: Option<u32>,
+}
+
+/// The plaintext of a blob; `None` unless it has this id.
+pub fn open(key: &Key, id: Id, is_compressed: bool, sealed: &[u8]) -> Option<Vec<u8>> {
+    let stored = key.open(sealed)?;
+    let plain = if is_compressed { decompress(&stored, MAX_BYTES)? } else { stored };
+    (Id::of(&plain) == id).then_some(plain)
+}
+
+/// A pack that is being filled.
+#[derive(Default)]
+pub struct Packer {
+    pub bytes: Vec<u8>,
+    pub blobs: Vec<Blob>,
+}
+
+impl Packer {
+    pub fn add(&mut self, key: &Key, nonce: Nonce, kind: Kind, id: Id, plain: &[u8]) {
+        let compressed = Some(compress(plain)).filter(|compressed| compressed.len() < plain.len());
+        let offset = length(&self.bytes);
+        key.seal_into(nonce, compressed.as_deref().unwrap_or(plain), &mut self.bytes);
+        let uncompressed_length = compressed.map(|_| length(plain));
+        self.blobs.push(Blob { id, kind, offset, length: length(&self.bytes) - offset, uncompressed_length });
+    }
+
+    /// The pack's file, and its blobs.
+    pub fn finish(mut self, key: &Key, nonce: Nonce) -> (Vec<u8>, Vec<Blob>) {
+        let mut header = Vec::new();
+        for blob in &self.blobs {
+            header.push(blob.kind as u8 | u8::from(blob.uncompressed_length.is_some()) << 1);
+            header
+                .extend([blob.length].into_iter().chain(blob.uncompressed_length).flat_map(u32::to_le_bytes));
+            header.extend(blob.id.0);
+        }
+        let header = key.seal(nonce, &header);
+        self.bytes.extend_from_slice(&header);
+        self.bytes.extend(length(&header).to_le_bytes());
+        (self.bytes, self.blobs)
+    }
+}
+
+fn length(bytes: &[u8]) -> u32 {
+    bytes.len().try_into().expect("chunks, trees and packs are far below 4 GiB")
+}

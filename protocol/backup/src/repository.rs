@@ -1,0 +1,162 @@
+//! A repository whose key is known, and its documents.
+
+pub(crate) mod index;
+pub(crate) mod lock;
+pub(crate) mod writer;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::format::cipher::{Key, KeyFile};
+use crate::format::documents::{self, Config, Snapshot};
+use crate::format::{Id, to_json};
+use crate::io::{CONFIG, Error, Folder, Io, Result};
+
+/// An irreducible polynomial of degree 53. restic requires one, although KeplerFS's chunks are not cut by it.
+const POLYNOMIAL: &str = "25b468838dcb75";
+
+/// The sizes at which work is divided. Tests lower them.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// A pack is written once it has this many bytes.
+    pub pack_bytes: usize,
+    /// A pack or an index file is written once it has this many blobs.
+    pub blobs: usize,
+    /// An index file is written once it has this many packs. An interrupted run sends at most those again.
+    pub index_packs: usize,
+    /// The most JSON of the folders that are open at once. Further files in them go to `/extra`.
+    pub tree_bytes: usize,
+    /// scrypt's N for a new repository.
+    pub key_cost: u32,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self { pack_bytes: 16 << 20, blobs: 20_000, index_packs: 32, tree_bytes: 64 << 20, key_cost: 1 << 15 }
+    }
+}
+
+/// The user of a repository.
+#[derive(Clone, Debug)]
+pub struct Client {
+    /// The cluster, which is the host in its snapshots and locks.
+    pub cluster: String,
+    /// The backup and the node. No two procedures with the same runner run at once.
+    pub runner: String,
+    /// Its limits.
+    pub limits: Limits,
+}
+
+/// An open repository.
+pub struct Repository<'a> {
+    pub(crate) io: &'a dyn Io,
+    pub(crate) client: Client,
+    pub(crate) key: Key,
+    /// Tells it from another one at the same place.
+    pub id: Id,
+}
+
+impl<'a> Repository<'a> {
+    /// Opens a repository, which must be the `expected` one if that is given.
+    ///
+    /// # Errors
+    /// There is none, it is another one, or the password is wrong.
+    pub async fn open(io: &'a dyn Io, client: Client, password: &str, expected: Option<Id>) -> Result<Self> {
+        let refused = |why: &str| Error::Refused(why.to_owned());
+        let config = io.get(CONFIG, None).await?.ok_or_else(|| {
+            refused("the target has no repository: check its path, and for a disk that it is plugged in and mounted")
+        })?;
+        let key = find_key(io, password).await?.ok_or_else(|| Error::Damaged("it has no key".to_owned()))?;
+        let config = key.open(&config).and_then(|plain| documents::decode::<Config>(&plain));
+        match config.ok_or_else(|| Error::Damaged("its config cannot be decrypted".to_owned()))? {
+            Config { id, .. } if expected.is_some_and(|expected| expected != id) => Err(refused(
+                "the target has another repository than before: mount the right disk, or add the backup again",
+            )),
+            Config { version: 2, id, .. } => Ok(Self { io, client, key, id }),
+            _ => Err(refused("the repository is not of version 2: run `restic migrate upgrade_repo_v2`")),
+        }
+    }
+
+    /// Opens a repository, and creates it first if the target is empty.
+    ///
+    /// # Errors
+    /// As [`Repository::open`]; or the target has the remains of one.
+    pub async fn open_or_create(io: &'a dyn Io, client: Client, password: &str) -> Result<Self> {
+        if io.get(CONFIG, None).await?.is_some() {
+            return Self::open(io, client, password, None).await;
+        }
+        for folder in [Folder::Snapshots, Folder::Index, Folder::Data] {
+            if !io.list(folder).await?.is_empty() {
+                return Err(Error::Damaged("it has data but no config".to_owned()));
+            }
+        }
+        // An interrupted attempt may have left its key.
+        let key = match find_key(io, password).await? {
+            Some(key) => key,
+            None => {
+                let key = Key(random(io));
+                let file = to_json(&KeyFile::new(
+                    &key,
+                    password,
+                    client.limits.key_cost,
+                    random(io),
+                    random(io),
+                    io.now(),
+                ));
+                io.put(Folder::Keys.path(Id::of(&file)), file.into()).await?;
+                key
+            }
+        };
+        let config = Config { version: 2, id: Id(random(io)), chunker_polynomial: POLYNOMIAL.to_owned() };
+        io.put(CONFIG.to_owned(), key.seal(random(io), &to_json(&config)).into()).await?;
+        Ok(Self { io, client, key, id: config.id })
+    }
+
+    /// All snapshots, the newest first. Read them before the index, which is written before them.
+    pub(crate) async fn snapshots(&self) -> Result<Vec<(Id, Snapshot)>> {
+        let mut snapshots = Vec::new();
+        for file in self.io.list(Folder::Snapshots).await? {
+            snapshots.push((file.id, self.load::<Snapshot>(Folder::Snapshots, file.id).await?));
+        }
+        snapshots.sort_by_key(|(id, snapshot)| std::cmp::Reverse((snapshot.time, *id)));
+        Ok(snapshots)
+    }
+
+    /// A document that was just listed.
+    pub(crate) async fn load<T: DeserializeOwned>(&self, folder: Folder, id: Id) -> Result<T> {
+        let gone = || Error::Io(format!("{} was deleted meanwhile: try again", folder.path(id)));
+        self.try_load(folder, id).await?.ok_or_else(gone)
+    }
+
+    pub(crate) async fn try_load<T: DeserializeOwned>(&self, folder: Folder, id: Id) -> Result<Option<T>> {
+        let Some(sealed) = self.io.get(&folder.path(id), None).await? else { return Ok(None) };
+        let document = self.key.open(&sealed).and_then(|plain| documents::decode(&plain));
+        document.map(Some).ok_or_else(|| Error::Damaged(format!("{} cannot be decoded", folder.path(id))))
+    }
+
+    pub(crate) async fn save(&self, folder: Folder, document: &impl Serialize) -> Result<Id> {
+        let sealed = self.key.seal(random(self.io), &documents::encode(document));
+        let id = Id::of(&sealed);
+        self.io.put(folder.path(id), sealed.into()).await.map(|()| id)
+    }
+}
+
+/// `None` if there is no key file.
+async fn find_key(io: &dyn Io, password: &str) -> Result<Option<Key>> {
+    let files = io.list(Folder::Keys).await?;
+    for file in &files {
+        let json = io.get(&Folder::Keys.path(file.id), None).await?.unwrap_or_default();
+        if let Some(key) = serde_json::from_slice::<KeyFile>(&json).ok().and_then(|file| file.open(password))
+        {
+            return Ok(Some(key));
+        }
+    }
+    let wrong = "wrong password for the repository at this target: give its own with --password-file";
+    if files.is_empty() { Ok(None) } else { Err(Error::Refused(wrong.to_owned())) }
+}
+
+fn random<const N: usize>(io: &dyn Io) -> [u8; N] {
+    let mut bytes = [0; N];
+    io.fill_random(&mut bytes);
+    bytes
+}

@@ -1,0 +1,103 @@
+//! Writes blobs. An index file lists only packs that are durable, so an interruption at any point leaves a valid repository.
+
+use std::collections::BTreeSet;
+
+use futures::future::LocalBoxFuture;
+use kepler_types::planted::Bug;
+
+use super::lock::Held;
+use super::{Repository, random};
+use crate::format::Id;
+use crate::format::documents::{IndexFile, IndexedPack};
+use crate::format::pack::{Kind, Packer};
+use crate::io::{Folder, Result};
+
+/// Fills packs, and sends one while it fills the next.
+pub struct Writer<'a> {
+    lock: &'a Held<'a>,
+    /// One for each [`Kind`].
+    packers: [Packer; 2],
+    upload: Option<LocalBoxFuture<'static, Result<()>>>,
+    unindexed: IndexFile,
+    added: BTreeSet<(Kind, Id)>,
+    /// The packs that it has written.
+    pub packs: Vec<Id>,
+    /// Their size.
+    pub bytes: u64,
+}
+
+impl<'a> Writer<'a> {
+    pub fn new(lock: &'a Held<'a>) -> Self {
+        let (packers, unindexed, added, packs) = Default::default();
+        Self { lock, packers, upload: None, unindexed, added, packs, bytes: 0 }
+    }
+
+    pub fn has(&self, kind: Kind, id: Id) -> bool {
+        self.added.contains(&(kind, id))
+    }
+
+    /// Adds a blob unless it has done so before. `id` must be the SHA-256 of `plain`.
+    pub async fn add(&mut self, kind: Kind, id: Id, plain: impl AsRef<[u8]>) -> Result<()> {
+        if !self.added.insert((kind, id)) {
+            return Ok(());
+        }
+        let (Repository { io, key, client, .. }, packer) =
+            (self.lock.repository, &mut self.packers[kind as usize]);
+        packer.add(key, random(*io), kind, id, plain.as_ref());
+        drop(plain);
+        if packer.bytes.len() >= client.limits.pack_bytes || packer.blobs.len() >= client.limits.blobs {
+            self.send(kind).await?;
+        }
+        Ok(())
+    }
+
+    /// Lists a pack in the next index file.
+    pub async fn list(&mut self, pack: IndexedPack) -> Result<()> {
+        let (limits, packs) = (self.lock.repository.client.limits, &mut self.unindexed.packs);
+        packs.push(pack);
+        let blobs: usize = packs.iter().map(|pack| pack.blobs.len()).sum();
+        if packs.len() >= limits.index_packs || blobs >= limits.blobs {
+            self.write_index().await?;
+        }
+        Ok(())
+    }
+
+    /// Makes all that was added durable, and indexes it.
+    pub async fn flush(&mut self) -> Result<()> {
+        self.send(Kind::Data).await?;
+        self.send(Kind::Tree).await?;
+        self.write_index().await?;
+        self.await_upload().await
+    }
+
+    async fn send(&mut self, kind: Kind) -> Result<()> {
+        let (Repository { io, key, .. }, packer) =
+            (self.lock.repository, std::mem::take(&mut self.packers[kind as usize]));
+        if packer.blobs.is_empty() {
+            return Ok(());
+        }
+        let (bytes, blobs) = packer.finish(key, random(*io));
+        let id = Id::of(&bytes);
+        self.await_upload().await?;
+        self.lock.renew().await?;
+        self.packs.push(id);
+        self.bytes += bytes.len() as u64;
+        self.upload = Some(io.put(Folder::Data.path(id), bytes.into()));
+        self.list(IndexedPack { id, blobs }).await
+    }
+
+    async fn write_index(&mut self) -> Result<()> {
+        if self.unindexed.packs.is_empty() {
+            return Ok(());
+        }
+        if !Bug::IndexBeforePack.is_planted() {
+            self.await_upload().await?;
+        }
+        self.lock.confirm().await?;
+        self.lock.repository.save(Folder::Index, &std::mem::take(&mut self.unindexed)).await.map(drop)
+    }
+
+    async fn await_upload(&mut self) -> Result<()> {
+        if let Some(upload) = self.upload.take() { upload.await } else { Ok(()) }
+    }
+}

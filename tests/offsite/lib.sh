@@ -1,0 +1,78 @@
+# shellcheck shell=bash
+# What the tests of backups and alerts share. Each script is one test, with nodes of its own.
+. "$(dirname "${BASH_SOURCE[0]}")/../packaging/lib.sh"
+demand jq curl
+isolate
+cd "$work"
+mkdir usb
+echo 'correct horse' >password
+unset AWS_CA_BUNDLE AWS_SESSION_TOKEN AWS_REGION
+export PATH=${KEPLER_BIN_DIR:-$built}:$PATH HOME=$work KEPLER_URL=http://127.0.0.1:3001 KEPLER_TOKEN=a-token-for-these-tests
+export RESTIC_PASSWORD_FILE=$work/password AWS_EC2_METADATA_DISABLED=true AWS_DEFAULT_REGION=us-east-1
+
+# start NUMBER: starts the node nNUMBER.
+start() {
+  local seeds=()
+  [ "$1" = 1 ] || seeds=(--seeds 127.0.0.1:4001)
+  NODE_ID=n$1 ZONE=z$1 HTTP_PORT=300$1 GOSSIP_PORT=400$1 TRANSFER_PORT=500$1 API_TOKEN=$KEPLER_TOKEN BACKUP_DIRS=$work/usb \
+    kepler-node "${seeds[@]}" >>"n$1.log" 2>&1 &
+  echo $! >"n$1.pid"
+}
+
+# crash NUMBER...
+crash() {
+  for number; do
+    kill -KILL "$(cat "n$number.pid")"
+    wait "$(cat "n$number.pid")" 2>/dev/null || true
+  done
+}
+
+# cluster COUNT: founds a new cluster with a new key.
+cluster() {
+  rm -rf kepler-data
+  CLUSTER_KEY=$(kepler key generate)
+  export CLUSTER_KEY
+  for number in $(seq "$1"); do
+    start "$number"
+    eventually curl --fail --silent "http://127.0.0.1:300$number/readyz"
+  done
+  [ "$1" = 1 ] || eventually kepler health
+}
+
+# refuses WORDS COMMAND...: the command fails, and says these words.
+refuses() {
+  if "${@:2}" >said 2>&1; then fail "${*:2} succeeded: $(cat said)"; fi
+  grep -qF -- "$1" said || fail "${*:2} does not say '$1': $(cat said)"
+}
+
+# backup_has FILTER: whether a jq filter holds of the first backup.
+backup_has() { { kepler backup status --json || true; } | jq --exit-status ".backups[0] | $1" >/dev/null; }
+
+# health_says WORDS
+health_says() { grep -qF "$1" <(kepler health); }
+
+# describe FOLDER: the name, type, mode, time, link target and content of everything in it.
+describe() { (cd "$1" && find . -mindepth 1 -printf '%p %y %m %T@ %l\n' -type f -exec cksum {} + | sort); }
+
+# store_home: makes the folder `home` with awkward names, times, modes and links, and stores it.
+store_home() {
+  mkdir -p home/a/empty 'home/Büro <&> "x"'
+  head -c 4500000 /dev/urandom >home/a/film
+  for name in a.txt 'a b' 'back\slash\n' 'Büro <&> "x"/文 👩‍🚀' -dash 'dot. '; do echo "private words in $name" >"home/$name"; done
+  : >home/nothing
+  ln -s '../a.txt' home/a/link
+  chmod 600 home/a.txt
+  chmod 750 home/a home/-dash
+  touch -d '1999-12-31 23:59:59.123456789' home/a.txt home/a
+  kepler sync --quiet home kepler:home
+}
+
+# restic_agrees: Debian's restic and a current one find the repository intact, and restore `home`.
+restic_agrees() {
+  for program in restic restic-current; do
+    rm -rf restored
+    $program --no-cache --quiet check --read-data
+    $program --no-cache --quiet restore latest --tag keplerfs --target restored
+    diff <(describe home) <(describe restored/files/home)
+  done
+}
