@@ -132,6 +132,7 @@ fn each_variable_refuses_what_it_cannot_be() {
         ("TLS_CERT_FILE", &["/dev/null"]),
         ("TLS_KEY_FILE", &["/dev/null"]),
         ("CHUNK_DIRS", &["/a,/a/", "/a:/a/b", "kepler-data/n", "\"/a", ","]),
+        ("BACKUP_DIRS", &["/a,/a/", "kepler-data/n/backup", ","]),
         ("ANONYMOUS", &["write"]),
         ("SWIM_PERIOD_MS", &["9", "60001", "x"]),
         ("ACK_GRACE_MS", &["60001", "x"]),

@@ -11,7 +11,7 @@ use super::lock::Held;
 use crate::format::Id;
 use crate::format::documents::{IndexFile, IndexedPack, Tree};
 use crate::format::pack::{self, Kind};
-use crate::io::{Error, Folder, Listed, Result};
+use crate::io::{CONFIG, Error, Folder, Listed, Result};
 
 /// Small blobs are read in blocks of this size, because their neighbours are usually wanted next.
 const BLOCK: u64 = 1 << 20;
@@ -134,13 +134,17 @@ impl<'a> Index<'a> {
     pub async fn read(&mut self, kind: Kind, id: Id) -> Result<Vec<u8>> {
         let first = *self.place(kind, id)?;
         for place in [first].into_iter().chain(self.spares.get(&(kind, id)).cloned().unwrap_or_default()) {
-            let sealed = self.fetch(place).await?;
+            let sealed = match self.fetch(place).await {
+                // The target still answers, so the fault is this file's, such as a bad sector.
+                Err(_) if matches!(self.repository.io.get(CONFIG, None).await, Ok(Some(_))) => continue,
+                sealed => sealed?,
+            };
             if let Some(plain) = pack::open(&self.repository.key, id, place.is_compressed, &sealed) {
                 return Ok(plain);
             }
         }
         Err(Error::Damaged(format!(
-            "the pack {} is corrupt or missing",
+            "the pack {} is unreadable, corrupt or missing",
             self.packs[first.pack as usize].short()
         )))
     }
