@@ -323,7 +323,8 @@ impl Clients {
                     self.heads.remove(&open.name);
                 }
             }
-            Answer::Listed { head, local } => {
+            Answer::Listed { was_caught_up: false, .. } => line.phase = Phase::Fail,
+            Answer::Listed { head, local, .. } => {
                 line.local = *local;
                 line.version = head.as_ref().map(|head| head.dot.to_string());
                 line.cid = head.as_ref().and_then(|head| Some(head.content.as_ref()?.root.to_string()));

@@ -124,6 +124,9 @@ pub enum Answer {
         head: Option<Version>,
         /// The node could not make sure that it is up to date.
         local: bool,
+        /// If not, a client is refused, as by the node's `Names::catch_up`. A new member may drop a superseded version before it
+        /// has the successor.
+        was_caught_up: bool,
     },
     /// Certainly not done.
     Refused(Refusal),

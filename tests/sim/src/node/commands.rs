@@ -33,7 +33,7 @@ pub(super) enum Issued {
     Last { operation: u64 },
     Settle { dot: Dot },
     Abort { operation: u64 },
-    List { operation: u64, name: Name },
+    List { operation: u64, name: Name, was_caught_up: bool },
 }
 
 /// The commands whose outcome is still to come.
@@ -79,7 +79,7 @@ impl Node {
                 };
                 (Command::Read { name, least }, Issued::Last { operation })
             }
-            Ask::List { name } => (Command::Sync, Issued::List { operation, name }),
+            Ask::List { name } => (Command::Sync, Issued::List { operation, name, was_caught_up: self.replica.council().was_caught_up() }),
             Ask::Delete { mut name, only, precondition } => {
                 if Bug::DeleteFollowsMove.is_planted()
                     && let [only] = &room.db.survivors(&name)?[..]
@@ -144,11 +144,11 @@ impl Node {
             }
             (Issued::Abort { operation }, _) => (operation, Answer::NoOwners),
             (Issued::Settle { .. }, _) => return Ok(()),
-            (Issued::List { operation, name }, outcome) => {
+            (Issued::List { operation, name, was_caught_up }, outcome) => {
                 let survivors = room.db.survivors(&name)?;
                 let head = head(survivors.iter().map(|survivor| &survivor.version)).cloned();
                 let local = outcome != Outcome::Synced(Consistency::Majority);
-                (operation, Answer::Listed { head, local })
+                (operation, Answer::Listed { head, local, was_caught_up })
             }
             (
                 Issued::Publish { upload: Upload { operation, .. }, .. }
