@@ -7,11 +7,13 @@ mod disk;
 mod files;
 mod groups;
 mod history;
+mod https;
 mod mount;
 mod prefix;
 mod setup;
 mod sync;
 mod transfer;
+mod user;
 
 use std::path::PathBuf;
 
@@ -27,10 +29,12 @@ pub use self::disk::Disk;
 pub use self::files::{Append, Copy, Durability, Find, Get, Most, Put, Replace};
 pub use self::groups::parse;
 pub use self::history::{History, Log, Purge, Restore, Snapshot};
+pub use self::https::{Authority, Https};
 pub use self::mount::{Mount, from_fstab};
 pub use self::prefix::in_store;
-pub use self::setup::{Invite, Join, Reset, Scope, Setup};
+pub use self::setup::{Init, Invite, Join, Reset, Scope, Setup};
 pub use self::sync::{RuleArg, Sync};
+pub use self::user::{Permissions, User};
 
 /// The command line client of KeplerFS, a leaderless file store for a few unreliable machines.
 #[derive(Parser, Debug)]
@@ -467,8 +471,9 @@ In /etc/fstab:
     #[command(after_help = "Examples:
   sudo kepler init
   sudo kepler init --address home.example.org     the router forwards TCP 5000 and UDP 4000
+  sudo kepler init --address home.example.org --https     and also TCP 443, to 3000
   kepler init --data-dir /mnt/disk/kepler --set CAPACITY=500GB")]
-    Init(Setup),
+    Init(Init),
     /// Print an invitation that lets one machine join.
     ///
     /// Needs admin permission, and works through any member. The machine that uses the invitation receives the
@@ -531,6 +536,14 @@ In /etc/fstab:
   kepler share photos/2026/
   kepler share --upload inbox/             a link for uploads only")]
     Share(Share),
+    /// Add and remove people who sign in with a password.
+    #[command(subcommand)]
+    User(User),
+    /// Print a one-time link that signs a browser in with your permissions.
+    Open,
+    /// Get and renew a trusted certificate for the cluster.
+    #[command(subcommand)]
+    Https(Https),
     /// Save a cluster's address and your key as defaults.
     ///
     /// The key is read from a prompt or from standard input. Address and key are saved in kepler/login.json
@@ -538,11 +551,15 @@ In /etc/fstab:
     /// them.
     #[command(after_help = "Examples:
   kepler login https://nas.home:3000
+  kepler login https://home.example.org --user anna
   kepler login --ca-file home-ca.pem https://nas.home:3000,https://attic.home:3000 < my.key")]
     Login {
         /// Node addresses, separated by commas.
         #[arg(value_name = "URL")]
         address: Option<String>,
+        /// Sign in with this user's password instead of a key.
+        #[arg(long, value_name = "NAME")]
+        user: Option<String>,
     },
     /// Remove the saved login.
     Logout,

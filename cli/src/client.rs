@@ -302,7 +302,7 @@ impl Client {
             needed: None,
             quota: None,
         });
-        if problem.status == 401 {
+        if problem.status == 401 && problem.kind != "wrong-password" {
             problem.detail = match &self.unused_login {
                 Some(saved) => format!(
                     "{url} needs a key, and your saved login is only for {saved}: use that address in --url or \

@@ -14,6 +14,7 @@ mod folders;
 mod get;
 mod health;
 mod history;
+mod https;
 mod invite;
 mod keys;
 mod locate;
@@ -31,8 +32,10 @@ mod setup;
 mod status;
 mod sync;
 mod target;
+mod user;
 mod verify;
 mod watch;
+mod web_links;
 
 use std::io::Write as _;
 
@@ -69,7 +72,7 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Key(args::Key::Generate) => return key(output),
         Command::Completions { shell } => return completions(shell),
         Command::Manual { folder } => return manual(&folder),
-        Command::Login { address } => return login::login(output, address, given).await,
+        Command::Login { address, user } => return login::login(output, address, user, given).await,
         Command::Logout => return login::logout(output),
         Command::Version => return cluster::version(client.await.ok().as_ref(), output).await,
         _ => {}
@@ -159,6 +162,9 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Key(args::Key::Create(create)) => keys::create(&client, output, create).await,
         Command::Key(args::Key::List) => keys::list(&client, output).await,
         Command::Key(args::Key::Revoke { ids }) => keys::revoke(&client, output, &ids).await,
+        Command::User(command) => user::run(&client, output, command).await,
+        Command::Open => web_links::open(&client, output).await,
+        Command::Https(command) => https::run(&client, output, command).await,
         Command::Invite(flags) => invite::run(&client, output, flags).await,
         Command::Share(share) => keys::share(&client, output, share).await,
         Command::Node { .. }

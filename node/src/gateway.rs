@@ -49,7 +49,8 @@ pub async fn serve(
 ) -> anyhow::Result<()> {
     let addr = listener.local_addr()?;
     tracing::info!(%addr, "serving HTTP");
-    let hosts = s3::Hosts::new(&config.s3_domains, &config.public_urls, &config.hosts);
+    let config = Config { bound: Some(addr), https: services.https.served.clone(), ..config };
+    let hosts = s3::Hosts::new(&config.s3_domains, &config.public_urls, &config.hosts, config.https.clone());
     let s3 = s3::Door::new(Arc::clone(&services), config.access.clone(), hosts);
     let shared = Arc::new(Shared::new(config, services, metrics, stop));
     accept::run(listener, &Arc::new(Gateway { shared: Arc::clone(&shared), s3 })).await;

@@ -163,6 +163,8 @@ impl Node {
         tasks.spawn_vital("history", services.sweeper.clone().run());
         tasks.spawn_vital("backups", services.backups.clone().run());
         tasks.spawn_vital("alerts", services.alerts.clone().run());
+        services.https.load().await;
+        tasks.spawn_vital("https", services.https.clone().run());
         tasks.spawn_vital("health", cluster.clone().watch_health());
         tasks.spawn_vital("loads", measure::loads(handles.clone(), cluster.clone()));
         tasks.spawn_vital("addresses", addresses::follow(handles.clone(), config.network.clone()));
@@ -185,10 +187,13 @@ impl Node {
             Listening { http_port, s3_port, gossip_port, transfer_port, address: Some(advertised) };
         listening.save(&config.node.data_dir).await?;
         info!(node = %id, founds, http_port, gossip_port, transfer_port, "started");
-        if !config.network.http_bind.is_loopback() && config.security.certificate.is_none() {
+        if !config.network.http_bind.is_loopback()
+            && config.security.certificate.is_none()
+            && !services.https.served.is_enabled()
+        {
             warn!(
-                "keys, tokens and files are sent unencrypted over HTTP: set TLS_CERT_FILE and \
-                 TLS_KEY_FILE, or put an https proxy in front of this node"
+                "over plain HTTP, keys, tokens and files are sent unencrypted: beyond a trusted network, use `kepler https enable`, \
+                 TLS_CERT_FILE and TLS_KEY_FILE, or an https proxy"
             );
         }
         let gateway = kepler_http::Config::new(&config.network, &config.security);

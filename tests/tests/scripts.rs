@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `checks::NAME` | a formatter, a linter, or another check that reads the sources |
 //! | `browser::NAME` | `tests/browser/NAME.test.mjs`, which has a cluster and a browser of its own |
+//! | `family::NAME` | `tests/family/NAME.sh`: users and https, with the test CA pebble |
 //! | `offsite::NAME` | `tests/offsite/NAME.sh`: backups and alerts, with restic and MinIO |
 //! | `packaging::NAME` | `tests/packaging/NAME.sh`; those in `full/` only with `FULL=1` |
 
@@ -44,7 +45,7 @@ fn main() -> ExitCode {
         let command = format!("node --test --test-reporter=spec tests/browser/{name}.test.mjs");
         trials.push(trial(format!("browser::{name}"), command, &[NPM, CHROMIUM]));
     }
-    for kind in ["offsite", "packaging"] {
+    for kind in ["family", "offsite", "packaging"] {
         for name in names(&format!("tests/{kind}"), ".sh").into_iter().filter(|name| name != "lib") {
             trials.push(trial(format!("{kind}::{name}"), format!("tests/{kind}/{name}.sh"), &[]));
         }

@@ -49,6 +49,9 @@ pub struct Create {
     /// Permission to add new files, without seeing or changing existing ones.
     #[arg(long, value_name = "FOLDER/", value_parser = parse_on)]
     add: Vec<String>,
+    /// Permission to make share links, with the key's other permissions there.
+    #[arg(long, value_name = "FOLDER/", value_parser = parse_on)]
+    share: Vec<String>,
     /// All permissions, including creating and revoking keys.
     #[arg(long, value_name = "FOLDER/", value_parser = parse_on)]
     admin: Vec<String>,
@@ -67,6 +70,7 @@ impl Create {
             (Right::Read, &self.read),
             (Right::Write, &self.write),
             (Right::Add, &self.add),
+            (Right::Share, &self.share),
             (Right::Admin, &self.admin),
         ];
         let grants = rights.into_iter().flat_map(|(right, on)| on.iter().map(move |on| (right, on)));
@@ -91,7 +95,7 @@ pub struct Share {
 }
 
 /// Parses a grant's target: a folder, a file, or a slash for everything.
-fn parse_on(text: &str) -> Result<String, String> {
+pub(super) fn parse_on(text: &str) -> Result<String, String> {
     match super::prefix::target(text).map_err(|error| error.to_string())?.as_str() {
         "/" => Ok(String::new()),
         name => name.parse::<Name>().map(|name| name.to_string()).map_err(|error| error.to_string()),

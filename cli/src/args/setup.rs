@@ -36,6 +36,18 @@ pub struct Setup {
 }
 
 #[derive(ClapArgs, Debug)]
+#[command(mut_group("Authority", |group| group.requires("https")))]
+pub struct Init {
+    #[command(flatten)]
+    pub setup: Setup,
+    /// Also open the web UI to the network, and run `kepler https enable` for the name in --address.
+    #[arg(long, requires = "address")]
+    pub https: bool,
+    #[command(flatten)]
+    pub authority: super::Authority,
+}
+
+#[derive(ClapArgs, Debug)]
 pub struct Join {
     /// The string from `kepler invite`; read from standard input if omitted.
     pub invitation: Vec<String>,

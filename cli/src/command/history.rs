@@ -7,6 +7,7 @@
 //! | [`policy`], [`snapshot`] | `history`, `snapshot` |
 //! | [`purge`] | `rm --purge` |
 
+mod authors;
 pub mod log;
 pub mod policy;
 pub mod purge;
@@ -18,7 +19,6 @@ use std::time::SystemTime;
 
 use anyhow::Result;
 use jiff::tz::TimeZone;
-use kepler_protocol::access::CallerId;
 use kepler_protocol::api::{AsOf, FolderHistory, Trash};
 use kepler_protocol::name::Name;
 use kepler_protocol::time::UnixMillis;
@@ -107,9 +107,4 @@ async fn explain_any_folder(
 /// A folder as the API names it: with its slash, which alone is the whole store.
 fn folder_parameter(given: &str) -> Result<String> {
     if in_folder(given).is_empty() { Ok("/".to_owned()) } else { Ok(as_folder(given)?.to_string()) }
-}
-
-/// A caller in a table.
-fn caller(by: Option<&CallerId>) -> String {
-    by.map_or("-", CallerId::as_str).to_owned()
 }

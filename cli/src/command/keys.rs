@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use anyhow::{Context as _, Result};
 use kepler_protocol::access::{Grant, KeyId, KeyKind, Right};
-use kepler_protocol::api::{CreatedKey, KeyInfo, Keys, Me, NewKey};
+use kepler_protocol::api::{CreatedKey, KeyInfo, Keys, NewKey};
 use kepler_protocol::time::UnixMillis;
 use reqwest::Method;
 use serde::Serialize;
@@ -13,11 +13,12 @@ use serde_json::json;
 
 use super::cluster::word;
 use super::folders;
+use super::web_links::Base;
 use crate::args::{Create, Share};
 use crate::client::Client;
 use crate::exit::{Cause, Failure};
 use crate::given::{as_folder, no_such, parse};
-use crate::output::{Output, table};
+use crate::output::{Output, table, visible};
 use crate::platform::terminal::without_echo;
 
 /// The most bytes that are read as a password. The node refuses far fewer.
@@ -79,6 +80,7 @@ pub async fn list(client: &Client, output: &Output) -> Result<()> {
 }
 
 fn row(key: &KeyInfo, now: UnixMillis) -> [String; 7] {
+    let kind = if key.is_device { "device".to_owned() } else { word(&key.kind) };
     let until = match key.expires {
         None => "no end".to_owned(),
         Some(end) if end <= now => format!("{end} (ended)"),
@@ -86,12 +88,12 @@ fn row(key: &KeyInfo, now: UnixMillis) -> [String; 7] {
     };
     [
         key.id.to_string(),
-        word(&key.kind) + if key.has_password { " with password" } else { "" },
+        kind + if key.has_password { " with password" } else { "" },
         if key.name.is_empty() { "-".to_owned() } else { key.name.clone() },
         rights(&key.grants),
         until,
         key.last_used.map_or_else(|| "never".to_owned(), |at| at.to_string()),
-        key.made_by.to_string(),
+        key.user.as_ref().map_or_else(|| key.made_by.to_string(), ToString::to_string),
     ]
 }
 
@@ -124,33 +126,31 @@ pub async fn share(client: &Client, output: &Output, share: Share) -> Result<()>
         kind: KeyKind::Link,
         grants: vec![Grant { right, on }],
         expires_in_secs: share.lasts.map(|time| time.as_secs()),
-        password: share.password.then(ask_password).transpose().context("read the password")?,
+        password: share
+            .password
+            .then(|| ask_password("the link"))
+            .transpose()
+            .context("read the password")?,
     };
-    let public_url = client.json::<Me>("/v1/me").await?.public_url;
+    let base = Base::of(client).await?;
     let key = make(client, &new).await?;
     let secret = key.secret.as_deref().context("the node returned a link without a secret")?;
-    let base = public_url.as_deref().unwrap_or(client.nodes.address());
-    let url = format!("{base}/share#{}.{secret}", key.id);
+    let url = format!("{}/share#{}.{secret}", base.url, key.id);
     let (may, id) = (rights(&key.grants), key.id.clone());
     let until = key.expires.map(|end| format!(" until {end}")).unwrap_or_default();
     output.print(&Link { url, key }, |link| link.url.clone())?;
     let needed = if share.password { "this link and its password" } else { "this link" };
     output.note(&format!("anyone with {needed} may {may}{until}; revoke it with `kepler key revoke {id}`"));
-    if public_url.is_none() && client.nodes.is_local() {
-        output.note(
-            "this link works only on this machine: set PUBLIC_URL on the node, or run `kepler login ADDRESS` with an \
-             address that the recipient can reach",
-        );
-    }
+    base.note_reach(output);
     Ok(())
 }
 
 /// The first line of standard input. A terminal does not show it.
-fn ask_password() -> io::Result<String> {
+pub fn ask_password(subject: &str) -> io::Result<String> {
     let (stdin, mut line) = (io::stdin(), String::new());
     let mut read = || stdin.lock().take(MAX_PASSWORD_BYTES).read_line(&mut line);
     if stdin.is_terminal() {
-        write!(io::stderr(), "password for the link: ")?;
+        write!(io::stderr(), "password for {}: ", visible(subject))?;
         without_echo(read)?;
         writeln!(io::stderr())?;
     } else {
@@ -172,7 +172,11 @@ async fn find(client: &Client, given: &str) -> Result<String> {
     if folders::is_there(client, &folder).await? { Ok(folder.to_string()) } else { Err(no_such(given)) }
 }
 
-fn rights(grants: &[Grant]) -> String {
+/// Grants in words.
+pub fn rights(grants: &[Grant]) -> String {
+    if grants.is_empty() {
+        return "act as its user".to_owned();
+    }
     grants.iter().map(spoken).collect::<Vec<_>>().join(", ")
 }
 
@@ -189,6 +193,7 @@ pub fn spoken(grant: &Grant) -> String {
         Right::Write => format!("write {on}"),
         Right::Add if grant.on.is_empty() => "add files anywhere".to_owned(),
         Right::Add => format!("add files to {on}"),
+        Right::Share => format!("share {on}"),
         Right::Admin => format!("administer {on}"),
     }
 }

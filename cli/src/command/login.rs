@@ -3,22 +3,29 @@
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
 
 use anyhow::{Context as _, Result};
-use kepler_protocol::api::Me;
+use kepler_protocol::api::{Me, NewSession, Token};
 use kepler_protocol::typed;
+use reqwest::Method;
 use serde_json::json;
 
-use super::keys::spoken;
+use super::keys::{ask_password, rights};
 use crate::address;
 use crate::client::Client;
 use crate::login::{self, Given, Login};
 use crate::output::{Output, visible};
 use crate::platform::terminal::without_echo;
+use crate::platform::users::host_name;
 
 /// The longest key that is read, in bytes.
 const MAX_KEY: u64 = 4096;
 
 /// Saves the addresses and the key for later commands, once a node has accepted them.
-pub async fn login(output: &Output, address: Option<String>, given: Given) -> Result<()> {
+pub async fn login(
+    output: &Output,
+    address: Option<String>,
+    user: Option<String>,
+    given: Given,
+) -> Result<()> {
     let path = login::path()?;
     let elsewhere = given.url.clone();
     // A file that is broken is written anew.
@@ -26,9 +33,10 @@ pub async fn login(output: &Output, address: Option<String>, given: Given) -> Re
     let token = given.token.clone();
     let url = address.map(|address| address::clean(&address)).or(given.url);
     let login = Login::choose(Given { url, ..given }, kept);
-    let key = match token {
-        Some(token) => token,
-        None => ask(&login.url).context("read the key")?,
+    let key = match (user, token) {
+        (Some(user), _) => sign_in(&login, user).await?,
+        (None, Some(token)) => token,
+        (None, None) => ask(&login.url).context("read the key")?,
     };
     let ca_file = login.ca_file.map(std::path::absolute).transpose()?;
     let given = Given { url: Some(login.url), token: login::clean_token(&key), ca_file };
@@ -38,8 +46,8 @@ pub async fn login(output: &Output, address: Option<String>, given: Given) -> Re
     login.save(&path)?;
     let told = json!({ "url": login.url, "id": me.id, "grants": me.grants, "file": path });
     output.print(&told, |_| {
-        let rights: Vec<String> = me.grants.iter().map(spoken).collect();
-        format!("logged in at {} as {}, with permission to {}", login.url, me.id, rights.join(", "))
+        let name = me.user.as_ref().map_or_else(|| me.id.to_string(), |user| user.name.to_string());
+        format!("logged in at {} as {name}, with permission to {}", login.url, rights(&me.grants))
     })?;
     if elsewhere.is_some_and(|url| {
         !login.is_for(&url) && !address::without_pages(&url).is_some_and(|url| login.is_for(&url))
@@ -48,6 +56,16 @@ pub async fn login(output: &Output, address: Option<String>, given: Given) -> Re
             .note("KEPLER_URL is set to another address, so commands go there without this login: unset it");
     }
     Ok(())
+}
+
+/// Exchanges a user's password for a key of this machine.
+async fn sign_in(login: &Login, user: String) -> Result<String> {
+    let given = Given { url: Some(login.url.clone()), token: None, ca_file: login.ca_file.clone() };
+    let client = Client::locate(given, None).await?;
+    let password = ask_password(&user).context("read the password")?;
+    let new = NewSession { user, password, device: format!("kepler on {}", host_name()), code: None };
+    let Token { token } = client.fetch(client.request(Method::POST, "/v1/sessions").json(&new)).await?;
+    Ok(token)
 }
 
 /// Removes the saved login.

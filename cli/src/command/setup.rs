@@ -4,19 +4,20 @@ mod finish;
 pub mod reset;
 
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
-use std::net::IpAddr;
+use std::net::{IpAddr, UdpSocket};
 use std::path::Path;
 
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use kepler_protocol::api::LEFT_FILE;
 use kepler_protocol::invitation::message::{Refusal, Request, Welcome};
-use kepler_protocol::invitation::{Invitation, Malformed, Secret};
+use kepler_protocol::invitation::{Invitation, Malformed, Secret, is_private_host};
 use kepler_protocol::typed;
 use serde_json::json;
 
 pub use self::finish::local_login;
 use self::finish::{Outcome, finish};
-use crate::args::{Join, Scope, Setup};
+use crate::args::{Init, Join, Scope, Setup};
+use crate::client::Client;
 use crate::confirm::{is_interactive, is_yes};
 use crate::exit::Failure;
 use crate::login::Given;
@@ -29,8 +30,47 @@ use crate::setup::settings::{Settings, replace_private};
 /// The most bytes of standard input that are read for an invitation.
 const MAX_INPUT: u64 = 16 << 10;
 
+/// Sets up the first node, and https if that is wanted.
+pub async fn init(
+    output: &Output,
+    Init { setup: mut flags, mut https, authority }: Init,
+    given: Given,
+) -> Result<()> {
+    let (name, is_offered) = {
+        let draft = Draft::open(&flags)?;
+        let name = draft.settings.get("ADVERTISE_ADDR").filter(|name| name.parse::<IpAddr>().is_err());
+        let is_public = name.as_ref().is_some_and(|name| !is_private_host(name));
+        (name, is_public && draft.is_new() && draft.settings.get("TLS_CERT_FILE").is_none())
+    };
+    let Some(name) = name.filter(|_| https || is_offered) else {
+        ensure!(
+            !https,
+            Failure::Usage("--https needs a DNS name in --address, not an IP address".to_owned())
+        );
+        return found(output, flags, given).await.map(drop);
+    };
+    let offer = format!(
+        "To reach your files at https://{name}, forward TCP port 443 to the web UI's port (3000 by default)"
+    );
+    if !https && is_interactive(output.is_json()) {
+        https = is_yes(&format!("{offer}.\nGet a certificate from Let's Encrypt now, and accept its terms?"))
+            .await?;
+    }
+    if !https {
+        found(output, flags, given).await?;
+        output.note(&format!("{offer}, and run `kepler init --address {name} --https`."));
+        return Ok(());
+    }
+    let request = super::https::request(name, authority)?;
+    if flags.set.iter().all(|(name, _)| name != "HTTP_BIND_ADDR") {
+        let has_ipv6 = UdpSocket::bind("[::]:0").is_ok();
+        flags.set.push(("HTTP_BIND_ADDR".to_owned(), if has_ipv6 { "::" } else { "0.0.0.0" }.to_owned()));
+    }
+    super::https::enable(&found(output, flags, given).await?, output, &request).await
+}
+
 /// Founds a cluster on this machine. If it has one, applies the flags and makes sure that its node runs.
-pub async fn init(output: &Output, flags: Setup, given: Given) -> Result<()> {
+async fn found(output: &Output, flags: Setup, given: Given) -> Result<Client> {
     let mut draft = Draft::open(&flags)?;
     if !draft.is_new() {
         refuse_if_left(&draft.service, &draft.settings)?;
@@ -70,7 +110,7 @@ pub async fn join(output: &Output, Join { invitation, setup: flags }: Join, give
     if is_same_cluster && !returns {
         output.note("this machine is already in that cluster, so the invitation is not used now");
         draft.check(&flags)?;
-        return finish(output, draft, Outcome::Unchanged, given).await;
+        return finish(output, draft, Outcome::Unchanged, given).await.map(drop);
     }
     let is_chosen = draft.settings.get("NODE_ID").is_some();
     if !returns {
@@ -111,7 +151,7 @@ pub async fn join(output: &Output, Join { invitation, setup: flags }: Join, give
         let left = data_dir.join(LEFT_FILE);
         std::fs::remove_file(&left).with_context(|| format!("remove {}", left.display()))?;
     }
-    finish(output, draft, Outcome::Joined, given).await
+    finish(output, draft, Outcome::Joined, given).await.map(drop)
 }
 
 /// Redeems the invitation. If a dead member has this machine's host name, a person may have it take that place.

@@ -11,6 +11,7 @@ use kepler_api::Durability;
 use kepler_catalog::command::Precondition;
 use kepler_records::lock::{Scope, is_within};
 use kepler_service::{Piece, Source, WriteError, WriteRequest};
+use kepler_types::access::Right;
 use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
 use warp::http::StatusCode;
@@ -90,7 +91,11 @@ impl DavFileSystem for Tree {
     fn create_dir<'a>(&'a self, path: &'a DavPath) -> FsFuture<'a, ()> {
         async move {
             let text = text(path)?;
-            match self.find(&text, true).await {
+            let found = match self.caller.may(Right::Write, &folder(&text)?) {
+                true => self.find_stored(&text, true).await,
+                false => self.find(&text, true).await,
+            };
+            match found {
                 Ok(_) => return Err(FsError::Exists),
                 Err(FsError::NotFound) => {}
                 Err(error) => return Err(error),

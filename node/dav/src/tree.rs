@@ -129,7 +129,20 @@ impl Tree {
     }
 
     /// What is at a path. Where there are both a file and a folder of this name, the folder if one is wanted.
+    ///
+    /// The folders that a key was given are always there. So is every folder below one that it may only add to: it cannot make
+    /// them, and photo apps sort by month.
     pub async fn find(&self, path: &str, wants_folder: bool) -> FsResult<Found> {
+        let is_given =
+            |folder: &str| self.caller.has_folder(folder) || wants_folder && self.caller.adds_blindly(folder);
+        match self.find_stored(path, wants_folder).await {
+            Err(FsError::NotFound) if is_given(&format!("{path}/")) => Ok(Found::Folder(None)),
+            found => found,
+        }
+    }
+
+    /// The same without the folders that only a key's permissions imply.
+    pub async fn find_stored(&self, path: &str, wants_folder: bool) -> FsResult<Found> {
         if path.is_empty() {
             return Ok(Found::Folder(None));
         }
@@ -187,7 +200,7 @@ impl Tree {
         for _ in 0..LIST_ATTEMPTS {
             let (delimiter, after) = (Some("/".to_owned()), after.clone());
             let query = ListQuery { prefix: prefix.to_owned(), delimiter, after, limit: PAGE };
-            let listed = self.services.list(query).await.map_err(|error| self.trouble.unread(error))?;
+            let listed = self.services.browse(query).await.map_err(|error| self.trouble.unread(error))?;
             if let (page, Consistency::Majority) = listed {
                 return Ok(page);
             }

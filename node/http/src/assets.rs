@@ -104,6 +104,8 @@ fn content_type(path: &str) -> &'static str {
         Some("js" | "mjs") => "text/javascript; charset=utf-8",
         Some("css") => "text/css; charset=utf-8",
         Some("svg") => "image/svg+xml",
+        Some("png") => "image/png",
+        Some("webmanifest") => "application/manifest+json",
         Some("json") => "application/json",
         _ => "application/octet-stream",
     }
@@ -120,7 +122,7 @@ fn policy(headers: &HeaderMap, path: &str) -> String {
     format!(
         "default-src 'none'; script-src 'self'; style-src 'self'; style-src-attr 'unsafe-hashes' {ANNOUNCER}; \
          img-src 'self' blob:; media-src 'self' blob:; frame-src blob:; connect-src 'self'{probes}; \
-         base-uri 'none'; form-action 'none'; frame-ancestors 'none'{scripts}"
+         manifest-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'{scripts}"
     )
 }
 

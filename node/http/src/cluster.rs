@@ -10,7 +10,7 @@ use futures::StreamExt as _;
 use kepler_api as api;
 use kepler_api::Event;
 use kepler_service::EventStream;
-use kepler_types::access::{KeyId, Right};
+use kepler_types::access::{Caller, Right};
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::Redundancy;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
@@ -220,10 +220,10 @@ pub(crate) async fn events(call: Call) -> Result<Response, Failure> {
     let slots = (slot(&shared.followers)?, anonymous);
     let (sender, mut receiver) = mpsc::channel(BACKLOG);
     let (events, granted) = (call.services.events(), shared.config.access.granted());
-    let key = call.caller.id.key().cloned();
+    let caller = call.caller;
     tokio::spawn(async move {
         // When the tokens are replaced the stream ends, and the client must authenticate again.
-        let _ = granted.run_until_cancelled(relay(shared, key, events, sender, slots)).await;
+        let _ = granted.run_until_cancelled(relay(shared, caller, events, sender, slots)).await;
     });
     let texts =
         futures::stream::poll_fn(move |cx| receiver.poll_recv(cx).map(|text| text.map(Ok::<_, Infallible>)));
@@ -233,7 +233,7 @@ pub(crate) async fn events(call: Call) -> Result<Response, Failure> {
 /// Passes events on until the follower or the node goes away.
 async fn relay(
     shared: Arc<Shared>,
-    key: Option<KeyId>,
+    caller: Caller,
     mut events: EventStream,
     sender: mpsc::Sender<Bytes>,
     _slots: (OwnedSemaphorePermit, Option<OwnedSemaphorePermit>),
@@ -252,10 +252,10 @@ async fn relay(
             biased;
             () = sender.closed() => return,
             _ = heartbeat.tick() => Bytes::from_static(b": heartbeat\n\n"),
-            // The stream of a key ends when the key is revoked or expires.
-            _ = looked.tick(), if key.is_some() => {
-                match &key {
-                    Some(key) if matches!(shared.services.keys.caller(key).await, Ok(None)) => return,
+            // The stream of a key ends when the key is revoked or expires, or its user's permissions change.
+            _ = looked.tick(), if caller.id.key().is_some() => {
+                match caller.id.key() {
+                    Some(key) if shared.services.keys.caller(key).await.is_ok_and(|now| now.as_ref() != Some(&caller)) => return,
                     _ => continue,
                 }
             }

@@ -7,7 +7,7 @@ use bytesize::ByteSize;
 use headers::{ContentRange, HeaderMapExt as _};
 use kepler_api::{Problem, Quota};
 use kepler_service::{
-    BodyError, HistoryError, InviteError, OffsiteError, OperatorError, ReadError, WriteError,
+    AdminError, BodyError, HistoryError, InviteError, OperatorError, ReadError, WriteError,
 };
 use kepler_types::version::Dot;
 use tracing::{error, warn};
@@ -384,16 +384,16 @@ impl From<OperatorError> for Failure {
 }
 
 /// Inviting a machine.
-impl From<OffsiteError> for Failure {
-    fn from(error: OffsiteError) -> Self {
+impl From<AdminError> for Failure {
+    fn from(error: AdminError) -> Self {
         match error {
-            OffsiteError::Invalid(why) => Self::bad_parameter(why),
-            OffsiteError::NotFound(why) => Self::not_found(why),
-            OffsiteError::Conflict(why) => Self::new(StatusCode::CONFLICT, "conflict", why),
-            OffsiteError::Target(why) => Self::new(StatusCode::FAILED_DEPENDENCY, "target-failed", why),
-            OffsiteError::Operator(error) => error.into(),
-            OffsiteError::Read(error) => error.into(),
-            OffsiteError::Write(error) => error.into(),
+            AdminError::Invalid(why) => Self::bad_parameter(why),
+            AdminError::NotFound(why) => Self::not_found(why),
+            AdminError::Conflict(why) => Self::new(StatusCode::CONFLICT, "conflict", why),
+            AdminError::Target(why) => Self::new(StatusCode::FAILED_DEPENDENCY, "target-failed", why),
+            AdminError::Operator(error) => error.into(),
+            AdminError::Read(error) => error.into(),
+            AdminError::Write(error) => error.into(),
         }
     }
 }

@@ -212,7 +212,7 @@ pub(crate) async fn delete(call: Call) -> Result<Response, Failure> {
 pub(crate) async fn list(call: Call) -> Result<Response, Failure> {
     let query = call.query(&["prefix", "delimiter", "after", "limit", "as_of"])?;
     let Some(as_of) = query.get("as_of") else {
-        let (page, consistency) = call.services.list(list_query(&query)?).await?;
+        let (page, consistency) = call.services.browse(list_query(&query)?).await?;
         return listing_response(page, Vec::new(), consistency);
     };
     let (page, inexact, consistency) = call.services.list_as_of(list_query(&query)?, as_of).await?;

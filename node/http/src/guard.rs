@@ -1,7 +1,8 @@
 //! Checks that come before authentication: malformed requests, and requests that a foreign web page had a browser send.
 //!
-//! In order: size and framing of the head (431, 400, 411), `Host` (400), `Origin` and `Sec-Fetch-Site` (403: cross-origin
-//! request), `Sec-Fetch-Dest` (403: stored files never run as scripts). There is no CORS, so every preflight fails.
+//! In order: size and framing of the head (431, 400, 411), `Host` (400), plain HTTP where https is required (307, 400), `Origin`
+//! and `Sec-Fetch-Site` (403: cross-origin request), `Sec-Fetch-Dest` (403: stored files never run as scripts). There is no CORS,
+//! so every preflight fails.
 //!
 //! An unknown `Host` is not refused here. It may be DNS rebinding, but such a page has no credentials, so it only loses
 //! what the node grants without them ([`Arrival::is_known_host`]).
@@ -9,14 +10,15 @@
 use std::net::IpAddr;
 
 use kepler_base::config::{Authority, PublicUrl};
+use kepler_records::attempts::is_at_home;
 use warp::http::header::{self, HeaderMap, HeaderValue};
 use warp::http::request::Parts;
 use warp::http::{Method, StatusCode, Version};
 
-use crate::Config;
 use crate::error::Failure;
 use crate::forwarded::Forwarded;
 use crate::routes::Route;
+use crate::{Config, https};
 
 /// The two ends of a connection.
 #[derive(Clone, Copy, Debug)]
@@ -25,6 +27,8 @@ pub struct Endpoints {
     pub local: IpAddr,
     /// The client, or a proxy.
     pub peer: IpAddr,
+    /// Whether the connection uses TLS.
+    pub is_tls: bool,
 }
 
 /// How a request reached the node, as the client sees it.
@@ -36,6 +40,8 @@ pub struct Arrival {
     pub is_known_host: bool,
     /// Whether the client used TLS, to this node or to a trusted proxy.
     pub is_https: bool,
+    /// Whether the client is in the node's home network.
+    pub is_at_home: bool,
 }
 
 /// Checks a request. If a trusted proxy has replaced the `Host` header, the client's is restored: S3 signatures and WebDAV
@@ -56,8 +62,9 @@ pub fn check(
     // Both must be known: a rebinding page can add X-Forwarded-Host to a request that a proxy passes on unchanged.
     let mut hosts = sent.iter().chain(original.iter().map(|(authority, _)| authority));
     let is_known_host = hosts.all(|authority| config.is_known_host(&authority.host, ends.local));
-    let is_https = forwarded.is_https.unwrap_or(config.tls.is_some());
-    let arrival = Arrival { client: forwarded.client, is_known_host, is_https };
+    let is_https = forwarded.is_https.unwrap_or(ends.is_tls);
+    let is_at_home = is_at_home(forwarded.client, ends.local);
+    let arrival = Arrival { client: forwarded.client, is_known_host, is_https, is_at_home };
     // nginx's `$host` has no port. The same name in `Host` is then the more complete one.
     let differs = |original: &Authority| {
         original.port.is_some() || sent.as_ref().is_none_or(|sent| sent.host != original.host)
@@ -69,6 +76,7 @@ pub fn check(
         }
         None => sent,
     };
+    https::check_plain(head, route, host.as_ref(), (ends, arrival), config)?;
     // On the S3 port, each bucket's CORS rules say which pages may use it.
     if !config.only_s3 {
         // No other origin can attach a token without a preflight, so it is this node's page, whatever a proxy did to `Host`.

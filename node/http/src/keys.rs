@@ -1,8 +1,10 @@
 //! Handlers that create, list and revoke keys, and report the caller's permissions.
 
 use kepler_api::{Me, NewKey};
-use kepler_types::access::KeyId;
-use warp::http::{Method, StatusCode};
+use kepler_base::config::Authority;
+use kepler_base::interfaces;
+use kepler_types::access::{Caller, KeyId};
+use warp::http::{Method, StatusCode, header};
 use warp::reply::Response;
 
 use crate::error::Failure;
@@ -17,9 +19,19 @@ const LONGEST: u64 = 100 * 366 * 86_400;
 /// `GET /v1/me`
 pub(crate) async fn me(call: Call) -> Result<Response, Failure> {
     call.query(&[])?;
-    let caller = call.caller;
-    let public_url = call.shared.config.public_urls.first().map(ToString::to_string);
-    json(&Me { id: caller.id, grants: caller.grants, knows_cluster: caller.knows_cluster, public_url })
+    let (user, home_url) = (call.services.user().await?, home_url(&call));
+    let public_url = call.shared.config.link_url().map(|url| url.to_string());
+    let Caller { id, grants, knows_cluster } = call.caller;
+    json(&Me { id, grants, knows_cluster, public_url, home_url, user })
+}
+
+/// The address that other devices at home can use, for a client on the node's own machine.
+fn home_url(call: &Call) -> Option<String> {
+    let config = &call.shared.config;
+    let asked: Authority = call.headers.get(header::HOST)?.to_str().ok()?.parse().ok()?;
+    let is_local = asked.host.is_loopback() && call.arrival.client.to_canonical().is_loopback();
+    let bound = config.bound.filter(|_| is_local && call.caller.knows_cluster && config.tls.is_none())?;
+    Some(format!("http://{}:{}", interfaces::private(bound.ip())?, bound.port()))
 }
 
 /// `GET` and `POST /v1/keys`

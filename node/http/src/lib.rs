@@ -5,12 +5,12 @@
 //!
 //! | module | owns |
 //! | --- | --- |
-//! | `settings`, [`tls`] | a listener's settings, deadlines and caps; its certificate |
+//! | `settings`, [`tls`], `https` | a listener's settings, deadlines and caps; its certificates; redirects to https |
 //! | [`guard`], `forwarded` | checks before authentication: hosts, origins, proxy headers |
 //! | [`access`], `ticket`, `handover` | authentication: tokens, keys and tickets |
 //! | [`routes`], [`url`] | the table of routes; names and parameters |
 //! | [`files`], `recipes`, `folders`, `multipart`, `history`, `chunks` | the handlers for files |
-//! | `cluster`, `keys`, `invitations`, `quotas`, `offsite`, `records` | the handlers for operators |
+//! | `cluster`, `keys`, `users`, `invitations`, `quotas`, `offsite`, `records` | the handlers for operators |
 //! | `archives`, `search`, `thumbnails`, `signins` | the handlers for people in a browser |
 //! | `openapi`, `assets` | the OpenAPI document; the web UI, or a plain page where it was not built |
 //! | [`body`], `json_body`, [`headers`], `conditions`, [`places`] | bodies, headers, preconditions and ranges |
@@ -33,6 +33,7 @@ pub mod guard;
 mod handover;
 pub mod headers;
 mod history;
+mod https;
 mod invitations;
 mod json_body;
 mod keys;
@@ -51,6 +52,7 @@ mod thumbnails;
 mod ticket;
 pub mod tls;
 pub mod url;
+mod users;
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -76,6 +78,7 @@ use warp::reply::{Reply as _, Response};
 pub use self::access::{Access, AccessControl};
 use self::body::Upload;
 use self::error::Failure;
+use self::guard::Arrival;
 use self::routes::Route;
 pub use self::settings::{Config, Limits};
 pub use self::tls::Tls;
@@ -157,10 +160,11 @@ type Calls = Box<dyn Fn(Request<Incoming>) -> BoxFuture<'static, Response> + Sen
 fn calls() -> Calls {
     let query = warp::query::raw().or(warp::any().map(String::new)).unify();
     let parts = warp::method().and(query).and(warp::header::headers_cloned()).and(warp::body::stream());
-    let answered = parts.and(warp::ext::get::<Asked>()).then(async |method, query, headers, body, asked| {
+    let parts = parts.and(warp::ext::get::<Asked>()).and(warp::ext::get::<Arrival>());
+    let answered = parts.then(async |method, query, headers, body, asked, arrival| {
         let Asked { shared, caller, services, route, rest, gone } = asked;
         let body = Upload::new(Arc::clone(&shared), body, &headers, gone);
-        let call = Call { shared, caller, services, method, rest, query, headers, body };
+        let call = Call { shared, caller, arrival, services, method, rest, query, headers, body };
         handle(route, call).await.unwrap_or_else(Failure::into_response)
     });
     let service = TowerToHyperService::new(warp::service(answered.boxed()));
@@ -174,6 +178,7 @@ fn calls() -> Calls {
 struct Call {
     shared: Arc<Shared>,
     caller: Caller,
+    arrival: Arrival,
     /// The services behind the caller's permissions.
     services: Arc<Guarded>,
     method: Method,
@@ -259,6 +264,13 @@ async fn handle(route: Option<Route>, call: Call) -> Result<Response, Failure> {
         Route::Me => keys::me(call).boxed(),
         Route::Keys => keys::keys(call).boxed(),
         Route::Key => keys::revoke(call).boxed(),
+        Route::Users => users::users(call).boxed(),
+        Route::User => users::user(call).boxed(),
+        Route::Welcomes => users::welcome(call).boxed(),
+        Route::Sessions => users::sign_in(call).boxed(),
+        Route::Password => users::password(call).boxed(),
+        Route::Authors => users::authors(call).boxed(),
+        Route::Https => https::answer(call).boxed(),
         Route::Quotas => quotas::list(call).boxed(),
         Route::Quota => quotas::set(call).boxed(),
         Route::Backups => offsite::backups(call).boxed(),

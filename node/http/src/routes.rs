@@ -61,6 +61,13 @@ pub enum Route {
     Me,
     Keys,
     Key,
+    Users,
+    User,
+    Welcomes,
+    Sessions,
+    Password,
+    Authors,
+    Https,
     Quotas,
     Quota,
     Backups,
@@ -172,6 +179,13 @@ static ROUTES: &[(Route, &str, &str, &str)] = &[
     (Route::Me, "/v1/me", READ, "the caller's identity and permissions"),
     (Route::Keys, "/v1/keys", "GET, HEAD, POST", "list keys; create a key or a share link"),
     (Route::Key, "/v1/keys/{id}", "DELETE", "revoke a key"),
+    (Route::Users, "/v1/users", "GET, HEAD, POST", "list users; add one"),
+    (Route::User, "/v1/users/{name}", "PATCH, DELETE", "change a user's permissions; remove the user"),
+    (Route::Welcomes, "/v1/welcomes", "POST", "create a one-time code with which a user chooses a password"),
+    (Route::Sessions, "/v1/sessions", "POST", "exchange a user's name and password for a token"),
+    (Route::Password, "/v1/password", "POST", "change the caller's password"),
+    (Route::Authors, "/v1/authors", READ, "the names behind the key ids in history"),
+    (Route::Https, "/v1/https", "GET, HEAD, PUT, DELETE", "show automatic https; turn it on or off"),
     (Route::Quotas, "/v1/quotas", READ, "quotas and usage"),
     (Route::Quota, "/v1/quotas/{name}", "PUT, DELETE", "set or remove a folder's quota"),
     (Route::Backups, "/v1/backups", "GET, HEAD, POST", "list the off-site backups; add one"),
@@ -183,8 +197,10 @@ static ROUTES: &[(Route, &str, &str, &str)] = &[
 ];
 
 /// First segments of the UI's screens (the folders of `frontend/src/routes`).
-const SCREENS: [&str; 9] =
-    ["access", "activity", "cluster", "connect", "file", "files", "nodes", "settings", "share"];
+const SCREENS: [&str; 12] = [
+    "access", "account", "activity", "cluster", "connect", "file", "files", "links", "nodes", "people",
+    "settings", "share",
+];
 
 /// What the paths of the drive begin with.
 pub const DRIVE: &str = "/dav";
@@ -274,6 +290,7 @@ impl Route {
                 | Self::Readyz
                 | Self::Handover
                 | Self::RedeemSignIn
+                | Self::Sessions
                 | Self::Unlock
         )
     }

@@ -1,9 +1,10 @@
 //! What a gateway is told when it starts: who may ask, deadlines and caps.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use kepler_base::config::{Host, PublicUrl, TrustedProxies};
+use kepler_service::Served;
 
 use crate::access::{Access, AccessControl};
 use crate::tls::Tls;
@@ -21,8 +22,12 @@ pub struct Config {
     pub trusted_proxies: TrustedProxies,
     /// Who may do what.
     pub access: AccessControl,
-    /// What proves who the node is, where it speaks https.
+    /// The certificate of `TLS_CERT_FILE`. With it, the node serves only https.
     pub tls: Option<Tls>,
+    /// The certificate of automatic https.
+    pub https: Served,
+    /// The address of the listener.
+    pub bound: Option<SocketAddr>,
     /// Whether everything is S3 here, signed or not.
     pub only_s3: bool,
     /// Deadlines and caps.
@@ -48,9 +53,15 @@ impl Config {
             trusted_proxies: network.trusted_proxies.clone(),
             access,
             tls: security.certificate.clone().map(Tls::new),
-            only_s3: false,
-            limits: Limits::default(),
+            ..Self::default()
         }
+    }
+
+    /// The address to build links from. Automatic https goes before a `PUBLIC_URL` without https.
+    pub(crate) fn link_url(&self) -> Option<PublicUrl> {
+        let given = self.public_urls.first();
+        let automatic = self.https.certificate().and(self.https.url());
+        given.filter(|url| url.is_https).cloned().or(automatic).or_else(|| given.cloned())
     }
 
     /// Whether a host is known to be this node, on any port. The client connected to the address `local`.
@@ -61,7 +72,8 @@ impl Config {
             || self.public_urls.iter().any(|url| url.host == *host)
             || self.s3_domains.iter().any(|domain| host == domain || host.subdomain_of(domain).is_some())
             || self.only_s3 && self.public_urls.iter().any(|url| host.subdomain_of(&url.host).is_some())
-            || self.tls.as_ref().is_some_and(|tls| tls.is_for(host))
+            || self.tls.as_ref().is_some_and(|tls| tls.certificate().is_for(host))
+            || self.https.url().is_some_and(|url| url.host == *host)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Calls that exchange something else for a token: the one-time code of a sign-in link, or the password of a share link.
 
 use kepler_api as api;
-use kepler_service::{SignInError, UnlockError};
+use kepler_service::{PasswordError, SignInError};
 use kepler_types::access::KeyId;
 use warp::http::{StatusCode, header};
 use warp::reply::Response;
@@ -12,7 +12,7 @@ use crate::keys::{MAX_JSON, check_lifetime};
 use crate::{Call, json};
 
 /// The largest body of a call without a token.
-const MAX_PUBLIC_JSON: usize = 4 << 10;
+pub(crate) const MAX_PUBLIC_JSON: usize = 4 << 10;
 
 /// `POST /v1/signins`
 pub(crate) async fn create(mut call: Call) -> Result<Response, Failure> {
@@ -44,7 +44,7 @@ pub(crate) async fn unlock(mut call: Call) -> Result<Response, Failure> {
     call.query(&[])?;
     let example = r#"{"token": "ID.SECRET", "password": "..."}"#;
     let api::Unlock { token, password } = call.json(MAX_PUBLIC_JSON, example).await?;
-    let (id, secret) = key(token.trim().as_bytes()).ok_or(UnlockError::Unknown)?;
+    let (id, secret) = key(token.trim().as_bytes()).ok_or(PasswordError::UnknownLink)?;
     let secret = call.shared.services.keys.unlock(&id, &secret, &password).await?;
     json(&api::Token { token: format!("{id}.{secret}") })
 }
@@ -60,17 +60,22 @@ impl From<SignInError> for Failure {
     }
 }
 
-impl From<UnlockError> for Failure {
-    fn from(error: UnlockError) -> Self {
+impl From<PasswordError> for Failure {
+    fn from(error: PasswordError) -> Self {
         match error {
-            UnlockError::Unknown => unauthorized(&error.to_string()),
-            UnlockError::WrongPassword => unauthorized(&error.to_string()).of_kind("wrong-password"),
-            UnlockError::TooManyAttempts(wait) => {
+            PasswordError::UnknownLink | PasswordError::UnknownCode => unauthorized(&error.to_string()),
+            PasswordError::Wrong | PasswordError::WrongUserOrPassword => {
+                unauthorized(&error.to_string()).of_kind("wrong-password")
+            }
+            PasswordError::TooManyAttempts(wait) => {
                 let seconds = wait.as_millis().div_ceil(1000).to_string();
                 Self::too_many(format!("{error}: try again in {seconds} s"))
                     .with_header(header::RETRY_AFTER, &seconds)
             }
-            UnlockError::Read(error) => error.into(),
+            PasswordError::Length => Self::bad_parameter(error.to_string()),
+            PasswordError::Busy => Self::too_many(error.to_string()),
+            PasswordError::Write(error) => error.into(),
+            PasswordError::Read(error) => error.into(),
         }
     }
 }

@@ -1,90 +1,69 @@
-//! https on the gateway's port: who the node is, proved before anything is said on a connection.
-//!
-//! TLS 1.2 and 1.3, HTTP/1.1 inside. The certificate can be replaced while the node runs.
+//! TLS on the gateway's port. The first byte of a connection tells it from plain HTTP, so one port serves both.
 
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
+use anyhow::{Context as _, Result};
 use kepler_base::config::{Certificate, Host};
+use kepler_service::Https;
 use parking_lot::RwLock;
-use rustls::crypto::aws_lc_rs;
-use rustls::server::{ClientHello, ResolvesServerCert, ServerConfig};
-use rustls::sign::CertifiedKey;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use rustls::server::Acceptor;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 
-/// The certificate of a gateway; cheap to clone, and all clones are one.
+use crate::Shared;
+
+/// The first byte of a TLS handshake.
+const HANDSHAKE: u8 = 0x16;
+
+/// A certificate from files, which can be replaced while the node runs. Clones share it.
 #[derive(Clone, Debug)]
-pub struct Tls {
-    config: Arc<ServerConfig>,
-    present: Arc<Present>,
-}
-
-#[derive(Debug)]
-struct Present(RwLock<Certificate>);
-
-impl ResolvesServerCert for Present {
-    fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        Some(self.0.read().expose())
-    }
-}
-
-/// Why a connection does not speak TLS.
-#[derive(Debug, thiserror::Error)]
-pub enum HandshakeError {
-    /// It began with plain HTTP, and nothing was read of that.
-    #[error("plain HTTP request on an https port")]
-    Plain(TcpStream),
-    /// It broke off, was no TLS, or took too long.
-    #[error("TLS handshake")]
-    Failed(#[from] io::Error),
-}
+pub struct Tls(Arc<RwLock<Certificate>>);
 
 impl Tls {
-    /// One that proves itself with this.
+    /// Starts with this certificate.
     pub fn new(certificate: Certificate) -> Self {
-        let present = Arc::new(Present(RwLock::new(certificate)));
-        let provider = Arc::new(aws_lc_rs::default_provider());
-        let versions = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-        let config = versions.expect("the provider knows both versions").with_no_client_auth();
-        let mut config = config.with_cert_resolver(present.clone());
-        config.alpn_protocols = vec![b"http/1.1".to_vec()];
-        Self { config: Arc::new(config), present }
+        Self(Arc::new(RwLock::new(certificate)))
     }
 
-    /// From the next connection on.
+    /// Replaces it from the next connection on.
     pub fn set(&self, certificate: Certificate) {
-        *self.present.0.write() = certificate;
+        *self.0.write() = certificate;
     }
 
-    /// Whether the certificate was made for this host: then no foreign page can have its name lead here.
-    pub fn is_for(&self, host: &Host) -> bool {
-        self.present.0.read().is_for(host)
+    pub(crate) fn certificate(&self) -> Certificate {
+        self.0.read().clone()
     }
+}
 
-    /// Shakes hands with a client.
-    ///
-    /// # Errors
-    /// It spoke no TLS within this time.
-    pub async fn accept(&self, stream: TcpStream, within: Duration) -> Result<Socket, HandshakeError> {
-        let late = || io::Error::new(io::ErrorKind::TimedOut, "the client timed out");
-        let shake = async {
-            let mut first = [0];
-            stream.peek(&mut first).await?;
-            // A record of TLS begins with a small number, a request with the name of its method.
-            if first[0].is_ascii_alphabetic() {
-                return Err(HandshakeError::Plain(stream));
-            }
-            Ok(Socket::Tls(Box::new(TlsAcceptor::from(self.config.clone()).accept(stream).await?)))
-        };
-        timeout(within, shake).await.map_err(|_| late())?
+/// Completes the handshake if the client begins one. `None` if it was a certificate authority that checked a challenge.
+///
+/// # Errors
+/// The handshake failed, or there is no certificate yet.
+pub async fn open(stream: TcpStream, Shared { config, services, .. }: &Shared) -> Result<Option<Socket>> {
+    let mut first = [0];
+    if config.tls.is_some() || config.https.is_enabled() {
+        stream.peek(&mut first).await?;
     }
+    if first != [HANDSHAKE] {
+        return Ok(Some(Socket::Plain(stream)));
+    }
+    let handshake = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+    let is_challenge = handshake.client_hello().alpn().into_iter().flatten().eq([Https::CHALLENGE_PROTOCOL]);
+    if is_challenge && config.https.is_enabled() {
+        handshake.into_stream(services.https.challenge().await?.server()).await?.shutdown().await?;
+        return Ok(None);
+    }
+    let host = handshake.client_hello().server_name().and_then(|name| name.parse::<Host>().ok());
+    let is_for_cluster =
+        config.https.certificate().zip(host).is_some_and(|(certificate, host)| certificate.is_for(&host));
+    let own = config.tls.as_ref().filter(|_| !is_for_cluster).map(Tls::certificate);
+    let certificate = own.or_else(|| config.https.certificate()).context("there is no certificate yet")?;
+    Ok(Some(Socket::Tls(Box::new(handshake.into_stream(certificate.server()).await?))))
 }
 
 /// What a connection is read from and written to.

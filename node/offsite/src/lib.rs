@@ -1,5 +1,5 @@
-//! Reaches the targets of backups and alerts. It connects only to the address that an admin gave: it uses no proxy, follows no
-//! redirect, and looks for no credentials.
+//! Reaches the targets of backups and alerts, and certificate authorities. It connects only to the server that an admin gave: it
+//! uses no proxy, follows no redirect, and looks for no credentials.
 //!
 //! | module | owns |
 //! | --- | --- |
@@ -7,9 +7,11 @@
 //! | `storage` | what the two kinds of target share: their operations, the bandwidth limit and the stall timeout |
 //! | `disk`, `s3` | a folder below `BACKUP_DIRS`; a bucket |
 //! | `http`, [`webhook`] | the HTTP client; posting an alert |
+//! | [`acme`] | ordering a certificate |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
+pub mod acme;
 mod connection;
 mod disk;
 mod http;

@@ -4,6 +4,7 @@
 
 use kepler_base::config::{Authority, Host, PublicUrl};
 use kepler_http::guard::Arrival;
+use kepler_service::Served;
 use percent_encoding::percent_decode_str;
 use s3s::{S3Error, S3Result, s3_error};
 use warp::http::header;
@@ -18,6 +19,8 @@ pub struct Hosts {
     public_urls: Vec<PublicUrl>,
     /// The bound and the advertised address.
     own: Vec<Host>,
+    /// The name of automatic https. Its certificate covers no subdomains.
+    https: Served,
 }
 
 /// What a request addresses.
@@ -64,8 +67,8 @@ enum Style<'a> {
 
 impl Hosts {
     /// From `S3_DOMAIN`, `PUBLIC_URL` and the node's own addresses.
-    pub fn new(endpoints: &[Host], public_urls: &[PublicUrl], own: &[Host]) -> Self {
-        Self { endpoints: endpoints.to_vec(), public_urls: public_urls.to_vec(), own: own.to_vec() }
+    pub fn new(endpoints: &[Host], public_urls: &[PublicUrl], own: &[Host], https: Served) -> Self {
+        Self { endpoints: endpoints.to_vec(), public_urls: public_urls.to_vec(), own: own.to_vec(), https }
     }
 
     fn style<'a>(&self, host: &'a Host) -> Style<'a> {
@@ -76,7 +79,8 @@ impl Hosts {
         let public = || self.public_urls.iter().map(|url| &url.host);
         let buckets = self.endpoints.iter().chain(public()).filter_map(|domain| host.subdomain_of(domain));
         let bucket = buckets.chain(name.strip_suffix(".localhost")).min_by_key(|bucket| bucket.len());
-        let is_own = self.own.iter().chain(public()).any(|own| own == host);
+        let is_own = self.own.iter().chain(public()).any(|own| own == host)
+            || self.https.url().is_some_and(|url| url.host == *host);
         match (bucket, is_own) {
             (Some(bucket), false) => Style::Virtual(bucket),
             (None, true) => Style::Path,
@@ -134,7 +138,12 @@ mod tests {
 
     fn hosts() -> Hosts {
         let public = PublicUrl::parse_list("https://example.com,https://files.example.org").unwrap();
-        Hosts::new(&["s3.example.com".parse().unwrap()], &public, &["n1.example.com".parse().unwrap()])
+        Hosts::new(
+            &["s3.example.com".parse().unwrap()],
+            &public,
+            &["n1.example.com".parse().unwrap()],
+            Served::default(),
+        )
     }
 
     fn target(host: &str, path: &str) -> S3Result<Target> {

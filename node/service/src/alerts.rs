@@ -18,7 +18,7 @@ use crate::cluster::Cluster;
 use crate::keys::Keys;
 use crate::names::Names;
 use crate::records::Records;
-use crate::{OffsiteError, ReadError, random};
+use crate::{AdminError, ReadError, random};
 
 const MAX_ALERTS: usize = 16;
 
@@ -50,8 +50,8 @@ impl Alerts {
     pub(crate) async fn add(
         &self,
         NewAlert { url, heartbeat, after_secs }: NewAlert,
-    ) -> Result<AlertInfo, OffsiteError> {
-        let invalid = |why: &str| OffsiteError::Invalid(why.to_owned());
+    ) -> Result<AlertInfo, AdminError> {
+        let invalid = |why: &str| AdminError::Invalid(why.to_owned());
         let server = webhook::server(&url)
             .ok_or_else(|| invalid("expected an http or https URL of up to 2,048 bytes"))?;
         let after_secs = after_secs.unwrap_or(DEFAULT_AFTER_SECS);
@@ -62,14 +62,14 @@ impl Alerts {
         let (url, others) = (url.trim().as_bytes(), self.list().await?);
         for other in &others {
             if self.keys.unseal(&other.sealed).await? == url {
-                return Err(OffsiteError::Conflict(format!(
+                return Err(AdminError::Conflict(format!(
                     "the alert {} has this URL already",
                     other.info.id
                 )));
             }
         }
         if others.len() >= MAX_ALERTS {
-            return Err(OffsiteError::Conflict(format!("a cluster has at most {MAX_ALERTS} alerts")));
+            return Err(AdminError::Conflict(format!("a cluster has at most {MAX_ALERTS} alerts")));
         }
         let info = AlertInfo { id: hex::encode(random::bytes::<4>()?), server, heartbeat, after_secs };
         self.records
@@ -88,21 +88,21 @@ impl Alerts {
         self.local().await
     }
 
-    pub(crate) async fn remove(&self, id: &String) -> Result<(), OffsiteError> {
+    pub(crate) async fn remove(&self, id: &String) -> Result<(), AdminError> {
         self.find(id).await?;
         self.records.delete::<Announced>(id).await?;
         Ok(self.records.delete::<Alert>(id).await?)
     }
 
     /// Sends a test message from this node.
-    pub(crate) async fn test(&self, id: &String) -> Result<(), OffsiteError> {
+    pub(crate) async fn test(&self, id: &String) -> Result<(), AdminError> {
         let (alert, text) = (
             self.find(id).await?,
             format!("This is a test of KeplerFS's alerts (sent by {}).", self.handles.me),
         );
         self.post(&alert, &text)
             .await
-            .map_err(|error| OffsiteError::Target(format!("post to {}: {error:#}", alert.info.server)))
+            .map_err(|error| AdminError::Target(format!("post to {}: {error:#}", alert.info.server)))
     }
 
     /// Watches health while there are alerts and it is this node's turn, until the node stops.
@@ -200,9 +200,9 @@ impl Alerts {
     }
 
     /// The error does not repeat `id`, which may be a pasted URL.
-    async fn find(&self, id: &String) -> Result<Alert, OffsiteError> {
+    async fn find(&self, id: &String) -> Result<Alert, AdminError> {
         let missing =
-            || OffsiteError::NotFound("no alert has this id: `kepler alert list` shows them".to_owned());
+            || AdminError::NotFound("no alert has this id: `kepler alert list` shows them".to_owned());
         Ok(self.records.get_local_first(id).await?.ok_or_else(missing)?.value)
     }
 }

@@ -32,7 +32,7 @@ use crate::keys::Keys;
 use crate::members::Members;
 use crate::records::Records;
 use crate::responder::Responder;
-use crate::{EventStream, OperatorError, ReadError, backups};
+use crate::{EventStream, OperatorError, ReadError, backups, https};
 
 /// How long a health check waits for members that are still comparing their inventories.
 const COMPARISON: Duration = Duration::from_secs(3);
@@ -403,7 +403,8 @@ impl Cluster {
         let nodes = self.members.health(asked, &view).await;
         let (keys_at_risk, undecodable) = (self.keys.at_risk().await, self.records.undecodable().await);
         let keeps_history = self.handles.store.catalog().keeps_history().await;
-        let backup_problems = Box::pin(backups::problems(&self.records)).await;
+        let mut problems = Box::pin(backups::problems(&self.records)).await;
+        problems.extend(Box::pin(https::warning(&self.records)).await);
         // A halted node's own roster means nothing: it is judged as a node outside any cluster.
         let is_id_in_use = self.id_refused_at.lock().is_some_and(|at| at.elapsed() < REFUSAL_COUNTS_FOR);
         let (roster, standing) = match self.catalog.why_halted() {
@@ -421,8 +422,7 @@ impl Cluster {
             undecodable: &undecodable,
             keeps_history: matches!(keeps_history, Ok(true)),
         };
-        let health =
-            backup_problems.into_iter().fold(health::judge(facts, nodes), health::with_backup_problem);
+        let health = problems.into_iter().fold(health::judge(facts, nodes), health::with_problem);
         match keeps_history {
             Ok(_) => health,
             Err(error) => health::with_unreadable_catalog(

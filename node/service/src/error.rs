@@ -507,13 +507,13 @@ impl From<WalkError> for ReadError {
     }
 }
 
-/// Why a request about a backup or an alert failed. No text contains a secret.
+/// Why a request about a backup, an alert, a user or https failed. No text contains a secret.
 #[derive(Debug, thiserror::Error)]
-pub enum OffsiteError {
+pub enum AdminError {
     /// A name, target or time is malformed.
     #[error("{0}")]
     Invalid(String),
-    /// There is no such backup or alert.
+    /// There is no such backup, alert or user.
     #[error("{0}")]
     NotFound(String),
     /// It exists already, or there are too many.

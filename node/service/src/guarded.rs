@@ -5,11 +5,12 @@
 
 mod browsing;
 mod history;
+mod keys;
 mod listing;
 mod object_versions;
 mod offsite;
 mod retention;
-mod signins;
+mod users;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,7 +25,7 @@ use kepler_records::history::object_version::Protection;
 use kepler_records::lock::{Lock, is_within};
 use kepler_records::multipart::CompleteRequest;
 use kepler_records::rename::Rename;
-use kepler_types::access::{Caller, CallerId, Grant, Key, KeyId, KeyKind, Right};
+use kepler_types::access::{Caller, CallerId, KeyKind, Right};
 use kepler_types::attributes::Attributes;
 use kepler_types::chunk::ChunkId;
 use kepler_types::name::Name;
@@ -71,7 +72,13 @@ impl Guarded {
     /// A key that cannot be looked up now was valid at the start, and no revocation of it has reached this node.
     async fn check_not_revoked(&self) -> Result<(), Revoked> {
         let is_revoked = match self.caller.id.key() {
-            Some(id) => matches!(self.services.keys.key(id).await, Ok(None)),
+            Some(id) => match self.services.keys.key(id).await {
+                // A user can also lose a part of their permissions.
+                Ok(Some(key)) if key.owner.is_some() => {
+                    !self.caller.grants.iter().all(|grant| key.grants.contains(grant))
+                }
+                found => matches!(found, Ok(None)),
+            },
             None => self.granted.is_cancelled(),
         };
         if is_revoked { Err(Revoked) } else { Ok(()) }
@@ -164,15 +171,6 @@ impl Guarded {
             "{} may not manage invitations: that needs admin permission on /",
             self.caller.id
         )))
-    }
-
-    fn may_grant(&self, grants: &[Grant]) -> bool {
-        grants.iter().all(|grant| self.caller.hands_out(grant))
-    }
-
-    /// Whether the caller may see and revoke a key: an admin of its grants, or its creator.
-    fn may_manage(&self, made_by: &CallerId, grants: &[Grant]) -> bool {
-        self.may_grant(grants) || made_by.key().is_some() && *made_by == self.caller.id
     }
 
     /// The name that a new file gets. A caller that may only add must neither replace a file nor learn whether a name is
@@ -331,8 +329,22 @@ impl Guarded {
 
     /// A page of names. It has every acknowledged write unless the consistency is [`Consistency::Local`].
     pub async fn list(&self, query: ListQuery) -> Result<(Page, Consistency), ReadError> {
+        self.list_with(query, |_| false).await
+    }
+
+    /// The same with the empty folders that the caller was given. S3 does not show them: they would be buckets that do not exist.
+    pub async fn browse(&self, query: ListQuery) -> Result<(Page, Consistency), ReadError> {
+        self.list_with(query, |folder| self.caller.has_folder(folder)).await
+    }
+
+    async fn list_with(
+        &self,
+        query: ListQuery,
+        shows_empty: impl Fn(&str) -> bool,
+    ) -> Result<(Page, Consistency), ReadError> {
         let list = |part| self.services.names.list(part);
-        let listed = listing::list(&self.caller, query, list, |listed| &listed.head.name).await?;
+        let listed =
+            listing::list(&self.caller, query, list, |listed| &listed.head.name, shows_empty).await?;
         self.confirm_link(None).await?;
         Ok(listed)
     }
@@ -465,41 +477,6 @@ impl Guarded {
     pub async fn abort_upload(&self, id: &UploadId) -> Result<(), WriteError> {
         self.check_upload(id).await?;
         self.services.multipart.abort_upload(id).await
-    }
-}
-
-/// Access keys.
-impl Guarded {
-    /// Creates a key.
-    pub async fn create_key(&self, new: api::NewKey) -> Result<api::CreatedKey, WriteError> {
-        self.check_not_revoked().await?;
-        if !self.caller.knows_cluster || !self.may_grant(&new.grants) {
-            let why = format!("{} may create keys only where it has admin permission", self.caller.id);
-            return Err(WriteError::Denied(why));
-        }
-        self.services.keys.create_key(new, self.by.clone()).await
-    }
-
-    /// A page of the keys that are not revoked.
-    pub async fn keys(&self, after: Option<KeyId>) -> Result<api::Keys, ReadError> {
-        let mut page = self.services.keys.keys(after).await?;
-        page.keys.retain(|key| self.may_manage(&key.made_by, &key.grants));
-        Ok(page)
-    }
-
-    /// A key, unless it is revoked or has expired.
-    pub async fn key(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
-        Ok(self.services.keys.key(id).await?.filter(|key| self.may_manage(&key.made_by, &key.grants)))
-    }
-
-    /// Revokes a key. On the minority side of a partition it takes effect there, and everywhere once the partition heals.
-    pub async fn revoke_key(&self, id: &KeyId) -> Result<(), WriteError> {
-        self.check_not_revoked().await?;
-        // An admin of everything may revoke a key that this node cannot read.
-        if !self.caller.may_all(Right::Admin, "") && self.key(id).await?.is_none() {
-            return Err(WriteError::NotFound(Missing::Key(id.clone())));
-        }
-        self.services.keys.revoke_key(id, self.by.clone()).await
     }
 }
 

@@ -1,4 +1,4 @@
-//! Access keys: the callers that are admitted beside the holder of the API token.
+//! Access keys and users: the callers that are admitted beside the holder of the API token.
 //!
 //! Keys, revocations and the master secret are records, so each node checks every key by itself, also during a partition. It
 //! asks a majority only before it refuses a key that it does not know. A revocation takes effect on a node within [`FRESH`] of
@@ -8,7 +8,9 @@ mod known;
 mod links;
 mod passwords;
 mod secret;
+mod sessions;
 mod signins;
+mod users;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -21,23 +23,25 @@ use kepler_base::config::ClusterKey;
 use kepler_base::tasks::Tasks;
 use kepler_replication::Handles;
 use kepler_store::Store;
-use kepler_types::access::{Caller, CallerId, Grant, Key, KeyId, KeyKind};
-use kepler_types::key_records::{LastUse, Revocation, SealedSecret};
-use kepler_types::record;
+use kepler_types::access::{
+    Caller, CallerId, Grant, InvalidKey, Key, KeyId, KeyKind, MAX_PASSWORD_CHARS, Owner, Right,
+};
+use kepler_types::key_records::{Author, LastUse, Revocation, SealedSecret};
 use kepler_types::record::{Record, Singleton};
 use kepler_types::time::UnixMillis;
+use kepler_types::{level, record};
 use tracing::{debug, info, warn};
 
 use self::known::KnownKeys;
+pub use self::passwords::PasswordError;
 use self::passwords::Passwords;
-pub use self::passwords::UnlockError;
 pub use self::secret::is_same;
 use self::secret::{Purpose, Secret};
 pub use self::signins::SignInError;
 use crate::names::Names;
 use crate::procedures::Procedures;
 use crate::records::Records;
-use crate::{Missing, ReadError, WriteError, random};
+use crate::{Limits, Missing, ReadError, WriteError, random};
 
 /// How long a key is cached.
 const FRESH: Duration = Duration::from_secs(1);
@@ -48,11 +52,23 @@ const LISTED_FOR: Duration = Duration::from_secs(30 * 86_400);
 /// The longest chain of keys that were created by one another.
 const MAX_CREATORS: usize = 8;
 
+/// Only admins create keys once the cluster has this many.
+const MAX_KEYS: u64 = 10_000;
+
 /// What health says while the master secret is not encrypted with the first cluster key.
 const SEALED_BEFORE: &str = "the master secret of the access keys is still encrypted with an earlier CLUSTER_KEY: keep that key \
  configured until this message disappears, or all access keys stop working";
 const SEALED_BY_OTHERS: &str = "the master secret of the access keys is encrypted with a CLUSTER_KEY that this node does not have: \
  it accepts only the API token";
+
+/// Who makes a key.
+pub(crate) struct Maker {
+    pub id: CallerId,
+    /// The user whom the key will belong to.
+    pub owner: Option<Owner>,
+    /// The end of the device that makes it, which the key must not outlast.
+    pub until: Option<UnixMillis>,
+}
 
 /// Access keys. Gateways authenticate callers with the public methods.
 pub struct Keys {
@@ -63,6 +79,7 @@ pub struct Keys {
     procedures: Arc<Procedures>,
     known: KnownKeys,
     passwords: Passwords,
+    limits: Limits,
     /// Whether the links of earlier releases have been bound.
     has_bound_links: AtomicBool,
 }
@@ -73,6 +90,7 @@ impl Keys {
         names: Arc<Names>,
         records: Records,
         procedures: Arc<Procedures>,
+        limits: Limits,
     ) -> Self {
         let Handles { store, tasks, .. } = handles.clone();
         Self {
@@ -83,6 +101,7 @@ impl Keys {
             procedures,
             known: KnownKeys::default(),
             passwords: Passwords::default(),
+            limits,
             has_bound_links: AtomicBool::new(false),
         }
     }
@@ -132,9 +151,9 @@ impl Keys {
     pub(crate) async fn create_key(
         &self,
         new: api::NewKey,
-        by: Option<CallerId>,
+        maker: Maker,
     ) -> Result<api::CreatedKey, WriteError> {
-        let mut key = self.draft(new, by.unwrap_or(CallerId::Root)).await?;
+        let mut key = self.draft(new, maker).await?;
         self.bind(&mut key).await?;
         let secret = match (key.id.kind(), key.password) {
             (KeyKind::Public, _) => None,
@@ -147,12 +166,36 @@ impl Keys {
         Ok(api::CreatedKey { id: key.id, secret, grants: key.grants, expires: key.expires })
     }
 
-    /// A page of the keys that are not revoked, expired ones included.
-    pub(crate) async fn keys(&self, after: Option<KeyId>) -> Result<api::Keys, ReadError> {
+    /// Fails if only admins may create further keys.
+    pub(crate) async fn check_room(&self) -> Result<(), WriteError> {
+        let count = self.store.catalog().count(&record::prefix_of::<Key>()).await.map_err(ReadError::from)?;
+        let full = || {
+            WriteError::Denied(format!(
+                "the cluster has {MAX_KEYS} keys: revoke some, or ask an admin for a key"
+            ))
+        };
+        (count < MAX_KEYS).then_some(()).ok_or_else(full)
+    }
+
+    /// What history calls a key, also a deleted one.
+    pub(crate) async fn author(&self, id: &KeyId) -> Result<Option<String>, ReadError> {
+        Ok(match self.records.get_local::<Key>(id).await? {
+            Some(key) => Some(key.value.author()).filter(|name| !name.is_empty()),
+            None => self.records.get_local::<Author>(id).await?.map(|author| author.value.0),
+        })
+    }
+
+    /// A page of the keys that are not revoked and that `is_shown` accepts, expired ones included.
+    pub(crate) async fn keys(
+        &self,
+        after: Option<KeyId>,
+        is_shown: impl Fn(&Key) -> bool,
+    ) -> Result<api::Keys, ReadError> {
         self.names.check_caught_up()?;
         let (scan, next) = self.records.scan_page::<Key>(after.as_ref()).await?;
         let mut keys = Vec::with_capacity(scan.records.len());
-        for key in scan.records.into_iter().map(|stored| stored.value) {
+        let shown: Vec<Key> = scan.records.into_iter().map(|stored| stored.value).filter(is_shown).collect();
+        for key in shown {
             let is_revoked = match key.has_ended(wall_clock()) {
                 true => self.records.get_local::<Revocation>(&key.id).await?.is_some(),
                 false => match self.key(&key.id).await {
@@ -161,8 +204,7 @@ impl Keys {
                 },
             };
             if !is_revoked {
-                let recorded = self.records.get_local::<LastUse>(&key.id).await?.map(|used| used.written_at);
-                let used = recorded.max(self.known.last_used(&key.id));
+                let used = self.last_used(&key.id).await?;
                 keys.push(api::KeyInfo::new(key, used));
             }
         }
@@ -170,10 +212,10 @@ impl Keys {
     }
 
     /// A key, unless it or one of its creators is revoked or expired. So a stolen key leaves no others behind. A link also
-    /// ends with its file or folder.
+    /// ends with its file or folder. The `grants` of a user's key are those that it has now.
     pub(crate) async fn key(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
         let Some(key) = self.valid_key(id).await? else { return Ok(None) };
-        Ok((self.is_valid_creator(&key.made_by).await? && self.has_targets(&key).await?).then_some(key))
+        self.in_force(key).await
     }
 
     pub(crate) async fn revoke_key(&self, id: &KeyId, by: Option<CallerId>) -> Result<(), WriteError> {
@@ -260,26 +302,57 @@ impl Keys {
     }
 
     /// A new key that is checked and not stored yet.
-    async fn draft(&self, new: api::NewKey, made_by: CallerId) -> Result<Key, WriteError> {
+    async fn draft(
+        &self,
+        new: api::NewKey,
+        Maker { id: made_by, owner, until }: Maker,
+    ) -> Result<Key, WriteError> {
         let api::NewKey { name, kind, grants, expires_in_secs, password } = new;
         let created_at = wall_clock();
         let expires =
             expires_in_secs.map(|secs| UnixMillis(created_at.0.saturating_add(secs.saturating_mul(1000))));
+        let expires = expires.into_iter().chain(until).min();
         let password = match password {
-            Some(password) => Some(self.passwords.hash(kind, &password).await?),
+            Some(password)
+                if kind == KeyKind::Link && (1..=MAX_PASSWORD_CHARS).contains(&password.chars().count()) =>
+            {
+                Some(self.passwords.hash(&password).await?)
+            }
+            Some(_) => return Err(InvalidKey::Password.into()),
             None => None,
         };
         let id = KeyId::new(kind, random::bytes()?);
-        let key = Key { id, name, grants, created_at, expires, made_by, password, targets: None };
+        let key = Key { id, name, grants, created_at, expires, made_by, password, targets: None, owner };
         key.check()?;
+        if let Some(owner) = key.owner.as_ref().filter(|owner| !owner.is_device) {
+            self.make_room(owner).await?;
+        } else if key.grants.iter().any(|grant| grant.right == Right::Share) {
+            self.names.requires(level::USERS).await?;
+        }
         Ok(key)
     }
 
-    /// Whether the keys that `creator` makes are valid: it and its own creators are, and their chain is not too long.
-    async fn is_valid_creator(&self, creator: &CallerId) -> Result<bool, ReadError> {
-        let mut creator = creator.key().cloned();
+    async fn last_used(&self, id: &KeyId) -> Result<Option<UnixMillis>, ReadError> {
+        let recorded = self.records.get_local::<LastUse>(id).await?.map(|used| used.written_at);
+        Ok(recorded.max(self.known.last_used(id)))
+    }
+
+    /// A key with the grants that it has now, unless it has ended with its user, its creator or its target.
+    async fn in_force(&self, mut key: Key) -> Result<Option<Key>, ReadError> {
+        if let Some(owner) = &key.owner {
+            let Some(user) = self.owner(owner).await? else { return Ok(None) };
+            key.grants = user.grants_of(&key);
+            key.owner = Some(Owner { epoch: user.epoch, ..owner.clone() });
+        }
+        Ok((!key.grants.is_empty() && self.has_valid_creators(&key).await? && self.has_targets(&key).await?)
+            .then_some(key))
+    }
+
+    /// Whether the keys that led to `key` are valid, and not too many. Their chain ends at the API token or at the key's user.
+    async fn has_valid_creators(&self, key: &Key) -> Result<bool, ReadError> {
+        let (mut creator, user) = (key.made_by.key().cloned(), key.owner.as_ref().map(|owner| &owner.id));
         for _ in 0..MAX_CREATORS {
-            let Some(id) = creator else { return Ok(true) };
+            let Some(id) = creator.filter(|id| Some(id) != user) else { return Ok(true) };
             let Some(key) = self.valid_key(&id).await? else { return Ok(false) };
             creator = key.made_by.key().cloned();
         }
@@ -361,9 +434,16 @@ impl Keys {
     }
 }
 
-/// Deletes a key and its last use. Its revocation stays.
+/// Deletes a key and its last use. Its revocation and its name stay.
 async fn delete_key(records: &Records, id: &KeyId) {
-    if let Err(error) = records.delete::<Key>(id).await.and(records.delete::<LastUse>(id).await) {
+    let deleting = async {
+        let name = records.get_local::<Key>(id).await.ok().flatten().map(|key| key.value.author());
+        if let Some(name) = name.filter(|name| !name.is_empty()) {
+            records.put(id, &Author(name), Durability::Quorum).await?;
+        }
+        records.delete::<Key>(id).await.and(records.delete::<LastUse>(id).await)
+    };
+    if let Err(error) = deleting.await {
         debug!(%error, key = %id, "deferred the cleanup of a key");
     }
 }

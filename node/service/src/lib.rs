@@ -9,9 +9,9 @@
 //! | `files`, `folders`, `multipart` | files, operations on whole folders, multipart uploads |
 //! | `history` | past versions, the trash, snapshots, restores, S3 versions, and the sweep |
 //! | `archives`, `search`, `thumbnails` | folders as ZIP files, search by name, small versions of images |
-//! | `keys`, `quotas`, `locks`, `invitations` | access keys, quota settings, WebDAV locks, invitations for new machines |
+//! | `keys`, `quotas`, `locks`, `invitations` | access keys and users, quota settings, WebDAV locks, invitations for new machines |
 //! | `cluster`, `operations`, `inspection` | status, health and membership; locate, scrub, repair and verify |
-//! | `backups`, `alerts` | off-site backups; messages about health |
+//! | `backups`, `alerts`, `https` | off-site backups; messages about health; the certificate |
 //! | `names`, `reader` | reading the versions of names; streaming a file's bytes |
 //! | `writer`, `admission` | storing chunks and publishing versions; reserving quota for writes in progress |
 //! | `records`, `procedures` | typed records under system names; the calls of the procedures that use them |
@@ -31,6 +31,7 @@ mod files;
 mod folders;
 mod guarded;
 mod history;
+mod https;
 mod inspection;
 mod invitations;
 mod keys;
@@ -62,7 +63,7 @@ use kepler_replication::catalog::CatalogHandle;
 use kepler_replication::chunks::Chunks;
 use kepler_replication::{Handles, replicator};
 pub use kepler_store::{HistoryPage, Listed, NameHistory, Page, PastUsage, Select};
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::{Mutex, Notify, Semaphore};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -74,7 +75,7 @@ pub use self::archives::{Archive, ArchiveError};
 pub use self::backups::{BackupRestoreStream, Backups};
 pub use self::cluster::Cluster;
 use self::cluster::HealthSources;
-pub use self::error::{BodyError, Missing, OffsiteError, OperatorError, ReadError, WriteError};
+pub use self::error::{AdminError, BodyError, Missing, OperatorError, ReadError, WriteError};
 use self::files::Files;
 pub use self::files::OpenFile;
 use self::folders::Folders;
@@ -85,8 +86,9 @@ pub use self::history::chains::{VersionPage, VersionQuery, VersionRow};
 use self::history::leases::Leases;
 pub use self::history::object_versions::Removal;
 use self::history::{History, Sweeper};
+pub use self::https::{Https, Served};
 pub use self::invitations::{Invitations, InviteError};
-pub use self::keys::{Keys, SignInError, UnlockError, is_same};
+pub use self::keys::{Keys, PasswordError, SignInError, is_same};
 pub use self::limits::Limits;
 use self::locks::Locks;
 pub use self::locks::Submitted;
@@ -168,6 +170,8 @@ pub struct Services {
     pub backups: Arc<Backups>,
     /// Messages about health.
     pub alerts: Arc<Alerts>,
+    /// Automatic https.
+    pub https: Arc<Https>,
     history: Arc<History>,
     history_reader: Arc<HistoryReader>,
     restorer: Arc<Restorer>,
@@ -231,7 +235,8 @@ impl Services {
             members.clone(),
             chains.clone(),
         ));
-        let keys = Arc::new(Keys::new(handles, names.clone(), records.clone(), procedures.clone()));
+        let keys =
+            Arc::new(Keys::new(handles, names.clone(), records.clone(), procedures.clone(), config.limits));
         let invitations = Invitations::new(
             handles,
             names.clone(),
@@ -311,6 +316,15 @@ impl Services {
                 records: records.clone(),
                 keys: keys.clone(),
                 cluster: cluster.clone(),
+            }),
+            https: Arc::new(Https {
+                served: Served::default(),
+                handles: handles.clone(),
+                names: names.clone(),
+                records: records.clone(),
+                procedures: procedures.clone(),
+                keys: keys.clone(),
+                challenges: Mutex::default(),
             }),
             files: Files::new(
                 handles,

@@ -20,6 +20,10 @@ pub struct Limits {
     /// The most chunks that a verification remembers as missing or suspect. Beyond it, a missing chunk may be counted
     /// twice and a suspect one counts as needed.
     pub chunks_remembered: usize,
+    /// The most signed-in devices of a user.
+    pub devices_of_a_user: usize,
+    /// The most app keys and links of a user.
+    pub keys_of_a_user: usize,
 }
 
 impl Default for Limits {
@@ -33,6 +37,8 @@ impl Default for Limits {
             inexact_names: 1_000,
             versions_at_once: 256,
             chunks_remembered: 100_000,
+            devices_of_a_user: 100,
+            keys_of_a_user: 1_000,
         }
     }
 }

@@ -188,8 +188,8 @@ impl Locks {
         for holder in holders {
             let caller = match holder.parse() {
                 Ok(CallerId::Key(id)) => match self.keys.key(&id).await {
-                    Ok(Some(_)) | Err(ReadError::Undecodable(_)) => continue,
-                    revoked => revoked.map(|_| None)?,
+                    Err(ReadError::Undecodable(_)) => continue,
+                    key => key?.map(|key| key.caller()),
                 },
                 Ok(id @ CallerId::Anyone) => {
                     Some(Caller { id, grants: self.keys.public().await?, knows_cluster: false })

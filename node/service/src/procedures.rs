@@ -90,6 +90,28 @@ impl Procedures {
         self.run(Procedure::new(async move |calls| records::update(&calls, &key, change).await), None).await
     }
 
+    /// The same for a `change` that refuses by returning `None`. Returns what it has stored.
+    pub async fn change<R>(
+        &self,
+        key: R::Key,
+        change: impl Fn(Option<R>) -> Option<R> + Send + 'static,
+    ) -> Result<Option<R>, WriteError>
+    where
+        R: Record<Key: Send + Sync> + Clone + Send + 'static,
+    {
+        let procedure = Procedure::new(async move |calls| {
+            let mut changed = None;
+            let last = &mut changed;
+            let noting = move |stored| {
+                *last = change(stored);
+                Ok(last.clone())
+            };
+            records::update(&calls, &key, noting).await?;
+            Ok(changed)
+        });
+        self.run(procedure, None).await
+    }
+
     /// Deletes a record unless it has changed since it was read, and returns whether it did.
     pub async fn delete_if_unchanged<R>(&self, stored: &Stored<R>) -> Result<bool, WriteError>
     where

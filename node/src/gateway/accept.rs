@@ -22,7 +22,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use kepler_http::error::{Failure, PROBLEM_JSON};
 use kepler_http::guard::Endpoints;
-use kepler_http::tls::{HandshakeError, Socket};
+use kepler_http::tls::{self, Socket};
 use kepler_http::{Config, Shared};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
@@ -127,15 +127,15 @@ async fn connection(
     let shared = &gateway.shared;
     let limits = &shared.config.limits;
     let local = stream.local_addr().map_or(IpAddr::from([127, 0, 0, 1]), |local| local.ip());
-    let ends = Endpoints { local, peer };
     let place = Connection::new(idle, shared.metrics.http.connections.clone());
-    let service =
-        service_fn(|request| Box::pin(respond(Arc::clone(gateway), ends, Arc::clone(&place), request)));
     // Answers are written whole: waiting for more to send would only delay the last packet.
     drop(stream.set_nodelay(true));
-    let Some(Some(socket)) = place.gone.run_until_cancelled(open(stream, &shared.config)).await else {
+    let Some(Some(socket)) = place.gone.run_until_cancelled(open(stream, shared)).await else {
         return Ok(());
     };
+    let ends = Endpoints { local, peer, is_tls: matches!(socket, Socket::Tls(_)) };
+    let service =
+        service_fn(|request| Box::pin(respond(Arc::clone(gateway), ends, Arc::clone(&place), request)));
     let io = TokioIo::new(Wire {
         socket,
         write_idle: limits.write_idle,
@@ -190,18 +190,14 @@ async fn connection(
     result
 }
 
-/// Has the client speak TLS first, where the node does.
-async fn open(stream: TcpStream, config: &Config) -> Option<Socket> {
-    let Some(tls) = &config.tls else { return Some(Socket::Plain(stream)) };
-    match tls.accept(stream, config.limits.head_deadline).await {
-        Ok(socket) => return Some(socket),
-        Err(HandshakeError::Plain(stream)) => {
-            let failure = Failure::bad_parameter("this node speaks https: write https:// in its address");
-            tell(Socket::Plain(stream), &failure).await;
-        }
-        Err(error) => debug!(error = format!("{:#}", anyhow::Error::new(error)), "a connection failed"),
-    }
-    None
+/// Completes the TLS handshake, if there is one.
+async fn open(stream: TcpStream, shared: &Shared) -> Option<Socket> {
+    let opened = tokio::select! {
+        biased;
+        opened = timeout(shared.config.limits.head_deadline, Box::pin(tls::open(stream, shared))) => opened.ok()?,
+        () = shared.stop.cancelled() => return None,
+    };
+    opened.inspect_err(|error| debug!(error = format!("{error:#}"), "a TLS handshake failed")).ok()?
 }
 
 /// Sends an answer that ends the connection, where no HTTP library runs.

@@ -1,5 +1,6 @@
 //! The gateway over real sockets, on a one-node cluster in the same process.
 
+mod accounts;
 mod archives;
 mod bodies;
 mod callers;
@@ -8,6 +9,7 @@ mod client;
 mod connections;
 mod dav;
 mod history;
+mod isolation;
 mod links;
 mod moves;
 mod node;

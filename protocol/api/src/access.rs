@@ -1,10 +1,12 @@
 //! The shapes of keys and quotas: who may be let in, what they may do, and how much they may store.
 
-use kepler_types::access::{CallerId, Grant, Key, KeyId, KeyKind};
+use kepler_types::access::{CallerId, Grant, Key, KeyId, KeyKind, UserName};
 pub use kepler_types::quota::Quota;
 use kepler_types::time::UnixMillis;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+use crate::UserInfo;
 
 /// `POST /v1/keys`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -75,14 +77,33 @@ pub struct KeyInfo {
     /// Whether it is a link that asks for a password.
     #[serde(default)]
     pub has_password: bool,
+    /// The user whom it belongs to. Without `grants` it follows their permissions.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub user: Option<UserName>,
+    /// Whether it is a signed-in device of that user.
+    #[serde(default)]
+    pub is_device: bool,
 }
 
 impl KeyInfo {
     /// A key that was last used then.
     pub fn new(key: Key, last_used: Option<UnixMillis>) -> Self {
-        let Key { id, name, grants, created_at, expires, made_by, password, .. } = key;
-        let has_password = password.is_some();
-        Self { kind: id.kind(), id, name, grants, made_by, created_at, expires, last_used, has_password }
+        let is_device = key.is_device();
+        let Key { owner, id, name, grants, created_at, expires, made_by, password, .. } = key;
+        let (has_password, user) = (password.is_some(), owner.map(|owner| owner.name));
+        Self {
+            kind: id.kind(),
+            id,
+            name,
+            grants,
+            made_by,
+            created_at,
+            expires,
+            last_used,
+            has_password,
+            user,
+            is_device,
+        }
     }
 }
 
@@ -95,9 +116,15 @@ pub struct Me {
     pub grants: Vec<Grant>,
     /// Whether they may see how the cluster is.
     pub knows_cluster: bool,
-    /// The address to build share links from: the first entry of `PUBLIC_URL`, if that is set.
+    /// The address to build share links from: the first entry of `PUBLIC_URL`, or that of automatic https.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub public_url: Option<String>,
+    /// The node's address in its home network, for a client that asks at a loopback address.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub home_url: Option<String>,
+    /// The user whose signed-in device the caller is.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub user: Option<UserInfo>,
 }
 
 /// The response to `GET /v1/handover`, and the body of `POST /v1/handover`.

@@ -7,9 +7,9 @@
 //! | --- | --- |
 //! | `writing`, `archive` | recipes, multipart uploads, folder jobs and archives |
 //! | `history` | versions, the trash, restores, policies, snapshots and purges |
-//! | `access`, `invitation` | keys, quotas and invitations |
+//! | `access`, `users`, `invitation` | keys, users, quotas and invitations |
 //! | `cluster`, `redundancy` | members, health and erasure coding |
-//! | `backup` | off-site backups and alerts |
+//! | `backup`, `https` | off-site backups and alerts; automatic https |
 //! | `recovery` | chunks that no file names, and where a node stands in the roster |
 //! | `host`, `disks`, `link` | a node's machine, its disks, and its links to other nodes |
 //! | `operations`, `events` | an operator's commands and verifications; events and samples |
@@ -29,11 +29,13 @@ mod disks;
 mod events;
 mod history;
 mod host;
+mod https;
 mod invitation;
 mod link;
 mod operations;
 mod recovery;
 mod redundancy;
+mod users;
 mod writing;
 
 pub use access::*;
@@ -44,6 +46,7 @@ pub use disks::*;
 pub use events::*;
 pub use history::*;
 pub use host::*;
+pub use https::*;
 pub use invitation::*;
 use kepler_types::attributes::Attributes;
 use kepler_types::chunk::ChunkId;
@@ -59,6 +62,7 @@ pub use recovery::*;
 pub use redundancy::*;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+pub use users::*;
 pub use writing::*;
 
 /// The answer to a successful PUT, copy or move.

@@ -144,8 +144,8 @@ pub fn with_unreadable_catalog(mut health: Health, node: NodeId, error: &str) ->
     Health { status: health.status.max(HealthStatus::Degraded), ..health }
 }
 
-/// Adds that a backup is late or damaged.
-pub fn with_backup_problem(mut health: Health, reason: String) -> Health {
+/// Adds a fault outside the stored data, such as a late backup or an expiring certificate.
+pub fn with_problem(mut health: Health, reason: String) -> Health {
     // The reasons of a good health are no faults, so this one goes before them.
     let at = if health.status == HealthStatus::Ok { 0 } else { health.reasons.len() };
     health.reasons.insert(at, reason);

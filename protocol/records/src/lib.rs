@@ -5,6 +5,7 @@
 //! | [`procedure`] | the calls, and how an `async` function becomes a procedure |
 //! | [`records`] | reading typed records, and the safe way to change one |
 //! | [`invitation`], [`keys`] | spending invitations and sign-in codes, and binding share links |
+//! | [`attempts`], [`https`] | how often a password may be tried; when a certificate is ordered |
 //! | [`rename`] | moving one file |
 //! | [`folder`] | jobs that move, copy or delete a folder, and their takeover |
 //! | [`multipart`] | how a multipart upload ends exactly once |
@@ -13,8 +14,10 @@
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
+pub mod attempts;
 pub mod folder;
 pub mod history;
+pub mod https;
 pub mod invitation;
 pub mod keys;
 pub mod lock;

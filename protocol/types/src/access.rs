@@ -3,6 +3,7 @@
 //! Gateways find out who it is; services ask [`Caller::may`] before they do anything. Nothing is allowed that no grant says.
 
 mod key;
+mod user;
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,8 +13,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 pub use self::key::{
-    InvalidKey, InvalidKeyId, Key, KeyId, KeyKind, MAX_PASSWORD_CHARS, PasswordHash, RANDOM,
+    InvalidKey, InvalidKeyId, Key, KeyId, KeyKind, MAX_NAME_CHARS, MAX_PASSWORD_CHARS, PasswordHash, RANDOM,
 };
+pub use self::user::{InvalidUserName, MIN_PASSWORD_CHARS, Owner, User, UserName};
 use crate::name::Name;
 use crate::text::{text_in_cbor, text_in_json};
 
@@ -91,6 +93,9 @@ pub enum Right {
     /// To read a file by its name, but not to list names. Releases before 0.2 ignore a key that has it.
     #[n(4)]
     Get,
+    /// To make share links with the other permissions that one has there.
+    #[n(5)]
+    Share,
 }
 
 /// Something that a caller may do.
@@ -208,6 +213,26 @@ impl Caller {
         let allows =
             |own: &Grant| own.allows(grant.right) || grant.right == Right::Get && own.allows(Right::Read);
         self.grants.iter().any(|own| allows(own) && (own.on == grant.on || own.covers_all(&grant.on)))
+    }
+
+    /// Whether they may make a share link with this grant.
+    pub fn may_share(&self, grant: &Grant) -> bool {
+        self.holds(grant) && self.holds(&Grant { right: Right::Share, on: grant.on.clone() })
+    }
+
+    /// Whether a folder is shown to them even while it is empty: their key may add files to it, or to a folder below it.
+    pub fn has_folder(&self, folder: &str) -> bool {
+        let leads_there = |grant: &Grant| {
+            grant.allows(Right::Add) && grant.on.ends_with('/') && grant.on.starts_with(folder)
+        };
+        self.id.key().is_some_and(|id| id.kind() == KeyKind::Key) && self.grants.iter().any(leads_there)
+    }
+
+    /// Whether they may only add files below a folder, and so cannot tell which subfolders exist.
+    pub fn adds_blindly(&self, folder: &str) -> bool {
+        self.may_all(Right::Add, folder)
+            && !self.may_all(Right::Write, folder)
+            && !self.may_all(Right::Read, folder)
     }
 
     /// Whether they may give a grant to others: whoever may do everything with what it is on.

@@ -149,6 +149,15 @@ pub const fn is_private(ip: IpAddr) -> bool {
     }
 }
 
+/// The same for an address in a URL, or for a name that only a home network resolves, such as `nas` or `nas.local`.
+pub fn is_private_host(host: &str) -> bool {
+    const LOCAL: [&str; 7] =
+        [".local", ".lan", ".home", ".home.arpa", ".internal", ".localhost", ".fritz.box"];
+    let name = host.trim_matches(['[', ']', '.']).to_ascii_lowercase();
+    name.parse()
+        .map_or_else(|_| !name.contains('.') || LOCAL.iter().any(|end| name.ends_with(end)), is_private)
+}
+
 /// `host:port`, with brackets around an IPv6 address.
 pub fn host_and_port(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }

@@ -1,8 +1,8 @@
-//! The records behind access keys.
+//! The records behind access keys and users.
 
 use minicbor::{Decode, Encode};
 
-use crate::access::{Key, KeyId};
+use crate::access::{Key, KeyId, User};
 use crate::record::{self, Cbor, Encoded, Encoding, Malformed, Record, Singleton, TooLarge};
 use crate::time::UnixMillis;
 
@@ -12,6 +12,26 @@ impl Record for Key {
 }
 
 impl Cbor for Key {}
+
+impl Record for User {
+    const PREFIX: &'static str = "access/users/";
+    /// [`UserName::key`](crate::access::UserName::key)
+    type Key = String;
+}
+
+impl Cbor for User {}
+
+/// The [`Key::author`] of a deleted key, which history still shows.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct Author(#[n(0)] pub String);
+
+impl Record for Author {
+    const PREFIX: &'static str = "access/authors/";
+    type Key = KeyId;
+}
+
+impl Cbor for Author {}
 
 /// A key that waits for its one-time code to be redeemed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

@@ -65,3 +65,9 @@ pub const FOLDER_EVICTIONS: Level = 7;
 
 /// A member runs backups and sends alerts.
 pub const BACKUPS: Level = 7;
+
+/// A member knows users and the permission to share.
+pub const USERS: Level = 7;
+
+/// A member orders and serves certificates.
+pub const HTTPS: Level = 7;

@@ -5,7 +5,8 @@ use kepler_protocol::api::{EndReason, HistoryVersion, Versions};
 use kepler_protocol::name::Name;
 use reqwest::Method;
 
-use super::{caller, explain_any_folder};
+use super::authors::Authors;
+use super::explain_any_folder;
 use crate::args::Log;
 use crate::client::Client;
 use crate::command::target::status;
@@ -39,9 +40,12 @@ pub async fn run(client: &Client, output: &Output, Log { name, limit }: Log) -> 
             output.print(version, |_| String::new())?;
         }
         if !output.is_json() {
+            let enders = page.versions.iter().filter_map(|version| version.ended.as_ref()?.by.as_ref());
+            let authors =
+                Authors::of(client, page.versions.iter().flat_map(|version| &version.by).chain(enders)).await;
             let header = ["WRITTEN", "BY", "SIZE", "VERSION", "STATE"];
             output.print(&page, |page| {
-                table(header, page.versions.iter().map(|version| row(version, &name)))
+                table(header, page.versions.iter().map(|version| row(version, &name, &authors)))
             })?;
         }
         match page.next {
@@ -55,7 +59,7 @@ pub async fn run(client: &Client, output: &Output, Log { name, limit }: Log) -> 
     Ok(())
 }
 
-fn row(version: &HistoryVersion, name: &Name) -> [String; 5] {
+fn row(version: &HistoryVersion, name: &Name, authors: &Authors) -> [String; 5] {
     let state = match &version.ended {
         None if version.head => "current".to_owned(),
         None => "conflict".to_owned(),
@@ -66,12 +70,12 @@ fn row(version: &HistoryVersion, name: &Name) -> [String; 5] {
                 (EndReason::Moved, None) => "moved".to_owned(),
                 (EndReason::Moved, Some(to)) => format!("moved to {to}"),
             };
-            let by = end.by.as_ref().map(|by| format!(" by {by}")).unwrap_or_default();
+            let by = end.by.as_ref().map(|by| format!(" by {}", authors.name(Some(by)))).unwrap_or_default();
             format!("{what} {}{by}", end.at)
         }
     };
     let state = if version.name == *name { state } else { format!("as {}, {state}", version.name) };
     // With milliseconds, so that the time can be given to `--at` and finds this version.
     let written = version.created_at.to_string();
-    [written, caller(version.by.as_ref()), size(version.size), version.version.clone(), state]
+    [written, authors.name(version.by.as_ref()), size(version.size), version.version.clone(), state]
 }

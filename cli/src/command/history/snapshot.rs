@@ -5,7 +5,8 @@ use kepler_protocol::api::{NewSnapshot, SnapshotInfo, Snapshots};
 use reqwest::Method;
 use serde_json::json;
 
-use super::{caller, folder_parameter};
+use super::authors::Authors;
+use super::folder_parameter;
 use crate::args::Snapshot;
 use crate::client::Client;
 use crate::confirm::{is_interactive, require_yes};
@@ -29,7 +30,9 @@ pub async fn run(client: &Client, output: &Output, command: Snapshot) -> Result<
         Snapshot::List { folder } => {
             let query = [("folder", folder_parameter(&folder.unwrap_or_default())?)];
             let all: Snapshots = client.fetch(client.request(Method::GET, PATH).query(&query)).await?;
-            output.print(&all, list)
+            let authors =
+                Authors::of(client, all.snapshots.iter().chain(&all.incomplete).flat_map(|it| &it.by)).await;
+            output.print(&all, |all| list(all, &authors))
         }
         Snapshot::Delete { folder, name, force } => {
             let folder = folder_parameter(&folder)?;
@@ -51,7 +54,8 @@ pub(super) async fn exists(client: &Client, path: &str, name: &str) -> Result<bo
     Ok(all.snapshots.iter().any(|it| it.name == name && path.starts_with(it.folder.trim_start_matches('/'))))
 }
 
-fn list(all: &Snapshots) -> String {
+fn list(all: &Snapshots, authors: &Authors) -> String {
+    let row = |snapshot| row(snapshot, authors);
     let mut text = match &*all.snapshots {
         [] => "no snapshots: take one with `kepler snapshot create FOLDER`".to_owned(),
         snapshots => table(["TAKEN", "BY", "FOLDER", "NAME"], snapshots.iter().map(row)),
@@ -63,9 +67,9 @@ fn list(all: &Snapshots) -> String {
     text
 }
 
-fn row(snapshot: &SnapshotInfo) -> [String; 4] {
+fn row(snapshot: &SnapshotInfo, authors: &Authors) -> [String; 4] {
     let SnapshotInfo { folder, name, created_at, by } = snapshot;
-    [created_at.to_string(), caller(by.as_ref()), folder.clone(), name.clone()]
+    [created_at.to_string(), authors.name(by.as_ref()), folder.clone(), name.clone()]
 }
 
 #[cfg(test)]
@@ -75,7 +79,7 @@ mod tests {
     #[test]
     fn incomplete_snapshots_are_listed_apart() {
         let cut = json!([{ "folder": "p/", "name": "cut", "created_at": "2026-01-01T00:00:00Z" }]);
-        let text = |all| list(&serde_json::from_value(all).unwrap());
+        let text = |all| list(&serde_json::from_value(all).unwrap(), &Authors::default());
         let listed = text(json!({ "snapshots": [], "incomplete": cut }));
         let (complete, incomplete) = listed.split_once("incomplete").unwrap();
         assert!(complete.starts_with("no snapshots") && incomplete.ends_with("cut"), "{listed}");

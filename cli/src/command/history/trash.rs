@@ -4,7 +4,7 @@ use anyhow::Result;
 use kepler_protocol::api::Trash;
 use reqwest::Method;
 
-use super::caller;
+use super::authors::Authors;
 use crate::client::Client;
 use crate::exit::Failure;
 use crate::given::in_folder;
@@ -16,8 +16,14 @@ use crate::output::{Output, size, table};
 /// The node fails.
 pub async fn ls(client: &Client, output: &Output, folder: &str, recursive: bool, long: bool) -> Result<()> {
     let prefix = in_folder(folder);
-    let print =
-        |page: &Trash| output.print(page, |page| if long { long_page(page) } else { short_page(page) });
+    let print = async |page: &Trash| {
+        if !long || output.is_json() {
+            return output.print(page, short_page);
+        }
+        let authors =
+            Authors::of(client, page.files.iter().filter_map(|file| file.ended.as_ref()?.by.as_ref())).await;
+        output.print(page, |page| long_page(page, &authors))
+    };
     let get = |prefix: &str| client.request(Method::GET, "/v1/trash").query(&[("prefix", prefix)]);
     let (mut found, mut after) = (false, None::<String>);
     loop {
@@ -25,7 +31,7 @@ pub async fn ls(client: &Client, output: &Output, folder: &str, recursive: bool,
         let page: Trash = client.fetch(get(&prefix).query(&query)).await?;
         if !page.files.is_empty() || !page.prefixes.is_empty() {
             found = true;
-            print(&page)?;
+            print(&page).await?;
         }
         match page.next {
             None => break,
@@ -48,7 +54,7 @@ pub async fn ls(client: &Client, output: &Output, folder: &str, recursive: bool,
         output.note("no deleted files");
         return output.print(&page, |_| String::new());
     }
-    print(&page)
+    print(&page).await
 }
 
 fn short_page(page: &Trash) -> String {
@@ -58,11 +64,11 @@ fn short_page(page: &Trash) -> String {
     names.join("\n")
 }
 
-fn long_page(page: &Trash) -> String {
+fn long_page(page: &Trash, authors: &Authors) -> String {
     let folders = page.prefixes.iter().map(|p| [String::new(), String::new(), String::new(), p.clone()]);
     let files = page.files.iter().map(|file| {
         let deleted = file.ended.as_ref().map(|end| end.at.to_string()).unwrap_or_default();
-        let by = caller(file.ended.as_ref().and_then(|end| end.by.as_ref()));
+        let by = authors.name(file.ended.as_ref().and_then(|end| end.by.as_ref()));
         [size(file.size), deleted, by, file.name.to_string()]
     });
     table(["SIZE", "DELETED", "BY", "NAME"], folders.chain(files))

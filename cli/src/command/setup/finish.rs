@@ -48,8 +48,8 @@ struct Report {
     starts_at_boot: bool,
 }
 
-/// Saves the draft and brings its node into service.
-pub async fn finish(output: &Output, mut draft: Draft, outcome: Outcome, given: Given) -> Result<()> {
+/// Saves the draft and brings its node into service. Returns a client of that node.
+pub async fn finish(output: &Output, mut draft: Draft, outcome: Outcome, given: Given) -> Result<Client> {
     let login = local_login(&draft.settings, given)?;
     super::warn_of_mistakes(&draft.service, &draft.settings);
     draft.apply()?;
@@ -57,7 +57,8 @@ pub async fn finish(output: &Output, mut draft: Draft, outcome: Outcome, given: 
     let _ = std::fs::remove_file(draft.service.claim_file());
     // Before the wait, so that `kepler health` works if the node does not become ready.
     save_login(output, &login)?;
-    let (cluster, me) = wait_until_ready(output, &Client::new(&login)?, &draft).await?;
+    let client = Client::new(&login)?;
+    let (cluster, me) = wait_until_ready(output, &client, &draft).await?;
     let roster = cluster.roster.context("the node reports no roster")?;
     let cluster_id = roster.cluster_id.context("the running node is an older version: restart it")?;
     if draft.settings.get("CLUSTER_ID").is_none() {
@@ -76,7 +77,8 @@ pub async fn finish(output: &Output, mut draft: Draft, outcome: Outcome, given: 
         log: draft.service.log(),
         starts_at_boot: draft.service.starts_at_boot(),
     };
-    output.print(&report, |report| describe(report, &draft.settings, &me))
+    output.print(&report, |report| describe(report, &draft.settings, &me))?;
+    Ok(client)
 }
 
 /// How `kepler` on this machine reaches the node.
@@ -195,7 +197,7 @@ fn describe(report: &Report, settings: &Settings, me: &MemberInfo) -> String {
         format!("  settings  {file}"),
         format!("  data      {data_dir}"),
         format!("  log       {log}"),
-        format!("  web UI    {url} (sign in with API_TOKEN from the settings)\n"),
+        format!("  web UI    {url} (`kepler open` signs you in, `kepler user add NAME` someone else)\n"),
     ];
     lines.extend(exposure);
     if settings.get("SEEDS").is_none() || settings.get("ADVERTISE_ADDR").is_some() {
@@ -235,11 +237,11 @@ fn exposure(report: &Report, settings: &Settings) -> (String, Option<String>) {
         .map_or_else(|| report.url.clone(), |ip| format!("http://{}", host_and_port(&ip.to_string(), port)));
     let text = if address.is_none_or(is_private) {
         format!(
-            "The web UI and API are open to your local network. They need a token but are not encrypted: do not forward port {port}."
+            "The web UI and API are open to your local network. Plain HTTP is not encrypted: forward port {port} only for https."
         )
     } else {
         format!(
-            "Warning: port {port} is open to the internet, and tokens and files cross it unencrypted. Set TLS_CERT_FILE and TLS_KEY_FILE."
+            "Warning: port {port} is open to the internet, and tokens and files cross it unencrypted until https is set up."
         )
     };
     (url, Some(text))

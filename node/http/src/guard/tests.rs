@@ -9,7 +9,7 @@ fn check_one(version: Version, pairs: &[(&'static str, &str)], local: &str) -> R
         head.headers.append(*name, HeaderValue::from_str(value).unwrap());
     }
     let config = Config { hosts: vec!["kepler.example".parse().unwrap()], ..Config::default() };
-    let ends = Endpoints { local: local.parse().unwrap(), peer: "192.0.2.1".parse().unwrap() };
+    let ends = Endpoints { local: local.parse().unwrap(), peer: "192.0.2.1".parse().unwrap(), is_tls: false };
     check(&mut head, Some(Route::Ring), ends, &config)
 }
 

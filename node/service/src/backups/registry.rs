@@ -14,41 +14,41 @@ use tracing::info;
 
 use super::Backups;
 use crate::records::Records;
-use crate::{OffsiteError, ReadError, WriteError, random};
+use crate::{AdminError, ReadError, WriteError, random};
 
 const MAX_BACKUPS: usize = 8;
 const MAX_NAME: usize = 40;
 
 impl Backups {
-    pub(crate) async fn add(&self, new: NewBackup) -> Result<BackupInfo, OffsiteError> {
+    pub(crate) async fn add(&self, new: NewBackup) -> Result<BackupInfo, AdminError> {
         let NewBackup { name, target, secrets, every_secs, append_only } = new;
         let (target, every) = (parse_target(&target, &secrets)?, every_secs.map_or(DAY, Duration::from_secs));
         if !(1..=MAX_NAME).contains(&name.len())
             || !name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
         {
-            return Err(OffsiteError::Invalid(format!(
+            return Err(AdminError::Invalid(format!(
                 "a backup's name has 1 to {MAX_NAME} ASCII letters, digits, - and _"
             )));
         }
         if every.is_zero() || every > DAY * 366 {
-            return Err(OffsiteError::Invalid(
+            return Err(AdminError::Invalid(
                 "the time between two runs must be from a second to a year".to_owned(),
             ));
         }
         if let Some(node) = target.node().filter(|node| !self.names.voters().contains(node)) {
-            return Err(OffsiteError::Invalid(ReadError::NotAMember(node).to_string()));
+            return Err(AdminError::Invalid(ReadError::NotAMember(node).to_string()));
         }
         self.names.requires(level::BACKUPS).await?;
         self.past.sync_with_majority().await?;
         let (others, target) = (self.records.scan::<Backup>().await?.records, target.to_string());
         if let Some(other) = others.iter().find(|other| other.key == name || other.value.target == target) {
-            return Err(OffsiteError::Conflict(format!(
+            return Err(AdminError::Conflict(format!(
                 "the backup {} to {} exists already",
                 other.key, other.value.target
             )));
         }
         if others.len() >= MAX_BACKUPS {
-            return Err(OffsiteError::Conflict(format!("a cluster has at most {MAX_BACKUPS} backups")));
+            return Err(AdminError::Conflict(format!("a cluster has at most {MAX_BACKUPS} backups")));
         }
         let sealed = self.keys.seal(&serde_json::to_vec(&secrets).expect("secrets are text")).await?;
         let id = u64::from_le_bytes(random::bytes()?);
@@ -68,17 +68,17 @@ impl Backups {
             .collect())
     }
 
-    pub(crate) async fn request(&self, name: String, task: BackupTask) -> Result<BackupInfo, OffsiteError> {
+    pub(crate) async fn request(&self, name: String, task: BackupTask) -> Result<BackupInfo, AdminError> {
         let backup = self.find(&name).await?;
         if task == BackupTask::Prune && backup.append_only {
-            return Err(OffsiteError::Conflict(format!("the backup {name} is append-only")));
+            return Err(AdminError::Conflict(format!("the backup {name} is append-only")));
         }
         let state = self.change(&backup, Box::new(move |state| Some(state.request(task)))).await?;
         Ok(self.describe(name, backup, state))
     }
 
     /// Forgets a backup. Its repository stays as it is.
-    pub(crate) async fn remove(&self, name: &String) -> Result<(), OffsiteError> {
+    pub(crate) async fn remove(&self, name: &String) -> Result<(), AdminError> {
         let backup = self.find(name).await?;
         self.delete_snapshots(&snapshot_prefix(name, &backup)).await?;
         self.records.delete::<Backup>(name).await?;
@@ -116,9 +116,9 @@ impl Backups {
         Ok(())
     }
 
-    async fn find(&self, name: &String) -> Result<Backup, OffsiteError> {
+    async fn find(&self, name: &String) -> Result<Backup, AdminError> {
         let missing = || {
-            OffsiteError::NotFound(format!("there is no backup {name:?}: `kepler backup status` lists them"))
+            AdminError::NotFound(format!("there is no backup {name:?}: `kepler backup status` lists them"))
         };
         Ok(self.records.get(name).await?.ok_or_else(missing)?.value)
     }
@@ -157,7 +157,7 @@ pub(super) async fn local(records: &Records) -> Result<Vec<(String, Backup, Stat
     Ok(all)
 }
 
-pub(super) fn parse_target(text: &str, secrets: &BackupSecrets) -> Result<Target, OffsiteError> {
+pub(super) fn parse_target(text: &str, secrets: &BackupSecrets) -> Result<Target, AdminError> {
     let why = match text.parse() {
         Err(error) => format!("{error}"),
         Ok(_) if secrets.password.is_empty() => "the password is empty".to_owned(),
@@ -166,7 +166,7 @@ pub(super) fn parse_target(text: &str, secrets: &BackupSecrets) -> Result<Target
         }
         Ok(target) => return Ok(target),
     };
-    Err(OffsiteError::Invalid(why))
+    Err(AdminError::Invalid(why))
 }
 
 /// The member that has the backup's disk.

@@ -31,7 +31,7 @@ use super::registry::parse_target;
 use super::settings::Settings;
 use super::{Backups, failed, on_own_thread};
 use crate::writer::{self, Role};
-use crate::{Body, BodyError, Description, OffsiteError, Piece, Receipt, WriteError, WriteRequest};
+use crate::{AdminError, Body, BodyError, Description, Piece, Receipt, WriteError, WriteRequest};
 
 /// Small files that are written at once, so that they share commits. Larger ones go one after another.
 const AT_ONCE: usize = 32;
@@ -58,15 +58,15 @@ impl Backups {
         self: Arc<Self>,
         request: BackupRestore,
         by: Option<CallerId>,
-    ) -> std::result::Result<BackupRestoreStream, OffsiteError> {
+    ) -> std::result::Result<BackupRestoreStream, AdminError> {
         let target = parse_target(&request.target, &request.secrets)?;
         if let Some(node) = target.node().filter(|node| *node != self.handles.me) {
             let me = self.handles.me;
-            return Err(OffsiteError::Invalid(format!(
+            return Err(AdminError::Invalid(format!(
                 "this is {me}, not {node}: run the command on the machine with the disk, and give its node's name"
             )));
         }
-        let busy = |_| OffsiteError::Conflict("a restore is already running on this node".to_owned());
+        let busy = |_| AdminError::Conflict("a restore is already running on this node".to_owned());
         let permit = self.restores.clone().try_acquire_owned().map_err(busy)?;
         let ((lines, receiver), progress) = (mpsc::channel(AT_ONCE), Arc::<Progress>::default());
         let (stop, (writes, total)) = (self.handles.tasks.stop().clone(), Default::default());

@@ -7,7 +7,7 @@ use kepler_api::Durability;
 use kepler_records::history::bucket::Bucket;
 use kepler_records::history::lifecycle::Lifecycle;
 use kepler_records::history::policy::{Keep, Policy};
-use kepler_types::access::{Key, KeyKind};
+use kepler_types::access::{Key, KeyKind, User};
 use kepler_types::name::Name;
 use kepler_types::quota::QuotaLimit;
 use kepler_types::record::{Record, to_cbor};
@@ -33,13 +33,15 @@ pub(super) struct Settings {
     buckets: BTreeMap<Name, Bucket>,
     #[n(5)]
     lifecycles: BTreeMap<Name, Lifecycle>,
+    #[n(6)]
+    users: BTreeMap<String, User>,
 }
 
 impl Backups {
     pub(super) async fn export_settings(&self) -> Result<Vec<u8>> {
         let mut keys = Vec::new();
-        for (id, _) in self.all::<Key>().await?.filter(|(id, _)| id.kind() != KeyKind::Link) {
-            keys.extend(self.keys.key(&id).await?);
+        for (id, key) in self.all::<Key>().await?.filter(|(id, _)| id.kind() != KeyKind::Link) {
+            keys.extend(self.keys.key(&id).await?.and(Some(key)));
         }
         let policies = self
             .all::<Policy>()
@@ -52,13 +54,14 @@ impl Backups {
             policies: policies.collect(),
             buckets: self.all().await?.collect(),
             lifecycles: self.all().await?.collect(),
+            users: self.all::<User>().await?.filter(|(_, user)| !user.is_removed).collect(),
         }))
     }
 
     /// Writes the settings that this cluster lacks, and returns their number. Keys come last, so that no device meets a store
     /// without its rules.
     pub(super) async fn import_settings(&self, settings: Settings) -> Result<u64> {
-        let Settings { keys, quotas, policies, buckets, lifecycles, .. } = settings;
+        let Settings { keys, quotas, policies, buckets, lifecycles, users, .. } = settings;
         let mut written = 0;
         for (folder, keep) in policies {
             if self.records.get::<Policy>(&folder.parse()?).await?.is_none() {
@@ -72,6 +75,7 @@ impl Backups {
         written += self.put_missing(buckets).await? + self.put_missing(lifecycles).await?;
         written +=
             self.put_missing(quotas.into_iter().map(|(folder, bytes)| (folder, QuotaLimit(bytes)))).await?;
+        written += self.put_missing(users).await?;
         Ok(written + self.put_missing(keys.into_iter().map(|key| (key.id.clone(), key))).await?)
     }
 

@@ -197,7 +197,7 @@ impl Guarded {
             Ok((page, consistency))
         };
         let (page, consistency) =
-            listing::list(&self.caller, query, list, |listed| &listed.head.name).await?;
+            listing::list(&self.caller, query, list, |listed| &listed.head.name, |_| false).await?;
         let doubts =
             std::mem::take(&mut *doubts.lock()).into_iter().filter(|(name, _)| self.caller.may_list(name));
         let inexact = doubts.map(|(name, doubt)| api::Inexact { name, problem: doubt.to_string() });
@@ -213,7 +213,7 @@ impl Guarded {
             return Err(HistoryError::Off);
         }
         let list = |part| async move { Ok((reader.trash(part).await?, consistency)) };
-        let (page, _) = listing::list(&self.caller, query, list, |deleted| &deleted.name).await?;
+        let (page, _) = listing::list(&self.caller, query, list, |deleted| &deleted.name, |_| false).await?;
         Ok((api::Trash { files: page.files, prefixes: page.prefixes, next: page.next }, consistency))
     }
 

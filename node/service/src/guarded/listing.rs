@@ -14,6 +14,7 @@ pub async fn list<T, F>(
     query: ListQuery,
     list: impl Fn(ListQuery) -> F,
     name_of: fn(&T) -> &Name,
+    shows_empty: impl Fn(&str) -> bool,
 ) -> Result<(Page<T>, Consistency), ReadError>
 where
     F: Future<Output = Result<(Page<T>, Consistency), ReadError>>,
@@ -49,7 +50,7 @@ where
             found.files.retain(|listed| name_of(listed).as_str() == on);
         }
         if let Some(folded) = folded {
-            if !found.files.is_empty() {
+            if !found.files.is_empty() || is_folder && shows_empty(on) {
                 page.prefixes.push(folded.to_owned());
                 last = Some(folded.to_owned());
             }

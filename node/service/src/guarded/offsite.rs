@@ -1,20 +1,20 @@
-//! Backups and alerts. All need admin permission on the whole store: a backup reads every file, and both name outside servers.
+//! Backups, alerts and https. They need admin permission on the whole store, since they name outside servers.
 
 use futures::FutureExt as _;
 use kepler_api as api;
 
 use super::Guarded;
-use crate::{BackupRestoreStream, OffsiteError};
+use crate::{AdminError, BackupRestoreStream};
 
 impl Guarded {
     /// The backups and their states.
-    pub async fn backups(&self) -> Result<api::Backups, OffsiteError> {
+    pub async fn backups(&self) -> Result<api::Backups, AdminError> {
         self.check_operator().await?;
         Ok(api::Backups { backups: self.services.backups.list().boxed().await? })
     }
 
     /// Adds a backup. Its first task opens or creates the repository.
-    pub async fn add_backup(&self, new: api::NewBackup) -> Result<api::BackupInfo, OffsiteError> {
+    pub async fn add_backup(&self, new: api::NewBackup) -> Result<api::BackupInfo, AdminError> {
         self.check_operator().await?;
         self.services.backups.add(new).boxed().await
     }
@@ -24,13 +24,13 @@ impl Guarded {
         &self,
         name: String,
         task: api::BackupTask,
-    ) -> Result<api::BackupInfo, OffsiteError> {
+    ) -> Result<api::BackupInfo, AdminError> {
         self.check_operator().await?;
         self.services.backups.request(name, task).boxed().await
     }
 
     /// Forgets a backup. Its repository stays.
-    pub async fn remove_backup(&self, name: String) -> Result<(), OffsiteError> {
+    pub async fn remove_backup(&self, name: String) -> Result<(), AdminError> {
         self.check_operator().await?;
         self.services.backups.remove(&name).boxed().await
     }
@@ -39,13 +39,31 @@ impl Guarded {
     pub async fn restore_backup(
         &self,
         request: api::BackupRestore,
-    ) -> Result<BackupRestoreStream, OffsiteError> {
+    ) -> Result<BackupRestoreStream, AdminError> {
         self.check_operator().await?;
         self.services.backups.clone().restore(request, self.by.clone())
     }
 
+    /// The state of automatic https.
+    pub async fn https(&self) -> Result<api::HttpsStatus, AdminError> {
+        self.check_operator().await?;
+        self.services.https.status().boxed().await
+    }
+
+    /// Turns automatic https on. The order begins within seconds.
+    pub async fn enable_https(&self, request: api::EnableHttps) -> Result<api::HttpsStatus, AdminError> {
+        self.check_operator().await?;
+        self.services.https.enable(request).boxed().await
+    }
+
+    /// Turns automatic https off.
+    pub async fn disable_https(&self) -> Result<api::HttpsStatus, AdminError> {
+        self.check_operator().await?;
+        self.services.https.disable().boxed().await
+    }
+
     /// The alerts, without their URLs.
-    pub async fn alerts(&self) -> Result<api::Alerts, OffsiteError> {
+    pub async fn alerts(&self) -> Result<api::Alerts, AdminError> {
         self.check_operator().await?;
         Ok(api::Alerts {
             alerts: self.services.alerts.list().await?.into_iter().map(|alert| alert.info).collect(),
@@ -53,19 +71,19 @@ impl Guarded {
     }
 
     /// Adds an alert.
-    pub async fn add_alert(&self, new: api::NewAlert) -> Result<api::AlertInfo, OffsiteError> {
+    pub async fn add_alert(&self, new: api::NewAlert) -> Result<api::AlertInfo, AdminError> {
         self.check_operator().await?;
         self.services.alerts.add(new).boxed().await
     }
 
     /// Sends a test message.
-    pub async fn test_alert(&self, id: String) -> Result<(), OffsiteError> {
+    pub async fn test_alert(&self, id: String) -> Result<(), AdminError> {
         self.check_operator().await?;
         self.services.alerts.test(&id).boxed().await
     }
 
     /// Removes an alert.
-    pub async fn remove_alert(&self, id: String) -> Result<(), OffsiteError> {
+    pub async fn remove_alert(&self, id: String) -> Result<(), AdminError> {
         self.check_operator().await?;
         self.services.alerts.remove(&id).boxed().await
     }

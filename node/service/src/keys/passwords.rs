@@ -1,16 +1,16 @@
-//! Passwords of share links.
+//! Hashes and checks passwords, and unlocks the share links that have one.
 //!
 //! The address of such a link does not contain the link's secret, but a second one that is good only for trying passwords.
 //! The right password is answered with the real secret. So no gateway, and no older release, can forget the check, and
 //! guessing takes the address.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use argon2::{Algorithm, Argon2, Block, Params, Version};
 use aws_lc_rs::constant_time;
-use kepler_types::access::{InvalidKey, KeyId, KeyKind, MAX_PASSWORD_CHARS, PasswordHash};
+use kepler_records::attempts::{Attempts, Budget};
+use kepler_types::access::{KeyId, MAX_PASSWORD_CHARS, MIN_PASSWORD_CHARS, PasswordHash};
 use kepler_types::time::Instant;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -21,39 +21,68 @@ use super::secret::Purpose;
 use super::{Keys, is_same};
 use crate::{ReadError, WriteError, random};
 
-/// Wrong passwords that a node accepts for a link in quick succession.
-const BURST: u32 = 10;
+/// The most checks that wait for their hash.
+const MAX_WAITING: usize = 64;
 
-/// After those, it accepts one in this time.
-const ATTEMPT_EVERY: Duration = Duration::from_secs(60);
+/// Of those places, sign-ins from outside the home leave so many free.
+const RESERVED: usize = 16;
 
-/// Why a link was not unlocked.
+/// The costs of a new hash. No password matches it.
+const BLANK: PasswordHash = PasswordHash {
+    memory_kib: Params::DEFAULT_M_COST,
+    passes: Params::DEFAULT_T_COST,
+    salt: [0; 16],
+    hash: [0; 32],
+};
+
+/// Why a password was not accepted.
 #[derive(Debug, thiserror::Error)]
-pub enum UnlockError {
+pub enum PasswordError {
     /// The token is not that of a valid link with a password.
     #[error("the link is wrong, has no password, or has ended")]
-    Unknown,
+    UnknownLink,
+    /// The welcome code cannot be spent.
+    #[error(
+        "this welcome link is wrong, was already used or has expired: sign in with your password, or ask for a new link"
+    )]
+    UnknownCode,
     /// The password does not match.
     #[error("the password is wrong")]
-    WrongPassword,
+    Wrong,
+    /// The password does not match, or there is no such user.
+    #[error("the name or the password is wrong")]
+    WrongUserOrPassword,
+    /// A new password is too short or too long.
+    #[error("a password must have {MIN_PASSWORD_CHARS} to {MAX_PASSWORD_CHARS} characters")]
+    Length,
     /// The next attempt is allowed after this time.
-    #[error("too many wrong passwords for this link")]
+    #[error("too many wrong passwords")]
     TooManyAttempts(Duration),
-    /// The link could not be read.
+    /// Too many checks are waiting.
+    #[error("this node is checking too many passwords: try again in a moment")]
+    Busy,
+    /// A record could not be read.
     #[error(transparent)]
     Read(#[from] ReadError),
+    /// A record could not be written.
+    #[error(transparent)]
+    Write(#[from] WriteError),
 }
 
 /// Hashes passwords, one at a time, and counts attempts.
 pub struct Passwords {
     hashing: Arc<Semaphore>,
-    /// For each link, when its recent wrong passwords are all forgotten.
-    attempts: Mutex<BTreeMap<KeyId, Instant>>,
+    waiting: Semaphore,
+    attempts: Mutex<Attempts>,
 }
 
 impl Default for Passwords {
     fn default() -> Self {
-        Self { hashing: Arc::new(Semaphore::new(1)), attempts: Mutex::default() }
+        Self {
+            hashing: Arc::new(Semaphore::new(1)),
+            waiting: Semaphore::new(MAX_WAITING),
+            attempts: Mutex::default(),
+        }
     }
 }
 
@@ -64,17 +93,14 @@ impl Keys {
     }
 
     /// The real secret of a link, given the one in its address and its password.
-    pub async fn unlock(&self, id: &KeyId, secret: &str, password: &str) -> Result<String, UnlockError> {
-        let stored = self.password_hash(id, secret).await?.ok_or(UnlockError::Unknown)?;
-        // Counted first, so that parallel requests get no more attempts.
-        self.passwords.count_attempt(id, self.store.now()).map_err(UnlockError::TooManyAttempts)?;
-        let hash = self.passwords.argon2(password, &stored).await.map_err(ReadError::Store)?;
-        if constant_time::verify_slices_are_equal(&hash, &stored.hash).is_err() {
+    pub async fn unlock(&self, id: &KeyId, secret: &str, password: &str) -> Result<String, PasswordError> {
+        let stored = self.password_hash(id, secret).await?.ok_or(PasswordError::UnknownLink)?;
+        let budgets = [Budget::Key(id.clone())];
+        if !self.passwords.check(&budgets, self.store.now(), password, async { Ok(Some(stored)) }).await? {
             info!(key = %id, "refused a wrong password for a link");
-            return Err(UnlockError::WrongPassword);
+            return Err(PasswordError::Wrong);
         }
-        self.passwords.refund_attempt(id, self.store.now());
-        self.secret(id).await?.ok_or(UnlockError::Unknown)
+        self.secret(id).await?.ok_or(PasswordError::UnknownLink)
     }
 
     async fn password_hash(&self, id: &KeyId, secret: &str) -> Result<Option<PasswordHash>, ReadError> {
@@ -87,20 +113,39 @@ impl Keys {
 }
 
 impl Passwords {
-    /// The hash of the password for a new key.
-    pub async fn hash(&self, kind: KeyKind, password: &str) -> Result<PasswordHash, WriteError> {
-        if kind != KeyKind::Link || !(1..=MAX_PASSWORD_CHARS).contains(&password.chars().count()) {
-            return Err(InvalidKey::Password.into());
-        }
-        let (memory_kib, passes) = (Params::DEFAULT_M_COST, Params::DEFAULT_T_COST);
-        let settings = PasswordHash { memory_kib, passes, salt: random::bytes()?, hash: [0; 32] };
-        let hash = self.argon2(password, &settings).await.map_err(WriteError::Store)?;
+    /// The hash of a new password.
+    pub async fn hash(&self, password: &str) -> Result<PasswordHash, WriteError> {
+        let settings = PasswordHash { salt: random::bytes()?, ..BLANK };
+        let hash = self.argon2(password, settings).await.map_err(WriteError::Store)?;
         Ok(PasswordHash { hash, ..settings })
     }
 
+    /// Whether a password matches the `stored` hash, which is read only if the attempt is allowed. Without a hash it takes
+    /// equally long.
+    pub async fn check(
+        &self,
+        budgets: &[Budget],
+        now: Instant,
+        password: &str,
+        stored: impl Future<Output = Result<Option<PasswordHash>, ReadError>>,
+    ) -> Result<bool, PasswordError> {
+        let _place = self.waiting.try_acquire().map_err(|_| PasswordError::Busy)?;
+        if self.waiting.available_permits() < RESERVED
+            && budgets.iter().any(|budget| matches!(budget, Budget::User(_)))
+        {
+            return Err(PasswordError::Busy);
+        }
+        // Counted first, so that parallel requests get no more attempts.
+        self.attempts.lock().count(budgets, now).map_err(PasswordError::TooManyAttempts)?;
+        let refund = || self.attempts.lock().refund(budgets, now);
+        let stored = stored.await.inspect_err(|_| refund())?.unwrap_or(BLANK);
+        let hash = self.argon2(password, stored).await.map_err(ReadError::Store)?;
+        Ok(constant_time::verify_slices_are_equal(&hash, &stored.hash).inspect(|()| refund()).is_ok())
+    }
+
     /// Hashes a password with the salt and costs of `settings`. Keyboards differ in the Unicode form that they type.
-    async fn argon2(&self, password: &str, settings: &PasswordHash) -> anyhow::Result<[u8; 32]> {
-        let (password, settings): (String, _) = (password.nfkc().collect(), *settings);
+    async fn argon2(&self, password: &str, settings: PasswordHash) -> anyhow::Result<[u8; 32]> {
+        let password: String = password.nfkc().collect();
         let turn = self.hashing.clone().acquire_owned().await?;
         let hashing = tokio::task::spawn_blocking(move || {
             let _turn = turn;
@@ -112,46 +157,26 @@ impl Passwords {
         });
         hashing.await?.map_err(|error| anyhow::anyhow!("hash a password: {error}"))
     }
-
-    /// Counts an attempt, or returns how long it is until the next one is allowed.
-    fn count_attempt(&self, id: &KeyId, now: Instant) -> Result<(), Duration> {
-        let mut attempts = self.attempts.lock();
-        attempts.retain(|_, forgotten| *forgotten > now);
-        let forgotten = attempts.entry(id.clone()).or_insert(now);
-        let wait = forgotten.since(now).saturating_sub(ATTEMPT_EVERY * (BURST - 1));
-        if !wait.is_zero() {
-            return Err(wait);
-        }
-        *forgotten += ATTEMPT_EVERY;
-        Ok(())
-    }
-
-    fn refund_attempt(&self, id: &KeyId, now: Instant) {
-        if let Some(forgotten) = self.attempts.lock().get_mut(id) {
-            *forgotten = now + forgotten.since(now).saturating_sub(ATTEMPT_EVERY);
-        }
-    }
 }
 
 #[cfg(test)]
 mod tests {
-    use kepler_types::access::RANDOM;
+    use futures::FutureExt as _;
 
     use super::*;
 
     #[test]
-    fn a_link_allows_ten_wrong_passwords_and_then_one_a_minute() {
+    fn a_flood_is_refused_at_once_and_leaves_nothing_behind() {
         let passwords = Passwords::default();
-        let [link, other] = [0, 1].map(|byte| KeyId::new(KeyKind::Link, [byte; RANDOM]));
-        let at = |secs| Instant::ZERO + Duration::from_secs(secs);
-        (0..BURST).for_each(|_| passwords.count_attempt(&link, at(0)).unwrap());
-        assert_eq!(passwords.count_attempt(&link, at(15)), Err(Duration::from_secs(45)));
-        assert_eq!(passwords.count_attempt(&other, at(15)), Ok(()));
-        assert_eq!(passwords.count_attempt(&link, at(60)), Ok(()));
-        assert_eq!(passwords.count_attempt(&link, at(60)), Err(ATTEMPT_EVERY));
-        passwords.refund_attempt(&link, at(60));
-        assert_eq!(passwords.count_attempt(&link, at(60)), Ok(()));
-        assert_eq!(passwords.count_attempt(&other, at(3600)), Ok(()));
-        assert_eq!(passwords.attempts.lock().len(), 1);
+        let check = || passwords.check(&[], Instant::ZERO, "guess", std::future::pending()).boxed();
+        let mut waiting: Vec<_> = (0..MAX_WAITING).map(|_| check()).collect();
+        assert!(waiting.iter_mut().all(|check| check.now_or_never().is_none()));
+        assert!(matches!(check().now_or_never(), Some(Err(PasswordError::Busy))));
+        waiting.pop();
+        let outside = [Budget::User(String::new())];
+        let refused =
+            passwords.check(&outside, Instant::ZERO, "guess", std::future::pending()).now_or_never();
+        assert!(matches!(refused, Some(Err(PasswordError::Busy))));
+        assert!(check().now_or_never().is_none());
     }
 }

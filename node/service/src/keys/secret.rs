@@ -23,6 +23,8 @@ pub enum Purpose {
     Locked,
     /// Fetching a new key once.
     SignIn,
+    /// Choosing a user's password once.
+    Welcome,
 }
 
 impl Secret {
@@ -41,13 +43,25 @@ impl Secret {
 
     /// Another secret of a key, from which the one that proves it cannot be computed.
     pub fn derive(&self, purpose: Purpose, id: &KeyId) -> String {
-        // A sign-in code is shorter, for the sake of its QR code.
+        // A one-time code is shorter, for the sake of its QR code.
         let (label, bytes) = match purpose {
             Purpose::Locked => ("locked", 32),
             Purpose::SignIn => ("sign-in", 16),
+            Purpose::Welcome => ("welcome", 16),
         };
         let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &self.0), format!("{label}/{id}").as_bytes());
         hex::encode(&tag.as_ref()[..bytes])
+    }
+
+    /// The one-time code with this id.
+    pub fn code(&self, purpose: Purpose, id: &KeyId) -> String {
+        format!("{id}.{}", self.derive(purpose, id))
+    }
+
+    /// The id of a code that this cluster has issued. Check it first, so that a stranger causes no read from a majority.
+    pub fn read_code(&self, purpose: Purpose, code: &str) -> Option<KeyId> {
+        let (id, secret) = code.trim().split_once('.')?;
+        id.parse().ok().filter(|id| is_same(&self.derive(purpose, id), secret))
     }
 
     /// Sealed by the first of the cluster's keys.

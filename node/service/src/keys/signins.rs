@@ -9,14 +9,13 @@ use kepler_api as api;
 use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
 use kepler_records::keys::spend_sign_in;
-use kepler_types::access::{CallerId, Key, KeyId, KeyKind};
+use kepler_types::access::{Key, KeyId, KeyKind};
 use kepler_types::key_records::SignIn;
-use kepler_types::record;
 use kepler_types::time::UnixMillis;
 use tracing::{debug, info};
 
 use super::secret::Purpose;
-use super::{Keys, MAX_CREATORS, is_same};
+use super::{Keys, MAX_CREATORS, Maker};
 use crate::{ReadError, WriteError};
 
 /// How long a code is valid.
@@ -24,9 +23,6 @@ const LIFETIME: Duration = Duration::from_secs(600);
 
 /// The most open codes of one issuer.
 const MAX_OPEN: usize = 10;
-
-/// No code is issued once the cluster has this many keys. Any key may issue codes, so this bounds what one can add.
-const MAX_KEYS: u64 = 10_000;
 
 /// Why a code was not issued or redeemed.
 #[derive(Debug, thiserror::Error)]
@@ -56,46 +52,41 @@ impl Keys {
     pub(crate) async fn create_sign_in(
         &self,
         new: api::NewKey,
-        by: CallerId,
+        maker: Maker,
     ) -> Result<api::CreatedSignIn, SignInError> {
-        let denied = |why: String| Err(WriteError::Denied(why).into());
-        if !self.is_valid_creator(&by).await? {
-            return denied(format!(
+        let key = self.draft(api::NewKey { kind: KeyKind::Key, ..new }, maker).await?;
+        let by = key.made_by.clone();
+        if !self.has_valid_creators(&key).await? {
+            let why = format!(
                 "{by} is the last of {MAX_CREATORS} keys that created one another: use an earlier one"
-            ));
+            );
+            return Err(WriteError::Denied(why).into());
         }
-        if self.store.catalog().count(&record::prefix_of::<Key>()).await.map_err(ReadError::from)? >= MAX_KEYS
-        {
-            return denied(format!(
-                "the cluster has {MAX_KEYS} keys: revoke some, or ask an admin for a key"
-            ));
-        }
+        self.check_room().await?;
         let (now, stored) = (wall_clock(), self.records.scan::<SignIn>().await?.records);
         let open = stored.iter().filter(|open| open.value.key.made_by == by && open.value.expires > now);
         if open.count() >= MAX_OPEN {
             return Err(SignInError::TooMany);
         }
-        let key = self.draft(api::NewKey { kind: KeyKind::Key, ..new }, by).await?;
         let (id, expires) = (key.id.clone(), UnixMillis(now.0 + LIFETIME.as_millis() as u64));
-        let code = format!("{id}.{}", self.create_master_secret().await?.derive(Purpose::SignIn, &id));
+        let code = self.create_master_secret().await?.code(Purpose::SignIn, &id);
         self.records.put(&id, &SignIn { key, expires }, Durability::Quorum).await?;
         Ok(api::CreatedSignIn { id, code, expires })
     }
 
     /// Spends a code, and returns the token of the new key.
     pub async fn redeem_sign_in(&self, code: &str) -> Result<String, SignInError> {
-        let (id, secret) = code.trim().split_once('.').ok_or(SignInError::Invalid)?;
-        let id: KeyId = id.parse().map_err(|_| SignInError::Invalid)?;
-        // Checked first, so that a stranger's request causes no read from a majority.
-        let master = self.master_secret().await?;
-        let master = master.filter(|master| is_same(&master.derive(Purpose::SignIn, &id), secret));
-        let master = master.ok_or(SignInError::Invalid)?;
+        let master = self.master_secret().await?.ok_or(SignInError::Invalid)?;
+        let id = master.read_code(Purpose::SignIn, code).ok_or(SignInError::Invalid)?;
         let stored = self.records.get::<SignIn>(&id).await?.ok_or(SignInError::Invalid)?;
         let SignIn { key, expires } = stored.value.clone();
-        if expires <= wall_clock()
-            || !self.is_valid_creator(&key.made_by).await?
-            || !self.procedures.run(spend_sign_in(stored), None).await?
-        {
+        if expires <= wall_clock() || self.in_force(key.clone()).await?.is_none() {
+            return Err(SignInError::Invalid);
+        }
+        if let Some(owner) = &key.owner {
+            self.make_room(owner).await?;
+        }
+        if !self.procedures.run(spend_sign_in(stored), None).await? {
             return Err(SignInError::Invalid);
         }
         self.known.forget(&id);

@@ -27,6 +27,8 @@ const LIMITS: Limits = Limits {
     inexact_names: 3,
     versions_at_once: 2,
     chunks_remembered: 4,
+    devices_of_a_user: 3,
+    keys_of_a_user: 5,
 };
 
 pub struct TestNode {

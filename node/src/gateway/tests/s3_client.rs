@@ -34,6 +34,12 @@ impl<'a> S3<'a> {
         Self { gateway, key: created.id.to_string(), secret: created.secret.unwrap() }
     }
 
+    /// A client with the key `ID.SECRET`.
+    pub fn with_token(gateway: &'a Gateway, token: &str) -> Self {
+        let (key, secret) = token.split_once('.').unwrap();
+        Self { gateway, key: key.to_owned(), secret: secret.to_owned() }
+    }
+
     /// Sends `METHOD /path?query`, which must be URL-encoded, with headers of the form `name: value`.
     pub async fn send(&self, request: &str, headers: &[&str], body: &str) -> Answer {
         self.gateway.send(&self.signed(request, headers), body).await

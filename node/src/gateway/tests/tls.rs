@@ -78,6 +78,8 @@ async fn who_trusts_the_certificate_asks_as_ever_and_plain_http_is_told_so() {
     let told = gateway.get("/healthz").await;
     assert!(String::from_utf8_lossy(&told.body).contains("https://"), "{told:?}");
     assert_eq!(told.problem(), p(400, "bad-parameter"));
+    let bookmark = gateway.send("GET /share?a HTTP/1.1\r\nHost: nas.home:3000", "").await;
+    assert_eq!((bookmark.status, bookmark.header("location")), (307, Some("https://nas.home:3000/share?a")));
 }
 
 #[tokio::test]

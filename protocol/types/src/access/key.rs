@@ -1,7 +1,7 @@
 //! Keys: who may be let in, as the store keeps it.
 //!
-//! A key's permissions never change; only a link's targets may be bound later. A revocation is a record of its own, so a member that comes back with an
-//! old catalog brings no key back.
+//! A stored key never changes, except that a link's targets may be bound later. A revocation is a record of its own, so a member
+//! that comes back with an old catalog brings no key back.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,7 +11,7 @@ use minicbor::{Decode, Encode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Caller, CallerId, Grant, Right};
+use super::{Caller, CallerId, Grant, Owner, Right};
 use crate::name::Name;
 use crate::text::{text_in_cbor, text_in_json};
 use crate::time::UnixMillis;
@@ -28,14 +28,14 @@ pub const RANDOM: usize = LENGTH - 2;
 /// The most characters of what people call a key.
 pub const MAX_NAME_CHARS: usize = 100;
 
-/// The most characters of a link's password.
+/// The most characters of a password.
 pub const MAX_PASSWORD_CHARS: usize = 256;
 
 /// The most grants of a key.
 pub const MAX_GRANTS: usize = 32;
 
 /// The most bytes of an encoded key: what fits into the attribute of its record.
-const MAX_ENCODED_BYTES: usize = crate::attributes::MAX_BYTES - "record".len();
+pub(super) const MAX_ENCODED_BYTES: usize = crate::attributes::MAX_BYTES - "record".len();
 
 /// What a key is for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
@@ -126,7 +126,7 @@ pub struct Key {
     /// What people call it; may be empty.
     #[n(1)]
     pub name: String,
-    /// What it may do.
+    /// What it may do. A user's key may have none: see [`User::grants_of`](super::User::grants_of).
     #[n(2)]
     pub grants: Vec<Grant>,
     /// When it was made.
@@ -145,6 +145,9 @@ pub struct Key {
     /// bound.
     #[n(7)]
     pub targets: Option<BTreeMap<Name, String>>,
+    /// The user whose permissions limit it.
+    #[n(8)]
+    pub owner: Option<Owner>,
 }
 
 /// An Argon2id hash of a password, with one lane.
@@ -169,7 +172,7 @@ pub struct PasswordHash {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidKey {
     /// It could do nothing.
-    #[error("a key needs 1 to {MAX_GRANTS} grants: specify what it may read or write")]
+    #[error("a key or user needs 1 to {MAX_GRANTS} grants: specify what it may read or write")]
     Grants,
     /// Everybody could let others in.
     #[error("a public key can have read, write or add permission, but not admin")]
@@ -188,21 +191,27 @@ pub enum InvalidKey {
     TooLarge,
 }
 
+/// Checks the number of grants and their targets.
+pub(super) fn check_grants(grants: &[Grant]) -> Result<(), InvalidKey> {
+    if grants.len() > MAX_GRANTS {
+        return Err(InvalidKey::Grants);
+    }
+    let invalid = grants.iter().find(|grant| !grant.on.is_empty() && grant.on.parse::<Name>().is_err());
+    invalid.map_or(Ok(()), |grant| Err(InvalidKey::On(grant.on.clone())))
+}
+
 impl Key {
     /// Checks what people gave it.
     ///
     /// # Errors
     /// Says what is wrong.
     pub fn check(&self) -> Result<(), InvalidKey> {
-        if !(1..=MAX_GRANTS).contains(&self.grants.len()) {
+        if self.grants.is_empty() && (self.owner.is_none() || self.id.kind() != KeyKind::Key) {
             return Err(InvalidKey::Grants);
         }
+        check_grants(&self.grants)?;
         if self.id.kind() == KeyKind::Public && self.grants.iter().any(|grant| grant.right == Right::Admin) {
             return Err(InvalidKey::PublicAdmin);
-        }
-        let no_name = |grant: &&Grant| !grant.on.is_empty() && grant.on.parse::<Name>().is_err();
-        if let Some(grant) = self.grants.iter().find(no_name) {
-            return Err(InvalidKey::On(grant.on.clone()));
         }
         if self.name.chars().count() > MAX_NAME_CHARS || self.name.chars().any(char::is_control) {
             return Err(InvalidKey::Name);
@@ -234,6 +243,20 @@ impl Key {
         self.id.kind() == KeyKind::Link && self.unbound().next().is_some()
     }
 
+    /// Whether it is a user's signed-in device.
+    pub fn is_device(&self) -> bool {
+        self.owner.as_ref().is_some_and(|owner| owner.is_device)
+    }
+
+    /// What history calls it; empty if it has no name.
+    pub fn author(&self) -> String {
+        match (&self.owner, self.id.kind()) {
+            (Some(owner), KeyKind::Link) => format!("a link of {}", owner.name),
+            (Some(owner), _) => owner.name.to_string(),
+            (None, _) => self.name.clone(),
+        }
+    }
+
     /// The caller that presents it.
     pub fn caller(&self) -> Caller {
         Caller {
@@ -258,6 +281,7 @@ mod tests {
             made_by: CallerId::Root,
             password: None,
             targets: None,
+            owner: None,
         }
     }
 

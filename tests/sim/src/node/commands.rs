@@ -79,7 +79,10 @@ impl Node {
                 };
                 (Command::Read { name, least }, Issued::Last { operation })
             }
-            Ask::List { name } => (Command::Sync, Issued::List { operation, name, was_caught_up: self.replica.council().was_caught_up() }),
+            Ask::List { name } => (
+                Command::Sync,
+                Issued::List { operation, name, was_caught_up: self.replica.council().was_caught_up() },
+            ),
             Ask::Delete { mut name, only, precondition } => {
                 if Bug::DeleteFollowsMove.is_planted()
                     && let [only] = &room.db.survivors(&name)?[..]

@@ -95,6 +95,7 @@ impl<P: Process> Run<P> {
             made_by: CallerId::Root,
             password: None,
             targets: None,
+            owner: None,
         }
     }
 

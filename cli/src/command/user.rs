@@ -1,0 +1,141 @@
+//! `kepler user`: people who sign in with a password.
+
+use anyhow::{Result, ensure};
+use kepler_protocol::access::{Grant, Right, UserName};
+use kepler_protocol::api::{NewUser, NewWelcome, Quotas, UserChange, UserInfo, Users, Welcome};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use reqwest::Method;
+use serde::Serialize;
+use serde_json::json;
+
+use super::keys::rights;
+use super::quota;
+use super::web_links::{Base, show_qr_code};
+use crate::args::{Most, Permissions, User};
+use crate::client::Client;
+use crate::exit::Failure;
+use crate::given::as_folder;
+use crate::output::{Output, size, table};
+
+/// Runs a subcommand.
+///
+/// # Errors
+/// As [`Client::send`].
+pub async fn run(client: &Client, output: &Output, command: User) -> Result<()> {
+    match command {
+        User::Add { name, home, permissions } => {
+            let new = NewUser {
+                name,
+                home: home.as_deref().map(as_folder).transpose()?,
+                grants: permissions.grants(),
+                shares_home: Some(!permissions.no_links),
+                quota_bytes: permissions.quota.and_then(|Most(bytes)| bytes),
+            };
+            welcome(client, output, "/v1/users", &new).await
+        }
+        User::Link { name } => welcome(client, output, "/v1/welcomes", &NewWelcome { user: name }).await,
+        User::List => list(client, output).await,
+        User::Set { name, permissions, revoke } => set(client, output, &name, &permissions, &revoke).await,
+        User::Remove { name } => {
+            client.send(client.request(Method::DELETE, &format!("/v1/users/{}", encode(&name)))).await?;
+            output.print(&json!({ "removed": name }), |_| {
+                format!("removed {name} with their devices, keys and links; their files stay")
+            })
+        }
+    }
+}
+
+/// Asks for a welcome code, and prints it as a link.
+async fn welcome(client: &Client, output: &Output, path: &str, request: &impl Serialize) -> Result<()> {
+    let base = Base::of(client).await?;
+    let Welcome { user, code, expires } =
+        client.parse(client.send(client.request(Method::POST, path).json(request)).await?).await?;
+    let url = format!("{}/#welcome={code}&user={}", base.url, encode(&user.name));
+    show_qr_code(output, &url);
+    output.print(&json!({ "url": url, "code": code, "expires": expires, "user": user }), |_| url.clone())?;
+    output.note(&describe(&user));
+    output.note(&format!(
+        "with this link they choose a password; it works once, until {}",
+        expires.to_seconds_string()
+    ));
+    base.note_reach(output);
+    Ok(())
+}
+
+async fn list(client: &Client, output: &Output) -> Result<()> {
+    let (users, Quotas { quotas }) =
+        futures::try_join!(client.json::<Users>("/v1/users"), client.json("/v1/quotas"))?;
+    let row = |user: &UserInfo| {
+        let quota = quotas.iter().find(|quota| quota.folder == user.home);
+        [
+            user.name.to_string(),
+            home(user),
+            quota.map_or_else(
+                || "-".to_owned(),
+                |quota| format!("{} of {}", size(quota.used), size(quota.bytes)),
+            ),
+            if user.has_password { "chosen" } else { "not yet" }.to_owned(),
+            if user.grants.is_empty() { "-".to_owned() } else { rights(&user.grants) },
+        ]
+    };
+    output.print(&users, |Users { users }| match &users[..] {
+        [] => "there are no users: add one with `kepler user add NAME`".to_owned(),
+        users => table(["NAME", "HOME", "QUOTA", "PASSWORD", "MAY ALSO"], users.iter().map(row)),
+    })
+}
+
+async fn set(
+    client: &Client,
+    output: &Output,
+    name: &UserName,
+    flags: &Permissions,
+    revoke: &[String],
+) -> Result<()> {
+    let Users { users } = client.json("/v1/users").await?;
+    let user = users.into_iter().find(|user| user.name.key() == name.key());
+    let user = user.ok_or_else(|| Failure::NotFound(format!("there is no user {name}")))?;
+    for folder in revoke {
+        let why = format!(
+            "there is no permission on /{folder} to revoke, and nothing was changed: {}",
+            describe(&user)
+        );
+        ensure!(user.grants.iter().any(|grant| grant.on == *folder), Failure::NotFound(why));
+    }
+    let (given, is_home) = (flags.grants(), |grant: &Grant| grant.on == user.home.as_str());
+    let shares_home = given.iter().any(|grant| is_home(grant) && grant.right == Right::Share);
+    let why = format!("{} always reads and writes the home folder {}", user.name, user.home);
+    ensure!(shares_home || !given.iter().any(is_home), Failure::Usage(why));
+    let given: Vec<Grant> = given.into_iter().filter(|grant| !is_home(grant)).collect();
+    let stays = |old: &&Grant| !revoke.contains(&old.on) && given.iter().all(|new| new.on != old.on);
+    let grants: Vec<Grant> = user.grants.iter().filter(stays).chain(&given).cloned().collect();
+    let change = UserChange {
+        grants: (grants != user.grants).then_some(grants),
+        shares_home: (shares_home || flags.no_links).then_some(!flags.no_links),
+    };
+    let request = client.request(Method::PATCH, &format!("/v1/users/{}", encode(name))).json(&change);
+    let changed: UserInfo = client.parse(client.send(request).await?).await?;
+    output.print(&changed, describe)?;
+    if let Some(Most(bytes)) = flags.quota {
+        quota::set(client, &user.home, bytes).await?;
+        output.note(&format!(
+            "the quota of {} is {}",
+            user.home,
+            bytes.map_or_else(|| "removed".to_owned(), size)
+        ));
+    }
+    Ok(())
+}
+
+fn describe(user: &UserInfo) -> String {
+    let further =
+        if user.grants.is_empty() { String::new() } else { format!(", and may {}", rights(&user.grants)) };
+    format!("{} has the home folder {}{further}", user.name, home(user))
+}
+
+fn home(user: &UserInfo) -> String {
+    format!("{}{}", user.home, if user.shares_home { "" } else { " (no links)" })
+}
+
+fn encode(name: &UserName) -> String {
+    utf8_percent_encode(name.as_str(), NON_ALPHANUMERIC).to_string()
+}

@@ -1,0 +1,76 @@
+//! Links into the web UI: their address, their QR code, and `kepler open`.
+
+use std::io::{self, IsTerminal as _, Write as _};
+
+use anyhow::Result;
+use kepler_protocol::api::{CreatedSignIn, Me, NewSignIn};
+use kepler_protocol::invitation::is_private_host;
+use qrcode::render::unicode::Dense1x2;
+use qrcode::{EcLevel, QrCode};
+use reqwest::{Method, Url};
+use serde_json::json;
+
+use crate::client::Client;
+use crate::output::Output;
+
+/// The address that links begin with: the one that most people can reach.
+pub struct Base {
+    /// Without a trailing slash.
+    pub url: String,
+    is_local: bool,
+}
+
+impl Base {
+    /// Asks the node.
+    ///
+    /// # Errors
+    /// As [`Client::send`].
+    pub async fn of(client: &Client) -> Result<Self> {
+        let Me { public_url, home_url, .. } = client.json("/v1/me").await?;
+        Ok(match public_url.or(home_url) {
+            Some(url) => Self { url, is_local: false },
+            None => Self { url: client.nodes.address().to_owned(), is_local: client.nodes.is_local() },
+        })
+    }
+
+    /// Says so if a link does not work everywhere.
+    pub fn note_reach(&self, output: &Output) {
+        if self.is_local {
+            output.note(
+                "this link works only on this machine: set PUBLIC_URL on the node, or run `kepler login ADDRESS` with an \
+                 address that the recipient can reach",
+            );
+        } else if Url::parse(&self.url).is_ok_and(|url| url.host_str().is_some_and(is_private_host)) {
+            output.note(
+                "this link works only at home; after `kepler https enable NAME`, new links work everywhere",
+            );
+        }
+    }
+}
+
+/// Prints a one-time link that signs a browser in with the caller's permissions.
+///
+/// # Errors
+/// As [`Client::send`].
+pub async fn open(client: &Client, output: &Output) -> Result<()> {
+    let (base, new) =
+        (Base::of(client).await?, NewSignIn { name: "browser".to_owned(), ..NewSignIn::default() });
+    let CreatedSignIn { id, code, expires } =
+        client.parse(client.send(client.request(Method::POST, "/v1/signins").json(&new)).await?).await?;
+    let url = format!("{}/files/#signin={code}", base.url);
+    output.print(&json!({ "url": url, "id": id, "expires": expires }), |_| url.clone())?;
+    output.note("this link works once, for ten minutes, and gives all your permissions; for others, use `kepler user add`");
+    Ok(())
+}
+
+/// Draws a link on a terminal, black on white whatever its theme.
+pub fn show_qr_code(output: &Output, url: &str) {
+    if !output.is_json()
+        && io::stderr().is_terminal()
+        && let Ok(code) = QrCode::with_error_correction_level(url, EcLevel::L)
+    {
+        for line in code.render::<Dense1x2>().build().lines() {
+            let _ = writeln!(io::stderr(), "\u{1b}[30;107m{line}\u{1b}[0m");
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! Keys, share links and sign-in links: a caller passes on at most its own permissions.
+
+use kepler_api as api;
+use kepler_types::access::{CallerId, Grant, InvalidKey, Key, KeyId, KeyKind, Owner, Right};
+
+use super::Guarded;
+use crate::error::Revoked;
+use crate::keys::Maker;
+use crate::{Missing, ReadError, SignInError, WriteError};
+
+impl Guarded {
+    /// Creates a key or a share link.
+    pub async fn create_key(&self, new: api::NewKey) -> Result<api::CreatedKey, WriteError> {
+        let (maker, is_device) = self.maker(&new.grants).await?;
+        let may = |grant: &Grant| match new.kind {
+            KeyKind::Link => self.caller.may_share(grant),
+            KeyKind::Key if is_device => self.caller.holds(grant),
+            KeyKind::Key | KeyKind::Public => self.caller.hands_out(grant),
+        };
+        if !self.caller.knows_cluster || !new.grants.iter().all(may) {
+            let who = maker.owner.map_or_else(|| self.caller.id.to_string(), |owner| owner.name.to_string());
+            return Err(WriteError::Denied(match new.kind {
+                KeyKind::Link => format!(
+                    "{who} may not share this: a link needs share permission, and gives no more than its maker has"
+                ),
+                KeyKind::Key if is_device => format!("{who} may pass on only their own permissions"),
+                KeyKind::Key | KeyKind::Public => {
+                    format!("{who} may create keys only where it has admin permission")
+                }
+            }));
+        }
+        if !self.may_grant(&new.grants) {
+            self.services.keys.check_room().await?;
+        }
+        self.services.keys.create_key(new, maker).await
+    }
+
+    /// A page of the keys that are not revoked.
+    pub async fn keys(&self, after: Option<KeyId>) -> Result<api::Keys, ReadError> {
+        self.services.keys.keys(after, self.manages().await?).await
+    }
+
+    /// A key, unless it is revoked or has expired.
+    pub async fn key(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
+        let manages = self.manages().await?;
+        Ok(self.services.keys.key(id).await?.filter(manages))
+    }
+
+    /// Revokes a key. On the minority side of a partition it takes effect there, and everywhere once the partition heals.
+    pub async fn revoke_key(&self, id: &KeyId) -> Result<(), WriteError> {
+        self.check_not_revoked().await?;
+        // An admin of everything may revoke a key that this node cannot read.
+        if !self.caller.may_all(Right::Admin, "") {
+            let manages = self.manages().await?;
+            let stored = self.services.records.get_local_first::<Key>(id).await?;
+            if !stored.is_some_and(|stored| manages(&stored.value)) {
+                return Err(WriteError::NotFound(Missing::Key(id.clone())));
+            }
+        }
+        self.services.keys.revoke_key(id, self.by.clone()).await
+    }
+
+    /// The names behind key ids. Ids cannot be guessed, so a caller knows only those in the history that it may read.
+    pub async fn authors(&self, ids: Vec<KeyId>) -> Result<api::Authors, ReadError> {
+        let mut authors = api::Authors::default();
+        if self.caller.sees_history() {
+            for id in ids {
+                let name = self.services.keys.author(&id).await?;
+                authors.names.extend(name.map(|name| (id, name)));
+            }
+        }
+        Ok(authors)
+    }
+
+    /// Issues a one-time code for a new key. Without `grants`, a user's device signs another one in.
+    pub async fn create_sign_in(&self, new: api::NewSignIn) -> Result<api::CreatedSignIn, SignInError> {
+        let (by, api::NewSignIn { name, grants, expires_in_secs }) = (&self.caller.id, new);
+        if *by != CallerId::Root && by.key().is_none_or(|id| id.kind() != KeyKind::Key) {
+            let why = "only the API token and access keys can sign a device in";
+            return Err(WriteError::Denied(why.to_owned()).into());
+        }
+        let (mut maker, is_device) = self.maker(grants.as_ref().unwrap_or(&self.caller.grants)).await?;
+        let grants = match (grants, &mut maker.owner) {
+            (_, Some(_)) if !is_device => {
+                return Err(WriteError::Denied("a user's app key cannot sign a device in".to_owned()).into());
+            }
+            (Some(grants), _) => grants,
+            (None, Some(owner)) => {
+                owner.is_device = true;
+                Vec::new()
+            }
+            (None, None) => self.caller.grants.clone(),
+        };
+        if !grants.iter().all(|grant| self.caller.holds(grant)) {
+            return Err(WriteError::Denied(format!("{by} may pass on only its own permissions")).into());
+        }
+        let key = api::NewKey { name, grants, expires_in_secs, ..api::NewKey::default() };
+        self.services.keys.create_sign_in(key, maker).await
+    }
+
+    /// Cancels a code that has not been used.
+    pub async fn cancel_sign_in(&self, id: &KeyId) -> Result<(), SignInError> {
+        self.check_not_revoked().await.map_err(WriteError::from)?;
+        self.services.keys.cancel_sign_in(id, self.manages().await?).await
+    }
+
+    /// The user whose signed-in device the caller is.
+    pub(super) async fn device_owner(&self) -> Result<Option<Owner>, ReadError> {
+        let Some(id) = self.caller.id.key().filter(|id| id.kind() == KeyKind::Key) else { return Ok(None) };
+        Ok(self.services.keys.key(id).await?.filter(Key::is_device).and_then(|key| key.owner))
+    }
+
+    /// The caller as the maker of a key with `grants`, and whether it is a user's device. What a device makes belongs to the user,
+    /// so signing out ends no link.
+    async fn maker(&self, grants: &[Grant]) -> Result<(Maker, bool), WriteError> {
+        self.check_not_revoked().await?;
+        let (owner, expires) = match self.caller.id.key() {
+            Some(id) => {
+                self.services.keys.key(id).await?.map(|key| (key.owner, key.expires)).ok_or(Revoked)?
+            }
+            None => (None, None),
+        };
+        let user =
+            owner.as_ref().filter(|owner| owner.is_device).map(|owner| CallerId::Key(owner.id.clone()));
+        let is_device = user.is_some();
+        // A user's key without grants has the user's.
+        if grants.is_empty() && !is_device {
+            return Err(InvalidKey::Grants.into());
+        }
+        let id = user.unwrap_or_else(|| self.caller.id.clone());
+        let owner = owner.map(|owner| Owner { is_device: false, ..owner });
+        Ok((Maker { id, owner, until: expires.filter(|_| is_device) }, is_device))
+    }
+
+    /// Tells whether the caller may see and revoke a key: as its creator, as its user, or as an admin of its grants.
+    async fn manages(&self) -> Result<impl Fn(&Key) -> bool + Send, ReadError> {
+        let user = self.device_owner().await?.map(|owner| owner.id);
+        Ok(move |key: &Key| {
+            key.made_by.key().is_some() && key.made_by == self.caller.id
+                || key.owner.as_ref().is_some_and(|owner| Some(&owner.id) == user.as_ref())
+                || self.may_grant(&key.grants)
+        })
+    }
+
+    /// Whether the caller is an admin of all `grants`. No grants stand for whatever a user may do.
+    fn may_grant(&self, grants: &[Grant]) -> bool {
+        match grants {
+            [] => self.caller.may_all(Right::Admin, ""),
+            grants => grants.iter().all(|grant| self.caller.hands_out(grant)),
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Signs a user's device in with a password, and changes that password.
+
+use std::net::IpAddr;
+
+use futures::future::BoxFuture;
+use kepler_api as api;
+use kepler_base::clock::wall_clock;
+use kepler_records::attempts::Budget;
+use kepler_types::access::{
+    CallerId, KeyId, MAX_NAME_CHARS, MAX_PASSWORD_CHARS, MIN_PASSWORD_CHARS, Owner, PasswordHash, User,
+    UserName,
+};
+use kepler_types::key_records::Revocation;
+use tracing::info;
+
+use super::secret::Purpose;
+use super::{Keys, Maker, PasswordError};
+use crate::WriteError;
+
+impl Keys {
+    /// Checks a password, or sets it by a welcome code. Returns the token of a new device key.
+    pub fn sign_in(
+        &self,
+        new: api::NewSession,
+        client: IpAddr,
+        is_at_home: bool,
+    ) -> BoxFuture<'_, Result<String, PasswordError>> {
+        Box::pin(async move {
+            let name: UserName = new.user.parse().map_err(|_| PasswordError::WrongUserOrPassword)?;
+            let user = match &new.code {
+                Some(code) => self.spend_welcome(&name, code, &new.password).await?,
+                None => self
+                    .verify(&name, &new.password, &Budget::of_sign_in(&name, client, is_at_home))
+                    .await?
+                    .ok_or_else(|| {
+                        // The name is not logged: people type their password there.
+                        info!(%client, "refused a wrong name or password");
+                        PasswordError::WrongUserOrPassword
+                    })?,
+            };
+            let owner = Owner { name: user.name, id: user.id.clone(), is_device: true, epoch: user.epoch };
+            self.make_room(&owner).await?;
+            let maker = Maker { id: CallerId::Key(user.id), owner: Some(owner), until: None };
+            let name = new.device.chars().filter(|c| !c.is_control()).take(MAX_NAME_CHARS).collect();
+            let key = self.create_key(api::NewKey { name, ..api::NewKey::default() }, maker).await?;
+            Ok(format!("{}.{}", key.id, key.secret.unwrap_or_default()))
+        })
+    }
+
+    /// Changes the password of the user whose device is `device`.
+    pub(crate) async fn change_password(
+        &self,
+        device: &KeyId,
+        name: &UserName,
+        change: api::PasswordChange,
+    ) -> Result<(), PasswordError> {
+        let user = self
+            .verify(name, &change.current, &[Budget::Key(device.clone())])
+            .await?
+            .ok_or(PasswordError::Wrong)?;
+        let (old, new) = (user.password, self.hash_new(&change.new).await?);
+        let kept = change.sign_out_others.then(|| device.clone());
+        let user = self.update_user(name, move |user| user.with_password(old, new, kept.clone())).await?;
+        self.revoke_useless(&user.ok_or(PasswordError::Wrong)?).await;
+        info!(user = %name, "changed a password");
+        Ok(())
+    }
+
+    /// Makes room for another key of a user. The device that has been unused longest gives way, so that signing in always works.
+    pub(super) async fn make_room(&self, owner: &Owner) -> Result<(), WriteError> {
+        let mut alike = Vec::new();
+        for key in self.keys_of(&owner.id).await? {
+            if key.is_device() == owner.is_device
+                && self.records.get_local::<Revocation>(&key.id).await?.is_none()
+            {
+                alike.push((self.last_used(&key.id).await?.unwrap_or(key.created_at), key.id));
+            }
+        }
+        if !owner.is_device {
+            let most = self.limits.keys_of_a_user;
+            let full =
+                || WriteError::Denied(format!("{} has {most} keys and links: revoke some", owner.name));
+            return (alike.len() < most).then_some(()).ok_or_else(full);
+        }
+        alike.sort();
+        for (_, id) in alike.iter().rev().skip(self.limits.devices_of_a_user - 1) {
+            self.revoke_key(id, None).await?;
+        }
+        Ok(())
+    }
+
+    /// The user, if this is their password.
+    async fn verify(
+        &self,
+        name: &UserName,
+        password: &str,
+        budgets: &[Budget],
+    ) -> Result<Option<User>, PasswordError> {
+        let mut user = None;
+        let stored = async {
+            user = self.user(name).await?;
+            Ok(user.as_ref().and_then(|user| user.password))
+        };
+        let matches = self.passwords.check(budgets, self.store.now(), password, stored).await?;
+        Ok(user.filter(|_| matches))
+    }
+
+    async fn spend_welcome(
+        &self,
+        name: &UserName,
+        code: &str,
+        password: &str,
+    ) -> Result<User, PasswordError> {
+        let code = self.master_secret().await?.and_then(|master| master.read_code(Purpose::Welcome, code));
+        let code = code.ok_or(PasswordError::UnknownCode)?;
+        // Checked first, so that an old code costs no hash.
+        if !self.user(name).await?.is_some_and(|user| user.awaits(&code, wall_clock())) {
+            return Err(PasswordError::UnknownCode);
+        }
+        let hash = self.hash_new(password).await?;
+        let user = self.update_user(name, move |user| user.welcomed(&code, hash, wall_clock())).await?;
+        user.inspect(|_| info!(user = %name, "set a password by a welcome link"))
+            .ok_or(PasswordError::UnknownCode)
+    }
+
+    async fn hash_new(&self, password: &str) -> Result<PasswordHash, PasswordError> {
+        if !(MIN_PASSWORD_CHARS..=MAX_PASSWORD_CHARS).contains(&password.chars().count()) {
+            return Err(PasswordError::Length);
+        }
+        Ok(self.passwords.hash(password).await?)
+    }
+}

@@ -1,0 +1,288 @@
+//! Every route, S3 and WebDAV, aimed at one user's folder by callers who have no permission there.
+
+use std::collections::BTreeSet;
+
+use kepler_http::routes::Route;
+use serde_json::{Value, json};
+
+use super::accounts::grants;
+use super::client::{Answer, Gateway};
+use super::s3_client::S3;
+use super::users::{OWNER, id_of};
+
+/// It is in the content of Anna's files, and in the names that no request mentions.
+const SECRET: &str = "s3cr3t";
+
+/// A request a line: its class, method, path, and headers or a body. `$WORD` stands for something of Anna's.
+///
+/// `sees` shows [`SECRET`] to the operator, and `does` is refused to all others. `open` may succeed.
+const REQUESTS: &str = r#"
+sees GET /v1/files
+sees GET /v1/files?prefix=anna/&as_of=monday
+sees GET /v1/files/anna/a
+sees GET /v1/files/anna/a?version=$VERSION
+open GET /v1/files/ben/a?version=$VERSION
+sees GET /v1/search?q=txt
+sees GET /v1/archive/anna/
+sees GET /v1/archive/
+sees GET /v1/trash
+sees GET /v1/chunks/$CID
+sees GET /ipfs/$CID?format=raw
+sees GET /v1/uploads
+sees GET /v1/uploads/$UPLOAD
+sees GET /v1/snapshots?folder=anna/
+sees GET /v1/history/usage?depth=3
+sees GET /v1/keys
+sees GET /v1/quotas
+sees GET /v1/users
+open GET /v1/recent
+open GET /v1/history?folder=anna/
+open GET /v1/authors?ids=$DEVICE
+open GET /
+open GET /_app/a.js
+open GET /healthz
+open GET /readyz
+open GET /v1/openapi.json
+open GET /v1/me
+open GET /v1/cluster
+open GET /v1/cluster/redundancy
+open GET /v1/ring
+open GET /v1/status
+open GET /v1/health
+open GET /v1/handover
+does POST /v1/handover {"ticket": "a"}
+does POST /v1/signins/redeem {"code": "$DEVICE.a"}
+does POST /v1/unlock {"token": "$DEVICE.a", "password": "a"}
+does POST /v1/sessions {"user": "anna", "password": "a new password", "code": "$DEVICE.a"}
+does POST /v1/password {"current": "a guess", "new": "a new password"}
+does GET /metrics
+does GET /v1/stat/anna/a
+does GET /v1/earlier/anna/a
+does GET /v1/versions/anna/a
+does GET /v1/locate/anna/a
+does GET /v1/thumbnails/anna/a
+does POST /v1/links {"name": "anna/a"}
+does POST /v1/archives {"folder": "anna/"}
+does POST /v1/files?prefix=anna/ Content-Type: multipart/form-data; boundary=b
+does PUT /v1/files/anna/a
+does PATCH /v1/files/anna/a?size=0
+does DELETE /v1/files/anna/a
+does POST /v1/copy {"from": "anna/a", "to": "ben/b"}
+does POST /v1/copy {"cid": "$CID", "to": "ben/b"}
+does POST /v1/move {"from": "anna/a", "to": "ben/b"}
+does POST /v1/move {"from": "ben/a", "to": "anna/a"}
+does POST /v1/compose {"to": "ben/b", "pieces": [{"from": "anna/a", "offset": 0, "length": 6}]}
+does POST /v1/folders {"name": "anna/new/"}
+does POST /v1/folders/move {"from": "anna/", "to": "ben/b/"}
+does POST /v1/folders/copy {"from": "anna/", "to": "ben/b/"}
+does DELETE /v1/folders/anna/
+does POST /v1/uploads {"name": "anna/a"}
+does PUT /v1/uploads/$UPLOAD/1
+does POST /v1/uploads/$UPLOAD/complete {"parts": 1}
+does DELETE /v1/uploads/$UPLOAD
+does POST /v1/restore {"name": "anna/a", "version": "$VERSION", "to": "ben/b"}
+does POST /v1/restore {"name": "anna/", "as_of": "monday"}
+does PUT /v1/history?folder=anna/ {"keep_secs": 0}
+does DELETE /v1/history?folder=anna/
+does POST /v1/snapshots {"folder": "anna/"}
+does DELETE /v1/snapshots?folder=anna/&name=monday
+does POST /v1/purge {"name": "anna/", "scope": "trash"}
+does POST /v1/purge {"name": "ben/", "scope": "trash"}
+does POST /v1/keys {"grants": [{"right": "read", "on": "anna/"}]}
+does POST /v1/keys {"kind": "link", "grants": [{"right": "read", "on": "anna/"}]}
+does POST /v1/keys {"kind": "public", "grants": [{"right": "read", "on": "ben/"}]}
+does DELETE /v1/keys/$DEVICE
+does POST /v1/signins {"grants": [{"right": "read", "on": "/"}]}
+does DELETE /v1/signins/$CODE
+does PUT /v1/quotas/ben/ {"bytes": 1}
+does DELETE /v1/quotas/anna/
+does POST /v1/users {"name": "eve", "home": "anna/"}
+does PATCH /v1/users/ben {"grants": [{"right": "admin", "on": "/"}]}
+does DELETE /v1/users/anna
+does POST /v1/welcomes {"user": "anna"}
+does GET /v1/https
+does PUT /v1/https {"name": "a.test", "directory": "https://127.0.0.1:9/"}
+does DELETE /v1/https
+does GET /v1/verify
+does POST /v1/scrub {"action": "start"}
+does POST /v1/repair {"action": "start"}
+does GET /v1/disks
+does POST /v1/disks {"action": "drain", "disk": "/a"}
+does POST /v1/cluster/leave
+does POST /v1/cluster/forget/node-b
+does GET /v1/cluster/release
+does POST /v1/cluster/release?plan=a
+does PUT /v1/cluster/redundancy {"redundancy": "copies"}
+does POST /v1/invitations {}
+does DELETE /v1/invitations
+does GET /v1/backups
+does POST /v1/backups {"name": "a", "target": "node-a:/a", "secrets": {"password": "a"}}
+does POST /v1/backups/a {"task": "run"}
+does DELETE /v1/backups/a
+does POST /v1/backup-restore {"target": "node-a:/a", "secrets": {"password": "a"}}
+does GET /v1/alerts
+does POST /v1/alerts {"url": "http://127.0.0.1:9/"}
+does POST /v1/alerts/a
+does DELETE /v1/alerts/a
+does DELETE /v1/records/$VERSION
+sees GET /dav/anna/a
+sees GET /dav/ben/../anna/a
+sees PROPFIND /dav/anna/ Depth: 1
+does PUT /dav/anna/a
+does MKCOL /dav/anna/new/
+does DELETE /dav/anna/
+does COPY /dav/anna/a Destination: /dav/ben/b
+does MOVE /dav/anna/ Destination: /dav/ben/b/
+does MOVE /dav/ben/a Destination: /dav/anna/a
+does PROPPATCH /dav/anna/a <propertyupdate xmlns="DAV:"><set><prop><a xmlns="b">c</a></prop></set></propertyupdate>
+does LOCK /dav/anna/a <lockinfo xmlns="DAV:"><lockscope><exclusive/></lockscope><locktype><write/></locktype></lockinfo>
+sees GET s3:/anna/a
+sees GET s3:/anna?list-type=2
+sees GET s3:/anna?versions
+sees GET s3:/anna?uploads
+open POST s3:/anna?delete <Delete><Object><Key>a</Key></Object></Delete>
+does GET s3:/anna/a?tagging
+does PUT s3:/anna/a
+does PUT s3:/ben/b x-amz-copy-source: /anna/a
+does POST s3:/anna/a?uploads
+does DELETE s3:/anna/a
+does DELETE s3:/anna/a?tagging
+does DELETE s3:/anna?policy
+does DELETE s3:/anna?lifecycle
+does DELETE s3:/anna
+does PUT s3:/anna?versioning <VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>
+"#;
+
+const FORM: &str =
+    "--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"a\"\r\n\r\nx\r\n--b--\r\n";
+
+fn rows(table: &str) -> impl Iterator<Item = [&str; 4]> {
+    table.trim().lines().map(|line| {
+        let mut words = line.splitn(4, ' ');
+        [(); 4].map(|()| words.next().unwrap_or_default())
+    })
+}
+
+async fn send(gateway: &Gateway, token: &str, [_, method, path, rest]: [&str; 4]) -> Answer {
+    let header = rest.starts_with(char::is_alphabetic).then_some(rest);
+    let body = header.map_or(rest, |header| if header.contains("form-data") { FORM } else { "" });
+    match path.strip_prefix("s3:") {
+        Some(path) => {
+            S3::with_token(gateway, token).send(&format!("{method} {path}"), header.as_slice(), body).await
+        }
+        None => gateway.by(token, &format!("{method} {path}\n{}", header.unwrap_or_default()), body).await,
+    }
+}
+
+/// Fills Anna's folder, and returns [`REQUESTS`] with her ids.
+async fn move_in(gateway: &Gateway) -> String {
+    let device = gateway.add_user("anna", grants(&["read"], &format!("{SECRET}/"))).await;
+    let done = async |token: &str, request: &str, body: Value| {
+        let answer = gateway.by(token, request, body.to_string()).await;
+        assert!(answer.status < 300, "{request}: {}", answer.json());
+        answer
+    };
+    done(OWNER, "PUT /v1/history", json!({ "keep_secs": 604_800 })).await;
+    let first = gateway.store("anna/a", SECRET).await;
+    for name in ["anna/a", &format!("anna/{SECRET}.txt"), &format!("anna/{SECRET}/gone")] {
+        gateway.store(name, SECRET).await;
+    }
+    for name in ["monday", SECRET] {
+        done(OWNER, "POST /v1/snapshots", json!({ "folder": "anna/", "name": name })).await;
+    }
+    gateway.by(&device, &format!("DELETE /v1/files/anna/{SECRET}/gone"), "").await;
+    done(OWNER, &format!("PUT /v1/quotas/anna/{SECRET}/"), json!({ "bytes": 99 })).await;
+    done(&device, "POST /v1/keys", json!({ "name": SECRET, "grants": [] })).await;
+    let upload =
+        done(&device, "POST /v1/uploads", json!({ "name": format!("anna/{SECRET}.bin") })).await.json();
+    let code = done(&device, "POST /v1/signins", json!({})).await.json();
+    let ids = [
+        ("$VERSION", &first["version"]),
+        ("$CID", &first["cid"]),
+        ("$UPLOAD", &upload["id"]),
+        ("$CODE", &code["id"]),
+    ];
+    ids.iter().fold(REQUESTS.replace("$DEVICE", id_of(&device)), |table, (word, id)| {
+        table.replace(word, id.as_str().unwrap())
+    })
+}
+
+/// All that the operator can list.
+async fn everything(gateway: &Gateway) -> Vec<Value> {
+    let mut lists = Vec::new();
+    for list in
+        ["files", "trash", "versions/anna/a", "snapshots", "uploads", "users", "https", "backups", "alerts"]
+    {
+        lists.push(gateway.by(OWNER, &format!("GET /v1/{list}"), "").await.json());
+    }
+    let keys = gateway.by(OWNER, "GET /v1/keys", "").await.json();
+    lists.extend(keys["keys"].as_array().unwrap().iter().map(|key| key["id"].clone()));
+    lists
+}
+
+#[test]
+fn the_table_has_every_method_of_every_route() {
+    let route = |path: &str| Some(Route::of(path.split('?').next()?)?.0.pattern());
+    let tried: BTreeSet<_> = rows(REQUESTS).map(|[_, method, path, _]| (route(path), method)).collect();
+    // The stream of events never ends, and has a test of its own.
+    for route in Route::all().filter(|route| *route != Route::Events) {
+        for method in route.allow().split(", ").filter(|method| *method != "HEAD") {
+            assert!(tried.contains(&(Some(route.pattern()), method)), "{method} {}", route.pattern());
+        }
+    }
+}
+
+#[tokio::test]
+async fn another_user_a_removed_user_and_a_link_see_and_change_nothing() {
+    let gateway = Gateway::owned(&["ben/a"]).await;
+    let table = move_in(&gateway).await;
+    let ben = gateway.add_user("ben", json!([])).await;
+    let removed = gateway.add_user("carl", grants(&["admin"], "/")).await;
+    let callers = [
+        ("an app", gateway.made_by(&ben, "key", json!([])).await),
+        ("a link", gateway.made_by(&ben, "link", grants(&["read", "write"], "ben/")).await),
+        ("a removed user's link", gateway.made_by(&removed, "link", grants(&["read"], "anna/")).await),
+        ("a removed user", removed),
+        ("another user", ben),
+    ];
+    assert_eq!(gateway.by(OWNER, "DELETE /v1/users/carl", "").await.status, 204);
+
+    let (before, mut faults) = (everything(&gateway).await, Vec::new());
+    let shows = |answer: &Answer| String::from_utf8_lossy(&answer.body).contains(SECRET);
+    for row in rows(&table) {
+        if row[0] == "sees" && !shows(&send(&gateway, &format!("root.{OWNER}"), row).await) {
+            faults.push(format!("{row:?} shows nothing to the operator either"));
+        }
+        for (who, token) in &callers {
+            let answer = send(&gateway, token, row).await;
+            // WebDAV answers 409 if the parent folder is not found.
+            let is_refused = matches!(answer.status, 401 | 403 | 404)
+                || answer.status == 409 && row[2].starts_with("/dav");
+            if shows(&answer) || row[0] == "does" && !is_refused {
+                faults.push(format!(
+                    "{who}, {row:?}: {} {}",
+                    answer.status,
+                    String::from_utf8_lossy(&answer.body)
+                ));
+            }
+        }
+    }
+    assert!(faults.is_empty(), "{}", faults.join("\n"));
+    assert_eq!(everything(&gateway).await, before);
+}
+
+#[tokio::test]
+async fn a_user_gets_only_their_own_events_and_only_until_their_permissions_change() {
+    let gateway = Gateway::owned(&[]).await;
+    let (ben, mut stream) =
+        (gateway.add_user("ben", grants(&["read"], "family/")).await, gateway.connect().await);
+    stream
+        .request(&format!("GET /v1/events HTTP/1.1\r\nAuthorization: Bearer {ben}\r\nConnection: close"), "")
+        .await;
+    stream.until("retry").await;
+    gateway.store(SECRET, "").await;
+    gateway.store("family/a", "").await;
+    assert!(!stream.until("family/a").await.contains(SECRET));
+    gateway.by(OWNER, "PATCH /v1/users/ben", r#"{"grants": []}"#).await;
+    stream.rest().await.unwrap();
+}

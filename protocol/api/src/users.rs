@@ -1,0 +1,123 @@
+//! Users and their passwords. The types with secrets have no `Debug`, so that no log can show them.
+
+use std::collections::BTreeMap;
+
+use kepler_types::access::{Grant, KeyId, User, UserName};
+use kepler_types::name::Name;
+use kepler_types::time::UnixMillis;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The most ids in one `GET /v1/authors`.
+pub const MAX_AUTHORS: usize = 100;
+
+/// `POST /v1/users`
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewUser {
+    /// The name that they sign in with.
+    pub name: UserName,
+    /// Their own folder. The default is their name, unless that folder has files.
+    pub home: Option<Name>,
+    /// Their permissions outside it.
+    #[serde(default)]
+    pub grants: Vec<Grant>,
+    /// Whether they may make links in their home; true if absent.
+    pub shares_home: Option<bool>,
+    /// The quota of their home.
+    pub quota_bytes: Option<u64>,
+}
+
+/// `PATCH /v1/users/{name}`. What is absent stays.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct UserChange {
+    /// Replaces their permissions outside their home.
+    pub grants: Option<Vec<Grant>>,
+    /// Whether they may make links in their home.
+    pub shares_home: Option<bool>,
+}
+
+/// A user.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct UserInfo {
+    /// The name that they sign in with.
+    pub name: UserName,
+    /// Their own folder.
+    pub home: Name,
+    /// Their permissions outside it.
+    pub grants: Vec<Grant>,
+    /// Whether they may make links in their home.
+    pub shares_home: bool,
+    /// Whether they have chosen a password.
+    pub has_password: bool,
+    /// RFC 3339.
+    pub created_at: UnixMillis,
+}
+
+impl From<User> for UserInfo {
+    fn from(User { name, home, grants, shares_home, password, created_at, .. }: User) -> Self {
+        Self { name, home, grants, shares_home, has_password: password.is_some(), created_at }
+    }
+}
+
+/// `GET /v1/users`
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Users {
+    /// By name.
+    pub users: Vec<UserInfo>,
+}
+
+/// `POST /v1/welcomes`
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewWelcome {
+    /// The user who is to choose a password.
+    pub user: UserName,
+}
+
+/// A one-time code with which a user chooses a password.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Welcome {
+    /// The user.
+    pub user: UserInfo,
+    /// For `POST /v1/sessions`.
+    pub code: String,
+    /// When the code expires, RFC 3339.
+    pub expires: UnixMillis,
+}
+
+/// `POST /v1/sessions`
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewSession {
+    /// The user's name.
+    pub user: String,
+    /// Their password.
+    pub password: String,
+    /// The name of the device's key.
+    #[serde(default)]
+    pub device: String,
+    /// A welcome code. With it, `password` becomes the user's password.
+    pub code: Option<String>,
+}
+
+/// `POST /v1/password`
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PasswordChange {
+    /// The present password.
+    pub current: String,
+    /// The one that replaces it.
+    pub new: String,
+    /// Also revoke the user's other devices and their app keys.
+    #[serde(default)]
+    pub sign_out_others: bool,
+}
+
+/// `GET /v1/authors`
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Authors {
+    /// The name of each key's user, or else its own. Unknown and unnamed keys are absent.
+    pub names: BTreeMap<KeyId, String>,
+}

@@ -1,0 +1,47 @@
+#!/usr/bin/env bash
+# Users on the command line, through different nodes, and after a restore from a backup.
+. "$(dirname "$0")/lib.sh"
+cluster 3
+
+# zoe ARGUMENT...: runs kepler with her saved login.
+zoe() { env -u KEPLER_TOKEN -u KEPLER_URL kepler "$@"; }
+is_signed_out() { grep -q revoked <(zoe ls 2>&1); }
+
+echo film | kepler put --quiet - Films/a
+refuses 'has files already' kepler user add Films
+kepler user add 'Zoë B' --home zoe --quota 1MB --write Family --read Films/ --no-links >/dev/null
+kepler user link 'zoë b' --json | jq '{user: .user.name, code, password: "correct horse"}' |
+  curl --fail --silent --json @- --output /dev/null http://127.0.0.1:3002/v1/sessions
+refuses 'the name or the password is wrong' zoe login http://127.0.0.1:3003 --user 'Zoë B' <<<guess
+zoe login http://127.0.0.1:3003 --user 'Zoë B' <password
+[ "$(zoe ls | xargs)" = 'Family/ Films/ zoe/' ]
+zoe put --quiet password Family/a
+refuses 'may not write' zoe put password Films/b
+refuses 'may not share' zoe share zoe/
+
+refuses 'nothing was changed' kepler user set 'Zoë B' --revoke Music
+kepler user set 'Zoë B' --share zoe --revoke Films --quota none
+eventually zoe share zoe/
+[ "$(zoe ls | xargs)" = 'Family/ zoe/' ]
+grep -q 'Zoë B .* chosen .* read Family/, write Family/' <(kepler user list)
+zoe rm Family/a
+
+kepler user set 'Zoë B' --admin
+eventually zoe user list
+invitation=$(zoe invite --json | jq --raw-output .invitation)
+kepler user set 'Zoë B' --revoke /
+XDG_CONFIG_HOME=$work/new refuses revoked kepler join --user "$invitation"
+
+kepler backup add usb "n1:$work/usb/repo" --password-file password >/dev/null
+kepler backup run usb --wait
+kepler user remove 'Zoë B'
+eventually is_signed_out
+grep -q 'deleted .* by Zoë B' <(kepler log Family/a)
+grep -q 'Zoë B' <(kepler ls --deleted --long Family)
+
+crash 1 2 3
+cluster 1
+kepler backup restore "n1:$work/usb/repo" --password-file password
+[ "$(KEPLER_TOKEN=$(jq --raw-output .token config/kepler/login.json) kepler ls | xargs)" = 'Family/ zoe/' ]
+zoe login http://127.0.0.1:3001 --user 'Zoë B' <password
+ok "users"
