@@ -245,7 +245,9 @@ fn classify(head: &Parts, arrival: Arrival, state: &State) -> Result<Presented, 
         return Ok(Presented::Open(Caller::new(CallerId::Anyone, Right::Read, "")));
     }
     if let Some((ticket, subject)) = ticket {
-        match state.tickets.accept(wall_clock(), &ticket, &subject).ok_or_else(expired)? {
+        let resumes = crate::archives::resumed_etag(&head.headers).is_some();
+        let accept = if resumes { Tickets::accept_resumed } else { Tickets::accept };
+        match accept(&state.tickets, wall_clock(), &ticket, &subject).ok_or_else(expired)? {
             CallerId::Key(id) => return Ok(Presented::Ticket(id, subject)),
             CallerId::Root => {
                 return narrowed(Caller::root(), &subject).map(Presented::Open).ok_or_else(expired);

@@ -4,7 +4,7 @@
 
 use std::io::{Read as _, Write as _};
 
-use ::headers::{ContentLength, HeaderMapExt as _};
+use ::headers::HeaderMapExt as _;
 use base64_simd::URL_SAFE_NO_PAD;
 use flate2::Compression;
 use flate2::read::DeflateDecoder;
@@ -13,14 +13,16 @@ use kepler_api as api;
 use kepler_base::clock::wall_clock;
 use kepler_service::ArchiveError;
 use kepler_types::name::Name;
-use warp::http::{Method, StatusCode, header};
+use kepler_types::time::UnixMillis;
+use warp::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use warp::reply::{Reply as _, Response};
 
-use crate::access::{ARCHIVE_PARAMETERS, SELECTION, TICKET};
+use crate::access::{ARCHIVE_PARAMETERS, SELECTION, TICKET, unauthorized};
+use crate::conditions::{self, Verdict, etag};
 use crate::error::Failure;
 use crate::files::KEPLER_CONSISTENCY;
-use crate::ticket::{Subject, TICKET_LIFETIME};
-use crate::{Call, body, fresh, headers, json, set, url};
+use crate::ticket::{self, Subject, TICKET_LIFETIME};
+use crate::{Call, body, headers, json, set, url};
 
 /// The most characters of a selection in an address. Proxies commonly refuse a request line over 8 KiB.
 const MAX_SELECTION_CHARS: usize = 6_000;
@@ -32,23 +34,48 @@ const MAX_SELECTED: usize = 10_000;
 const MAX_SELECTION_BYTES: usize = 1 << 20;
 
 /// `GET` and `HEAD /v1/archive/{folder}`
-pub(crate) async fn get(call: Call) -> Result<Response, Failure> {
+pub(crate) async fn get(mut call: Call) -> Result<Response, Failure> {
+    // An archive has no date: deleting a file changes it too.
+    call.headers.remove(header::IF_MODIFIED_SINCE);
     let query = call.query(&ARCHIVE_PARAMETERS)?;
     let folder = url::decode_folder(&call.rest)?;
     let selection = query.get(SELECTION).map(|text| resolve(&folder, &unpack(text)?)).transpose()?;
     let archive = call.services.archive(&folder, selection.as_deref()).await?;
-    let (length, consistency) = (archive.length, archive.consistency);
-    let mut response = match call.method {
-        Method::HEAD => Response::default(),
-        _ => warp::reply::stream(body::download(archive.into_stream())).into_response(),
-    };
-    let title = folder.strip_suffix('/').unwrap_or("files");
-    response.headers_mut().typed_insert(ContentLength(length));
-    set(&mut response, header::CONTENT_DISPOSITION, &headers::disposition(&format!("{title}.zip"), false));
-    set(&mut response, header::CONTENT_SECURITY_POLICY, "sandbox; default-src 'none'");
-    set(&mut response, header::ACCEPT_RANGES, "none");
+    let (length, consistency, etag) = (archive.length, archive.consistency, etag(&archive.fingerprint));
+    if query.get(TICKET).is_some_and(|ticket| ticket::has_expired(wall_clock(), ticket))
+        && resumed_etag(&call.headers).is_some_and(|known| *known != format!("\"{}\"", archive.fingerprint))
+    {
+        return Err(unauthorized("this link has expired and the files have changed: start the download again"));
+    }
+    let verdict = conditions::of_read(&call.headers, &etag, UnixMillis(0), None)?;
+    let mut response = Response::default();
+    match verdict {
+        Verdict::Failed => return Err(Failure::precondition_failed(None)),
+        Verdict::NotModified => *response.status_mut() = StatusCode::NOT_MODIFIED,
+        Verdict::Serve { range } => {
+            let has_body = call.method == Method::GET;
+            let part = if range && has_body { conditions::part(&call.headers, length)? } else { None };
+            if has_body {
+                let bytes = archive.into_stream(part.clone().unwrap_or(0..length));
+                response = warp::reply::stream(body::download(bytes)).into_response();
+            }
+            let name = format!("{}.zip", folder.strip_suffix('/').unwrap_or("files"));
+            headers::describe_bytes(&mut response, part, length, "application/zip", &headers::disposition(&name, false));
+        }
+    }
+    response.headers_mut().typed_insert(etag);
+    set(&mut response, header::CACHE_CONTROL, "no-store");
     set(&mut response, KEPLER_CONSISTENCY, consistency.as_str());
-    Ok(fresh("application/zip", response))
+    Ok(response)
+}
+
+/// The ETag of the download that a request resumes. Browsers send it in `If-Range` or `If-Match`.
+///
+/// Such a request may have an expired ticket, and [`get`] then requires the right ETag. That proves that the client began
+/// this very download, so an address from a log or a browser's history is not enough.
+pub(crate) fn resumed_etag(headers: &HeaderMap) -> Option<&HeaderValue> {
+    headers.get(header::RANGE)?;
+    headers.get(header::IF_RANGE).or_else(|| headers.get(header::IF_MATCH))
 }
 
 /// `POST /v1/archives`: plans the archive, so that a refusal comes before the download, and returns its address.

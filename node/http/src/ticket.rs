@@ -20,6 +20,9 @@ use kepler_types::version::Dot;
 /// How long a ticket is valid.
 pub const TICKET_LIFETIME: Duration = Duration::from_secs(600);
 
+/// How long after its expiry an archive's ticket can resume a download.
+const RESUMABLE_FOR: Duration = Duration::from_secs(7 * 86_400);
+
 /// How far the issuing node's clock may be ahead. Without this bound, a wrong clock would issue tickets that last for years.
 const MAX_CLOCK_SKEW: Duration = Duration::from_secs(900);
 
@@ -72,6 +75,14 @@ impl Tickets {
         self.keys.iter().any(|key| hmac::verify(key, signed.as_bytes(), &tag).is_ok()).then_some(issuer)
     }
 
+    /// The same for a request that resumes a download, for which an archive's ticket may have expired.
+    pub fn accept_resumed(&self, now: UnixMillis, ticket: &str, subject: &Subject) -> Option<CallerId> {
+        let last_valid = split(ticket)?.0.checked_mul(1000)?.checked_sub(1)?;
+        let is_in_grace = matches!(subject, Subject::Archive { .. })
+            && now.0.checked_sub(last_valid).is_some_and(|late| Duration::from_millis(late) <= RESUMABLE_FOR);
+        self.accept(if is_in_grace { UnixMillis(last_valid) } else { now }, ticket, subject)
+    }
+
     /// Encrypts a token into a handover ticket.
     pub fn seal(&self, now: UnixMillis, token: &[u8]) -> Option<String> {
         let (until, nonce, mut sealed) = (expiry(now), random::<NONCE_LEN>()?, token.to_vec());
@@ -98,6 +109,11 @@ impl Tickets {
     }
 }
 
+/// Whether a ticket's lifetime is over. This does not check its signature.
+pub fn has_expired(now: UnixMillis, ticket: &str) -> bool {
+    unexpired(now, ticket).is_none()
+}
+
 /// When a ticket issued now expires, in seconds since the epoch.
 const fn expiry(now: UnixMillis) -> u64 {
     now.0 / 1000 + TICKET_LIFETIME.as_secs()
@@ -105,9 +121,13 @@ const fn expiry(now: UnixMillis) -> u64 {
 
 /// Splits a ticket into its expiry and the rest, unless it has expired or comes from the future.
 fn unexpired(now: UnixMillis, ticket: &str) -> Option<(u64, &str)> {
-    let (until, rest) = ticket.split_once('.')?;
-    let until = u64::from_str_radix(until, 16).ok()?;
+    let (until, rest) = split(ticket)?;
     (now.0 / 1000 < until && until <= expiry(now) + MAX_CLOCK_SKEW.as_secs()).then_some((until, rest))
+}
+
+fn split(ticket: &str) -> Option<(u64, &str)> {
+    let (until, rest) = ticket.split_once('.')?;
+    Some((u64::from_str_radix(until, 16).ok()?, rest))
 }
 
 /// The signed text. Names contain no zero byte, so it is unambiguous.

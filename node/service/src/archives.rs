@@ -3,12 +3,16 @@
 //! An archive is planned first: a list of versions, held in memory, which fixes its length. Its bytes are then read by
 //! their CIDs, so a file that is saved meanwhile appears as it was. If its chunks are gone by then, the stream fails.
 
+mod checksums;
+mod output;
 mod paths;
+mod prefetch;
 mod stream;
 mod zip;
 
 use std::sync::Arc;
 
+use aws_lc_rs::digest;
 use kepler_base::tasks::Tasks;
 use kepler_catalog::command::Consistency;
 use kepler_replication::{Budget, Handles, Share};
@@ -16,7 +20,9 @@ use kepler_store::Store;
 use kepler_types::chunk::ChunkId;
 use kepler_types::time::parse_rfc3339;
 use kepler_types::version::{Dot, Version};
+use parking_lot::Mutex;
 
+use self::checksums::Checksums;
 use self::zip::Member;
 use crate::names::Names;
 use crate::reader::Reader;
@@ -32,7 +38,7 @@ const MAX_PATH_BYTES: usize = 16 << 20;
 /// The memory of all archives that a node sends at once. The largest archive fits.
 const MEMORY_BYTES: usize = 48 << 20;
 
-/// The memory of an entry without its path, including the spare capacity of the list.
+/// The memory of an entry without its path, including the spare capacity of the list, its checksum and the range to read.
 const ENTRY_BYTES: usize = 256;
 
 /// Names read from the database at a time.
@@ -59,17 +65,23 @@ pub struct Archives {
     names: Arc<Names>,
     reader: Arc<Reader>,
     memory: Budget,
+    checksums: Arc<Checksums>,
+    /// Comparing paths takes a copy of them beside the budget, so one archive does it at a time.
+    comparing: Arc<Mutex<()>>,
 }
 
 /// A planned archive.
 pub struct Archive {
     /// Its size in bytes.
     pub length: u64,
+    /// Equal for archives with equal bytes, on every node. It cannot be guessed without knowing all the files.
+    pub fingerprint: String,
     /// Whether the listing has every acknowledged write.
     pub consistency: Consistency,
     entries: Vec<Entry>,
     reader: Arc<Reader>,
     tasks: Tasks,
+    checksums: Arc<Checksums>,
     _memory: Share,
 }
 
@@ -90,7 +102,7 @@ struct Source {
 impl Archives {
     pub fn new(handles: &Handles, names: Arc<Names>, reader: Arc<Reader>) -> Self {
         let Handles { store, tasks, .. } = handles.clone();
-        Self { store, tasks, names, reader, memory: Budget::new(MEMORY_BYTES) }
+        Self { store, tasks, names, reader, memory: Budget::new(MEMORY_BYTES), checksums: Arc::new(Checksums::new(MAX_ENTRIES)), comparing: Arc::default() }
     }
 
     /// Plans an archive with paths relative to `folder`. Each part is a selected name with the scopes that the caller may
@@ -109,13 +121,17 @@ impl Archives {
             }
         }
         let Plan { mut entries, share, .. } = plan;
-        let laid_out = tokio::task::spawn_blocking(move || {
-            paths::make_distinct(&mut entries);
-            (zip::length(entries.iter().map(|entry| &entry.member)), entries)
-        });
-        let (length, entries) = laid_out.await.map_err(|error| ReadError::Store(error.into()))?;
         let (reader, tasks) = (self.reader.clone(), self.tasks.clone());
-        Ok(Archive { length, consistency, entries, reader, tasks, _memory: share })
+        let (checksums, comparing) = (self.checksums.clone(), self.comparing.clone());
+        let laid_out = tokio::task::spawn_blocking(move || {
+            let turn = comparing.lock();
+            paths::make_distinct(&mut entries);
+            drop(turn);
+            let length = zip::length(entries.iter().map(|entry| &entry.member));
+            let fingerprint = fingerprint(&entries);
+            Archive { length, fingerprint, consistency, entries, reader, tasks, checksums, _memory: share }
+        });
+        Ok(laid_out.await.map_err(|error| ReadError::Store(error.into()))?)
     }
 
     /// Adds the names of a scope, and returns how many it has.
@@ -144,6 +160,19 @@ impl Archive {
     }
 }
 
+/// Hashes the records themselves, so that a release with another layout does not continue this one's downloads.
+fn fingerprint(entries: &[Entry]) -> String {
+    let (mut hash, mut directory) = (digest::Context::new(&digest::SHA256), zip::Directory::default());
+    for Entry { member, source } in entries {
+        hash.update(&member.header());
+        hash.update(&directory.add(member, 0));
+        if let Some(source) = source {
+            hash.update(&source.root.digest()[..]);
+        }
+    }
+    hex::encode(&hash.finish().as_ref()[..16])
+}
+
 /// The entries found so far, and the memory that they take.
 struct Plan<'a> {
     folder: &'a str,
@@ -155,7 +184,7 @@ struct Plan<'a> {
 
 impl<'a> Plan<'a> {
     fn new(folder: &'a str, memory: &'a Budget) -> Result<Self, ArchiveError> {
-        let share = memory.try_take(stream::PREFETCH_BYTES as usize).ok_or(ArchiveError::Busy)?;
+        let share = memory.try_take(prefetch::PREFETCH_BYTES as usize).ok_or(ArchiveError::Busy)?;
         Ok(Self { folder, entries: Vec::new(), path_bytes: 0, memory, share })
     }
 
@@ -186,7 +215,7 @@ impl Entry {
         let mode = attribute("mode").and_then(|mode| u32::from_str_radix(mode, 8).ok());
         let size = if version.name.is_folder() { 0 } else { content.size };
         let member = Member {
-            path: paths::confine(path),
+            path: paths::portable(path),
             size,
             modified: modified.unwrap_or((version.created_at.0 / 1000) as i64),
             is_executable: mode.is_some_and(|mode| mode & 0o100 != 0),

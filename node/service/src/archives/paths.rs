@@ -1,55 +1,102 @@
-//! Paths that unpack below the target folder on every system, without replacing one another.
+//! Paths that unpack below the target folder on Linux, macOS and Windows, without replacing one another.
 //!
-//! A name has no `..` segment and no leading slash, so it is safe on Unix. Windows also splits at backslashes, drops blanks
-//! at the end of a segment, and knows drive letters. Only the names that could escape there are changed.
+//! The result depends only on the names, so every node lays an archive out in the same way.
 
 use std::collections::HashSet;
 
+use unicode_normalization::UnicodeNormalization as _;
+
 use super::Entry;
 
-/// Percent-encodes the characters by which a relative path could leave its folder on Windows.
-pub fn confine(path: &str) -> String {
-    let is_parent = |part: &str| part.trim_end_matches(' ') == "..";
-    let segments = path.split('/').map(|segment| {
-        if segment.starts_with('\\') || segment.split('\\').any(is_parent) {
-            segment.replace('\\', "%5C").replace(' ', "%20")
-        } else {
-            segment.to_owned()
-        }
-    });
-    let mut path = segments.collect::<Vec<_>>().join("/");
-    if matches!(path.as_bytes(), [drive, b':', ..] if drive.is_ascii_alphabetic()) {
-        path.replace_range(1..2, "%3A");
-    }
-    path
+/// The longest file name that common file systems store.
+const MAX_SEGMENT_BYTES: usize = 255;
+
+/// The longest ending that counts as an extension, with its dot.
+const MAX_EXTENSION_BYTES: usize = 16;
+
+/// Percent-encodes what Windows forbids in a relative path, and shortens segments that are too long.
+pub fn portable(path: &str) -> String {
+    path.split('/').map(|segment| shorten(escape(segment))).collect::<Vec<_>>().join("/")
 }
 
-/// Sorts the entries, and numbers each file whose path is also a folder's or another file's: `a` and `a/b` can both exist in
-/// the store, but not on a disk.
+/// Sorts the entries, and numbers each file whose path a disk could take for a folder's or another file's. Folders that
+/// differ only in case keep their names, and merge on such a disk.
 pub fn make_distinct(entries: &mut Vec<Entry>) {
-    entries.sort_unstable_by(|a, b| a.member.path.cmp(&b.member.path));
+    entries.sort_by(|a, b| a.member.path.cmp(&b.member.path));
     entries.dedup_by(|a, b| a.member.is_folder() && a.member.path == b.member.path);
-    let first_from = |path: &str| {
-        let at = entries.partition_point(|entry| entry.member.path.as_str() < path);
-        entries.get(at).map_or("", |entry| entry.member.path.as_str())
+    let mut keys: Vec<(String, usize)> = entries.iter().map(|entry| fold(&entry.member.path)).zip(0..).collect();
+    keys.sort_unstable();
+    let first_from = |key: &str| {
+        let at = keys.partition_point(|(other, _)| other.as_str() < key);
+        keys.get(at).map_or("", |(key, _)| key.as_str())
     };
-    let is_folder = |path: &str| {
-        let folder = format!("{path}/");
+    let is_folder = |key: &str| {
+        let folder = format!("{key}/");
         first_from(&folder).starts_with(&folder)
     };
-    let (mut renamed, mut given) = (Vec::new(), HashSet::new());
-    for (at, Entry { member, .. }) in entries.iter().enumerate() {
-        let is_repeated = at > 0 && entries[at - 1].member.path == member.path;
-        if is_repeated || is_folder(&member.path) {
-            let mut candidates = (2..=usize::MAX).map(|number| format!("{} ({number})", member.path));
-            let free = candidates
-                .find(|path| first_from(path) != path && !is_folder(path) && given.insert(path.clone()));
-            renamed.push((at, free.expect("there are more numbers than entries")));
+    let mut given = HashSet::new();
+    for twins in keys.chunk_by(|a, b| a.0 == b.0).filter(|twins| !twins[0].0.ends_with('/')) {
+        let mut numbers = 2..=usize::MAX;
+        for (_, at) in twins.iter().skip(usize::from(!is_folder(&twins[0].0))) {
+            let path = &mut entries[*at].member.path;
+            let free = numbers.by_ref().map(|number| numbered(path, number)).find(|candidate| {
+                let key = fold(candidate);
+                first_from(&key) != key && !is_folder(&key) && given.insert(key)
+            });
+            *path = free.expect("there are more numbers than entries");
         }
     }
-    for (at, path) in renamed {
-        entries[at].member.path = path;
+}
+
+fn escape(segment: &str) -> String {
+    let mut escaped = String::with_capacity(segment.len());
+    for (at, c) in segment.char_indices() {
+        let is_dropped = matches!(c, '.' | ' ') && at + 1 == segment.len();
+        if is_dropped || r#"\:*?"<>|"#.contains(c) || at == 0 && is_device(segment) {
+            escaped.push_str(&format!("%{:02X}", u32::from(c)));
+        } else {
+            escaped.push(c);
+        }
     }
+    escaped
+}
+
+/// Whether Windows opens a device for this name. It ignores the extension.
+fn is_device(segment: &str) -> bool {
+    let stem = segment.split('.').next().unwrap_or_default().trim_end_matches(' ').to_ascii_uppercase();
+    match stem.strip_prefix("COM").or_else(|| stem.strip_prefix("LPT")) {
+        Some(port) => matches!(port.parse(), Ok('0'..='9' | '¹' | '²' | '³')),
+        None => matches!(stem.as_str(), "CON" | "PRN" | "AUX" | "NUL" | "CONIN$" | "CONOUT$"),
+    }
+}
+
+/// Replaces the end of a long name by a checksum, and keeps its extension.
+fn shorten(segment: String) -> String {
+    if segment.len() <= MAX_SEGMENT_BYTES {
+        return segment;
+    }
+    let (stem, extension) = split_extension(&segment);
+    let end = format!("~{:08x}{extension}", crc_fast::crc32_iso_hdlc(segment.as_bytes()));
+    format!("{}{end}", &stem[..stem.floor_char_boundary(MAX_SEGMENT_BYTES - end.len())])
+}
+
+fn numbered(path: &str, number: usize) -> String {
+    let (folder, name) = path.split_at(path.rfind('/').map_or(0, |slash| slash + 1));
+    let (stem, extension) = split_extension(name);
+    format!("{folder}{}", shorten(format!("{stem} ({number}){extension}")))
+}
+
+fn split_extension(name: &str) -> (&str, &str) {
+    let dot = name.rfind('.').filter(|&dot| dot > 0 && name.len() - dot <= MAX_EXTENSION_BYTES);
+    name.split_at(dot.unwrap_or(name.len()))
+}
+
+/// A key that is equal for paths that differ only in case or in Unicode normalization.
+fn fold(path: &str) -> String {
+    if path.is_ascii() {
+        return path.to_ascii_uppercase();
+    }
+    path.nfd().flat_map(char::to_lowercase).flat_map(char::to_uppercase).nfc().collect()
 }
 
 #[cfg(test)]
@@ -57,32 +104,53 @@ mod tests {
     use super::super::zip::Member;
     use super::*;
 
+    fn distinct(names: &[&str]) -> Vec<String> {
+        let entry = |name: &&str| Entry {
+            member: Member { path: portable(name), size: 0, modified: 0, is_executable: false },
+            source: None,
+        };
+        let mut entries = names.iter().map(entry).collect();
+        make_distinct(&mut entries);
+        entries.into_iter().map(|entry| entry.member.path).collect()
+    }
+
     #[test]
-    fn only_names_that_could_escape_are_changed() {
-        for kept in ["a/b", "a\\b", "...", "a..b/..c", "12:30", "a/C:", " a ", "é/"] {
-            assert_eq!(confine(kept), kept);
+    fn only_names_that_windows_forbids_are_changed() {
+        for kept in ["a/b", "a..b/..c", " a", "é/", "100%", "console.txt", "COM10", "com", "a.nul"] {
+            assert_eq!(portable(kept), kept);
         }
         for (name, path) in [
             ("..\\..\\x", "..%5C..%5Cx"),
-            ("a/b\\.. \\..\\x/c d", "a/b%5C..%20%5C..%5Cx/c d"),
-            ("\\\\host\\share", "%5C%5Chost%5Cshare"),
             (".. /x", "..%20/x"),
             ("C:/x", "C%3A/x"),
-            ("c:x", "c%3Ax"),
+            ("*?\"<>|.jpg", "%2A%3F%22%3C%3E%7C.jpg"),
+            ("etc./...", "etc%2E/..%2E"),
+            ("aux/Nul .tar.gz", "%61ux/%4Eul .tar.gz"),
+            ("COM1/lpt²", "%43OM1/%6Cpt²"),
         ] {
-            assert_eq!(confine(name), path);
+            assert_eq!(portable(name), path);
         }
     }
 
     #[test]
     fn no_entry_replaces_another() {
-        let entry = |path: &str| Entry {
-            member: Member { path: path.to_owned(), size: 0, modified: 0, is_executable: false },
-            source: None,
-        };
-        let mut entries = Vec::from(["a/b", "a", "a (2)", "a (3)/", "c", "c", "c", "d/", "d/"].map(entry));
-        make_distinct(&mut entries);
-        let paths: Vec<&str> = entries.iter().map(|entry| entry.member.path.as_str()).collect();
-        assert_eq!(paths, ["a (4)", "a (2)", "a (3)/", "a/b", "c", "c (2)", "c (3)", "d/"]);
+        assert_eq!(
+            distinct(&["a/b", "a", "a (2)", "a (3)/", "c", "c", "c", "d/", "d/"]),
+            ["a (4)", "a (2)", "a (3)/", "a/b", "c", "c (2)", "c (3)", "d/"]
+        );
+        assert_eq!(distinct(&["A (2).jpg", "A.JPG", "a.jpg"]), ["A (2).jpg", "A.JPG", "a (3).jpg"]);
+        assert_eq!(distinct(&["e\u{301}", "É", "é"]), ["e\u{301}", "É (2)", "é (3)"]);
+        assert_eq!(distinct(&["A.b/.x", "a.B", "a.b/.x"]), ["A.b/.x", "a (2).B", "a.b/.x (2)"]);
+        assert_eq!(distinct(&["a%3F", "a?"]), ["a%3F", "a%3F (2)"]);
+    }
+
+    #[test]
+    fn long_names_are_shortened_and_keep_their_extension() {
+        let names = [("a", 251), ("A", 251), ("é", 200), ("é", 201), ("?", 100)];
+        let names = names.map(|(letter, count)| letter.repeat(count) + ".jpg");
+        let paths = distinct(&names.each_ref().map(String::as_str));
+        assert!(paths.iter().all(|path| path.len() <= MAX_SEGMENT_BYTES && path.ends_with(".jpg")));
+        assert_eq!(paths.iter().map(|path| fold(path)).collect::<HashSet<_>>().len(), names.len());
+        assert!(paths.contains(&names[1]));
     }
 }

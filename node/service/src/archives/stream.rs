@@ -1,158 +1,162 @@
-//! Sends an archive's bytes, and reads the next files while the current one is sent.
+//! Sends a range of an archive's bytes.
 //!
 //! The central directory comes last and is sent only if every file had its announced length, so an archive that broke off
-//! does not open.
+//! does not open. A file outside the range is read only if the range has its checksum and the node does not remember it.
 
-use std::collections::VecDeque;
-use std::sync::Arc;
+use std::ops::Range;
 
-use bytes::Bytes;
-use crc_fast::{CrcAlgorithm, Digest};
 use futures::{StreamExt as _, stream};
-use kepler_types::chunk::SMALL_BYTES;
 use kepler_types::version::Content;
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::zip::Directory;
+use super::checksums::Prefix;
+use super::output::{Output, overlap};
+use super::prefetch::Prefetch;
+use super::zip::{self, Directory};
 use super::{Archive, Entry, Source};
-use crate::reader::Reader;
 use crate::{ByteStream, ReadError};
 
-/// Files are opened ahead until their sizes add up to this. Each counts as at least [`SMALL_BYTES`].
-pub const PREFETCH_BYTES: u64 = 2 << 20;
-
-/// Records and small files are collected into pieces of this size.
-const GATHERED_BYTES: usize = 64 << 10;
-
 impl Archive {
-    /// The archive's bytes. Dropping the stream ends all reading.
-    pub fn into_stream(self) -> ByteStream {
+    /// The bytes of `range`, which must lie within the archive. Dropping the stream ends all reading.
+    pub fn into_stream(self, range: Range<u64>) -> ByteStream {
         let (sender, mut receiver) = mpsc::channel(1);
         let task = AbortOnDropHandle::new(self.tasks.clone().spawn(async move {
-            let mut output = Output { gathered: Vec::new(), sender };
-            if let Err(error) = self.send(&mut output).await {
-                output.send(Err(error)).await;
+            let mut output = Output::new(range.clone(), sender);
+            match self.send(&range, &mut output).await {
+                Ok(()) => output.flush().await,
+                Err(error) => output.fail(error).await,
             }
         }));
-        Box::pin(stream::poll_fn(move |context| {
+        let batches = stream::poll_fn(move |context| {
             let _owned_by_the_stream = &task;
             receiver.poll_recv(context)
-        }))
+        });
+        Box::pin(batches.flat_map(stream::iter))
     }
 
-    async fn send(&self, output: &mut Output) -> Result<(), ReadError> {
-        let mut checksums = Vec::with_capacity(self.entries.len());
-        let mut prefetch = Prefetch { archive: self, next: 0, opened: VecDeque::new(), bytes: 0 };
-        for Entry { member, source } in &self.entries {
-            member.write_header(&mut output.gathered);
-            let (mut digest, mut sent) = (Digest::new(CrcAlgorithm::Crc32IsoHdlc), 0);
-            if source.is_some() {
-                let mut bytes = prefetch.next_file().await?;
-                while let Some(piece) = bytes.next().await {
-                    let piece = piece.map_err(|error| match member.path.parse() {
-                        Ok(name) => error.of_file(&name),
-                        Err(_) => error,
-                    })?;
-                    digest.update(&piece);
-                    sent += piece.len() as u64;
-                    output.push(piece).await;
-                }
-            }
-            if sent != member.size {
-                let (path, size) = (&member.path, member.size);
-                return Err(ReadError::Store(anyhow::anyhow!("read {sent} of the {size} bytes of {path}")));
-            }
-            let crc = digest.finalize() as u32;
-            member.write_descriptor(&mut output.gathered, crc);
-            checksums.push(crc);
-            output.flush_if_full().await;
+    /// The bytes of a part of an entry.
+    pub(super) fn read(&self, entry: &Entry, part: Range<u64>) -> ByteStream {
+        let Some(Source { root, chunks, dot }) = entry.source else { return Box::pin(stream::empty()) };
+        self.reader.read_range(&Content::new(root, entry.member.size, chunks), dot, part)
+    }
+
+    async fn send(&self, range: &Range<u64>, output: &mut Output) -> Result<(), ReadError> {
+        let known = |entry: &Entry| Some(self.checksums.get(entry.source?.root, entry.member.size));
+        let mut checksums: Vec<_> = self.entries.iter().map(|entry| known(entry).unwrap_or_default()).collect();
+        self.send_members(range, &mut checksums, output).await?;
+        if output.position < range.end {
+            self.send_directory(range, &checksums, output).await?;
         }
-        let mut directory = Directory::default();
-        for (entry, crc) in self.entries.iter().zip(checksums) {
-            directory.add(&mut output.gathered, &entry.member, crc);
-            output.flush_if_full().await;
-        }
-        directory.finish(&mut output.gathered);
-        output.flush().await;
         Ok(())
     }
-}
 
-/// The files that are being opened ahead, in order.
-struct Prefetch<'a> {
-    archive: &'a Archive,
-    /// The first entry that is not opened yet.
-    next: usize,
-    /// Each file with what it counts towards [`PREFETCH_BYTES`].
-    opened: VecDeque<(AbortOnDropHandle<ByteStream>, u64)>,
-    bytes: u64,
-}
-
-impl Prefetch<'_> {
-    /// The content of the next entry that has any.
-    async fn next_file(&mut self) -> Result<ByteStream, ReadError> {
-        self.fill();
-        let (opening, bytes) = self.opened.pop_front().expect("each entry with content is asked for once");
-        self.bytes -= bytes;
-        self.fill();
-        opening.await.map_err(|error| ReadError::Store(error.into()))
-    }
-
-    fn fill(&mut self) {
-        while self.bytes < PREFETCH_BYTES
-            && let Some(Entry { member, source }) = self.archive.entries.get(self.next)
-        {
-            self.next += 1;
-            let Some(source) = source else { continue };
-            let opening = self.archive.tasks.spawn(open(self.archive.reader.clone(), *source, member.size));
-            let bytes = member.size.max(SMALL_BYTES as u64);
-            self.opened.push_back((AbortOnDropHandle::new(opening), bytes));
-            self.bytes += bytes;
+    async fn send_members(
+        &self,
+        range: &Range<u64>,
+        checksums: &mut [Prefix],
+        output: &mut Output,
+    ) -> Result<(), ReadError> {
+        let parts = self.parts_in(range);
+        let mut prefetch = Prefetch::new(self, parts.iter().cloned());
+        for ((entry, part), checksum) in self.entries.iter().zip(&parts).zip(checksums) {
+            let member = &entry.member;
+            output.push(member.header());
+            let start = output.position;
+            if !part.is_empty() {
+                output.position += zip::deflated_length(part.start);
+                let bytes = prefetch.next_part().await?;
+                self.consume(entry, part.clone(), bytes, checksum, Some(&mut *output)).await?;
+            }
+            output.position = start + zip::deflated_length(member.size);
+            let needs_checksum = !overlap(range, output.position, member.descriptor(0).len() as u64).is_empty();
+            let unread = checksum.bytes..member.size;
+            if needs_checksum && !unread.is_empty() {
+                output.flush().await;
+                self.consume(entry, unread.clone(), self.read(entry, unread), checksum, None).await?;
+            }
+            output.push(member.descriptor(checksum.crc));
+            output.flush_if_full().await;
         }
+        Ok(())
     }
-}
 
-/// A file's bytes, once the first of them have arrived.
-async fn open(reader: Arc<Reader>, Source { root, chunks, dot }: Source, size: u64) -> ByteStream {
-    let mut bytes = reader.read_range(&Content::new(root, size, chunks), dot, 0..size);
-    let first = bytes.next().await;
-    Box::pin(stream::iter(first).chain(bytes))
-}
-
-/// The way to the client.
-struct Output {
-    gathered: Vec<u8>,
-    sender: mpsc::Sender<Result<Bytes, ReadError>>,
-}
-
-impl Output {
-    /// Adds a piece of a file. A large one is passed on without a copy.
-    async fn push(&mut self, piece: Bytes) {
-        if piece.len() < GATHERED_BYTES {
-            self.gathered.extend_from_slice(&piece);
-            self.flush_if_full().await;
-        } else {
-            self.flush().await;
-            self.send(Ok(piece)).await;
+    async fn send_directory(
+        &self,
+        range: &Range<u64>,
+        checksums: &[Prefix],
+        output: &mut Output,
+    ) -> Result<(), ReadError> {
+        let unread = self.unread_parts(range, output.position, checksums);
+        let (mut prefetch, mut directory) = (Prefetch::new(self, unread.iter().cloned()), Directory::default());
+        for ((entry, unread), checksum) in self.entries.iter().zip(&unread).zip(checksums) {
+            let mut checksum = *checksum;
+            if !unread.is_empty() {
+                // Each record goes out at once, so that clients and proxies see progress.
+                output.flush().await;
+                let bytes = prefetch.next_part().await?;
+                self.consume(entry, unread.clone(), bytes, &mut checksum, None).await?;
+            }
+            output.push(directory.add(&entry.member, checksum.crc));
+            output.flush_if_full().await;
         }
+        output.push(directory.finish());
+        Ok(())
     }
 
-    async fn flush_if_full(&mut self) {
-        if self.gathered.len() >= GATHERED_BYTES {
-            self.flush().await;
+    /// The part of each entry that it takes to send `range`.
+    fn parts_in(&self, range: &Range<u64>) -> Vec<Range<u64>> {
+        let mut offset = 0;
+        let parts = self.entries.iter().map(|Entry { member, .. }| {
+            let start = offset + member.header().len() as u64;
+            offset += member.stored_length();
+            member.blocks_in(overlap(range, start, zip::deflated_length(member.size)))
+        });
+        parts.collect()
+    }
+
+    /// The part of each entry that its checksum lacks, if `range` has its record in the directory at `offset`.
+    fn unread_parts(&self, range: &Range<u64>, mut offset: u64, checksums: &[Prefix]) -> Vec<Range<u64>> {
+        let mut directory = Directory::default();
+        let parts = self.entries.iter().zip(checksums).map(|(Entry { member, .. }, checksum)| {
+            let length = directory.add(member, 0).len() as u64;
+            let is_sent = !overlap(range, offset, length).is_empty();
+            offset += length;
+            if is_sent { checksum.bytes..member.size } else { 0..0 }
+        });
+        parts.collect()
+    }
+
+    /// Adds the `bytes` of a part of an entry to its checksum, and sends them if there is an `output`.
+    async fn consume(
+        &self,
+        Entry { member, source }: &Entry,
+        part: Range<u64>,
+        mut bytes: ByteStream,
+        checksum: &mut Prefix,
+        mut output: Option<&mut Output>,
+    ) -> Result<(), ReadError> {
+        let mut offset = part.start;
+        while let Some(piece) = bytes.next().await {
+            let piece = piece.map_err(|error| match member.path.parse() {
+                Ok(name) => error.of_file(&name),
+                Err(_) => error,
+            })?;
+            checksum.extend(offset, &piece);
+            if let Some(source) = source {
+                self.checksums.remember(source.root, member.size, *checksum);
+            }
+            let length = piece.len() as u64;
+            if let Some(output) = &mut output {
+                member.deflate(offset, piece, |bytes| output.push(bytes));
+                output.flush_if_full().await;
+            }
+            offset += length;
         }
-    }
-
-    async fn flush(&mut self) {
-        if !self.gathered.is_empty() {
-            let gathered = std::mem::take(&mut self.gathered);
-            self.send(Ok(gathered.into())).await;
+        if offset != part.end {
+            let (path, end) = (&member.path, part.end);
+            return Err(ReadError::Store(anyhow::anyhow!("reading {path} ended at byte {offset}, not {end}")));
         }
-    }
-
-    async fn send(&self, piece: Result<Bytes, ReadError>) {
-        // If the client is gone, this task is about to be aborted.
-        let _ = self.sender.send(piece).await;
+        Ok(())
     }
 }

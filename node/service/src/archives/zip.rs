@@ -2,8 +2,13 @@
 //!
 //! No record's length depends on a checksum, so [`length`] is known before any file is read. ZIP libraries cannot promise
 //! that. ZIP64 fields appear only where a value needs them, so small archives open in the oldest programs.
+//!
+//! A file's checksum follows its bytes, and a streaming reader cannot find the end of such a member if its method is
+//! "stored". So the method is "deflate", with uncompressed blocks of a fixed size (RFC 1951, section 3.2.4).
 
-use bytes::BufMut as _;
+use std::ops::Range;
+
+use bytes::{BufMut as _, Bytes};
 use jiff::Timestamp;
 use jiff::tz::Offset;
 
@@ -17,8 +22,16 @@ const COUNT_OVERFLOW: u64 = 0xffff;
 const PLAIN: u16 = 20;
 const ZIP64: u16 = 45;
 
-/// "Version made by": Unix, so that readers apply the permissions and take a backslash for an ordinary character.
+/// "Version made by": Unix, so that readers apply the permissions.
 const MADE_BY: u16 = 3 << 8 | ZIP64;
+
+/// Compression methods.
+const STORED: u16 = 0;
+const DEFLATED: u16 = 8;
+
+/// The content of each deflate block but the last, and the header in front of it.
+const BLOCK_BYTES: u64 = 0xffff;
+const BLOCK_HEADER_BYTES: u64 = 5;
 
 /// General purpose flags.
 const HAS_DESCRIPTOR: u16 = 1 << 3;
@@ -45,39 +58,69 @@ impl Member {
         self.path.ends_with('/')
     }
 
-    /// Writes the local header, which precedes the member's bytes.
-    pub fn write_header(&self, out: &mut Vec<u8>) {
+    /// The local header, which precedes the member's bytes.
+    pub fn header(&self) -> Vec<u8> {
         // The descriptor has the sizes. A ZIP64 field here announces that they take 8 bytes there.
         let (size, wide): (u64, &[u64]) = if self.is_large() { (OVERFLOW, &[0, 0]) } else { (0, &[]) };
         let extra = self.extra_fields(wide);
-        out.put_slice(b"PK\x03\x04");
-        self.write_description(out, 0, size, &extra);
+        let mut out = b"PK\x03\x04".to_vec();
+        self.write_description(&mut out, 0, [size, size], &extra);
         out.put_slice(self.path.as_bytes());
         out.put_slice(&extra);
+        out
     }
 
-    /// Writes the data descriptor, which follows the member's bytes unless it has none.
-    pub fn write_descriptor(&self, out: &mut Vec<u8>, crc: u32) {
-        if self.size == 0 {
-            return;
+    /// Emits the piece of the content that starts at `offset`, with the header of each block that starts in it.
+    pub fn deflate(&self, mut offset: u64, mut piece: Bytes, mut emit: impl FnMut(Bytes)) {
+        while !piece.is_empty() {
+            if offset.is_multiple_of(BLOCK_BYTES) {
+                let left = self.size.saturating_sub(offset);
+                let [low, high] = (left.min(BLOCK_BYTES) as u16).to_le_bytes();
+                emit(vec![u8::from(left <= BLOCK_BYTES), low, high, !low, !high].into());
+            }
+            let length = (BLOCK_BYTES - offset % BLOCK_BYTES).min(piece.len() as u64);
+            emit(piece.split_to(length as usize));
+            offset += length;
         }
-        out.put_slice(b"PK\x07\x08");
+    }
+
+    /// The content of the blocks that a range of the deflated bytes touches.
+    pub fn blocks_in(&self, deflated: Range<u64>) -> Range<u64> {
+        if deflated.is_empty() {
+            return 0..0;
+        }
+        let stride = BLOCK_HEADER_BYTES + BLOCK_BYTES;
+        deflated.start / stride * BLOCK_BYTES..(deflated.end.div_ceil(stride) * BLOCK_BYTES).min(self.size)
+    }
+
+    /// The data descriptor, which follows the member's bytes unless it has none.
+    pub fn descriptor(&self, crc: u32) -> Vec<u8> {
+        if self.size == 0 {
+            return Vec::new();
+        }
+        let mut out = b"PK\x07\x08".to_vec();
         out.put_u32_le(crc);
         let width = if self.is_large() { 8 } else { 4 };
+        out.put_uint_le(deflated_length(self.size), width);
         out.put_uint_le(self.size, width);
-        out.put_uint_le(self.size, width);
+        out
+    }
+
+    /// The bytes of its header, content and descriptor.
+    pub fn stored_length(&self) -> u64 {
+        (self.header().len() + self.descriptor(0).len()) as u64 + deflated_length(self.size)
     }
 
     /// Writes the member's record in the central directory. Its local header is at `offset`.
     fn write_central(&self, out: &mut Vec<u8>, crc: u32, offset: u64) {
         // Some readers expect all three ZIP64 values if there is one.
         let is_wide = self.is_large() || offset >= OVERFLOW;
-        let wide = [self.size, self.size, offset];
+        let wide = [self.size, deflated_length(self.size), offset];
         let extra = self.extra_fields(if is_wide { &wide } else { &[] });
-        let (size, offset) = if is_wide { (OVERFLOW, OVERFLOW) } else { (self.size, offset) };
+        let [size, deflated, offset] = if is_wide { [OVERFLOW; 3] } else { wide };
         out.put_slice(b"PK\x01\x02");
         out.put_u16_le(MADE_BY);
-        self.write_description(out, crc, size, &extra);
+        self.write_description(out, crc, [size, deflated], &extra);
         out.put_bytes(0, 6); // No comment, the first disk, no internal attributes.
         out.put_u32_le(self.external_attributes());
         out.put_u32_le(offset as u32);
@@ -86,13 +129,13 @@ impl Member {
     }
 
     /// Writes the fields that the local header and the central directory have in common.
-    fn write_description(&self, out: &mut Vec<u8>, crc: u32, size: u64, extra: &[u8]) {
+    fn write_description(&self, out: &mut Vec<u8>, crc: u32, [size, deflated]: [u64; 2], extra: &[u8]) {
         out.put_u16_le(if size == OVERFLOW { ZIP64 } else { PLAIN });
         out.put_u16_le(if self.size > 0 { UTF8 | HAS_DESCRIPTOR } else { UTF8 });
-        out.put_u16_le(0); // Stored.
+        out.put_u16_le(if self.size > 0 { DEFLATED } else { STORED });
         out.put_u32_le(dos_time(self.modified));
         out.put_u32_le(crc);
-        out.put_u32_le(size as u32);
+        out.put_u32_le(deflated as u32);
         out.put_u32_le(size as u32);
         out.put_u16_le(self.path.len() as u16);
         out.put_u16_le(extra.len() as u16);
@@ -122,15 +165,7 @@ impl Member {
     }
 
     const fn is_large(&self) -> bool {
-        self.size >= OVERFLOW
-    }
-
-    /// The bytes of its header, content and descriptor.
-    fn stored_length(&self) -> u64 {
-        let mut records = Vec::new();
-        self.write_header(&mut records);
-        self.write_descriptor(&mut records, 0);
-        records.len() as u64 + self.size
+        deflated_length(self.size) >= OVERFLOW
     }
 }
 
@@ -145,17 +180,19 @@ pub struct Directory {
 }
 
 impl Directory {
-    /// Writes the record of the next member.
-    pub fn add(&mut self, out: &mut Vec<u8>, member: &Member, crc: u32) {
-        let before = out.len();
-        member.write_central(out, crc, self.offset);
+    /// The record of the next member.
+    pub fn add(&mut self, member: &Member, crc: u32) -> Vec<u8> {
+        let mut out = Vec::new();
+        member.write_central(&mut out, crc, self.offset);
         self.members += 1;
         self.offset += member.stored_length();
-        self.length += (out.len() - before) as u64;
+        self.length += out.len() as u64;
+        out
     }
 
-    /// Writes the records that end the archive.
-    pub fn finish(&self, out: &mut Vec<u8>) {
+    /// The records that end the archive.
+    pub fn finish(&self) -> Vec<u8> {
+        let mut out = Vec::new();
         let Self { members, offset, length } = *self;
         if members >= COUNT_OVERFLOW || offset >= OVERFLOW || length >= OVERFLOW {
             out.put_slice(b"PK\x06\x06");
@@ -176,18 +213,22 @@ impl Directory {
         out.put_u32_le(length.min(OVERFLOW) as u32);
         out.put_u32_le(offset.min(OVERFLOW) as u32);
         out.put_u16_le(0); // No comment.
+        out
     }
 }
 
 /// The bytes of an archive with these members.
 pub fn length<'a>(members: impl IntoIterator<Item = &'a Member>) -> u64 {
-    let (mut directory, mut records) = (Directory::default(), Vec::new());
+    let mut directory = Directory::default();
     for member in members {
-        directory.add(&mut records, member, 0);
-        records.clear();
+        directory.add(member, 0);
     }
-    directory.finish(&mut records);
-    directory.offset + directory.length + records.len() as u64
+    directory.offset + directory.length + directory.finish().len() as u64
+}
+
+/// The bytes that `size` bytes of content take with their block headers.
+pub const fn deflated_length(size: u64) -> u64 {
+    size + size.div_ceil(BLOCK_BYTES) * BLOCK_HEADER_BYTES
 }
 
 /// The nearest DOS date and time. It has no time zone; this is UTC.
@@ -209,20 +250,24 @@ mod tests {
 
     use super::*;
 
-    /// Writes an archive whose files consist of zeros, which stay holes on the disk.
-    fn write_sparse(path: &Path, members: &[Member]) {
+    /// Writes an archive whose files consist of zeros, which stay holes on the disk. Unless `is_whole`, only the first block
+    /// of each file gets its header.
+    fn write_sparse(path: &Path, members: &[Member], is_whole: bool) {
         let (mut file, mut out) = (File::create(path).unwrap(), Vec::new());
         for member in members {
-            member.write_header(&mut out);
-            if member.size > 0 {
+            out.extend(member.header());
+            let step = if is_whole { BLOCK_BYTES } else { u64::MAX };
+            for offset in (0..member.size).step_by(step as usize) {
+                member.deflate(offset, vec![0].into(), |bytes| out.extend(bytes));
                 file.write_all(&std::mem::take(&mut out)).unwrap();
-                file.seek_relative(member.size as i64).unwrap();
+                let hole = deflated_length(step.min(member.size - offset)) - deflated_length(1);
+                file.seek_relative(hole as i64).unwrap();
             }
-            member.write_descriptor(&mut out, crc_of_zeros(member.size));
+            out.extend(member.descriptor(crc_of_zeros(member.size)));
         }
         let mut directory = Directory::default();
-        members.iter().for_each(|member| directory.add(&mut out, member, crc_of_zeros(member.size)));
-        directory.finish(&mut out);
+        members.iter().for_each(|member| out.extend(directory.add(member, crc_of_zeros(member.size))));
+        out.extend(directory.finish());
         file.write_all(&out).unwrap();
         assert_eq!(file.metadata().unwrap().len(), length(members));
     }
@@ -255,12 +300,12 @@ assert z.read('last') == bytes(3) and not (sys.argv[2] and z.testzip())
 print(len(z.infolist()), sum(i.file_size for i in z.infolist()))";
         // Reading the large members takes a minute.
         let reads_all = std::env::var_os("FULL").is_some();
-        let large = vec![member("at the limit", OVERFLOW), member("above", 5 << 30), member("last", 3)];
+        let large = vec![member("above with its block headers", OVERFLOW - 1), member("above", 5 << 30), member("last", 3)];
         let many = (1..=COUNT_OVERFLOW).map(|n| member(&n.to_string(), 0)).chain([member("last", 3)]);
         for members in [large, many.collect()] {
             let folder = tempfile::tempdir().unwrap();
             let path = folder.path().join("a.zip");
-            write_sparse(&path, &members);
+            write_sparse(&path, &members, reads_all);
             let (count, bytes) = (members.len(), members.iter().map(|member| member.size).sum::<u64>());
             let test_all = if reads_all { "1" } else { "" };
             let counted = run(Command::new("python3").args(["-c", SCRIPT]).arg(&path).arg(test_all));

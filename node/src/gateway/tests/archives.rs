@@ -6,6 +6,10 @@ use std::path::Path;
 use std::process::Command;
 
 use futures::TryStreamExt as _;
+use kepler_base::clock::wall_clock;
+use kepler_base::config::ApiTokens;
+use kepler_http::ticket::{Subject, Tickets};
+use kepler_types::time::UnixMillis;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -67,15 +71,14 @@ async fn link(gateway: &Gateway, token: &str, request: Value) -> Answer {
 async fn a_tree_with_odd_names_unpacks_equal_with_its_times() {
     let gateway = Gateway::owned(&["tree-not/x", "treetop"]).await;
     let long = format!("{0}/{0}/{0}", "n".repeat(250));
-    let kept =
-        ["日本/語.txt", "e\u{301} é 😀", " a ", "-rf", "a\\b", "100% \"q\" <*?>|#+", "...", ".hidden", &long];
+    let kept = ["日本/語.txt", "e\u{301} é 😀", " a", "-rf", "100% #+", ".hidden", "IMG.JPG", &long];
     let mut expected: Tree = kept.map(|name| (name.to_owned(), name.into())).into();
     expected.extend((0..40).map(|n| (format!("many/{n}"), noise(n * 3_000))));
     expected.extend([("empty/".to_owned(), Vec::new()), ("large".to_owned(), noise(5 << 20))]);
     for (name, content) in &expected {
         gateway.store(&format!("tree/{name}"), content).await;
     }
-    let renamed = [("..\\..\\up", "..%5C..%5Cup"), ("C:/x", "C%3A/x"), ("many", "many (2)")];
+    let renamed = [("..\\..\\up", "..%5C..%5Cup"), ("C:/x", "C%3A/x"), ("many", "many (2)"), ("img.jpg", "img (2).jpg"), ("*a*/who? ", "%2Aa%2A/who%3F%20")];
     for (name, path) in renamed {
         gateway.store(&format!("tree/{name}"), name).await;
         expected.insert(path.to_owned(), name.into());
@@ -92,6 +95,105 @@ async fn a_tree_with_odd_names_unpacks_equal_with_its_times() {
     assert_eq!((old.mtime(), old.mode()), (1_293_883_201, 0o100_755));
     let head = gateway.by(OWNER, "HEAD /v1/archive/tree", "").await;
     assert_eq!(head.header("content-length"), Some(answer.body.len().to_string().as_str()));
+}
+
+#[tokio::test]
+async fn a_streaming_reader_finds_the_end_of_each_file() {
+    // Like Java's ZipInputStream, it knows only the local headers.
+    const SCRIPT: &str = "import struct, zlib
+rest = open('a.zip', 'rb').read()
+while rest[:4] == b'PK\\3\\4':
+    flags, method, size, name, extra = struct.unpack('<6xHH12xIHH', rest[:30])
+    rest = rest[30 + name + extra:]
+    if flags & 8:
+        inflater = zlib.decompressobj(-15)
+        data, after = inflater.decompress(rest), inflater.unused_data
+        assert method == 8 and struct.unpack('<4xIII', after[:16]) == (zlib.crc32(data), len(rest) - len(after), len(data))
+        rest, size = after[16:], len(data)
+    print(size, end=' ')";
+    let gateway = Gateway::owned(&[]).await;
+    for size in [0, 1, 65_535, 65_536, 131_070] {
+        gateway.store(&format!("a/{size:06}"), noise(size)).await;
+    }
+    let (_, folder) = unpack(&gateway.by(OWNER, "GET /v1/archive/a/", "").await.body);
+    let output = Command::new("python3").args(["-c", SCRIPT]).current_dir(&folder).output().unwrap();
+    assert_eq!(output.stdout, b"0 1 65535 65536 131070 ", "{output:?}");
+}
+
+#[tokio::test]
+async fn every_range_is_a_part_of_the_whole_archive() {
+    let gateway = Gateway::owned(&[]).await;
+    gateway.store("a/1/", "").await;
+    let get = async |headers: &str| gateway.by(OWNER, &format!("GET /v1/archive/a/{headers}"), "").await;
+    // Around the first header, the second block, the first descriptor, and all later records.
+    let starts = [0, 39, 42, 65_579, 65_580, 65_583, 65_585].into_iter().chain((70_045..70_390).step_by(9));
+    for (round, start) in starts.enumerate() {
+        // New content, so that the node knows no checksum at first.
+        gateway.store("a/0", [vec![round as u8], noise(69_999)].concat()).await;
+        gateway.store("a/2", format!("{round:010}")).await;
+        let short = get(&format!("\nRange: bytes={start}-{}", start + 8)).await;
+        let resume = format!("\nRange: bytes={start}-\nIf-Range: {}", short.header("etag").unwrap());
+        let (rest, whole, again) = (get(&resume).await, get("").await.body, get(&resume).await);
+        let range = format!("bytes {start}-{}/{}", whole.len() - 1, whole.len());
+        assert_eq!((rest.status, rest.header("content-range")), (206, Some(range.as_str())));
+        assert!(short.body[..] == whole[start..whole.len().min(start + 9)], "{start}");
+        assert!(rest.body[..] == whole[start..] && again.body == rest.body, "{start}");
+    }
+    let whole = get("").await;
+    assert_eq!(paths(&whole), ["0", "1/", "2"]);
+    let etag = whole.header("etag").unwrap();
+    assert_eq!(get(&format!("\nIf-None-Match: {etag}")).await.status, 304);
+    assert_eq!(get(&format!("\nRange: bytes={}-", whole.body.len())).await.status, 416);
+    gateway.store("a/2", "ten others").await;
+    assert_eq!(get(&format!("\nRange: bytes=9-\nIf-Range: {etag}")).await.status, 200);
+    assert_eq!(get(&format!("\nRange: bytes=9-\nIf-Match: {etag}")).await.status, 412);
+}
+
+#[tokio::test]
+async fn a_resumed_download_does_not_read_what_it_skips() {
+    let gateway = Gateway::owned(&[]).await;
+    gateway.store("a/large", noise(9 << 20)).await;
+    let whole = gateway.by(OWNER, "GET /v1/archive/a/", "").await.body;
+    gateway.node.lose_chunk("a/large", 0).await;
+    let rest = gateway.by(OWNER, "GET /v1/archive/a/\nRange: bytes=9000000-", "").await;
+    assert!(rest.body[..] == whole[9_000_000..]);
+}
+
+#[tokio::test]
+async fn an_expired_ticket_only_resumes_its_unchanged_archive() {
+    let gateway = Gateway::owned(&["a/1"]).await;
+    let friend = gateway.grant("link", "read", &["a/"]).await;
+    let tickets = Tickets::new(&[], &ApiTokens::parse([OWNER]).unwrap());
+    let issue = |hours_ago: u64, subject: Subject| {
+        let issued = UnixMillis(wall_clock().0 - hours_ago * 3_600_000);
+        tickets.issue(issued, &id_of(&friend).parse().unwrap(), &subject).unwrap()
+    };
+    let get = async |hours_ago: u64, headers: &str| {
+        let ticket = issue(hours_ago, Subject::Archive { folder: "a/".to_owned(), selection: None });
+        gateway.ask(&format!("GET /v1/archive/a/?ticket={ticket}{headers}"), "").await
+    };
+    let etag = get(0, "").await.header("etag").unwrap().to_owned();
+    let resume = format!("\nRange: bytes=1-\nIf-Range: {etag}");
+    for (hours_ago, headers, status) in [
+        (0, resume.as_str(), 206),
+        (167, &resume, 206),
+        (1, &resume.replace("If-Range", "If-Match"), 206),
+        (169, &resume, 401),
+        (1, "", 401),
+        (1, "\nRange: bytes=1-", 401),
+        (1, "\nRange: bytes=1-\nIf-Match: *", 401),
+        (1, "\nRange: bytes=1-\nIf-Range: \"other\"", 401),
+    ] {
+        assert_eq!(get(hours_ago, headers).await.status, status, "{hours_ago} {headers}");
+    }
+    let ticket = issue(1, Subject::File { name: "a/1".parse().unwrap(), version: None });
+    assert_eq!(gateway.ask(&format!("GET /v1/files/a/1?ticket={ticket}{resume}"), "").await.status, 401);
+    gateway.store("a/2", "new").await;
+    assert_eq!(get(1, &resume).await.status, 401);
+    gateway.by(OWNER, "DELETE /v1/files/a/2", "").await;
+    assert_eq!(get(1, &resume).await.status, 206);
+    gateway.by(OWNER, &format!("DELETE /v1/keys/{}", id_of(&friend)), "").await;
+    assert_eq!(get(1, &resume).await.status, 401);
 }
 
 #[tokio::test]
@@ -162,7 +264,8 @@ async fn a_file_that_changes_meanwhile_is_whole_and_a_lost_one_breaks_the_downlo
     let planned = gateway.node.root.archive("a/", None).await.unwrap();
     gateway.store("a/1", "a longer version").await;
     gateway.by(OWNER, "DELETE /v1/files/a/2", "").await;
-    let zip = planned.into_stream().try_collect::<Vec<_>>().await.unwrap().concat();
+    let whole = 0..planned.length;
+    let zip = planned.into_stream(whole).try_collect::<Vec<_>>().await.unwrap().concat();
     assert_eq!(unpack(&zip).0, [("1".to_owned(), "a/1".into()), ("2".to_owned(), "a/2".into())].into());
 
     gateway.store("a/large", noise(9 << 20)).await;
