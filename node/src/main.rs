@@ -10,6 +10,9 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 fn main() -> ExitCode {
+    if std::env::args_os().nth(1).is_some_and(|flag| flag == kepler_media::confine::FLAG) {
+        return kepler_media::confine::main(std::env::args_os().skip(2));
+    }
     tune_allocator();
     // For `make package`. Like --help it needs no valid settings.
     if std::env::args_os().skip(1).eq(["--manual"]) {

@@ -45,7 +45,9 @@ pub(crate) async fn get(mut call: Call) -> Result<Response, Failure> {
     if query.get(TICKET).is_some_and(|ticket| ticket::has_expired(wall_clock(), ticket))
         && resumed_etag(&call.headers).is_some_and(|known| *known != format!("\"{}\"", archive.fingerprint))
     {
-        return Err(unauthorized("this link has expired and the files have changed: start the download again"));
+        return Err(unauthorized(
+            "this link has expired and the files have changed: start the download again",
+        ));
     }
     let verdict = conditions::of_read(&call.headers, &etag, UnixMillis(0), None)?;
     let mut response = Response::default();
@@ -60,7 +62,13 @@ pub(crate) async fn get(mut call: Call) -> Result<Response, Failure> {
                 response = warp::reply::stream(body::download(bytes)).into_response();
             }
             let name = format!("{}.zip", folder.strip_suffix('/').unwrap_or("files"));
-            headers::describe_bytes(&mut response, part, length, "application/zip", &headers::disposition(&name, false));
+            headers::describe_bytes(
+                &mut response,
+                part,
+                length,
+                "application/zip",
+                &headers::disposition(&name, false),
+            );
         }
     }
     response.headers_mut().typed_insert(etag);

@@ -49,7 +49,7 @@ mod search;
 mod settings;
 mod signins;
 mod thumbnails;
-mod ticket;
+pub mod ticket;
 pub mod tls;
 pub mod url;
 mod users;

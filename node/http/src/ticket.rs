@@ -30,9 +30,19 @@ const MAX_CLOCK_SKEW: Duration = Duration::from_secs(900);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Subject {
     /// A file and its thumbnail, in `version` if one is given.
-    File { name: Name, version: Option<Dot> },
+    File {
+        /// Its name.
+        name: Name,
+        /// `None` for the current version.
+        version: Option<Dot>,
+    },
     /// The archive of a folder, or of an encoded selection in it.
-    Archive { folder: String, selection: Option<String> },
+    Archive {
+        /// Empty for the whole store.
+        folder: String,
+        /// `None` for the whole folder.
+        selection: Option<String>,
+    },
 }
 
 /// Issues and checks tickets.

@@ -102,7 +102,15 @@ struct Source {
 impl Archives {
     pub fn new(handles: &Handles, names: Arc<Names>, reader: Arc<Reader>) -> Self {
         let Handles { store, tasks, .. } = handles.clone();
-        Self { store, tasks, names, reader, memory: Budget::new(MEMORY_BYTES), checksums: Arc::new(Checksums::new(MAX_ENTRIES)), comparing: Arc::default() }
+        Self {
+            store,
+            tasks,
+            names,
+            reader,
+            memory: Budget::new(MEMORY_BYTES),
+            checksums: Arc::new(Checksums::new(MAX_ENTRIES)),
+            comparing: Arc::default(),
+        }
     }
 
     /// Plans an archive with paths relative to `folder`. Each part is a selected name with the scopes that the caller may

@@ -1,19 +1,22 @@
-//! Thumbnails of images, made on demand and cached by CID on the node that was asked.
+//! Thumbnails, made on demand and cached by CID on the node that was asked.
 //!
-//! Each stage is bounded: the requests that wait, the bytes of the images that are loaded, the threads that decode, and the
-//! memory that they use. Those threads run at a low priority, so uploads and downloads keep their throughput.
+//! Each stage is bounded: the requests that wait, the bytes of the images that are loaded, the threads that decode, the
+//! memory that they use, and the child processes. Decoding runs at a low priority, so transfers keep their throughput.
 
 mod cache;
-mod render;
+mod entry;
 
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use futures::TryStreamExt as _;
+use kepler_base::clock::wall_clock;
+use kepler_media::{Converter, DECODING_BYTES, Excerpt, Format, Rendered, Sandbox};
+pub use kepler_media::{NoThumbnail, ThumbnailSize};
 use kepler_replication::{Budget, Handles, Share};
 use kepler_store::Store;
-use kepler_types::version::Content;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -23,7 +26,7 @@ use tracing::{debug, warn};
 use self::cache::Cache;
 use crate::{OpenFile, ReadError};
 
-/// The largest image file, and the bytes of all images that are loaded at once.
+/// The largest image file that this process decodes, and the bytes of all images that are loaded at once.
 const SOURCE_BYTES: usize = 32 << 20;
 
 /// The least that a loaded image counts, which limits how many are fetched at once.
@@ -35,53 +38,11 @@ const MAX_WAITING: usize = 256;
 /// The most images that are decoded at once, however many cores there are.
 const MAX_DECODERS: usize = 4;
 
-/// The nice value of the threads that decode.
+/// The most child processes at once. There is one for every two cores.
+const MAX_CHILDREN: usize = 2;
+
+/// The nice value of the threads that decode, which their child processes inherit.
 const NICE: i32 = 15;
-
-/// The sizes of thumbnails.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ThumbnailSize {
-    /// For a grid.
-    Small,
-    /// For a viewer.
-    Large,
-}
-
-impl ThumbnailSize {
-    /// The least pixels of the longer side, unless the image is smaller.
-    const fn least(self) -> u32 {
-        match self {
-            Self::Small => 360,
-            Self::Large => 1440,
-        }
-    }
-
-    /// The most pixels of the longer side.
-    const fn most(self) -> u32 {
-        match self {
-            Self::Small => 512,
-            Self::Large => 2048,
-        }
-    }
-}
-
-/// Why some content has no thumbnail. Asking again gives the same result.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[repr(u8)]
-pub enum NoThumbnail {
-    /// The format is not one of ours.
-    #[error("it is not a JPEG, PNG, GIF or WebP image that this node can decode")]
-    Unsupported = 0,
-    /// Decoding failed.
-    #[error("the image is damaged")]
-    Damaged = 1,
-    /// The image exceeds the limits of decoding.
-    #[error("the image has more than 128 megapixels, or needs more than 64 MiB to decode")]
-    TooManyPixels = 2,
-    /// The file is too large.
-    #[error("the file is larger than 32 MiB")]
-    TooManyBytes = 3,
-}
 
 /// Why a thumbnail was not returned.
 #[derive(Debug, thiserror::Error)]
@@ -97,8 +58,14 @@ pub enum ThumbnailError {
     Read(#[from] ReadError),
 }
 
-/// A JPEG, or why there is none. Both are cached.
-type Rendered = Result<Vec<u8>, NoThumbnail>;
+impl From<io::Error> for ThumbnailError {
+    fn from(error: io::Error) -> Self {
+        ReadError::Store(anyhow::Error::new(error).context("run a thumbnail decoder")).into()
+    }
+}
+
+/// A thumbnail and its outcome for the metrics.
+type Found = Result<(Vec<u8>, &'static str), ThumbnailError>;
 
 /// Makes and caches thumbnails.
 pub struct Thumbnails {
@@ -108,6 +75,8 @@ pub struct Thumbnails {
     sources: Budget,
     decoders: Arc<Semaphore>,
     decoding: Budget,
+    children: Arc<Semaphore>,
+    sandbox: Sandbox,
     outcomes: Family<[(&'static str, &'static str); 1], Counter>,
 }
 
@@ -123,14 +92,16 @@ impl Thumbnails {
                 cached_bytes.clone(),
             );
         });
-        let decoders = std::thread::available_parallelism().map_or(1, usize::from).min(MAX_DECODERS);
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let thumbnails = Self {
             store: handles.store.clone(),
             cache: Arc::new(Cache::new(folder, cache_bytes, cached_bytes)),
             waiting: Semaphore::new(MAX_WAITING),
             sources: Budget::new(SOURCE_BYTES),
-            decoders: Arc::new(Semaphore::new(decoders)),
-            decoding: Budget::new(render::DECODING_BYTES),
+            decoders: Arc::new(Semaphore::new(cores.min(MAX_DECODERS))),
+            decoding: Budget::new(DECODING_BYTES),
+            children: Arc::new(Semaphore::new((cores / 2).clamp(1, MAX_CHILDREN))),
+            sandbox: Sandbox::default(),
             outcomes,
         };
         for outcome in ["cached", "rendered", "refused", "busy"] {
@@ -162,69 +133,85 @@ impl Thumbnails {
         }
     }
 
-    /// A thumbnail, and its outcome for the metrics.
-    async fn find_or_render(
-        &self,
-        file: &OpenFile,
-        size: ThumbnailSize,
-    ) -> Result<(Vec<u8>, &'static str), ThumbnailError> {
-        let content = file.version.content.as_ref().ok_or(NoThumbnail::Unsupported)?;
-        if content.size > SOURCE_BYTES as u64 {
-            return Err(NoThumbnail::TooManyBytes.into());
-        }
-        let key = cache_key(content, size);
-        if let Some(cached) = self.cached(&key).await {
+    async fn find_or_render(&self, file: &OpenFile, size: ThumbnailSize) -> Found {
+        let content = file.version.content.as_ref().filter(|content| content.size > 0);
+        let content = content.ok_or(NoThumbnail::Unsupported)?;
+        let (key, bytes) = (entry::key(content, size), content.size);
+        if let Some(cached) = self.cached(&key).await.filter(is_final) {
             return Ok((cached?, "cached"));
         }
         let _waiting = self.waiting.try_acquire().map_err(|_| ThumbnailError::Busy)?;
-        let share = self.sources.take((content.size as usize).max(MIN_SOURCE_BYTES)).await;
+        let share = self.sources.take(MIN_SOURCE_BYTES).await;
+        let start = load(file, bytes.min(Format::SIGNATURE_BYTES)).await?;
+        drop(share);
+        let format = Format::of(&start).ok_or(NoThumbnail::Unsupported)?;
+        if matches!(format, Format::Jpeg | Format::Image(_)) {
+            match self.render_here(file, bytes, size, &key).await {
+                Err(ThumbnailError::None(NoThumbnail::TooManyPixels | NoThumbnail::TooManyBytes))
+                    if format == Format::Jpeg => {}
+                found => return found,
+            }
+        }
+        let converter = Converter::new(&self.sandbox, format)?;
+        let permit = self.children.clone().acquire_owned().await.expect("never closed");
         // Another request may have made it meanwhile.
-        if let Some(cached) = self.cached(&key).await {
+        if let Some(cached) = self.cached(&key).await.filter(is_final) {
             return Ok((cached?, "cached"));
         }
-        let source = load(file, content.size).await?;
-        Ok((self.render(source, share, size, key).await??, "rendered"))
+        let input = Excerpt::load::<_, _, ThumbnailError>(format, bytes, |range| file.read(range)).await?;
+        self.run(key, permit, move |reserve| converter.render(&input, size, reserve)).await
+    }
+
+    /// Decodes an image of `bytes` in this process.
+    async fn render_here(&self, file: &OpenFile, bytes: u64, size: ThumbnailSize, key: &str) -> Found {
+        if bytes > SOURCE_BYTES as u64 {
+            return Err(NoThumbnail::TooManyBytes.into());
+        }
+        let share = self.sources.take((bytes as usize).max(MIN_SOURCE_BYTES)).await;
+        // Another request may have made it meanwhile.
+        if let Some(cached) = self.cached(key).await {
+            return Ok((cached?, "cached"));
+        }
+        let source = load(file, bytes).await?;
+        let permits = (share, self.decoders.clone().acquire_owned().await.expect("never closed"));
+        self.run(key.to_owned(), permits, move |reserve| Ok(kepler_media::render(&source, size, reserve)))
+            .await
     }
 
     async fn cached(&self, key: &str) -> Option<Rendered> {
         let (cache, key) = (self.cache.clone(), key.to_owned());
-        let value = tokio::task::spawn_blocking(move || cache.get(&key)).await.ok()??;
-        let [code] = value[..] else { return Some(Ok(value)) };
-        let refusals = [NoThumbnail::Unsupported, NoThumbnail::Damaged, NoThumbnail::TooManyPixels];
-        refusals.into_iter().find(|refusal| *refusal as u8 == code).map(Err)
+        entry::decode(tokio::task::spawn_blocking(move || cache.get(&key)).await.ok()??, wall_clock())
     }
 
-    /// Renders and caches a thumbnail. The thread owns its permits, so they outlast a client that disconnects.
-    async fn render(
+    /// Calls `render` in a thread, and caches its result. The thread owns the permits, so they outlast a client that
+    /// disconnects.
+    async fn run(
         &self,
-        source: Vec<u8>,
-        share: Share,
-        size: ThumbnailSize,
         key: String,
-    ) -> Result<Rendered, ReadError> {
+        permits: impl Send + 'static,
+        render: impl FnOnce(&dyn Fn(usize) -> Share) -> io::Result<Rendered> + Send + 'static,
+    ) -> Found {
         let cache = (!self.is_nearly_full().await).then(|| self.cache.clone());
-        let permits = (share, self.decoders.clone().acquire_owned().await.expect("never closed"));
         let (decoding, (sender, receiver)) = (self.decoding.clone(), oneshot::channel());
         // A thread cannot raise its priority again, so it is not one of the runtime's.
-        let spawned = std::thread::Builder::new().name("thumbnail".to_owned()).spawn(move || {
+        std::thread::Builder::new().name("thumbnail".to_owned()).spawn(move || {
             // On Linux this changes only the calling thread.
             if let Err(error) = rustix::process::setpriority_process(None, NICE) {
                 debug!(%error, "could not lower the priority of a thread");
             }
             let reserve = |bytes| futures::executor::block_on(decoding.take(bytes));
-            let rendering = std::panic::AssertUnwindSafe(|| render::render(&source, size, reserve));
-            let rendered = std::panic::catch_unwind(rendering).unwrap_or(Err(NoThumbnail::Damaged));
-            drop(source);
-            let value = rendered.clone().unwrap_or_else(|refusal| vec![refusal as u8]);
-            if let Some(Err(error)) = cache.map(|cache| cache.put(&key, &value)) {
+            let rendering = std::panic::AssertUnwindSafe(|| render(&reserve));
+            let rendered = std::panic::catch_unwind(rendering).unwrap_or(Ok(Err(NoThumbnail::Damaged)));
+            let value = rendered.as_ref().ok().and_then(|rendered| entry::encode(rendered, wall_clock()));
+            if let Some(Err(error)) = cache.zip(value).map(|(cache, value)| cache.put(&key, &value)) {
                 warn!(%error, "could not cache a thumbnail");
             }
             drop(permits);
             // The client may have disconnected.
             let _ = sender.send(rendered);
-        });
-        spawned.map_err(|error| ReadError::Store(anyhow::Error::new(error).context("start a thread")))?;
-        receiver.await.map_err(|error| ReadError::Store(error.into()))
+        })?;
+        let rendered = receiver.await.map_err(io::Error::other)??;
+        Ok((rendered?, "rendered"))
     }
 
     /// Whether the disk has no room to spare for a cache.
@@ -233,22 +220,14 @@ impl Thumbnails {
     }
 }
 
-/// The name of a thumbnail in the cache. It is not a CID, so nothing takes the file for a chunk.
-fn cache_key(content: &Content, size: ThumbnailSize) -> String {
-    format!("{}-{}.{}", hex::encode(content.root.digest()), content.size, size.most())
+/// Whether a cached result is the answer. A child process may still decode a JPEG that is too large for this one.
+fn is_final(cached: &Rendered) -> bool {
+    *cached != Err(NoThumbnail::TooManyPixels)
 }
 
-/// Reads a file, unless its first bytes show that it is no image.
-async fn load(file: &OpenFile, size: u64) -> Result<Vec<u8>, ThumbnailError> {
-    if size == 0 {
-        return Err(NoThumbnail::Unsupported.into());
-    }
-    let mut pieces = file.read(0..size);
-    let first = pieces.try_next().await?.unwrap_or_default();
-    render::format_of(&first)?;
-    let mut source = Vec::with_capacity(size as usize);
-    source.extend_from_slice(&first);
-    drop(first);
+/// The first `bytes` of a file.
+async fn load(file: &OpenFile, bytes: u64) -> Result<Vec<u8>, ReadError> {
+    let (mut source, mut pieces) = (Vec::with_capacity(bytes as usize), file.read(0..bytes));
     while let Some(piece) = pieces.try_next().await? {
         source.extend_from_slice(&piece);
     }

@@ -24,7 +24,8 @@ pub fn portable(path: &str) -> String {
 pub fn make_distinct(entries: &mut Vec<Entry>) {
     entries.sort_by(|a, b| a.member.path.cmp(&b.member.path));
     entries.dedup_by(|a, b| a.member.is_folder() && a.member.path == b.member.path);
-    let mut keys: Vec<(String, usize)> = entries.iter().map(|entry| fold(&entry.member.path)).zip(0..).collect();
+    let mut keys: Vec<(String, usize)> =
+        entries.iter().map(|entry| fold(&entry.member.path)).zip(0..).collect();
     keys.sort_unstable();
     let first_from = |key: &str| {
         let at = keys.partition_point(|(other, _)| other.as_str() < key);

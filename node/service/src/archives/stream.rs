@@ -43,7 +43,8 @@ impl Archive {
 
     async fn send(&self, range: &Range<u64>, output: &mut Output) -> Result<(), ReadError> {
         let known = |entry: &Entry| Some(self.checksums.get(entry.source?.root, entry.member.size));
-        let mut checksums: Vec<_> = self.entries.iter().map(|entry| known(entry).unwrap_or_default()).collect();
+        let mut checksums: Vec<_> =
+            self.entries.iter().map(|entry| known(entry).unwrap_or_default()).collect();
         self.send_members(range, &mut checksums, output).await?;
         if output.position < range.end {
             self.send_directory(range, &checksums, output).await?;
@@ -69,7 +70,8 @@ impl Archive {
                 self.consume(entry, part.clone(), bytes, checksum, Some(&mut *output)).await?;
             }
             output.position = start + zip::deflated_length(member.size);
-            let needs_checksum = !overlap(range, output.position, member.descriptor(0).len() as u64).is_empty();
+            let needs_checksum =
+                !overlap(range, output.position, member.descriptor(0).len() as u64).is_empty();
             let unread = checksum.bytes..member.size;
             if needs_checksum && !unread.is_empty() {
                 output.flush().await;
@@ -88,7 +90,8 @@ impl Archive {
         output: &mut Output,
     ) -> Result<(), ReadError> {
         let unread = self.unread_parts(range, output.position, checksums);
-        let (mut prefetch, mut directory) = (Prefetch::new(self, unread.iter().cloned()), Directory::default());
+        let (mut prefetch, mut directory) =
+            (Prefetch::new(self, unread.iter().cloned()), Directory::default());
         for ((entry, unread), checksum) in self.entries.iter().zip(&unread).zip(checksums) {
             let mut checksum = *checksum;
             if !unread.is_empty() {
@@ -155,7 +158,9 @@ impl Archive {
         }
         if offset != part.end {
             let (path, end) = (&member.path, part.end);
-            return Err(ReadError::Store(anyhow::anyhow!("reading {path} ended at byte {offset}, not {end}")));
+            return Err(ReadError::Store(anyhow::anyhow!(
+                "reading {path} ended at byte {offset}, not {end}"
+            )));
         }
         Ok(())
     }

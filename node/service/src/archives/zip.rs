@@ -300,7 +300,11 @@ assert z.read('last') == bytes(3) and not (sys.argv[2] and z.testzip())
 print(len(z.infolist()), sum(i.file_size for i in z.infolist()))";
         // Reading the large members takes a minute.
         let reads_all = std::env::var_os("FULL").is_some();
-        let large = vec![member("above with its block headers", OVERFLOW - 1), member("above", 5 << 30), member("last", 3)];
+        let large = vec![
+            member("above with its block headers", OVERFLOW - 1),
+            member("above", 5 << 30),
+            member("last", 3),
+        ];
         let many = (1..=COUNT_OVERFLOW).map(|n| member(&n.to_string(), 0)).chain([member("last", 3)]);
         for members in [large, many.collect()] {
             let folder = tempfile::tempdir().unwrap();

@@ -78,7 +78,13 @@ async fn a_tree_with_odd_names_unpacks_equal_with_its_times() {
     for (name, content) in &expected {
         gateway.store(&format!("tree/{name}"), content).await;
     }
-    let renamed = [("..\\..\\up", "..%5C..%5Cup"), ("C:/x", "C%3A/x"), ("many", "many (2)"), ("img.jpg", "img (2).jpg"), ("*a*/who? ", "%2Aa%2A/who%3F%20")];
+    let renamed = [
+        ("..\\..\\up", "..%5C..%5Cup"),
+        ("C:/x", "C%3A/x"),
+        ("many", "many (2)"),
+        ("img.jpg", "img (2).jpg"),
+        ("*a*/who? ", "%2Aa%2A/who%3F%20"),
+    ];
     for (name, path) in renamed {
         gateway.store(&format!("tree/{name}"), name).await;
         expected.insert(path.to_owned(), name.into());
@@ -168,9 +174,12 @@ async fn an_expired_ticket_only_resumes_its_unchanged_archive() {
         let issued = UnixMillis(wall_clock().0 - hours_ago * 3_600_000);
         tickets.issue(issued, &id_of(&friend).parse().unwrap(), &subject).unwrap()
     };
+    let send = async |url: &str, headers: &str| {
+        gateway.send(&format!("GET {url} HTTP/1.1{}", headers.replace('\n', "\r\n")), "").await
+    };
     let get = async |hours_ago: u64, headers: &str| {
         let ticket = issue(hours_ago, Subject::Archive { folder: "a/".to_owned(), selection: None });
-        gateway.ask(&format!("GET /v1/archive/a/?ticket={ticket}{headers}"), "").await
+        send(&format!("/v1/archive/a/?ticket={ticket}"), headers).await
     };
     let etag = get(0, "").await.header("etag").unwrap().to_owned();
     let resume = format!("\nRange: bytes=1-\nIf-Range: {etag}");
@@ -187,7 +196,7 @@ async fn an_expired_ticket_only_resumes_its_unchanged_archive() {
         assert_eq!(get(hours_ago, headers).await.status, status, "{hours_ago} {headers}");
     }
     let ticket = issue(1, Subject::File { name: "a/1".parse().unwrap(), version: None });
-    assert_eq!(gateway.ask(&format!("GET /v1/files/a/1?ticket={ticket}{resume}"), "").await.status, 401);
+    assert_eq!(send(&format!("/v1/files/a/1?ticket={ticket}"), &resume).await.status, 401);
     gateway.store("a/2", "new").await;
     assert_eq!(get(1, &resume).await.status, 401);
     gateway.by(OWNER, "DELETE /v1/files/a/2", "").await;

@@ -1,0 +1,91 @@
+//! Decodes a JPEG directly at a fraction of its size, which takes a fraction of the time and memory.
+//!
+//! Like a browser, it tolerates stray bytes and a missing end. The missing part of a truncated file is grey.
+
+use image::RgbImage;
+use image::metadata::Orientation;
+use zune_jpeg::zune_core::bytestream::ZCursor;
+use zune_jpeg::zune_core::colorspace::ColorSpace;
+use zune_jpeg::zune_core::options::DecoderOptions;
+use zune_jpeg::{JpegDecoder, JpegScale};
+
+use crate::render::Decoded;
+use crate::{NoThumbnail, ThumbnailSize, colour};
+
+/// The most scans of a progressive JPEG. Each is a pass over the whole image, and encoders write about ten.
+const MAX_SCANS: usize = 100;
+
+/// The fractions at which a JPEG can be decoded, smallest first.
+const SCALES: [JpegScale; 7] = [
+    JpegScale::Eighth,
+    JpegScale::Quarter,
+    JpegScale::ThreeEighths,
+    JpegScale::Half,
+    JpegScale::FiveEighths,
+    JpegScale::ThreeQuarters,
+    JpegScale::SevenEighths,
+];
+
+/// Decodes at least the pixels that `size` needs. `admit` can refuse the pixels and the memory that this takes.
+pub fn decode(
+    source: &[u8],
+    size: ThumbnailSize,
+    admit: impl FnOnce(u64, u64) -> Result<(), NoThumbnail>,
+) -> Result<Decoded, NoThumbnail> {
+    let options = DecoderOptions::default()
+        .set_strict_mode(false)
+        .set_max_width(usize::MAX)
+        .set_max_height(usize::MAX)
+        .jpeg_set_max_scans(MAX_SCANS)
+        .jpeg_set_out_colorspace(ColorSpace::RGB);
+    let mut decoder = JpegDecoder::new_with_options(ZCursor::new(source), options);
+    decoder.decode_headers().map_err(|_| NoThumbnail::Damaged)?;
+    // This is `None` for lossless JPEG, and if the height is not in the header.
+    decoder.scaled_dimensions(JpegScale::Half).ok_or(NoThumbnail::Unsupported)?;
+    let (full, planes) =
+        decoder.dimensions().zip(decoder.raw_output().layout()).ok_or(NoThumbnail::Damaged)?;
+    let scaled =
+        SCALES.into_iter().filter_map(|scale| Some((Some(scale), decoder.scaled_dimensions(scale)?)));
+    let mut sufficient = scaled.filter(|(_, (width, height))| *width.max(height) >= size.least() as usize);
+    let (scale, (width, height)) = sufficient.next().unwrap_or((None, full));
+
+    // A whole file has a bit for each block of 64 pixels. A few bytes must not cost the work of a huge image.
+    let pixels = full.0 as u64 * full.1 as u64;
+    if pixels > source.len() as u64 * 8 * 64 {
+        return Err(NoThumbnail::Damaged);
+    }
+    let channels = planes.iter().filter(|plane| plane.byte_size > 0).count();
+    let samples: u64 = planes.iter().map(|plane| plane.byte_size as u64).sum();
+    let coefficients = if decoder.buffers_all_coefficients() == Some(false) { 0 } else { 2 * samples };
+    // A pixel takes two bytes in each of the decoder's planes, and three in the result.
+    let pixel_bytes = 2 * channels as u64 + 3;
+    admit(pixels, coefficients + width as u64 * height as u64 * pixel_bytes)?;
+
+    let mut image = RgbImage::new(width as u32, height as u32);
+    let decoded = match scale {
+        Some(scale) => decoder.decode_scaled_into(scale, &mut image),
+        None => decoder.decode_into(&mut image),
+    };
+    decoded.map_err(|_| NoThumbnail::Damaged)?;
+    let orientation = first_exif(source).and_then(Orientation::from_exif_chunk);
+    let profile = decoder.icc_profile().filter(|profile| colour::fits(profile, channels));
+    Ok(Decoded { image: image.into(), orientation, profile })
+}
+
+/// The first EXIF segment, which is the one that browsers use. The decoder keeps the last.
+fn first_exif(mut rest: &[u8]) -> Option<&[u8]> {
+    loop {
+        rest = match rest {
+            [] | [0xff, 0xda, ..] => return None,
+            [0xff, marker @ (0xc0..=0xcf | 0xdb..=0xfe), high, low, after @ ..] => {
+                let length = usize::from(u16::from_be_bytes([*high, *low]));
+                let (segment, after) = after.split_at_checked(length.saturating_sub(2))?;
+                if *marker == 0xe1 && segment.starts_with(b"Exif\0") {
+                    return segment.get(6..);
+                }
+                after
+            }
+            [_, after @ ..] => after,
+        };
+    }
+}

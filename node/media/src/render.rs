@@ -1,0 +1,116 @@
+//! Turns an image into a small upright JPEG.
+//!
+//! An image's header says how much memory decoding takes, before any of it is allocated.
+
+use std::io::Cursor;
+
+use image::codecs::jpeg::JpegEncoder;
+use image::metadata::Orientation;
+use image::{
+    DynamicImage, ExtendedColorType, ImageDecoder as _, ImageEncoder as _, ImageError, ImageFormat,
+    ImageReader, Limits,
+};
+
+use crate::{Format, NoThumbnail, Rendered, ThumbnailSize, colour, jpeg};
+
+/// The most pixels of an image.
+const MAX_PIXELS: u64 = 128_000_000;
+
+/// The memory for decoding, of one image and of all that are decoded at once.
+pub const DECODING_BYTES: usize = 64 << 20;
+
+const QUALITY: u8 = 78;
+
+pub struct Decoded {
+    pub image: DynamicImage,
+    pub orientation: Option<Orientation>,
+    pub profile: Option<Vec<u8>>,
+}
+
+/// The thumbnail of an image. `reserve` is given the memory that this needs, and its result is held meanwhile.
+pub fn render<T>(source: &[u8], size: ThumbnailSize, reserve: impl FnOnce(usize) -> T) -> Rendered {
+    let (decoded, _reserved) = decode(source, size, reserve)?;
+    Ok(encode(decoded, size)?)
+}
+
+/// The same for an image that a program has already turned, and whose EXIF data it may have copied.
+pub fn render_upright<T>(source: &[u8], size: ThumbnailSize, reserve: impl FnOnce(usize) -> T) -> Rendered {
+    let (decoded, _reserved) = decode(source, size, reserve)?;
+    Ok(encode(Decoded { orientation: None, ..decoded }, size)?)
+}
+
+fn decode<T>(
+    source: &[u8],
+    size: ThumbnailSize,
+    reserve: impl FnOnce(usize) -> T,
+) -> Result<(Decoded, Option<T>), NoThumbnail> {
+    let mut reserved = None;
+    let admit = |pixels: u64, bytes: u64| {
+        if pixels > MAX_PIXELS || bytes > DECODING_BYTES as u64 {
+            return Err(NoThumbnail::TooManyPixels);
+        }
+        reserved = Some(reserve(bytes as usize));
+        Ok(())
+    };
+    let decoded = match Format::of(source) {
+        Some(Format::Jpeg) => jpeg::decode(source, size, admit)?,
+        Some(Format::Image(format)) => decode_whole(source, format, size, admit)?,
+        _ => return Err(NoThumbnail::Unsupported),
+    };
+    Ok((decoded, reserved))
+}
+
+fn decode_whole(
+    source: &[u8],
+    format: ImageFormat,
+    size: ThumbnailSize,
+    admit: impl FnOnce(u64, u64) -> Result<(), NoThumbnail>,
+) -> Result<Decoded, NoThumbnail> {
+    let (mut reader, mut limits) = (ImageReader::with_format(Cursor::new(source), format), Limits::default());
+    // This bounds compressed metadata, which is unpacked with the header.
+    limits.max_alloc = Some(if format == ImageFormat::Png { 8 << 20 } else { DECODING_BYTES as u64 / 2 });
+    reader.limits(limits);
+    let mut decoder = reader.into_decoder()?;
+    let (width, height) = decoder.dimensions();
+    let pixels = u64::from(width) * u64::from(height);
+    // The decoders of GIF and WebP have a frame of their own beside the result.
+    let frame = if format == ImageFormat::Png { 0 } else { pixels.saturating_mul(4) };
+    let reduced =
+        pixels.min(u64::from(size.most()).pow(2)) * u64::from(decoder.color_type().bytes_per_pixel());
+    admit(pixels, decoder.total_bytes().saturating_add(frame.max(reduced)))?;
+    let channels = if decoder.color_type().has_color() { 3 } else { 1 };
+    let profile = decoder.icc_profile().ok().flatten().filter(|profile| colour::fits(profile, channels));
+    let orientation = decoder.orientation().ok();
+    Ok(Decoded { image: DynamicImage::from_decoder(decoder)?, orientation, profile })
+}
+
+pub fn encode(
+    Decoded { mut image, orientation, profile }: Decoded,
+    size: ThumbnailSize,
+) -> Result<Vec<u8>, ImageError> {
+    colour::put_on_white(&mut image);
+    if image.width().max(image.height()) > size.most() {
+        image = image.thumbnail(size.most(), size.most());
+    }
+    let mut image = image.into_rgb8();
+    let profile = profile.and_then(|profile| colour::keep_or_apply(profile, &mut image));
+    let mut image = DynamicImage::from(image);
+    image.apply_orientation(orientation.unwrap_or(Orientation::NoTransforms));
+    let mut jpeg = Vec::new();
+    let mut encoder = JpegEncoder::new_with_quality(&mut jpeg, QUALITY);
+    if let Some(profile) = profile {
+        encoder.set_icc_profile(profile).map_err(ImageError::Unsupported)?;
+    }
+    encoder.write_image(image.as_bytes(), image.width(), image.height(), ExtendedColorType::Rgb8)?;
+    Ok(jpeg)
+}
+
+impl From<ImageError> for NoThumbnail {
+    fn from(error: ImageError) -> Self {
+        match error {
+            ImageError::Limits(_) => Self::TooManyPixels,
+            ImageError::Unsupported(_) => Self::Unsupported,
+            _ => Self::Damaged,
+        }
+    }
+}

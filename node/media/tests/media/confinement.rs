@@ -1,0 +1,56 @@
+//! What a confined program can do, tried with a shell on the test's own files, socket and process.
+
+use std::net::TcpListener;
+use std::os::unix::process::ExitStatusExt as _;
+
+use kepler_media::Finished;
+
+use super::*;
+
+fn run(sandbox: &Sandbox, command: &[&str]) -> Finished {
+    let mut words: Vec<_> = command.iter().map(Into::into).collect();
+    words[0] = demand(command[0]).into_os_string();
+    let finished = sandbox.run(&words, &tempfile::tempfile().unwrap()).unwrap();
+    assert!(!finished.message.contains("Landlock"), "skipped, not here: Landlock");
+    finished
+}
+
+#[test]
+fn a_program_reaches_no_other_file_address_or_process() {
+    let (folder, listener) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let file = format!("{}/private", folder.path().display());
+    std::fs::write(&file, "private\n").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    assert_eq!(run(&sandbox(), &["bash", "-c", "echo works"]).output, b"works\n");
+    for script in [
+        &format!("read line <{file}"),
+        &format!("echo >>{file}"),
+        &format!("echo >{file}.new"),
+        &format!("echo >/dev/tcp/127.0.0.1/{port}"),
+        &format!(": >/dev/udp/127.0.0.1/{port}"),
+        "read line </proc/$PPID/status",
+        "kill -0 $PPID",
+        "(true) && true",
+        "ulimit -v unlimited",
+        "test -n \"$CARGO_MANIFEST_DIR\"",
+    ] {
+        assert!(
+            Command::new("bash").args(["-c", script]).status().unwrap().success(),
+            "unconfined: {script}"
+        );
+        assert!(!run(&sandbox(), &["bash", "-c", script]).status.success(), "{script}");
+    }
+    for command in [["chmod", "0", &file], ["rm", "--", &file]] {
+        assert!(!run(&sandbox(), &command).status.success(), "{command:?}");
+    }
+}
+
+#[test]
+fn time_memory_and_output_are_limited() {
+    let impatient = Sandbox { timeout: Duration::from_millis(100), ..sandbox() };
+    assert_eq!(run(&impatient, &["sleep", "1000"]).status.signal(), Some(libc::SIGKILL));
+    assert!(run(&sandbox(), &["dd", "bs=512M"]).status.success());
+    assert!(run(&sandbox(), &["dd", "bs=1025M"]).message.contains("memory exhausted"));
+    assert_eq!(run(&sandbox(), &["yes"]).output.len(), 32 << 20);
+    assert_eq!(run(&sandbox(), &["bash", "-c", "printf %2000s >&2"]).message.len(), 1024);
+}

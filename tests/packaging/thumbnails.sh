@@ -1,0 +1,50 @@
+#!/usr/bin/env bash
+# A node without privileges names the optional programs that it lacks, and uses them once they are installed.
+. "$(dirname "$0")/lib.sh"
+demand ffmpeg heif-enc heif-convert pdftoppm jpegtran curl ip setpriv
+isolate
+
+cd "$work"
+ffmpeg -nostdin -loglevel error -f lavfi -i testsrc=duration=1 video.mp4 -frames:v 1 photo.jpg
+heif-enc -o photo.heic photo.jpg >/dev/null
+jpegtran -progressive -crop 6000x4000+0+0 photo.jpg >progressive.jpg
+cp photo.jpg long.jpg && truncate --size 33M long.jpg
+cat >page.pdf <<'PDF'
+%PDF-1.4
+1 0 obj <</Type/Catalog/Pages 2 0 R>> endobj
+2 0 obj <</Type/Pages/Count 1/Kids[3 0 R]>> endobj
+3 0 obj <</Type/Page/MediaBox[0 0 200 100]>> endobj
+trailer <</Root 1 0 R>>
+PDF
+
+install -d -o nobody data bin
+install "$built/kepler-node" .
+# Like the systemd unit's User, NoNewPrivileges and CapabilityBoundingSet.
+setpriv --reuid nobody --regid nogroup --clear-groups --no-new-privs --bounding-set -all \
+  env -i PATH="$work/bin" NODE_ID=a DATA_DIR="$work/data" REPLICATION_FACTOR=1 ./kepler-node >node.log 2>&1 &
+url=http://127.0.0.1:3000
+eventually curl -fsS $url/readyz
+# An upgrade replaces the file of a running node.
+rm kepler-node
+
+files=(video.mp4 photo.heic page.pdf progressive.jpg long.jpg)
+for file in "${files[@]}"; do curl -fsS -o /dev/null -T "$file" $url/v1/files/; done
+thumbnail() { curl -sS -o answer -w '%{http_code} %{content_type}' "$url/v1/thumbnails/$1"; }
+
+for pair in video.mp4:ffmpeg photo.heic:heif-convert page.pdf:pdftoppm; do
+  file=${pair%:*} program=${pair#*:}
+  [[ $(thumbnail "$file") == 422* && $(<answer) == *no-thumbnail* && $(<answer) == *"$program"* ]] || fail "$file: $(<answer)"
+  ln -s "$(command -v "$program")" bin/
+done
+ok "a node names the missing programs"
+
+for file in "${files[@]}"; do
+  for size in small large small; do
+    if [ "$(thumbnail "$file?size=$size")" != "200 image/jpeg" ]; then
+      ! grep -q 'Landlock is not enabled' node.log || skip Landlock
+      fail "$file: $(cat answer node.log)"
+    fi
+  done
+done
+[[ $(curl -fsS $url/metrics) == *"kepler_thumbnails_total{outcome=\"cached\"} ${#files[@]}"* ]] || fail "thumbnails are not cached"
+ok "it makes and caches thumbnails of video, HEIC, PDF and large JPEGs without a restart"
