@@ -1,13 +1,32 @@
 //! Transparency and colour profiles, so that a thumbnail looks like its image in a browser.
 
+use std::sync::Arc;
+
 use image::{DynamicImage, RgbImage};
-use moxcms::{CmsError, ColorProfile, Layout, TransformOptions};
+use moxcms::{CmsError, ColorProfile, Layout, Transform8BitExecutor, TransformOptions};
 
 /// The largest colour profile that a thumbnail keeps.
 const MAX_KEPT_BYTES: usize = 8 << 10;
 
 /// The largest colour profile that is applied.
 const MAX_APPLIED_BYTES: usize = 4 << 20;
+
+/// The profile of a CMYK image.
+pub struct Inks(Arc<Transform8BitExecutor>);
+
+impl Inks {
+    /// `None` if the profile is damaged.
+    pub fn new(profile: &[u8]) -> Option<Self> {
+        transform_to_srgb(profile, Layout::Rgba).ok().map(Self)
+    }
+
+    /// Converts the samples of a JPEG, in which 255 means no ink.
+    pub fn to_srgb(&self, mut samples: Vec<u8>) -> Option<Vec<u8>> {
+        samples.iter_mut().for_each(|sample| *sample = !*sample);
+        let mut rgb = vec![0; samples.len() / 4 * 3];
+        self.0.transform(&samples, &mut rgb).ok().map(|()| rgb)
+    }
+}
 
 /// Puts the image on white, since a JPEG has no transparency. This must precede scaling, which would mix the colour of
 /// transparent pixels into thin lines.
@@ -26,7 +45,6 @@ pub fn put_on_white(image: &mut DynamicImage) {
 pub fn keep_or_apply(profile: Vec<u8>, image: &mut RgbImage) -> Option<Vec<u8>> {
     let layout = match space_of(&profile) {
         b"RGB " if profile.len() <= MAX_KEPT_BYTES => return Some(profile),
-        _ if profile.len() > MAX_APPLIED_BYTES => return None,
         b"RGB " => Layout::Rgb,
         b"GRAY" => Layout::Gray,
         _ => return None,
@@ -39,7 +57,7 @@ pub fn keep_or_apply(profile: Vec<u8>, image: &mut RgbImage) -> Option<Vec<u8>> 
 
 /// Whether a profile can describe an image with this number of colour channels. Editors sometimes leave a stale one.
 pub fn fits(profile: &[u8], channels: usize) -> bool {
-    matches!((space_of(profile), channels), (b"RGB ", 1 | 3) | (b"GRAY", 1))
+    matches!((space_of(profile), channels), (b"RGB ", 1 | 3) | (b"GRAY", 1) | (b"CMYK", 4))
 }
 
 fn space_of(profile: &[u8]) -> &[u8] {
@@ -47,8 +65,7 @@ fn space_of(profile: &[u8]) -> &[u8] {
 }
 
 fn convert_to_srgb(profile: &[u8], layout: Layout, image: &mut RgbImage) -> Result<(), CmsError> {
-    let (profile, srgb) = (ColorProfile::new_from_slice(profile)?, ColorProfile::new_srgb());
-    let transform = profile.create_transform_8bit(layout, &srgb, Layout::Rgb, TransformOptions::default())?;
+    let transform = transform_to_srgb(profile, layout)?;
     for pixels in image.chunks_mut(3 << 12) {
         let source = match layout {
             Layout::Gray => pixels.iter().step_by(3).copied().collect(),
@@ -57,6 +74,14 @@ fn convert_to_srgb(profile: &[u8], layout: Layout, image: &mut RgbImage) -> Resu
         transform.transform(&source, pixels)?;
     }
     Ok(())
+}
+
+fn transform_to_srgb(profile: &[u8], layout: Layout) -> Result<Arc<Transform8BitExecutor>, CmsError> {
+    if profile.len() > MAX_APPLIED_BYTES {
+        return Err(CmsError::InvalidProfile);
+    }
+    let (profile, srgb) = (ColorProfile::new_from_slice(profile)?, ColorProfile::new_srgb());
+    profile.create_transform_8bit(layout, &srgb, Layout::Rgb, TransformOptions::default())
 }
 
 fn blend<T: Copy + Into<u32> + TryFrom<u32>>(samples: &mut [T], channels: usize, white: T) {

@@ -2,8 +2,9 @@
 //!
 //! Like a browser, it tolerates stray bytes and a missing end. The missing part of a truncated file is grey.
 
+mod header;
+
 use image::RgbImage;
-use image::metadata::Orientation;
 use zune_jpeg::zune_core::bytestream::ZCursor;
 use zune_jpeg::zune_core::colorspace::ColorSpace;
 use zune_jpeg::zune_core::options::DecoderOptions;
@@ -14,6 +15,9 @@ use crate::{NoThumbnail, ThumbnailSize, colour};
 
 /// The most scans of a progressive JPEG. Each is a pass over the whole image, and encoders write about ten.
 const MAX_SCANS: usize = 100;
+
+/// An image with more pixels needs a plausible file size, so that a few bytes cannot cost the work of a huge image.
+const CHEAP_PIXELS: u64 = 8_000_000;
 
 /// The fractions at which a JPEG can be decoded, smallest first.
 const SCALES: [JpegScale; 7] = [
@@ -38,8 +42,13 @@ pub fn decode(
         .set_max_height(usize::MAX)
         .jpeg_set_max_scans(MAX_SCANS)
         .jpeg_set_out_colorspace(ColorSpace::RGB);
+    let stripped;
     let mut decoder = JpegDecoder::new_with_options(ZCursor::new(source), options);
-    decoder.decode_headers().map_err(|_| NoThumbnail::Damaged)?;
+    if decoder.decode_headers().is_err() {
+        stripped = header::without_metadata(source);
+        decoder = JpegDecoder::new_with_options(ZCursor::new(&stripped[..]), options);
+        decoder.decode_headers().map_err(|_| NoThumbnail::Damaged)?;
+    }
     // This is `None` for lossless JPEG, and if the height is not in the header.
     decoder.scaled_dimensions(JpegScale::Half).ok_or(NoThumbnail::Unsupported)?;
     let (full, planes) =
@@ -49,43 +58,34 @@ pub fn decode(
     let mut sufficient = scaled.filter(|(_, (width, height))| *width.max(height) >= size.least() as usize);
     let (scale, (width, height)) = sufficient.next().unwrap_or((None, full));
 
-    // A whole file has a bit for each block of 64 pixels. A few bytes must not cost the work of a huge image.
+    // Huffman coding takes at least a bit for each block of 64 pixels.
     let pixels = full.0 as u64 * full.1 as u64;
-    if pixels > source.len() as u64 * 8 * 64 {
+    if pixels > CHEAP_PIXELS.max(source.len() as u64 * 8 * 64) {
         return Err(NoThumbnail::Damaged);
     }
     let channels = planes.iter().filter(|plane| plane.byte_size > 0).count();
     let samples: u64 = planes.iter().map(|plane| plane.byte_size as u64).sum();
     let coefficients = if decoder.buffers_all_coefficients() == Some(false) { 0 } else { 2 * samples };
-    // A pixel takes two bytes in each of the decoder's planes, and three in the result.
-    let pixel_bytes = 2 * channels as u64 + 3;
+    // A pixel takes two bytes in each of the decoder's planes, and three or four in the result.
+    let pixel_bytes = 2 * channels as u64 + channels.max(3) as u64;
     admit(pixels, coefficients + width as u64 * height as u64 * pixel_bytes)?;
 
-    let mut image = RgbImage::new(width as u32, height as u32);
+    let mut profile = decoder.icc_profile().filter(|profile| colour::fits(profile, channels));
+    let inks = profile.take_if(|_| channels == 4).and_then(|profile| colour::Inks::new(&profile));
+    if inks.is_some() {
+        decoder.set_options(options.jpeg_set_out_colorspace(ColorSpace::CMYK));
+    }
+    let mut samples = vec![0; width * height * if inks.is_some() { 4 } else { 3 }];
     let decoded = match scale {
-        Some(scale) => decoder.decode_scaled_into(scale, &mut image),
-        None => decoder.decode_into(&mut image),
+        Some(scale) => decoder.decode_scaled_into(scale, &mut samples),
+        None => decoder.decode_into(&mut samples),
     };
     decoded.map_err(|_| NoThumbnail::Damaged)?;
-    let orientation = first_exif(source).and_then(Orientation::from_exif_chunk);
-    let profile = decoder.icc_profile().filter(|profile| colour::fits(profile, channels));
-    Ok(Decoded { image: image.into(), orientation, profile })
-}
-
-/// The first EXIF segment, which is the one that browsers use. The decoder keeps the last.
-fn first_exif(mut rest: &[u8]) -> Option<&[u8]> {
-    loop {
-        rest = match rest {
-            [] | [0xff, 0xda, ..] => return None,
-            [0xff, marker @ (0xc0..=0xcf | 0xdb..=0xfe), high, low, after @ ..] => {
-                let length = usize::from(u16::from_be_bytes([*high, *low]));
-                let (segment, after) = after.split_at_checked(length.saturating_sub(2))?;
-                if *marker == 0xe1 && segment.starts_with(b"Exif\0") {
-                    return segment.get(6..);
-                }
-                after
-            }
-            [_, after @ ..] => after,
-        };
+    drop(decoder);
+    if let Some(inks) = inks {
+        samples = inks.to_srgb(samples).ok_or(NoThumbnail::Damaged)?;
     }
+    let image =
+        RgbImage::from_raw(width as u32, height as u32, samples).expect("three samples for each pixel");
+    Ok(Decoded { image: image.into(), orientation: header::orientation(source), profile })
 }

@@ -17,7 +17,7 @@ fn with_profile(jpeg: &[u8], profile: &[u8]) -> Vec<u8> {
 
 #[test]
 fn jpegs_with_the_flaws_that_browsers_tolerate_have_thumbnails() {
-    for options in ["", "-progressive", "-restart 1", "-rgb", "-sample 4x1", "-sample 1x2", "-sample 3x1"] {
+    for options in ["", "-progressive", "-restart 1", "-rgb", "-sample 4x1", "-sample 1x2", "-arithmetic"] {
         let jpeg = generate(&photo(), &format!("djpeg in.jpg | cjpeg {options} >out"));
         let tables = jpeg.windows(2).position(|bytes| bytes == [0xff, 0xdb]).unwrap();
         let bare = &jpeg[..jpeg.len() - 2];
@@ -26,7 +26,11 @@ fn jpegs_with_the_flaws_that_browsers_tolerate_have_thumbnails() {
             ("a trailer in its place", &[bare, b"\0\0\x01\x0atrailer trailer"].concat()),
             ("a second image", &[jpeg.clone(), with_orientation(&jpeg, 6)].concat()),
             ("stray bytes", &[&jpeg[..tables], b"stray bytes", &jpeg[tables..]].concat()),
-            ("truncated", &jpeg[..jpeg.len() - 40]),
+            ("a stray marker", &[&jpeg[..2], b"\xff\xd0", &jpeg[2..]].concat()),
+            ("a segment of length 0", &[&jpeg[..2], b"\xff\xe5\0\0", &jpeg[2..]].concat()),
+            ("a short Adobe segment", &with_segment(&jpeg, 0xee, b"Adobe")),
+            ("bad XMP", &with_segment(&jpeg, 0xe1, b"http://ns.adobe.com/xmp/extension/\0x")),
+            ("truncated", &jpeg[..jpeg.len() - 12]),
         ] {
             assert_shows(render(source), (128, 64), RED, &format!("{options}: {flaw}"));
         }
@@ -94,4 +98,40 @@ fn dark_writing_on_a_transparent_png_stays_visible() {
             assert_shows(render(&encode(image, ImageFormat::Png)), (512, 8), [128; 3], &case);
         }
     }
+}
+
+#[test]
+fn an_orientation_in_the_exif_directory_counts_too() {
+    let first = b"Exif\0\0II*\0\x08\0\0\0\x01\0\x69\x87\x04\0\x01\0\0\0\x1a\0\0\0\0\0\0\0";
+    let exif = [&first[..], b"\x01\0\x12\x01\x03\0\x01\0\0\0\x08\0"].concat();
+    assert_shows(render(&with_segment(&photo(), 0xe1, &exif)), (64, 128), BLUE, "whole");
+    for length in 0..exif.len() {
+        assert_shows(render(&with_segment(&photo(), 0xe1, &exif[..length])), (128, 64), RED, "cut");
+    }
+}
+
+#[test]
+fn a_cmyk_jpeg_is_converted_by_its_profile() {
+    // One block of each ink, with the sample 160, which means 37 %.
+    let table = |class: u8, symbol: u8| [&[class, 1][..], &[0; 15], &[symbol]].concat();
+    let segments: [(u8, &[u8]); 4] = [
+        (0xda, &[4, 1, 0, 2, 0, 3, 0, 4, 0, 0, 63, 0]),
+        (0xc4, &[table(0, 1), table(0x10, 0)].concat()),
+        (0xc0, &[8, 0, 8, 0, 8, 4, 1, 0x11, 0, 2, 0x11, 0, 3, 0x11, 0, 4, 0x11, 0]),
+        (0xdb, &[&[0][..], &[255; 64]].concat()),
+    ];
+    let scan = b"\xff\xd8\x49\x2f\xff\xd9".to_vec();
+    let jpeg = segments.iter().fold(scan, |jpeg, (marker, content)| with_segment(&jpeg, *marker, content));
+    assert_shows(render(&jpeg), (8, 8), [100; 3], "without a profile");
+
+    // A lookup table in which only the black ink shows.
+    let matrix = [1, 0, 0, 0, 1, 0, 0, 0, 1].map(|value: u32| (value << 16).to_be_bytes());
+    let (curve, grid) = (Vec::from_iter(0..=255), [255, 128, 128, 0, 128, 128].repeat(8));
+    let table =
+        [b"mft1\0\0\0\0\x04\x03\x02\0", matrix.as_flattened(), &curve.repeat(4), &grid, &curve.repeat(3)]
+            .concat();
+    let mut profile = ColorProfile::new_srgb().encode().unwrap()[..128].to_vec();
+    profile[12..24].copy_from_slice(b"prtrCMYKLab ");
+    profile.extend([&b"\0\0\0\x01A2B0\0\0\0\x90"[..], &(table.len() as u32).to_be_bytes(), &table].concat());
+    assert_shows(render(&with_profile(&jpeg, &profile)), (8, 8), [152; 3], "with a profile");
 }

@@ -41,7 +41,12 @@ fn heic_photos_are_turned_once() {
         assert_shows(convert(&heic), (128, 64), RED, options);
         assert_eq!(convert(&heic[..100]), Err(NoThumbnail::DecoderFailed));
     }
-    let turned = generate(&with_orientation(&photo(), 8), "heif-enc -o out in.jpg");
+    // Like an iPhone, this has both an EXIF orientation and the property `irot`. Older encoders do not write the latter.
+    let mut turned = generate(&with_orientation(&photo(), 8), "heif-enc -o out in.jpg");
+    if !turned.windows(4).any(|bytes| bytes == b"irot") {
+        let optional = turned.windows(4).position(|bytes| bytes == b"pixi").unwrap();
+        turned[optional..optional + 5].copy_from_slice(b"irot\x01");
+    }
     assert_shows(convert(&turned), (64, 128), BLUE, "turned");
 }
 
@@ -108,9 +113,9 @@ trailer <</Root 1 0 R>>";
 fn a_child_decodes_the_jpegs_that_are_too_large_for_the_node() {
     // Cropping beyond the edges adds grey.
     let jpeg =
-        with_orientation(&generate(&photo(), "jpegtran -progressive -crop 4096x3072+0+0 in.jpg >out"), 5);
+        with_orientation(&generate(&photo(), "jpegtran -progressive -crop 4096x3072+512+512 in.jpg >out"), 5);
     assert_eq!(kepler_media::render(&jpeg, ThumbnailSize::Small, drop), Err(NoThumbnail::TooManyPixels));
-    assert_shows(convert(&jpeg), (288, 384), RED, "progressive");
+    assert_shows(convert(&jpeg), (288, 384), [128; 3], "progressive");
 
     let mut huge = photo();
     let frame = huge.windows(2).position(|bytes| bytes == [0xff, 0xc0]).unwrap();
