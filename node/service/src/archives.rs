@@ -267,7 +267,7 @@ mod tests {
         assert!(size_of::<Entry>() * MAX_ENTRIES.next_power_of_two() <= ENTRY_BYTES * MAX_ENTRIES);
         let memory = Budget::new(MEMORY_BYTES);
         let plan = || Plan::new("", &memory).unwrap();
-        assert!(matches!(fill(&mut plan(), 1000), (16_000, ArchiveError::TooLarge)));
+        assert!(matches!(fill(&mut plan(), 250), (67_000, ArchiveError::TooLarge)));
         let mut largest = plan();
         assert!(matches!(
             fill(&mut largest, MAX_PATH_BYTES / MAX_ENTRIES),

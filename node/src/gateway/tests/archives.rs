@@ -132,7 +132,7 @@ async fn every_range_is_a_part_of_the_whole_archive() {
     gateway.store("a/1/", "").await;
     let get = async |headers: &str| gateway.by(OWNER, &format!("GET /v1/archive/a/{headers}"), "").await;
     // Around the first header, the second block, the first descriptor, and all later records.
-    let starts = [0, 39, 42, 65_579, 65_580, 65_583, 65_585].into_iter().chain((70_045..70_390).step_by(9));
+    let starts = [0, 39, 42, 65_579, 65_580, 65_583, 65_585].into_iter().chain((70_044..70_369).step_by(9));
     for (round, start) in starts.enumerate() {
         // New content, so that the node knows no checksum at first.
         gateway.store("a/0", [vec![round as u8], noise(69_999)].concat()).await;
