@@ -12,6 +12,7 @@
 	import UploadDock from '$lib/components/UploadDock.svelte';
 	import { readSignInCode } from '$lib/format/links';
 	import { folderHref } from '$lib/format/names';
+	import { keepScreenOn } from '$lib/state/awake';
 	import { drafts } from '$lib/state/drafts.svelte';
 	import { failover } from '$lib/state/failover.svelte';
 	import { live } from '$lib/state/live.svelte';
@@ -72,6 +73,12 @@
 			const path = page.url.pathname;
 			if (!session.operates && path !== home && /^\/(files\/?)?$/.test(path)) void goto(home, { replaceState: true });
 		});
+	});
+
+	// A phone suspends the page when its screen turns off.
+	const isUploading = $derived(uploads.unfinished > 0);
+	$effect(() => {
+		if (isUploading) return keepScreenOn();
 	});
 
 	onMount(() => {

@@ -17,6 +17,7 @@
 	const sums = $derived(uploads.sums);
 
 	const SIGNS: Partial<Record<Upload['state'], [IconName, string]>> = {
+		present: ['check', 'plain'],
 		done: ['check', 'good'],
 		failed: ['warn', 'bad'],
 		cancelled: ['minus', 'plain'],
@@ -33,6 +34,8 @@
 				return `${size}, almost there`;
 			case 'done':
 				return `${size}, arrived`;
+			case 'present':
+				return `${size}, already there`;
 			case 'failed':
 				return item.error ?? 'Upload failed';
 			case 'cancelled':
@@ -61,6 +64,7 @@
 			<h2 aria-live={sums.unfinished === 0 ? 'polite' : 'off'}>
 				{#if sums.unfinished > 0}Sending, {count(sums.done)} of {plural(sums.done + sums.unfinished + sums.failed, 'file')} arrived
 				{:else if sums.failed > 0}{plural(sums.failed, 'file')} did not arrive
+				{:else if sums.done === 0 && sums.present > 0}{plural(sums.present, 'file was', 'files were')} already there
 				{:else}{sums.done === 1 ? '1 file has' : `${count(sums.done)} files have`} arrived. Thank you!{/if}
 			</h2>
 			{#if sums.failed > 0}<button class="button small" onclick={() => uploads.retryFailed()}>Try again</button>{/if}

@@ -5,7 +5,7 @@
 	import Dialog from './Dialog.svelte';
 
 	interface Props {
-		/** Names that are taken. */
+		/** Names that are taken. A name may occur more than once. */
 		names: string[];
 		/** What it is called to leave them as they are. */
 		keep?: string;
@@ -21,7 +21,7 @@
 
 <Dialog title={names.length === 1 ? `This ${what} exists already` : `${plural(names.length, what)} exist already`} {onclose}>
 	<ul>
-		{#each names.slice(0, 8) as name (name)}<li class="break">{visible(name)}</li>{/each}
+		{#each names.slice(0, 8) as name, index (index)}<li class="break">{visible(name)}</li>{/each}
 		{#if names.length > 8}<li class="muted">and {count(names.length - 8)} more</li>{/if}
 	</ul>
 	{#if folders > 0}<p class="muted">The folders are merged. Files whose name already exists in the target are skipped.</p>{/if}

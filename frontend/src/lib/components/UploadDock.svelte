@@ -22,7 +22,7 @@
 				: `Uploading ${plural(sums.unfinished, 'file')}`
 			: sums.failed > 0
 				? `${plural(sums.failed, 'upload')} failed`
-				: `${plural(sums.done, 'file')} stored`
+				: `${plural(sums.done, 'file')} stored${sums.present > 0 ? `, ${count(sums.present)} already there` : ''}`
 	);
 	const untilDone = $derived(
 		uploads.rate > 0 || uploads.pace > 0
@@ -44,6 +44,8 @@
 				return 'A file with this name already exists';
 			case 'kept':
 				return 'Already exists; left unchanged';
+			case 'present':
+				return 'Already there; not uploaded again';
 			case 'done': {
 				const r = item.receipt?.replicas;
 				const copies = r ? `${r.acked} of ${plural(r.wanted, 'copy', 'copies')} durable` : 'stored';
@@ -63,6 +65,7 @@
 		finishing: ['shield', 'info'],
 		taken: ['info', 'warn'],
 		kept: ['minus', 'plain'],
+		present: ['check', 'plain'],
 		done: ['check', 'good'],
 		failed: ['warn', 'bad'],
 		cancelled: ['minus', 'plain']

@@ -3,17 +3,17 @@
  *
  * There may be thousands. So what is said of all of them is added up a few times a second, and not with every change of one.
  */
-import { api, ApiError, type Durability, type Head, type Receipt } from '$lib/api';
+import { api, ApiError, type Durability, type FileEntry, type Head, type Receipt } from '$lib/api';
 import { LARGE_BYTES, uploadInParts } from '$lib/api/parts';
 import { upload } from '$lib/api/upload';
 import { cidOf } from '$lib/content/cid';
 import { dateAttributes } from '$lib/format/dates';
-import { typeOf } from '$lib/format/kind';
-import { beside } from '$lib/format/names';
+import { isVisual, kindOf, typeOf } from '$lib/format/kind';
+import { Batch, type Answer } from './batch';
 import { settings } from './settings.svelte';
 
-/** `taken`: there is a file of that name, and a person is asked; `kept`: it stays as it is. */
-export type UploadState = 'waiting' | 'checking' | 'sending' | 'finishing' | 'taken' | 'kept' | 'done' | 'failed' | 'cancelled';
+/** `taken`: another file has the name, and the user is asked. `kept`: that file stays. `present`: this very file was stored before. */
+export type UploadState = 'waiting' | 'checking' | 'sending' | 'finishing' | 'taken' | 'kept' | 'present' | 'done' | 'failed' | 'cancelled';
 
 /** A browser has six connections to a host; events, lists and previews need the others. */
 const AT_ONCE = 3;
@@ -26,14 +26,6 @@ const MOST_CHANGES = 3;
 const RATE_MS = 3_000;
 /** How often all are added up. */
 const SHOW_MS = 250;
-
-/** What to do if a name is taken: replace the stored file, keep only that, or keep both. */
-type Answer = 'replace' | 'keep' | 'both';
-
-/** What was picked or dropped at once, and what a person said of names that are taken. */
-interface Batch {
-	answer: Answer | null;
-}
 
 export class Upload {
 	/** `wantedName`, or a numbered one beside it. */
@@ -57,13 +49,22 @@ export class Upload {
 		readonly file: File,
 		readonly wantedName: string,
 		readonly durability: Durability,
-		readonly batch: Batch = { answer: null }
+		readonly batch = new Batch()
 	) {
 		this.name = wantedName;
 	}
 
 	get ended(): boolean {
-		return this.state === 'done' || this.state === 'failed' || this.state === 'cancelled' || this.state === 'kept';
+		return this.state === 'done' || this.state === 'failed' || this.state === 'cancelled' || this.state === 'kept' || this.state === 'present';
+	}
+
+	get isPhotoOrVideo(): boolean {
+		return isVisual(kindOf(this.file.name, this.file.type));
+	}
+
+	/** Whether another file of the batch has the same name. Such files are numbered, and never replace each other. */
+	get hasNamesake(): boolean {
+		return this.batch.repeats(this.wantedName);
 	}
 
 	progress(sent: number, now = performance.now()): void {
@@ -91,7 +92,7 @@ export class Upload {
 }
 
 /** What there is to say of all uploads. */
-const NOTHING = { count: 0, unfinished: 0, failed: 0, done: 0, total: 0, sent: 0 };
+const NOTHING = { count: 0, unfinished: 0, failed: 0, done: 0, present: 0, total: 0, sent: 0 };
 
 class Uploads {
 	items = $state.raw<Upload[]>([]);
@@ -120,7 +121,7 @@ class Uploads {
 
 	/** Queues files, each under its name. */
 	add(files: { file: File; name: string }[]): void {
-		const batch: Batch = { answer: null };
+		const batch = new Batch(files.map(({ name }) => name));
 		const added = files.map(({ file, name }) => new Upload(this.#next++, file, name, settings.durability, batch));
 		this.items = [...this.items, ...added];
 		this.#send(added);
@@ -150,6 +151,7 @@ class Uploads {
 			if (!item.ended) sums.unfinished += 1;
 			if (state === 'failed') sums.failed += 1;
 			else if (state === 'done') sums.done += 1;
+			else if (state === 'present') sums.present += 1;
 			if (!item.ended || state === 'done') {
 				sums.total += item.file.size;
 				sums.sent += state === 'done' ? item.file.size : item.sent;
@@ -241,9 +243,10 @@ class Uploads {
 		}
 	}
 
-	/** Sends a file; null where there is another of that name, which nobody has said to replace. */
-	async #write(item: Upload, signal: AbortSignal): Promise<Receipt | null> {
-		if (!item.there && item.file.size > LOOK_BYTES) item.there = await look(item, signal);
+	/** Sends a file, or returns why it was not sent. `force` sends it even if the name already has its content. */
+	async #write(item: Upload, force: boolean, signal: AbortSignal): Promise<Receipt | 'present' | 'kept' | 'taken'> {
+		const { batch } = item;
+		if (!item.there && (item.file.size > LOOK_BYTES || item.isPhotoOrVideo || item.hasNamesake)) item.there = await look(item, signal);
 		const store = item.file.size >= LARGE_BYTES ? uploadInParts : upload;
 		const send = (over: string | null | undefined) =>
 			store({
@@ -257,11 +260,13 @@ class Uploads {
 				signal
 			});
 		for (let changed = 0; ; changed += 1) {
-			for (let number = 1; item.there && item.batch.answer === 'both'; number += 1) {
-				item.name = beside(item.wantedName, number);
+			if (!force && (await wasUploaded(item, signal))) return 'present';
+			const keepsBoth = item.hasNamesake || batch.answer === 'both';
+			while (keepsBoth && (item.there || !batch.claim(item.name, item.id))) {
+				item.name = batch.nextName(item.wantedName);
 				item.there = await look(item, signal);
 			}
-			if (item.there && item.batch.answer !== 'replace') return null;
+			if (item.there && batch.answer !== 'replace') return batch.answer === 'keep' ? 'kept' : 'taken';
 			item.state = 'sending';
 			try {
 				return await send(item.there ? api.versionOf(item.there) : null);
@@ -285,14 +290,15 @@ class Uploads {
 				item.receipt = await confirm(item, there, signal);
 				item.skipped = item.receipt !== null;
 			}
-			const receipt = (item.receipt ??= await this.#write(item, signal));
-			if (!receipt) {
-				item.state = item.batch.answer === 'keep' ? 'kept' : 'taken';
+			const result = item.receipt ?? (await this.#write(item, there !== null, signal));
+			if (typeof result === 'string') {
+				item.state = result;
 				return;
 			}
+			item.receipt = result;
 			item.sent = item.file.size;
 			item.state = 'done';
-			for (const listener of this.#listeners) listener(receipt);
+			for (const listener of this.#listeners) listener(result);
 		} catch (error) {
 			if (signal.aborted) {
 				item.state = 'cancelled';
@@ -316,16 +322,34 @@ const look = (item: Upload, signal: AbortSignal): Promise<Head | null> =>
 
 /** What the name holds, if just these bytes: an answer may have been lost after the write was done. */
 async function isThere(item: Upload, signal: AbortSignal): Promise<Head | null> {
-	const head = await api.head(item.name, signal).catch((error: unknown) => {
-		if (error instanceof ApiError) return null;
-		throw error;
-	});
-	if (!head || head.size !== item.file.size) return null;
-	if ((await cidOf(item.file, DEFAULT_CHUNK_BYTES, { signal })) === head.cid) return head;
-	if (head.size <= DEFAULT_CHUNK_BYTES && head.cid.startsWith('bafkrei')) return null;
-	// Nodes may cut files otherwise: the first chunk of what is there tells how.
-	const size = (await api.stat(item.name, signal)).chunks[0]?.size;
-	return !!size && size !== DEFAULT_CHUNK_BYTES && (await cidOf(item.file, size, { signal })) === head.cid ? head : null;
+	const head = await api.head(item.name, signal).catch(nullIfRefused);
+	return head && (await hasContent({ ...head, name: item.name }, item.file, signal)) ? head : null;
+}
+
+/** Whether an earlier upload has stored this file under its name or, for a photo, under a numbered one. */
+async function wasUploaded(item: Upload, signal: AbortSignal): Promise<boolean> {
+	if (item.there && (await hasContent({ ...item.there, name: item.name }, item.file, signal))) return true;
+	const mayBeNumbered = item.hasNamesake || (item.there !== null && item.isPhotoOrVideo);
+	if (!mayBeNumbered) return false;
+	for (const stored of await item.batch.numberedFiles(item.wantedName, signal)) {
+		if (await hasContent(stored, item.file, signal)) return true;
+	}
+	return false;
+}
+
+/** Compares a stored file with a local one by their CIDs. */
+async function hasContent(stored: Pick<FileEntry, 'name' | 'size' | 'cid'>, file: File, signal: AbortSignal): Promise<boolean> {
+	if (stored.size !== file.size) return false;
+	if ((await cidOf(file, DEFAULT_CHUNK_BYTES, { signal })) === stored.cid) return true;
+	if (stored.size <= DEFAULT_CHUNK_BYTES && stored.cid.startsWith('bafkrei')) return false;
+	// The node may use another chunk size, which the file's first chunk shows.
+	const size = (await api.stat(stored.name, signal).catch(nullIfRefused))?.chunks[0]?.size;
+	return !!size && size !== DEFAULT_CHUNK_BYTES && (await cidOf(file, size, { signal })) === stored.cid;
+}
+
+function nullIfRefused(error: unknown): null {
+	if (error instanceof ApiError) return null;
+	throw error;
 }
 
 /**

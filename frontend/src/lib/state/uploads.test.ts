@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { ApiError, Unreachable, type Receipt } from '$lib/api';
+import { api, ApiError, Unreachable, type FileEntry, type Listing, type Receipt } from '$lib/api';
 import { upload } from '$lib/api/upload';
 import { cidOf } from '$lib/content/cid';
 import { settings } from './settings.svelte';
@@ -121,5 +121,48 @@ describe('thousands of uploads', () => {
 		late();
 		await until(() => expect(uploads.sums).toMatchObject({ done: 3, unfinished: 0 }));
 		expect(uploads.taken).toEqual([]);
+	});
+});
+
+describe('a camera roll', () => {
+	afterEach(() => {
+		vi.mocked(upload).mockReset();
+		vi.restoreAllMocks();
+	});
+
+	/** An empty node. Returns a function that uploads photos with these contents, all named alike, and reports what was sent. */
+	function emptyNode() {
+		const files: FileEntry[] = [];
+		vi.spyOn(api, 'list').mockImplementation(async ({ prefix = '' }) => ({ files: files.filter(({ name }) => name.startsWith(prefix)) }) as Listing);
+		vi.spyOn(api, 'head').mockImplementation(async (wanted) => {
+			const file = files.find(({ name }) => name === wanted);
+			return file ? { ...api.headOf(new Headers()), size: file.size, cid: file.cid } : null;
+		});
+		return async (...contents: string[]) => {
+			const sent: string[] = [];
+			vi.mocked(upload).mockImplementation(async ({ name, body }) => {
+				files.push({ name, size: body.size, cid: await cidOf(body, 4 << 20) } as FileEntry);
+				sent.push(name);
+				return receipt(name, 3);
+			});
+			uploads.cancelAll();
+			uploads.clear();
+			uploads.add(contents.map((content) => ({ file: new File([content], 'image.jpg'), name: 'image.jpg' })));
+			await until(() => expect(uploads.unfinished).toBe(uploads.taken.length));
+			return { sent: sent.sort(), present: uploads.sums.present, asked: uploads.taken.length };
+		};
+	}
+
+	it('keeps all photos of one name, and sends only new ones the second time', async () => {
+		const choose = emptyNode();
+		expect(await choose('a', 'b', 'c')).toEqual({ sent: ['image (1).jpg', 'image (2).jpg', 'image.jpg'], present: 0, asked: 0 });
+		expect(await choose('d', 'c', 'b', 'a')).toEqual({ sent: ['image (3).jpg'], present: 3, asked: 0 });
+		expect(await choose('d')).toEqual({ sent: [], present: 1, asked: 0 });
+	});
+
+	it('asks about a different photo with the same name and size', async () => {
+		const choose = emptyNode();
+		await choose('a');
+		expect(await choose('b')).toEqual({ sent: [], present: 0, asked: 1 });
 	});
 });
