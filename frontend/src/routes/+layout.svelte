@@ -1,8 +1,9 @@
 <script lang="ts">
 	import '../app.css';
+	import type { Snapshot } from '@sveltejs/kit';
 	import type { Snippet } from 'svelte';
-	import { onMount, untrack } from 'svelte';
-	import { goto } from '$app/navigation';
+	import { onMount, tick, untrack } from 'svelte';
+	import { afterNavigate, goto, replaceState } from '$app/navigation';
 	import { page } from '$app/state';
 	import Connection from '$lib/components/Connection.svelte';
 	import Icon, { type IconName } from '$lib/components/Icon.svelte';
@@ -74,6 +75,16 @@
 			if (!session.operates && path !== home && /^\/(files\/?)?$/.test(path)) void goto(home, { replaceState: true });
 		});
 	});
+
+	// The router drops the state of a history entry on a reload, which would close the viewer.
+	let isFirstPage = true;
+	afterNavigate(({ type }) => (isFirstPage = type === 'enter'));
+	export const snapshot: Snapshot<App.PageState> = {
+		capture: () => page.state,
+		restore: (state) => {
+			if (isFirstPage && state?.viewing) void tick().then(() => replaceState(location.href, state));
+		}
+	};
 
 	// A phone suspends the page when its screen turns off.
 	const isUploading = $derived(uploads.unfinished > 0);

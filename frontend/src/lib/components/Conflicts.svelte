@@ -74,7 +74,7 @@
 					{#if version.head}<span class="badge tone-good"><Icon name="check" size={14} />read by default</span>
 					{:else}<span class="badge tone-warn"><Icon name="conflict" size={14} />conflict</span>{/if}
 				</header>
-				<Preview {name} version={version.version} size={version.size} contentType={version.content_type} />
+				<Preview {name} version={version.version} cid={version.cid} size={version.size} contentType={version.content_type} />
 				<dl class="facts body small">
 					<dt>Size</dt>
 					<dd>{bytes(version.size, settings.units)}</dd>

@@ -1,7 +1,7 @@
 <!-- A folder as square tiles with thumbnails. Only the tiles in sight exist. -->
 <script lang="ts">
-	import type { Snippet } from 'svelte';
-	import { iconOf, kindOf } from '$lib/format/kind';
+	import { tick, type Snippet } from 'svelte';
+	import { iconOf, isVisual, kindOf } from '$lib/format/kind';
 	import { visible } from '$lib/format/names';
 	import { drag, dropInto } from '$lib/state/drag';
 	import type { Row } from '$lib/state/folder.svelte';
@@ -24,6 +24,8 @@
 	const MIN_COLUMNS = 3;
 
 	let width = $state(0);
+	let frame: HTMLElement | undefined = $state();
+	let list: VirtualList<number> | undefined = $state();
 	const rows = $derived(selection.folder.rows);
 	const columns = $derived(Math.max(MIN_COLUMNS, Math.floor(width / MIN_TILE_PX)));
 	const side = $derived(Math.floor(width / columns));
@@ -36,13 +38,43 @@
 		event.preventDefault();
 		selection.toggle(row.name, event.shiftKey);
 	}
+
+	function onkeydown(event: KeyboardEvent, row: Row, index: number): void {
+		if (event.ctrlKey || event.metaKey || event.altKey) return;
+		const last = rows.length - 1;
+		const below = index < (lines.at(-1) ?? 0) ? Math.min(index + columns, last) : index;
+		const to = { ArrowLeft: index - 1, ArrowRight: index + 1, ArrowUp: index - columns, ArrowDown: below, Home: 0, End: last }[event.key];
+		if (to === undefined && event.key !== ' ') return;
+		event.preventDefault();
+		if (to === undefined) selection.toggle(row.name, event.shiftKey);
+		else if (rows[to]) void focusTile(to);
+	}
+
+	/** While nothing has the focus, the right arrow enters the grid. Up and down still scroll the page. */
+	function enter(event: KeyboardEvent): void {
+		const isUnfocused = event.target instanceof Element && event.target.matches('body, main') && !document.querySelector('dialog[open]');
+		if (!frame || !isUnfocused || event.key !== 'ArrowRight' || event.ctrlKey || event.metaKey || event.altKey) return;
+		void focusTile(Math.max(0, Math.ceil(-frame.getBoundingClientRect().top / side)) * columns);
+	}
+
+	async function focusTile(index: number): Promise<void> {
+		list?.reveal(Math.floor(index / columns));
+		await tick();
+		const link = frame?.querySelector<HTMLElement>(`[aria-posinset="${index + 1}"] > a`);
+		link?.focus({ preventScroll: true });
+		link?.scrollIntoView({ block: 'nearest' });
+	}
 </script>
+
+<svelte:window onkeydown={enter} />
 
 {#snippet tile(row: Row, index: number)}
 	{@const label = visible(row.label)}
+	{@const kind = row.kind === 'file' ? kindOf(row.name, row.file.content_type) : null}
 	<div
 		role="listitem"
 		class="tile"
+		class:visual={kind && isVisual(kind)}
 		class:selected={selection.has(row.name)}
 		aria-posinset={index + 1}
 		aria-setsize={rows.length}
@@ -51,9 +83,10 @@
 		ondragstart={(event) => drag(event, selection.draggedWith(row.name))}
 		{@attach row.kind === 'folder' && onmove && dropInto(row.name, onmove)}
 	>
-		<a href={href(row.name)} draggable="false" title={visible(row.parent + row.label)} onclick={(event) => onclick(event, row)}>
-			<span class="icon" class:folder={row.kind === 'folder'}><Icon name={row.kind === 'folder' ? 'folder' : iconOf(kindOf(row.name, row.file.content_type))} size={40} /></span>
+		<a href={href(row.name)} draggable="false" title={visible(row.parent + row.label)} onclick={(event) => onclick(event, row)} onkeydown={(event) => onkeydown(event, row, index)}>
+			<span class="icon" class:folder={row.kind === 'folder'}><Icon name={kind ? iconOf(kind) : 'folder'} size={40} /></span>
 			{#if row.kind === 'file'}<Thumbnail file={row.file} />{/if}
+			{#if kind === 'video'}<span class="play"><Icon name="play" size={20} /></span>{/if}
 			<span class="name cut">{label}</span>
 		</a>
 		<input
@@ -67,10 +100,10 @@
 	</div>
 {/snippet}
 
-<div class="frame" class:selecting={isSelecting} data-testid="grid">
+<div bind:this={frame} class="frame" class:selecting={isSelecting} data-testid="grid">
 	<div bind:clientWidth={width}>
 		{#if side > 0}
-			<VirtualList items={lines} height={side} spare={1} key={(first) => first} role="list" label="Files">
+			<VirtualList bind:this={list} items={lines} height={side} spare={1} key={(first) => first} role="list" label="Files">
 				{#snippet row(first)}
 					<div class="line" style:height="{side}px" style:grid-template-columns="repeat({columns}, minmax(0, 1fr))">
 						{#each rows.slice(first, first + columns) as one, column (one.name)}{@render tile(one, first + column)}{/each}
@@ -110,6 +143,16 @@
 	}
 	.icon.folder {
 		color: var(--accent);
+	}
+	.play {
+		position: absolute;
+		padding: 8px;
+		border-radius: 50%;
+		background: rgb(0 0 0 / 55%);
+		color: #fff;
+	}
+	a:not(:has(:global(img))) .play {
+		display: none;
 	}
 	.name {
 		position: absolute;
@@ -165,7 +208,7 @@
 		pointer-events: none;
 	}
 	/* A photo speaks for itself. */
-	.tile:not(:hover, :focus-within) a:has(:global(img)) .name {
+	.visual:not(:hover, :focus-within) a:has(:global(img)) .name {
 		opacity: 0;
 	}
 	.tile:is(:hover, :focus-within) :is(input, .control),
@@ -189,10 +232,10 @@
 		.control {
 			top: 2px;
 			right: 2px;
-			background: none;
+			background: var(--sunken);
 		}
 		/* The viewer has the same actions. */
-		a:has(:global(img)) ~ .control {
+		.visual a:has(:global(img)) ~ .control {
 			display: none;
 		}
 	}

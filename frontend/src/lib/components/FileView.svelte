@@ -141,7 +141,7 @@
 			</section>
 		{:else if !draft}
 			<section class="card" aria-label="Preview">
-				{#if showable}<Preview {name} version={head.version} size={head.size} contentType={head.content_type} place="page" />
+				{#if showable}<Preview {name} version={head.version} cid={head.cid} size={head.size} contentType={head.content_type} place="page" />
 				{:else}<div class="empty"><Icon name={iconOf(kind)} size={40} /><p>There is no preview for this kind of file.</p></div>{/if}
 			</section>
 		{/if}

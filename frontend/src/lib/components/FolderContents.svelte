@@ -1,6 +1,6 @@
 <!-- The contents of a folder as a list or a grid, with the viewer. Owners and holders of a link see the same. -->
 <script lang="ts">
-	import { onMount, type Snippet } from 'svelte';
+	import { untrack, type Snippet } from 'svelte';
 	import { pushState, replaceState } from '$app/navigation';
 	import { page } from '$app/state';
 	import type { FileEntry } from '$lib/api';
@@ -34,31 +34,40 @@
 		return isVisual(kind) ? 'visual' : kind;
 	}
 
+	const search = $derived(page.state.search ?? '');
 	// The viewer has a history entry, so that a phone's back button closes it.
 	const viewing = $derived(page.state.viewing);
-	const viewed = $derived(viewing ? folder.rows.flatMap((row) => (row.kind === 'file' && groupOf(row.file) === viewing.group ? [row.file] : [])) : []);
+	const group = $derived(viewing?.group);
+	const viewed = $derived(group ? folder.rows.flatMap((row) => (row.kind === 'file' && groupOf(row.file) === group ? [row.file] : [])) : []);
 
 	export function view(file: FileEntry): void {
 		pushState(location.href, { ...page.state, viewing: { name: file.name, group: groupOf(file) } });
 	}
 
+	function onshow(name: string): void {
+		if (group) replaceState(location.href, { ...page.state, viewing: { name, group } });
+	}
+
 	function onopen(event: MouseEvent, row: Row): void {
 		if (event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
 		// Going back returns to the search results.
-		if (folder.filter !== (page.state.search ?? '')) replaceState(location.href, { search: folder.filter });
+		if (folder.filter !== search) replaceState(location.href, { search: folder.filter });
 		if (row.kind === 'file' && isMedia(kindOf(row.name, row.file.content_type))) {
 			event.preventDefault();
 			view(row.file);
 		}
 	}
 
-	onMount(() => {
-		folder.filter = page.state.search ?? '';
+	$effect(() => {
+		const text = search;
+		untrack(() => {
+			if (folder.filter !== text) folder.filter = text;
+		});
 	});
 
 	// The last file in the viewer was deleted.
 	$effect(() => {
-		if (viewing && viewed.length === 0 && !folder.loading && !folder.search.running) replaceState(location.href, {});
+		if (viewing && viewed.length === 0 && !folder.loading && !folder.search.running) replaceState(location.href, { search });
 	});
 </script>
 
@@ -86,7 +95,7 @@
 	<p class="more"><button class="button" disabled={folder.search.running} onclick={() => void folder.search.readMore()}>Show more results</button></p>
 {/if}
 
-{#if viewing && viewed.length > 0}<Viewer files={viewed} first={viewing.name} actions={viewerActions} onclose={() => history.back()} />{/if}
+{#if viewing && viewed.length > 0}<Viewer files={viewed} first={viewing.name} actions={viewerActions} {onshow} onclose={() => history.back()} />{/if}
 
 <style>
 	.notice {

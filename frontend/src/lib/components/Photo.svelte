@@ -1,9 +1,9 @@
 <!-- A picture in the viewer. A large one appears as its thumbnail, then at screen size, and as the original only when zoomed. -->
 <script lang="ts">
 	import { api, type FileEntry } from '$lib/api';
-	import { typeOfStored } from '$lib/format/kind';
+	import { isHeif, typeOfStored } from '$lib/format/kind';
 	import { shortName } from '$lib/format/names';
-	import { mayHaveThumbnail } from '$lib/state/thumbnails';
+	import { largeThumbnailUrl, mayHaveThumbnail } from '$lib/state/thumbnails';
 	import Icon from './Icon.svelte';
 	import Thumbnail from './Thumbnail.svelte';
 
@@ -21,33 +21,35 @@
 
 	/** A thumbnail of a GIF would lose its animation. */
 	const isWorthReducing = (one: FileEntry): boolean =>
-		one.size >= MIN_REDUCED_BYTES && mayHaveThumbnail(one) && typeOfStored(one.name, one.content_type) !== 'image/gif';
+		(one.size >= MIN_REDUCED_BYTES || isHeif(one.name, one.content_type)) && mayHaveThumbnail(one) && typeOfStored(one.name, one.content_type) !== 'image/gif';
 
 	const name = $derived(file.name);
 	const cid = $derived(file.cid);
-	const isReduced = $derived(isWorthReducing(file) && !zoomed);
+	let originalFailed = $state(false);
+	const isReduced = $derived(isWorthReducing(file) && (!zoomed || originalFailed));
 	let url = $state<string | null>(null);
 	let loaded = $state(false);
 	let failure = $state<string | null>(null);
 
 	$effect(() => {
 		const abort = new AbortController();
-		let made: string | null = null;
-		const reduced = isReduced ? api.browse.thumbnail({ name, cid }, 'large', abort.signal).catch(() => null) : Promise.resolve(null);
+		const reduced = isReduced ? largeThumbnailUrl({ name, cid }, abort.signal) : Promise.resolve(null);
 		reduced
-			.then(async (blob) => {
+			.then(async (thumbnail) => {
 				abort.signal.throwIfAborted();
-				url = blob ? (made = URL.createObjectURL(blob)) : await api.address(name, {}, abort.signal);
+				url = thumbnail ?? (await api.address(name, {}, abort.signal));
 			})
 			.catch((error: unknown) => {
 				if (!abort.signal.aborted) failure = error instanceof Error ? error.message : String(error);
 			});
-		return () => {
-			abort.abort();
-			// The image may still be reading the blob.
-			setTimeout(() => made && URL.revokeObjectURL(made), 1_000);
-		};
+		return () => abort.abort();
 	});
+
+	/** If the browser cannot decode the original, zooming shows the large thumbnail. */
+	function onerror(): void {
+		if (!isReduced && isWorthReducing(file)) [originalFailed, url] = [true, null];
+		else failure = 'This browser cannot show the picture. Download it to open it in another app.';
+	}
 
 	function onload({ currentTarget: image }: Event): void {
 		loaded = true;
@@ -67,7 +69,7 @@
 			{#if isReduced}<Thumbnail {file} fit="contain" />{/if}
 		{/if}
 		{#if url}
-			<img src={url} alt={shortName(name)} draggable="false" {onload} onerror={() => (failure = 'This browser cannot show the picture. Download it to open it in another app.')} />
+			<img src={url} alt={shortName(name)} draggable="false" class:loaded {onload} {onerror} />
 		{/if}
 	</div>
 {/if}
@@ -83,9 +85,12 @@
 	img {
 		position: absolute;
 		inset: 0;
-		width: 100%;
-		height: 100%;
-		object-fit: scale-down;
+		max-width: 100%;
+		max-height: 100%;
+		margin: auto;
+	}
+	.loaded {
+		background: var(--checkerboard);
 	}
 	.zoomed {
 		place-items: start;
@@ -93,8 +98,7 @@
 	}
 	.zoomed img {
 		position: static;
-		width: auto;
-		height: auto;
-		margin: auto;
+		max-width: none;
+		max-height: none;
 	}
 </style>

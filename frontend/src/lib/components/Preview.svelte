@@ -6,16 +6,18 @@
 	here, so it is a PDF or nothing.
 -->
 <script lang="ts">
-	import { tick } from 'svelte';
 	import { api } from '$lib/api';
 	import { bytes } from '$lib/format/format';
-	import { isMarkdown, kindOf } from '$lib/format/kind';
+	import { isHeif, isMarkdown, kindOf } from '$lib/format/kind';
 	import { settings } from '$lib/state/settings.svelte';
+	import { largeThumbnailUrl } from '$lib/state/thumbnails';
 	import Icon from './Icon.svelte';
 	import Markdown from './Markdown.svelte';
+	import Player from './Player.svelte';
 
 	interface Props {
 		name: string;
+		cid: string;
 		version?: string | undefined;
 		size: number;
 		contentType?: string | null | undefined;
@@ -25,6 +27,7 @@
 	const props: Props = $props();
 	// The page reads the file's state anew every few seconds: what is equal is no reason to load it again.
 	const name = $derived(props.name);
+	const cid = $derived(props.cid);
 	const version = $derived(props.version);
 	const size = $derived(props.size);
 	const contentType = $derived(props.contentType ?? null);
@@ -76,6 +79,8 @@
 			const { bytes: start, whole } = await api.readStart(of, TEXT_BYTES, at, signal);
 			return { kind: 'text', text: new TextDecoder().decode(start), whole };
 		}
+		const converted = isHeif(of, contentType) && (await largeThumbnailUrl({ name: of, cid, version: at }, signal));
+		if (converted) return { kind: 'url', as: 'image', url: converted };
 		if (kind !== 'pdf') return { kind: 'url', as: kind, url: await api.address(of, { version: at }, signal) };
 		if (size > PDF_BYTES) return { kind: 'none', why: `PDFs over ${bytes(PDF_BYTES, settings.units)} are not shown here.` };
 		const blob = await api.readAll(of, at, signal);
@@ -95,36 +100,6 @@
 	}
 
 	const unplayable = () => (failed = 'This browser cannot show the file. Download it to open it in another app.');
-
-	const RENEW_AGAIN_MS = 60_000;
-	let renewed = 0;
-	/** Where the player is or was sent; one that failed has forgotten it. */
-	let wanted = 0;
-	const note = (event: Event) => (wanted = (event.currentTarget as HTMLMediaElement).currentTime);
-
-	/** Where a token is needed an address lasts for minutes, and a film for hours: another one, from where it was. */
-	async function renew(event: Event) {
-		const [media, before] = [event.currentTarget as HTMLMediaElement, shown];
-		const playable = media.readyState >= HTMLMediaElement.HAVE_METADATA || media.duration > 0;
-		if (api.isOpen() || !playable || Date.now() - renewed < RENEW_AGAIN_MS || before?.kind !== 'url') return unplayable();
-		renewed = Date.now();
-		const { paused } = media;
-		try {
-			const url = await api.address(name, { version });
-			if (shown !== before) return;
-			// Until here it may be sent elsewhere; from here on until it has loaded, it keeps that for itself.
-			const at = wanted;
-			const resume = () => {
-				if (media.currentTime === 0) media.currentTime = at;
-			};
-			media.addEventListener('loadedmetadata', resume, { once: true });
-			shown = { ...before, url };
-			await tick();
-			if (!paused) await media.play().catch(() => {});
-		} catch {
-			unplayable();
-		}
-	}
 </script>
 
 <div class="preview in-{place}" data-testid="preview">
@@ -145,11 +120,8 @@
 		{#if !shown.whole}<p class="hint note">The first {bytes(TEXT_BYTES, settings.units)} of {bytes(size, settings.units)}.</p>{/if}
 	{:else if shown.as === 'image'}
 		<img src={shown.url} alt="Preview" onerror={unplayable} />
-	{:else if shown.as === 'audio'}
-		<audio src={shown.url} controls autoplay={place === 'viewer'} preload="metadata" onseeking={note} ontimeupdate={note} onerror={renew}></audio>
-	{:else if shown.as === 'video'}
-		<!-- svelte-ignore a11y_media_has_caption -->
-		<video src={shown.url} controls playsinline autoplay={place === 'viewer'} preload="metadata" onseeking={note} ontimeupdate={note} onerror={renew}></video>
+	{:else if shown.as === 'audio' || shown.as === 'video'}
+		<Player kind={shown.as} file={{ name, cid, version }} url={shown.url} autoplay={place === 'viewer'} onunplayable={unplayable} />
 	{:else}
 		<iframe src={shown.url} title="Preview of the PDF" referrerpolicy="no-referrer"></iframe>
 	{/if}
@@ -179,14 +151,14 @@
 		max-height: 56vh;
 		margin: auto;
 		object-fit: contain;
-		background: repeating-conic-gradient(light-dark(#e6e8ec, #1c2027) 0 25%, light-dark(#f5f6f8, #232831) 0 50%) 0 0 / 18px 18px;
+		background: var(--checkerboard);
 	}
-	video {
+	.preview :global(video) {
 		width: 100%;
 		max-height: 60vh;
 		background: #000;
 	}
-	audio {
+	.preview :global(audio) {
 		width: calc(100% - 32px);
 		margin: 24px 16px;
 	}
@@ -200,7 +172,7 @@
 		background: var(--surface);
 		outline-offset: -2px;
 	}
-	.in-page :is(pre, img, video) {
+	.in-page :global(:is(pre, img, video)) {
 		max-height: 72vh;
 	}
 	.in-viewer {
@@ -212,16 +184,16 @@
 	.in-viewer pre {
 		max-height: none;
 	}
-	.in-viewer:has(video, iframe) {
+	.in-viewer:global(:has(video, iframe)) {
 		width: 100%;
 		height: 100%;
 		border-radius: 0;
 	}
-	.in-viewer :is(video, iframe) {
+	.in-viewer :global(:is(video, iframe)) {
 		height: 100%;
 		max-height: none;
 	}
-	.in-viewer:has(audio, .empty) {
+	.in-viewer:global(:has(audio, .empty)) {
 		width: min(560px, 100% - 24px);
 	}
 	.note {

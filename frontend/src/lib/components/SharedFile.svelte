@@ -41,7 +41,7 @@
 
 {#if head}
 	{#if hasPreview(name, head.size, head.contentType)}
-		<section class="card" aria-label="Preview"><Preview {name} size={head.size} contentType={head.contentType} place="page" /></section>
+		<section class="card" aria-label="Preview"><Preview {name} cid={head.cid} size={head.size} contentType={head.contentType} place="page" /></section>
 	{:else}
 		<div class="card empty"><Icon name={iconOf(kindOf(name, head.contentType))} size={40} /><p>There is no preview for this kind of file.</p></div>
 	{/if}

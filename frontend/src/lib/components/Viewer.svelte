@@ -20,9 +20,11 @@
 		/** The name of the file to show first. */
 		first: string;
 		actions?: ((file: FileEntry) => MenuItem[]) | undefined;
+		/** Called when the user goes to another file. */
+		onshow: (name: string) => void;
 		onclose: () => void;
 	}
-	const { files, first, actions, onclose }: Props = $props();
+	const { files, first, actions, onshow, onclose }: Props = $props();
 	const id = $props.id();
 
 	// svelte-ignore state_referenced_locally
@@ -42,6 +44,7 @@
 		if (name === undefined) return;
 		chosen = { name, index: to };
 		zoomed = false;
+		onshow(name);
 	}
 
 	function onkeydown(event: KeyboardEvent): void {
@@ -90,7 +93,7 @@
 		<div class="stage" {@attach !zoomed && onswipe}>
 			{#key `${file.cid}/${file.name}`}
 				{#if isImage}<Photo {file} next={files[index + 1]} {zoomed} />
-				{:else}<Preview name={file.name} size={file.size} contentType={file.content_type} place="viewer" />{/if}
+				{:else}<Preview name={file.name} cid={file.cid} size={file.size} contentType={file.content_type} place="viewer" />{/if}
 			{/key}
 		</div>
 		{#if files.length > 1}

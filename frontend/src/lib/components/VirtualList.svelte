@@ -44,6 +44,15 @@
 		};
 	};
 
+	let element: HTMLElement | undefined = $state();
+
+	/** Scrolls the window to a row that does not exist yet, so that it is rendered. */
+	export function reveal(index: number): void {
+		if (!element || (index >= first && index < last)) return;
+		scrollBy(0, element.getBoundingClientRect().top + index * height - innerHeight / 2);
+		measure();
+	}
+
 	// A shorter list may end above what is in sight.
 	$effect(() => {
 		void [items.length, height];
@@ -51,7 +60,7 @@
 	});
 </script>
 
-<div {@attach watch} {role} aria-label={label} class="list" style:height="{items.length * height}px">
+<div bind:this={element} {@attach watch} {role} aria-label={label} class="list" style:height="{items.length * height}px">
 	<div class="window" role="presentation" style:transform="translateY({Math.min(first, items.length) * height}px)">
 		{#each visible as item, i (key(item))}
 			{@render row(item, Math.min(first, items.length) + i)}

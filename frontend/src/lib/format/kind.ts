@@ -8,9 +8,9 @@ const BY_EXTENSION: Record<string, string> = {
 	yaml: 'application/yaml', yml: 'application/yaml', toml: 'application/toml', rs: 'text/plain', py: 'text/x-python',
 	sh: 'text/x-shellscript', c: 'text/plain', h: 'text/plain', go: 'text/plain', svelte: 'text/plain', sql: 'text/plain',
 	png: 'image/png', jpg: 'image/jpeg', jpeg: 'image/jpeg', gif: 'image/gif', webp: 'image/webp', avif: 'image/avif',
-	heic: 'image/heic', tif: 'image/tiff', tiff: 'image/tiff', svg: 'image/svg+xml', bmp: 'image/bmp', ico: 'image/x-icon',
+	heic: 'image/heic', heif: 'image/heif', tif: 'image/tiff', tiff: 'image/tiff', svg: 'image/svg+xml', bmp: 'image/bmp', ico: 'image/x-icon',
 	mp3: 'audio/mpeg', wav: 'audio/wav', ogg: 'audio/ogg', flac: 'audio/flac', m4a: 'audio/mp4', aac: 'audio/aac', opus: 'audio/ogg',
-	mp4: 'video/mp4', webm: 'video/webm', mov: 'video/quicktime', mkv: 'video/x-matroska', ogv: 'video/ogg',
+	mp4: 'video/mp4', m4v: 'video/mp4', webm: 'video/webm', mov: 'video/quicktime', mkv: 'video/x-matroska', ogv: 'video/ogg',
 	pdf: 'application/pdf', zip: 'application/zip', gz: 'application/gzip', tar: 'application/x-tar', xz: 'application/x-xz',
 	zst: 'application/zstd', '7z': 'application/x-7z-compressed', wasm: 'application/wasm'
 };
@@ -54,6 +54,9 @@ export const hasPreview = (name: string, size: number, contentType?: string | nu
 /** Whether a file is shown as formatted Markdown. */
 export const isMarkdown = (name: string, contentType?: string | null): boolean =>
 	byName(name) === 'text/markdown' || typeOfStored(name, contentType) === 'text/markdown';
+
+/** Whether a file is a HEIC or HEIF photo, which most browsers cannot decode. */
+export const isHeif = (name: string, contentType?: string | null): boolean => /^image\/hei[cf]\b/.test(typeOfStored(name, contentType));
 
 /** Whether a file is a picture or a video. */
 export const isVisual = (kind: Kind): boolean => kind === 'image' || kind === 'video';

@@ -4,14 +4,14 @@
  * A tile that scrolls out of sight leaves the queue, so the queue never holds much more than one screen.
  */
 import { api, ApiError, type FileEntry, type Picture } from '$lib/api';
-import { typeOfStored } from '$lib/format/kind';
+import { isHeif, kindOf, typeOfStored } from '$lib/format/kind';
 
 /** A file that may be a picture. */
 export type Candidate = Picture & Pick<FileEntry, 'size' | 'content_type'>;
 
 /** A browser has six connections to a host. Events and listings need the others. */
 const AT_ONCE = 4;
-/** The node's limit. */
+/** The node's limit for the formats that it decodes itself. */
 const MAX_SOURCE_BYTES = 32 << 20;
 const MAX_ATTEMPTS = 4;
 const MAX_REFUSED = 20_000;
@@ -22,8 +22,21 @@ const waiting = new Set<() => void>();
 let running = 0;
 
 /** Whether it is worth asking the node for a thumbnail. */
-export const mayHaveThumbnail = (file: Candidate): boolean =>
-	file.size <= MAX_SOURCE_BYTES && /^image\/(jpe?g|png|gif|webp)$/.test(typeOfStored(file.name, file.content_type)) && !refused.has(file.cid);
+export function mayHaveThumbnail({ name, cid, size, content_type }: Candidate): boolean {
+	if (refused.has(cid)) return false;
+	if (isHeif(name, content_type) || ['video', 'pdf'].includes(kindOf(name, content_type))) return true;
+	return size <= MAX_SOURCE_BYTES && /^image\/(jpe?g|png|gif|webp)$/.test(typeOfStored(name, content_type));
+}
+
+/** An object URL of the large thumbnail, valid until `signal` aborts; null if it cannot be loaded. */
+export async function largeThumbnailUrl(picture: Picture, signal: AbortSignal): Promise<string | null> {
+	const blob = await api.browse.thumbnail(picture, 'large', signal).catch(() => null);
+	if (!blob || signal.aborted) return null;
+	const url = URL.createObjectURL(blob);
+	// An image may still be reading the blob.
+	signal.addEventListener('abort', () => setTimeout(() => URL.revokeObjectURL(url), 1_000));
+	return url;
+}
 
 /** The small thumbnail of a picture; null if there is none, it cannot be loaded now, or `signal` has aborted. */
 export async function loadThumbnail(picture: Picture, signal: AbortSignal): Promise<Blob | null> {
