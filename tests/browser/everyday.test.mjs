@@ -213,6 +213,8 @@ test('a key for one folder opens on it, searches all of it, and sorts uploads by
 test('a phone is signed in by a link that works once, and stays signed in until it signs out', async () => {
 	const page = await visit('/access');
 	await page.getByRole('button', { name: 'Sign in a phone' }).click();
+	await page.getByRole('dialog').getByRole('link', { name: 'Add a person' }).waitFor();
+	await page.getByRole('button', { name: 'Give it every file…' }).click();
 	await page.getByRole('button', { name: 'Show the code' }).click();
 	await page.getByRole('img', { name: 'QR code' }).waitFor();
 	await inspect(page, 'phone-code');

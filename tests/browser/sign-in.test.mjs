@@ -75,6 +75,7 @@ test('a wrong token is refused, the right one lets in to everything, and signing
 	await node.put('a.bin', bytes);
 	await node.put('sky.png', sky(), 'image/png');
 	const page = await open(browser, `${node.url}/files/`);
+	await page.getByRole('button', { name: 'Use a key or token' }).click();
 	await page.getByLabel('Token').fill('a-wrong-token-of-some-length');
 	await page.keyboard.press('Enter');
 	await page.getByRole('alert').getByText('This token is wrong').waitFor();

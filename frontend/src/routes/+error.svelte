@@ -9,6 +9,6 @@
 		<Icon name="search" size={32} />
 		<h1>{page.status === 404 ? 'There is no such page' : 'Something went wrong'}</h1>
 		<p>{page.status === 404 ? 'Check the address.' : (page.error?.message ?? '')}</p>
-		<a class="button" href="/">Overview</a>
+		<a class="button" href="/">Start page</a>
 	</div>
 </div>

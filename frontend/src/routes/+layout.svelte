@@ -8,15 +8,18 @@
 	import Connection from '$lib/components/Connection.svelte';
 	import Icon, { type IconName } from '$lib/components/Icon.svelte';
 	import Logo from '$lib/components/Logo.svelte';
-	import SignIn from '$lib/components/SignIn.svelte';
+	import SignIn from '$lib/components/signin/SignIn.svelte';
+	import SignInLink from '$lib/components/signin/SignInLink.svelte';
+	import Welcome from '$lib/components/signin/Welcome.svelte';
 	import Toasts from '$lib/components/Toasts.svelte';
 	import UploadDock from '$lib/components/UploadDock.svelte';
-	import { readSignInCode } from '$lib/format/links';
+	import { readSignInCode, readWelcome } from '$lib/format/links';
 	import { folderHref } from '$lib/format/names';
 	import { keepScreenOn } from '$lib/state/awake';
 	import { drafts } from '$lib/state/drafts.svelte';
 	import { failover } from '$lib/state/failover.svelte';
 	import { live } from '$lib/state/live.svelte';
+	import { mayOpen, tabsFor } from '$lib/state/screens';
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import { uploads } from '$lib/state/uploads.svelte';
@@ -24,55 +27,26 @@
 
 	const { children }: { children: Snippet } = $props();
 
-	interface Place {
-		href: string;
-		label: string;
-		icon: IconName;
-		also?: string;
-		/** The access that it needs, if any. */
-		for?: 'cluster' | 'keys';
-		/** Others reach it from the overview. */
-		operatorsOnly?: boolean;
-	}
-	const FILES: Place = { href: '/files/', label: 'Files', icon: 'files', also: '/file/' };
-	const PLACES: Place[] = [
-		{ href: '/', label: 'Overview', icon: 'overview', for: 'cluster' },
-		FILES,
-		{ href: '/cluster', label: 'Cluster', icon: 'cluster', also: '/nodes/', for: 'cluster', operatorsOnly: true },
-		{ href: '/activity', label: 'Activity', icon: 'activity', for: 'cluster', operatorsOnly: true },
-		{ href: '/access', label: 'Access', icon: 'key', for: 'keys' },
-		{ href: '/connect', label: 'Connect', icon: 'connect', for: 'cluster' },
-		{ href: '/settings', label: 'Settings', icon: 'settings' }
-	];
 	const barred = $derived(live.link === 'barred');
-	const home = $derived(folderHref(session.home));
-	const places = $derived.by(() => {
-		const offered = PLACES.filter((place) => (place.for === 'cluster' ? !barred : place.for !== 'keys' || session.managesKeys || session.signsInDevices));
-		return session.operates ? offered : [FILES, ...offered.filter((place) => place !== FILES && !place.operatorsOnly)];
-	});
+	const start = $derived(folderHref(session.startFolder));
+	const isAllowed = $derived(mayOpen(session, page.url));
 	const signInCode = $derived(readSignInCode(page.url.hash));
+	const welcome = $derived(readWelcome(page.url.hash));
 	/** The holder of a link sees what was shared, without this app around it. */
 	const friend = $derived(page.route.id === '/share');
 	const TONES = { ok: 'good', degraded: 'warn', 'at-risk': 'bad', unavailable: 'bad' } as const;
 
-	const here = (place: Place): boolean => {
-		const path = page.url.pathname;
-		if (place.href === '/') return path === '/';
-		return path.startsWith(place.href.replace(/\/$/, '')) || (!!place.also && path.startsWith(place.also));
-	};
-
-	// A key that may not see the cluster has no use for its screens.
+	const identity = $derived(friend || welcome || signInCode !== null ? undefined : session.me?.id);
 	$effect(() => {
-		if (barred && PLACES.some((place) => place.for === 'cluster' && here(place))) void goto(home, { replaceState: true });
+		if (identity !== undefined && !isAllowed) void goto(start, { replaceState: true });
 	});
 
 	// Only an operator starts on the overview. Any other key starts in its folder, unless the address names something else.
-	const identity = $derived(friend || signInCode !== null ? undefined : session.me?.id);
 	$effect(() => {
 		if (identity === undefined) return;
 		untrack(() => {
-			const path = page.url.pathname;
-			if (!session.operates && path !== home && /^\/(files\/?)?$/.test(path)) void goto(home, { replaceState: true });
+			const [path, home] = [page.url.pathname, folderHref(session.home)];
+			if (isAllowed && !session.operates && path !== home && /^\/(files\/?)?$/.test(path)) void goto(home, { replaceState: true });
 		});
 	});
 
@@ -92,9 +66,16 @@
 		if (isUploading) return keepScreenOn();
 	});
 
+	/** The next person at this browser must not find the last one's drafts and uploads. */
+	function discardWork(): void {
+		drafts.closeAll();
+		uploads.cancelAll();
+		uploads.clear();
+	}
+
 	onMount(() => {
 		settings.apply();
-		const stops = friend ? [] : [live.start(), failover.start(), session.whenChanged(() => session.signedIn || drafts.closeAll())];
+		const stops = friend ? [] : [live.start(), failover.start(), session.whenChanged(() => session.signedIn || discardWork())];
 		const unload = (event: BeforeUnloadEvent) => {
 			if (uploads.unfinished > 0 || drafts.hasChanges) event.preventDefault();
 		};
@@ -110,23 +91,27 @@
 
 {#if friend}
 	{@render children()}
-{:else if session.needed || signInCode !== null}
-	<main class="gate" id="main">{#key signInCode}<SignIn code={signInCode} />{/key}</main>
+{:else if welcome}
+	<main class="gate" id="main">{#key welcome.code}<Welcome {...welcome} />{/key}</main>
+{:else if signInCode !== null}
+	<main class="gate" id="main">{#key signInCode}<SignInLink code={signInCode} />{/key}</main>
+{:else if session.needed}
+	<main class="gate" id="main"><SignIn /></main>
 {:else}
 	<div class="shell">
-		<nav aria-label="Screens">
-			<a class="brand" href={session.operates ? '/' : home} aria-label="KeplerFS, home"><Logo /><span>KeplerFS</span></a>
+		<nav aria-label="Screens" class:member={session.isMember}>
+			<a class="brand" href={session.operates ? '/' : start} aria-label="KeplerFS, home"><Logo /><span>KeplerFS</span></a>
 			<ul>
-				{#each places as place (place.href)}
-					<li>
-						<a href={place === FILES ? home : place.href} aria-current={here(place) ? 'page' : undefined}>
-							<Icon name={place.icon} size={20} /><span>{place.label}</span>
-						</a>
+				{#each tabsFor(session, page.url) as tab (tab.label)}
+					<li class:wide-only={tab.wideOnly}>
+						<a href={tab.href} aria-current={tab.isCurrent ? 'page' : undefined}><Icon name={tab.icon} size={20} /><span>{tab.label}</span></a>
 					</li>
 				{/each}
 			</ul>
 			<div class="foot">
-				{#if barred}
+				{#if session.isMember}
+					<span class="hint via cut">Signed in as {session.user?.name}</span>
+				{:else if barred}
 					{#if session.signedIn}<a class="badge tone-plain" href="/settings"><Icon name="key" size={14} />with a key</a>{/if}
 				{:else if live.link === 'lost'}
 					<span class="badge tone-bad"><Icon name="cross" size={14} />not connected</span>
@@ -137,13 +122,13 @@
 				{:else}
 					<span class="badge tone-plain"><Icon name="wait" size={14} />connecting</span>
 				{/if}
-				{#if live.me}<span class="hint via cut">via {live.me}</span>{/if}
+				{#if live.me && !session.isMember}<span class="hint via cut">via {live.me}</span>{/if}
 				{#if session.me?.id === 'anyone'}<button class="button small" onclick={() => (session.needed = true)}>Sign in</button>{/if}
 			</div>
 		</nav>
 		<div class="screen">
 			<Connection />
-			<main id="main" tabindex="-1">{@render children()}</main>
+			<main id="main" tabindex="-1">{#if isAllowed}{@render children()}{/if}</main>
 		</div>
 	</div>
 {/if}
@@ -254,6 +239,11 @@
 			margin: 0 0 0 auto;
 			padding: 0;
 		}
+		.member {
+			padding: 0;
+			border: 0;
+		}
+		.member .brand,
 		.via {
 			display: none;
 		}

@@ -76,7 +76,10 @@
 <svelte:head><title>Overview · KeplerFS</title></svelte:head>
 
 <div class="page">
-	<header class="top"><h1>Overview</h1></header>
+	<header class="top">
+		<h1>Overview</h1>
+		{#if session.operates}<a class="button" href="/people?add"><Icon name="person" />Add a person</a>{/if}
+	</header>
 
 	{#if live.verdict}
 		{@const v = live.verdict}

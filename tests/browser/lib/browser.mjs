@@ -31,13 +31,15 @@ export const ALLOW = {
 	gone: /status of 404 .*\/v1\/copy/,
 	/** Something else is there. */
 	changed: /status of 412 /,
+	/** Thumbnails of these need optional programs on the node. */
+	noThumbnail: /status of 422 .*\/v1\/thumbnails\/.*\.(webm|pdf)\b/,
 	refused: /status of 409 /,
 	full: /status of 507 /,
 	unavailable: /status of 503 /
 };
 
 /** What may be met at any time: names are looked up, nothing is written over without a question, and nodes come and go. */
-const USUAL = [ALLOW.absent, ALLOW.away, ALLOW.changed, ALLOW.unavailable];
+const USUAL = [ALLOW.absent, ALLOW.away, ALLOW.changed, ALLOW.noThumbnail, ALLOW.unavailable];
 
 /** Pages that no test looks at now, of each browser. What one that has run before shows next costs a fifth of a new one's. */
 const idle = new WeakMap();
@@ -99,6 +101,7 @@ export async function leave(page) {
 
 /** Gives the page the token that it asks for. */
 export async function signIn(page, token) {
+	await page.getByRole('button', { name: 'Use a key or token' }).click();
 	await page.getByLabel('Token').fill(token);
 	await page.keyboard.press('Enter');
 	await page.getByTestId('sign-in').waitFor({ state: 'detached' });

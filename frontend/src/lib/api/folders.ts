@@ -55,7 +55,7 @@ export async function whole(path: string, options: RequestOptions, onProgress: (
 	}
 }
 
-export const jsonBody = (body: unknown, method: 'POST' | 'PUT' = 'POST'): RequestOptions => ({ method, body: JSON.stringify(body), headers: { 'Content-Type': 'application/json' } });
+export const jsonBody = (body: unknown, method: 'POST' | 'PUT' | 'PATCH' = 'POST'): RequestOptions => ({ method, body: JSON.stringify(body), headers: { 'Content-Type': 'application/json' } });
 
 /** Makes an empty folder, unless there is its marker already: then it is an ApiError of status 412. */
 export async function make(name: string, attributes: Record<string, string> = {}): Promise<void> {

@@ -54,7 +54,7 @@ export function whenWithout(callback: () => Promise<boolean>): void {
 }
 
 export interface RequestOptions {
-	method?: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE';
+	method?: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'PATCH' | 'DELETE';
 	headers?: Record<string, string>;
 	body?: BodyInit;
 	signal?: AbortSignal | undefined;

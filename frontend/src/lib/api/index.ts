@@ -7,8 +7,9 @@ import * as handover from './handover';
 import * as history from './history';
 import * as quotas from './quotas';
 import * as restore from './restore';
+import * as users from './users';
 
-export const api = { ...client, access, backups, browse, folders, handover, history, quotas, restore };
+export const api = { ...client, access, backups, browse, folders, handover, history, quotas, restore, users };
 export { ApiError, Unreachable } from './http';
 export type { Picture } from './browse';
 export type { Head } from './client';

@@ -4,6 +4,7 @@
 	import { bytes, dateTime, shortId } from '$lib/format/format';
 	import { beside, nodeOf, visible } from '$lib/format/names';
 	import { download } from '$lib/state/download';
+	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
 	import Icon from './Icon.svelte';
@@ -80,8 +81,10 @@
 					<dd>{bytes(version.size, settings.units)}</dd>
 					<dt>Stored</dt>
 					<dd>{dateTime(version.created_at)}</dd>
-					<dt>CID</dt>
-					<dd><code title={version.cid}>{shortId(version.cid)}</code></dd>
+					{#if !session.isMember}
+						<dt>CID</dt>
+						<dd><code title={version.cid}>{shortId(version.cid)}</code></dd>
+					{/if}
 				</dl>
 				<footer class="row wrap">
 					<button class="button small primary" disabled={busy} onclick={() => void keep(version)}>Keep this one</button>

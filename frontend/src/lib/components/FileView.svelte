@@ -112,7 +112,7 @@
 		{#if head && !draft}
 			<div class="row wrap">
 				{#if editable}<button class="button compact" onclick={edit}><Icon name="rename" /><span>Edit</span></button>{/if}
-				{#if session.may('admin', name)}<button class="button compact" onclick={() => (sharing = true)}><Icon name="share" /><span>Share…</span></button>{/if}
+				{#if session.may('share', name)}<button class="button compact" onclick={() => (sharing = true)}><Icon name="share" /><span>Share…</span></button>{/if}
 				<button class="button primary" onclick={() => void download(name)}><Icon name="download" />Download</button>
 				{#if session.writes}<Menu label="More actions for this file" items={more} small={false} />{/if}
 			</div>
@@ -148,10 +148,12 @@
 
 		{#if session.seesHistory}<Versions {name} versions={stat.versions} onchange={reload} />{/if}
 
-		<details bind:open={settings.showsDetails}>
-			<summary><Icon name="chevron" size={16} />Technical details</summary>
-			{#if settings.showsDetails}<FileDetails {stat} {head} {changes} />{/if}
-		</details>
+		{#if !session.isMember}
+			<details bind:open={settings.showsDetails}>
+				<summary><Icon name="chevron" size={16} />Technical details</summary>
+				{#if settings.showsDetails}<FileDetails {stat} {head} {changes} />{/if}
+			</details>
+		{/if}
 	{:else}
 		<div class="empty"><p>Loading…</p></div>
 	{/if}

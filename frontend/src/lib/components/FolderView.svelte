@@ -2,7 +2,7 @@
 <script lang="ts">
 	import { onMount } from 'svelte';
 	import { api, ApiError, type FileEntry } from '$lib/api';
-	import { unlisted } from '$lib/format/grants';
+	import { rightsByName, unlisted } from '$lib/format/grants';
 	import { historyHref, trashHref } from '$lib/format/history';
 	import { base, fileHref, folder as parentOf, folderHref, isFolder, shortName, visible } from '$lib/format/names';
 	import { copyText } from '$lib/state/clipboard';
@@ -62,6 +62,8 @@
 
 	const chosen = $derived(selection.rows.flatMap((row) => (row.kind === 'file' ? [row.file] : [])));
 	const writable = $derived(session.may('write', prefix));
+	/** A user's home folder links to the user's other folders. */
+	const sharedFolders = $derived(prefix === session.user?.home ? rightsByName(session.user.grants).map(([on]) => on).filter((on) => on !== '/' && isFolder(on)) : []);
 	const moveInto = (names: string[], to: string) => {
 		const steps = into(names, to);
 		if (steps.length > 0) void put('move', steps);
@@ -140,14 +142,15 @@
 		{ label: session.seesHistory ? 'Details and versions' : 'Details', icon: 'info', href: fileHref(file.name) },
 		{ label: 'Preview', icon: 'eye', run: () => contents?.view(file) },
 		{ label: 'Download', icon: 'download', run: () => void download(file.name) },
-		{ label: 'Share…', icon: 'share', may: session.may('admin', file.name), run: () => (sharing = file.name) },
+		{ label: 'Share…', icon: 'share', may: session.may('share', file.name), run: () => (sharing = file.name) },
 		{
 			// Where a token is needed, this URL is of no use to a friend.
 			label: api.isOpen() ? 'Copy link' : 'Copy API URL',
 			icon: 'link',
+			may: !session.isMember,
 			run: () => void copyText(session.publicOrigin + api.filePath(file.name)).then((ok) => ok && toasts.show('Link copied'))
 		},
-		{ label: 'Copy CID', icon: 'copy', run: () => void copyText(file.cid).then((ok) => ok && toasts.show('CID copied')) },
+		{ label: 'Copy CID', icon: 'copy', may: !session.isMember, run: () => void copyText(file.cid).then((ok) => ok && toasts.show('CID copied')) },
 		{ label: 'Rename…', icon: 'rename', may: session.may('write', file.name), run: () => (naming = { name: file.name, how: 'move' }) },
 		{ label: 'Move to…', icon: 'folder', may: session.may('write', file.name), run: () => (moving = [file.name]) },
 		{ label: 'Copy…', icon: 'files', may: session.writes, run: () => (naming = { name: file.name, how: 'copy' }) },
@@ -159,7 +162,7 @@
 	const folderActions = (at: string): MenuItem[] => [
 		{ label: 'Open', icon: 'folder', href: folderHref(at) },
 		{ label: 'Download', icon: 'download', may: session.may('read', at), run: () => void downloadArchive(at) },
-		{ label: 'Share…', icon: 'share', may: session.may('admin', at), run: () => (sharing = at) },
+		{ label: 'Share…', icon: 'share', may: session.may('share', at), run: () => (sharing = at) },
 		{ label: 'Set quota…', icon: 'info', may: session.may('admin', at), run: () => (limiting = at) },
 		{ label: 'Rename…', icon: 'rename', may: session.may('write', at), run: () => (naming = { name: at, how: 'move' }) },
 		{ label: 'Move to…', icon: 'arrow', may: session.may('write', at), run: () => (moving = [at]) },
@@ -181,11 +184,18 @@
 			{#if prefix !== '' && !folder.isEmpty}
 				<button class="button compact" title="Download this folder as a ZIP file" onclick={() => void downloadArchive(prefix)}><Icon name="download" /><span>Download all</span></button>
 			{/if}
-			{#if prefix !== '' && session.may('admin', prefix)}<button class="button compact" onclick={() => (sharing = prefix)}><Icon name="share" /><span>Share…</span></button>{/if}
+			{#if prefix !== '' && session.may('share', prefix)}<button class="button compact" onclick={() => (sharing = prefix)}><Icon name="share" /><span>Share…</span></button>{/if}
 			{#if writable}<button class="button compact" onclick={() => (making = true)}><Icon name="newFolder" /><span>New folder</span></button>{/if}
 			{#if session.may('add', prefix)}<UploadZone {prefix} />{/if}
 		</div>
 	</header>
+
+	{#if sharedFolders.length > 0}
+		<nav class="row wrap" aria-label="Shared folders">
+			<span class="muted">Shared with you</span>
+			{#each sharedFolders as name (name)}<a class="row shared" href={folderHref(name)}><Icon name="folder" size={16} /><span class="cut">{shortName(name)}</span></a>{/each}
+		</nav>
+	{/if}
 
 	<section class="card">
 		<FolderTools {selection}>
@@ -214,7 +224,7 @@
 				<Icon name="upload" size={34} />
 				{#if session.may('read', prefix)}<strong>{prefix === '' ? 'No files yet' : 'Nothing in this folder'}</strong>
 				{:else if session.may('add', prefix)}<strong>You can upload files here, but not list them</strong>
-				{:else}<strong>There is nothing here that your key may read</strong>{/if}
+				{:else}<strong>This folder is not shared with you</strong>{/if}
 				{#if session.may('add', prefix)}<p>Drop files or whole folders anywhere on this page, or press <kbd>U</kbd>.</p>{/if}
 			{/snippet}
 		</FolderContents>
@@ -274,6 +284,10 @@
 <style>
 	.where {
 		min-width: 0;
+	}
+	.shared {
+		gap: 5px;
+		min-height: 28px;
 	}
 	.actions {
 		gap: 8px;

@@ -2,9 +2,10 @@
 <script lang="ts">
 	import type { KeyInfo } from '$lib/api';
 	import { ago, dateTime, day } from '$lib/format/format';
-	import { describe } from '$lib/format/grants';
+	import { describeKey } from '$lib/format/grants';
 	import type { KeyList } from '$lib/state/keys.svelte';
 	import { live } from '$lib/state/live.svelte';
+	import { session } from '$lib/state/session.svelte';
 	import Icon, { type IconName } from './Icon.svelte';
 	import VirtualList from './VirtualList.svelte';
 
@@ -17,7 +18,6 @@
 
 	const SIGNS: Record<KeyInfo['kind'], IconName> = { key: 'key', link: 'link', public: 'eye' };
 	const WORDS: Record<KeyInfo['kind'], string> = { key: 'key', link: 'link', public: 'for everybody' };
-	const said = (key: KeyInfo) => describe(key.grants);
 	const ended = (key: KeyInfo) => !!key.expires && Date.parse(key.expires) <= live.now;
 	const end = (key: KeyInfo) => (!key.expires ? 'never' : ended(key) ? `ended ${ago(key.expires, live.now)}` : day(Date.parse(key.expires)));
 </script>
@@ -35,21 +35,22 @@
 	</div>
 	<VirtualList items={list.rows} height={56} key={(key) => key.id} label="Keys and links">
 		{#snippet row(key, index)}
-			{@const [first = '', ...others] = said(key)}
-			{@const kind = key.has_password ? 'link with a password' : WORDS[key.kind]}
+			{@const [first = '', ...others] = describeKey(key)}
+			{@const kind = key.is_device ? 'device' : key.has_password ? 'link with a password' : WORDS[key.kind]}
 			{@const name = key.name || WORDS[key.kind]}
 			<div role="row" class="line" class:ended={ended(key)} aria-rowindex={index + 2} data-key={key.id}>
 				<span role="rowheader" class="row">
-					<span class="sign" title={kind}><Icon name={key.has_password ? 'lock' : SIGNS[key.kind]} /><span class="hidden">{kind}</span></span>
+					<span class="sign" title={kind}><Icon name={key.is_device ? 'phone' : key.has_password ? 'lock' : SIGNS[key.kind]} /><span class="hidden">{kind}</span></span>
 					<span class="two">
-						<button class="link cut" onclick={() => onshow(key)}>{name}</button>
+						<button class="link cut" onclick={() => onshow(key)}>{name}{key.is_device && key.id === session.me?.id ? ' (this device)' : ''}</button>
 						<span class="hint narrow">
 							<span class="cut">{first}{others.length ? `, ${others.length} more` : ''}</span>
-							{#if key.expires}<span class="number">{ended(key) ? end(key) : `until ${end(key)}`}</span>{/if}
+							{#if key.expires}<span class="number">{ended(key) ? end(key) : `until ${end(key)}`}</span>
+							{:else if key.last_used}<span class="number">{ago(key.last_used, live.now)}</span>{/if}
 						</span>
 					</span>
 				</span>
-				<span role="cell" class="c-may cut" title={said(key).join('\n')}>{first}<span class="muted">{others.length ? `, ${others.length} more` : ''}</span></span>
+				<span role="cell" class="c-may cut" title={describeKey(key).join('\n')}>{first}<span class="muted">{others.length ? `, ${others.length} more` : ''}</span></span>
 				<span role="cell" class="c-end number" title={key.expires ? dateTime(key.expires) : undefined}>{end(key)}</span>
 				<span role="cell" class="c-used number" class:muted={!key.last_used} title={key.last_used ? dateTime(key.last_used) : undefined}>{key.last_used ? ago(key.last_used, live.now) : 'not yet'}</span>
 				<span role="cell" class="c-maker cut muted">{list.maker(key)}</span>

@@ -1,7 +1,7 @@
 <!-- Asks the holder of a link for its password. -->
 <script lang="ts">
 	import { api, ApiError } from '$lib/api';
-	import { duration } from '$lib/format/format';
+	import { Submission } from '$lib/state/submission.svelte';
 	import Icon from './Icon.svelte';
 
 	interface Props {
@@ -14,27 +14,16 @@
 	const { key, onunlocked, onended }: Props = $props();
 
 	let password = $state('');
-	let busy = $state(false);
-	let error = $state<string | null>(null);
+	const submission = new Submission({ 'wrong-password': 'This password is wrong.' });
 
-	async function onsubmit(event: SubmitEvent): Promise<void> {
-		event.preventDefault();
-		busy = true;
-		error = null;
+	const onsubmit = submission.handler(async () => {
 		try {
 			onunlocked(await api.access.unlock(key, password));
-		} catch (e) {
-			if (e instanceof ApiError && e.kind === 'unauthorized') onended();
-			else error = explain(e);
+		} catch (error) {
+			if (!(error instanceof ApiError && error.kind === 'unauthorized')) throw error;
+			onended();
 		}
-		busy = false;
-	}
-
-	function explain(error: unknown): string {
-		if (error instanceof ApiError && error.kind === 'wrong-password') return 'This password is wrong.';
-		if (error instanceof ApiError && error.status === 429) return `Too many attempts. Try again in ${duration(error.retryAfter ?? 60)}.`;
-		return error instanceof Error ? error.message : String(error);
-	}
+	});
 
 	const focus = (input: HTMLElement): void => input.focus();
 </script>
@@ -45,10 +34,10 @@
 	<p class="muted">Ask the sender if you do not have it.</p>
 	<label class="field">
 		<span>Password</span>
-		<input {@attach focus} class="input" type="password" required maxlength="256" autocomplete="off" bind:value={password} aria-invalid={error !== null} />
+		<input {@attach focus} class="input" type="password" required maxlength="256" autocomplete="off" bind:value={password} aria-invalid={submission.error !== null} />
 	</label>
-	{#if error}<p class="error" role="alert">{error}</p>{/if}
-	<button class="button primary" disabled={busy}>{busy ? 'Opening…' : 'Open'}</button>
+	{#if submission.error}<p class="error" role="alert">{submission.error}</p>{/if}
+	<button class="button primary" disabled={submission.busy}>{submission.busy ? 'Opening…' : 'Open'}</button>
 </form>
 
 <style>

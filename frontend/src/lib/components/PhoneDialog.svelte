@@ -3,13 +3,13 @@
 	import { api, type CreatedSignIn } from '$lib/api';
 	import { duration } from '$lib/format/format';
 	import { describe, grant, managesKeys } from '$lib/format/grants';
-	import { isLoopback, signInAddress } from '$lib/format/links';
-	import { copyText } from '$lib/state/clipboard';
+	import { signInAddress } from '$lib/format/links';
 	import { live } from '$lib/state/live.svelte';
 	import { session } from '$lib/state/session.svelte';
+	import { Submission } from '$lib/state/submission.svelte';
 	import Dialog from './Dialog.svelte';
 	import Icon from './Icon.svelte';
-	import QrCode from './QrCode.svelte';
+	import ScannableLink from './ScannableLink.svelte';
 
 	const { onsignedin, onclose }: { onsignedin: () => void; onclose: () => void } = $props();
 	const id = $props.id();
@@ -21,11 +21,11 @@
 
 	let name = $state('Phone');
 	let manages = $state(false);
-	let busy = $state(false);
-	let copied = $state(false);
-	let error = $state<string | null>(null);
 	let made = $state.raw<CreatedSignIn | null>(null);
 	let isSignedIn = $state(false);
+	/** The operator's key opens every file, so passing it on takes an explicit choice. */
+	let asksForOwner = $state(session.operates && !session.user);
+	const submission = new Submission();
 
 	const grants = $derived(manages ? own : filesOnly);
 	const address = $derived(made ? signInAddress(session.publicOrigin, made.code) : '');
@@ -33,18 +33,9 @@
 	const secondsLeft = $derived(made ? (Date.parse(made.expires) - live.now) / 1000 - (live.offset ?? 0) : 0);
 	const isWaiting = $derived(made !== null && !isSignedIn && secondsLeft > 0);
 
-	async function make(event: Event): Promise<void> {
-		event.preventDefault();
-		busy = true;
-		error = null;
-		try {
-			made = await api.access.createSignIn(name.trim(), grants);
-			copied = false;
-		} catch (e) {
-			error = e instanceof Error ? e.message : String(e);
-		}
-		busy = false;
-	}
+	const make = submission.handler(async () => {
+		made = await api.access.createSignIn(name.trim(), session.user ? undefined : grants);
+	});
 
 	$effect(() => {
 		if (!made || !isWaiting) return;
@@ -58,50 +49,50 @@
 		return () => clearInterval(timer);
 	});
 
-	async function cancel(): Promise<void> {
-		try {
+	const cancel = () =>
+		submission.run(async () => {
 			if (made) await api.access.cancelSignIn(made.id);
 			onclose();
-		} catch (e) {
-			error = e instanceof Error ? e.message : String(e);
-		}
-	}
+		});
 </script>
 
 <!-- An unused code is listed nowhere, so it outlives the dialog only on request. -->
-<Dialog title="Sign in a phone" onclose={() => (isWaiting ? void cancel() : onclose())}>
-	{#if isSignedIn}
-		<p class="notice tone-good" role="status"><Icon name="check" />{name.trim()} is signed in. To sign it out from here, revoke its key on the Access page.</p>
+<Dialog title={session.user ? 'Sign in another device' : 'Sign in a phone'} onclose={() => (isWaiting ? void cancel() : onclose())}>
+	{#if asksForOwner}
+		<p>Add the phone's owner as a person. They get a password and a folder of their own, and see only the folders that you share with them.</p>
+		<p class="muted">If the phone is yours, it can instead get a key for every file, including other people's.</p>
+	{:else if isSignedIn}
+		<p class="notice tone-good" role="status"><Icon name="check" />{name.trim()} is signed in. To sign it out from here, revoke it on this page.</p>
 	{:else if isWaiting}
 		<p>Scan this code with the phone's camera, or open the link on any other device.</p>
-		<QrCode text={address} label="QR code of the sign-in link" />
-		<div class="row">
-			<input class="input mono" readonly value={address} aria-label="Sign-in link" onfocus={(event) => event.currentTarget.select()} />
-			<button class="button" onclick={async () => (copied = await copyText(address))}><Icon name={copied ? 'check' : 'copy'} />{copied ? 'Copied' : 'Copy'}</button>
-		</div>
-		{#if isLoopback(new URL(address).hostname)}
-			<p class="notice tone-warn"><Icon name="warn" />A phone cannot reach {new URL(address).host}. Set HTTP_BIND_ADDR on the node and open this page by its network address, or set PUBLIC_URL.</p>
-		{/if}
+		<ScannableLink url={address} label="Sign-in link" />
 		<p class="muted number">It works once, for another {duration(secondsLeft)}. Keep it private until it is used.</p>
 	{:else}
 		<form id="{id}-form" class="grid" onsubmit={make}>
 			{#if made}<p class="notice tone-warn" role="status"><Icon name="wait" />The code has expired. Create a new one.</p>{/if}
-			<p>The phone scans a code and gets a key of its own, which you can revoke if the phone is lost.</p>
+			<p>The device scans a code or opens a link. You can revoke its access if it is lost.</p>
 			<label class="field"><span>Name of the device</span><input data-first class="input" bind:value={name} maxlength="100" required autocomplete="off" /></label>
-			{#if managesKeys(own)}<label class="choice"><input type="checkbox" bind:checked={manages} />It may also create share links and keys, and do all else that I may</label>{/if}
-			<ul class="muted" aria-label="Permissions">{#each describe(grants) as line (line)}<li>{line}</li>{/each}</ul>
+			{#if session.user}
+				<p class="muted">It is signed in as {session.user.name}, and may do all that you may.</p>
+			{:else}
+				{#if managesKeys(own)}<label class="choice"><input type="checkbox" bind:checked={manages} />It may also create share links and keys, and do all else that I may</label>{/if}
+				<ul class="muted" aria-label="Permissions">{#each describe(grants) as line (line)}<li>{line}</li>{/each}</ul>
+			{/if}
 		</form>
 	{/if}
-	{#if error}<p class="error" role="alert">{error}</p>{/if}
+	{#if submission.error}<p class="error" role="alert">{submission.error}</p>{/if}
 	{#snippet actions()}
-		{#if isSignedIn}
+		{#if asksForOwner}
+			<button class="button" onclick={() => (asksForOwner = false)}>Give it every file…</button>
+			<a data-first class="button primary" href="/people?add">Add a person</a>
+		{:else if isSignedIn}
 			<button class="button primary" onclick={onclose}>Done</button>
 		{:else if isWaiting}
 			<button class="button" onclick={() => void cancel()}>Cancel the code</button>
 			<button class="button primary" onclick={onclose}>Close and keep it valid</button>
 		{:else}
 			<button class="button" onclick={onclose}>Cancel</button>
-			<button class="button primary" form="{id}-form" disabled={busy}>{busy ? 'Creating…' : 'Show the code'}</button>
+			<button class="button primary" form="{id}-form" disabled={submission.busy}>{submission.busy ? 'Creating…' : 'Show the code'}</button>
 		{/if}
 	{/snippet}
 </Dialog>

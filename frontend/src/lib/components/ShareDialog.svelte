@@ -3,13 +3,15 @@
 	import { api } from '$lib/api';
 	import { dateTime } from '$lib/format/format';
 	import { grant, type Choice } from '$lib/format/grants';
-	import { isLoopback, linkAddress } from '$lib/format/links';
+	import { linkAddress } from '$lib/format/links';
 	import { isFolder, shortName } from '$lib/format/names';
 	import { copyText } from '$lib/state/clipboard';
 	import { session } from '$lib/state/session.svelte';
+	import { Submission } from '$lib/state/submission.svelte';
 	import Dialog from './Dialog.svelte';
 	import EndChooser from './EndChooser.svelte';
 	import Icon from './Icon.svelte';
+	import ReachNotice from './ReachNotice.svelte';
 
 	const { name, onclose }: { name: string; onclose: () => void } = $props();
 	const id = $props.id();
@@ -19,32 +21,25 @@
 		['exchange', 'Also add new files'],
 		['drop', 'Only upload new files']
 	];
-	let choice = $state<Choice>('read');
+	/** A link cannot allow more than its maker may do. */
+	const offered = $derived(CHOICES.filter(([one]) => grant(one, name).every(({ right }) => session.may(right, name))));
+	let choice = $derived(offered[0]?.[0] ?? 'read');
 	let ends = $state(7 * 86_400);
 	let password = $state('');
-	let busy = $state(false);
 	let copied = $state(false);
-	let error = $state<string | null>(null);
 	let made = $state.raw<{ address: string; expires: string | null } | null>(null);
+	const submission = new Submission();
 
-	async function make(event: SubmitEvent) {
-		event.preventDefault();
-		busy = true;
-		error = null;
-		try {
-			const { id, secret, expires } = await api.access.create({
-				name: shortName(name),
-				kind: 'link',
-				grants: grant(choice, name),
-				...(password === '' ? {} : { password }),
-				...(ends > 0 ? { expires_in_secs: ends } : {})
-			});
-			made = { address: linkAddress(session.publicOrigin, id, secret ?? ''), expires: expires ?? null };
-		} catch (e) {
-			error = e instanceof Error ? e.message : String(e);
-		}
-		busy = false;
-	}
+	const make = submission.handler(async () => {
+		const { id, secret, expires } = await api.access.create({
+			name: shortName(name),
+			kind: 'link',
+			grants: grant(choice, name),
+			...(password === '' ? {} : { password }),
+			...(ends > 0 ? { expires_in_secs: ends } : {})
+		});
+		made = { address: linkAddress(session.publicOrigin, id, secret ?? ''), expires: expires ?? null };
+	});
 
 	const focus = (element: HTMLElement) => element.focus();
 </script>
@@ -56,16 +51,14 @@
 			<span>Anyone with this link{password === '' ? '' : ' and the password'} can open it without signing in</span>
 			<input class="input mono" readonly value={address} onfocus={(e) => e.currentTarget.select()} data-testid="link" />
 		</label>
-		{#if isLoopback(new URL(address).hostname)}
-			<p class="notice tone-warn"><Icon name="warn" />Only this machine reaches {new URL(address).host}: recipients need an address that they can reach.</p>
-		{/if}
-		<p class="muted">{expires ? `It expires on ${dateTime(expires)}.` : 'It does not expire.'} It stops working if you rename, move or delete the {isFolder(name) ? 'folder' : 'file'}, or revoke the link under <a href="/access">Access</a>.</p>
+		<ReachNotice url={address} />
+		<p class="muted">{expires ? `It expires on ${dateTime(expires)}.` : 'It does not expire.'} It stops working if you rename, move or delete the {isFolder(name) ? 'folder' : 'file'}, or revoke the link under {#if session.isMember}<a href="/links">Links</a>{:else}<a href="/access">Access</a>{/if}.</p>
 	{:else}
 		<form id="{id}-form" onsubmit={make} class="grid">
 			{#if isFolder(name)}
 				<fieldset>
 					<legend class="label">Anyone with the link may</legend>
-					{#each CHOICES as [value, label] (value)}
+					{#each offered as [value, label] (value)}
 						<label class="choice"><input type="radio" name="{id}-may" {value} bind:group={choice} />{label}</label>
 					{/each}
 				</fieldset>
@@ -77,7 +70,7 @@
 				<input class="input" bind:value={password} maxlength="256" autocomplete="off" autocapitalize="off" spellcheck="false" />
 				{#if password !== ''}<span class="hint">Send it separately from the link. It cannot be shown again.</span>{/if}
 			</label>
-			{#if error}<p class="error" role="alert">{error}</p>{/if}
+			{#if submission.error}<p class="error" role="alert">{submission.error}</p>{/if}
 		</form>
 	{/if}
 	{#snippet actions()}
@@ -89,7 +82,7 @@
 			</button>
 		{:else}
 			<button class="button" onclick={onclose}>Cancel</button>
-			<button class="button primary" form="{id}-form" disabled={busy}><Icon name="link" />{busy ? 'Creating…' : 'Create link'}</button>
+			<button class="button primary" form="{id}-form" disabled={submission.busy}><Icon name="link" />{submission.busy ? 'Creating…' : 'Create link'}</button>
 		{/if}
 	{/snippet}
 </Dialog>

@@ -2,6 +2,7 @@
 <script lang="ts">
 	import { bytes, count, duration, inUnits, plural, rate, timeLeft } from '$lib/format/format';
 	import { base, visible } from '$lib/format/names';
+	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import { uploads, type Upload } from '$lib/state/uploads.svelte';
 	import Icon, { type IconName } from './Icon.svelte';
@@ -39,7 +40,7 @@
 			case 'sending':
 				return `${bytes(item.sent, settings.units)} of ${bytes(item.file.size, settings.units)}, ${rate(item.rate, settings.units)}, ${timeLeft(item.file.size - item.sent, item.rate)}`;
 			case 'finishing':
-				return 'Sent; waiting for the replicas';
+				return session.isMember ? 'Almost done' : 'Sent; waiting for the replicas';
 			case 'taken':
 				return 'A file with this name already exists';
 			case 'kept':
@@ -48,7 +49,7 @@
 				return 'Already there; not uploaded again';
 			case 'done': {
 				const r = item.receipt?.replicas;
-				const copies = r ? `${r.acked} of ${plural(r.wanted, 'copy', 'copies')} durable` : 'stored';
+				const copies = r && !session.isMember ? `${r.acked} of ${plural(r.wanted, 'copy', 'copies')} durable` : 'stored';
 				return `${item.skipped ? 'Already stored; not uploaded again' : bytes(item.file.size, settings.units)}, ${copies}`;
 			}
 			case 'failed':
@@ -119,7 +120,7 @@
 									<progress max={item.file.size || 1} value={item.sent} aria-label="Progress of {visible(base(item.name))}"></progress>
 								{/if}
 							</div>
-							{#if item.receipt}
+							{#if item.receipt && !session.isMember}
 								<button class="button bare small" onclick={() => (receiptOf = item)}>Receipt</button>
 							{:else if item.state === 'failed' || item.state === 'cancelled'}
 								<button class="button bare square small" aria-label="Try {visible(base(item.name))} again" onclick={() => uploads.retry(item)}

@@ -29,6 +29,7 @@ about('what a key may do', () => {
 			'Only drop new files into inbox/',
 			'Read a.txt'
 		]);
+		expect(describe(grant('share', 'a/'))).toEqual(['Read and write a/, and share links']);
 		expect(describe(grant('admin', ''))).toEqual(['Manage everything, including keys']);
 		expect(describe(grant('exchange', ''))).toEqual(['Read all files and add new ones']);
 		expect(describe([on('write', 'a/')])).toEqual(['Write a/, without reading']);

@@ -1,5 +1,5 @@
 /** What a key may do: asked by the app, and said in plain words. The rules are those of `protocol/types/src/access.rs`. */
-import type { Grant, Right } from '$lib/api';
+import type { Grant, KeyInfo, Right } from '$lib/api';
 import { folder, isFolder, visible } from './names';
 
 /** What the names begin with that a grant is on; empty for all. */
@@ -42,6 +42,10 @@ export function unlisted(grants: Grant[], prefix: string): string[] {
 function say(on: string, rights: Set<Right>): string {
 	const what = on === '/' ? 'all files' : visible(on);
 	if (rights.has('admin')) return on === '/' ? 'Manage everything, including keys' : `Manage ${what} and keys for it`;
+	if (rights.has('share')) {
+		const others = new Set([...rights].filter((right) => right !== 'share'));
+		return others.size > 0 ? `${say(on, others)}, and share links` : `Share links to ${what}`;
+	}
 	if (rights.has('read')) {
 		if (rights.has('write')) return `Read and write ${what}`;
 		return rights.has('add') ? `Read ${what} and add new ${on === '/' ? 'ones' : 'files'}` : `Read ${what}`;
@@ -51,17 +55,27 @@ function say(on: string, rights: Set<Right>): string {
 	return on === '/' ? 'Only drop new files, anywhere' : `Only drop new files into ${what}`;
 }
 
-/** What a key may do, a sentence for each folder or file. */
-export function describe(grants: Grant[]): string[] {
+/** Grants, grouped by their folder or file. */
+export function rightsByName(grants: Grant[]): [on: string, rights: Set<Right>][] {
 	const rights = new Map<string, Set<Right>>();
 	for (const { on, right } of grants) rights.set(on, (rights.get(on) ?? new Set()).add(right));
-	return [...rights].map(([on, of]) => say(on, of));
+	return [...rights];
+}
+
+/** What grants allow, a sentence for each folder or file. */
+export const describe = (grants: Grant[]): string[] => rightsByName(grants).map(([on, rights]) => say(on, rights));
+
+/** What a key may do. A user's key without grants follows the user's permissions. */
+export function describeKey({ grants, user, is_device }: KeyInfo): string[] {
+	if (!user || grants.length > 0) return describe(grants);
+	return [is_device ? `Signed in as ${user}` : `Use the files of ${user}`];
 }
 
 /** Rights that people choose between, as grants on a folder or file. */
 export const CHOICES = {
 	read: ['read'],
 	write: ['read', 'write'],
+	share: ['read', 'share', 'write'],
 	exchange: ['read', 'add'],
 	drop: ['add'],
 	admin: ['admin']

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { fragment, linkAddress, readFragment } from './links';
+import { fragment, linkAddress, reachOf, readFragment, readWelcome, welcomeAddress } from './links';
 
 const [ID, SECRET] = ['KLABCDEFGHIJ234567AB', '9f'.repeat(32)];
 
@@ -17,4 +17,17 @@ it('what a letter puts after a link is no part of it, and half a link is none', 
 	for (const after of ['.', ')', ',', '>']) expect(readFragment(`#${ID}.${SECRET}${after}`)).toEqual({ key: `${ID}.${SECRET}`, path: '' });
 	for (const bad of ['', '#', `#${ID}`, `#${ID}.`, '#main']) expect(readFragment(bad), bad).toBeNull();
 	expect(readFragment(`#${ID}.${SECRET}/%`)?.path).toBe('');
+});
+
+it('a welcome link carries any name', () => {
+	for (const user of ['anna', "Zoë O'Neil", '花子@home']) expect(readWelcome(new URL(welcomeAddress('http://nas', 'a.b', user)).hash)).toEqual({ code: 'a.b', user });
+	for (const other of ['', '#main', '#welcome=a.b', '#signin=a.b']) expect(readWelcome(other), other).toBeNull();
+});
+
+it.each([
+	['machine', ['127.0.0.1', 'localhost', '[::1]']],
+	['home', ['192.168.1.10', '10.0.0.2', '172.31.0.1', '100.64.0.1', '[fd12::1]', '[fe80::1]', 'nas', 'NAS.local.', 'nas.fritz.box']],
+	['internet', ['files.example.org', '172.32.0.1', '100.128.0.1', '10.1.example.org', 'local.example.org', '[2001:db8::1]']]
+])('links that reach as far as the %s are recognized', (reach, hosts) => {
+	for (const host of hosts) expect(reachOf(`http://${host}:3000/share`), host).toBe(reach);
 });

@@ -17,6 +17,16 @@ export const signInAddress = (origin: string, code: string): string => `${origin
 /** The code in the fragment of a sign-in link; null for any other fragment. */
 export const readSignInCode = (hash: string): string | null => /^#signin=(\w+\.\w+)/.exec(hash)?.[1] ?? null;
 
+/** The one-time link with which a user chooses a password. */
+export const welcomeAddress = (origin: string, code: string, user: string): string => `${origin}/#welcome=${code}&user=${encodeURIComponent(user)}`;
+
+/** The fragment of a welcome link; null for any other fragment. */
+export function readWelcome(hash: string): { code: string; user: string } | null {
+	const fields = new URLSearchParams(hash.slice(1));
+	const [code, user] = [fields.get('welcome'), fields.get('user')];
+	return code && user ? { code, user } : null;
+}
+
 export interface Fragment {
 	/** As requests carry it. */
 	key: string;
@@ -39,3 +49,15 @@ export const fragment = ({ key, path }: Fragment): string => `#${key}${path === 
 
 /** Whether only this machine reaches an address of this host. */
 export const isLoopback = (host: string): boolean => /^(127\.|localhost$|\[?::1\]?$)/.test(host);
+
+/** The private, link-local and carrier-grade NAT ranges. */
+const PRIVATE_IPV4 = /^(10\.\d+|192\.168|169\.254|172\.(1[6-9]|2\d|3[01])|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7]))\.\d+\.\d+$/;
+const PRIVATE_IPV6 = /^\[(f[cd][\da-f]|fe[89ab])[\da-f]:/;
+const LOCAL_NAME = /^[^.:]+$|\.(local|localdomain|lan|home|home\.arpa|internal|fritz\.box)$/;
+
+/** From where a URL can be opened, as far as its host tells. */
+export function reachOf(url: string): 'machine' | 'home' | 'internet' {
+	const host = new URL(url).hostname.replace(/\.$/, '');
+	if (isLoopback(host)) return 'machine';
+	return [PRIVATE_IPV4, PRIVATE_IPV6, LOCAL_NAME].some((pattern) => pattern.test(host)) ? 'home' : 'internet';
+}

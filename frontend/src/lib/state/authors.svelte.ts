@@ -4,39 +4,43 @@ import { api } from '$lib/api';
 import { visible } from '$lib/format/names';
 import { session } from './session.svelte';
 
-/** Lookups for one list. Further keys are shown by their ids. */
-const MOST_LOOKUPS = 10;
+/** The API's limit. */
+const IDS_PER_REQUEST = 100;
+
+const distinctKeys = (callers: (string | null | undefined)[]): string[] =>
+	[...new Set(callers)].filter((id): id is string => !!id && id !== 'root' && id !== 'anyone');
 
 class Authors {
-	/** By key id; empty if the key has no name, is revoked, or is not one that the user manages. */
+	/** By key id; empty if the key has no name. */
 	readonly #names = new SvelteMap<string, string>();
 
 	constructor() {
 		session.whenChanged(() => this.#names.clear());
 	}
 
-	/** Looks up the names of these callers' keys, if the user may list keys. */
+	/** Looks up the names of these callers. */
 	async learn(callers: (string | null | undefined)[]): Promise<void> {
-		if (!session.managesKeys) return;
-		let lookups = 0;
-		for (const id of callers) {
-			if (!id || id === 'root' || id === 'anyone' || this.#names.has(id)) continue;
-			if ((lookups += 1) > MOST_LOOKUPS) return;
+		const unknown = distinctKeys(callers).filter((id) => !this.#names.has(id));
+		while (unknown.length > 0) {
+			const ids = unknown.splice(0, IDS_PER_REQUEST);
 			try {
-				this.#names.set(id, (await api.access.find(id))?.name ?? '');
+				const names = await api.access.authors(ids);
+				for (const id of ids) this.#names.set(id, names[id] ?? '');
 			} catch {
-				// The id identifies the key too, and the next list tries again.
+				// The next list tries again.
 				return;
 			}
 		}
 	}
 
-	/** ` by Anna's phone`, with its leading space. It is empty for an unknown caller, and for the API token's own writes. */
+	/** ` by Anna`, with its leading space. It is empty for an unknown caller, and for the API token's own writes. */
 	by(id: string | null | undefined): string {
 		if (!id) return '';
 		if (id === session.me?.id) return id === 'root' ? '' : ' by you';
 		if (id === 'root') return ' by the administrator';
-		return ` by ${id === 'anyone' ? 'a visitor' : visible(this.#names.get(id) || `key ${id}`)}`;
+		if (id === 'anyone') return ' by a visitor';
+		const name = this.#names.get(id);
+		return name === undefined ? '' : ` by ${visible(name) || `key ${id}`}`;
 	}
 }
 

@@ -19,7 +19,7 @@ export class KeyList {
 	/** The newest first. */
 	readonly rows = $derived.by(() => {
 		const wanted = this.filter.trim().toLowerCase();
-		const matches = (key: KeyInfo) => [key.name, key.id, ...key.grants.map(({ on }) => on)].some((text) => text.toLowerCase().includes(wanted));
+		const matches = (key: KeyInfo) => [key.name, key.user ?? '', key.id, ...key.grants.map(({ on }) => on)].some((text) => text.toLowerCase().includes(wanted));
 		const found = wanted === '' ? [...this.items] : this.items.filter(matches);
 		return found.sort((a, b) => (a.created_at < b.created_at ? 1 : a.created_at > b.created_at ? -1 : 0));
 	});
@@ -30,8 +30,12 @@ export class KeyList {
 	/** The keys are read, and the links are next. */
 	#links = false;
 
-	/** What people call whoever made a key. */
-	maker({ made_by }: KeyInfo): string {
+	/** `includes` chooses the keys that belong in the list. */
+	constructor(private readonly includes: (key: KeyInfo) => boolean = () => true) {}
+
+	/** The name of the user or key that made a key. */
+	maker({ made_by, user }: KeyInfo): string {
+		if (user) return user;
 		return made_by === 'root' ? 'the administrator' : this.#names.get(made_by) || made_by;
 	}
 
@@ -56,7 +60,7 @@ export class KeyList {
 			this.more = true;
 			for (let page = 0; page < MOST_PAGES && this.more; page += 1) {
 				const { keys, next } = await api.access.keys(this.#after, abort.signal);
-				for (const key of keys) if (!this.#links || key.id <= LAST_LINK) found.push(key);
+				for (const key of keys.filter(this.includes)) if (!this.#links || key.id <= LAST_LINK) found.push(key);
 				this.#after = next ?? null;
 				if (this.#links) this.more = this.#after !== null && this.#after <= LAST_LINK;
 				else this.#links = this.#after === null;

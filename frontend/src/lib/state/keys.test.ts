@@ -5,7 +5,7 @@ import { KeyList } from './keys.svelte';
 const key = (prefix: string, number: number): KeyInfo => ({
 	id: prefix + String(number).padStart(18, 'A').replaceAll(/[01]/g, 'B').replaceAll('8', 'C').replaceAll('9', 'D'),
 	name: `${prefix} ${number}`, kind: prefix === 'KP' ? 'key' : 'link', grants: [{ right: 'read', on: `folder-${number}/` }],
-	made_by: 'root', created_at: new Date(number * 1000).toISOString()
+	made_by: 'root', is_device: false, created_at: new Date(number * 1000).toISOString()
 });
 
 /** Answers like a node that knows these, a few at a time. */

@@ -245,6 +245,7 @@ class Live {
 
 	/** What the members remember: an hour of it at first, and then what is new. */
 	async #past(): Promise<void> {
+		if (session.isMember) return;
 		this.#pastAt = Date.now();
 		try {
 			const past = await api.recent(this.#told ? PAST_SECS : HOUR_SECS);
@@ -257,6 +258,8 @@ class Live {
 	}
 
 	async #poll(): Promise<void> {
+		// The simple UI shows no measurements.
+		if (session.isMember) return;
 		// What others send each other is told by them alone.
 		const every = (this.health?.moving ?? 0) + (this.health?.queue_depth ?? 0) > 0 ? POLL_MS - LEAST_MS : PAST_MS;
 		if (Date.now() - this.#pastAt >= every) void this.#past();

@@ -6,8 +6,9 @@
  * without signing in again, and with the last tab the token is forgotten. If the user chooses to stay signed in, local storage
  * keeps the token too, until the user signs out.
  */
-import { api, ApiError, type Me, type Right } from '$lib/api';
+import { api, ApiError, type Me, type NewSession, type Right } from '$lib/api';
 import { currentToken, setToken, whenUnauthorized, whenWithout } from '$lib/api/http';
+import { deviceName } from '$lib/format/device';
 import { homeFolder, managesKeys, may } from '$lib/format/grants';
 import { load, save } from './stored';
 
@@ -29,18 +30,26 @@ export class Session {
 	me = $state.raw<Me | null>(null);
 	/** Whether keys for anything may be made. */
 	readonly managesKeys = $derived(this.me === null || managesKeys(this.me.grants));
+	/** Whether links to anything may be made. */
+	readonly shares = $derived(this.managesKeys || !!this.me?.grants.some(({ right }) => right === 'share'));
 	/** Whether the user may sign other devices in. Anonymous users and links, whose ids start with KL, may not. */
 	readonly signsInDevices = $derived(this.me !== null && this.me.id !== 'anyone' && !this.me.id.startsWith('KL'));
 	/** Whether the user may run the cluster, and so starts on its overview. */
 	readonly operates = $derived(this.may('admin', ''));
+	/** The account, if this device is signed in as a user and not with a plain key. */
+	readonly user = $derived(this.me?.user ?? null);
+	/** Whether to show the simple UI, without anything about the cluster. */
+	readonly isMember = $derived(this.user !== null && !this.operates);
 	/** The folder that contains everything that the user may use. */
 	readonly home = $derived(homeFolder(this.me?.grants ?? []));
+	/** The folder that opens after signing in. */
+	readonly startFolder = $derived(this.user?.home ?? this.home);
 	/** Whether the user may see the trash and earlier versions. Anonymous users and links may not. */
 	readonly seesHistory = $derived(this.me !== null && this.me.knows_cluster && this.me.id !== 'anyone');
 	/** Whether anything at all may be written. */
-	readonly writes = $derived(this.me === null || this.me.grants.some(({ right }) => right !== 'read'));
-	/** The origin for links that others will open: the node's `PUBLIC_URL`, or else this page's. */
-	readonly publicOrigin = $derived(this.me?.public_url ?? location.origin);
+	readonly writes = $derived(this.me === null || this.me.grants.some(({ right }) => right !== 'read' && right !== 'share'));
+	/** The origin for links that others will open: the node's public address, its address at home, or else this page's. */
+	readonly publicOrigin = $derived(this.me?.public_url ?? this.me?.home_url ?? location.origin);
 	#token: string | null = null;
 	#listeners = new Set<() => void>();
 	/** The other tabs of this origin. */
@@ -136,13 +145,21 @@ export class Session {
 			}
 		);
 		this.needed = !works;
-		if (!works) this.#take(null);
-		else {
-			this.#change(token);
-			this.setStays(stay);
-			this.#tell({ token });
-		}
+		if (works) this.#adopt(token, stay);
+		else this.#take(null);
 		return works;
+	}
+
+	/** Signs in as a user, and stays signed in. @throws as {@link api.users.signIn} does. */
+	async signInAs(credentials: Omit<NewSession, 'device'>): Promise<void> {
+		this.#adopt(await api.users.signIn({ ...credentials, device: deviceName(navigator) }), true);
+	}
+
+	#adopt(token: string, stay: boolean): void {
+		this.needed = false;
+		this.#change(token);
+		this.setStays(stay);
+		this.#tell({ token });
 	}
 
 	/** Sets whether this browser keeps the token after its last tab is closed. */
@@ -152,11 +169,13 @@ export class Session {
 		this.stays = storedToken('local') !== null;
 	}
 
-	/** Forgets the token, in every tab. */
-	signOut(): void {
+	/** Forgets the token at once, in every tab, and revokes the key of a user's device. @throws if that key stays valid. */
+	async signOut(): Promise<void> {
+		const revoked = this.me?.user && api.access.revoke(this.me.id);
 		this.setStays(false);
 		this.#change(null);
 		this.#tell({ token: null });
+		await revoked;
 	}
 
 	/** Calls back whenever the token changes, until the returned function is called. */

@@ -1,24 +1,15 @@
 <script lang="ts">
 	import { api, ApiError } from '$lib/api';
+	import Appearance from '$lib/components/Appearance.svelte';
 	import Icon from '$lib/components/Icon.svelte';
 	import { rate } from '$lib/format/format';
 	import { describe } from '$lib/format/grants';
 	import { live } from '$lib/state/live.svelte';
 	import { session } from '$lib/state/session.svelte';
-	import { settings, type Theme } from '$lib/state/settings.svelte';
+	import { settings } from '$lib/state/settings.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
 	import type { Durability } from '$lib/api';
-	import type { Units } from '$lib/format/format';
 
-	const THEMES: [Theme, string][] = [
-		['system', 'System default'],
-		['light', 'Light'],
-		['dark', 'Dark']
-	];
-	const UNITS: [Units, string][] = [
-		['binary', 'KiB, MiB, GiB (1,024)'],
-		['decimal', 'kB, MB, GB (1,000)']
-	];
 	const DURABILITIES: [Durability, string, string][] = [
 		['fast', 'Fast', 'done when the node you talk to has it; the others follow'],
 		['quorum', 'Quorum', 'done when a majority of the owners has it'],
@@ -57,18 +48,7 @@
 	<section class="card">
 		<header><h2>This browser</h2></header>
 		<div class="body grid">
-			<fieldset>
-				<legend>Theme</legend>
-				{#each THEMES as [value, label] (value)}
-					<label class="choice"><input type="radio" name="theme" {value} bind:group={settings.theme} />{label}</label>
-				{/each}
-			</fieldset>
-			<fieldset>
-				<legend>Units</legend>
-				{#each UNITS as [value, label] (value)}
-					<label class="choice"><input type="radio" name="units" {value} bind:group={settings.units} />{label}</label>
-				{/each}
-			</fieldset>
+			<Appearance />
 			<fieldset>
 				<legend>Durability of writes from this browser</legend>
 				{#each DURABILITIES as [value, label, what] (value)}
@@ -118,12 +98,14 @@
 	<section class="card">
 		<header>
 			<h2>Account</h2>
-			{#if session.signedIn}<button class="button small" onclick={() => session.signOut()}>Sign out</button>
+			{#if session.user}<a class="button small" href="/account">Open your account</a>
+			{:else if session.signedIn}<button class="button small" onclick={() => void session.signOut()}>Sign out</button>
 			{:else}<button class="button small" onclick={() => (session.needed = true)}>Sign in with a key</button>{/if}
 		</header>
 		<div class="body may">
 			<p>
 				{#if !session.signedIn}This node lets you in without a token.
+				{:else if session.user}Signed in as {session.user.name}.
 				{:else if session.me?.id === 'root'}Signed in with the cluster's own token.
 				{:else}Signed in with the key <code>{session.me?.id ?? ''}</code>.{/if}
 			</p>
@@ -145,6 +127,8 @@
 			<dd>upload files into a folder</dd>
 			<dt><kbd>←</kbd> <kbd>→</kbd></dt>
 			<dd>go to the previous or the next file in the viewer</dd>
+			<dt><kbd>←</kbd> <kbd>↑</kbd> <kbd>↓</kbd> <kbd>→</kbd></dt>
+			<dd>move in the grid, where <kbd>Space</kbd> selects</dd>
 			<dt><kbd>Ctrl</kbd> <kbd>S</kbd></dt>
 			<dd>save in the editor</dd>
 			<dt><kbd>Esc</kbd></dt>

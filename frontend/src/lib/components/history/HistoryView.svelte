@@ -8,7 +8,7 @@
 	import Icon from '../Icon.svelte';
 	import HistoryOff from './HistoryOff.svelte';
 	import HistoryPage from './HistoryPage.svelte';
-	import Loaded from './Loaded.svelte';
+	import Loaded from '../Loaded.svelte';
 	import Snapshots from './Snapshots.svelte';
 	import Space from './Space.svelte';
 	import TimeChooser from './TimeChooser.svelte';

@@ -13,7 +13,7 @@
 	import Icon from '../Icon.svelte';
 	import EntryList from './EntryList.svelte';
 	import HistoryPage from './HistoryPage.svelte';
-	import Loaded from './Loaded.svelte';
+	import Loaded from '../Loaded.svelte';
 	import Problems from './Problems.svelte';
 	import RestoreDialog from './RestoreDialog.svelte';
 

@@ -8,7 +8,7 @@
 	import { session } from '$lib/state/session.svelte';
 	import Icon from '../Icon.svelte';
 	import DestroyDialog from './DestroyDialog.svelte';
-	import Loaded from './Loaded.svelte';
+	import Loaded from '../Loaded.svelte';
 
 	const { prefix }: { prefix: string } = $props();
 

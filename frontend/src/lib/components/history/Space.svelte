@@ -9,7 +9,7 @@
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import DestroyDialog from './DestroyDialog.svelte';
-	import Loaded from './Loaded.svelte';
+	import Loaded from '../Loaded.svelte';
 	import PolicyDialog from './PolicyDialog.svelte';
 
 	const { prefix, policy, onchange }: { prefix: string; policy: FolderHistory; onchange: () => void } = $props();

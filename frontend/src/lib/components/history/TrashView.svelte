@@ -18,7 +18,7 @@
 	import EntryList from './EntryList.svelte';
 	import HistoryOff from './HistoryOff.svelte';
 	import HistoryPage from './HistoryPage.svelte';
-	import Loaded from './Loaded.svelte';
+	import Loaded from '../Loaded.svelte';
 	import RestoreDialog from './RestoreDialog.svelte';
 
 	const { prefix }: { prefix: string } = $props();

@@ -14,7 +14,7 @@
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import Icon from '../Icon.svelte';
-	import Loaded from './Loaded.svelte';
+	import Loaded from '../Loaded.svelte';
 	import VersionDialog from './VersionDialog.svelte';
 
 	interface Props {

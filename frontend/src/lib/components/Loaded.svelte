@@ -2,7 +2,7 @@
 <script lang="ts" generics="T">
 	import type { Snippet } from 'svelte';
 	import type { Remote } from '$lib/state/remote.svelte';
-	import Icon from '../Icon.svelte';
+	import Icon from './Icon.svelte';
 
 	const { remote, children }: { remote: Remote<T>; children: Snippet<[value: T]> } = $props();
 </script>

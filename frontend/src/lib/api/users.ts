@@ -1,0 +1,30 @@
+/** Users, their welcome links and their passwords. */
+import { post } from './client';
+import { jsonBody } from './folders';
+import { json, request } from './http';
+import type { NewSession, NewUser, PasswordChange, Token, UserChange, UserInfo, Users, Welcome } from './types';
+
+const path = (name: string): string => `/v1/users/${encodeURIComponent(name)}`;
+
+export const list = async (signal?: AbortSignal): Promise<UserInfo[]> => (await json<Users>('/v1/users', { signal })).users;
+
+/** @throws {ApiError} with status 409 if the name or the default home folder is taken. */
+export const create = (user: NewUser): Promise<Welcome> => post('/v1/users', user);
+
+export const update = (name: string, change: UserChange): Promise<UserInfo> => json(path(name), jsonBody(change, 'PATCH'));
+
+/** Revokes the user's devices, keys and links. The files stay. */
+export async function remove(name: string): Promise<void> {
+	await request(path(name), { method: 'DELETE' });
+}
+
+/** Makes a one-time code with which the user chooses a new password. */
+export const createWelcome = (user: string): Promise<Welcome> => post('/v1/welcomes', { user });
+
+/** Returns a new key for this device. With a welcome code, it sets the password too. */
+export const signIn = async (session: NewSession): Promise<string> => (await post<Token>('/v1/sessions', session, { anonymous: true })).token;
+
+/** @throws {ApiError} of kind `wrong-password`. */
+export async function changePassword(change: PasswordChange): Promise<void> {
+	await request('/v1/password', jsonBody(change));
+}

@@ -1,0 +1,21 @@
+<!-- Warns that a URL cannot be opened from the internet. -->
+<script lang="ts">
+	import { reachOf } from '$lib/format/links';
+	import { session } from '$lib/state/session.svelte';
+	import Icon from './Icon.svelte';
+
+	const { url }: { url: string } = $props();
+	const reach = $derived(reachOf(url));
+</script>
+
+{#if reach !== 'internet'}
+	<div class="notice tone-warn" data-testid="reach">
+		<Icon name="warn" />
+		<p>
+			This address works only {reach === 'home' ? 'at home, in the same network' : 'on this machine'}.
+			{#if !session.operates}The administrator can set up one that works everywhere.
+			{:else if reach === 'home'}For one that works everywhere, run <code>kepler https enable NAME</code>.
+			{:else}For other devices, set <code>HTTP_BIND_ADDR</code> or <code>PUBLIC_URL</code> on the node.{/if}
+		</p>
+	</div>
+{/if}

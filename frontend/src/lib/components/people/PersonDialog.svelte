@@ -1,0 +1,82 @@
+<!-- Adds a user, or changes a user's permissions. -->
+<script lang="ts">
+	import { api, type Grant, type UserInfo, type Welcome } from '$lib/api';
+	import { unitsOf } from '$lib/format/format';
+	import { grant, type Choice } from '$lib/format/grants';
+	import { folderName, rowProblem, toGrants, toRows } from '$lib/format/permissions';
+	import { settings } from '$lib/state/settings.svelte';
+	import { Submission } from '$lib/state/submission.svelte';
+	import Dialog from '../Dialog.svelte';
+	import PermissionRows from '../PermissionRows.svelte';
+
+	interface Props {
+		/** Absent for a new user. */
+		user?: UserInfo;
+		/** A new user comes with a welcome code. */
+		onsaved: (welcome?: Welcome) => void;
+		onclose: () => void;
+	}
+	const { user, onsaved, onclose }: Props = $props();
+	const id = $props.id();
+
+	const CHOICES: [Choice, string][] = [
+		['write', 'Read and write'],
+		['share', 'Read, write and share'],
+		['read', 'Read']
+	];
+	const gigabyte = unitsOf(settings.units)[3]!;
+	const isAdminGrant = ({ right, on }: Grant): boolean => right === 'admin' && on === '/';
+	// svelte-ignore state_referenced_locally
+	const before = user ?? { grants: [], shares_home: true };
+
+	let name = $state('');
+	let home = $state('');
+	let quota = $state<number | null>(null);
+	let rows = $state(toRows(before.grants.filter((one) => !isAdminGrant(one))));
+	let sharesHome = $state(before.shares_home);
+	let isAdmin = $state(before.grants.some(isAdminGrant));
+	const submission = new Submission();
+
+	const onsubmit = submission.handler(async () => {
+		const permissions = { grants: [...toGrants(rows), ...(isAdmin ? grant('admin', '') : [])], shares_home: sharesHome };
+		if (user) {
+			await api.users.update(user.name, permissions);
+			return onsaved();
+		}
+		const welcome = await api.users.create({
+			name: name.trim(),
+			...permissions,
+			...(home.trim() === '' ? {} : { home: folderName(home) }),
+			...(quota ? { quota_bytes: Math.round(quota * gigabyte.bytes) } : {})
+		});
+		onsaved(welcome);
+	});
+</script>
+
+<Dialog title={user ? `Permissions of ${user.name}` : 'Add a person'} busy={submission.busy} {onclose}>
+	<form id="{id}-form" class="grid" {onsubmit}>
+		{#if !user}
+			<label class="field"><span>Name</span><input data-first class="input" required maxlength="40" autocomplete="off" bind:value={name} /></label>
+			<div class="pair">
+				<label class="field"><span>Home folder</span><input class="input" placeholder={name.trim() || 'Their name'} autocomplete="off" spellcheck="false" bind:value={home} /></label>
+				<label class="field"><span>Quota in {gigabyte.name}</span><input class="input" type="number" min="0.001" step="any" placeholder="No limit" bind:value={quota} /></label>
+			</div>
+		{/if}
+		<PermissionRows legend="Shared folders" choices={CHOICES} optional bind:rows />
+		<label class="choice"><input type="checkbox" bind:checked={sharesHome} />May share links to their own files</label>
+		<label class="choice"><input type="checkbox" bind:checked={isAdmin} />Administrator: sees every file and manages the cluster</label>
+		{#if submission.error}<p class="error" role="alert">{submission.error}</p>{/if}
+	</form>
+	{#snippet actions()}
+		<button class="button" onclick={onclose}>Cancel</button>
+		<button class="button primary" form="{id}-form" disabled={submission.busy || rowProblem(rows) !== null}>{user ? 'Save' : 'Add'}</button>
+	{/snippet}
+</Dialog>
+
+<style>
+	.pair {
+		display: grid;
+		grid-template-columns: minmax(0, 3fr) minmax(0, 2fr);
+		gap: 12px;
+	}
+</style>

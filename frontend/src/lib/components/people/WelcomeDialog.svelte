@@ -1,0 +1,19 @@
+<!-- Shows a user's welcome link, once. -->
+<script lang="ts">
+	import type { Welcome } from '$lib/api';
+	import { day } from '$lib/format/format';
+	import { welcomeAddress } from '$lib/format/links';
+	import { session } from '$lib/state/session.svelte';
+	import Dialog from '../Dialog.svelte';
+	import ScannableLink from '../ScannableLink.svelte';
+
+	const { welcome, onclose }: { welcome: Welcome; onclose: () => void } = $props();
+	const name = $derived(welcome.user.name);
+</script>
+
+<Dialog title="Invite {name}" {onclose}>
+	<p class="break">{name} scans this code or opens the link, and chooses a password.</p>
+	<ScannableLink url={welcomeAddress(session.publicOrigin, welcome.code, name)} label="Welcome link" />
+	<p class="muted">It works once, until {day(Date.parse(welcome.expires))}. Keep it private until it is used.</p>
+	{#snippet actions()}<button data-first class="button primary" onclick={onclose}>Done</button>{/snippet}
+</Dialog>

@@ -1,0 +1,32 @@
+/** Grants as the rows of a form, one for each folder. Rows that the user leaves alone give the same grants back. */
+import type { Grant, Right } from '$lib/api';
+import { CHOICES, rightsByName, type Choice } from './grants';
+import { refuse } from './names';
+
+export interface PermissionRow {
+	/** Sorted and joined, to be the value of a `<select>`. */
+	rights: string;
+	/** As typed. */
+	on: string;
+	/** The name in the grant that the row came from. Unlike a typed name, it may be a file's. */
+	original?: string;
+}
+
+const SEPARATOR = ', ';
+const joined = (rights: Iterable<Right>): string => [...rights].sort().join(SEPARATOR);
+
+export const rightsOf = (choice: Choice): string => joined(CHOICES[choice]);
+
+/** A typed folder as grants name it: with one slash, at its end. */
+export const folderName = (typed: string): string => `${typed.trim().replace(/^\/+|\/+$/g, '')}/`;
+
+export const toRows = (grants: Grant[]): PermissionRow[] => rightsByName(grants).map(([on, rights]) => ({ rights: joined(rights), on, original: on }));
+
+export const toGrants = (rows: PermissionRow[]): Grant[] =>
+	rows.flatMap(({ rights, on, original }) => rights.split(SEPARATOR).map((right) => ({ right: right as Right, on: on === original ? on : folderName(on) })));
+
+/** Why one of the rows names no valid folder, or null. */
+export function rowProblem(rows: PermissionRow[]): string | null {
+	const folders = rows.map(({ on }) => folderName(on).slice(0, -1)).filter((name) => name !== '');
+	return folders.map(refuse).find((problem) => problem !== null) ?? null;
+}

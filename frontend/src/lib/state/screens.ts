@@ -1,0 +1,72 @@
+/** The screens of the app: which one a URL belongs to, and which ones the signed-in caller gets. */
+import type { IconName } from '$lib/components/Icon.svelte';
+import { trashHref } from '$lib/format/history';
+import { folderHref } from '$lib/format/names';
+import type { Session } from './session.svelte';
+
+type Caller = Pick<Session, 'me' | 'user' | 'home' | 'operates' | 'isMember' | 'managesKeys' | 'signsInDevices'>;
+
+export interface Tab {
+	label: string;
+	icon: IconName;
+	href: string;
+	isCurrent: boolean;
+	/** A phone's tab bar has no room for it. */
+	wideOnly?: boolean;
+}
+
+/** By the first segment of the path. */
+const SCREENS = {
+	'': { label: 'Overview', icon: 'overview' },
+	files: { label: 'Files', icon: 'files' },
+	people: { label: 'People', icon: 'person' },
+	cluster: { label: 'Cluster', icon: 'cluster' },
+	activity: { label: 'Activity', icon: 'activity' },
+	access: { label: 'Access', icon: 'key' },
+	connect: { label: 'Connect', icon: 'connect', wideOnly: true },
+	settings: { label: 'Settings', icon: 'settings' },
+	links: { label: 'Links', icon: 'link' },
+	trash: { label: 'Trash', icon: 'trash' },
+	account: { label: 'Account', icon: 'person' }
+} as const;
+type Screen = keyof typeof SCREENS;
+
+const OPERATOR_TABS: Screen[] = ['', 'files', 'people', 'cluster', 'activity', 'access', 'connect', 'settings'];
+const MEMBER_TABS: Screen[] = ['files', 'links', 'trash', 'account'];
+const KEY_TABS: Screen[] = ['files', '', 'access', 'connect', 'settings'];
+
+/** The navigation at `url`. It is empty until the node has said who the caller is. */
+export function tabsFor(caller: Caller, url: URL): Tab[] {
+	if (!caller.me) return [];
+	const screens = caller.isMember ? MEMBER_TABS : caller.operates ? OPERATOR_TABS : KEY_TABS;
+	const current = caller.isMember && url.searchParams.has('trash') ? 'trash' : screenOf(url);
+	const hrefOf = (screen: Screen) => (screen === 'files' ? folderHref(caller.home) : screen === 'trash' ? trashHref(caller.home) : `/${screen}`);
+	return screens.filter((screen) => isOffered(caller, screen)).map((screen) => ({ ...SCREENS[screen], href: hrefOf(screen), isCurrent: screen === current }));
+}
+
+/** Whether the page at `url` is known to be one for this caller. The node enforces permissions by itself. */
+export const mayOpen = (caller: Caller, url: URL): boolean => isOffered(caller, screenOf(url));
+
+function screenOf({ pathname }: URL): string {
+	const first = pathname.split('/')[1] ?? '';
+	return first === 'file' ? 'files' : first === 'nodes' ? 'cluster' : first;
+}
+
+function isOffered(caller: Caller, screen: string): boolean {
+	switch (screen) {
+		case '':
+		case 'cluster':
+		case 'activity':
+		case 'connect':
+			return !!caller.me?.knows_cluster && !caller.isMember;
+		case 'people':
+			return caller.me !== null && caller.operates;
+		case 'access':
+			return caller.me !== null && (caller.managesKeys || (caller.signsInDevices && !caller.isMember));
+		case 'links':
+		case 'account':
+			return caller.user !== null;
+		default:
+			return true;
+	}
+}

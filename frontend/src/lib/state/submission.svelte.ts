@@ -1,0 +1,35 @@
+/** The request behind a form: whether it is running, and why it failed. */
+import { ApiError } from '$lib/api';
+import { duration } from '$lib/format/format';
+
+export class Submission {
+	busy = $state(false);
+	error = $state<string | null>(null);
+
+	/** `messages` replace the node's own, by kind of problem. */
+	constructor(private readonly messages: Record<string, string> = {}) {}
+
+	async run(action: () => Promise<void>): Promise<void> {
+		[this.busy, this.error] = [true, null];
+		try {
+			await action();
+		} catch (error) {
+			this.error = this.#explain(error);
+		}
+		this.busy = false;
+	}
+
+	/** A submit handler that runs `action`. */
+	handler(action: () => Promise<void>): (event: Event) => void {
+		return (event) => {
+			event.preventDefault();
+			void this.run(action);
+		};
+	}
+
+	#explain(error: unknown): string {
+		if (!(error instanceof ApiError)) return error instanceof Error ? error.message : String(error);
+		if (error.status === 429) return `Too many attempts. Try again in ${duration(error.retryAfter ?? 60)}.`;
+		return this.messages[error.kind] ?? error.message;
+	}
+}

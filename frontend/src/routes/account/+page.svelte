@@ -1,0 +1,66 @@
+<!-- A user's own account: folders, password, devices and apps. -->
+<script lang="ts">
+	import { onMount } from 'svelte';
+	import { goto } from '$app/navigation';
+	import AppKeyDialog from '$lib/components/account/AppKeyDialog.svelte';
+	import PasswordDialog from '$lib/components/account/PasswordDialog.svelte';
+	import Appearance from '$lib/components/Appearance.svelte';
+	import Icon from '$lib/components/Icon.svelte';
+	import KeyManager from '$lib/components/KeyManager.svelte';
+	import PhoneDialog from '$lib/components/PhoneDialog.svelte';
+	import QuotaMeter from '$lib/components/QuotaMeter.svelte';
+	import { describe } from '$lib/format/grants';
+	import { KeyList } from '$lib/state/keys.svelte';
+	import { quotas } from '$lib/state/quotas.svelte';
+	import { session } from '$lib/state/session.svelte';
+	import { toasts } from '$lib/state/toasts.svelte';
+
+	const name = $derived(session.user?.name ?? '');
+	const list = new KeyList(({ kind, user }) => kind === 'key' && user === name);
+	let dialog = $state<'password' | 'device' | 'app' | null>(null);
+
+	onMount(() => void quotas.load());
+
+	function onclose(): void {
+		dialog = null;
+		void list.load();
+	}
+
+	function signOut(): void {
+		session.signOut().catch(() => toasts.show('You are signed out here, but this device is still listed. Revoke it from another one.', 'bad'));
+		void goto('/');
+	}
+</script>
+
+<svelte:head><title>Account · KeplerFS</title></svelte:head>
+
+<div class="page">
+	<header class="top">
+		<h1>Account</h1>
+		<button class="button" onclick={signOut}>Sign out</button>
+	</header>
+
+	<section class="card">
+		<header><h2 class="cut">{name}</h2><button class="button small" onclick={() => (dialog = 'password')}>Change password</button></header>
+		{#each quotas.above(session.startFolder) as quota (quota.folder)}<QuotaMeter {quota} />{/each}
+		<ul class="body muted break" aria-label="Permissions">{#each describe(session.me?.grants ?? []) as line (line)}<li>{line}</li>{/each}</ul>
+	</section>
+
+	<section class="card">
+		<header><h2>Devices and apps</h2></header>
+		<KeyManager {list}>{#snippet empty()}<strong>No devices</strong>{/snippet}</KeyManager>
+		<div class="body row wrap">
+			<button class="button" onclick={() => (dialog = 'device')}><Icon name="phone" />Sign in another device</button>
+			<button class="button" onclick={() => (dialog = 'app')}><Icon name="key" />Connect an app</button>
+		</div>
+	</section>
+
+	<section class="card">
+		<header><h2>This browser</h2></header>
+		<div class="body grid"><Appearance /></div>
+	</section>
+</div>
+
+{#if dialog === 'password'}<PasswordDialog user={name} {onclose} />
+{:else if dialog === 'device'}<PhoneDialog onsignedin={() => void list.load()} {onclose} />
+{:else if dialog === 'app'}<AppKeyDialog {onclose} />{/if}

@@ -1,0 +1,24 @@
+<!-- The share links that a user has made. -->
+<script lang="ts">
+	import Icon from '$lib/components/Icon.svelte';
+	import KeyManager from '$lib/components/KeyManager.svelte';
+	import { KeyList } from '$lib/state/keys.svelte';
+	import { session } from '$lib/state/session.svelte';
+
+	const list = new KeyList(({ kind }) => kind === 'link');
+</script>
+
+<svelte:head><title>Shared links · KeplerFS</title></svelte:head>
+
+<div class="page">
+	<header class="top"><h1>Shared links</h1></header>
+	<p class="muted">
+		{#if session.shares}To make a link, choose <strong>Share…</strong> on a file or folder. Its address is shown only then.
+		{:else}You may not share links. The administrator can allow it.{/if}
+	</p>
+	<section class="card">
+		<KeyManager {list}>
+			{#snippet empty()}<Icon name="link" size={34} /><strong>You have not shared anything</strong>{/snippet}
+		</KeyManager>
+	</section>
+</div>

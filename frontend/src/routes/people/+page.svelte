@@ -1,0 +1,123 @@
+<!-- The users. `?add` opens the dialog for a new one. -->
+<script lang="ts">
+	import { onMount } from 'svelte';
+	import { page } from '$app/state';
+	import { api, type UserInfo, type Welcome } from '$lib/api';
+	import Dialog from '$lib/components/Dialog.svelte';
+	import Icon from '$lib/components/Icon.svelte';
+	import Loaded from '$lib/components/Loaded.svelte';
+	import Menu, { type MenuItem } from '$lib/components/Menu.svelte';
+	import PersonDialog from '$lib/components/people/PersonDialog.svelte';
+	import WelcomeDialog from '$lib/components/people/WelcomeDialog.svelte';
+	import QuotaDialog from '$lib/components/QuotaDialog.svelte';
+	import { bytes } from '$lib/format/format';
+	import { describe } from '$lib/format/grants';
+	import { folderHref, visible } from '$lib/format/names';
+	import { quotas } from '$lib/state/quotas.svelte';
+	import { Remote } from '$lib/state/remote.svelte';
+	import { settings } from '$lib/state/settings.svelte';
+	import { toasts } from '$lib/state/toasts.svelte';
+
+	type Open = { kind: 'add' } | { kind: 'edit' | 'quota' | 'remove'; user: UserInfo } | { kind: 'welcome'; welcome: Welcome };
+
+	const users = new Remote((signal) => {
+		void quotas.load();
+		return api.users.list(signal);
+	});
+	let dialog = $state.raw<Open | null>(page.url.searchParams.has('add') ? { kind: 'add' } : null);
+
+	onMount(() => users.start());
+
+	function onclose(): void {
+		dialog = null;
+		void users.load();
+	}
+
+	function onsaved(welcome?: Welcome): void {
+		onclose();
+		if (welcome) dialog = { kind: 'welcome', welcome };
+	}
+
+	const invite = ({ name }: UserInfo) => api.users.createWelcome(name).then(onsaved, (error: unknown) => toasts.fail('Welcome link', error));
+
+	async function remove({ name }: UserInfo): Promise<void> {
+		dialog = null;
+		await api.users.remove(name).catch((error: unknown) => toasts.fail(`Remove ${name}`, error));
+		await users.load();
+	}
+
+	const menu = (user: UserInfo): MenuItem[] => [
+		{ label: 'Permissions…', icon: 'folder', run: () => (dialog = { kind: 'edit', user }) },
+		{ label: 'Set quota…', icon: 'info', run: () => (dialog = { kind: 'quota', user }) },
+		{ label: 'New welcome link', icon: 'link', run: () => void invite(user) },
+		{ label: 'Remove…', icon: 'trash', danger: true, run: () => (dialog = { kind: 'remove', user }) }
+	];
+</script>
+
+<svelte:head><title>People · KeplerFS</title></svelte:head>
+
+<div class="page">
+	<header class="top">
+		<h1>People</h1>
+		<button class="button primary" onclick={() => (dialog = { kind: 'add' })}><Icon name="plus" />Add a person</button>
+	</header>
+
+	<section class="card">
+		<Loaded remote={users}>
+			{#snippet children(all)}
+				<ul>
+					{#each all as user (user.name)}
+						{@const quota = quotas.items.find(({ folder }) => folder === user.home)}
+						<li class="row person" data-row={user.name}>
+							<Icon name="person" size={22} />
+							<div class="break">
+								<h2 class="row wrap">{user.name}{#if !user.has_password}<span class="badge tone-plain"><Icon name="wait" size={14} />invited</span>{/if}</h2>
+								<p class="muted">
+									Home folder <a href={folderHref(user.home)}>{visible(user.home)}</a>{#if quota}, {bytes(quota.used, settings.units)} of {bytes(quota.bytes, settings.units)} used{/if}
+								</p>
+								{#each describe(user.grants) as line (line)}<p class="muted">{line}</p>{/each}
+							</div>
+							<Menu label="Actions for {user.name}" items={() => menu(user)} />
+						</li>
+					{:else}
+						<li class="empty">
+							<Icon name="person" size={34} /><strong>No people yet</strong>
+							<p>Each person gets a password, a home folder and the folders that you share with them.</p>
+						</li>
+					{/each}
+				</ul>
+			{/snippet}
+		</Loaded>
+	</section>
+</div>
+
+{#if dialog?.kind === 'add'}<PersonDialog {onsaved} {onclose} />
+{:else if dialog?.kind === 'edit'}<PersonDialog user={dialog.user} {onsaved} {onclose} />
+{:else if dialog?.kind === 'quota'}<QuotaDialog folder={dialog.user.home} {onclose} />
+{:else if dialog?.kind === 'welcome'}<WelcomeDialog welcome={dialog.welcome} {onclose} />
+{:else if dialog?.kind === 'remove'}
+	{@const { user } = dialog}
+	<Dialog title="Remove {user.name}?" {onclose}>
+		<p class="break">Their devices, app keys and links stop working. The files in {visible(user.home)} are kept.</p>
+		{#snippet actions()}
+			<button class="button" onclick={onclose}>Cancel</button>
+			<button class="button danger" onclick={() => void remove(user)}><Icon name="trash" />Remove</button>
+		{/snippet}
+	</Dialog>
+{/if}
+
+<style>
+	.person {
+		gap: 14px;
+		padding: 12px 10px 12px 16px;
+	}
+	.person + .person {
+		border-top: 1px solid var(--line);
+	}
+	.person > :global(svg) {
+		color: var(--accent);
+	}
+	.person > div {
+		flex: 1;
+	}
+</style>
