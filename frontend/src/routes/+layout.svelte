@@ -87,9 +87,13 @@
 	});
 </script>
 
+<!-- An installed app starts at the sign-in, which is of no use to the holder of a link. -->
+<svelte:head>{#if !friend}<link rel="manifest" href="/_app/manifest.webmanifest" />{/if}</svelte:head>
+
 {#if !friend}<a class="skip button" href="#main">Skip to the content</a>{/if}
 
 {#if friend}
+	<Connection />
 	{@render children()}
 {:else if welcome}
 	<main class="gate" id="main">{#key welcome.code}<Welcome {...welcome} />{/key}</main>

@@ -3,19 +3,37 @@
 	import { duration } from '$lib/format/format';
 	import { failover } from '$lib/state/failover.svelte';
 	import { live } from '$lib/state/live.svelte';
+	import { session } from '$lib/state/session.svelte';
 	import { uploads } from '$lib/state/uploads.svelte';
 	import Icon from './Icon.svelte';
 
 	/** A reconnect that takes a moment is no news. */
 	const QUIET_MS = 1_200;
 	const lost = $derived(live.link === 'lost' && live.lostAt !== null && live.now - live.lostAt > QUIET_MS);
+
+	/** The page of a link has no event stream, and relies on the browser to notice. */
+	let isOffline = $state(false);
+
+	function onNetworkChange({ type }: Event): void {
+		// An open stream would notice only after its heartbeats have stopped.
+		if (live.link === 'live' || live.link === 'lost') live.retry();
+		else isOffline = true;
+		if (type === 'online') isOffline = false;
+	}
 </script>
+
+<svelte:window onoffline={onNetworkChange} ononline={onNetworkChange} />
 
 <div role="status" aria-live="polite">
 	{#if lost && live.refusal}
 		<div class="banner tone-bad" data-testid="refused">
 			<Icon name="warn" />
 			<p><strong>Address refused:</strong> {live.refusal}.</p>
+		</div>
+	{:else if isOffline || (lost && session.isMember && !failover.found)}
+		<div class="banner tone-bad" data-testid="lost">
+			<Icon name="warn" />
+			<p><strong>Connection lost.</strong> Files cannot be opened or uploaded until it is back.</p>
 		</div>
 	{:else if lost}
 		<div class="banner tone-bad" data-testid="lost">
@@ -48,6 +66,11 @@
 </div>
 
 <style>
+	[role='status'] {
+		position: sticky;
+		top: 0;
+		z-index: 20;
+	}
 	.banner {
 		display: flex;
 		flex-wrap: wrap;

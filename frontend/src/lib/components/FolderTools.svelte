@@ -50,15 +50,15 @@
 
 <svelte:window {onkeydown} />
 
-<div class="tools" class:selecting={selection.rows.length > 0}>
+<div class="tools" class:selecting={selection.rows.length > 0} class:searching={folder.isFiltered} data-testid="tools">
 	{#if selection.rows.length > 0}
 		<div class="row lead">
 			<button class="button bare square small" aria-label="Clear the selection" title="Clear the selection" onclick={() => selection.clear()}><Icon name="cross" size={16} /></button>
 			<p role="status"><strong>{count(selection.rows.length)}</strong> selected</p>
-			{#if !selection.isAll}<button class="button bare small" onclick={() => selection.selectAll()}>Select all {count(folder.rows.length)}</button>{/if}
+			{#if !selection.isAll}<button class="button bare small compact" onclick={() => selection.selectAll()}><Icon name="selectAll" size={16} /><span>Select all {count(folder.rows.length)}</span></button>{/if}
 		</div>
 		<div class="row wrap rest">
-			<button class="button small" onclick={() => void downloadSelection(selection)}><Icon name="download" size={16} />Download</button>
+			<button class="button small compact" onclick={() => void downloadSelection(selection)}><Icon name="download" size={16} /><span>Download</span></button>
 			{@render selectionActions?.()}
 		</div>
 	{:else}
@@ -148,20 +148,37 @@
 	}
 	/* A wide list is sorted by its column headers. */
 	@media (min-width: 761px) {
-		.narrow-only,
 		.order > .button {
 			display: none;
 		}
 	}
 	@media (max-width: 760px) {
 		.tools {
-			padding: 10px 10px 8px 12px;
+			flex-wrap: nowrap;
+			gap: 4px;
+			/* Equal with and without a selection, so that the rows stay under the finger. */
+			height: 56px;
+			padding: 0 8px;
 		}
-		/* Equal heights with and without a selection, so that the rows stay under the finger. */
-		.lead,
+		.lead {
+			flex: 1;
+			line-height: 1.2;
+		}
+		.selecting .lead,
 		.rest {
-			flex: 1 1 100%;
-			min-height: 40px;
+			gap: 4px;
+		}
+		.rest {
+			flex: none;
+		}
+		/* For screen readers only. */
+		.total {
+			position: absolute;
+			clip-path: inset(50%);
+		}
+		.layouts [aria-pressed='true'],
+		.searching .layouts {
+			display: none;
 		}
 		.search {
 			flex: 1;
@@ -181,9 +198,6 @@
 			inset: 0;
 			width: 100%;
 			opacity: 0;
-		}
-		.selecting .rest > :global(.button) {
-			flex: 1;
 		}
 	}
 </style>

@@ -169,6 +169,17 @@
 		{ label: 'Copy…', icon: 'files', may: session.writes, run: () => (naming = { name: at, how: 'copy' }) },
 		{ label: 'Delete…', icon: 'trash', danger: true, may: session.may('write', at), run: () => remove([], [at]) }
 	];
+
+	/** Buttons on a wide screen, and a menu on a phone. */
+	const pageActions = $derived.by(() => {
+		const all: MenuItem[] = [
+			{ label: 'History', icon: 'history', may: session.seesHistory, href: historyHref(prefix) },
+			{ label: 'Download all', icon: 'download', may: prefix !== '' && !folder.isEmpty, run: () => void downloadArchive(prefix) },
+			{ label: 'Share…', icon: 'share', may: prefix !== '' && session.may('share', prefix), run: () => (sharing = prefix) },
+			{ label: 'New folder', icon: 'newFolder', may: writable, run: () => (making = true) }
+		];
+		return all.filter(({ may }) => may);
+	});
 </script>
 
 <svelte:head><title>{prefix === '' ? 'Files' : shortName(prefix)} · KeplerFS</title></svelte:head>
@@ -180,13 +191,16 @@
 			<h1 class="cut">{prefix === '' ? 'Files' : shortName(prefix)}</h1>
 		</div>
 		<div class="row wrap actions">
-			{#if session.seesHistory}<a class="button compact" href={historyHref(prefix)}><Icon name="history" /><span>History</span></a>{/if}
-			{#if prefix !== '' && !folder.isEmpty}
-				<button class="button compact" title="Download this folder as a ZIP file" onclick={() => void downloadArchive(prefix)}><Icon name="download" /><span>Download all</span></button>
-			{/if}
-			{#if prefix !== '' && session.may('share', prefix)}<button class="button compact" onclick={() => (sharing = prefix)}><Icon name="share" /><span>Share…</span></button>{/if}
-			{#if writable}<button class="button compact" onclick={() => (making = true)}><Icon name="newFolder" /><span>New folder</span></button>{/if}
+			{#each pageActions as { label, icon, href, run } (label)}
+				{#if href}<a class="button wide-only" {href}><Icon name={icon} />{label}</a>
+				{:else}<button class="button wide-only" onclick={run}><Icon name={icon} />{label}</button>{/if}
+			{/each}
 			{#if session.may('add', prefix)}<UploadZone {prefix} />{/if}
+			{#if pageActions.length > 0}
+				<span class="narrow-only">
+					<Menu label="More actions for this folder" small={false} items={() => [...pageActions.toReversed(), { label: 'Trash', icon: 'trash', may: session.seesHistory, href: trashHref(prefix) }]} />
+				</span>
+			{/if}
 		</div>
 	</header>
 
@@ -199,11 +213,11 @@
 
 	<section class="card">
 		<FolderTools {selection}>
-			{#if session.seesHistory}<a class="button bare trash" href={trashHref(prefix)}><Icon name="trash" size={16} />Trash</a>{/if}
+			{#if session.seesHistory}<a class="button bare wide-only" href={trashHref(prefix)}><Icon name="trash" size={16} />Trash</a>{/if}
 			{#snippet selectionActions()}
 				{#if writable}
-					<button class="button small" onclick={() => (moving = selection.names)}><Icon name="folder" size={16} />Move…</button>
-					<button class="button small danger" onclick={() => remove(chosen, selection.names.filter(isFolder))}><Icon name="trash" size={16} />Delete</button>
+					<button class="button small compact" onclick={() => (moving = selection.names)}><Icon name="folder" size={16} /><span>Move…</span></button>
+					<button class="button small compact danger" onclick={() => remove(chosen, selection.names.filter(isFolder))}><Icon name="trash" size={16} /><span>Delete</span></button>
 				{/if}
 			{/snippet}
 		</FolderTools>
@@ -225,7 +239,10 @@
 				{#if session.may('read', prefix)}<strong>{prefix === '' ? 'No files yet' : 'Nothing in this folder'}</strong>
 				{:else if session.may('add', prefix)}<strong>You can upload files here, but not list them</strong>
 				{:else}<strong>This folder is not shared with you</strong>{/if}
-				{#if session.may('add', prefix)}<p>Drop files or whole folders anywhere on this page, or press <kbd>U</kbd>.</p>{/if}
+				{#if session.may('add', prefix)}
+					<p class="wide-only">Drop files or whole folders anywhere on this page, or press <kbd>U</kbd>.</p>
+					<p class="narrow-only">Choose Upload to add photos and other files.</p>
+				{/if}
 			{/snippet}
 		</FolderContents>
 	</section>
@@ -293,15 +310,11 @@
 		gap: 8px;
 	}
 	@media (max-width: 760px) {
-		.actions:has(:global(.primary)) {
-			width: 100%;
+		.where {
+			flex: 1 1 0;
 		}
-		/* There is room for the word or the icon, and the icon alone would read as "delete". */
-		.trash {
-			padding: 0 8px;
-		}
-		.trash > :global(svg) {
-			display: none;
+		.actions {
+			gap: 2px;
 		}
 	}
 </style>

@@ -22,9 +22,10 @@
 <svelte:window onkeydown={shortcut} />
 <FileDrops {prefix} bind:over />
 
+<!-- Phones have no folders to pick. -->
 <button class="button wide-only" onclick={() => folders?.open()}><Icon name="folder" />Upload folder</button>
-<button class="button primary" onclick={() => files?.open()}><Icon name="upload" />Upload files</button>
-{#if settings.durability !== 'quorum'}<a class="badge tone-plain" href="/settings"><Icon name="shield" size={14} />Durability: {settings.durability}</a>{/if}
+<button class="button primary" aria-label="Upload files" onclick={() => files?.open()}><Icon name="upload" /><span>Upload <span class="wide-only">files</span></span></button>
+{#if settings.durability !== 'quorum'}<a class="badge tone-plain wide-only" href="/settings"><Icon name="shield" size={14} />Durability: {settings.durability}</a>{/if}
 <FilePicker bind:this={files} {prefix} />
 <FilePicker bind:this={folders} {prefix} folder />
 
@@ -53,14 +54,5 @@
 		border-radius: 18px;
 		color: var(--accent);
 		font-size: 1.2rem;
-	}
-	@media (max-width: 760px) {
-		.primary {
-			flex: 1;
-		}
-		/* Phones have no folders to pick. */
-		.wide-only {
-			display: none;
-		}
 	}
 </style>

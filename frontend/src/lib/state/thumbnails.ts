@@ -4,15 +4,15 @@
  * A tile that scrolls out of sight leaves the queue, so the queue never holds much more than one screen.
  */
 import { api, ApiError, type FileEntry, type Picture } from '$lib/api';
-import { isHeif, kindOf, typeOfStored } from '$lib/format/kind';
+import { typeOfStored } from '$lib/format/kind';
 
 /** A file that may be a picture. */
 export type Candidate = Picture & Pick<FileEntry, 'size' | 'content_type'>;
 
 /** A browser has six connections to a host. Events and listings need the others. */
 const AT_ONCE = 4;
-/** The node's limit for the formats that it decodes itself. */
-const MAX_SOURCE_BYTES = 32 << 20;
+/** The node's limit for pictures and PDFs. */
+const MAX_SOURCE_BYTES = 128 << 20;
 const MAX_ATTEMPTS = 4;
 const MAX_REFUSED = 20_000;
 
@@ -24,8 +24,8 @@ let running = 0;
 /** Whether it is worth asking the node for a thumbnail. */
 export function mayHaveThumbnail({ name, cid, size, content_type }: Candidate): boolean {
 	if (refused.has(cid)) return false;
-	if (isHeif(name, content_type) || ['video', 'pdf'].includes(kindOf(name, content_type))) return true;
-	return size <= MAX_SOURCE_BYTES && /^image\/(jpe?g|png|gif|webp)$/.test(typeOfStored(name, content_type));
+	const type = typeOfStored(name, content_type);
+	return type.startsWith('video/') || (size <= MAX_SOURCE_BYTES && /^(image\/(jpe?g|png|gif|webp|avif|hei[cf])|application\/pdf)$/.test(type));
 }
 
 /** An object URL of the large thumbnail, valid until `signal` aborts; null if it cannot be loaded. */
