@@ -112,7 +112,37 @@ test('photos are a grid with a viewer, and a selection downloads as a ZIP file',
 	await close(page);
 });
 
-test('a grid of ten thousand photos asks only for the thumbnails in sight', async () => {
+test('the viewer shows HEIC and transparent pictures, and stays open over a reload', async () => {
+	const page = await visit('/files/formats');
+	const transparent = await page.evaluate(() => document.createElement('canvas').toDataURL().split(',')[1]);
+	await node.put('formats/a.heic', 'no browser decodes this', 'image/heic');
+	await node.put('formats/b.png', Buffer.from(transparent, 'base64'), 'image/png');
+	// The node's HEIC decoder is optional, and has its own tests.
+	const converted = await stored(node, 'family/Summer/IMG_1.jpg');
+	await page.route('**/v1/thumbnails/formats/a.heic*', (route) => route.fulfill({ body: converted, contentType: 'image/jpeg' }));
+	await row(page, 'formats/b.png').waitFor();
+	await row(page, 'formats/a.heic').getByRole('link').click();
+	await views(page, 'a.heic');
+	await page.keyboard.press('ArrowRight');
+	await views(page, 'b.png', 300);
+
+	await page.reload();
+	await views(page, 'b.png', 300);
+	const red = async (bytes) => {
+		const paint = new OffscreenCanvas(20, 20).getContext('2d');
+		paint.drawImage(await createImageBitmap(new Blob([new Uint8Array(bytes)])), 0, 0);
+		return paint.getImageData(10, 10, 1, 1).data[0];
+	};
+	await eventually('dark writing would have a light background', async () => (await page.evaluate(red, [...(await page.getByAltText('b.png').screenshot())])) > 128);
+	await page.keyboard.press('Escape');
+	await page.getByTestId('viewer').waitFor({ state: 'detached' });
+	await page.reload();
+	await row(page, 'formats/b.png').waitFor();
+	assert.equal(await page.getByTestId('viewer').count(), 0);
+	await close(page);
+});
+
+test('a grid of ten thousand photos asks only for the thumbnails in sight, and takes arrow keys', async () => {
 	const page = await visit('/settings');
 	const nameOf = (index) => `many/${String(index).padStart(5, '0')}.jpg`;
 	const files = Array.from({ length: 10_000 }, (_, index) => ({ name: nameOf(index), cid: `c${index}`, size: 1, created_at: '2026-03-01T12:00:00.000Z', etag: '"a.0.1"', conflicts: 0 }));
@@ -125,6 +155,16 @@ test('a grid of ten thousand photos asks only for the thumbnails in sight', asyn
 	await hasThumbnail(page, nameOf(9_999));
 	assert.ok((await page.locator('[data-row]').count()) < 60);
 	assert.ok(page.requests.filter((url) => url.includes('/v1/thumbnails/')).length < 120);
+
+	// The keyboard reaches tiles that do not exist yet.
+	const columns = await row(page, nameOf(9_990)).evaluate((tile) => tile.parentElement.childElementCount);
+	await page.keyboard.press('ArrowRight');
+	for (const [key, index] of [['Home', 0], ['ArrowRight', 1], ['ArrowDown', 1 + columns], ['ArrowLeft', columns], ['ArrowUp', 0], ['End', 9_999]]) {
+		await page.keyboard.press(key);
+		await row(page, nameOf(index)).locator('a:focus').waitFor();
+	}
+	await page.keyboard.press('Space');
+	await page.getByText('1 selected').waitFor();
 	await close(page);
 });
 
@@ -147,6 +187,8 @@ test('a friend enters the password of a link, swipes through the photos and down
 	await row(page, 'family/Summer/IMG_4.jpg').getByRole('link').tap();
 	await views(page, 'IMG_4.jpg');
 	await swipe(page, 300, 80);
+	await views(page, 'IMG_5.jpg');
+	await page.reload();
 	await views(page, 'IMG_5.jpg');
 	await swipe(page, 80, 300);
 	await views(page, 'IMG_4.jpg');

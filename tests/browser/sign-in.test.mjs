@@ -70,6 +70,40 @@ test('a film is sought in by ranges where a token is needed, and goes on when it
 	await leave(page);
 });
 
+test('a film that is playing continues where it was when the node refuses its ticket', async () => {
+	const page = await open(browser, `${node.url}/files/films`);
+	await signIn(page, TOKEN);
+	const bytes = await film(page);
+	await node.put('films/long.webm', bytes, 'video/webm');
+	let tickets = 0;
+	page.on('request', (request) => (tickets += Number(request.url().endsWith('/v1/links'))));
+	// The first ticket lasts for the first half.
+	const half = bytes.length >> 1;
+	await page.route('**/v1/files/films/long.webm?*', (route) => {
+		if (tickets > 1) return route.continue();
+		const start = Number(/\d+/.exec(route.request().headers().range)[0]);
+		if (start > half) return route.fulfill({ status: 401 });
+		// Read-ahead stalls, so that the seek is the first request to be refused.
+		if (start === half) return;
+		const headers = { 'Accept-Ranges': 'bytes', 'Content-Range': `bytes ${start}-${half - 1}/${bytes.length}` };
+		return route.fulfill({ status: 206, contentType: 'video/webm', headers, body: bytes.subarray(start, half) });
+	});
+	await page.getByRole('link', { name: 'long.webm' }).click();
+	const video = page.locator('video');
+	await eventually('it plays', () => video.evaluate((v) => v.currentTime > 0.1));
+	await video.evaluate((v) => {
+		v.addEventListener('emptied', () => {
+			// On a busy page, playback has already begun when this event is delivered.
+			v.addEventListener('loadedmetadata', () => (v.currentTime = 0.04), { capture: true });
+			v.addEventListener('playing', () => (v.resumedAt ??= v.currentTime));
+		});
+		v.currentTime = 18;
+	});
+	const resumedAt = await eventually('it plays again', () => video.evaluate((v) => v.resumedAt));
+	assert.ok(resumedAt > 17, `it continued at second ${resumedAt}`);
+	assert.deepEqual(page.complaints, []);
+});
+
 test('a wrong token is refused, the right one lets in to everything, and signing out ends it', async () => {
 	const bytes = randomBytes(5 << 20);
 	await node.put('a.bin', bytes);

@@ -1,0 +1,48 @@
+/** The steps by which a family moves in. They work at phone and desktop size. */
+
+const button = (scope, name) => scope.getByRole('button', { name, exact: true });
+
+export const openTab = (page, name) => page.getByRole('navigation', { name: 'Screens' }).getByRole('link', { name, exact: true }).click();
+
+/** Adds a user on an operator's page, and returns the welcome link. `fill` may set further fields of the dialog. */
+export async function addPerson(page, name, fill = async () => {}) {
+	await openTab(page, 'People');
+	await button(page, 'Add a person').click();
+	const dialog = page.getByRole('dialog');
+	await dialog.getByLabel('Name', { exact: true }).fill(name);
+	await fill(dialog);
+	await button(dialog, 'Add').click();
+	const link = await dialog.getByLabel('Welcome link').inputValue();
+	await button(dialog, 'Done').click();
+	return link;
+}
+
+/** Opens a welcome link, chooses the password, and waits for the home folder. */
+export async function acceptWelcome(page, link, password) {
+	await page.goto(link);
+	await page.getByLabel('New password').fill(password);
+	await button(page, 'Continue').click();
+	await button(page, 'Upload files').waitFor();
+}
+
+/** Uploads a JPEG into the open folder, and waits until it is listed. */
+export async function uploadPhoto(page, name, buffer) {
+	await page.getByTestId('file-input').setInputFiles({ name, mimeType: 'image/jpeg', buffer });
+	await page.locator('[data-row]').getByRole('link', { name, exact: true }).waitFor();
+	await button(page, 'Close the uploads').click();
+}
+
+/** Shares the open folder, and returns the link. `check` may look at the dialog that shows it. */
+export async function shareFolder(page, check = async () => {}) {
+	const menu = button(page, 'More actions for this folder');
+	const share = button(page, 'Share…').or(page.getByRole('menuitem', { name: 'Share…' }));
+	await menu.or(share).waitFor();
+	if (await menu.isVisible()) await menu.click();
+	await share.click();
+	const dialog = page.getByRole('dialog');
+	await button(dialog, 'Create link').click();
+	const link = await dialog.getByTestId('link').inputValue();
+	await check(dialog);
+	await button(dialog, 'Close').last().click();
+	return link;
+}
