@@ -66,6 +66,11 @@
 		if (isUploading) return keepScreenOn();
 	});
 
+	/** A user's permissions can change, and an installed app is rarely reloaded. */
+	function onvisibilitychange(): void {
+		if (!document.hidden && session.user) session.learn().catch(() => {});
+	}
+
 	/** The next person at this browser must not find the last one's drafts and uploads. */
 	function discardWork(): void {
 		drafts.closeAll();
@@ -86,6 +91,8 @@
 		};
 	});
 </script>
+
+<svelte:document {onvisibilitychange} />
 
 <!-- An installed app starts at the sign-in, which is of no use to the holder of a link. -->
 <svelte:head>{#if !friend}<link rel="manifest" href="/_app/manifest.webmanifest" />{/if}</svelte:head>

@@ -37,7 +37,8 @@
 		if (!isReloading && !media.error) [position, isPlaying] = [media.currentTime, !media.paused];
 	}
 
-	async function renew({ currentTarget: media }: MediaEvent): Promise<void> {
+	async function renew(event: Event): Promise<void> {
+		const media = event.currentTarget as HTMLMediaElement;
 		if (api.isOpen() || Date.now() - renewedAt < MIN_URL_AGE_MS) return onunplayable();
 		renewedAt = Date.now();
 		const renewed = await api.address(file.name, { version: file.version }).catch(() => null);
