@@ -13,8 +13,7 @@ import { close, suite } from './lib/suite.mjs';
 
 const PHOTOS = 20;
 const PHONE = { viewport: { width: 360, height: 740 }, hasTouch: true, isMobile: true };
-/** A damaged picture has no thumbnail. */
-const allow = [ALLOW.token, /status of 422 .*\/v1\/thumbnails\/.*broken/];
+const allow = [ALLOW.token];
 
 let browser, node;
 suite({ nodes: 1, env: { CLUSTER_KEY, API_TOKEN } }, async (begun) => {

@@ -31,8 +31,8 @@ export const ALLOW = {
 	gone: /status of 404 .*\/v1\/copy/,
 	/** Something else is there. */
 	changed: /status of 412 /,
-	/** Thumbnails of these need optional programs on the node. */
-	noThumbnail: /status of 422 .*\/v1\/thumbnails\/.*\.(webm|pdf)\b/,
+	/** The file is damaged or has just been deleted, or the node lacks an optional program. */
+	noThumbnail: /status of (404|422) .*\/v1\/thumbnails\//,
 	refused: /status of 409 /,
 	full: /status of 507 /,
 	unavailable: /status of 503 /

@@ -12,6 +12,7 @@
 	import { session } from '$lib/state/session.svelte';
 	import { settings, type SortKey } from '$lib/state/settings.svelte';
 	import Icon from './Icon.svelte';
+	import Thumbnail from './Thumbnail.svelte';
 	import VirtualList from './VirtualList.svelte';
 
 	interface Props {
@@ -79,7 +80,10 @@
 					/>
 				</span>
 				<span role="cell" class="c-name row">
-					<span class="kind" class:folder={!file}><Icon name={file ? iconOf(kindOf(file.name, file.content_type)) : 'folder'} /></span>
+					<span class="kind" class:folder={!file}>
+						<Icon name={file ? iconOf(kindOf(file.name, file.content_type)) : 'folder'} />
+						{#if file}<Thumbnail {file} />{/if}
+					</span>
 					<span class="two">
 						<a class="cut name" draggable="false" href={href(item.name)} title={visible(item.parent + item.label)} onclick={(e) => onopen(e, item)}>{visible(item.label)}</a>
 						{#if item.parent}<span class="hint cut">in {visible(item.parent.slice(0, -1))}</span>
@@ -152,6 +156,14 @@
 		display: block;
 	}
 	.kind {
+		position: relative;
+		display: grid;
+		place-items: center;
+		flex: none;
+		width: 32px;
+		height: 32px;
+		overflow: hidden;
+		border-radius: 5px;
 		color: var(--muted);
 	}
 	.kind.folder {

@@ -63,7 +63,7 @@
 <style>
 	.line {
 		display: grid;
-		grid-template-columns: minmax(0, 1.1fr) minmax(0, 1.4fr) 110px 100px minmax(0, 130px) 34px;
+		grid-template-columns: minmax(0, 1fr) minmax(0, 1fr) 110px 100px minmax(0, 130px) 34px;
 		align-items: center;
 		gap: 0 16px;
 		height: 56px;
@@ -123,6 +123,7 @@
 		.narrow {
 			display: flex;
 			gap: 10px;
+			min-width: 0;
 			justify-content: space-between;
 			line-height: 1.3;
 			white-space: nowrap;

@@ -72,4 +72,13 @@
 	.select {
 		flex-grow: 1.7;
 	}
+	@media (max-width: 480px) {
+		.permission {
+			flex-wrap: wrap;
+			margin-bottom: 6px;
+		}
+		.input {
+			flex-basis: 100%;
+		}
+	}
 </style>

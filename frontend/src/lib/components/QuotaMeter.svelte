@@ -21,7 +21,8 @@
 		border-bottom: 1px solid var(--line);
 	}
 	progress {
-		flex: 0 1 160px;
+		flex: 1 1 0;
+		max-width: 160px;
 		min-width: 60px;
 	}
 	.full {
