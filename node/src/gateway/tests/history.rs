@@ -319,7 +319,7 @@ async fn a_request_that_names_no_point_in_history_is_refused_with_the_reason() {
         (json!({ "name": "d/", "as_of": "30 days ago" }), p(400, "before-history"), &*reach),
         (json!({ "name": "d/", "as_of": "yesterday" }), p(400, "before-history"), &reach),
         (json!({ "name": "d/", "as_of": "2999-01-01" }), p(400, "bad-parameter"), "future"),
-        (json!({ "name": "d/", "as_of": "monday" }), p(400, "bad-parameter"), "neither a snapshot"),
+        (json!({ "name": "d/", "as_of": "launch" }), p(400, "bad-parameter"), "neither a snapshot"),
         (json!({ "name": "d/", "as_of": empty }), p(404, "not-found"), "had no files"),
         (json!({ "name": "d/a", "as_of": empty }), p(404, "not-found"), "has no version as of"),
         (json!({ "name": "d/a" }), p(404, "not-found"), "no deleted or overwritten version"),
