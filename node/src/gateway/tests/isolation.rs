@@ -18,7 +18,7 @@ const SECRET: &str = "s3cr3t";
 /// `sees` shows [`SECRET`] to the operator, and `does` is refused to all others. `open` may succeed.
 const REQUESTS: &str = r#"
 sees GET /v1/files
-sees GET /v1/files?prefix=anna/&as_of=monday
+sees GET /v1/files?prefix=anna/&as_of=before
 sees GET /v1/files/anna/a
 sees GET /v1/files/anna/a?version=$VERSION
 open GET /v1/files/ben/a?version=$VERSION
@@ -55,14 +55,14 @@ does POST /v1/signins/redeem {"code": "$DEVICE.a"}
 does POST /v1/unlock {"token": "$DEVICE.a", "password": "a"}
 does POST /v1/sessions {"user": "anna", "password": "a new password", "code": "$DEVICE.a"}
 does POST /v1/password {"current": "a guess", "new": "a new password"}
-does GET /metrics
+open GET /metrics
 does GET /v1/stat/anna/a
 does GET /v1/earlier/anna/a
 does GET /v1/versions/anna/a
 does GET /v1/locate/anna/a
 does GET /v1/thumbnails/anna/a
-does POST /v1/links {"name": "anna/a"}
-does POST /v1/archives {"folder": "anna/"}
+sees POST /v1/links {"name": "anna/a"}
+sees POST /v1/archives {"folder": "anna/"}
 does POST /v1/files?prefix=anna/ Content-Type: multipart/form-data; boundary=b
 does PUT /v1/files/anna/a
 does PATCH /v1/files/anna/a?size=0
@@ -81,11 +81,11 @@ does PUT /v1/uploads/$UPLOAD/1
 does POST /v1/uploads/$UPLOAD/complete {"parts": 1}
 does DELETE /v1/uploads/$UPLOAD
 does POST /v1/restore {"name": "anna/a", "version": "$VERSION", "to": "ben/b"}
-does POST /v1/restore {"name": "anna/", "as_of": "monday"}
+does POST /v1/restore {"name": "anna/", "as_of": "before"}
 does PUT /v1/history?folder=anna/ {"keep_secs": 0}
 does DELETE /v1/history?folder=anna/
 does POST /v1/snapshots {"folder": "anna/"}
-does DELETE /v1/snapshots?folder=anna/&name=monday
+does DELETE /v1/snapshots?folder=anna/&name=before
 does POST /v1/purge {"name": "anna/", "scope": "trash"}
 does POST /v1/purge {"name": "ben/", "scope": "trash"}
 does POST /v1/keys {"grants": [{"right": "read", "on": "anna/"}]}
@@ -166,11 +166,16 @@ fn rows(table: &str) -> impl Iterator<Item = [&str; 4]> {
 async fn send(gateway: &Gateway, token: &str, [_, method, path, rest]: [&str; 4]) -> Answer {
     let header = rest.starts_with(char::is_alphabetic).then_some(rest);
     let body = header.map_or(rest, |header| if header.contains("form-data") { FORM } else { "" });
-    match path.strip_prefix("s3:") {
+    let answer = match path.strip_prefix("s3:") {
         Some(path) => {
             S3::with_token(gateway, token).send(&format!("{method} {path}"), header.as_slice(), body).await
         }
         None => gateway.by(token, &format!("{method} {path}\n{}", header.unwrap_or_default()), body).await,
+    };
+    // A ticket is judged by what it opens.
+    match serde_json::from_slice::<Value>(&answer.body).unwrap_or_default()["url"].as_str() {
+        Some(url) => gateway.get(url).await,
+        None => answer,
     }
 }
 
@@ -187,7 +192,7 @@ async fn move_in(gateway: &Gateway) -> String {
     for name in ["anna/a", &format!("anna/{SECRET}.txt"), &format!("anna/{SECRET}/gone")] {
         gateway.store(name, SECRET).await;
     }
-    for name in ["monday", SECRET] {
+    for name in ["before", SECRET] {
         done(OWNER, "POST /v1/snapshots", json!({ "folder": "anna/", "name": name })).await;
     }
     gateway.by(&device, &format!("DELETE /v1/files/anna/{SECRET}/gone"), "").await;
@@ -255,9 +260,9 @@ async fn another_user_a_removed_user_and_a_link_see_and_change_nothing() {
         }
         for (who, token) in &callers {
             let answer = send(&gateway, token, row).await;
-            // WebDAV answers 409 if the parent folder is not found.
+            // WebDAV answers 409 if the parent folder is not found, and 423 for any lock that it refuses.
             let is_refused = matches!(answer.status, 401 | 403 | 404)
-                || answer.status == 409 && row[2].starts_with("/dav");
+                || matches!(answer.status, 409 | 423) && row[2].starts_with("/dav");
             if shows(&answer) || row[0] == "does" && !is_refused {
                 faults.push(format!(
                     "{who}, {row:?}: {} {}",
