@@ -1,10 +1,12 @@
 //! Node addresses as people paste them from a browser.
 
+use kepler_protocol::invitation::is_private_host;
 use kepler_protocol::typed;
 
 /// First path segments of a node's own pages and endpoints.
-const OWN_PATHS: [&str; 15] = [
+const OWN_PATHS: [&str; 18] = [
     "access",
+    "account",
     "activity",
     "cluster",
     "connect",
@@ -14,7 +16,9 @@ const OWN_PATHS: [&str; 15] = [
     "healthz",
     "index.html",
     "metrics",
+    "links",
     "nodes",
+    "people",
     "readyz",
     "settings",
     "share",
@@ -50,6 +54,11 @@ pub fn without_pages(urls: &str) -> Option<String> {
         kept.map(|(_, segment)| segment).collect::<Vec<_>>().join("/")
     };
     Some(urls.split(',').map(cut).collect::<Vec<_>>().join(",")).filter(|roots| roots != urls)
+}
+
+/// Whether a URL works only in a home network.
+pub fn is_private(url: &str) -> bool {
+    reqwest::Url::parse(url).is_ok_and(|url| url.host_str().is_some_and(is_private_host))
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use kepler_protocol::api::{self, Problem};
 use kepler_protocol::chunk::{Chunk, ChunkId};
+use kepler_protocol::invitation::is_private_host;
 use kepler_protocol::name::Name;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use reqwest::header::HeaderMap;
@@ -177,8 +178,14 @@ impl Client {
             false => format!("http://{}:{}", member.addr, member.http_port),
         };
         let own = self.nodes.address().to_owned();
-        let others =
-            members.iter().filter(|member| has_open_gateway(member)).map(url).filter(|url| *url != own);
+        // A cluster with https refuses plain HTTP from outside, and the token must not travel that way.
+        let public_url = self.json::<api::Me>("/v1/me").await.ok().and_then(|me| me.public_url);
+        let stays_at_home =
+            address::is_private(&own) && public_url.is_some_and(|url| url.starts_with("https:"));
+        let is_usable = |member: &&api::MemberInfo| {
+            has_open_gateway(member) && (!stays_at_home || is_private_host(&member.addr))
+        };
+        let others = members.iter().filter(is_usable).map(url).filter(|url| *url != own);
         let urls: Vec<String> = std::iter::once(own.clone()).chain(others).collect();
         match Self::new(&Login { url: urls.join(","), ..self.login.clone() }) {
             Ok(client) => Self { as_of: self.as_of, unused_login: self.unused_login, ..client },

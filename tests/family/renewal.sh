@@ -14,8 +14,9 @@ serial() { openssl s_client -connect "$name:443" -CAfile root.pem -verify_return
 is_renewed() { local now; now=$(serial) && [ "$now" != "$first" ]; }
 
 refuses 'expected a DNS name' kepler https enable 192.0.2.1 "${ca[@]}"
-refuses 'port 443 of that name must lead' kepler https enable "$name" "${ca[@]}"
+refuses 'forward TCP port 443' kepler https enable "$name" "${ca[@]}"
 health_says "there is no certificate for $name"
+refuses 'most likely cause: the last order of a certificate failed' kepler doctor
 forward 3
 kepler https enable "HTTPS://$name/" --email admin@example.org "${ca[@]}"
 eventually kepler health

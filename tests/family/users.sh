@@ -19,11 +19,12 @@ zoe put --quiet password Family/a
 refuses 'may not write' zoe put password Films/b
 refuses 'may not share' zoe share zoe/
 
+refuses 'write Family/, or make' kepler user add ben --write family
 refuses 'nothing was changed' kepler user set 'Zoë B' --revoke Music
-kepler user set 'Zoë B' --share zoe --revoke Films --quota none
+kepler user set 'Zoë B' --share zoe --share Family --revoke Films --quota none
 eventually zoe share zoe/
 [ "$(zoe ls | xargs)" = 'Family/ zoe/' ]
-grep -q 'Zoë B .* chosen .* read Family/, write Family/' <(kepler user list)
+grep -q 'Zoë B .* chosen .* write Family/.*share Family/' <(kepler user list)
 zoe rm Family/a
 
 kepler user set 'Zoë B' --admin

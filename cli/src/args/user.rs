@@ -25,9 +25,9 @@ pub enum User {
     List,
     /// Change a user's folders or quota. Their devices, keys and links follow.
     ///
-    /// A folder that you name gets exactly the permissions that you give. The others stay as they are.
+    /// --write and --share add to what they may do. --read first removes their other permissions on its folder.
     #[command(after_help = "Example:
-  kepler user set anna --write Family/ --share Family/ --revoke Films/")]
+  kepler user set anna --share Family/ --revoke Films/")]
     Set {
         /// The user.
         name: UserName,
@@ -56,7 +56,7 @@ pub struct Permissions {
     pub quota: Option<Most>,
     /// A folder that they may read; may be repeated.
     #[arg(long, value_name = "FOLDER/", value_parser = folder)]
-    read: Vec<String>,
+    pub read: Vec<String>,
     /// A folder that they may read and write; may be repeated.
     #[arg(long, value_name = "FOLDER/", value_parser = folder)]
     write: Vec<String>,

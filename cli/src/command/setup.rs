@@ -39,7 +39,8 @@ pub async fn init(
     let (name, is_offered) = {
         let draft = Draft::open(&flags)?;
         let name = draft.settings.get("ADVERTISE_ADDR").filter(|name| name.parse::<IpAddr>().is_err());
-        let is_public = name.as_ref().is_some_and(|name| !is_private_host(name));
+        let is_public =
+            name.as_ref().is_some_and(|name| !is_private_host(name) && !name.contains(['/', ':']));
         (name, is_public && draft.is_new() && draft.settings.get("TLS_CERT_FILE").is_none())
     };
     let Some(name) = name.filter(|_| https || is_offered) else {

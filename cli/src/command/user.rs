@@ -106,7 +106,8 @@ async fn set(
     let why = format!("{} always reads and writes the home folder {}", user.name, user.home);
     ensure!(shares_home || !given.iter().any(is_home), Failure::Usage(why));
     let given: Vec<Grant> = given.into_iter().filter(|grant| !is_home(grant)).collect();
-    let stays = |old: &&Grant| !revoke.contains(&old.on) && given.iter().all(|new| new.on != old.on);
+    let stays =
+        |old: &&Grant| !revoke.contains(&old.on) && !flags.read.contains(&old.on) && !given.contains(old);
     let grants: Vec<Grant> = user.grants.iter().filter(stays).chain(&given).cloned().collect();
     let change = UserChange {
         grants: (grants != user.grants).then_some(grants),

@@ -4,12 +4,12 @@ use std::io::{self, IsTerminal as _, Write as _};
 
 use anyhow::Result;
 use kepler_protocol::api::{CreatedSignIn, Me, NewSignIn};
-use kepler_protocol::invitation::is_private_host;
 use qrcode::render::unicode::Dense1x2;
 use qrcode::{EcLevel, QrCode};
-use reqwest::{Method, Url};
+use reqwest::Method;
 use serde_json::json;
 
+use crate::address;
 use crate::client::Client;
 use crate::output::Output;
 
@@ -37,10 +37,10 @@ impl Base {
     pub fn note_reach(&self, output: &Output) {
         if self.is_local {
             output.note(
-                "this link works only on this machine: set PUBLIC_URL on the node, or run `kepler login ADDRESS` with an \
-                 address that the recipient can reach",
+                "this link works only on this machine: open the node to your home with `kepler init --set HTTP_BIND_ADDR=0.0.0.0`, \
+                 or set PUBLIC_URL to an address that the recipient can reach"
             );
-        } else if Url::parse(&self.url).is_ok_and(|url| url.host_str().is_some_and(is_private_host)) {
+        } else if address::is_private(&self.url) {
             output.note(
                 "this link works only at home; after `kepler https enable NAME`, new links work everywhere",
             );

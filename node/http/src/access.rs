@@ -228,7 +228,11 @@ fn classify(head: &Parts, arrival: Arrival, state: &State) -> Result<Presented, 
         };
         if !access.tokens.is_empty() {
             let accepted = presented.is_some_and(of_root);
-            return if accepted { Ok(Presented::Token) } else { Err(invalid("the token is wrong")) };
+            let why = match is_drive(head.uri.path()) {
+                true => "the token is wrong: WebDAV takes a key's id and secret, not a user's password",
+                false => "the token is wrong",
+            };
+            return if accepted { Ok(Presented::Token) } else { Err(invalid(why)) };
         }
     }
     let reads = is_read(head);

@@ -184,7 +184,8 @@ where
     }
     let detail = problem.and_then(|problem| problem.detail).unwrap_or_else(|| "it gave no reason".to_owned());
     bail!(
-        "the CA could not verify {name} ({detail}): port 443 of that name must lead to the HTTP port of a node"
+        "the CA could not verify {name} ({detail}): the name must resolve to your public address, and your router must \
+         forward TCP port 443 to a node's HTTP port (3000 by default)"
     )
 }
 

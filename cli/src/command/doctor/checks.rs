@@ -278,7 +278,11 @@ fn certificates(survey: &Survey) -> Vec<Finding> {
         };
         Some(finding(severity, &[], format!("the certificate of {url} {when}"), FIX))
     });
-    expiring.collect()
+    let failed = survey.https.problem.as_ref().map(|problem| {
+        let problem = format!("the last order of a certificate failed: {problem}");
+        finding(Severity::Warning, &[], problem, "remove the cause, and run `kepler https enable` again")
+    });
+    expiring.chain(failed).collect()
 }
 
 fn tokens(survey: &Survey) -> Vec<Finding> {
@@ -347,7 +351,14 @@ mod tests {
         let node = NodeHealth { host: Some(host), ..NodeHealth::idle("node-a".parse().expect("an id")) };
         let health = Health { nodes: vec![node], ..Health::default() };
         let checks = run(
-            &Survey { now: UnixMillis(NOW), health, members: Vec::new(), certificates, asked: asked() },
+            &Survey {
+                https: Default::default(),
+                now: UnixMillis(NOW),
+                health,
+                members: Vec::new(),
+                certificates,
+                asked: asked(),
+            },
             None,
         );
         checks
@@ -372,6 +383,7 @@ mod tests {
         let health = Health { nodes, ..Health::default() };
         let checks = run(
             &Survey {
+                https: Default::default(),
                 now: UnixMillis(NOW),
                 health,
                 members: Vec::new(),
@@ -396,7 +408,15 @@ mod tests {
             let members =
                 vec![Member { info, closed_ports: Vec::new(), answer: Answer::Unauthorized, reach: None }];
             let (now, health) = (UnixMillis(NOW), Health::default());
-            ports(&Survey { now, health, members, certificates: Vec::new(), asked: asked() }).len()
+            ports(&Survey {
+                https: Default::default(),
+                now,
+                health,
+                members,
+                certificates: Vec::new(),
+                asked: asked(),
+            })
+            .len()
         };
         assert_eq!([ports_of("joining"), ports_of("alive")], [1, 0]);
     }

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
 use futures::StreamExt as _;
-use kepler_protocol::api::{Cluster, Health, MemberInfo, NodeStatus, Status};
+use kepler_protocol::api::{Cluster, Health, HttpsStatus, MemberInfo, NodeStatus, Status};
 use kepler_protocol::invitation::is_private;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::time::UnixMillis;
@@ -35,6 +35,8 @@ pub struct Survey {
     pub members: Vec<Member>,
     /// The expiry of the certificate at each https address: those given, which may be proxies, and the members'.
     pub certificates: Vec<(String, UnixMillis)>,
+    /// Automatic https. It looks off to a key that is no admin.
+    pub https: HttpsStatus,
 }
 
 /// A member, as seen from this machine.
@@ -80,6 +82,7 @@ pub struct Report {
 pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
     let Report { cluster, health, status } = report(client).await?;
     let now = SystemTime::now().into();
+    let https: HttpsStatus = client.json("/v1/https").await.unwrap_or_default();
     // Gossip goes on listing a forgotten member as dead, while health no longer asks it.
     let is_asked = |member: &MemberInfo| health.nodes.iter().any(|node| node.node == member.id);
     let infos: Vec<_> =
@@ -91,7 +94,7 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
         let is_silent = health.nodes.iter().any(|node| node.node == info.id && !node.answered);
         let is_tried = if is_public(&info) { is_silent } else { !is_silent && are_several_silent };
         let reach = async { if is_tried { Some(reach(&info).await) } else { None } };
-        let (member, reach) = futures::join!(probe(client, status.id, info.clone()), reach);
+        let (member, reach) = futures::join!(probe(client, &https, status.id, info.clone()), reach);
         Member { reach, ..member }
     };
     let probes = futures::stream::iter(infos).map(examine).buffered(CONCURRENCY);
@@ -100,14 +103,14 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
 
     let given = (0..client.nodes.count()).map(|node| client.nodes.address_of(node).to_owned());
     let mut urls: Vec<String> = given.filter(|url| url.starts_with("https:")).collect();
-    let probed = members.iter().filter(|member| obstacle(client, &member.info).is_none());
+    let probed = members.iter().filter(|member| obstacle(client, &https, &member.info).is_none());
     urls.extend(probed.map(|member| https_url(&member.info)));
     urls.sort();
     urls.dedup();
     let expiries =
         futures::stream::iter(urls).map(async |url| certificate_expiry(&url).await.map(|at| (url, at)));
     let certificates = expiries.buffered(CONCURRENCY).filter_map(std::future::ready).collect().await;
-    Ok(Survey { asked: status.id, now, health, members, certificates })
+    Ok(Survey { asked: status.id, now, health, members, certificates, https })
 }
 
 async fn report(client: &Client) -> Result<Report> {
@@ -117,9 +120,11 @@ async fn report(client: &Client) -> Result<Report> {
 }
 
 /// Why a member's address would not lead to its gateway, but nowhere or to another machine.
-fn obstacle(client: &Client, member: &MemberInfo) -> Option<&'static str> {
+fn obstacle(client: &Client, https: &HttpsStatus, member: &MemberInfo) -> Option<&'static str> {
     if member.http_port == 0 {
         Some("its HTTP port serves only its own machine")
+    } else if https.name.is_some() && (is_public(member) || client.nodes.any_https()) {
+        Some("from here it is reached only by the name of the cluster's certificate")
     } else if !member.relays.is_empty() {
         Some("it is behind a NAT")
     } else if !client.nodes.is_local()
@@ -132,8 +137,8 @@ fn obstacle(client: &Client, member: &MemberInfo) -> Option<&'static str> {
 }
 
 /// `asked` is the member that `client` talks to.
-async fn probe(client: &Client, asked: NodeId, info: MemberInfo) -> Member {
-    if let Some(why) = obstacle(client, &info) {
+async fn probe(client: &Client, https: &HttpsStatus, asked: NodeId, info: MemberInfo) -> Member {
+    if let Some(why) = obstacle(client, https, &info) {
         let own = if info.id == asked { report(client).await.ok() } else { None };
         let answer = own.map_or_else(|| Answer::None(why.to_owned()), |own| Answer::Report(Box::new(own)));
         return Member { info, closed_ports: Vec::new(), answer, reach: None };

@@ -1,11 +1,15 @@
 <!-- Warns that a URL cannot be opened from the internet. -->
 <script lang="ts">
+	import { onMount } from 'svelte';
 	import { reachOf } from '$lib/format/links';
 	import { session } from '$lib/state/session.svelte';
 	import Icon from './Icon.svelte';
 
 	const { url }: { url: string } = $props();
 	const reach = $derived(reachOf(url));
+
+	// https may have been turned on since the page was loaded. If the node does not answer, the known address stays.
+	onMount(() => void session.learn().catch(() => {}));
 </script>
 
 {#if reach !== 'internet'}

@@ -27,7 +27,8 @@
 	let ends = $state(7 * 86_400);
 	let password = $state('');
 	let copied = $state(false);
-	let made = $state.raw<{ address: string; expires: string | null } | null>(null);
+	let made = $state.raw<{ id: string; secret: string; expires: string | null } | null>(null);
+	const address = $derived(made ? linkAddress(session.publicOrigin, made.id, made.secret) : '');
 	const submission = new Submission();
 
 	const make = submission.handler(async () => {
@@ -38,7 +39,7 @@
 			...(password === '' ? {} : { password }),
 			...(ends > 0 ? { expires_in_secs: ends } : {})
 		});
-		made = { address: linkAddress(session.publicOrigin, id, secret ?? ''), expires: expires ?? null };
+		made = { id, secret: secret ?? '', expires: expires ?? null };
 	});
 
 	const focus = (element: HTMLElement) => element.focus();
@@ -46,7 +47,7 @@
 
 <Dialog title="Share {shortName(name)}" {onclose}>
 	{#if made}
-		{@const { address, expires } = made}
+		{@const { expires } = made}
 		<label class="field">
 			<span>Anyone with this link{password === '' ? '' : ' and the password'} can open it without signing in</span>
 			<input class="input mono" readonly value={address} onfocus={(e) => e.currentTarget.select()} data-testid="link" />
@@ -75,7 +76,6 @@
 	{/if}
 	{#snippet actions()}
 		{#if made}
-			{@const { address } = made}
 			<button class="button" onclick={onclose}>Close</button>
 			<button {@attach focus} class="button primary" onclick={async () => (copied = await copyText(address))}>
 				<Icon name={copied ? 'check' : 'copy'} /><span aria-live="polite">{copied ? 'Copied' : 'Copy the link'}</span>

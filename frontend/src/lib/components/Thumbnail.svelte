@@ -27,7 +27,7 @@
 	});
 </script>
 
-{#if url}<img src={url} alt="" draggable="false" decoding="async" style:object-fit={fit} onerror={() => (url = null)} data-thumbnail />{/if}
+{#if url}<img src={url} alt="" draggable="false" decoding="async" style:object-fit={fit} class:page={/\.pdf$/i.test(name)} onerror={() => (url = null)} data-thumbnail />{/if}
 
 <style>
 	img {
@@ -35,5 +35,10 @@
 		inset: 0;
 		width: 100%;
 		height: 100%;
+	}
+
+	/* A document is recognized by its heading. */
+	.page {
+		object-position: top;
 	}
 </style>

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use futures::FutureExt as _;
 use kepler_api as api;
 use kepler_catalog::command::{Consistency, Precondition};
-use kepler_types::access::{User, UserName};
+use kepler_types::access::{Grant, User, UserName};
 use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
 
@@ -27,6 +27,7 @@ impl Guarded {
         if !is_home_given {
             self.check_unused(&user).await?;
         }
+        self.check_spelling(&user.grants).boxed().await?;
         self.make_folders(&user).boxed().await?;
         if quota.is_some() {
             self.set_quota(user.home.clone(), quota).boxed().await?;
@@ -41,6 +42,7 @@ impl Guarded {
         change: api::UserChange,
     ) -> Result<api::UserInfo, AdminError> {
         self.check_operator().await?;
+        self.check_spelling(change.grants.as_deref().unwrap_or_default()).boxed().await?;
         let user = self.services.keys.change_user(name, change).boxed().await?;
         // The change is made, and a folder also appears with its first file.
         drop(self.make_folders(&user).boxed().await);
@@ -85,8 +87,29 @@ impl Guarded {
             None => return Ok(()),
         };
         Err(AdminError::Conflict(format!(
-            "the folder {home} {why}: name it, or another, as the home folder of {name}"
+            "the folder {home} {why}: name it, or another, as the home folder of {name} (--home)"
         )))
+    }
+
+    /// Refuses a new folder whose name differs only in case from one beside it. A phone's keyboard does that easily.
+    async fn check_spelling(&self, grants: &[Grant]) -> Result<(), AdminError> {
+        for folder in grants.iter().map(|grant| &grant.on).collect::<BTreeSet<_>>() {
+            let Some(path) = folder.strip_suffix('/') else { continue };
+            let prefix = path.trim_end_matches(|c| c != '/').to_owned();
+            let (beside, _) = self
+                .list(ListQuery { prefix, delimiter: Some("/".to_owned()), after: None, limit: 1_000 })
+                .await?;
+            if beside.next.is_none()
+                && !beside.prefixes.contains(folder)
+                && let Some(meant) =
+                    beside.prefixes.iter().find(|other| other.to_lowercase() == folder.to_lowercase())
+            {
+                return Err(AdminError::Conflict(format!(
+                    "there is no folder {folder}: write {meant}, or make the folder first"
+                )));
+            }
+        }
+        Ok(())
     }
 
     async fn has_files(&self, folder: &Name) -> Result<bool, ReadError> {
