@@ -15,7 +15,7 @@ use kepler_types::version::Dot;
 use parking_lot::{MappedRwLockReadGuard, RwLock, RwLockReadGuard};
 use tokio_util::sync::CancellationToken;
 use warp::http::request::Parts;
-use warp::http::{Method, StatusCode, header};
+use warp::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 
 use crate::error::Failure;
 use crate::guard::Arrival;
@@ -249,7 +249,7 @@ fn classify(head: &Parts, arrival: Arrival, state: &State) -> Result<Presented, 
         return Ok(Presented::Open(Caller::new(CallerId::Anyone, Right::Read, "")));
     }
     if let Some((ticket, subject)) = ticket {
-        let resumes = crate::archives::resumed_etag(&head.headers).is_some();
+        let resumes = resumed_etag(&head.headers).is_some();
         let accept = if resumes { Tickets::accept_resumed } else { Tickets::accept };
         match accept(&state.tickets, wall_clock(), &ticket, &subject).ok_or_else(expired)? {
             CallerId::Key(id) => return Ok(Presented::Ticket(id, subject)),
@@ -341,6 +341,15 @@ fn presented_ticket(head: &Parts) -> Option<(String, Subject)> {
     };
     // A ticket is for one version or for the current file, not for the file's history.
     Some((query.get(TICKET).filter(|_| query.get("as_of").is_none())?.to_owned(), subject))
+}
+
+/// The ETag of the download that a request resumes. Browsers send it in `If-Range` or `If-Match`.
+///
+/// Such a request may have an expired ticket, and the handler then requires the right ETag. That proves that the client began
+/// this very download, so an address from a log or a browser's history is not enough.
+pub(crate) fn resumed_etag(headers: &HeaderMap) -> Option<&HeaderValue> {
+    headers.get(header::RANGE)?;
+    headers.get(header::IF_RANGE).or_else(|| headers.get(header::IF_MATCH))
 }
 
 fn expired() -> Failure {

@@ -14,10 +14,10 @@ use kepler_base::clock::wall_clock;
 use kepler_service::ArchiveError;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
-use warp::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use warp::http::{Method, StatusCode, header};
 use warp::reply::{Reply as _, Response};
 
-use crate::access::{ARCHIVE_PARAMETERS, SELECTION, TICKET, unauthorized};
+use crate::access::{ARCHIVE_PARAMETERS, SELECTION, TICKET, resumed_etag, unauthorized};
 use crate::conditions::{self, Verdict, etag};
 use crate::error::Failure;
 use crate::files::KEPLER_CONSISTENCY;
@@ -75,15 +75,6 @@ pub(crate) async fn get(mut call: Call) -> Result<Response, Failure> {
     set(&mut response, header::CACHE_CONTROL, "no-store");
     set(&mut response, KEPLER_CONSISTENCY, consistency.as_str());
     Ok(response)
-}
-
-/// The ETag of the download that a request resumes. Browsers send it in `If-Range` or `If-Match`.
-///
-/// Such a request may have an expired ticket, and [`get`] then requires the right ETag. That proves that the client began
-/// this very download, so an address from a log or a browser's history is not enough.
-pub(crate) fn resumed_etag(headers: &HeaderMap) -> Option<&HeaderValue> {
-    headers.get(header::RANGE)?;
-    headers.get(header::IF_RANGE).or_else(|| headers.get(header::IF_MATCH))
 }
 
 /// `POST /v1/archives`: plans the archive, so that a refusal comes before the download, and returns its address.

@@ -15,10 +15,10 @@ use warp::http::header::{self, HeaderMap, HeaderValue};
 use warp::http::request::Parts;
 use warp::http::{Method, StatusCode, Version};
 
+use crate::Config;
 use crate::error::Failure;
 use crate::forwarded::Forwarded;
 use crate::routes::Route;
-use crate::{Config, https};
 
 /// The two ends of a connection.
 #[derive(Clone, Copy, Debug)]
@@ -76,7 +76,7 @@ pub fn check(
         }
         None => sent,
     };
-    https::check_plain(head, route, host.as_ref(), (ends, arrival), config)?;
+    plain_http(head, route, host.as_ref(), (ends, arrival), config)?;
     // On the S3 port, each bucket's CORS rules say which pages may use it.
     if !config.only_s3 {
         // No other origin can attach a token without a preflight, so it is this node's page, whatever a proxy did to `Host`.
@@ -118,6 +118,47 @@ fn framing(head: &Parts, config: &Config) -> Result<(), Failure> {
         ));
     }
     Ok(())
+}
+
+/// Redirects a browser's plain request to https. A program is refused instead, or it would go on sending its key in the clear.
+///
+/// With automatic https, the home network keeps plain HTTP: the name may not resolve there, or the internet may be down.
+fn plain_http(
+    head: &Parts,
+    route: Option<Route>,
+    host: Option<&Authority>,
+    (ends, arrival): (Endpoints, Arrival),
+    config: &Config,
+) -> Result<(), Failure> {
+    let header = |name| head.headers.get(name).and_then(|value| value.to_str().ok());
+    let is_browser = matches!(head.method, Method::GET | Method::HEAD)
+        && !head.headers.contains_key(header::AUTHORIZATION)
+        && !config.only_s3
+        && (route == Some(Route::Page)
+            || header(header::ACCEPT).is_some_and(|types| types.contains("text/html")));
+    let (origin, detail) = match config.https.url() {
+        _ if ends.is_tls => return Ok(()),
+        _ if config.tls.is_some() => (
+            header(header::HOST).map(|host| format!("https://{host}")),
+            "this node speaks https: write https:// in its address".to_owned(),
+        ),
+        Some(url) if !arrival.is_https => {
+            let is_old_bookmark = is_browser
+                && config.https.certificate().is_some()
+                && host.is_some_and(|host| host.host == url.host);
+            if arrival.is_at_home && !is_old_bookmark {
+                return Ok(());
+            }
+            (Some(url.to_string()), format!("plain HTTP works only in the home network: use {url}"))
+        }
+        _ => return Ok(()),
+    };
+    Err(match origin.zip(head.uri.path_and_query()).filter(|_| is_browser) {
+        // Browsers would remember a permanent redirect after https is turned off.
+        Some((origin, path)) => Failure::new(StatusCode::TEMPORARY_REDIRECT, "use-https", detail)
+            .with_header(header::LOCATION, &format!("{origin}{path}")),
+        None => Failure::bad_parameter(detail).with_header(header::CONNECTION, "close"),
+    })
 }
 
 fn forwarded_host(text: &str) -> Result<(Authority, HeaderValue), Failure> {

@@ -5,7 +5,7 @@
 //!
 //! | module | owns |
 //! | --- | --- |
-//! | `settings`, [`tls`], `https` | a listener's settings, deadlines and caps; its certificates; redirects to https |
+//! | `settings`, [`tls`], `https` | a listener's settings, deadlines and caps; its certificates |
 //! | [`guard`], `forwarded` | checks before authentication: hosts, origins, proxy headers |
 //! | [`access`], `ticket`, `handover` | authentication: tokens, keys and tickets |
 //! | [`routes`], [`url`] | the table of routes; names and parameters |

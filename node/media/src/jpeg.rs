@@ -10,8 +10,7 @@ use zune_jpeg::zune_core::colorspace::ColorSpace;
 use zune_jpeg::zune_core::options::DecoderOptions;
 use zune_jpeg::{JpegDecoder, JpegScale};
 
-use crate::render::Decoded;
-use crate::{NoThumbnail, ThumbnailSize, colour};
+use crate::{Decoded, NoThumbnail, ThumbnailSize, colour};
 
 /// The most scans of a progressive JPEG. Each is a pass over the whole image, and encoders write about ten.
 const MAX_SCANS: usize = 100;
@@ -31,7 +30,7 @@ const SCALES: [JpegScale; 7] = [
 ];
 
 /// Decodes at least the pixels that `size` needs. `admit` can refuse the pixels and the memory that this takes.
-pub fn decode(
+pub(crate) fn decode(
     source: &[u8],
     size: ThumbnailSize,
     admit: impl FnOnce(u64, u64) -> Result<(), NoThumbnail>,

@@ -26,6 +26,14 @@ pub use self::sandbox::{Finished, Sandbox};
 /// A JPEG, or why there is none.
 pub type Rendered = Result<Vec<u8>, NoThumbnail>;
 
+/// An image as a decoder returns it.
+struct Decoded {
+    image: image::DynamicImage,
+    orientation: Option<image::metadata::Orientation>,
+    /// Its ICC profile.
+    profile: Option<Vec<u8>>,
+}
+
 /// The sizes of thumbnails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ThumbnailSize {

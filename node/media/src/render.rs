@@ -11,7 +11,7 @@ use image::{
     ImageReader, Limits,
 };
 
-use crate::{Format, NoThumbnail, Rendered, ThumbnailSize, colour, jpeg};
+use crate::{Decoded, Format, NoThumbnail, Rendered, ThumbnailSize, colour, jpeg};
 
 /// The most pixels of an image.
 const MAX_PIXELS: u64 = 128_000_000;
@@ -20,12 +20,6 @@ const MAX_PIXELS: u64 = 128_000_000;
 pub const DECODING_BYTES: usize = 64 << 20;
 
 const QUALITY: u8 = 78;
-
-pub struct Decoded {
-    pub image: DynamicImage,
-    pub orientation: Option<Orientation>,
-    pub profile: Option<Vec<u8>>,
-}
 
 /// The thumbnail of an image. `reserve` is given the memory that this needs, and its result is held meanwhile.
 pub fn render<T>(source: &[u8], size: ThumbnailSize, reserve: impl FnOnce(usize) -> T) -> Rendered {
@@ -84,7 +78,7 @@ fn decode_whole(
     Ok(Decoded { image: DynamicImage::from_decoder(decoder)?, orientation, profile })
 }
 
-pub fn encode(
+pub(crate) fn encode(
     Decoded { mut image, orientation, profile }: Decoded,
     size: ThumbnailSize,
 ) -> Result<Vec<u8>, ImageError> {
