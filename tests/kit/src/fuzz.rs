@@ -5,13 +5,14 @@
 //! it follows from seeds, and a failure says which.
 
 use std::fmt::Debug;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use fastrand::Rng;
 use minicbor::data::Type;
 use minicbor::{Decoder, Encoder};
+use rustix::time::{ClockId, clock_gettime};
 
-/// No parse may take longer, on however busy a machine: what is linear takes a hundredth of it.
+/// The most CPU time of a parse, which a busy machine does not inflate: what is linear takes a hundredth of it.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// The key of a field that no message has.
@@ -78,11 +79,16 @@ impl Drop for Blame<'_> {
     }
 }
 
+fn cpu_time() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().expect("CPU time is not negative")
+}
+
 fn timed<T>(what: &str, seed: u64, bytes: &[u8], parse: impl FnOnce(&[u8]) -> T) -> T {
     let _blame = Blame(what, seed, bytes);
-    let begun = Instant::now();
+    let begun = cpu_time();
     let parsed = parse(bytes);
-    assert!(begun.elapsed() < PATIENCE, "it took {:?}", begun.elapsed());
+    let spent = cpu_time() - begun;
+    assert!(spent < PATIENCE, "it took {spent:?}");
     parsed
 }
 
