@@ -204,10 +204,10 @@ async fn a_coded_file_is_read_in_small_ranges_copied_and_patched() -> Result<()>
 
     let node = &cluster.nodes[1];
     let archive = node.client().get(format!("{}/v1/archive/box/", node.url())).send().await?;
-    let archive = archive.error_for_status()?.bytes().await?;
-    let first =
-        archive.windows(64).position(|bytes| bytes == &file.bytes[..64]).context("no file in the archive")?;
-    ensure!(archive[first..].starts_with(&file.bytes), "the archive has other bytes");
+    let saved = tempfile::NamedTempFile::new()?;
+    std::fs::write(&saved, archive.error_for_status()?.bytes().await?)?;
+    let unpacked = std::process::Command::new("unzip").arg("-p").arg(saved.path()).output()?;
+    ensure!(unpacked.status.success() && file.bytes == unpacked.stdout, "the archive has other bytes");
 
     let copying = undisturbed("a copy, a move and the same upload move no bytes", &cluster, async |_| {
         let before = transferred(&cluster, "bytes").await?;
