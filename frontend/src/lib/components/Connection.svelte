@@ -11,18 +11,28 @@
 	const QUIET_MS = 1_200;
 	const lost = $derived(live.link === 'lost' && live.lostAt !== null && live.now - live.lostAt > QUIET_MS);
 
-	/** The page of a link has no event stream, and relies on the browser to notice. */
+	const PROBE_MS = 1_000;
+	let hasNetwork = $state(true);
 	let isOffline = $state(false);
 
-	function onNetworkChange({ type }: Event): void {
-		// An open stream would notice only after its heartbeats have stopped.
+	// An open event stream notices a lost network late, and the page of a link has none. The node is asked all the same: it may be
+	// on this machine, and the browser may report the loss before requests fail.
+	$effect(() => {
+		if (hasNetwork) return;
+		const timer = setInterval(async () => {
+			const answer = await fetch('/healthz').catch(() => null);
+			isOffline = answer === null && !hasNetwork;
+		}, PROBE_MS);
+		return () => clearInterval(timer);
+	});
+
+	function reconnect(): void {
+		isOffline = false;
 		if (live.link === 'live' || live.link === 'lost') live.retry();
-		else isOffline = true;
-		if (type === 'online') isOffline = false;
 	}
 </script>
 
-<svelte:window onoffline={onNetworkChange} ononline={onNetworkChange} />
+<svelte:window bind:online={hasNetwork} ononline={reconnect} />
 
 <div role="status" aria-live="polite">
 	{#if lost && live.refusal}
