@@ -61,7 +61,7 @@ const SEALED_BEFORE: &str = "the master secret of the access keys is still encry
 const SEALED_BY_OTHERS: &str = "the master secret of the access keys is encrypted with a CLUSTER_KEY that this node does not have: \
  it accepts only the API token";
 
-/// Who makes a key.
+/// The creator of a new key, and what the key inherits from it.
 pub(crate) struct Maker {
     pub id: CallerId,
     /// The user whom the key will belong to.
@@ -211,8 +211,9 @@ impl Keys {
         Ok(api::Keys { keys, next })
     }
 
-    /// A key, unless it or one of its creators is revoked or expired. So a stolen key leaves no others behind. A link also
-    /// ends with its file or folder. The `grants` of a user's key are those that it has now.
+    /// A key, unless it or one of its creators is revoked or expired. A link also ends with its file or folder.
+    /// What a user's device has made ends with the user, not with the device.
+    /// The `grants` of a user's key are those that it has now.
     pub(crate) async fn key(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
         let Some(key) = self.valid_key(id).await? else { return Ok(None) };
         self.in_force(key).await
