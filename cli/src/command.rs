@@ -4,6 +4,7 @@ mod alert;
 mod append;
 mod backup;
 mod cluster;
+#[cfg(target_os = "linux")]
 mod dev;
 mod disk;
 mod doctor;
@@ -19,7 +20,7 @@ mod invite;
 mod keys;
 mod locate;
 mod login;
-#[cfg(feature = "mount")]
+#[cfg(all(feature = "mount", target_os = "linux"))]
 mod mount;
 mod names;
 mod operate;
@@ -28,6 +29,7 @@ mod quota;
 mod redundancy;
 mod relocate;
 mod remove;
+#[cfg(target_os = "linux")]
 mod setup;
 mod status;
 mod sync;
@@ -61,14 +63,29 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
     let given = Given { url: args.url, token: args.token, ca_file: args.ca_file }.cleaned();
     let client = connect(given.clone());
     match args.command {
+        #[cfg(target_os = "linux")]
         Command::Node { flags } => return dev::node(&flags),
+        #[cfg(target_os = "linux")]
         Command::Init(flags) => return setup::init(output, flags, given).await,
+        #[cfg(target_os = "linux")]
         Command::Join(flags) => return setup::join(output, flags, given).await,
+        #[cfg(target_os = "linux")]
         Command::Start(scope) => return setup::start(output, scope),
+        #[cfg(target_os = "linux")]
         Command::Stop(scope) => return setup::stop(output, scope),
+        #[cfg(target_os = "linux")]
         Command::Reset(flags) => return setup::reset::run(output, flags).await,
         Command::Doctor => return doctor::run(client.await?, output, given).await,
+        #[cfg(target_os = "linux")]
         Command::Dev(options) => return dev::run(output, options).await,
+        #[cfg(not(target_os = "linux"))]
+        Command::Node { .. }
+        | Command::Init(_)
+        | Command::Join(_)
+        | Command::Start(_)
+        | Command::Stop(_)
+        | Command::Reset(_)
+        | Command::Dev(_) => anyhow::bail!("nodes run only on Linux: use `kepler login` to reach one"),
         Command::Key(args::Key::Generate) => return key(output),
         Command::Completions { shell } => return completions(shell),
         Command::Manual { folder } => return manual(&folder),
@@ -101,10 +118,12 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
             du::run(&client, output, prefix.as_deref().unwrap_or_default(), depth, history).await
         }
         Command::Find(find) => find::run(&client, output, find).await,
-        #[cfg(feature = "mount")]
+        #[cfg(all(feature = "mount", target_os = "linux"))]
         Command::Mount(mount) => mount::run(client, output, mount).await,
-        #[cfg(not(feature = "mount"))]
-        Command::Mount(_) => anyhow::bail!("this kepler was built without the feature `mount`"),
+        #[cfg(not(all(feature = "mount", target_os = "linux")))]
+        Command::Mount(_) => {
+            anyhow::bail!("this kepler was built without the feature `mount`, which needs Linux")
+        }
         Command::Watch { folder } => watch::run(client, output, &folder.unwrap_or_default()).await,
         Command::Sync(sync) => sync::run(&client, output, sync).await,
         Command::Rm { names, recursive, version, force, purge, .. } if purge.purge => {

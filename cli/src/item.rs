@@ -12,7 +12,7 @@ use kepler_protocol::chunk::ChunkId;
 
 pub use self::time::Time;
 use crate::boundary::Stop;
-use crate::platform::files;
+use crate::platform::{HAS_MODES, files};
 
 /// Something in the tree. Items come in the byte order of their paths.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,7 +64,7 @@ impl Item {
             None if found.is_file() => Kind::File { size: found.len(), cid: None },
             None => Kind::Special,
         };
-        let mode = (!found.is_symlink()).then(|| files::mode(found) & 0o777);
+        let mode = files::mode(found).filter(|_| !found.is_symlink()).map(|mode| mode & 0o777);
         Self { path, kind, mtime: Some(Time::of(found)), mode, version: None }
     }
 
@@ -146,7 +146,8 @@ impl Item {
 
     /// Whether a copy that is `other` lacks nothing that is known of this one beside its bytes.
     pub fn is_dressed_as(&self, other: &Self) -> bool {
-        (self.mtime.is_none() || self.is_as_old_as(other)) && (self.mode.is_none() || self.mode == other.mode)
+        (self.mtime.is_none() || self.is_as_old_as(other))
+            && (!HAS_MODES || self.mode.is_none() || self.mode == other.mode)
     }
 
     /// Whether both were changed at the same time, as far as it is known.

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::address;
 use crate::exit::Failure;
-use crate::platform::files;
+use crate::platform::{files, native_folder};
 
 /// Whom to ask where nothing is said: a node on this machine.
 const DEFAULT_URL: &str = "http://127.0.0.1:3000";
@@ -134,14 +134,17 @@ pub fn path() -> Result<PathBuf> {
     Ok(user_folder("XDG_CONFIG_HOME", ".config")?.join("login.json"))
 }
 
-/// This program's folder in the one that an XDG variable names, or else in `default` below the home of this user.
+/// This program's folder in the one that an XDG variable names, or else where the system keeps such files: on Linux,
+/// in `default` below the home of this user.
 ///
 /// # Errors
 /// Neither that variable nor HOME is set.
 pub fn user_folder(variable: &str, default: &str) -> Result<PathBuf> {
     let folder =
         |variable: &str| std::env::var_os(variable).map(PathBuf::from).filter(|path| path.is_absolute());
-    let found = folder(variable).or_else(|| folder("HOME").map(|home| home.join(default)));
+    let found = folder(variable)
+        .or_else(|| native_folder(variable))
+        .or_else(|| folder("HOME").map(|home| home.join(default)));
     let unset = || {
         Failure::Usage(format!(
             "neither HOME nor {variable} is set: kepler needs one of them for its own files"

@@ -13,7 +13,7 @@
 //! | [`boundary`] | the mount points at which recursive commands stop |
 //! | [`restore`] | modes and times of fetched files |
 //! | [`warnings`] | conflicts, and metadata that was not copied |
-//! | [`platform`] | the calls that are specific to Unix, except those of the mount |
+//! | [`platform`] | the calls that are specific to an operating system, except those of the mount |
 //! | [`given`] | names as people type them |
 //! | [`exclude`] | what a sync leaves alone |
 //! | [`glob`] | patterns for names |
@@ -27,7 +27,10 @@
 //! | [`output`] | tables, JSON, progress bars |
 //! | [`exit`] | what went wrong, as an exit code |
 
-#![cfg_attr(not(feature = "mount"), expect(dead_code, reason = "some requests are made only by the mount"))]
+#![cfg_attr(
+    not(all(feature = "mount", target_os = "linux")),
+    expect(dead_code, reason = "some requests are made only by the mount")
+)]
 
 mod address;
 mod args;
@@ -44,13 +47,14 @@ mod glob;
 mod item;
 mod links;
 mod login;
-#[cfg(feature = "mount")]
+#[cfg(all(feature = "mount", target_os = "linux"))]
 mod mount;
 mod output;
 mod places;
 mod platform;
 mod report;
 mod restore;
+#[cfg(target_os = "linux")]
 mod setup;
 mod upload;
 mod warnings;

@@ -1,10 +1,41 @@
-//! Every call that is specific to Unix, so that a port to another system replaces only this module.
+//! Every call that is specific to an operating system.
 //!
-//! The mount is the exception: it is FUSE throughout, and the `mount` feature leaves it out.
+//! `files`, `folder` and `terminal` are for Unix, and `windows` has the same functions. Nodes run only on Linux, so
+//! `process` and `users` exist only there. The mount is FUSE throughout, and makes its own calls.
 
+#[cfg(unix)]
 pub mod files;
+#[cfg(unix)]
 pub mod folder;
 pub mod mounts;
+pub mod names;
+#[cfg(target_os = "linux")]
 pub mod process;
+#[cfg(unix)]
 pub mod terminal;
+#[cfg(target_os = "linux")]
 pub mod users;
+pub mod wildcards;
+#[cfg(windows)]
+mod windows;
+
+#[cfg(windows)]
+pub use self::windows::{files, folder, terminal};
+
+/// Whether files have permission bits.
+pub const HAS_MODES: bool = cfg!(unix);
+
+/// Whether symbolic links are stored and created.
+pub const HAS_LINKS: bool = cfg!(unix);
+
+/// The resolution of file times, in nanoseconds.
+pub const TICK_NANOS: u32 = if cfg!(windows) { 100 } else { 1 };
+
+/// The system's own place for the folder that an XDG variable names, if it has one.
+pub fn native_folder(variable: &str) -> Option<std::path::PathBuf> {
+    if cfg!(windows) {
+        let native = if variable == "XDG_CONFIG_HOME" { "APPDATA" } else { "LOCALAPPDATA" };
+        return std::env::var_os(native).map(Into::into);
+    }
+    cfg!(target_os = "macos").then(|| Some(std::env::home_dir()?.join("Library/Application Support")))?
+}

@@ -24,7 +24,8 @@ pub fn restore(file: &File, mode: Option<u32>, mtime: Option<Time>) -> Result<bo
         file.set_modified(mtime.into()).context("set its time")?;
     }
     // A mode without special bits leaves them alone, such as an inherited setgid bit.
-    let is_set = |found: &Metadata, mode| files::mode(found) & 0o777 == mode || files::mode(found) == mode;
+    let is_set =
+        |found: &Metadata, mode| files::mode(found).is_none_or(|has| has & 0o777 == mode || has == mode);
     let Some(mode) = mode.filter(|mode| !is_set(&found, *mode)) else { return Ok(true) };
     match files::set_mode(file, mode) {
         Ok(()) => Ok(is_set(&file.metadata()?, mode)),

@@ -6,6 +6,7 @@
 mod checks;
 mod findings;
 mod isolation;
+#[cfg_attr(not(target_os = "linux"), path = "doctor/no_node.rs")]
 mod machine;
 mod survey;
 

@@ -35,7 +35,8 @@ use crate::links::{make_folder, refuse_foreign};
 use crate::output::{Output, size};
 use crate::places::Places;
 use crate::platform::files;
-use crate::platform::folder::{Folder, NameTaken};
+use crate::platform::folder::Folder;
+use crate::platform::names::{self, NameTaken};
 use crate::report::{Report, ends_all};
 use crate::restore::{partial_mode, restore};
 use crate::warnings::{Warning, Warnings};
@@ -78,16 +79,17 @@ pub async fn run(client: &Client, output: &Output, get: Get) -> Result<()> {
         // Then no byte counts that its CID does not prove.
         remote.name = None;
     }
+    let base = || names::local(last_segment(name.as_str()).as_bytes());
     let target = match &get.file {
         // Only this very word: a file that is called so has a folder before it, be it `./-`.
         Some(file) if file.as_os_str() == "-" => None,
-        Some(file) if file.to_string_lossy().ends_with('/') => {
+        Some(file) if file.to_string_lossy().ends_with(std::path::is_separator) => {
             make_folder(file)?;
-            Some(file.join(last_segment(name.as_str())))
+            Some(file.join(base()?))
         }
-        Some(file) if file.is_dir() => Some(file.join(last_segment(name.as_str()))),
+        Some(file) if file.is_dir() => Some(file.join(base()?)),
         Some(file) => Some(file.clone()),
-        None => Some(PathBuf::from(last_segment(name.as_str()))),
+        None => Some(PathBuf::from(base()?)),
     };
     let client = &client.limited(get.transfer.bwlimit);
     let bar = output.progress(name.as_str(), Some(remote.size));
@@ -329,7 +331,7 @@ impl Fetcher<'_> {
             target.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let folder = Folder::open(parent).with_context(|| format!("open {}", parent.display()))?;
         // Without a stored mode, a private file that is replaced stays private.
-        let mode = remote.mode.or(old.as_ref().map(|old| files::mode(old) & 0o777));
+        let mode = remote.mode.or(old.as_ref().and_then(files::mode).map(|mode| mode & 0o777));
         let fetched =
             fetch(client, remote, &folder, base, partial_mode(mode), bar).await.map_err(damaged::advise)?;
         if !restore(&fetched.file, mode, remote.mtime)? {

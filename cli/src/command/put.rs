@@ -21,6 +21,7 @@ use crate::download::look_up;
 use crate::exit::{Cause, Failure};
 use crate::given::parse;
 use crate::output::{Output, count, list, size};
+use crate::platform::{HAS_LINKS, names, wildcards};
 use crate::report::{LINES, Report, ends_all};
 use crate::upload::{Condition, Source, Upload, store_stable};
 
@@ -43,6 +44,7 @@ struct Jobs {
 /// That of a single file; of several, that some were not stored. The others were.
 pub async fn run(client: &Client, output: &Output, mut put: Put) -> Result<()> {
     let confirm = Confirm::new(put.replace, output.is_json());
+    expand_sources(&mut put.paths);
     resolve_target(client, &confirm, &mut put).await?;
     let Jobs { mut jobs, mut bad } = jobs(output, &put)?;
     let client = &client.limited(put.transfer.bwlimit);
@@ -82,6 +84,14 @@ pub async fn run(client: &Client, output: &Output, mut put: Put) -> Result<()> {
         }
     }
     report.finish()
+}
+
+/// Expands the wildcards that the shell has left. A lone pattern gets a target, so that its last match is not taken for one.
+fn expand_sources(paths: &mut Vec<String>) {
+    let target = if paths.len() > 1 { paths.pop() } else { None };
+    *paths = paths.iter().flat_map(|path| wildcards::expand(path)).collect();
+    let target = target.or_else(|| (paths.len() > 1).then(|| "/".to_owned()));
+    paths.extend(target);
 }
 
 /// Rewrites the last path as a plain name of the store, with a slash at its end if a single file goes into an existing folder.
@@ -243,9 +253,9 @@ fn jobs(output: &Output, put: &Put) -> Result<Jobs> {
     Ok(found)
 }
 
-/// Every file below a folder. Links are followed; what is neither file nor folder is left out, loudly.
+/// Every file below a folder. Links are followed on Unix; what is neither file nor folder is left out, loudly.
 fn walk(output: &Output, folder: &Path, root: &str, mut boundary: Boundary, found: &mut Jobs) {
-    let mut entries = WalkDir::new(folder).follow_links(true).sort_by_file_name().into_iter();
+    let mut entries = WalkDir::new(folder).follow_links(HAS_LINKS).sort_by_file_name().into_iter();
     while let Some(entry) = entries.next() {
         // A mount whose process has died shows as an error.
         let below = match &entry {
@@ -288,10 +298,10 @@ fn walk(output: &Output, folder: &Path, root: &str, mut boundary: Boundary, foun
 
 /// The name of a file below `folder`, which becomes `root`.
 fn name_below(root: &str, folder: &Path, path: &Path) -> Result<Name> {
-    let relative = path.strip_prefix(folder).context("a walk stays below its root")?.to_str();
+    let relative = names::stored_path(path.strip_prefix(folder).context("a walk stays below its root")?);
     let relative =
         relative.with_context(|| format!("{}: the name is not UTF-8: rename it", path.display()))?;
-    parse(&under(root, relative))
+    parse(&under(root, &relative))
 }
 
 fn under(prefix: &str, relative: &str) -> String {
@@ -304,9 +314,9 @@ fn base_name(path: &Path) -> Result<String> {
         Some(_) => path.to_owned(),
         None => path.canonicalize().with_context(|| format!("read metadata of {}", path.display()))?,
     };
-    let base = whole.file_name().and_then(|base| base.to_str());
+    let base = whole.file_name().and_then(|base| names::stored_path(Path::new(base)));
     let error = || Failure::Usage(format!("{}: its name is not UTF-8", path.display()));
-    Ok(base.ok_or_else(error)?.to_owned())
+    Ok(base.ok_or_else(error)?)
 }
 
 /// The receipt for people: the CID first, then who holds it.

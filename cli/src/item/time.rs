@@ -7,6 +7,8 @@ use std::time::{Duration, SystemTime};
 use jiff::SignedDuration;
 use kepler_protocol::time::{format_rfc3339, parse_rfc3339};
 
+use crate::platform::TICK_NANOS;
+
 /// The seconds in which the year 0 begins and the year 9999 ends: the formats of dates have four digits.
 const SECONDS: std::ops::RangeInclusive<i64> = -62_167_219_200..=253_402_300_799;
 
@@ -27,10 +29,13 @@ impl Time {
 
     /// The given time, clamped to the years 0 to 9999.
     pub fn nearest(time: SystemTime) -> Self {
-        let first = Self { seconds: *SECONDS.start(), nanos: 0 };
-        let since = time.duration_since(first.into()).unwrap_or_default();
-        let seconds = first.seconds.saturating_add_unsigned(since.as_secs()).min(*SECONDS.end());
-        Self { seconds, nanos: since.subsec_nanos() }
+        let nanos = match time.duration_since(SystemTime::UNIX_EPOCH) {
+            Ok(after) => after.as_nanos().cast_signed(),
+            Err(before) => -before.duration().as_nanos().cast_signed(),
+        };
+        let nanos = nanos.max(i128::from(*SECONDS.start()) * 1_000_000_000);
+        let seconds = nanos.div_euclid(1_000_000_000).min(i128::from(*SECONDS.end()));
+        Self { seconds: seconds as i64, nanos: nanos.rem_euclid(1_000_000_000) as u32 }
     }
 
     /// A time as the store keeps it.
@@ -42,7 +47,8 @@ impl Time {
 
     /// Whether both are the same, as far as both sides can say: some disks keep whole seconds only.
     pub const fn is_same(self, other: Self) -> bool {
-        self.seconds == other.seconds && (self.nanos == other.nanos || self.nanos == 0 || other.nanos == 0)
+        self.seconds == other.seconds
+            && (self.nanos / TICK_NANOS == other.nanos / TICK_NANOS || self.nanos == 0 || other.nanos == 0)
     }
 }
 
@@ -60,6 +66,8 @@ impl TryFrom<SystemTime> for Time {
 
 impl From<Time> for SystemTime {
     fn from(Time { seconds, nanos }: Time) -> Self {
+        // Windows has no times before 1601.
+        let seconds = if cfg!(windows) { seconds.max(-11_644_473_599) } else { seconds };
         let (whole, part) = (Duration::from_secs(seconds.unsigned_abs()), Duration::from_nanos(nanos.into()));
         let second = if seconds < 0 { Self::UNIX_EPOCH - whole } else { Self::UNIX_EPOCH + whole };
         second + part

@@ -1,23 +1,16 @@
-//! File names as bytes, modes, owners and other metadata.
+//! Modes, owners and other metadata.
 
-use std::ffi::OsStr;
 use std::fs::{DirBuilder, File, Metadata, Permissions};
 use std::io;
-use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{
     DirBuilderExt as _, FileExt as _, FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _,
     PermissionsExt as _,
 };
 use std::path::Path;
 
-/// The local file name with these bytes.
-pub fn name(bytes: &[u8]) -> &OsStr {
-    OsStr::from_bytes(bytes)
-}
-
-/// The permission bits, with setuid, setgid and sticky.
-pub fn mode(found: &Metadata) -> u32 {
-    found.mode() & 0o7777
+/// The permission bits, with setuid, setgid and sticky; `None` on a system without them.
+pub fn mode(found: &Metadata) -> Option<u32> {
+    Some(found.mode() & 0o7777)
 }
 
 /// Sets the permission bits.

@@ -12,15 +12,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::SystemTime;
 
-use rustix::fs::{AtFlags, CWD, Dir, Mode, OFlags, RenameFlags, Timespec, Timestamps, UTIME_OMIT};
-
-/// A name exists on the disk although its folder did not list it.
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "another file or folder has taken this name: the disk ignores case or Unicode form, or it was created just now; \
-     rename or remove one of the two"
-)]
-pub struct NameTaken;
+use rustix::fs::{AtFlags, CWD, Dir, Mode, OFlags, RawMode, RenameFlags, Timespec, Timestamps, UTIME_OMIT};
 
 /// An open folder.
 pub struct Folder(OwnedFd);
@@ -69,14 +61,14 @@ impl Folder {
         let mode = rustix::fs::fstat(&self.0)?.st_mode & 0o7777;
         let is_locked = mode & 0o300 != 0o300;
         let changes = is_locked && rustix::fs::fchmod(&self.0, Mode::from_raw_mode(mode | 0o300)).is_ok();
-        Ok(changes.then_some(mode))
+        Ok(changes.then_some(mode as _))
     }
 
     /// Creates a symbolic link. With `replace`, a file or link of that name is removed first.
     ///
     /// # Errors
     /// The name exists, or the disk has no links.
-    pub fn link(&self, target: &OsStr, name: &OsStr, replace: bool) -> io::Result<()> {
+    pub fn link(&self, target: &[u8], name: &OsStr, replace: bool) -> io::Result<()> {
         let make = || rustix::fs::symlinkat(target, &self.0, name);
         match make() {
             Err(rustix::io::Errno::EXIST) if replace => self.remove(name).and_then(|()| Ok(make()?)),
@@ -116,8 +108,9 @@ impl Folder {
     /// It is a link, or cannot be made.
     pub fn own_file(&self, name: &OsStr, mode: u32) -> io::Result<File> {
         let flags = OFlags::RDWR | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let open =
-            |flags| rustix::fs::openat(&self.0, name, flags, Mode::from_raw_mode(mode)).map(File::from);
+        let open = |flags| {
+            rustix::fs::openat(&self.0, name, flags, Mode::from_raw_mode(mode as RawMode)).map(File::from)
+        };
         let file = open(flags)?;
         if file.metadata()?.uid() == rustix::process::geteuid().as_raw() {
             return Ok(file);
@@ -131,17 +124,25 @@ impl Folder {
     /// # Errors
     /// [`io::ErrorKind::AlreadyExists`] in that case, and whatever the disk says.
     pub fn rename(&self, from: &OsStr, to: &OsStr, replace: bool) -> io::Result<()> {
+        self.move_to(from, self, to, replace)
+    }
+
+    /// Like [`Self::rename`], into another folder of the same file system.
+    ///
+    /// # Errors
+    /// As [`Self::rename`].
+    pub fn move_to(&self, from: &OsStr, folder: &Self, to: &OsStr, replace: bool) -> io::Result<()> {
         if replace {
-            return Ok(rustix::fs::renameat(&self.0, from, &self.0, to)?);
+            return Ok(rustix::fs::renameat(&self.0, from, &folder.0, to)?);
         }
-        match rustix::fs::renameat_with(&self.0, from, &self.0, to, RenameFlags::NOREPLACE) {
+        match rustix::fs::renameat_with(&self.0, from, &folder.0, to, RenameFlags::NOREPLACE) {
             // The file system lacks the flag. A hard link also refuses an existing name; without those, the kernel's own
             // check, which came before EINVAL, has to do.
-            Err(rustix::io::Errno::INVAL) => {
-                match rustix::fs::linkat(&self.0, from, &self.0, to, AtFlags::empty()) {
+            Err(rustix::io::Errno::INVAL | rustix::io::Errno::NOTSUP) => {
+                match rustix::fs::linkat(&self.0, from, &folder.0, to, AtFlags::empty()) {
                     Ok(()) => self.remove(from),
                     Err(rustix::io::Errno::EXIST) => Err(io::ErrorKind::AlreadyExists.into()),
-                    Err(_) => self.rename(from, to, true),
+                    Err(_) => self.move_to(from, folder, to, true),
                 }
             }
             renamed => Ok(renamed?),
@@ -169,13 +170,27 @@ impl Folder {
     /// # Errors
     /// The file system reports an error.
     pub fn sync_disk(&self) -> io::Result<()> {
-        Ok(rustix::fs::syncfs(&self.0)?)
+        #[cfg(target_os = "linux")]
+        rustix::fs::syncfs(&self.0)?;
+        #[cfg(not(target_os = "linux"))]
+        rustix::fs::sync();
+        Ok(())
     }
-}
 
-impl From<Folder> for File {
-    fn from(folder: Folder) -> Self {
-        folder.0.into()
+    /// Makes the folder's entries durable.
+    ///
+    /// # Errors
+    /// The file system reports an error.
+    pub fn sync(&self) -> io::Result<()> {
+        Ok(rustix::fs::fsync(&self.0)?)
+    }
+
+    /// A handle for setting the folder's time and mode.
+    ///
+    /// # Errors
+    /// Only on Windows, which has to open it.
+    pub fn into_file(self) -> io::Result<File> {
+        Ok(self.0.into())
     }
 }
 

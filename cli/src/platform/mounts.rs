@@ -1,7 +1,5 @@
 //! The KeplerFS mounts of this machine, from the mount table of Linux.
 
-use std::ffi::OsString;
-use std::os::unix::ffi::OsStringExt as _;
 use std::path::PathBuf;
 
 /// A KeplerFS mount.
@@ -15,13 +13,21 @@ pub struct Mount {
     pub folder: PathBuf,
 }
 
+/// Other systems have no mount.
+#[cfg(not(target_os = "linux"))]
+pub const fn read_mounts() -> Vec<Mount> {
+    Vec::new()
+}
+
 /// Reads the table. Without one, there are no mounts.
+#[cfg(target_os = "linux")]
 pub fn read_mounts() -> Vec<Mount> {
     let table = std::fs::read("/proc/self/mountinfo").unwrap_or_default();
     table.split(|byte| *byte == b'\n').filter_map(parse_mount).collect()
 }
 
 /// Parses a line of `mountinfo` (see proc(5)) if it describes a KeplerFS mount.
+#[cfg(target_os = "linux")]
 fn parse_mount(line: &[u8]) -> Option<Mount> {
     let fields: Vec<&[u8]> = line.split(|byte| *byte == b' ').collect();
     let [_, _, device, root, point, rest @ ..] = fields.as_slice() else { return None };
@@ -38,14 +44,16 @@ fn parse_mount(line: &[u8]) -> Option<Mount> {
 }
 
 /// Decodes the `\040` escapes of `mountinfo`.
+#[cfg(target_os = "linux")]
 fn unescape(field: &[u8]) -> PathBuf {
+    use std::os::unix::ffi::OsStringExt as _;
     let mut parts = field.split(|byte| *byte == b'\\');
     let mut path = parts.next().unwrap_or_default().to_vec();
     for (octal, rest) in parts.filter_map(|part| part.split_at_checked(3)) {
         path.extend(u8::from_str_radix(&String::from_utf8_lossy(octal), 8));
         path.extend(rest);
     }
-    OsString::from_vec(path).into()
+    std::ffi::OsString::from_vec(path).into()
 }
 
 #[cfg(test)]

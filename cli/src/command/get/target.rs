@@ -5,7 +5,7 @@
 
 use std::collections::HashSet;
 use std::ffi::OsString;
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -14,7 +14,8 @@ use anyhow::{Context as _, Result};
 use crate::boundary::{Boundary, Stop};
 use crate::item::Time;
 use crate::links::make_folder;
-use crate::platform::folder::{Folder, NameTaken};
+use crate::platform::folder::Folder;
+use crate::platform::names::{self, NameTaken};
 use crate::restore::restore;
 use crate::warnings::{Warning, Warnings};
 
@@ -71,15 +72,19 @@ impl Target {
             let rest = &relative[level.path.len()..];
             let (segment, is_folder) = rest.split_once('/').map_or((rest, false), |(first, _)| (first, true));
             let place = &relative[..level.path.len() + segment.len()];
-            let path = self.root.join(place);
-            let is_new = !level.listed.contains(&OsString::from(segment));
+            let inside = names::below(Path::new(""), place.as_bytes())?;
+            let path = self.root.join(&inside);
+            let is_new = !inside.file_name().is_some_and(|name| level.listed.contains(name));
+            if cfg!(windows) && !segment.is_empty() && path.is_symlink() {
+                anyhow::bail!("{} is a link or junction, and is not followed", path.display());
+            }
             if !segment.is_empty() && is_new && path.symlink_metadata().is_ok() && !is_listed(&path) {
                 return Err(NameTaken).with_context(|| format!("create {}", path.display()));
             }
             if !is_folder {
                 return Ok(Place::Path { path, is_new });
             }
-            if let Some(stop) = self.boundary.stop_at(Path::new(place)) {
+            if let Some(stop) = self.boundary.stop_at(&inside) {
                 return Ok(Place::Beyond(stop));
             }
             make_folder(&path)?;
@@ -99,7 +104,8 @@ impl Target {
         // Inner folders first: an outer one may become unsearchable. The sort is stable, so a stored mode wins over an old one.
         self.pending.sort_by(|a, b| b.0.cmp(&a.0));
         let restored = self.pending.into_iter().map(|(path, mode, mtime)| {
-            match File::open(&path).map_err(Into::into).and_then(|folder| restore(&folder, mode, mtime)) {
+            let folder = Folder::open(&path).and_then(Folder::into_file);
+            match folder.map_err(Into::into).and_then(|folder| restore(&folder, mode, mtime)) {
                 Ok(true) => {}
                 Ok(false) => warnings.add(Warning::ModeNotSet, &path.display().to_string()),
                 // The folder is another user's, who lets this one write into it.
@@ -112,7 +118,7 @@ impl Target {
     }
 
     fn enter(&mut self, relative: &str) -> Result<()> {
-        let path = self.root.join(relative);
+        let path = names::below(&self.root, relative.as_bytes())?;
         let read = || -> io::Result<_> {
             let folder = Folder::open(&path)?;
             Ok((folder.names()?.collect::<io::Result<_>>()?, folder.unlock()?))

@@ -1,5 +1,6 @@
 //! The local tree, in the byte order of its paths, as the store lists names.
 
+use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -9,7 +10,7 @@ use crate::boundary::Boundary;
 use crate::download::is_partial;
 use crate::exclude::Filter;
 use crate::item::{Item, Kind, Skipped};
-use crate::platform::files;
+use crate::platform::{HAS_LINKS, names};
 
 /// How many items the walk may be ahead of the comparison.
 const AHEAD: usize = 1024;
@@ -46,14 +47,13 @@ impl Walk {
     }
 
     fn folder(&mut self, folder: &Path, path: &[u8]) -> Result<(), Gone> {
-        let names = match names(folder) {
-            Ok(names) => names,
+        let entries = match entries(folder) {
+            Ok(entries) => entries,
             Err(error) => return self.unreadable(path.to_vec(), &error),
         };
-        for name in names {
+        for (name, own) in entries {
             let is_folder = name.ends_with(b"/");
-            let own = files::name(name.strip_suffix(b"/").unwrap_or(&name));
-            if !is_folder && is_partial(own) {
+            if !is_folder && is_partial(&own) {
                 continue;
             }
             let path = [path, &name].concat();
@@ -61,9 +61,14 @@ impl Walk {
                 self.send(Item::skipped(path, why))?;
                 continue;
             }
+            if !names::local(name.strip_suffix(b"/").unwrap_or(&name)).is_ok_and(|local| local == own) {
+                self.unreadable(path, &"its name is not valid on this system: rename it")?;
+                continue;
+            }
             let place = folder.join(own);
             let item = fs::symlink_metadata(&place).and_then(|found| {
-                let target = if found.is_symlink() { Some(fs::read_link(&place)?) } else { None };
+                let target =
+                    if HAS_LINKS && found.is_symlink() { Some(fs::read_link(&place)?) } else { None };
                 let target = target.map(|target| target.into_os_string().into_encoded_bytes());
                 Ok(Item::local(path.clone(), &found, target))
             });
@@ -87,7 +92,9 @@ impl Walk {
         if self.filter.excludes(path) {
             return Some(Skipped::Excluded);
         }
-        self.boundary.stop_at(Path::new(files::name(path.strip_suffix(b"/")?))).map(Skipped::Mount)
+        self.boundary
+            .stop_at(&names::below(Path::new(""), path.strip_suffix(b"/")?).ok()?)
+            .map(Skipped::Mount)
     }
 
     fn unreadable(&self, path: Vec<u8>, why: &dyn std::fmt::Display) -> Result<(), Gone> {
@@ -105,17 +112,17 @@ impl Walk {
     }
 }
 
-/// The entries of a folder, sorted. Folders get a slash, which is where they sort among whole paths.
-fn names(folder: &Path) -> std::io::Result<Vec<Vec<u8>>> {
+/// The stored and local names in a folder, sorted. Folders get a slash, which is where they sort among whole paths.
+fn entries(folder: &Path) -> std::io::Result<Vec<(Vec<u8>, OsString)>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
-        let mut name = entry.file_name().into_encoded_bytes();
+        let mut name = names::stored(&entry.file_name());
         if entry.file_type()?.is_dir() {
             name.push(b'/');
         }
         name.shrink_to_fit();
-        names.push(name);
+        names.push((name, entry.file_name()));
     }
     names.sort_unstable();
     Ok(names)

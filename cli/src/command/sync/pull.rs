@@ -8,7 +8,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsStr;
+use std::ffi::OsString;
 use std::fs::File;
 use std::io::ErrorKind;
 use std::rc::Rc;
@@ -22,8 +22,9 @@ use super::merge::{Action, Reason};
 use crate::client::Client;
 use crate::download::{Remote, fetch, is_partial, is_same, sweep};
 use crate::item::{Item, Kind};
-use crate::platform::files;
-use crate::platform::folder::{Folder, NameTaken};
+use crate::platform::HAS_LINKS;
+use crate::platform::folder::Folder;
+use crate::platform::names::{self, NameTaken};
 use crate::restore::{partial_mode, restore};
 use crate::warnings::{Warning, Warnings};
 
@@ -100,9 +101,13 @@ impl<'a> Pull<'a> {
         };
         match action {
             Action::Write { item, .. }
-                if item.kind != Kind::Folder && is_partial(files::name(split(item).1)) =>
+                if item.kind != Kind::Folder && is_partial(&names::local(split(item).1)?) =>
             {
                 left_out(item, Reason::Partial)
+            }
+            Action::Write { item, .. } if !HAS_LINKS && matches!(item.kind, Kind::Link(_)) => {
+                let reason = "symbolic links are not created on this system".to_owned();
+                Ok(Begun::Over(Some(Change::LeftOut { name: item.name(), reason })))
             }
             Action::Write { item, over, differs } => self.write(item, over.as_ref(), *differs),
             Action::Keep(item) => {
@@ -138,8 +143,8 @@ impl<'a> Pull<'a> {
         let created = match &item.kind {
             Kind::File { .. } => return Ok(Begun::File(folder)),
             _ if is_there => Ok(()),
-            Kind::Link(target) => folder.link(files::name(target), base, over.is_some()),
-            _ => folder.make(base),
+            Kind::Link(target) => folder.link(target, &base, over.is_some()),
+            _ => folder.make(&base),
         };
         match created {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {
@@ -150,7 +155,7 @@ impl<'a> Pull<'a> {
         if item.kind == Kind::Folder {
             self.folders.borrow_mut().push(item.clone());
         } else if let Some(mtime) = item.mtime {
-            folder.set_time_of_link(base, mtime.into())?;
+            folder.set_time_of_link(&base, mtime.into())?;
         }
         Ok(Begun::Over(change))
     }
@@ -182,7 +187,7 @@ impl<'a> Pull<'a> {
     }
 
     /// The folder that an item lies in, and its own name there. The target itself lies in itself.
-    fn place<'i>(&self, item: &'i Item) -> Result<(Rc<Folder>, &'i OsStr)> {
+    fn place(&self, item: &Item) -> Result<(Rc<Folder>, OsString)> {
         let (parent, base) = split(item);
         let mut open = self.open.borrow_mut();
         while open.len() > 1 && open.last().is_some_and(|(last, _)| !parent.starts_with(last)) {
@@ -191,11 +196,11 @@ impl<'a> Pull<'a> {
         loop {
             let (last, folder) = open.last().context("the target itself stays open")?;
             let Some(length) = parent[last.len()..].iter().position(|byte| *byte == b'/') else {
-                let base = if base.is_empty() { b"." } else { base };
-                return Ok((folder.clone(), files::name(base)));
+                let base = if base.is_empty() { ".".into() } else { names::local(base)? };
+                return Ok((folder.clone(), base));
             };
             let end = last.len() + length;
-            let next = folder.enter(files::name(&parent[last.len()..end]))?;
+            let next = folder.enter(&names::local(&parent[last.len()..end])?)?;
             open.push((parent[..=end].to_vec(), Rc::new(next)));
         }
     }
@@ -214,10 +219,10 @@ impl<'a> Pull<'a> {
                 self.unlock(&folder, item)?;
                 match item.kind {
                     Kind::Folder => {
-                        sweep(&folder.enter(base)?, |_, _| false);
-                        Ok(folder.remove_folder(base)?)
+                        sweep(&folder.enter(&base)?, |_, _| false);
+                        Ok(folder.remove_folder(&base)?)
                     }
-                    _ => Ok(folder.remove(base)?),
+                    _ => Ok(folder.remove(&base)?),
                 }
             });
             if let Err(error) = deleted {
@@ -242,7 +247,7 @@ impl<'a> Pull<'a> {
         let path = std::str::from_utf8(&item.path).ok();
         let name = path.and_then(|path| format!("{}{path}", self.prefix).parse().ok());
         let remote = Remote { name, ..Remote::listed(root, size) };
-        let base = files::name(split(item).1);
+        let base = &names::local(split(item).1)?;
         if !differs && is_same(self.client, &remote, size, folder.read(base)?).await? {
             if over.is_some_and(|over| item.is_dressed_as(over)) {
                 return Ok(None);
@@ -314,11 +319,11 @@ impl<'a> Pull<'a> {
         // The innermost first: a folder changes when one in it does.
         for item in folders.iter().rev() {
             let dressed = self.place(item).and_then(|(folder, base)| {
-                let folder = folder.enter(base)?;
+                let folder = folder.enter(&base)?;
                 if all {
                     sweep(&folder, |_, root| broken.contains(&root));
                 }
-                self.restore(&folder.into(), item)
+                self.restore(&folder.into_file()?, item)
             });
             // One that is gone by now needs nothing.
             let dressed = dressed.or_else(|error| match kind(&error) {

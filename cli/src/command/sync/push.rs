@@ -15,7 +15,7 @@ use crate::client::Client;
 use crate::download::{Remote, is_same};
 use crate::exit::Cause;
 use crate::item::{Item, Kind};
-use crate::platform::files;
+use crate::platform::{HAS_LINKS, files, names};
 use crate::upload::{Condition, Source, Upload, content_type, store_stable};
 use crate::warnings::{Warning, Warnings};
 
@@ -48,17 +48,18 @@ impl Push<'_> {
             Action::LeaveOut(item, why) => {
                 Ok(Some(Change::LeftOut { name: item.name(), reason: why.to_string() }))
             }
-            Action::Fail(item, why) => Err(anyhow::anyhow!("{}: {why}", self.place(&item).display())),
+            Action::Fail(item, why) => Err(anyhow::anyhow!("{}: {why}", self.place(&item)?.display())),
         }
     }
 
-    fn place(&self, item: &Item) -> PathBuf {
-        self.root.join(files::name(&item.path))
+    fn place(&self, item: &Item) -> Result<PathBuf> {
+        Ok(names::below(self.root, &item.path)?)
     }
 
     fn name(&self, item: &Item) -> Result<Name> {
         let text = format!("{}{}", self.prefix, item.text()?);
-        text.parse().with_context(|| format!("{:?} cannot be stored", self.place(item)))
+        let place = self.place(item)?;
+        text.parse().with_context(|| format!("{place:?} cannot be stored"))
     }
 
     async fn write(&self, item: &Item, over: Option<&Item>, differs: bool) -> Result<Option<Change>> {
@@ -67,7 +68,11 @@ impl Push<'_> {
             // The whole store has no marker that would keep a time.
             return Ok(None);
         }
-        let (name, place) = (self.name(item)?, self.place(item));
+        let (name, place) = (self.name(item)?, self.place(item)?);
+        // A system without modes keeps the stored one.
+        let stored_mode = over.and_then(|over| over.mode).filter(|_| !matches!(item.kind, Kind::Link(_)));
+        let with_mode = |item: Item| Item { mode: item.mode.or(stored_mode), ..item };
+        let item = &with_mode(item.clone());
         let (source, size) = match &item.kind {
             Kind::File { size, .. } => (Source::File(place.clone()), *size),
             _ => (Source::Nothing, 0),
@@ -104,7 +109,7 @@ impl Push<'_> {
                 attributes: item.attributes()?,
             };
             // The file may have changed since the walk saw it.
-            let attributes = |now: &_| Item::local(Vec::new(), now, None).attributes();
+            let attributes = |now: &_| with_mode(Item::local(Vec::new(), now, None)).attributes();
             store_stable(self.client, &upload, attributes, &self.bar).await?.size
         };
         if over.is_some_and(|over| item.is_older_file_than(over)) {
@@ -148,8 +153,12 @@ impl Push<'_> {
         // A folder without a marker goes with what is in it.
         let Some(version) = &item.version else { return Ok(None) };
         let name = self.name(item)?;
+        // This disk cannot hold the item, so its absence here means nothing.
+        if self.place(item).is_err() || !HAS_LINKS && matches!(item.kind, Kind::Link(_)) {
+            return Ok(None);
+        }
         // The store can hold a file and a folder of one name, and a mount then shows only the folder.
-        if self.is_mounted && item.kind != Kind::Folder && self.place(item).is_dir() {
+        if self.is_mounted && item.kind != Kind::Folder && self.place(item)?.is_dir() {
             anyhow::bail!(
                 "{name} was not deleted, because a folder of that name may hide it on the mount; `kepler rm` deletes it"
             );

@@ -1,0 +1,29 @@
+//! Stands in for `machine` on systems that run no node.
+
+use std::net::IpAddr;
+
+use super::findings::Finding;
+use crate::client::Client;
+use crate::login::Given;
+
+/// Never constructed.
+pub struct Machine {
+    pub findings: Vec<Finding>,
+    pub is_stopped: bool,
+    pub address: Option<IpAddr>,
+    pub is_forwarded: bool,
+    pub has_other_key: bool,
+    pub settings_file: String,
+}
+
+impl Machine {
+    pub const fn examine(_: &Client, _: &Given) -> Option<Self> {
+        None
+    }
+
+    pub fn client(&self, _: Given) -> Option<Client> {
+        None
+    }
+
+    pub const fn note_stale_login(&mut self) {}
+}

@@ -1,0 +1,5 @@
+//! The Windows forms of the modules that are written for Unix. Their functions are documented there.
+
+pub mod files;
+pub mod folder;
+pub mod terminal;

@@ -1,0 +1,63 @@
+//! File metadata on Windows, which has no modes. Private files rely on the access list of the user's profile.
+
+use std::fs::{File, Metadata};
+use std::io::{self, Seek as _, SeekFrom, Write as _};
+use std::os::windows::fs::MetadataExt as _;
+use std::path::Path;
+use std::time::SystemTime;
+
+pub const fn mode(_: &Metadata) -> Option<u32> {
+    None
+}
+
+pub fn set_mode(_: &File, _: u32) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// Another volume is reached only through a junction, and those are not followed.
+pub const fn device(_: &Metadata) -> u64 {
+    0
+}
+
+pub const fn has_other_links(_: &Metadata) -> bool {
+    false
+}
+
+pub const fn is_foreign(_: &Metadata) -> bool {
+    false
+}
+
+pub const fn is_character_device(_: &Metadata) -> bool {
+    false
+}
+
+pub fn revision(of: &Metadata) -> impl PartialEq + use<> {
+    (of.len(), of.last_write_time(), of.creation_time())
+}
+
+pub fn changed_at(found: &Metadata) -> u64 {
+    let since = found.modified().ok().and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok());
+    since.unwrap_or_default().as_secs()
+}
+
+pub const fn has_extended_attributes(_: &File) -> bool {
+    false
+}
+
+pub fn open_without_blocking(path: &Path) -> io::Result<File> {
+    File::open(path)
+}
+
+/// Unlike on Unix, this moves the file's offset.
+pub fn write_at(mut file: &File, bytes: &[u8], position: u64) -> io::Result<()> {
+    file.seek(SeekFrom::Start(position))?;
+    file.write_all(bytes)
+}
+
+pub fn create_private_folder(path: &Path) -> io::Result<()> {
+    std::fs::create_dir_all(path)
+}
+
+pub fn create_private(path: &Path) -> io::Result<File> {
+    File::create(path)
+}
