@@ -139,6 +139,9 @@ In /etc/fstab:
         /// The folder [default: everything].
         #[arg(value_parser = prefix::path)]
         folder: Option<String>,
+        /// Resume after the JSON line that had this `cursor`.
+        #[arg(long)]
+        cursor: Option<String>,
     },
     /// Print files to standard output, verifying each chunk first.
     #[command(after_help = "Examples:

@@ -1,6 +1,7 @@
 //! Requests to a node, and to the next one where it fails.
 
 mod answers;
+mod changes;
 mod json;
 mod nodes;
 mod past;

@@ -124,7 +124,9 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Mount(_) => {
             anyhow::bail!("this kepler was built without the feature `mount`, which needs Linux")
         }
-        Command::Watch { folder } => watch::run(client, output, &folder.unwrap_or_default()).await,
+        Command::Watch { folder, cursor } => {
+            watch::run(client, output, &folder.unwrap_or_default(), cursor).await
+        }
         Command::Sync(sync) => sync::run(&client, output, sync).await,
         Command::Rm { names, recursive, version, force, purge, .. } if purge.purge => {
             let flags = history::purge::Flags { purge, recursive, force, version };

@@ -1,52 +1,101 @@
 //! `kepler watch`: what is written and deleted in a folder, through whichever node is up.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use anyhow::Result;
+use kepler_protocol::api::{ChangedName, Changes, Event};
 use serde_json::{Value, json};
 
 use super::events::{follow, text};
+use super::target::status;
 use crate::client::Client;
 use crate::exit::Cause;
 use crate::given::in_folder;
 use crate::output::Output;
 
-/// Between the end of one stream of events and the next.
+/// Between a failed request and the next.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Follows a folder until it is interrupted. Wherever changes may have been missed, and at the beginning, it says `watching`:
-/// whoever lists the folder after that misses nothing.
+/// Follows a folder until it is interrupted. It prints `watching` wherever changes may have been missed, so a reader that
+/// lists the folder then misses nothing.
 ///
 /// # Errors
 /// No node answers at first, or one refuses the key.
-pub async fn run(client: Client, output: &Output, folder: &str) -> Result<()> {
-    let (client, prefix) = (client.with_members().await.watchful()?, in_folder(folder));
-    let watching = || {
-        let line = json!({ "type": "watching", "folder": prefix, "node": client.nodes.address() });
-        output.stream(&line, |_| {
-            format!("watching /{prefix} at {}; earlier changes are not shown", client.nodes.address())
-        })
-    };
-    let each = |event: Value| match event["type"].as_str() {
-        Some("lagged") => watching(),
-        Some("written" | "conflict")
-            if event["name"].as_str().is_some_and(|name| name.starts_with(&prefix)) =>
-        {
-            output.stream(&event, text)
-        }
-        _ => Ok(()),
-    };
-    let mut has_begun = false;
+pub async fn run(client: Client, output: &Output, folder: &str, cursor: Option<String>) -> Result<()> {
+    let client = client.with_members().await.watchful()?;
+    let mut watch = Watch { client, output, prefix: in_folder(folder), cursor, has_begun: Cell::new(false) };
     loop {
-        let begun = || {
-            has_begun = true;
-            watching()
-        };
-        match follow(&client, begun, each).await {
-            Err(error) if has_begun && Cause::of(&error) == Cause::Unavailable => {
-                tokio::time::sleep(PAUSE).await
+        let Err(error) = watch.next().await else { continue };
+        let may_pass = Cause::of(&error) == Cause::Unavailable || status(&error) == Some(429);
+        if !(watch.has_begun.get() && may_pass) {
+            return Err(error);
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+struct Watch<'a> {
+    client: Client,
+    output: &'a Output,
+    prefix: String,
+    cursor: Option<String>,
+    has_begun: Cell<bool>,
+}
+
+impl Watch<'_> {
+    async fn next(&mut self) -> Result<()> {
+        match self.client.changes(&self.prefix, self.cursor.as_deref(), self.has_begun.get()).await {
+            Ok((page, _)) => self.print(page),
+            Err(error) if status(&error) == Some(410) && self.cursor.is_some() => {
+                self.cursor = None;
+                Ok(())
             }
-            ended => return ended,
+            Err(error) if status(&error) == Some(404) => {
+                self.cursor = None;
+                self.follow_events().await
+            }
+            Err(error) => Err(error),
         }
     }
+
+    fn print(&mut self, page: Changes) -> Result<()> {
+        self.has_begun.set(true);
+        let Some(before) = self.cursor.replace(page.cursor.clone()) else { return self.print_watching() };
+        let mut lines = page.changes.into_iter().flat_map(events).peekable();
+        while let Some(mut line) = lines.next() {
+            // A reader that stops within a page gets all of it again.
+            line["cursor"] = json!(if lines.peek().is_some() { &before } else { &page.cursor });
+            self.output.stream(&line, text)?;
+        }
+        Ok(())
+    }
+
+    fn print_watching(&self) -> Result<()> {
+        self.has_begun.set(true);
+        let (prefix, node) = (&self.prefix, self.client.nodes.address());
+        let line = json!({ "type": "watching", "folder": prefix, "node": node, "cursor": self.cursor });
+        self.output.stream(&line, |_| format!("watching /{prefix} at {node}; earlier changes are not shown"))
+    }
+
+    /// For a node of a release without the change feed.
+    async fn follow_events(&self) -> Result<()> {
+        let is_wanted = |name: &str| name.starts_with(&self.prefix);
+        let each = |event: Value| match event["type"].as_str() {
+            Some("lagged") => self.print_watching(),
+            Some("written" | "conflict") if event["name"].as_str().is_some_and(is_wanted) => {
+                self.output.stream(&event, text)
+            }
+            _ => Ok(()),
+        };
+        follow(&self.client, || self.print_watching(), each).await
+    }
+}
+
+/// A change in the form of `kepler events`.
+fn events(ChangedName { name, file, version, created_at, by }: ChangedName) -> impl Iterator<Item = Value> {
+    let (version, deleted) = (version.unwrap_or_default(), file.is_none());
+    let conflict = file.filter(|file| file.conflicts > 0).map(|file| Event::Conflict { name: file.name });
+    let written = Event::Written { name, version, created_at, deleted, by };
+    std::iter::once(written).chain(conflict).map(|event| json!(event))
 }

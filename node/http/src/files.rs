@@ -234,23 +234,26 @@ pub(crate) fn listing_response(
     inexact: Vec<api::Inexact>,
     consistency: Consistency,
 ) -> Result<Response, Failure> {
-    let files = page.files.into_iter().filter_map(|Listed { head, conflicts }| {
-        let content = head.content?;
-        Some(api::FileEntry {
-            name: head.name,
-            cid: content.root,
-            size: content.size,
-            content_type: content.content_type,
-            created_at: head.created_at,
-            etag: format!("\"{}\"", head.dot),
-            conflicts,
-            attributes: without_label(content.attributes),
-        })
-    });
+    let files = page.files.into_iter().filter_map(file_entry);
     let listing = api::Listing { files: files.collect(), prefixes: page.prefixes, next: page.next, inexact };
     let mut response = json(&listing)?;
     set(&mut response, KEPLER_CONSISTENCY, consistency.as_str());
     Ok(response)
+}
+
+/// A live name as a listing shows it.
+pub(crate) fn file_entry(Listed { head, conflicts }: Listed) -> Option<api::FileEntry> {
+    let content = head.content?;
+    Some(api::FileEntry {
+        name: head.name,
+        cid: content.root,
+        size: content.size,
+        content_type: content.content_type,
+        created_at: head.created_at,
+        etag: format!("\"{}\"", head.dot),
+        conflicts,
+        attributes: without_label(content.attributes),
+    })
 }
 
 /// The parameters `prefix`, `delimiter`, `after` and `limit`.

@@ -9,7 +9,7 @@
 //! | [`guard`], `forwarded` | checks before authentication: hosts, origins, proxy headers |
 //! | [`access`], `ticket`, `handover` | authentication: tokens, keys and tickets |
 //! | [`routes`], [`url`] | the table of routes; names and parameters |
-//! | [`files`], `recipes`, `folders`, `multipart`, `history`, `chunks` | the handlers for files |
+//! | [`files`], `recipes`, `folders`, `multipart`, `history`, `changes`, `chunks` | the handlers for files |
 //! | `cluster`, `keys`, `users`, `invitations`, `quotas`, `offsite`, `records` | the handlers for operators |
 //! | `archives`, `search`, `thumbnails`, `signins` | the handlers for people in a browser |
 //! | `openapi`, `assets` | the OpenAPI document; the web UI, or a plain page where it was not built |
@@ -22,6 +22,7 @@ pub mod access;
 mod archives;
 mod assets;
 pub mod body;
+mod changes;
 mod chunks;
 mod cluster;
 mod conditions;
@@ -95,6 +96,7 @@ pub struct Shared {
     pub stop: CancellationToken,
     calls: Calls,
     uploads: Arc<Semaphore>,
+    pollers: Arc<Semaphore>,
     followers: Arc<Semaphore>,
     /// The followers without a token, on a node that has tokens.
     anonymous_followers: Arc<Semaphore>,
@@ -110,6 +112,7 @@ impl Shared {
     ) -> Self {
         Self {
             uploads: Arc::new(Semaphore::new(config.limits.max_uploads)),
+            pollers: Arc::new(Semaphore::new(config.limits.max_pollers)),
             followers: Arc::new(Semaphore::new(config.limits.max_followers)),
             anonymous_followers: Arc::new(Semaphore::new(config.limits.max_followers.div_ceil(2))),
             config,
@@ -215,6 +218,7 @@ async fn handle(route: Option<Route>, call: Call) -> Result<Response, Failure> {
         Route::File => files::get(call).boxed(),
         Route::Files if call.method == Method::POST => multipart::post(call).boxed(),
         Route::Files => files::list(call).boxed(),
+        Route::Changes => changes::get(call).boxed(),
         Route::Copy => recipes::copy(call).boxed(),
         Route::Compose => recipes::compose(call).boxed(),
         Route::Folders => folders::make(call).boxed(),

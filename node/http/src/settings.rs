@@ -86,6 +86,8 @@ pub struct Limits {
     pub max_uploads: usize,
     /// Followers of `/v1/events` at once, where there are tokens half of them without one; more are answered 429.
     pub max_followers: usize,
+    /// Requests that wait in `/v1/changes` at once; more are answered 429.
+    pub max_pollers: usize,
     /// Time for a request's head in all, and for which a connection may be idle.
     pub head_deadline: Duration,
     /// Bytes of all headers of a request.
@@ -114,6 +116,7 @@ impl Default for Limits {
             max_connections: 1024,
             max_uploads: 256,
             max_followers: 64,
+            max_pollers: 256,
             head_deadline: Duration::from_secs(20),
             max_head_bytes: 32 << 10,
             body_idle: Duration::from_secs(30),

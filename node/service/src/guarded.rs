@@ -4,6 +4,7 @@
 //! cluster are open to every authenticated caller, except for the names in them.
 
 mod browsing;
+mod changes;
 mod history;
 mod keys;
 mod listing;

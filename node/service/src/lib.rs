@@ -7,6 +7,7 @@
 //! | --- | --- |
 //! | `guarded`, `scope` | the services behind one caller's permissions; the names that the caller may list |
 //! | `files`, `folders`, `multipart` | files, operations on whole folders, multipart uploads |
+//! | `changes` | the change feed |
 //! | `history` | past versions, the trash, snapshots, restores, S3 versions, and the sweep |
 //! | `archives`, `search`, `thumbnails` | folders as ZIP files, search by name, small versions of images |
 //! | `keys`, `quotas`, `locks`, `invitations` | access keys and users, quota settings, WebDAV locks, invitations for new machines |
@@ -25,6 +26,7 @@ mod admission;
 mod alerts;
 mod archives;
 mod backups;
+mod changes;
 mod cluster;
 mod error;
 mod files;
@@ -62,7 +64,7 @@ pub use kepler_records::multipart::{ChosenPart, UploadId};
 use kepler_replication::catalog::CatalogHandle;
 use kepler_replication::chunks::Chunks;
 use kepler_replication::{Handles, replicator};
-pub use kepler_store::{HistoryPage, Listed, NameHistory, Page, PastUsage, Select};
+pub use kepler_store::{Changed, HistoryPage, Listed, NameHistory, Page, PastUsage, Select};
 use tokio::sync::{Mutex, Notify, Semaphore};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -73,6 +75,8 @@ pub use self::alerts::Alerts;
 use self::archives::Archives;
 pub use self::archives::{Archive, ArchiveError};
 pub use self::backups::{BackupRestoreStream, Backups};
+use self::changes::Feed;
+pub use self::changes::{ChangeQuery, FeedError, FeedPage};
 pub use self::cluster::Cluster;
 use self::cluster::HealthSources;
 pub use self::error::{AdminError, BodyError, Missing, OperatorError, ReadError, WriteError};
@@ -178,6 +182,7 @@ pub struct Services {
     names: Arc<Names>,
     reader: Arc<Reader>,
     writer: Arc<Writer>,
+    feed: Feed,
     files: Files,
     archives: Archives,
     search: Search,
@@ -326,6 +331,7 @@ impl Services {
                 keys: keys.clone(),
                 challenges: Mutex::default(),
             }),
+            feed: Feed::new(handles, names.clone(), config.chunk_size),
             files: Files::new(
                 handles,
                 chunks.clone(),
@@ -395,6 +401,7 @@ impl Services {
                 log_failure("sweep keys", self.keys.sweep().await);
                 self.thumbnails.sweep().await;
                 log_failure("sweep invitations", self.invitations.sweep().await);
+                log_failure("trim the change feed", self.feed.sweep().await);
                 log_failure("sweep locks", self.locks.sweep().await);
                 log_failure("sweep partial moves", self.folders.sweep().await);
             }

@@ -3,12 +3,14 @@
 //! Rows keep the record of a survivor as its CBOR and, beside it, the columns that queries need.
 //! Nothing here decides: merging and voting are the machines'.
 
+mod changes;
 mod history;
 mod queries;
 mod unseen;
 
 use std::cell::RefCell;
 
+pub use changes::{ChangeCursor, ChangePage, Changed};
 pub(crate) use history::by_dot as past_by_dot;
 pub use history::{HistoryPage, NameHistory, PastUsage, Select};
 use kepler_catalog::history::{PastVersion, Why};

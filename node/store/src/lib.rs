@@ -13,7 +13,7 @@
 //! | `release`, `scrub` | promises to keep chunks and their deletion; rehashing and quarantine |
 //! | `restored`, `unclaimed` | whether the database is older than its chunks; the chunks that no file names then |
 //! | `queue` | the replication queue: copies that this node owes to others |
-//! | `catalog`, `quotas`, `cluster` | names and their history; used quota; peers and the roster |
+//! | `catalog`, `quotas`, `cluster` | names, their history and their changes; used quota; peers and the roster |
 //! | `disks` | the folders of `CHUNK_DIRS`: their state, probing, draining and scanning |
 //! | `copies`, [`offline`] | a copy of the database on each of those disks; reading the folders of a node that is not running |
 //! | `space`, `capacity`, `room`, `disk_quota` | free space, its limits, and the ballast for a full disk |
@@ -80,7 +80,10 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
 pub use self::activity::Activity;
-pub use self::catalog::{CatalogTables, HistoryPage, Listed, NameHistory, Page, PastUsage, Select};
+pub use self::catalog::{
+    CatalogTables, ChangeCursor, ChangePage, Changed, HistoryPage, Listed, NameHistory, Page, PastUsage,
+    Select,
+};
 pub use self::chunks::{AwaitsDisk, Held, Incoming, StoredChunks};
 pub use self::cluster::ClusterState;
 pub use self::database::Database;

@@ -245,6 +245,24 @@ const MIGRATIONS: &[&str] = &["
 ", "
     -- The bytes of all past versions that ever entered the folder. Only differences of it are used.
     ALTER TABLE quotas ADD COLUMN retired INTEGER NOT NULL DEFAULT 0;
+", "
+    -- The change feed. It has no index, so a write only appends. `tag` is random, `at` is in seconds of the wall clock, and
+    -- `tombstone` is the record of a delete. The first row gives a cursor something to name.
+    CREATE TABLE changes (
+        number INTEGER PRIMARY KEY, tag INTEGER NOT NULL, at INTEGER NOT NULL, name TEXT NOT NULL, tombstone BLOB
+    );
+    INSERT INTO changes VALUES (NULL, random(), unixepoch(), '', NULL);
+    CREATE TRIGGER change_entered AFTER INSERT ON files WHEN new.name >= ' ' BEGIN
+        INSERT INTO changes VALUES (NULL, random(), unixepoch(), new.name, iif(new.deleted, new.record, NULL));
+    END;
+    CREATE TRIGGER change_dropped AFTER DELETE ON files WHEN old.deleted = 0 AND old.name >= ' ' BEGIN
+        INSERT INTO changes VALUES (NULL, random(), unixepoch(), old.name, NULL);
+    END;
+    CREATE TRIGGER change_repaired AFTER UPDATE OF name, deleted ON files
+    WHEN old.name <> new.name OR old.deleted <> new.deleted BEGIN
+        INSERT INTO changes SELECT NULL, random(), unixepoch(), old.name, NULL WHERE old.name >= ' ';
+        INSERT INTO changes SELECT NULL, random(), unixepoch(), new.name, NULL WHERE new.name >= ' ';
+    END;
 "];
 
 /// The newest schema this version knows.
@@ -346,6 +364,9 @@ mod tests {
         let elsewhere =
             db.query_row("SELECT count(*) FROM chunks WHERE disk <> 0", [], |row| row.get::<_, i64>(0));
         assert_eq!(elsewhere.unwrap(), 0, "all are in the data directory");
+        db.execute("DELETE FROM files WHERE name <> 'one'", []).unwrap();
+        let changed = db.query_row("SELECT group_concat(name) FROM changes", [], |row| row.get(0));
+        assert_eq!(changed, Ok(",two".to_owned()), "the feed starts at the migration");
     }
 
     #[test]

@@ -7,6 +7,7 @@
 //! | --- | --- |
 //! | `writing`, `archive` | recipes, multipart uploads, folder jobs and archives |
 //! | `history` | versions, the trash, restores, policies, snapshots and purges |
+//! | `changes` | the change feed |
 //! | `access`, `users`, `invitation` | keys, users, quotas and invitations |
 //! | `cluster`, `redundancy` | members, health and erasure coding |
 //! | `backup`, `https` | off-site backups and alerts; automatic https |
@@ -24,6 +25,7 @@ pub mod wire;
 mod access;
 mod archive;
 mod backup;
+mod changes;
 mod cluster;
 mod disks;
 mod events;
@@ -41,6 +43,7 @@ mod writing;
 pub use access::*;
 pub use archive::*;
 pub use backup::*;
+pub use changes::*;
 pub use cluster::*;
 pub use disks::*;
 pub use events::*;

@@ -186,7 +186,7 @@ pub(super) fn replaced(db: &Connection, name: &Name) -> Result<Vec<Replaced>, Da
     Ok(found.collect())
 }
 
-fn list(
+pub(super) fn list(
     db: &Connection,
     prefix: &str,
     delimiter: Option<&str>,
@@ -284,7 +284,7 @@ pub(super) fn successor(prefix: &str) -> Option<String> {
     None
 }
 
-fn listed(versions: &mut Vec<Version>) -> Option<Listed> {
+pub(super) fn listed(versions: &mut Vec<Version>) -> Option<Listed> {
     let head = head(versions.iter())?.clone();
     let conflicts = versions.len() - 1;
     versions.clear();

@@ -1,0 +1,21 @@
+//! The change feed, limited to what the caller may list.
+
+use kepler_types::name::Name;
+
+use super::Guarded;
+use crate::{ChangeQuery, FeedError, FeedPage};
+
+impl Guarded {
+    /// The names that changed after a cursor. While there are none, it waits until `timeout` ends.
+    pub async fn changes(
+        &self,
+        query: ChangeQuery,
+        timeout: impl Future<Output = ()>,
+    ) -> Result<FeedPage, FeedError> {
+        let caller = self.caller.clone();
+        let page = self.services.feed.read(query, move |name: &Name| caller.may_list(name), timeout).await?;
+        self.check_not_revoked().await.map_err(|_| FeedError::Revoked)?;
+        self.confirm_link(None).await?;
+        Ok(page)
+    }
+}

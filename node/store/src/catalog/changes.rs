@@ -1,0 +1,220 @@
+//! The log of changed names, which triggers on `files` append to.
+//!
+//! A cursor names a row by its number and a random tag, and is valid only while that row exists. So one check refuses a
+//! cursor that has expired, is another node's, was guessed, or is newer than a restored database. The log is never empty.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::str::FromStr;
+
+use kepler_catalog::storage::Survivor;
+use kepler_types::name::Name;
+use kepler_types::version::Version;
+use rusqlite::{Connection, Row, params};
+
+use super::queries::{CatalogTables, Listed, listed};
+use super::survivors;
+use crate::columns::{damaged, decode, name_at, one};
+use crate::error::DatabaseError;
+use crate::schema::in_snapshot;
+
+/// How long a row is kept.
+const KEPT_SECS: i64 = 30 * 86_400;
+
+/// The most rows after a trim. A new file takes one, and an overwrite or a delete two.
+const KEPT_ROWS: i64 = 2_000_000;
+
+/// The most rows that one page examines, or one transaction deletes.
+const ROWS_AT_ONCE: i64 = 10_000;
+
+/// A position in one database's log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ChangeCursor {
+    number: i64,
+    tag: i64,
+}
+
+impl fmt::Display for ChangeCursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{:016x}", self.number, self.tag)
+    }
+}
+
+impl FromStr for ChangeCursor {
+    type Err = std::num::ParseIntError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (number, tag) = text.split_once('.').unwrap_or_default();
+        Ok(Self { number: number.parse()?, tag: u64::from_str_radix(tag, 16)?.cast_signed() })
+    }
+}
+
+/// The current state of a name that changed.
+#[derive(Debug)]
+pub struct Changed {
+    /// The name.
+    pub name: Name,
+    /// `None` if it is deleted.
+    pub live: Option<Listed>,
+    /// Its last tombstone in this page.
+    pub tombstone: Option<Version>,
+}
+
+/// A page of the log.
+#[derive(Debug)]
+pub struct ChangePage {
+    /// Each name once, in the order of their last change.
+    pub changes: Vec<Changed>,
+    /// The last row that was examined.
+    pub cursor: ChangeCursor,
+    /// Whether rows follow.
+    pub more: bool,
+}
+
+impl CatalogTables {
+    /// Up to `limit` wanted names that changed after a cursor, or `None` if that is not valid. Without a cursor, an empty
+    /// page at the end of the log.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn changes(
+        &self,
+        after: Option<ChangeCursor>,
+        limit: usize,
+        is_wanted: impl Fn(&Name) -> bool + Send + 'static,
+    ) -> Result<Option<ChangePage>, DatabaseError> {
+        self.db.query(move |db| in_snapshot(db, |db| page(db, after, limit, &is_wanted))).await
+    }
+
+    /// Deletes the rows that are too old or too many.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn trim_changes(&self) -> Result<(), DatabaseError> {
+        while self.db.execute(|db| trim(db, KEPT_ROWS)).await? > 0 {}
+        Ok(())
+    }
+}
+
+fn page(
+    db: &Connection,
+    after: Option<ChangeCursor>,
+    limit: usize,
+    is_wanted: &dyn Fn(&Name) -> bool,
+) -> Result<Option<ChangePage>, DatabaseError> {
+    let end = one(db, "SELECT number, tag, at FROM changes ORDER BY number DESC LIMIT 1", [], cursor_of)?;
+    let end = end.ok_or_else(|| damaged("the log of changes"))?;
+    let mut cursor = after.unwrap_or(end);
+    let sql =
+        "SELECT number, tag, at, name, tombstone FROM changes WHERE number >= ?1 ORDER BY number LIMIT ?2";
+    let mut statement = db.prepare_cached(sql)?;
+    let mut rows = statement.query(params![cursor.number, ROWS_AT_ONCE])?;
+    if rows.next()?.map(cursor_of).transpose()? != Some(cursor) {
+        return Ok(None);
+    }
+    let mut found = BTreeMap::<Name, (i64, Option<Version>)>::new();
+    while let Some(row) = rows.next()? {
+        // The change behind a damaged row is unknown, so the client has to list again.
+        let Ok(name) = name_at(row, 3) else { return Ok(None) };
+        if is_wanted(&name) {
+            if found.len() >= limit && !found.contains_key(&name) {
+                break;
+            }
+            let (number, tombstone) = found.entry(name).or_default();
+            *number = row.get(0)?;
+            if let Ok(survivor) = decode::<Survivor>(row, 4) {
+                *tombstone = Some(survivor.version);
+            }
+        }
+        cursor = cursor_of(row)?;
+    }
+    let mut changes = BTreeMap::new();
+    for (name, (number, tombstone)) in found {
+        let versions = survivors(db, &name)?.into_iter().map(|survivor| survivor.version);
+        let live = listed(&mut versions.filter(|version| !version.is_tombstone()).collect());
+        changes.insert(number, Changed { name, live, tombstone });
+    }
+    Ok(Some(ChangePage { changes: changes.into_values().collect(), cursor, more: cursor != end }))
+}
+
+/// The time is mixed in because a virtual machine that is restored with its memory repeats its random numbers.
+fn cursor_of(row: &Row<'_>) -> Result<ChangeCursor, DatabaseError> {
+    Ok(ChangeCursor { number: row.get(0)?, tag: row.get::<_, i64>(1)? ^ row.get::<_, i64>(2)? })
+}
+
+/// Deletes from the start of the log. The newest expired row stays, since a client at that row has missed nothing.
+fn trim(db: &Connection, kept_rows: i64) -> Result<usize, DatabaseError> {
+    let sql = "DELETE FROM changes WHERE number < (
+         SELECT max(number) FROM (SELECT number, at FROM changes ORDER BY number LIMIT ?1)
+         WHERE at < unixepoch() - ?2 OR number <= (SELECT max(number) FROM changes) - ?3 + 1)";
+    Ok(db.prepare_cached(sql)?.execute(params![ROWS_AT_ONCE, KEPT_SECS, kept_rows])?)
+}
+
+#[cfg(test)]
+mod tests {
+    use kepler_testkit::conformance;
+
+    use super::super::{Journal, SqlStorage, queries};
+    use super::*;
+    use crate::schema;
+
+    fn database() -> Connection {
+        let mut db = schema::open_writer(std::path::Path::new(":memory:")).unwrap();
+        schema::migrate(&mut db).unwrap();
+        db
+    }
+
+    fn read(db: &Connection, after: Option<ChangeCursor>) -> Option<ChangePage> {
+        page(db, after, 2, &|_| true).unwrap()
+    }
+
+    fn append(db: &Connection, rows: i64) -> ChangeCursor {
+        for _ in 0..rows {
+            db.execute("INSERT INTO changes VALUES (NULL, random(), unixepoch(), 'a', NULL)", []).unwrap();
+        }
+        read(db, None).unwrap().cursor.to_string().parse().unwrap()
+    }
+
+    #[test]
+    fn the_feed_adds_up_to_the_listing() {
+        for seed in 0..10 {
+            let db = database();
+            let (mut cursor, mut names) = (Some(append(&db, 0)), BTreeMap::new());
+            let (mut journal, mut rng) = (Journal::default(), fastrand::Rng::with_seed(seed));
+            conformance::check(&mut SqlStorage::new(&db, &mut journal), &mut rng, 100);
+            while cursor.is_some() {
+                let page = read(&db, cursor).unwrap();
+                names.extend(page.changes.into_iter().map(|change| (change.name, change.live)));
+                cursor = page.more.then_some(page.cursor);
+            }
+            let listing = queries::list(&db, "", None, None, 1000).unwrap().files;
+            assert_eq!(names.into_values().flatten().collect::<Vec<_>>(), listing, "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn a_cursor_of_another_or_a_newer_database_is_refused() {
+        let db = database();
+        assert!(read(&db, Some(append(&database(), 0))).is_none());
+        db.execute_batch("BEGIN").unwrap();
+        let lost = append(&db, 1);
+        db.execute_batch("ROLLBACK").unwrap();
+        append(&db, 2);
+        assert!(read(&db, Some(lost)).is_none());
+    }
+
+    #[test]
+    fn the_log_is_trimmed_by_length_and_age_and_keeps_its_end() {
+        let db = database();
+        let cursors = [0, ROWS_AT_ONCE + 5, 2].map(|rows| append(&db, rows));
+        assert!(read(&db, Some(cursors[0])).unwrap().more);
+        let valid = |kept_rows| {
+            while trim(&db, kept_rows).unwrap() > 0 {}
+            cursors.map(|cursor| read(&db, Some(cursor)).is_some())
+        };
+        assert_eq!(valid(KEPT_ROWS), [true, true, true]);
+        assert_eq!(valid(3), [false, true, true]);
+        db.execute("UPDATE changes SET tag = (tag | at) & ~(tag & at), at = 0", []).unwrap();
+        assert_eq!(valid(KEPT_ROWS), [false, false, true]);
+    }
+}
