@@ -1,0 +1,33 @@
+//! Planted bugs, which exist only in this crate's tests.
+
+#[cfg(test)]
+thread_local! {
+    pub static PLANTED: std::cell::Cell<Option<Bug>> = const { std::cell::Cell::new(None) };
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Bug {
+    /// A write has no condition.
+    Unconditional,
+    /// A new listing is trusted like the feed.
+    AbsenceIsDeletion,
+    /// A receipt is trusted before the feed has shown its version.
+    TrustsReceipt,
+    /// A write is not recorded before it is sent.
+    ForgetsSent,
+    /// A download is not recorded before it is put in place.
+    ForgetsFetched,
+    /// A delete wins over a concurrent change.
+    DeleteWins,
+    /// A new listing discards the base.
+    ForgetsBase,
+}
+
+impl Bug {
+    pub fn is_planted(self) -> bool {
+        #[cfg(test)]
+        return PLANTED.get() == Some(self);
+        #[cfg(not(test))]
+        false
+    }
+}

@@ -1,0 +1,140 @@
+//! The planner's rules by example, and the simulation.
+
+mod client;
+mod store;
+mod world;
+
+use kepler_types::chunk::ChunkId;
+
+use crate::planted::{Bug, PLANTED};
+use crate::*;
+
+/// A file is identified by its size.
+const fn file(id: u64) -> Content {
+    Content::File { cid: ChunkId::LEAST, size: id }
+}
+
+fn local(content: &Content) -> Local {
+    Local { content: content.clone(), mode: None, stamp: String::new() }
+}
+
+fn remote(content: &Content, version: u64) -> Remote {
+    Remote {
+        content: content.clone(),
+        mode: None,
+        mtime: None,
+        version: version.to_string(),
+        has_conflicts: false,
+    }
+}
+
+/// An entry with these files in the base, on the disk and in the store. 0 is none.
+fn entry(path: &str, [base, here, there]: [u64; 3]) -> Entry {
+    let mut entry = Entry::new(path.to_owned());
+    for (here, there) in [(base, base), (here, there)] {
+        entry.local = (here > 0).then(|| local(&file(here)));
+        entry.remote = (there > 0).then(|| remote(&file(there), there));
+        entry.reconcile();
+    }
+    entry
+}
+
+fn actions(entries: &[Entry], files: u64, recent_deletions: u64) -> Option<Vec<Action>> {
+    match plan(entries, &Folder { files, recent_deletions, has_settled: &|_| false }) {
+        Plan::Act(actions) => Some(actions),
+        Plan::Pause(..) => None,
+    }
+}
+
+fn seeds() -> std::ops::Range<u64> {
+    let number = |name| std::env::var(name).ok().and_then(|text| text.parse().ok());
+    let first = number("SEED").unwrap_or(0);
+    first..first + number("SEEDS").unwrap_or(1_000)
+}
+
+#[test]
+fn the_invariants_hold_in_the_simulation() {
+    for seed in seeds() {
+        assert_eq!(world::run(seed), Ok(()), "seed {seed}");
+    }
+}
+
+#[test]
+fn the_simulation_finds_each_planted_bug() {
+    use world::Violation::{Conflict, Lost, RemovedByRestore, Resurrected};
+    for (bug, violation) in [
+        (Bug::Unconditional, Lost),
+        (Bug::DeleteWins, Lost),
+        (Bug::AbsenceIsDeletion, RemovedByRestore),
+        (Bug::TrustsReceipt, RemovedByRestore),
+        (Bug::ForgetsSent, Conflict),
+        (Bug::ForgetsFetched, Conflict),
+        (Bug::ForgetsBase, Resurrected),
+    ] {
+        PLANTED.set(Some(bug));
+        let seed = (0..5_000).find(|seed| world::run(*seed) == Err(violation));
+        PLANTED.set(None);
+        assert_eq!(seed.map(world::run), Some(Ok(())), "{bug:?} was not found");
+    }
+}
+
+#[test]
+fn mass_deletions_pause_until_they_are_answered_and_renames_do_not_count() {
+    let many = |folder: &str, count: u64, sides: [u64; 3]| -> Vec<_> {
+        (1..=count).map(|id| entry(&format!("{folder}/{id:04}"), sides.map(|side| side * id))).collect()
+    };
+    for (deleted, created) in [([1, 0, 1], [0, 1, 0]), ([1, 1, 0], [0, 0, 1])] {
+        for (count, files, recent, pauses) in [
+            (19, 19, 0, false),
+            (20, 40, 0, true),
+            (20, 41, 0, false),
+            (1, 21, 19, true),
+            (1_000, 9_000, 0, false),
+            (1_001, 9_000, 0, true),
+        ] {
+            let entries = many("a", count, deleted);
+            assert_eq!(actions(&entries, files, recent).is_none(), pauses, "{count} of {files}");
+            for answer in [Answer::Keep, Answer::Apply] {
+                let mut entries = entries.clone();
+                entries.iter_mut().for_each(|entry| entry.answer(answer));
+                let deletes = actions(&entries, files, recent).unwrap()[0].phase == Phase::Remove;
+                assert_eq!(deletes, answer == Answer::Apply);
+            }
+            assert!(actions(&[entries, many("b", count, created)].concat(), files, recent).is_some());
+        }
+    }
+}
+
+#[test]
+fn a_folder_is_emptied_and_removed_before_its_name_is_reused() {
+    let entries =
+        [("A/", [9, 9, 0]), ("A/b/", [9, 9, 0]), ("A/b/c", [1, 1, 0]), ("a/", [0, 0, 9]), ("a/c", [0, 0, 1])];
+    let actions = actions(&entries.map(|(path, sides)| entry(path, sides)), 1, 0).unwrap();
+    assert_eq!(actions.iter().map(|action| action.entry).collect::<Vec<_>>(), [2, 1, 0, 3, 4]);
+}
+
+#[test]
+fn a_disk_without_modes_keeps_the_stored_one() {
+    for mode in [None, Some(0o777)] {
+        let mut entry = Entry::new("a".to_owned());
+        entry.remote = Some(Remote { mode: Some(0o640), ..remote(&file(1), 1) });
+        entry.finish(Outcome::Applied(Local { mode, ..local(&file(1)) }));
+        assert!(entry.is_settled());
+        entry.local = Some(Local { mode, ..local(&file(2)) });
+        assert_eq!(entry.mode_to_store(), Some(0o640));
+    }
+}
+
+#[test]
+fn an_unanswered_write_beyond_the_cap_becomes_a_conflict() {
+    for (landed, step) in [(2, Step::KeepBoth), (3, Step::Upload)] {
+        let mut entry = entry("a", [1, 1, 1]);
+        for id in 2..=2 + crate::entry::MAX_SENT as u64 {
+            entry.local = Some(local(&file(id)));
+            entry.begin(Step::Upload);
+        }
+        entry.remote = Some(remote(&file(landed), landed));
+        entry.reconcile();
+        assert_eq!(entry.step(), Some(step));
+    }
+}

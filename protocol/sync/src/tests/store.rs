@@ -1,0 +1,78 @@
+//! A model of the cluster: conditional writes, concurrent versions, a feed and history.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use fastrand::Rng;
+
+use super::remote;
+use crate::{Content, Expect, Remote};
+
+#[derive(Clone, Default)]
+pub struct Store {
+    /// The surviving versions of each name, the head first.
+    pub names: BTreeMap<String, Vec<Remote>>,
+    /// The versions that history shows as ended.
+    pub ended: BTreeSet<String>,
+    /// Changed names with their cursors.
+    pub log: Vec<(u64, String)>,
+}
+
+impl Store {
+    pub fn head(&self, path: &str) -> Option<Remote> {
+        let versions = self.names.get(path)?;
+        Some(Remote { has_conflicts: versions.len() > 1, ..versions[0].clone() })
+    }
+
+    pub fn meets(&self, path: &str, expect: &Expect) -> bool {
+        let found = self.head(path).map_or(Expect::Absent, |head| Expect::Version(head.version));
+        *expect == found || *expect == Expect::Anything
+    }
+
+    /// Replaces or deletes the head.
+    pub fn write(&mut self, path: &str, content: Option<&Content>, rng: &mut Rng) -> Option<Remote> {
+        let mut versions = self.names.remove(path).unwrap_or_default().into_iter();
+        self.ended.extend(versions.next().map(|old| old.version));
+        let new = content.map(|content| remote(content, rng.u64(..)));
+        self.set(path, new.clone().into_iter().chain(versions).collect(), rng);
+        new
+    }
+
+    /// A write from the other side of a partition, which supersedes nothing.
+    pub fn write_concurrently(&mut self, path: &str, content: &Content, rng: &mut Rng) {
+        let mut versions = self.names.remove(path).unwrap_or_default();
+        versions.insert(rng.usize(..=versions.len()), remote(content, rng.u64(..)));
+        self.set(path, versions, rng);
+    }
+
+    pub fn split(&mut self, path: &str, rng: &mut Rng) {
+        let Some(mut versions) = self.names.remove(path) else { return };
+        for other in versions.split_off(1) {
+            self.write(&format!("conflict {}", other.version), Some(&other.content), rng);
+            self.ended.insert(other.version);
+        }
+        self.set(path, versions, rng);
+    }
+
+    /// Sixty days pass.
+    pub fn expire(&mut self, rng: &mut Rng) {
+        self.ended.clear();
+        self.log = vec![(rng.u64(..), String::new())];
+    }
+
+    pub fn cursor(&self) -> Option<u64> {
+        self.log.last().map(|(cursor, _)| *cursor)
+    }
+
+    /// `None` stands for 410.
+    pub fn changes(&self, cursor: Option<u64>) -> Option<Vec<String>> {
+        let at = self.log.iter().position(|(known, _)| Some(*known) == cursor)?;
+        Some(self.log[at + 1..].iter().map(|(_, path)| path.clone()).collect())
+    }
+
+    fn set(&mut self, path: &str, versions: Vec<Remote>, rng: &mut Rng) {
+        if !versions.is_empty() {
+            self.names.insert(path.to_owned(), versions);
+        }
+        self.log.push((rng.u64(..), path.to_owned()));
+    }
+}

@@ -1,0 +1,76 @@
+//! What each of the three trees holds of a path. Clients store these types, so their serialized form must stay readable.
+
+use kepler_types::chunk::ChunkId;
+use serde::{Deserialize, Serialize};
+
+/// What is compared. Times are not: they travel with a change of content or mode.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Content {
+    /// A regular file.
+    File {
+        /// Its root CID.
+        cid: ChunkId,
+        /// Bytes.
+        size: u64,
+    },
+    /// A symbolic link with this target.
+    Link(Vec<u8>),
+    /// A folder.
+    Folder,
+}
+
+/// A path on the disk.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Local {
+    /// What it holds.
+    pub content: Content,
+    /// Permission bits, on a system that has them.
+    pub mode: Option<u32>,
+    /// Metadata that changes whenever the content does.
+    pub stamp: String,
+}
+
+/// The head of a name in the store.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Remote {
+    /// What it holds.
+    pub content: Content,
+    /// Permission bits, if they were stored.
+    pub mode: Option<u32>,
+    /// The modification time for a download, in RFC 3339.
+    pub mtime: Option<String>,
+    /// Version token.
+    pub version: String,
+    /// Whether concurrent versions survive beside it.
+    pub has_conflicts: bool,
+}
+
+/// The last state that both sides had. Each side has its own mode, because a disk may not keep the stored one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Base {
+    pub content: Content,
+    pub version: String,
+    pub local_mode: Option<u32>,
+    pub remote_mode: Option<u32>,
+    pub trust: Trust,
+}
+
+impl Base {
+    pub fn of(remote: &Remote, local_mode: Option<u32>) -> Self {
+        let Remote { content, mode, version, .. } = remote.clone();
+        Self { content, version, local_mode, remote_mode: mode, trust: Trust::Confirmed }
+    }
+}
+
+/// Whether the store's state of a name descends from the base. After a restore from a backup it may not.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Trust {
+    /// The store has not shown the base version since the last listing.
+    Unchecked,
+    /// The feed or history has shown it, or the user has accepted the store's state.
+    Confirmed,
+    /// History does not show that it ended.
+    Doubted,
+}
