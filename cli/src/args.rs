@@ -33,7 +33,7 @@ pub use self::https::{Authority, Https};
 pub use self::mount::{Mount, from_fstab};
 pub use self::prefix::in_store;
 pub use self::setup::{Init, Invite, Join, Reset, Scope, Setup};
-pub use self::sync::{RuleArg, Sync};
+pub use self::sync::{Resume, RuleArg, Sync};
 pub use self::user::{Permissions, User};
 
 /// The command line client of KeplerFS, a leaderless file store for a few unreliable machines.
@@ -107,10 +107,14 @@ pub enum Command {
     /// with times, modes, symbolic links and empty folders. Files with the same size and time count as equal.
     /// Failures are reported at the end and do not stop other files. An interrupted sync resumes on the next
     /// run. If two syncs write the same file at once, both versions are kept and the conflict is reported.
+    ///
+    /// With --two-way, changes and deletes on either side are applied to the other.
     #[command(after_help = "Examples:
   kepler sync ./site kepler:www                  ./site/index.html becomes www/index.html
   kepler sync kepler:photos ./photos --delete    also delete extra local files
-  kepler sync . kepler:home --exclude target/ --exclude '*.o' --dry-run")]
+  kepler sync . kepler:home --exclude target/ --exclude '*.o' --dry-run
+  kepler sync --two-way ~/Documents kepler:documents --watch
+  kepler sync --status ~/Documents")]
     Sync(Sync),
     /// Mount the store, or one of its folders, as a local file system.
     ///

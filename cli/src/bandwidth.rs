@@ -48,6 +48,12 @@ impl FromStr for Rate {
     }
 }
 
+impl std::fmt::Display for Rate {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}B", self.0.unwrap_or(0))
+    }
+}
+
 /// Paces transfers so that together they keep to a rate.
 pub struct Limiter {
     bytes_per_second: u64,

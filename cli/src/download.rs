@@ -1,6 +1,7 @@
 //! A file's way from a node to the disk: every chunk is verified against the file's root CID here, so a gateway that lies is
 //! caught, and a fetch that broke off goes on where it ended.
 
+pub mod patch;
 pub mod salvage;
 mod sparse;
 
@@ -55,6 +56,8 @@ pub struct Remote {
     pub mtime: Option<Time>,
     /// Whether [`fetch`] leaves holes for chunks that are unavailable, instead of failing.
     pub may_have_holes: bool,
+    /// Whether a majority answered the lookup.
+    pub is_confirmed: bool,
 }
 
 impl Remote {
@@ -70,6 +73,7 @@ impl Remote {
             mode: None,
             mtime: None,
             may_have_holes: false,
+            is_confirmed: false,
         }
     }
 }
@@ -156,6 +160,7 @@ pub async fn look_up(client: &Client, name: &Name, version: Option<&str>) -> Res
         mtime: attribute("mtime").as_deref().and_then(Time::parse),
         name: Some(name.clone()),
         may_have_holes: false,
+        is_confirmed: header("kepler-consistency") == Some("majority"),
         age: now.zip(written).map(|(now, written)| now.duration_since(written).unwrap_or_default()),
     })
 }

@@ -59,6 +59,17 @@ impl Filter {
         Ok(filter)
     }
 
+    /// Excludes `pattern`, whatever the other rules say.
+    ///
+    /// # Errors
+    /// The pattern is malformed.
+    pub fn always_excluding(self, pattern: &str) -> Result<Self> {
+        let mut filter = Self::default();
+        filter.add(pattern, false)?;
+        filter.0.extend(self.0);
+        Ok(filter)
+    }
+
     /// Whether `path` is excluded, given that its parent is not. A folder's path ends in a slash; the top's is empty.
     pub fn excludes(&self, path: &[u8]) -> bool {
         if self.0.is_empty() || path.is_empty() {

@@ -9,6 +9,8 @@
 //! | [`confirm`] | whether what is there is replaced |
 //! | [`upload`] | a file's way to a node |
 //! | [`download`] | its way back, each chunk verified |
+//! | [`leaves`] | which chunks a local file shares with a stored one |
+//! | [`paths`] | relative paths, and the names of conflict copies |
 //! | [`bandwidth`] | `--bwlimit` |
 //! | [`boundary`] | the mount points at which recursive commands stop |
 //! | [`restore`] | modes and times of fetched files |
@@ -45,11 +47,13 @@ mod exit;
 mod given;
 mod glob;
 mod item;
+mod leaves;
 mod links;
 mod login;
 #[cfg(all(feature = "mount", target_os = "linux"))]
 mod mount;
 mod output;
+mod paths;
 mod places;
 mod platform;
 mod report;

@@ -6,7 +6,7 @@
 //! | [`drive`], `scans`, `listing`, `names`, `opened` | what programs do: find, list, make and move, read and write |
 //! | `publish`, `descriptors` | what was written, on its way into the store, and when it goes |
 //! | `waiting`, `unfinished`, `socket` | what did not get there, and how `--status` learns of it |
-//! | `tree`, `inode`, `numbers`, `paths`, `locks` | what is known here, by number and by path |
+//! | `tree`, `inode`, `numbers`, `locks` | what is known here, by number and by path |
 //! | `spool`, `ranges`, `state` | what was written, on this disk |
 //! | `reader`, `cache` | what is read |
 //! | `store`, `retry`, `deadline` | requests to the nodes |
@@ -22,7 +22,6 @@ mod locks;
 mod names;
 mod numbers;
 mod opened;
-mod paths;
 mod publish;
 mod ranges;
 mod reader;

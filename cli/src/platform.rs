@@ -3,12 +3,14 @@
 //! `files`, `folder` and `terminal` are for Unix, and `windows` has the same functions. Nodes run only on Linux, so
 //! `process` and `users` exist only there. The mount is FUSE throughout, and makes its own calls.
 
+pub mod autostart;
 #[cfg(unix)]
 pub mod files;
 #[cfg(unix)]
 pub mod folder;
 pub mod mounts;
 pub mod names;
+pub mod open_files;
 #[cfg(target_os = "linux")]
 pub mod process;
 #[cfg(unix)]
@@ -38,4 +40,19 @@ pub fn native_folder(variable: &str) -> Option<std::path::PathBuf> {
         return std::env::var_os(native).map(Into::into);
     }
     cfg!(target_os = "macos").then(|| Some(std::env::home_dir()?.join("Library/Application Support")))?
+}
+
+/// The name of this machine; empty if the system does not say.
+pub fn host_name() -> String {
+    let name = if cfg!(target_os = "linux") {
+        std::fs::read_to_string("/proc/sys/kernel/hostname").ok()
+    } else if cfg!(windows) {
+        std::env::var("COMPUTERNAME").ok()
+    } else {
+        std::process::Command::new("hostname")
+            .output()
+            .ok()
+            .and_then(|out| String::from_utf8(out.stdout).ok())
+    };
+    name.unwrap_or_default().trim().to_owned()
 }

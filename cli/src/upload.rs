@@ -6,6 +6,7 @@
 
 mod again;
 mod parts;
+pub mod patch;
 mod snapshot;
 
 use std::fs::Metadata;
@@ -299,8 +300,19 @@ async fn attempt(
             Box::pin(tokio::fs::File::open(path).await.with_context(|| format!("open {}", path.display()))?)
         }
     };
-    let (sending, body) =
-        Sending::new(pieces(reader, length, snapshot.cloned(), client.limiter.clone()), bar);
+    transmit(client, upload, request, pieces(reader, length, snapshot.cloned(), client.limiter.clone()), bar)
+        .await
+}
+
+/// Sends a request with `pieces` as its body, and gives up if the node stalls.
+async fn transmit(
+    client: &Client,
+    upload: &Upload,
+    request: reqwest::RequestBuilder,
+    pieces: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
+    bar: &ProgressBar,
+) -> Result<Receipt> {
+    let (sending, body) = Sending::new(pieces, bar);
     let node = client.nodes.current();
     let answer = async { client.parse(client.send(request.body(body)).await?).await };
     let receipt = tokio::select! {

@@ -7,6 +7,7 @@
 //! | `family::NAME` | `tests/family/NAME.sh`: users and https, with the test CA pebble |
 //! | `offsite::NAME` | `tests/offsite/NAME.sh`: backups and alerts, with restic and MinIO |
 //! | `packaging::NAME` | `tests/packaging/NAME.sh`; those in `full/` only with `FULL=1` |
+//! | `sync::NAME` | `tests/sync/NAME.sh`: the change feed and two-way sync |
 
 use std::path::Path;
 use std::process::{Command, ExitCode};
@@ -45,7 +46,7 @@ fn main() -> ExitCode {
         let command = format!("node --test --test-reporter=spec tests/browser/{name}.test.mjs");
         trials.push(trial(format!("browser::{name}"), command, &[NPM, CHROMIUM]));
     }
-    for kind in ["family", "offsite", "packaging"] {
+    for kind in ["family", "offsite", "packaging", "sync"] {
         for name in names(&format!("tests/{kind}"), ".sh").into_iter().filter(|name| name != "lib") {
             trials.push(trial(format!("{kind}::{name}"), format!("tests/{kind}/{name}.sh"), &[]));
         }

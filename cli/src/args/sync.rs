@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, ValueEnum};
 
 use super::Durability;
 use super::transfer::Transfer;
@@ -12,7 +12,8 @@ pub struct Sync {
     /// The folder to copy from.
     pub source: String,
     /// The folder to update.
-    pub target: String,
+    #[arg(required_unless_present = "control", conflicts_with = "control")]
+    pub target: Option<String>,
     /// Also compare the contents of files with the same size and time.
     #[arg(short, long)]
     pub checksum: bool,
@@ -44,6 +45,38 @@ pub struct Sync {
     pub durability: Durability,
     #[command(flatten)]
     pub transfer: Transfer,
+    /// Apply the changes and deletes of each side to the other. If both changed a file, keep both.
+    #[arg(long, help_heading = TWO_WAY, conflicts_with_all = ONE_WAY)]
+    pub two_way: bool,
+    /// Keep running, and synchronize each change.
+    #[arg(long, help_heading = TWO_WAY, requires = "two_way", conflicts_with_all = ONE_WAY)]
+    pub watch: bool,
+    /// Run with --watch in the background, now and at each login.
+    #[arg(long, help_heading = TWO_WAY, requires = "two_way", conflicts_with_all = ONE_WAY)]
+    pub install: bool,
+    /// Undo --install for the local folder SOURCE.
+    #[arg(long, help_heading = TWO_WAY, group = "control", conflicts_with_all = ONE_WAY)]
+    pub uninstall: bool,
+    /// Show pending files, conflicts, skipped names and pauses of the local folder SOURCE.
+    #[arg(long, help_heading = TWO_WAY, group = "control", conflicts_with_all = ONE_WAY)]
+    pub status: bool,
+    /// Answer a pause of the local folder SOURCE.
+    #[arg(long, help_heading = TWO_WAY, group = "control", conflicts_with_all = ONE_WAY, value_name = "ANSWER")]
+    pub resume: Option<Resume>,
+}
+
+const TWO_WAY: &str = "Two-way sync";
+
+/// The flags that only a one-way sync has.
+const ONE_WAY: [&str; 7] = ["checksum", "update", "delete", "max_delete", "force", "new_cluster", "dry_run"];
+
+/// The answer to a pause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Resume {
+    /// Copy the files back to the side that lacks them.
+    Keep,
+    /// Delete or replace the files.
+    Apply,
 }
 
 /// The include and exclude flags in the order of the command line, which a derived parser would lose.

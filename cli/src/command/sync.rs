@@ -1,9 +1,10 @@
 //! `kepler sync`: makes one folder equal to another, like `rsync -a`.
 //!
 //! Both sides are read in the same order ([`trees`]) and compared ([`merge`]). What differs is sent ([`push`]) or fetched
-//! ([`pull`]) while the reading goes on.
+//! ([`pull`]) while the reading goes on. [`two_way`] keeps state between runs, and changes both sides.
 
 mod damage;
+mod focus;
 mod guards;
 mod local;
 mod merge;
@@ -12,6 +13,7 @@ mod pull;
 mod push;
 mod remote;
 mod trees;
+mod two_way;
 
 use std::path::Path;
 use std::pin::pin;
@@ -27,6 +29,7 @@ use self::pairing::Pairing;
 use self::pull::Pull;
 use self::push::Push;
 use self::trees::Trees;
+pub use self::two_way::control;
 use super::TRANSFERS;
 use crate::args::{Sync, in_store};
 use crate::boundary::Boundary;
@@ -61,8 +64,9 @@ pub enum Change {
 /// # Errors
 /// Some files could not be synchronized and all others were, or the sync could not go on.
 pub async fn run(client: &Client, output: &Output, sync: Sync) -> Result<()> {
-    let (local, folder, push) = match (in_store(&sync.source), in_store(&sync.target)) {
-        (Some(folder), None) => (Path::new(&sync.target), folder, false),
+    let target = sync.target.as_deref().unwrap_or_default();
+    let (local, folder, push) = match (in_store(&sync.source), in_store(target)) {
+        (Some(folder), None) => (Path::new(target), folder, false),
         (None, Some(folder)) => (Path::new(&sync.source), folder, true),
         _ => {
             let message = "one of SOURCE and TARGET must be kepler:FOLDER, the other a local folder";
@@ -71,6 +75,9 @@ pub async fn run(client: &Client, output: &Output, sync: Sync) -> Result<()> {
     };
     let filter = Filter::new(&sync.rules.0)?;
     let prefix = in_folder(folder);
+    if sync.two_way {
+        return Box::pin(two_way::run(client, output, &sync, local, prefix, filter)).await;
+    }
     if push {
         let found = std::fs::metadata(local).with_context(|| format!("read {}", local.display()))?;
         anyhow::ensure!(found.is_dir(), "{} is not a folder", local.display());

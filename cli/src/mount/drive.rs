@@ -13,12 +13,12 @@ use parking_lot::Mutex;
 use super::deadline::Deadlines;
 use super::inode::{FRESH, Stat};
 use super::locks::{Access, PathGuard, PathLocks};
-use super::paths::{LONGEST_PART, join};
 use super::reader::Reader;
 use super::scans::{Answer, Page, Scans};
 use super::store::{Found, Store};
 use super::tree::{STATUS, Tree};
 use super::unfinished::Unfinished;
+use crate::paths::{LONGEST_PART, join};
 
 /// Bytes that programs are advised to read and write at a time: each write is a question of the kernel.
 const BLOCK: u32 = 128 << 10;

@@ -7,9 +7,9 @@ use fuser::{Errno, FileAttr, FileType};
 
 use super::drive::Drive;
 use super::inode::{FRESH, Stat};
-use super::paths::{join, split};
 use super::store::Found;
 use super::tree::{STATUS_NAME, TOP, Tree};
+use crate::paths::{join, split};
 
 /// A folder that is being listed.
 #[derive(Default)]

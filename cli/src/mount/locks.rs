@@ -9,7 +9,7 @@ use fuser::Errno;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::paths::is_within;
+use crate::paths::is_within;
 
 /// Whether others may use a path meanwhile.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -6,11 +6,11 @@ use super::drive::Drive;
 use super::inode::Stat;
 use super::locks::Access;
 use super::opened::Change;
-use super::paths::split;
 use super::publish::When;
 use super::retry::errno;
 use super::store::{Entry, Found};
 use super::tree::{STATUS_NAME, TOP};
+use crate::paths::split;
 
 impl Drive {
     /// Makes a file and opens it for writing. Where it must not be there yet it is in the store at once, for whoever else tries.

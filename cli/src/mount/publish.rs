@@ -19,13 +19,13 @@ use tokio::runtime::Handle;
 use super::deadline;
 use super::drive::Drive;
 use super::inode::Stat;
-use super::paths::conflict_path;
 use super::reader::Pattern;
 use super::retry::{errno, is_outdated, status};
 use super::spool::{self, Spool};
 use super::state::random_id;
 use super::store::{Entry, Found, Write};
 use crate::client::{Client, SILENCE};
+use crate::paths::conflict_path;
 use crate::upload::{self, Source, Upload};
 
 /// Places that a node writes in one request.

@@ -6,8 +6,8 @@ use std::time::Duration;
 use fuser::{Errno, FileAttr, Generation, ReplyAttr, ReplyData, ReplyEmpty, ReplyEntry, ReplyStatfs};
 
 use super::inode::FRESH;
-use super::paths::LONGEST_PART;
 use super::tree::STATUS;
+use crate::paths::LONGEST_PART;
 
 /// How long the kernel relies on the name of the status. A lookup would wait for whoever is stuck in the same folder, just when
 /// somebody wants to know why.

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use hashlink::LruCache;
 
 use super::inode::FRESH;
-use super::paths::split;
+use crate::paths::split;
 
 /// Lookups in ascending order that make a scan, and that lie between two pages at least. Random order rarely has so many.
 const RUN: u16 = 8;

@@ -18,10 +18,10 @@ use reqwest::Method;
 pub use self::change::{Attempts, Write};
 use self::strays::Strays;
 use super::deadline;
-use super::paths::split;
 use super::retry::{Retry, errno, status};
 use crate::client::Client;
 use crate::exit::Failure;
+use crate::paths::split;
 
 /// The most bytes of a name.
 const LONGEST_NAME: usize = 1024;

@@ -9,8 +9,8 @@ use fuser::{Errno, FileType};
 
 use super::inode::{Inode, Stat};
 use super::numbers::Numbers;
-use super::paths::is_within;
 use super::store::{Entry, Found, has_same_bytes};
+use crate::paths::is_within;
 
 /// The number of the top.
 pub const TOP: u64 = 1;

@@ -46,6 +46,11 @@ pub fn revision(of: &Metadata) -> impl PartialEq + use<> {
     (of.dev(), of.ino(), of.len(), of.mtime(), of.mtime_nsec(), of.ctime(), of.ctime_nsec())
 }
 
+/// The inode and its change time, which a rename of a parent folder leaves alone; `None` on a system without them.
+pub fn identity(of: &Metadata) -> Option<String> {
+    Some(format!("{} {}.{}", of.ino(), of.ctime(), of.ctime_nsec()))
+}
+
 /// When the content or the metadata last changed, in seconds since 1970.
 pub fn changed_at(found: &Metadata) -> u64 {
     found.ctime().try_into().unwrap_or(0)

@@ -1,4 +1,4 @@
-//! Accounts, the host name, and processes that are not children of this one.
+//! Accounts, and processes that are not children of this one.
 
 use std::io;
 use std::os::unix::process::CommandExt as _;
@@ -55,11 +55,6 @@ impl User {
 /// Whether this program runs as root.
 pub fn is_root() -> bool {
     rustix::process::geteuid().is_root()
-}
-
-/// The name of this machine; empty if the system does not say.
-pub fn host_name() -> String {
-    std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned()
 }
 
 /// Asks a process to stop.

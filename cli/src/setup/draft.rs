@@ -12,7 +12,7 @@ use super::service::{Review, Service};
 use super::settings::{Port, Settings};
 use crate::args::Setup;
 use crate::exit::Failure;
-use crate::platform::users;
+use crate::platform::host_name;
 
 /// Settings that come from the cluster, never from a flag.
 const FROM_CLUSTER: [&str; 6] =
@@ -101,7 +101,7 @@ impl Draft {
     /// # Errors
     /// The name in the settings is invalid.
     pub fn name(&self) -> Result<NodeId, Failure> {
-        let name = self.settings.get("NODE_ID").unwrap_or_else(|| name_for_host(&users::host_name()));
+        let name = self.settings.get("NODE_ID").unwrap_or_else(|| name_for_host(&host_name()));
         name.parse().map_err(|error| Failure::Usage(format!("NODE_ID: {error}")))
     }
 

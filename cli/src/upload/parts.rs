@@ -17,15 +17,14 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use indicatif::ProgressBar;
 use kepler_protocol::api::{self, CompleteRequest, MAX_PARTS, NewUpload, Receipt, UploadPart};
 use kepler_protocol::chunk::ChunkId;
-use kepler_protocol::chunker::Chunker;
-use kepler_protocol::manifest::Builder;
 use reqwest::Method;
 use tokio::io::AsyncReadExt as _;
 
 use super::snapshot::{Changed, Snapshot};
-use super::{PIECE, Sending, Upload, pieces};
+use super::{Sending, Upload, pieces};
 use crate::client::{Client, SILENCE};
 use crate::exit::Failure;
+use crate::leaves;
 
 /// A file from this size on, in bytes, is sent in parts.
 pub const LARGE: u64 = 256 << 20;
@@ -253,25 +252,7 @@ async fn refuse_foreign_parts(client: &Client, id: &str, sent: &BTreeMap<u32, Ch
 fn cid_of(path: &Path, at: u64, length: u64, chunk_size: usize) -> Result<ChunkId> {
     let mut file = File::open(path).with_context(|| format!("open {}", path.display()))?;
     file.seek(SeekFrom::Start(at))?;
-    let mut file = file.take(length);
-    let (mut chunker, mut builder) = (Chunker::new(chunk_size), Builder::default());
-    let mut buffer = vec![0; PIECE];
-    loop {
-        let read = file.read(&mut buffer)?;
-        let mut piece = Bytes::copy_from_slice(&buffer[..read]);
-        while let Some(leaf) = chunker.cut(&mut piece) {
-            let chunk = leaf.into_chunk();
-            builder.push(chunk.id(), chunk.bytes().len())?;
-        }
-        if read == 0 {
-            break;
-        }
-    }
-    if let Some(leaf) = chunker.finish() {
-        let chunk = leaf.into_chunk();
-        builder.push(chunk.id(), chunk.bytes().len())?;
-    }
-    Ok(builder.finish().root)
+    leaves::root_of(file.take(length), chunk_size as u64, || Ok(()))
 }
 
 #[cfg(test)]

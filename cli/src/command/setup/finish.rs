@@ -14,7 +14,8 @@ use crate::client::Client;
 use crate::exit::{Cause, Failure};
 use crate::login::{self, Given, Login};
 use crate::output::Output;
-use crate::platform::users::{self, User};
+use crate::platform::host_name;
+use crate::platform::users::User;
 use crate::setup::draft::{Draft, own_address};
 use crate::setup::service::gateway;
 use crate::setup::settings::Settings;
@@ -97,7 +98,7 @@ pub fn local_login(settings: &Settings, given: Given) -> Result<Login> {
     // A certificate is for a name, not for the loopback address.
     let saved = login::path().and_then(|path| Login::load(&path)).ok().flatten();
     let saved = saved.filter(|saved| saved.token == token && saved.url.starts_with("https:"));
-    let host = settings.get("ADVERTISE_ADDR").unwrap_or_else(users::host_name);
+    let host = settings.get("ADVERTISE_ADDR").unwrap_or_else(host_name);
     let default =
         Login { url: format!("https://{}", host_and_port(&host, gateway.port())), ..Login::default() };
     let base = saved.unwrap_or(default);

@@ -42,7 +42,9 @@ pub async fn check(
         let deletions = count(survey.deletions, "deletion");
         return Ok(Some(anyhow!("--delete was skipped: {deletions} would exceed --max-delete {most}")));
     }
-    if let Some(question) = question(&survey, &sync.source, &sync.target).filter(|_| asks) {
+    if let Some(question) =
+        question(&survey, &sync.source, sync.target.as_deref().unwrap_or_default()).filter(|_| asks)
+    {
         require_yes(&question).await?;
     }
     Ok(None)

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
+use super::focus::Focus;
 use crate::boundary::Boundary;
 use crate::download::is_partial;
 use crate::exclude::Filter;
@@ -18,10 +19,15 @@ const AHEAD: usize = 1024;
 /// Walks a tree on a thread of its own, without following links. Only the listings of the folders on the current path are
 /// kept in memory.
 pub fn walk(root: PathBuf, filter: Filter, boundary: Boundary) -> Receiver<Item> {
+    walk_within(root, filter, boundary, Focus::everything())
+}
+
+/// Like [`walk`], for the paths in `focus` and the folders above them.
+pub fn walk_within(root: PathBuf, filter: Filter, boundary: Boundary, focus: Focus) -> Receiver<Item> {
     let (sender, items) = channel(AHEAD);
     std::thread::spawn(move || {
         // The sync may have ended early.
-        let _ = Walk { filter, boundary, sender }.top(&root);
+        let _ = Walk { filter, boundary, focus, sender }.top(&root);
     });
     items
 }
@@ -29,6 +35,7 @@ pub fn walk(root: PathBuf, filter: Filter, boundary: Boundary) -> Receiver<Item>
 struct Walk {
     filter: Filter,
     boundary: Boundary,
+    focus: Focus,
     sender: Sender<Item>,
 }
 
@@ -57,6 +64,9 @@ impl Walk {
                 continue;
             }
             let path = [path, &name].concat();
+            if !self.focus.visits(&String::from_utf8_lossy(&path)) {
+                continue;
+            }
             if let Some(why) = self.skip(&path) {
                 self.send(Item::skipped(path, why))?;
                 continue;

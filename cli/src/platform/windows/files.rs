@@ -35,6 +35,10 @@ pub fn revision(of: &Metadata) -> impl PartialEq + use<> {
     (of.len(), of.last_write_time(), of.creation_time())
 }
 
+pub const fn identity(_: &Metadata) -> Option<String> {
+    None
+}
+
 pub fn changed_at(found: &Metadata) -> u64 {
     let since = found.modified().ok().and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok());
     since.unwrap_or_default().as_secs()

@@ -1,4 +1,4 @@
-//! Paths below the top of a mount: slashes between their parts, none around. That of the top is empty.
+//! Paths below the top of a mount or a synchronized folder: slashes between their parts, none around. That of the top is empty.
 
 /// The most bytes of one part that programs expect.
 pub const LONGEST_PART: usize = 255;

@@ -1,0 +1,148 @@
+//! `kepler sync --two-way`: carries out the plans of `kepler-sync`. It may be killed at any moment.
+//!
+//! | module | owns |
+//! | --- | --- |
+//! | `session`, `batch`, `failures` | rounds of reading and planning; taking the planned steps; those that failed |
+//! | `watch`, `hints` | when to run; the paths that may have changed |
+//! | `scan`, `stamp`, `feed` | reading the local and the remote tree |
+//! | `send`, `receive` | the steps that change the store; those that change the folder |
+//! | `disk`, `trash` | local changes that are checked and can be undone |
+//! | `home`, `state` | `DIR/.kepler/` and its database |
+//! | `status`, `install` | `--status` and `--resume`; `--install` and `--uninstall` |
+
+mod batch;
+mod disk;
+mod failures;
+mod feed;
+mod hints;
+mod home;
+mod install;
+mod receive;
+mod scan;
+mod send;
+mod session;
+mod stamp;
+mod state;
+mod status;
+mod trash;
+mod watch;
+
+use std::path::Path;
+
+use anyhow::{Result, anyhow};
+use kepler_protocol::api::Durability;
+use kepler_protocol::name::{MAX_NAME_BYTES, Name};
+use kepler_protocol::time::UnixMillis;
+
+use self::session::Session;
+use self::status::Condition;
+use super::Change;
+use super::focus::lineage;
+use crate::args::Sync;
+use crate::bandwidth::Rate;
+use crate::client::Client;
+use crate::download::is_partial;
+use crate::exclude::Filter;
+use crate::exit::{Cause, Failure};
+use crate::given::parse;
+use crate::output::Output;
+use crate::paths::{conflict_path, split};
+use crate::report::Report;
+
+/// What a folder is synchronized with, and how.
+#[derive(Clone)]
+struct Config {
+    /// What the names in the store start with.
+    prefix: String,
+    filter: Filter,
+    durability: Durability,
+    bwlimit: Option<Rate>,
+    quiet: bool,
+}
+
+impl Config {
+    fn name(&self, path: &str) -> Result<Name> {
+        Ok(format!("{}{path}", self.prefix).parse()?)
+    }
+
+    /// Whether a scan would not look at `path`.
+    fn excludes(&self, path: &str) -> bool {
+        is_partial(split(path).1.as_ref()) || lineage(path).any(|part| self.filter.excludes(part.as_bytes()))
+    }
+
+    /// Where a version of `path` is kept beside another one.
+    fn conflict_path(&self, path: &str, device: &str, time: UnixMillis) -> String {
+        let device: String =
+            device.chars().filter(|c| c.is_ascii_alphanumeric() || "-_.".contains(*c)).take(80).collect();
+        let time = time.to_seconds_string().replace('T', " ").replace([':', 'Z'], "");
+        conflict_path(path, &format!("{device} {time}"), MAX_NAME_BYTES - self.prefix.len())
+    }
+
+    fn report<'a>(&self, output: &'a Output) -> Report<'a> {
+        Report::new(output, "synchronized", self.quiet, false).with_total()
+    }
+}
+
+/// Synchronizes `local` with the names below `prefix`.
+///
+/// # Errors
+/// Some files were not synchronized, the sync has paused, or it could not go on.
+pub async fn run(
+    client: &Client,
+    output: &Output,
+    sync: &Sync,
+    local: &Path,
+    prefix: String,
+    filter: Filter,
+) -> Result<()> {
+    let durability = sync.durability.into();
+    if durability == Durability::Fast {
+        return Err(Failure::Usage("--two-way needs --durability quorum or all".to_owned()).into());
+    }
+    if !prefix.is_empty() {
+        parse(&prefix)?;
+    }
+    let filter = filter.always_excluding(home::FOLDER)?;
+    let config = Config { prefix, filter, durability, bwlimit: sync.transfer.bwlimit, quiet: sync.quiet };
+    if sync.install {
+        install::install(client, output, sync, local, &config).await
+    } else if sync.watch {
+        watch::run(client, output, local, &config).await
+    } else {
+        once(Session::open(client, local, &config)?, config.report(output)).await
+    }
+}
+
+/// `--status`, `--resume` and `--uninstall`, which need no node.
+///
+/// # Errors
+/// The folder is not synchronized, or not in the state that the flag needs.
+pub fn control(output: &Output, sync: &Sync) -> Result<()> {
+    let local = Path::new(&sync.source);
+    match sync.resume {
+        Some(answer) => status::resume(output, local, answer),
+        None if sync.uninstall => install::uninstall(output, local),
+        None => status::show(output, local),
+    }
+}
+
+async fn once(mut session: Session<'_>, mut report: Report<'_>) -> Result<()> {
+    let mut passed = session.pass(&mut report).await;
+    for _ in 1..session.client.nodes.count() {
+        if passed.as_ref().is_err_and(|error| Cause::of(error) == Cause::Unavailable) {
+            passed = session.pass(&mut report).await;
+        }
+    }
+    for (name, reason) in session.skipped() {
+        let change = Change::LeftOut { name: name.clone(), reason: reason.clone() };
+        report.line(&change, |_| format!("left out {name}: {reason}"))?;
+    }
+    session.failures().for_each(|(name, why)| report.failed(&anyhow!("{name}: {why}")));
+    let error = match passed {
+        Ok(Condition::Idle) => return report.finish(),
+        Ok(Condition::Paused(why)) => anyhow!("paused: {why}"),
+        Ok(_) => anyhow!("files are still changing: run the sync again"),
+        Err(error) => error,
+    };
+    Err(report.stop(error))
+}

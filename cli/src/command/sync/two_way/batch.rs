@@ -1,0 +1,160 @@
+//! Takes steps of one phase between two commits: that of their intents, and that of their results.
+
+use std::pin::pin;
+
+use anyhow::Result;
+use futures::StreamExt as _;
+use kepler_protocol::chunk::SMALL_BYTES;
+use kepler_sync::{Action, Content, Entry, Outcome, Step};
+use serde_json::json;
+use tokio::sync::Semaphore;
+
+use super::Config;
+use super::disk::Disk;
+use super::home::Missing;
+use super::receive::Receiver;
+use super::send::Sender;
+use super::trash::Trash;
+use crate::client::Client;
+use crate::command::TRANSFERS;
+use crate::command::sync::SMALL_TRANSFERS;
+use crate::command::target::status;
+use crate::exit::Cause;
+use crate::report::Report;
+
+/// The most steps of a batch.
+pub const MAX_STEPS: usize = 512;
+
+/// Steps under way at once. Each holds up to four descriptors, and macOS allows 256 by default.
+const AT_ONCE: usize = if cfg!(target_os = "macos") { SMALL_TRANSFERS / 2 } else { SMALL_TRANSFERS };
+
+pub struct Batch<'a> {
+    pub client: &'a Client,
+    pub config: &'a Config,
+    pub disk: Disk<'a>,
+    pub entries: &'a [Entry],
+}
+
+impl Batch<'_> {
+    /// Returns the actions that had an effect or failed. An error that all others would share ends the batch.
+    pub async fn run(
+        &self,
+        actions: &[Action],
+        report: &mut Report<'_>,
+    ) -> Result<Vec<(Action, Result<()>)>> {
+        let state = self.disk.state;
+        let intents = state.begin()?;
+        for action in actions {
+            state.update(&self.entries[action.entry].path, |entry| entry.begin(action.step))?;
+            if let Step::Move { from } = action.step {
+                state.update(&self.entries[from].path, |entry| entry.begin(Step::DeleteRemote))?;
+            }
+        }
+        intents.commit()?;
+        let results = state.begin()?;
+        let taken = self.take(actions, report).await;
+        self.disk.sync()?;
+        results.commit()?;
+        taken
+    }
+
+    async fn take(&self, actions: &[Action], report: &mut Report<'_>) -> Result<Vec<(Action, Result<()>)>> {
+        let (Self { client, config, disk, entries }, bar) = (self, &report.bar.clone());
+        let sender = Sender { client, config, disk, bar };
+        let receiver = Receiver { client, config, disk, trash: Trash::new(disk.home, disk.state), bar };
+        let large_files = Semaphore::new(TRANSFERS);
+        let perform = async |action: Action| {
+            let entry = &entries[action.entry];
+            let is_large = size(entry, action.step) > SMALL_BYTES as u64;
+            let _turn = if is_large { Some(large_files.acquire().await?) } else { None };
+            Ok(Some(match action.step {
+                Step::CheckHistory => sender.check_history(entry).await?,
+                Step::SplitConflicts => sender.split_conflicts(entry).await?,
+                Step::Upload => sender.upload(entry).await?,
+                Step::Move { from } => sender.rename(&entries[from], entry).await?,
+                Step::DeleteRemote => sender.delete(entry).await?,
+                Step::KeepBoth => receiver.keep_both(entry).await?,
+                Step::Download => receiver.download(entry).await?,
+                Step::SetMode => receiver.set_mode(entry)?,
+                Step::DeleteLocal => return receiver.delete(entry).await,
+            }))
+        };
+        let at_once = if actions.iter().any(|action| action.phase.is_sequential()) { 1 } else { AT_ONCE };
+        let running = futures::stream::iter(actions).map(|action| async {
+            match Box::pin(perform(*action)).await {
+                Err(error) if self.is_shared(&error).await => Err(error),
+                result => Ok((*action, result)),
+            }
+        });
+        let (mut running, mut taken) = (pin!(running.buffer_unordered(at_once)), Vec::new());
+        while let Some((action, result)) = running.next().await.transpose()? {
+            match result {
+                Ok(None) => {}
+                Ok(Some(outcome)) => {
+                    self.record(action, outcome, report)?;
+                    taken.push((action, Ok(())));
+                }
+                Err(error) => {
+                    disk.hints.add(&entries[action.entry].path);
+                    if let Step::Move { from } = action.step {
+                        disk.hints.add(&entries[from].path);
+                    }
+                    taken.push((action, Err(error)));
+                }
+            }
+        }
+        Ok(taken)
+    }
+
+    /// Whether the other steps would fail too. A damaged file looks like an outage, and must not hold them up.
+    async fn is_shared(&self, error: &anyhow::Error) -> bool {
+        if Cause::of(error) == Cause::Unavailable {
+            return !matches!(self.client.changes(&self.config.prefix, None, false).await, Ok((_, true)));
+        }
+        status(error) == Some(401) || error.is::<Missing>() || error.is::<rusqlite::Error>()
+    }
+
+    fn record(&self, action: Action, outcome: Outcome, report: &mut Report<'_>) -> Result<()> {
+        let (state, entry) = (self.disk.state, &self.entries[action.entry]);
+        let (name, is_conflict) = (&entry.path, !matches!(outcome, Outcome::SameBytes));
+        state.update(name, |entry| entry.finish(outcome))?;
+        if action.is_deletion {
+            state.note_deletion()?;
+        }
+        let (side, verb, place) = match action.step {
+            Step::Upload | Step::DeleteRemote => ("remote", "sent", "in the store"),
+            _ => ("local", "fetched", "here"),
+        };
+        match action.step {
+            Step::Upload | Step::Download | Step::SetMode => {
+                let size = size(entry, action.step);
+                let line = json!({ "type": "written", "side": side, "name": name, "size": size });
+                report.done(size, &line, |_| format!("{verb} {name}"))
+            }
+            Step::DeleteRemote | Step::DeleteLocal => {
+                let line = json!({ "type": "deleted", "side": side, "name": name });
+                report.deleted(&line, |_| format!("deleted {name} {place}"))
+            }
+            Step::Move { from } => {
+                let from = &self.entries[from].path;
+                state.update(from, |entry| entry.finish(Outcome::Gone))?;
+                let line = json!({ "type": "moved", "from": from, "name": name });
+                report.done(0, &line, |_| format!("moved {from} to {name}"))
+            }
+            Step::KeepBoth | Step::SplitConflicts if is_conflict => {
+                let line = json!({ "type": "conflict", "name": name });
+                report.line(&line, |_| format!("conflict in {name}: both versions are kept"))
+            }
+            Step::KeepBoth | Step::SplitConflicts | Step::CheckHistory => Ok(()),
+        }
+    }
+}
+
+/// The size of the file that a step transfers.
+fn size(entry: &Entry, step: Step) -> u64 {
+    match (step, entry.local_content(), entry.remote_content()) {
+        (Step::Upload, Some(Content::File { size, .. }), _)
+        | (Step::Download, _, Some(Content::File { size, .. })) => *size,
+        _ => 0,
+    }
+}

@@ -1,0 +1,174 @@
+//! Finds the places of paths in the local folder, and checks that they are as the last scan saw them.
+//!
+//! No link is followed, and nothing is created over an existing name. So a disk that ignores case or Unicode form reports
+//! a twin as [`NameTaken`], and never merges two names.
+
+use std::cell::RefCell;
+use std::collections::{BTreeSet, HashSet};
+use std::ffi::{OsStr, OsString};
+use std::fs::Metadata;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use kepler_sync::Entry;
+
+use super::hints::Hints;
+use super::home::Home;
+use super::stamp;
+use super::state::State;
+use crate::command::sync::focus::lineage;
+use crate::paths::split;
+use crate::platform::folder::Folder;
+use crate::platform::names::{self, NameTaken};
+use crate::platform::open_files;
+
+/// How long the list of open files is reused.
+const OPEN_FILES_FOR: Duration = Duration::from_secs(1);
+
+/// A name in an open folder.
+pub struct Place {
+    pub folder: Folder,
+    pub name: OsString,
+    pub path: PathBuf,
+}
+
+impl Place {
+    /// A place in `DIR/.kepler/`. Its folders are created.
+    pub fn private(path: PathBuf) -> Result<Self> {
+        let (parent, name) = path.parent().zip(path.file_name()).context("the path has no file name")?;
+        std::fs::create_dir_all(parent)?;
+        Ok(Self { folder: Folder::open(parent)?, name: name.to_owned(), path })
+    }
+
+    pub fn metadata(&self) -> io::Result<Metadata> {
+        self.path.symlink_metadata()
+    }
+
+    /// Renames without replacing anything.
+    pub fn move_to(&self, other: &Self) -> Result<()> {
+        match self.folder.move_to(&self.name, &other.folder, &other.name, false) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => Err(NameTaken.into()),
+            moved => Ok(moved?),
+        }
+    }
+}
+
+/// The local folder during one batch of steps.
+pub struct Disk<'a> {
+    pub home: &'a Home,
+    pub state: &'a State,
+    pub hints: &'a Hints,
+    /// The folders whose entries may have changed.
+    touched: RefCell<BTreeSet<PathBuf>>,
+    open_files: RefCell<Option<(Instant, HashSet<PathBuf>)>>,
+}
+
+impl<'a> Disk<'a> {
+    pub fn new(home: &'a Home, state: &'a State, hints: &'a Hints) -> Self {
+        Self { home, state, hints, touched: RefCell::default(), open_files: RefCell::default() }
+    }
+
+    pub fn path(&self, path: &str) -> io::Result<PathBuf> {
+        names::below(&self.home.root, path.as_bytes())
+    }
+
+    /// The place of a path that is about to change. Folders above it that no scan has seen are created.
+    pub fn place(&self, path: &str) -> Result<Place> {
+        self.home.check()?;
+        let mut folder = Folder::open(&self.home.root)?;
+        for parent in lineage(path).filter(|parent| *parent != path) {
+            let name = local_name(parent)?;
+            if self.state.stamp(parent)?.is_none() {
+                make(&folder, &name)?;
+                self.touch(&self.path(parent)?);
+                self.hints.add(parent);
+            }
+            folder = folder.enter(&name).inspect_err(|_| self.hints.add(parent))?;
+        }
+        let place = Place { folder, name: local_name(path)?, path: self.path(path)? };
+        self.touch(&place.path);
+        Ok(place)
+    }
+
+    /// The place of an entry, if that is as it was scanned and no program is writing to it.
+    pub fn unchanged(&self, entry: &Entry) -> Result<Place> {
+        let place = self.place(&entry.path)?;
+        match (&entry.local, place.metadata()) {
+            (None, Ok(_)) => return Err(NameTaken.into()),
+            (None, Err(error)) if error.kind() == ErrorKind::NotFound => {}
+            (_, Err(error)) => return Err(error.into()),
+            (Some(local), Ok(found)) => {
+                stamp::check(&found, &local.stamp)?;
+                ensure!(!self.is_open(&place.path), "it is open in another program: close it there");
+            }
+        }
+        Ok(place)
+    }
+
+    /// Fails unless the path is still missing in this spelling, and the folder itself is not.
+    pub fn check_absent(&self, path: &str) -> Result<()> {
+        for part in lineage(path) {
+            let place = self.path(part)?;
+            let is_there = match place.symlink_metadata() {
+                Err(error) if error.kind() == ErrorKind::NotFound => false,
+                found => found?.is_dir() == part.ends_with('/'),
+            };
+            let is_twin =
+                || anyhow::Ok(!is_listed(&Folder::open(&place.with_file_name(""))?, &local_name(part)?)?);
+            if !is_there || self.state.stamp(part)?.is_none() && is_twin()? {
+                return self.home.check();
+            }
+        }
+        anyhow::bail!("it was created again during the sync")
+    }
+
+    /// Makes the changes durable. Otherwise a power cut could undo a download, which would then look like a deletion.
+    pub fn sync(&self) -> Result<()> {
+        use ErrorKind::{InvalidInput, NotADirectory, NotFound, Unsupported};
+        for path in self.touched.take() {
+            match Folder::open(&path).and_then(|folder| folder.sync()) {
+                // It was removed since, or its file system does not sync folders.
+                Err(error)
+                    if matches!(error.kind(), NotFound | NotADirectory | InvalidInput | Unsupported) => {}
+                synced => synced.with_context(|| format!("write {}", path.display()))?,
+            }
+        }
+        Ok(())
+    }
+
+    fn touch(&self, path: &Path) {
+        self.touched.borrow_mut().extend(path.parent().map(Path::to_owned));
+    }
+
+    fn is_open(&self, path: &Path) -> bool {
+        let mut known = self.open_files.borrow_mut();
+        known.take_if(|(at, _)| at.elapsed() > OPEN_FILES_FOR);
+        let (_, open) = known.get_or_insert_with(|| {
+            let open = open_files::written_below(&self.home.root);
+            (Instant::now(), open)
+        });
+        open.contains(path)
+    }
+}
+
+/// Creates a folder, unless it exists in this very spelling.
+pub fn make(parent: &Folder, name: &OsStr) -> Result<()> {
+    match parent.make(name) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+            ensure!(is_listed(parent, name)? && parent.enter(name).is_ok(), NameTaken);
+            Ok(())
+        }
+        made => Ok(made?),
+    }
+}
+
+fn is_listed(folder: &Folder, name: &OsStr) -> io::Result<bool> {
+    let found = folder.names()?.find(|listed| listed.as_ref().map_or(true, |listed| listed == name));
+    Ok(found.transpose()?.is_some())
+}
+
+fn local_name(path: &str) -> io::Result<OsString> {
+    names::local(split(path.trim_end_matches('/')).1.as_bytes())
+}

@@ -1,0 +1,195 @@
+//! The steps that change the local folder.
+//!
+//! A local file gives way only after a majority has confirmed the store's state, and then goes to the trash. New content is
+//! complete and durable in `DIR/.kepler/` before it gets its name.
+
+use std::fs::File;
+use std::io::{self, ErrorKind};
+use std::time::SystemTime;
+
+use anyhow::{Context as _, Result, ensure};
+use indicatif::ProgressBar;
+use kepler_protocol::chunk::ChunkId;
+use kepler_sync::{Content, Entry, Outcome, Remote};
+use tokio::task::spawn_blocking;
+
+use super::disk::{self, Disk, Place};
+use super::home::id_of;
+use super::trash::Trash;
+use super::{Config, stamp};
+use crate::client::Client;
+use crate::download::patch::assemble;
+use crate::download::{self, fetch, look_up, sweep};
+use crate::exit::{Cause, Failure};
+use crate::item::Time;
+use crate::leaves::{self, Leaf};
+use crate::platform::{files, host_name};
+use crate::restore::{partial_mode, restore};
+
+/// The folder of unfinished downloads, in `DIR/.kepler/`.
+pub const INCOMING: &str = "incoming";
+
+pub struct Receiver<'a> {
+    pub client: &'a Client,
+    pub config: &'a Config,
+    pub disk: &'a Disk<'a>,
+    pub trash: Trash<'a>,
+    pub bar: &'a ProgressBar,
+}
+
+impl Receiver<'_> {
+    pub async fn download(&self, entry: &Entry) -> Result<Outcome> {
+        let remote = entry.remote.as_ref().context("it has no stored version")?;
+        if entry.is_folder() {
+            let place = self.disk.place(&entry.path)?;
+            disk::make(&place.folder, &place.name)?;
+            return apply_mode(&place, remote);
+        }
+        self.disk.unchanged(entry)?;
+        if entry.local.is_some() {
+            self.confirm(entry).await?;
+        }
+        let staged = self.stage(entry, remote).await?;
+        let staged_stamp = stamp::of(&staged.metadata()?);
+        let place = self.disk.unchanged(entry)?;
+        let old = entry.local.as_ref().map(|local| self.trash.put(&entry.path, local, &place)).transpose()?;
+        // If the old file cannot return either, it stays in the trash and the next round downloads again.
+        staged.move_to(&place).inspect_err(|_| drop(old.map(|old| old.move_to(&place))))?;
+        applied(&place, remote, &staged_stamp)
+    }
+
+    pub fn set_mode(&self, entry: &Entry) -> Result<Outcome> {
+        apply_mode(&self.disk.unchanged(entry)?, entry.remote.as_ref().context("it has no stored version")?)
+    }
+
+    /// `None` for a folder that is not empty.
+    pub async fn delete(&self, entry: &Entry) -> Result<Option<Outcome>> {
+        if entry.is_folder() {
+            let place = self.disk.place(&entry.path)?;
+            return match place.folder.remove_folder(&place.name) {
+                Err(error) if error.kind() == ErrorKind::DirectoryNotEmpty => Ok(None),
+                removed => Ok(removed.map(|()| Some(Outcome::Gone))?),
+            };
+        }
+        self.confirm(entry).await?;
+        let local = entry.local.as_ref().context("it has no local file")?;
+        self.trash.put(&entry.path, local, &self.disk.unchanged(entry)?)?;
+        Ok(Some(Outcome::Gone))
+    }
+
+    /// Gives the local file a conflict name, unless only its chunking differs from the stored one.
+    pub async fn keep_both(&self, entry: &Entry) -> Result<Outcome> {
+        self.confirm(entry).await?;
+        if let (Some(Content::File { size: ours, .. }), Some(Content::File { cid, size })) =
+            (entry.local_content(), entry.remote_content())
+            && ours == size
+            && self.compare(entry, *cid).await?.is_some_and(|all| all.iter().all(|leaf| leaf.is_shared))
+        {
+            return self.disk.unchanged(entry).map(|_| Outcome::SameBytes);
+        }
+        let copy = self.config.conflict_path(&entry.path, &host_name(), SystemTime::now().into());
+        self.disk.unchanged(entry)?.move_to(&self.disk.place(&copy)?)?;
+        self.disk.hints.add(&copy);
+        Ok(Outcome::Gone)
+    }
+
+    /// Fails unless a majority has the state that the feed showed.
+    async fn confirm(&self, entry: &Entry) -> Result<()> {
+        let version = match look_up(self.client, &self.config.name(&entry.path)?, None).await {
+            Err(error) if Cause::of(&error) == Cause::NotFound => None,
+            Ok(found) if !found.is_confirmed => return Err(Failure::Partial.into()),
+            found => found?.version,
+        };
+        let expected = entry.remote.as_ref().map(|remote| &remote.version);
+        ensure!(version.as_ref() == expected, "it changed in the store during the sync");
+        Ok(())
+    }
+
+    /// Makes the new file or link, with its mode and time.
+    async fn stage(&self, entry: &Entry, remote: &Remote) -> Result<Place> {
+        let staged = Place::private(self.disk.home.path(INCOMING).join(id_of(entry.path.as_ref())))?;
+        // An earlier attempt may have left one.
+        let _ = staged.folder.remove(&staged.name);
+        let (cid, size) = match &remote.content {
+            Content::File { cid, size } => (*cid, *size),
+            Content::Link(target) => {
+                return Ok(staged.folder.link(target, &staged.name, false).map(|()| staged)?);
+            }
+            Content::Folder => anyhow::bail!("a folder has no content"),
+        };
+        // Without a stored mode, a private file that is replaced stays private.
+        let mode = remote.mode.or(entry.local.as_ref().and_then(|local| local.mode));
+        let mtime = remote.mtime.as_deref().and_then(Time::parse);
+        if let Some(trashed) = self.trash.find(cid)? {
+            restore(&trashed.folder.read(&trashed.name)?, mode, mtime)?;
+            return Ok(trashed);
+        }
+        let file = self.write(entry, cid, size, &staged, partial_mode(mode)).await.inspect_err(|error| {
+            // Only an outage leaves a part to resume from. On a full disk it would block smaller files.
+            let _ = staged.folder.remove(&staged.name);
+            sweep(&staged.folder, |of, _| staged.name != of || Cause::of(error) == Cause::Unavailable);
+        })?;
+        restore(&file, mode, mtime)?;
+        spawn_blocking(move || file.sync_all()).await??;
+        Ok(staged)
+    }
+
+    /// Takes the bytes from an equal local file, or else from the old version and the store.
+    async fn write(&self, entry: &Entry, cid: ChunkId, size: u64, staged: &Place, mode: u32) -> Result<File> {
+        let name = self.config.name(&entry.path)?;
+        if let Some((mut source, stamp)) = self.equal_file(cid)? {
+            let mut file = staged.folder.own_file(&staged.name, mode)?;
+            let copy = move || {
+                io::copy(&mut source, &mut file)?;
+                stamp::check(&source.metadata()?, &stamp).map(|()| file)
+            };
+            return spawn_blocking(copy).await?;
+        }
+        if let Some(all) = self.compare(entry, cid).await?.filter(|all| all.iter().any(|leaf| leaf.is_shared))
+        {
+            let file = staged.folder.own_file(&staged.name, mode)?;
+            assemble(self.client, &name, &all, &self.open(&entry.path)?, &file, self.bar).await?;
+            return Ok(file);
+        }
+        let remote = download::Remote { name: Some(name), ..download::Remote::listed(cid, size) };
+        let fetched = fetch(self.client, &remote, &staged.folder, &staged.name, mode, self.bar).await;
+        let fetched =
+            fetched.map_err(|error| error.downcast::<io::Error>().map_or_else(|other| other, Into::into))?;
+        fetched.publish(&staged.name, true)?;
+        Ok(fetched.file)
+    }
+
+    /// An unchanged local file with this content, and its stamp.
+    fn equal_file(&self, cid: ChunkId) -> Result<Option<(File, String)>> {
+        let Some(path) = self.disk.state.settled_file_with(cid)? else { return Ok(None) };
+        let found = self.open(&path).ok().zip(self.disk.state.stamp(&path)?);
+        Ok(found.filter(|(file, stamp)| file.metadata().is_ok_and(|now| stamp::of(&now) == *stamp)))
+    }
+
+    async fn compare(&self, entry: &Entry, root: ChunkId) -> Result<Option<Vec<Leaf>>> {
+        let Some(Content::File { .. }) = entry.local_content() else { return Ok(None) };
+        leaves::compare(self.client, &self.config.name(&entry.path)?, root, self.open(&entry.path)?).await
+    }
+
+    fn open(&self, path: &str) -> io::Result<File> {
+        files::open_without_blocking(&self.disk.path(path)?)
+    }
+}
+
+fn apply_mode(place: &Place, remote: &Remote) -> Result<Outcome> {
+    let before = stamp::of(&place.metadata()?);
+    // The sync has to go on writing into a folder.
+    let owner = if remote.content == Content::Folder { 0o700 } else { 0 };
+    restore(&place.folder.read(&place.name)?, remote.mode.map(|mode| mode | owner), None)?;
+    applied(place, remote, &before)
+}
+
+/// A file that was written since it had the stamp `before` gets none, so that the next scan reads it.
+fn applied(place: &Place, remote: &Remote, before: &str) -> Result<Outcome> {
+    let found = place.metadata()?;
+    let mut local = stamp::local(remote.content.clone(), &found);
+    if !stamp::survived_rename(&found, before) {
+        local.stamp.clear();
+    }
+    Ok(Outcome::Applied(local))
+}

@@ -1,0 +1,143 @@
+//! Brings the local tree up to date.
+//!
+//! Invariant: a path becomes absent only if its folder was listed without it. What cannot be read, or lies on another file
+//! system, is unknown, and keeps its entry.
+
+use std::collections::{BTreeMap, HashSet};
+use std::fs::Metadata;
+use std::hash::{BuildHasher as _, RandomState};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, bail};
+use kepler_sync::{Content, Entry, Local};
+
+use super::state::State;
+use super::{Config, stamp};
+use crate::boundary::Boundary;
+use crate::command::sync::focus::{Focus, lineage};
+use crate::command::sync::local::walk_within;
+use crate::item::{Item, Kind, Skipped};
+use crate::leaves;
+use crate::paths::split;
+use crate::platform::{files, names};
+
+/// How much hashing an interruption may waste.
+const COMMIT_EVERY: Duration = Duration::from_secs(10);
+
+/// The paths whose local state is unknown, with the reasons.
+#[derive(Default)]
+pub struct Unknown {
+    /// Those that cannot be synchronized.
+    pub skipped: BTreeMap<String, String>,
+    /// Those that are tried again.
+    pub unreadable: BTreeMap<String, String>,
+}
+
+impl Unknown {
+    pub fn covers(&self, path: &str) -> bool {
+        lineage(path).any(|part| self.skipped.contains_key(part) || self.unreadable.contains_key(part))
+    }
+}
+
+pub struct Scan<'a> {
+    pub root: &'a Path,
+    pub config: &'a Config,
+    pub state: &'a State,
+    pub unknown: &'a mut Unknown,
+    pub chunk_bytes: u64,
+}
+
+impl Scan<'_> {
+    /// Scans `focus`, and returns whether anything in it has disappeared.
+    pub async fn run(&mut self, focus: &Focus) -> Result<bool> {
+        let Self { root, config, state, .. } = *self;
+        self.unknown.skipped.retain(|path, _| !focus.visits(path));
+        self.unknown.unreadable.retain(|path, _| !focus.visits(path));
+        let mut items =
+            walk_within(root.to_owned(), config.filter.clone(), Boundary::new(root, true), focus.clone());
+        // Hashes take less memory than paths. A collision delays a deletion until the next scan.
+        let (hasher, mut seen) = (RandomState::new(), HashSet::new());
+        let (mut transaction, mut began) = (state.begin()?, Instant::now());
+        while let Some(item) = items.recv().await {
+            if item.kind != Kind::Skipped(Skipped::Excluded) {
+                seen.insert(hasher.hash_one(item.path.as_slice()));
+                self.visit(&item)?;
+            }
+            if began.elapsed() > COMMIT_EVERY {
+                transaction.commit()?;
+                (transaction, began) = (state.begin()?, Instant::now());
+            }
+        }
+        let mut has_losses = false;
+        for top in focus.paths() {
+            for path in state.scanned(top, |path| !seen.contains(&hasher.hash_one(path.as_bytes())))? {
+                if config.excludes(&path) {
+                    state.update(&path, Entry::exclude)?;
+                } else if !self.unknown.covers(&path) {
+                    state.update(&path, |entry| has_losses |= entry.local.take().is_some())?;
+                }
+            }
+        }
+        transaction.commit()?;
+        Ok(has_losses)
+    }
+
+    fn visit(&mut self, item: &Item) -> Result<()> {
+        let path = item.name();
+        let (list, why) = match (&item.kind, item.text().and_then(|path| self.config.name(path))) {
+            (Kind::Unreadable(why), _) if item.path.is_empty() => {
+                bail!("read {}: {why}", self.root.display())
+            }
+            _ if item.path.is_empty() || self.unknown.covers(&path) => return Ok(()),
+            (Kind::Unreadable(why), _) => (&mut self.unknown.unreadable, why.clone()),
+            (Kind::Skipped(Skipped::Mount(stop)), _) => (&mut self.unknown.skipped, stop.to_string()),
+            (Kind::Special, _) => (&mut self.unknown.skipped, "neither a file nor a folder".to_owned()),
+            (_, Err(error)) => {
+                (&mut self.unknown.skipped, format!("its name cannot be stored: {}", error.root_cause()))
+            }
+            (_, Ok(_)) => match self.read(&path) {
+                Ok(None) => return Ok(()),
+                Ok(local) => return self.state.update(&path, |entry| entry.local = local),
+                Err(error) => (&mut self.unknown.unreadable, format!("{error:#}")),
+            },
+        };
+        list.insert(path, why);
+        Ok(())
+    }
+
+    /// `None` if the path is unchanged.
+    fn read(&self, path: &str) -> Result<Option<Local>> {
+        let place = names::below(self.root, path.as_bytes())?;
+        let found = place.symlink_metadata()?;
+        let stamp = stamp::of(&found);
+        if self.state.stamp(path)?.as_ref() == Some(&stamp) {
+            return Ok(None);
+        }
+        let content = if found.is_dir() != path.ends_with('/') {
+            bail!("its type changed during the sync")
+        } else if found.is_dir() {
+            Content::Folder
+        } else if found.is_symlink() {
+            Content::Link(place.read_link()?.into_os_string().into_encoded_bytes())
+        } else if let Some(content) = self.before_rename(path, &found, &stamp)? {
+            content
+        } else {
+            // Nothing else runs during a scan, so it may block.
+            std::thread::sleep(stamp::uncertain_for(&found));
+            let file = files::open_without_blocking(&place)?;
+            let cid = leaves::root_of(&file, self.chunk_bytes, || stamp::check(&file.metadata()?, &stamp))?;
+            Content::File { cid, size: found.len() }
+        };
+        Ok(Some(stamp::local(content, &found)))
+    }
+
+    /// The known content of a file whose folder was renamed. Inodes alone do not prove that: FAT makes them up.
+    fn before_rename(&self, path: &str, found: &Metadata, stamp: &str) -> Result<Option<Content>> {
+        let Some(old) = self.state.large_file_with_stamp(stamp)? else { return Ok(None) };
+        let has_moved = files::identity(found).is_some()
+            && split(&old).1 == split(path).1
+            && !names::below(self.root, old.as_bytes())?.exists();
+        Ok(self.state.entry(&old)?.local.filter(|_| has_moved).map(|local| local.content))
+    }
+}

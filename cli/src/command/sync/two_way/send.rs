@@ -1,0 +1,165 @@
+//! The steps that change the store or read its history. Every write has a condition.
+
+use anyhow::{Context as _, Result, ensure};
+use indicatif::ProgressBar;
+use kepler_protocol::api::{CopyRequest, Earlier, Receipt, VersionInfo, Versions};
+use kepler_protocol::name::Name;
+use kepler_sync::{Content, Entry, Expect, Outcome, Remote};
+use reqwest::{Method, RequestBuilder};
+
+use super::disk::Disk;
+use super::{Config, stamp};
+use crate::client::Client;
+use crate::command::target::status;
+use crate::download::look_up;
+use crate::exit::{Cause, Failure};
+use crate::item::Item;
+use crate::leaves;
+use crate::upload::patch::store_changes;
+use crate::upload::{Condition, Source, Upload, store_stable};
+
+/// The most pages of a name's history that are searched.
+const MAX_HISTORY_PAGES: usize = 20;
+
+pub struct Sender<'a> {
+    pub client: &'a Client,
+    pub config: &'a Config,
+    pub disk: &'a Disk<'a>,
+    pub bar: &'a ProgressBar,
+}
+
+impl Sender<'_> {
+    pub async fn upload(&self, entry: &Entry) -> Result<Outcome> {
+        let Self { client, config, disk, bar } = *self;
+        let (local, path) = (entry.local.as_ref().context("it has no local file")?, disk.path(&entry.path)?);
+        let found = path.symlink_metadata()?;
+        let check = |found: &_| stamp::check(found, &local.stamp);
+        check(&found)?;
+        let (source, target) = match &local.content {
+            Content::File { .. } => (Source::File(path), None),
+            Content::Link(target) => (Source::Nothing, Some(target.clone())),
+            Content::Folder => (Source::Nothing, None),
+        };
+        let mode = entry.mode_to_store();
+        let upload = Upload {
+            source,
+            name: config.name(&entry.path)?,
+            append: false,
+            content_type: None,
+            durability: config.durability,
+            condition: condition(entry),
+            attributes: Item { mode, ..Item::local(Vec::new(), &found, target) }.attributes()?,
+        };
+        let patched = match entry.remote_content() {
+            Some(Content::File { cid, .. }) => store_changes(client, &upload, *cid, check, bar).await?,
+            _ => None,
+        };
+        let Receipt { cid, size, version, .. } = match patched {
+            Some(receipt) => receipt,
+            None => {
+                store_stable(client, &upload, |now| check(now).map(|()| upload.attributes.clone()), bar)
+                    .await?
+            }
+        };
+        let content = match &local.content {
+            Content::File { .. } => Content::File { cid, size },
+            other => other.clone(),
+        };
+        Ok(Outcome::Stored(Remote { content, mode, mtime: None, version, has_conflicts: false }))
+    }
+
+    pub async fn rename(&self, from: &Entry, to: &Entry) -> Result<Outcome> {
+        self.disk.check_absent(&from.path)?;
+        let version = from.base_version().context("it has no stored version")?;
+        let receipt = self.relocate("/v1/move", &from.path, version, &to.path).await?;
+        Ok(Outcome::Moved { version: receipt.version, from: Box::new(from.clone()) })
+    }
+
+    pub async fn delete(&self, entry: &Entry) -> Result<Outcome> {
+        self.disk.check_absent(&entry.path)?;
+        // With the version, a concurrent one that has just surfaced survives.
+        let version = entry.base_version().filter(|_| !entry.is_folder());
+        self.client
+            .send(condition(entry).put_on(self.deletion(&self.config.name(&entry.path)?, version)))
+            .await?;
+        Ok(Outcome::Gone)
+    }
+
+    /// Copies each concurrent version to a name that every client derives alike, and then deletes it.
+    pub async fn split_conflicts(&self, entry: &Entry) -> Result<Outcome> {
+        let name = self.config.name(&entry.path)?;
+        let stat = leaves::stat(self.client, &name).await?;
+        ensure!(stat.consistency == "majority", Failure::Partial);
+        let (head, others) = stat.versions.split_first().context("the node returned no version")?;
+        for other in others {
+            if (other.cid, other.attributes.get("link")) != (head.cid, head.attributes.get("link")) {
+                self.copy_conflict(&entry.path, other).await?;
+            }
+            self.client.send(self.deletion(&name, Some(&other.version))).await?;
+        }
+        Ok(Outcome::Split)
+    }
+
+    pub async fn check_history(&self, entry: &Entry) -> Result<Outcome> {
+        let base = entry.base_version().context("it has no stored version")?;
+        let path = Client::file_path(&self.config.name(&entry.path)?);
+        let request = |route| self.client.request(Method::GET, &path.replacen("files", route, 1));
+        let mut after = None::<String>;
+        for _ in 0..MAX_HISTORY_PAGES {
+            let page: Versions = match self.client.fetch(request("versions").query(&[("after", after)])).await
+            {
+                Err(error) if matches!(status(&error), Some(403 | 404 | 409)) => break,
+                page => page?,
+            };
+            if let Some(found) = page.versions.iter().find(|found| found.version == base) {
+                ensure!(found.ended.is_some(), "it changed in the store during the sync");
+                return Ok(Outcome::Ended(true));
+            }
+            after = page.next;
+            if after.is_none() {
+                break;
+            }
+        }
+        // Nodes remember the latest replaced versions even without history.
+        let earlier: Earlier = self.client.fetch(request("earlier")).await?;
+        Ok(Outcome::Ended(earlier.versions.iter().any(|found| found.version == base)))
+    }
+
+    async fn copy_conflict(&self, path: &str, other: &VersionInfo) -> Result<()> {
+        let parts: Vec<_> = other.version.rsplitn(3, '.').collect();
+        let [sequence, _, node] = parts[..] else { anyhow::bail!("invalid version {}", other.version) };
+        let copy = self.config.conflict_path(path, &format!("{node}-{sequence}"), other.created_at);
+        match self.relocate("/v1/copy", path, &other.version, &copy).await {
+            Err(error) if Cause::of(&error) == Cause::PreconditionFailed => {
+                let found = look_up(self.client, &self.config.name(&copy)?, None).await?;
+                ensure!(found.root == other.cid, "{copy} is in the way of a conflict copy: rename it");
+                Ok(())
+            }
+            copied => copied.map(drop),
+        }
+    }
+
+    async fn relocate(&self, route: &str, from: &str, version: &str, to: &str) -> Result<Receipt> {
+        let request = self.client.request(Method::POST, route).json(&CopyRequest {
+            from: Some(self.config.name(from)?),
+            version: Some(version.to_owned()),
+            cid: None,
+            content_type: None,
+            to: self.config.name(to)?,
+            durability: self.config.durability,
+        });
+        self.client.parse(self.client.send(Condition::Absent.put_on(request)).await?).await
+    }
+
+    fn deletion(&self, name: &Name, version: Option<&str>) -> RequestBuilder {
+        let request = self.client.request(Method::DELETE, &Client::file_path(name));
+        request.query(&[("durability", self.config.durability)]).query(&[("version", version)])
+    }
+}
+
+fn condition(entry: &Entry) -> Condition {
+    match entry.expect() {
+        Expect::Absent => Condition::Absent,
+        Expect::Version(version) => Condition::Is(version),
+    }
+}

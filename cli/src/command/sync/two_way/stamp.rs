@@ -1,0 +1,47 @@
+//! Stamps: the metadata by which a local file is known to be unchanged without reading it.
+
+use std::fs::Metadata;
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Result, ensure};
+use kepler_sync::{Content, Local};
+
+use crate::item::{Item, Time};
+use crate::platform::files;
+
+/// Size and modification time, then a slash and what a rename or `chmod` changes.
+pub fn of(found: &Metadata) -> String {
+    let mode = files::mode(found).unwrap_or_default();
+    if found.is_dir() {
+        return format!("/{mode:o}");
+    }
+    format!("{} {}/{mode:o} {}", found.len(), Time::of(found), files::identity(found).unwrap_or_default())
+}
+
+pub fn local(content: Content, found: &Metadata) -> Local {
+    Local { content, mode: Item::local(Vec::new(), found, None).mode, stamp: of(found) }
+}
+
+/// Fails if the file has changed since it had `stamp`.
+pub fn check(found: &Metadata, stamp: &str) -> Result<()> {
+    ensure!(of(found) == stamp, "it is still being written");
+    Ok(())
+}
+
+/// Whether a file that was renamed since it had `stamp` is otherwise unchanged.
+pub fn survived_rename(found: &Metadata, stamp: &str) -> bool {
+    of(found).split('/').next() == stamp.split('/').next()
+}
+
+/// For how long another write could still leave the stamp as it is. FAT keeps times in steps of two seconds.
+pub fn uncertain_for(found: &Metadata) -> Duration {
+    let Ok(modified) = found.modified() else { return Duration::ZERO };
+    let is_coarse =
+        modified.duration_since(SystemTime::UNIX_EPOCH).is_ok_and(|since| since.subsec_nanos() == 0);
+    let tick = Duration::from_millis(if is_coarse { 2_000 } else { 20 });
+    match modified.elapsed() {
+        Ok(age) => tick.saturating_sub(age),
+        Err(ahead) if ahead.duration() < tick => tick,
+        Err(_) => Duration::ZERO,
+    }
+}

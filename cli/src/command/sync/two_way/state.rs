@@ -1,0 +1,194 @@
+//! The database of one folder. A round reads only the entries that are not settled.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use kepler_protocol::chunk::{ChunkId, SMALL_BYTES};
+use kepler_sync::{Content, DELETION_WINDOW, Entry};
+use rusqlite::types::FromSql;
+use rusqlite::{Connection, OptionalExtension as _, Params, Transaction, params};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// `record` is an entry's JSON. The other columns repeat parts of it for queries; `stamp`, `cid` and `is_large` are local.
+const SCHEMA: &str = "
+    BEGIN;
+    CREATE TABLE meta (key TEXT PRIMARY KEY, value TEXT NOT NULL);
+    CREATE TABLE entries (
+        path TEXT PRIMARY KEY, is_settled INTEGER NOT NULL, has_base INTEGER NOT NULL, is_large INTEGER NOT NULL,
+        stamp TEXT, cid TEXT, record TEXT NOT NULL
+    );
+    CREATE INDEX unsettled ON entries (path) WHERE NOT is_settled;
+    CREATE INDEX by_cid ON entries (cid, is_settled) WHERE cid IS NOT NULL;
+    CREATE INDEX by_stamp ON entries (stamp) WHERE is_large;
+    CREATE TABLE trash (path TEXT PRIMARY KEY, cid TEXT NOT NULL, stamp TEXT NOT NULL);
+    CREATE INDEX trash_by_cid ON trash (cid);
+    CREATE TABLE deletions (at INTEGER NOT NULL);
+    PRAGMA user_version = 1;
+    COMMIT;";
+
+pub struct State(Connection);
+
+impl State {
+    pub fn open(path: &Path) -> Result<Self> {
+        let open = || {
+            let db = Connection::open(path)?;
+            db.busy_timeout(Duration::from_secs(10))?;
+            db.set_prepared_statement_cache_capacity(32);
+            db.execute_batch(
+                "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA journal_size_limit = 8000000",
+            )?;
+            match db.query_row("PRAGMA user_version", [], |row| row.get::<_, i64>(0))? {
+                0 => db.execute_batch(SCHEMA)?,
+                version => ensure!(version == 1, "a newer kepler wrote it: upgrade this one"),
+            }
+            Ok(Self(db))
+        };
+        open().with_context(|| format!("open {}", path.display()))
+    }
+
+    /// Starts a transaction, which all other methods then take part in.
+    pub fn begin(&self) -> Result<Transaction<'_>> {
+        Ok(self.0.unchecked_transaction()?)
+    }
+
+    pub fn get<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>> {
+        let json: Option<String> = self.one("SELECT value FROM meta WHERE key = ?1", [key])?;
+        Ok(json.map(|json| serde_json::from_str(&json)).transpose()?)
+    }
+
+    /// Writes nothing if the value is unchanged, so that an idle disk can sleep.
+    pub fn set(&self, key: &str, value: &impl Serialize) -> Result<()> {
+        let sql = "INSERT INTO meta VALUES (?1, ?2) ON CONFLICT DO UPDATE SET value = ?2 WHERE value <> ?2";
+        self.execute(sql, [key, &serde_json::to_string(value)?])
+    }
+
+    pub fn entry(&self, path: &str) -> Result<Entry> {
+        let json: Option<String> = self.one("SELECT record FROM entries WHERE path = ?1", [path])?;
+        let mut entry: Entry = json.map(|json| serde_json::from_str(&json)).transpose()?.unwrap_or_default();
+        path.clone_into(&mut entry.path);
+        Ok(entry)
+    }
+
+    pub fn put(&self, entry: &Entry) -> Result<()> {
+        if entry.is_empty() {
+            return self.execute("DELETE FROM entries WHERE path = ?1", [&entry.path]);
+        }
+        let (cid, is_large) = match entry.local_content() {
+            Some(Content::File { cid, size }) => (Some(cid.to_string()), *size > SMALL_BYTES as u64),
+            _ => (None, false),
+        };
+        let (stamp, has_base) =
+            (entry.local.as_ref().map(|local| &local.stamp), entry.base_version().is_some());
+        self.execute(
+            "REPLACE INTO entries VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)",
+            params![
+                entry.path,
+                entry.is_settled(),
+                has_base,
+                is_large,
+                stamp,
+                cid,
+                serde_json::to_string(entry)?
+            ],
+        )
+    }
+
+    pub fn update(&self, path: &str, change: impl FnOnce(&mut Entry)) -> Result<()> {
+        let before = self.entry(path)?;
+        let mut entry = before.clone();
+        change(&mut entry);
+        if entry == before { Ok(()) } else { self.put(&entry) }
+    }
+
+    /// The stamp of a path that is on the disk.
+    pub fn stamp(&self, path: &str) -> Result<Option<String>> {
+        Ok(self.one("SELECT stamp FROM entries WHERE path = ?1", [path])?.flatten())
+    }
+
+    /// The paths that `keep` accepts among those that need attention, in order.
+    pub fn unsettled(&self, keep: impl Fn(&str) -> bool) -> Result<Vec<String>> {
+        self.paths("SELECT path FROM entries WHERE NOT is_settled ORDER BY path", [], keep)
+    }
+
+    /// The paths that `keep` accepts.
+    pub fn all(&self, keep: impl Fn(&str) -> bool) -> Result<Vec<String>> {
+        self.paths("SELECT path FROM entries ORDER BY path", [], keep)
+    }
+
+    /// The paths that `keep` accepts at and below `top`, among those that are or were on the disk.
+    pub fn scanned(&self, top: &str, keep: impl Fn(&str) -> bool) -> Result<Vec<String>> {
+        let sql = "SELECT path FROM entries WHERE (stamp IS NOT NULL OR has_base)";
+        if top.is_empty() {
+            return self.paths(sql, [], keep);
+        }
+        // `0` follows `/`.
+        self.paths(&format!("{sql} AND (path = ?1 OR path >= ?1 || '/' AND path < ?1 || '0')"), [top], keep)
+    }
+
+    pub fn conflict_copies(&self) -> Result<Vec<String>> {
+        let sql =
+            "SELECT path FROM entries WHERE path GLOB '* (conflict *)*' AND stamp IS NOT NULL ORDER BY path";
+        self.paths(sql, [], |_| true)
+    }
+
+    pub fn large_file_with_stamp(&self, stamp: &str) -> Result<Option<String>> {
+        self.one("SELECT path FROM entries WHERE is_large AND stamp = ?1", [stamp])
+    }
+
+    pub fn settled_file_with(&self, cid: ChunkId) -> Result<Option<String>> {
+        self.one("SELECT path FROM entries WHERE cid = ?1 AND is_settled = 1", [cid.to_string()])
+    }
+
+    pub fn files_with_base(&self) -> Result<u64> {
+        self.count("SELECT count(*) FROM entries WHERE has_base AND path NOT LIKE '%/'")
+    }
+
+    pub fn note_deletion(&self) -> Result<()> {
+        self.execute("INSERT INTO deletions VALUES (unixepoch())", [])
+    }
+
+    pub fn recent_deletions(&self) -> Result<u64> {
+        let window = DELETION_WINDOW.as_secs().cast_signed();
+        self.execute("DELETE FROM deletions WHERE abs(unixepoch() - at) > ?1", [window])?;
+        self.count("SELECT count(*) FROM deletions")
+    }
+
+    pub fn forget_deletions(&self) -> Result<()> {
+        self.execute("DELETE FROM deletions", [])
+    }
+
+    pub fn note_trashed(&self, path: &str, cid: ChunkId, stamp: &str) -> Result<()> {
+        self.execute("REPLACE INTO trash VALUES (?1, ?2, ?3)", [path, &cid.to_string(), stamp])
+    }
+
+    /// Removes the row of a trashed file with this content, and returns its path and stamp.
+    pub fn take_trashed(&self, cid: ChunkId) -> Result<Option<(String, String)>> {
+        let sql = "DELETE FROM trash WHERE rowid = (SELECT max(rowid) FROM trash WHERE cid = ?1) RETURNING path, stamp";
+        let mut statement = self.0.prepare_cached(sql)?;
+        Ok(statement.query_row([cid.to_string()], |row| Ok((row.get(0)?, row.get(1)?))).optional()?)
+    }
+
+    pub fn forget_trashed_before(&self, path: &str) -> Result<()> {
+        self.execute("DELETE FROM trash WHERE path < ?1", [path])
+    }
+
+    fn execute(&self, sql: &str, params: impl Params) -> Result<()> {
+        self.0.prepare_cached(sql)?.execute(params).map(drop).context("write the state of the sync")
+    }
+
+    fn one<T: FromSql>(&self, sql: &str, params: impl Params) -> Result<Option<T>> {
+        Ok(self.0.prepare_cached(sql)?.query_row(params, |row| row.get(0)).optional()?)
+    }
+
+    fn count(&self, sql: &str) -> Result<u64> {
+        Ok(self.one(sql, [])?.map_or(0, i64::unsigned_abs))
+    }
+
+    fn paths(&self, sql: &str, params: impl Params, keep: impl Fn(&str) -> bool) -> Result<Vec<String>> {
+        let mut statement = self.0.prepare_cached(sql)?;
+        let paths = statement.query_map(params, |row| row.get::<_, String>(0))?;
+        Ok(paths.filter(|path| path.as_deref().map_or(true, &keep)).collect::<Result<_, _>>()?)
+    }
+}

@@ -1,0 +1,227 @@
+//! What a sync tells `--status`, and how `--resume` answers a pause. Both work whether or not the sync is running.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use kepler_sync::{Answer, Pause};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::home::{Home, Missing};
+use super::state::State;
+use crate::args::Resume;
+use crate::exit::Failure;
+use crate::output::{Output, count};
+
+/// The key of the folder in the store.
+pub const FOLDER: &str = "folder";
+const STATUS: &str = "status";
+/// The key of the paths that the last pause was about.
+const HELD: &str = "held";
+
+/// The file with an answer and its paths. Only the sync itself writes to the database.
+pub const ANSWER: &str = "answer";
+
+/// The most names of one kind that are listed.
+const MAX_LISTED: usize = 100;
+
+/// What a sync is doing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "state", content = "reason", rename_all = "snake_case")]
+pub enum Condition {
+    #[default]
+    Working,
+    /// It has done what it can.
+    Idle,
+    Paused(String),
+    Offline(String),
+    Failed(String),
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub struct Status {
+    #[serde(flatten)]
+    pub condition: Condition,
+    pub pending: Sample,
+    pub failed: Sample,
+    pub skipped: Sample,
+}
+
+impl Status {
+    pub fn save(&self, state: &State) -> Result<()> {
+        state.set(STATUS, self)
+    }
+}
+
+/// A number of paths, and the first of them.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Sample {
+    count: usize,
+    first: Vec<Listed>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Listed {
+    name: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
+}
+
+impl Sample {
+    pub fn of<'a>(paths: impl Iterator<Item = &'a String>) -> Self {
+        Self::new(paths.map(|path| (path, None)))
+    }
+
+    pub fn with_reasons<'a>(paths: impl Iterator<Item = (&'a String, &'a String)>) -> Self {
+        Self::new(paths.map(|(path, reason)| (path, Some(reason))))
+    }
+
+    fn new<'a>(mut paths: impl Iterator<Item = (&'a String, Option<&'a String>)>) -> Self {
+        let first = paths.by_ref().take(MAX_LISTED);
+        let first: Vec<_> =
+            first.map(|(name, reason)| Listed { name: name.clone(), reason: reason.cloned() }).collect();
+        Self { count: first.len() + paths.count(), first }
+    }
+}
+
+#[derive(Default, Serialize)]
+struct Summary {
+    folder: Option<String>,
+    running: bool,
+    #[serde(flatten)]
+    status: Status,
+    held: Sample,
+    conflicts: Sample,
+}
+
+/// Fails if the state belongs to another folder of the store.
+pub fn check_folder(state: &State, home: &Home, prefix: &str) -> Result<()> {
+    let Some(known) = state.get::<String>(FOLDER)?.filter(|known| known != prefix) else { return Ok(()) };
+    let (root, database) = (home.root.display(), home.database());
+    bail!(Failure::Usage(format!(
+        "{root} is synchronized with kepler:{known}; to merge it with another folder, remove {}",
+        database.display()
+    )))
+}
+
+/// Records a pause, and says how to end it.
+pub fn pause(state: &State, home: &Home, pause: Pause, held: &[&str]) -> Result<Condition> {
+    state.set(HELD, &held)?;
+    let (what, keep, apply) = match pause {
+        Pause::Unexplained => (
+            format!(
+                "the store no longer has the synchronized version of {}, and its history does not say why: it may \
+                 have been restored from a backup, or this machine was away for long",
+                count(held.iter().filter(|path| !path.ends_with('/')).count() as u64, "file")
+            ),
+            "upload them again",
+            "accept the store's state",
+        ),
+        Pause::MassDeletion { local, remote } => (
+            format!("{} would be deleted here and {remote} in the store", count(local, "file")),
+            "bring them back",
+            "delete them",
+        ),
+    };
+    let root = home.root.display();
+    Ok(Condition::Paused(format!(
+        "{what}; run `kepler sync --resume keep \"{root}\"` to {keep}, or `--resume apply` to {apply}"
+    )))
+}
+
+/// Applies the answer that `--resume` has left, if there is one.
+pub fn apply_answer(state: &State, home: &Home) -> Result<()> {
+    let json = match fs::read(home.path(ANSWER)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+        json => json?,
+    };
+    // After a crash the user is asked again, which is safer than applying an answer twice.
+    fs::remove_file(home.path(ANSWER))?;
+    let (answer, held): (Answer, Vec<String>) =
+        serde_json::from_slice(&json).context("read the answer to the pause")?;
+    let transaction = state.begin()?;
+    held.iter().try_for_each(|path| state.update(path, |entry| entry.answer(answer)))?;
+    state.forget_deletions()?;
+    Ok(transaction.commit()?)
+}
+
+/// `--resume`
+pub fn resume(output: &Output, local: &Path, resume: Resume) -> Result<()> {
+    let home = Home::of(local)?;
+    let answer = if resume == Resume::Keep { Answer::Keep } else { Answer::Apply };
+    match open(&home) {
+        Err(error) if error.is::<Missing>() && answer == Answer::Keep => home.forget()?,
+        state => {
+            let (_, held) = read(&state?)?;
+            ensure!(!held.is_empty(), "the sync of {} is not paused", local.display());
+            let partial = home.path("answer.tmp");
+            fs::write(&partial, serde_json::to_vec(&(answer, held))?).context("write the answer")?;
+            fs::rename(partial, home.path(ANSWER))?;
+        }
+    }
+    let text = "the answer is recorded: a running sync applies it now, otherwise the next one does";
+    output.print(&json!({ "answer": answer }), |_| text.to_owned())
+}
+
+/// `--status`. It exits with 1 if the sync cannot go on, or files have failed.
+pub fn show(output: &Output, local: &Path) -> Result<()> {
+    let home = Home::of(local)?;
+    let mut summary = Summary { running: home.is_running(), ..Summary::default() };
+    match open(&home) {
+        Err(error) if error.is::<Missing>() => {
+            summary.status.condition = Condition::Paused(error.to_string().replacen("paused: ", "", 1));
+        }
+        state => {
+            let state = state?;
+            let (status, held) = read(&state)?;
+            let (held, conflicts) = (Sample::of(held.iter()), Sample::of(state.conflict_copies()?.iter()));
+            summary = Summary { folder: state.get(FOLDER)?, status, held, conflicts, ..summary };
+        }
+    }
+    output.print(&summary, describe)?;
+    let Status { condition, failed, .. } = summary.status;
+    ensure!(matches!(condition, Condition::Idle | Condition::Working) && failed.count == 0, Failure::Told(1));
+    Ok(())
+}
+
+fn open(home: &Home) -> Result<State> {
+    ensure!(home.has_state()?, Failure::NotFound(format!("{} has no two-way sync", home.root.display())));
+    State::open(&home.database())
+}
+
+/// The status, and the paths that wait for an answer.
+fn read(state: &State) -> Result<(Status, Vec<String>)> {
+    let status: Status = state.get(STATUS)?.unwrap_or_default();
+    let held = if matches!(status.condition, Condition::Paused(_)) { state.get(HELD)? } else { None };
+    Ok((status, held.unwrap_or_default()))
+}
+
+fn describe(Summary { folder, running, status, held, conflicts }: &Summary) -> String {
+    let Status { condition, pending, failed, skipped } = status;
+    let process = if *running { "running" } else { "not running; this is the state of its last run" };
+    let mut lines =
+        Vec::from_iter(folder.as_ref().map(|folder| format!("sync with kepler:{folder}: {process}")));
+    lines.push(match condition {
+        Condition::Working if *running => "synchronizing".to_owned(),
+        Condition::Working => "unfinished".to_owned(),
+        Condition::Idle if pending.count + failed.count == 0 => "up to date".to_owned(),
+        Condition::Idle => "some files are not synchronized".to_owned(),
+        Condition::Paused(why) => format!("paused: {why}"),
+        Condition::Offline(why) => format!("offline: {why}"),
+        Condition::Failed(why) => format!("failed: {why}"),
+    });
+    let waiting = if held.count > 0 { ("waiting for an answer", held) } else { ("pending", pending) };
+    for (title, Sample { count, first }) in
+        [waiting, ("failed", failed), ("conflicts", conflicts), ("skipped", skipped)]
+    {
+        lines.extend((*count > 0).then(|| format!("{title}: {count}")));
+        lines.extend(first.iter().map(|Listed { name, reason }| match reason {
+            Some(reason) => format!("  {name}: {reason}"),
+            None => format!("  {name}"),
+        }));
+        lines.extend((*count > first.len()).then(|| format!("  and {} more", count - first.len())));
+    }
+    lines.join("\n")
+}

@@ -1,0 +1,130 @@
+//! Starts a command at each login: as a systemd user unit, a launchd agent, or a script in Windows' Startup folder.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use anyhow::{Context as _, Result, ensure};
+
+/// Installs `command` under `name`, starts it, and returns the file that describes it.
+///
+/// # Errors
+/// The file cannot be written, or the service manager refuses it. Then no file is left.
+pub fn install(name: &str, command: &[String]) -> Result<PathBuf> {
+    let is_unquotable = |c: char| c.is_control() || cfg!(windows) && c == '"';
+    if let Some(word) = command.iter().find(|word| word.contains(is_unquotable)) {
+        anyhow::bail!("{word:?} has a character that cannot be passed to a background command");
+    }
+    let file = file(name)?;
+    let text = match std::env::consts::OS {
+        "windows" => script(command),
+        "macos" => agent(name, command),
+        _ => unit(command),
+    };
+    let written = std::fs::create_dir_all(file.with_file_name("")).and_then(|()| std::fs::write(&file, text));
+    written.with_context(|| format!("write {}", file.display()))?;
+    start(name, &file).inspect_err(|_| drop(std::fs::remove_file(&file)))?;
+    Ok(file)
+}
+
+/// Removes what [`install`] made, and returns its file if there was one. Except on Windows, the command is stopped.
+///
+/// # Errors
+/// The service manager or the disk refuses.
+pub fn uninstall(name: &str) -> Result<Option<PathBuf>> {
+    let file = file(name)?;
+    if !file.try_exists()? {
+        return Ok(None);
+    }
+    match std::env::consts::OS {
+        "windows" => {}
+        "macos" => run("launchctl", &["unload", &file.to_string_lossy()])?,
+        _ => run("systemctl", &["--user", "disable", "--now", name])?,
+    }
+    std::fs::remove_file(&file).with_context(|| format!("remove {}", file.display()))?;
+    Ok(Some(file))
+}
+
+fn file(name: &str) -> Result<PathBuf> {
+    let folder = |variable| std::env::var_os(variable).map(PathBuf::from).filter(|path| path.is_absolute());
+    let (base, rest) = match std::env::consts::OS {
+        "windows" => {
+            (folder("APPDATA"), format!(r"Microsoft\Windows\Start Menu\Programs\Startup\{name}.cmd"))
+        }
+        "macos" => (folder("HOME"), format!("Library/LaunchAgents/{name}.plist")),
+        _ => {
+            let config = folder("XDG_CONFIG_HOME").or_else(|| Some(folder("HOME")?.join(".config")));
+            (config, format!("systemd/user/{name}.service"))
+        }
+    };
+    Ok(base.context("this user has no home folder")?.join(rest))
+}
+
+fn start(name: &str, file: &Path) -> Result<()> {
+    let file = &*file.to_string_lossy();
+    match std::env::consts::OS {
+        "windows" => run(file, &[]),
+        "macos" => {
+            // This fails unless an earlier installation is loaded.
+            let _ = run("launchctl", &["unload", file]);
+            run("launchctl", &["load", "-w", file])
+        }
+        _ => ["enable", "restart"].into_iter().try_for_each(|verb| run("systemctl", &["--user", verb, name])),
+    }
+}
+
+fn run(program: &str, arguments: &[&str]) -> Result<()> {
+    let status = Command::new(program).args(arguments).stdin(Stdio::null()).stdout(Stdio::null()).status();
+    let status = status.with_context(|| format!("run {program}"))?;
+    ensure!(status.success(), "`{program} {}` ended with {status}", arguments.join(" "));
+    Ok(())
+}
+
+fn unit(command: &[String]) -> String {
+    let quote = |word: &String| {
+        format!(
+            "\"{}\"",
+            word.replace('\\', r"\\").replace('"', "\\\"").replace('%', "%%").replace('$', "$$")
+        )
+    };
+    format!(
+        "[Unit]\nDescription=KeplerFS two-way sync\n\n[Service]\nExecStart={}\nRestart=on-failure\nRestartSec=60\n\n\
+         [Install]\nWantedBy=default.target\n",
+        command.iter().map(quote).collect::<Vec<_>>().join(" ")
+    )
+}
+
+fn agent(name: &str, command: &[String]) -> String {
+    let quote = |word: &String| {
+        format!("<string>{}</string>", word.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"))
+    };
+    format!(
+        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<plist version=\"1.0\"><dict>\n\
+         <key>Label</key><string>{name}</string>\n<key>ProgramArguments</key><array>{}</array>\n\
+         <key>KeepAlive</key><true/>\n<key>ThrottleInterval</key><integer>60</integer>\n</dict></plist>\n",
+        command.iter().map(quote).collect::<String>()
+    )
+}
+
+fn script(command: &[String]) -> String {
+    // Backslashes before the closing quote are doubled, or they would escape it.
+    let quote = |word: &String| {
+        format!(" \"{}{}\"", word.replace('%', "%%"), &word[word.trim_end_matches('\\').len()..])
+    };
+    format!(
+        "@chcp 65001 >nul\r\n@start \"KeplerFS sync\" /min{}\r\n",
+        command.iter().map(quote).collect::<String>()
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn arguments_are_quoted_for_each_system() {
+        let command = [r"a & $b 5%\".to_owned()];
+        assert!(unit(&command).contains(r#"="a & $$b 5%%\\""#));
+        assert!(script(&command).contains(r#" "a & $b 5%%\\""#));
+        assert!(agent("name", &command).contains(r"<string>a &amp; $b 5%\</string>"));
+    }
+}

@@ -1,0 +1,32 @@
+#!/usr/bin/env bash
+# A folder on exFAT, which ignores case and has no modes.
+. "$(dirname "$0")/lib.sh"
+demand mkfs.exfat mount.exfat-fuse
+truncate --size 32M image
+mkfs.exfat image >/dev/null
+mount -t exfat-fuse -o loop image usb || skip 'loop devices'
+trap 'umount usb' EXIT
+cluster 1
+mkdir -p a/docs && echo one >a/docs/file && echo two >a/note && chmod 640 a/note
+once a usb/b
+
+mv a/docs a/Docs
+mv usb/b/note usb/b/via && mv usb/b/via usb/b/NOTE
+once a usb/b a
+agree a usb/b
+echo edited >usb/b/NOTE
+once usb/b a
+[ "$(modes a | xargs)" = 'Docs 755 Docs/file 644 NOTE 640' ]
+ok 'case-only renames go both ways, and a save keeps the stored mode'
+
+mkdir a/DOCS a/.KEPLER && echo twin | tee a/note a/DOCS/other a/.KEPLER/answer
+cp -a a before
+once a
+for _ in 1 2; do refuses 'has taken this name' once usb/b; done
+once a
+agree a before
+holds usb/b/NOTE edited
+rm -r a/NOTE a/Docs a/.KEPLER
+once a usb/b
+agree a usb/b
+ok 'twins are reported, and neither replaces or deletes the other'
