@@ -18,10 +18,13 @@ ifeq ($(TARGET),aarch64-unknown-linux-gnu)
 export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER ?= aarch64-linux-gnu-gcc
 endif
 COMPILE = $(CARGO) build --profile $(PROFILE) --locked --bins$(if $(TARGET), --target $(TARGET))
+WINDOWS := x86_64-pc-windows-gnu
+# Whether `make package` also packs the Windows client. By default it does if the tools for that are installed.
+ZIP ?= $(shell test -d "$$(rustc --print target-libdir --target $(WINDOWS))" && command -v x86_64-w64-mingw32-gcc >/dev/null && command -v nasm)
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-.PHONY: help run build package ui test check sim cluster conformance browser bench fmt clean
+.PHONY: help run build package zip ui test check sim cluster conformance browser bench fmt clean
 
 help: ## List these verbs
 	@grep -hE '^[a-z]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 10
@@ -37,9 +40,14 @@ build: ## Leave dist/kepler-node and dist/kepler, optimised; with the browser UI
 	install -D -t $(DIST) $(BUILT)/kepler-node $(BUILT)/kepler
 	@[ $(PROFILE) = release ] || echo '$(DIST)/ has a $(PROFILE) build; make build replaces it with the optimised one, for real use and benchmarks'
 
-package: ui ## Leave a .deb and a tarball in dist/; TARGET=aarch64-unknown-linux-gnu for arm64
+package: ui ## Leave a .deb, a tarball and a zip for Windows in dist/; TARGET=aarch64-unknown-linux-gnu for arm64
 	$(COMPILE)
 	packaging/build $(PACKAGE_FLAGS) $(BUILT) $(DIST)
+	@$(if $(ZIP),$(MAKE) --no-print-directory zip,echo 'no zip for Windows was built; docs/guide/CLIENTS.md lists what that needs')
+
+zip: ## Leave only the zip with kepler.exe in dist/
+	$(CARGO) build --profile $(PROFILE) --locked --package kepler --target $(WINDOWS)
+	packaging/build $(PACKAGE_FLAGS) $(or $(CARGO_TARGET_DIR),target)/$(WINDOWS)/$(patsubst dev,debug,$(PROFILE)) $(DIST)
 
 ui: frontend/build/index.html ## Build the browser UI, which the next build of the node embeds
 
@@ -82,7 +90,7 @@ browser: ## The browser UI in Chromium, against real clusters
 	tests/install
 	tests/all browser
 
-bench: ## Measure, and write reports to target/bench; T=nodes, browsing, history, rivals, mounts, homes, backup or photos for one page
+bench: ## Measure, and write reports to target/bench; T=nodes, browsing, history, rivals, mounts, homes, backup, sync or photos for one page
 	tests/bench
 
 fmt: ## Format all code

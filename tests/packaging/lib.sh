@@ -75,5 +75,5 @@ commit() {
 
 # Packs the programs in a folder by the Makefile's recipe, without compiling them.
 package() {
-  make --silent -C "$root" package CARGO=true BUILT="$1" DIST="$work/dist" PACKAGE_FLAGS=--fast --assume-old=ui >/dev/null
+  make --silent -C "$root" package CARGO=true ZIP= BUILT="$1" DIST="$work/dist" PACKAGE_FLAGS=--fast --assume-old=ui >/dev/null
 }

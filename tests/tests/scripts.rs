@@ -7,7 +7,7 @@
 //! | `family::NAME` | `tests/family/NAME.sh`: users and https, with the test CA pebble |
 //! | `offsite::NAME` | `tests/offsite/NAME.sh`: backups and alerts, with restic and MinIO |
 //! | `packaging::NAME` | `tests/packaging/NAME.sh`; those in `full/` only with `FULL=1` |
-//! | `sync::NAME` | `tests/sync/NAME.sh`: the change feed and two-way sync |
+//! | `sync::NAME` | `tests/sync/NAME.sh`: the change feed and two-way sync; in `full/`, Windows and macOS |
 
 use std::path::Path;
 use std::process::{Command, ExitCode};
@@ -51,9 +51,11 @@ fn main() -> ExitCode {
             trials.push(trial(format!("{kind}::{name}"), format!("tests/{kind}/{name}.sh"), &[]));
         }
     }
-    for name in names("tests/packaging/full", ".sh") {
-        let command = format!("tests/packaging/full/{name}.sh");
-        trials.push(trial(format!("packaging::full::{name}"), command, &[]).with_ignored_flag(true));
+    for kind in ["packaging", "sync"] {
+        for name in names(&format!("tests/{kind}/full"), ".sh") {
+            let command = format!("tests/{kind}/full/{name}.sh");
+            trials.push(trial(format!("{kind}::full::{name}"), command, &[]).with_ignored_flag(true));
+        }
     }
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }

@@ -1,0 +1,14 @@
+#!/usr/bin/env bash
+# The client passes `cargo check` for macOS. Nothing is linked or run.
+. "$(dirname "$0")/../../packaging/lib.sh"
+target=aarch64-apple-darwin
+[ -d "$(rustc --print target-libdir --target $target)" ] || skip "Rust's standard library for macOS; rustup target add $target"
+cd "$root"
+python3 -m ziglang version || skip "ziglang; FULL=1 tests/install installs it"
+# Build scripts compile C. Zig has the headers of macOS, and its own name for the target.
+cat >"$work/cc" <<'CC'
+#!/usr/bin/env bash
+exec python3 -m ziglang cc --target=aarch64-macos "${@/#--target=*/--target=aarch64-macos}"
+CC
+chmod +x "$work/cc"
+CC_aarch64_apple_darwin=$work/cc cargo check --locked --package kepler --target $target
