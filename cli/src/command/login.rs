@@ -13,8 +13,8 @@ use crate::address;
 use crate::client::Client;
 use crate::login::{self, Given, Login};
 use crate::output::{Output, visible};
+use crate::platform::host_name;
 use crate::platform::terminal::without_echo;
-use crate::platform::users::host_name;
 
 /// The longest key that is read, in bytes.
 const MAX_KEY: u64 = 4096;
