@@ -77,6 +77,9 @@ test('a cluster that loses one member and then its majority says so without a re
 test('a page whose node is gone says so, finds another member, and recovers when it is back', async () => {
 	const [a] = cluster.nodes;
 	const page = await open(browser, `${a.url}/files/`);
+	// A machine without a network still reaches the nodes that run on it.
+	await page.addInitScript(() => Object.defineProperty(navigator, 'onLine', { value: false }));
+	await page.reload();
 	await page.getByText('via node-a').waitFor();
 	await a.kill();
 	const banner = page.getByTestId('lost');

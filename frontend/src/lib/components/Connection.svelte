@@ -40,7 +40,7 @@
 			<Icon name="warn" />
 			<p><strong>Address refused:</strong> {live.refusal}.</p>
 		</div>
-	{:else if isOffline || (lost && session.isMember && !failover.found)}
+	{:else if lost ? session.isMember && !failover.found : isOffline}
 		<div class="banner tone-bad" data-testid="lost">
 			<Icon name="warn" />
 			<p><strong>Connection lost.</strong> Files cannot be opened or uploaded until it is back.</p>
