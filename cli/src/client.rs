@@ -29,7 +29,7 @@ use self::past::Past;
 use self::watchdog::AnsweredBy;
 use crate::address;
 use crate::bandwidth::{Limiter, Rate};
-use crate::exit::Failure;
+use crate::exit::{Cause, Failure};
 use crate::login::{Given, Login};
 use crate::output::Output;
 
@@ -179,10 +179,7 @@ impl Client {
             false => format!("http://{}:{}", member.addr, member.http_port),
         };
         let own = self.nodes.address().to_owned();
-        // A cluster with https refuses plain HTTP from outside, and the token must not travel that way.
-        let public_url = self.json::<api::Me>("/v1/me").await.ok().and_then(|me| me.public_url);
-        let stays_at_home =
-            address::is_private(&own) && public_url.is_some_and(|url| url.starts_with("https:"));
+        let stays_at_home = address::is_private(&own) && self.may_have_automatic_https().await;
         let is_usable = |member: &&api::MemberInfo| {
             has_open_gateway(member) && (!stays_at_home || is_private_host(&member.addr))
         };
@@ -191,6 +188,15 @@ impl Client {
         match Self::new(&Login { url: urls.join(","), ..self.login.clone() }) {
             Ok(client) => Self { as_of: self.as_of, unused_login: self.unused_login, ..client },
             Err(_) => self,
+        }
+    }
+
+    /// Whether members may refuse plain HTTP from outside. The token must then not travel that way. Only a node that says no,
+    /// or is too old for the question, rules it out.
+    pub async fn may_have_automatic_https(&self) -> bool {
+        match self.json::<api::Me>("/v1/me").await {
+            Ok(me) => me.automatic_https,
+            Err(error) => Cause::of(&error) != Cause::NotFound,
         }
     }
 

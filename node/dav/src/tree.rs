@@ -130,15 +130,17 @@ impl Tree {
 
     /// What is at a path. Where there are both a file and a folder of this name, the folder if one is wanted.
     ///
-    /// The folders that a key was given are always there. So is every folder below one that it may only add to: it cannot make
-    /// them, and photo apps sort by month.
+    /// The folders that a key was given are there before their first use. So is every folder below one that it may only add to:
+    /// it cannot make them, and photo apps sort by month.
     pub async fn find(&self, path: &str, wants_folder: bool) -> FsResult<Found> {
-        let is_given =
-            |folder: &str| self.caller.has_folder(folder) || wants_folder && self.caller.adds_blindly(folder);
         match self.find_stored(path, wants_folder).await {
-            Err(FsError::NotFound) if is_given(&format!("{path}/")) => Ok(Found::Folder(None)),
-            found => found,
+            Err(FsError::NotFound) => {}
+            found => return found,
         }
+        let folder = format!("{path}/");
+        let is_given = wants_folder && self.caller.adds_blindly(&folder)
+            || self.services.implies_folder(&folder).await.map_err(|error| self.trouble.unread(error))?;
+        is_given.then_some(Found::Folder(None)).ok_or(FsError::NotFound)
     }
 
     /// The same without the folders that only a key's permissions imply.

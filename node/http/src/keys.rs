@@ -22,7 +22,8 @@ pub(crate) async fn me(call: Call) -> Result<Response, Failure> {
     let (user, home_url) = (call.services.user().await?, home_url(&call));
     let public_url = call.shared.config.link_url().map(|url| url.to_string());
     let Caller { id, grants, knows_cluster } = call.caller;
-    json(&Me { id, grants, knows_cluster, public_url, home_url, user })
+    let automatic_https = call.shared.config.https.is_enabled();
+    json(&Me { id, grants, knows_cluster, public_url, home_url, automatic_https, user })
 }
 
 /// The address that other devices at home can use, for a client on the node's own machine.

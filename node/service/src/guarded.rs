@@ -335,7 +335,13 @@ impl Guarded {
 
     /// The same with the empty folders that the caller was given. S3 does not show them: they would be buckets that do not exist.
     pub async fn browse(&self, query: ListQuery) -> Result<(Page, Consistency), ReadError> {
-        self.list_with(query, |folder| self.caller.has_folder(folder)).await
+        let mut implied = Vec::new();
+        if query.delimiter.is_some() && !self.caller.may_all(Right::Read, &query.prefix) {
+            for folder in self.caller.reads_below(&query.prefix) {
+                implied.extend(self.implies_folder(folder).await?.then_some(folder));
+            }
+        }
+        self.list_with(query, |folder| implied.contains(&folder)).await
     }
 
     async fn list_with(

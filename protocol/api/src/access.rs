@@ -122,6 +122,9 @@ pub struct Me {
     /// The node's address in its home network, for a client that asks at a loopback address.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub home_url: Option<String>,
+    /// Whether automatic https is on. Nodes then refuse plain HTTP from outside their home network.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub automatic_https: bool,
     /// The user whose signed-in device the caller is.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub user: Option<UserInfo>,

@@ -83,6 +83,7 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
     let Report { cluster, health, status } = report(client).await?;
     let now = SystemTime::now().into();
     let https: HttpsStatus = client.json("/v1/https").await.unwrap_or_default();
+    let has_https = client.may_have_automatic_https().await;
     // Gossip goes on listing a forgotten member as dead, while health no longer asks it.
     let is_asked = |member: &MemberInfo| health.nodes.iter().any(|node| node.node == member.id);
     let infos: Vec<_> =
@@ -94,7 +95,7 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
         let is_silent = health.nodes.iter().any(|node| node.node == info.id && !node.answered);
         let is_tried = if is_public(&info) { is_silent } else { !is_silent && are_several_silent };
         let reach = async { if is_tried { Some(reach(&info).await) } else { None } };
-        let (member, reach) = futures::join!(probe(client, &https, status.id, info.clone()), reach);
+        let (member, reach) = futures::join!(probe(client, has_https, status.id, info.clone()), reach);
         Member { reach, ..member }
     };
     let probes = futures::stream::iter(infos).map(examine).buffered(CONCURRENCY);
@@ -103,7 +104,7 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
 
     let given = (0..client.nodes.count()).map(|node| client.nodes.address_of(node).to_owned());
     let mut urls: Vec<String> = given.filter(|url| url.starts_with("https:")).collect();
-    let probed = members.iter().filter(|member| obstacle(client, &https, &member.info).is_none());
+    let probed = members.iter().filter(|member| obstacle(client, has_https, &member.info).is_none());
     urls.extend(probed.map(|member| https_url(&member.info)));
     urls.sort();
     urls.dedup();
@@ -120,10 +121,10 @@ async fn report(client: &Client) -> Result<Report> {
 }
 
 /// Why a member's address would not lead to its gateway, but nowhere or to another machine.
-fn obstacle(client: &Client, https: &HttpsStatus, member: &MemberInfo) -> Option<&'static str> {
+fn obstacle(client: &Client, has_https: bool, member: &MemberInfo) -> Option<&'static str> {
     if member.http_port == 0 {
         Some("its HTTP port serves only its own machine")
-    } else if https.name.is_some() && (is_public(member) || client.nodes.any_https()) {
+    } else if has_https && (is_public(member) || client.nodes.any_https()) {
         Some("from here it is reached only by the name of the cluster's certificate")
     } else if !member.relays.is_empty() {
         Some("it is behind a NAT")
@@ -137,8 +138,8 @@ fn obstacle(client: &Client, https: &HttpsStatus, member: &MemberInfo) -> Option
 }
 
 /// `asked` is the member that `client` talks to.
-async fn probe(client: &Client, https: &HttpsStatus, asked: NodeId, info: MemberInfo) -> Member {
-    if let Some(why) = obstacle(client, https, &info) {
+async fn probe(client: &Client, has_https: bool, asked: NodeId, info: MemberInfo) -> Member {
+    if let Some(why) = obstacle(client, has_https, &info) {
         let own = if info.id == asked { report(client).await.ok() } else { None };
         let answer = own.map_or_else(|| Answer::None(why.to_owned()), |own| Answer::Report(Box::new(own)));
         return Member { info, closed_ports: Vec::new(), answer, reach: None };

@@ -204,6 +204,26 @@ impl Guarded {
         Ok((page, inexact.collect(), consistency))
     }
 
+    /// Whether a folder that does not exist is shown to the caller as empty, because its key was made for it. History has to
+    /// prove that the key never saw a file there: a mirror of a moved folder would otherwise delete its own copies.
+    pub async fn implies_folder(&self, folder: &str) -> Result<bool, ReadError> {
+        let Some(id) = self.caller.id.key().filter(|_| self.caller.has_folder(folder)) else {
+            return Ok(false);
+        };
+        let Some(key) = self.services.keys.key(id).await? else { return Ok(false) };
+        let readable = if self.caller.may_all(Right::Read, folder) {
+            vec![folder]
+        } else {
+            self.caller.reads_below(folder)
+        };
+        for prefix in readable {
+            if !self.services.history_reader.is_unused_since(prefix, key.created_at).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     /// A page of deleted files.
     pub async fn trash(&self, query: ListQuery) -> Result<(api::Trash, Consistency), HistoryError> {
         self.check_history()?;

@@ -405,6 +405,14 @@ impl HistoryReader {
         Ok(false)
     }
 
+    /// Whether history reaches back to `since`, and has no name in this folder.
+    pub async fn is_unused_since(&self, prefix: &str, since: UnixMillis) -> Result<bool, ReadError> {
+        let Ok(folder) = prefix.parse() else { return Ok(false) };
+        Ok(pin!(self.names(prefix, None, Select::All)).try_next().await?.is_none()
+            && self.is_on().await?
+            && self.history.policies.effective(&folder).await?.reach <= since)
+    }
+
     /// A page of deleted names with their last versions.
     pub async fn trash(&self, query: ListQuery) -> Result<Page<api::HistoryVersion>, ReadError> {
         let ListQuery { prefix, delimiter, after, limit } = query;

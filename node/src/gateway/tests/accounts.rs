@@ -173,6 +173,7 @@ async fn too_many_keys_are_refused_and_the_least_used_device_gives_way() {
 #[tokio::test]
 async fn a_key_finds_its_empty_folders_and_a_photo_app_needs_to_make_none() {
     let gateway = Gateway::owned(&[]).await;
+    gateway.by(OWNER, "PUT /v1/history", r#"{"keep_secs": 604800}"#).await;
     let key = gateway.made_by(OWNER, "key", grants(&["read", "write"], "one/")).await;
     assert_eq!(gateway.by(&key, "GET /v1/files?delimiter=/", "").await.json()["prefixes"], json!(["one/"]));
     assert!(text(&gateway.by(&key, "PROPFIND /dav/\nDepth: 1", "").await).contains("/dav/one/"));
@@ -186,6 +187,21 @@ async fn a_key_finds_its_empty_folders_and_a_photo_app_needs_to_make_none() {
         assert_eq!(gateway.by(&camera, request, "").await.status, status, "{request}");
     }
     assert!(gateway.node.names().await[1].starts_with("one/camera/may/a "));
+}
+
+#[tokio::test]
+async fn a_keys_moved_or_deleted_folder_is_missing_and_not_empty() {
+    let gateway = Gateway::owned(&[]).await;
+    gateway.by(OWNER, "PUT /v1/history", r#"{"keep_secs": 604800}"#).await;
+    for (folder, ending) in [("a", "MOVE /dav/a/\nDestination: /dav/moved/"), ("b", "DELETE /dav/b/")] {
+        let key = gateway.made_by(OWNER, "key", grants(&["read", "write"], &format!("{folder}/"))).await;
+        let list = format!("PROPFIND /dav/{folder}/\nDepth: 1");
+        assert_eq!(gateway.by(&key, &list, "").await.status, 207);
+        assert_eq!(gateway.by(&key, &format!("PUT /dav/{folder}/file"), "text").await.status, 201);
+        assert!(gateway.by(OWNER, ending, "").await.status < 300, "{ending}");
+        assert_eq!(gateway.by(&key, &list, "").await.status, 404, "{ending}");
+        assert_eq!(gateway.by(&key, "GET /v1/files?delimiter=/", "").await.json()["prefixes"], json!([]));
+    }
 }
 
 #[tokio::test]

@@ -23,6 +23,8 @@ sees GET /v1/files/anna/a
 sees GET /v1/files/anna/a?version=$VERSION
 open GET /v1/files/ben/a?version=$VERSION
 sees GET /v1/search?q=txt
+sees GET /v1/changes?cursor=$CURSOR
+sees GET /v1/changes?cursor=$CURSOR&prefix=anna/
 sees GET /v1/archive/anna/
 sees GET /v1/archive/
 sees GET /v1/trash
@@ -188,6 +190,7 @@ async fn move_in(gateway: &Gateway) -> String {
         answer
     };
     done(OWNER, "PUT /v1/history", json!({ "keep_secs": 604_800 })).await;
+    let feed = gateway.by(OWNER, "GET /v1/changes", "").await.json();
     let first = gateway.store("anna/a", SECRET).await;
     for name in ["anna/a", &format!("anna/{SECRET}.txt"), &format!("anna/{SECRET}/gone")] {
         gateway.store(name, SECRET).await;
@@ -203,6 +206,7 @@ async fn move_in(gateway: &Gateway) -> String {
     let code = done(&device, "POST /v1/signins", json!({})).await.json();
     let ids = [
         ("$VERSION", &first["version"]),
+        ("$CURSOR", &feed["cursor"]),
         ("$CID", &first["cid"]),
         ("$UPLOAD", &upload["id"]),
         ("$CODE", &code["id"]),
