@@ -18,13 +18,13 @@ use landlock::{
 };
 use rustix::process::{self, Resource, Rlimit, Signal};
 
-use crate::{ThumbnailSize, render};
+use crate::{Format, ThumbnailSize, render};
 
 /// The first argument of a launcher. The path of a program and its arguments follow.
 pub const FLAG: &str = "--confined";
 
-/// In place of a program, this selects the built-in JPEG decoder.
-pub(crate) const BUILT_IN: &str = "jpeg";
+/// In place of a program, this selects the built-in decoders.
+pub(crate) const BUILT_IN: &str = "built-in";
 
 /// The path by which a child opens its input.
 pub(crate) const INPUT: &str = "/proc/self/fd/0";
@@ -69,7 +69,7 @@ pub fn main(mut arguments: impl Iterator<Item = OsString>) -> ExitCode {
     }
     let ended = match program {
         Some(program) => Err(Command::new(program).args(arguments).exec().into()),
-        None => decode_jpeg(),
+        None => decode(),
     };
     ended.inspect_err(|error| eprintln!("{error:#}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
@@ -94,14 +94,22 @@ fn restrict_files(program: Option<&Path>) -> anyhow::Result<()> {
         .create()?
         .add_rules(path_beneath_rules(readable, AccessFs::from_read(ABI::V3)))?
         .restrict_self()?;
-    ensure!(status.ruleset != RulesetStatus::NotEnforced, "Landlock is not enabled in this kernel");
+    // The built-in decoders need only the limit on memory.
+    ensure!(
+        program.is_none() || status.ruleset != RulesetStatus::NotEnforced,
+        "Landlock is not enabled in this kernel"
+    );
     Ok(())
 }
 
-fn decode_jpeg() -> anyhow::Result<()> {
+fn decode() -> anyhow::Result<()> {
     let source = std::fs::read(INPUT)?;
-    let decoded = crate::jpeg::decode(&source, ThumbnailSize::Large, |_, _| Ok(()))?;
+    let size = ThumbnailSize::Large;
+    let jpeg = match Format::of(&source) {
+        Some(Format::Jpeg) => render::encode(crate::jpeg::decode(&source, size, |_, _| Ok(()))?, size)?,
+        _ => render::render(&source, size, drop)?,
+    };
     let mut output = std::io::stdout();
-    output.write_all(&render::encode(decoded, ThumbnailSize::Large)?)?;
+    output.write_all(&jpeg)?;
     Ok(output.flush()?)
 }

@@ -29,8 +29,7 @@ impl Converter {
         let find =
             |program, package| sandbox.find(program).ok_or(NoThumbnail::NeedsProgram { program, package });
         let program = match format {
-            Format::Jpeg => BUILT_IN.into(),
-            Format::Image(_) => return Err(NoThumbnail::Unsupported),
+            Format::Jpeg | Format::Image(_) => BUILT_IN.into(),
             Format::Heif => find("heif-convert", "libheif-examples")?,
             Format::Video(_) => find("ffmpeg", "ffmpeg")?,
             Format::Pdf => find("pdftoppm", "poppler-utils")?,

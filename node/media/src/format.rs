@@ -24,6 +24,11 @@ impl Format {
     /// MP4, QuickTime and 3GP.
     pub(crate) const MP4: Self = Self::Video("mov");
 
+    /// Whether the decoder keeps to a memory limit, and so may run in the node. That of WebP builds tables of any size.
+    pub const fn has_bounded_decoder(self) -> bool {
+        matches!(self, Self::Jpeg | Self::Image(ImageFormat::Png | ImageFormat::Gif))
+    }
+
     /// The format of a file that begins with these bytes.
     pub fn of(start: &[u8]) -> Option<Self> {
         let has = |at: usize, bytes: &[u8]| start.get(at..at + bytes.len()) == Some(bytes);

@@ -75,7 +75,7 @@ pub enum NoThumbnail {
     TooManyPixels,
     /// The file is too large.
     #[error(
-        "the file is larger than 32 MiB (PNG, GIF and WebP) or 128 MiB (JPEG, HEIC, PDF and a video's index)"
+        "the file is larger than 32 MiB (PNG and GIF) or 128 MiB (JPEG, WebP, HEIC, PDF and a video's index)"
     )]
     TooManyBytes,
     /// An optional program is missing.

@@ -145,7 +145,7 @@ impl Thumbnails {
         let start = load(file, bytes.min(Format::SIGNATURE_BYTES)).await?;
         drop(share);
         let format = Format::of(&start).ok_or(NoThumbnail::Unsupported)?;
-        if matches!(format, Format::Jpeg | Format::Image(_)) {
+        if format.has_bounded_decoder() {
             match self.render_here(file, bytes, size, &key).await {
                 Err(ThumbnailError::None(NoThumbnail::TooManyPixels | NoThumbnail::TooManyBytes))
                     if format == Format::Jpeg => {}

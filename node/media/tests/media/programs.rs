@@ -1,4 +1,4 @@
-//! HEIC, video, PDF and very large JPEGs.
+//! HEIC, video, PDF, WebP and very large JPEGs.
 
 use std::cell::Cell;
 use std::ops::Range;
@@ -107,6 +107,13 @@ trailer <</Root 1 0 R>>";
     assert!(image::load_from_memory(&thumbnail.unwrap()).unwrap().as_bytes().contains(&0), "no text");
     assert_eq!(convert(&pdf[..30]), Err(NoThumbnail::DecoderFailed));
     assert_eq!(convert_sparse(pdf, 128 << 20, &[]), (Err(NoThumbnail::TooManyBytes), 0));
+}
+
+#[test]
+fn a_child_decodes_webp() {
+    let webp = encode(image::RgbaImage::new(1024, 16), ImageFormat::WebP);
+    assert!(!Format::of(&webp).unwrap().has_bounded_decoder());
+    assert_shows(convert(&webp), (384, 6), [255; 3], "transparent");
 }
 
 #[test]

@@ -77,7 +77,7 @@ async fn thumbnails_are_upright_and_of_a_bounded_size() {
     assert_eq!(decode(&thumbnail(&gateway, &wide, "size=small").await).dimensions(), (4, 500));
     assert_eq!(decode(&thumbnail(&gateway, &wide, "size=large").await).dimensions(), (12, 1500));
     assert_eq!(decode(&thumbnail(&gateway, &photo(8192, 16, 1), "").await).dimensions(), (512, 1));
-    for format in [ImageFormat::Png, ImageFormat::Gif, ImageFormat::WebP] {
+    for format in [ImageFormat::Png, ImageFormat::Gif] {
         let image = decode(&thumbnail(&gateway, &transparent(1024, 16, format), "").await);
         assert_eq!((image.dimensions(), image[(0, 0)]), ((512, 8), Rgb([255; 3])), "{format:?}");
     }
