@@ -11,6 +11,7 @@ use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;
 use kepler_api as api;
 use kepler_base::clock::wall_clock;
+use kepler_catalog::command::Consistency;
 use kepler_service::ArchiveError;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
@@ -61,7 +62,9 @@ pub(crate) async fn get(mut call: Call) -> Result<Response, Failure> {
                 let bytes = archive.into_stream(part.clone().unwrap_or(0..length));
                 response = warp::reply::stream(body::download(bytes)).into_response();
             }
-            let name = format!("{}.zip", folder.strip_suffix('/').unwrap_or("files"));
+            // A browser shows its user no header.
+            let caveat = if consistency == Consistency::Local { " (may be incomplete)" } else { "" };
+            let name = format!("{}{caveat}.zip", folder.strip_suffix('/').unwrap_or("files"));
             headers::describe_bytes(
                 &mut response,
                 part,
