@@ -138,12 +138,14 @@ In /etc/fstab:
     /// missed: list the folder then.
     #[command(after_help = "Examples:
   kepler watch photos
+  kepler watch photos --cursor now
   kepler watch inbox | while read -r _; do kepler sync kepler:inbox ./inbox; done")]
     Watch {
         /// The folder [default: everything].
         #[arg(value_parser = prefix::path)]
         folder: Option<String>,
-        /// Resume after the JSON line that had this `cursor`.
+        /// Resume after the JSON line that had this `cursor`, or start at `now`. Changes during an outage of the node then
+        /// arrive later, and quick writes of one name may appear as one.
         #[arg(long)]
         cursor: Option<String>,
     },

@@ -40,7 +40,10 @@ wait $!
 [ "$(grep -o '"changes":\[{"name":"in/wake"' polls | wc -l)" = 256 ]
 ok 'a write wakes all long polls, which have a cap'
 
-cursor=$(now)
+kepler watch in --cursor now >begun &
+eventually grep watching begun
+kill $!
+cursor=$(jq -r .cursor begun)
 crash 1
 put in/meanwhile
 restart 1

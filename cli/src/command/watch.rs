@@ -17,16 +17,24 @@ use crate::output::Output;
 /// Between a failed request and the next.
 const PAUSE: Duration = Duration::from_millis(500);
 
+/// In place of a cursor: the end of the change feed.
+const NOW: &str = "now";
+
 /// Follows a folder until it is interrupted. It prints `watching` wherever changes may have been missed, so a reader that
 /// lists the folder then misses nothing.
+///
+/// With a cursor it reads the change feed, which can resume but has only each name's latest state. Without one it reads the
+/// node's events, which show every write.
 ///
 /// # Errors
 /// No node answers at first, or one refuses the key.
 pub async fn run(client: Client, output: &Output, folder: &str, cursor: Option<String>) -> Result<()> {
     let client = client.with_members().await.watchful()?;
+    let (reads_feed, cursor) = (cursor.is_some(), cursor.filter(|cursor| cursor != NOW));
     let mut watch = Watch { client, output, prefix: in_folder(folder), cursor, has_begun: Cell::new(false) };
     loop {
-        let Err(error) = watch.next().await else { continue };
+        let read = if reads_feed { watch.next().await } else { watch.follow_events().await };
+        let Err(error) = read else { continue };
         let may_pass = Cause::of(&error) == Cause::Unavailable || status(&error) == Some(429);
         if !(watch.has_begun.get() && may_pass) {
             return Err(error);
@@ -51,6 +59,7 @@ impl Watch<'_> {
                 self.cursor = None;
                 Ok(())
             }
+            // The node is of a release without the change feed.
             Err(error) if status(&error) == Some(404) => {
                 self.cursor = None;
                 self.follow_events().await
@@ -78,7 +87,6 @@ impl Watch<'_> {
         self.output.stream(&line, |_| format!("watching /{prefix} at {node}; earlier changes are not shown"))
     }
 
-    /// For a node of a release without the change feed.
     async fn follow_events(&self) -> Result<()> {
         let is_wanted = |name: &str| name.starts_with(&self.prefix);
         let each = |event: Value| match event["type"].as_str() {
