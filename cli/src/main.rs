@@ -67,6 +67,8 @@ use std::process::ExitCode;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
+    #[cfg(windows)]
+    platform::terminal::enable_escape_codes();
     let args = match args::parse(args::from_fstab(std::env::args_os().collect())) {
         Ok(args) => args,
         Err(error) => return usage(&error),

@@ -312,6 +312,12 @@ impl Fetcher<'_> {
             })
         };
         refuse_foreign(target)?;
+        // Windows does not say who made a link.
+        anyhow::ensure!(
+            !(cfg!(windows) && target.is_symlink()),
+            "{} is a link: name the file that it leads to",
+            target.display()
+        );
         let old = std::fs::metadata(target).ok().filter(|_| part != Part::New);
         // A device or pipe is written to, not replaced.
         if old.as_ref().is_some_and(|found| !found.is_file()) {

@@ -103,7 +103,10 @@ async fn resolve_target(client: &Client, confirm: &Confirm, put: &mut Put) -> Re
         // A shell pattern such as *.jpg without a target makes its last match the target.
         None if confirm.policy() == Policy::Ask
             && source != "-"
-            && local(target).is_some_and(|file| Some(file) != local(source)) =>
+            && wildcards::expand(target)
+                .last()
+                .and_then(|last| local(last))
+                .is_some_and(|file| Some(file) != local(source)) =>
         {
             let what = match sources.len() {
                 0 => format!("{source} under the name"),

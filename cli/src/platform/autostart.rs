@@ -80,16 +80,15 @@ fn run(program: &str, arguments: &[&str]) -> Result<()> {
 }
 
 fn unit(command: &[String]) -> String {
-    let quote = |word: &String| {
-        format!(
-            "\"{}\"",
-            word.replace('\\', r"\\").replace('"', "\\\"").replace('%', "%%").replace('$', "$$")
-        )
+    let quote = |(at, word): (usize, &String)| {
+        let word = word.replace('\\', r"\\").replace('"', "\\\"").replace('%', "%%");
+        // systemd expands variables only in the arguments.
+        format!("\"{}\"", if at == 0 { word } else { word.replace('$', "$$") })
     };
     format!(
-        "[Unit]\nDescription=KeplerFS two-way sync\n\n[Service]\nExecStart={}\nRestart=on-failure\nRestartSec=60\n\n\
+        "[Unit]\nDescription=KeplerFS two-way sync\n\n[Service]\nType=exec\nExecStart={}\nRestart=on-failure\nRestartSec=60\n\n\
          [Install]\nWantedBy=default.target\n",
-        command.iter().map(quote).collect::<Vec<_>>().join(" ")
+        command.iter().enumerate().map(quote).collect::<Vec<_>>().join(" ")
     )
 }
 
@@ -122,8 +121,8 @@ mod tests {
 
     #[test]
     fn arguments_are_quoted_for_each_system() {
-        let command = [r"a & $b 5%\".to_owned()];
-        assert!(unit(&command).contains(r#"="a & $$b 5%%\\""#));
+        let command = ["$k".to_owned(), r"a & $b 5%\".to_owned()];
+        assert!(unit(&command).contains(r#"="$k" "a & $$b 5%%\\""#));
         assert!(script(&command).contains(r#" "a & $b 5%%\\""#));
         assert!(agent("name", &command).contains(r"<string>a &amp; $b 5%\</string>"));
     }

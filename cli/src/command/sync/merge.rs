@@ -11,6 +11,7 @@ use kepler_protocol::name::Name;
 
 use crate::boundary::Stop;
 use crate::item::{Item, Kind, Skipped};
+use crate::platform::HAS_LINKS;
 
 /// Something to do at the target.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -247,7 +248,11 @@ impl Merge {
                 actions.extend(self.compare(&Item { kind: Kind::Folder, ..item.clone() }, over));
                 actions.push_back(Action::LeaveOut(item.clone(), Reason::Mount(*stop)));
             }
-            Kind::Special => actions.push_back(Action::LeaveOut(item.clone(), Reason::Special)),
+            Kind::Special => {
+                // A junction may stand for the folder that was there.
+                self.unknown.extend((!HAS_LINKS).then(|| item.path.clone()));
+                actions.push_back(Action::LeaveOut(item.clone(), Reason::Special));
+            }
             Kind::File { .. } | Kind::Link(_) => {
                 let mut action = self.compare(item, over);
                 let pending = action.take_if(|_| over.is_none());

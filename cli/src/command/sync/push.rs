@@ -152,11 +152,11 @@ impl Push<'_> {
     async fn delete(&self, item: &Item) -> Result<Option<Change>> {
         // A folder without a marker goes with what is in it.
         let Some(version) = &item.version else { return Ok(None) };
-        let name = self.name(item)?;
         // This disk cannot hold the item, so its absence here means nothing.
         if self.place(item).is_err() || !HAS_LINKS && matches!(item.kind, Kind::Link(_)) {
             return Ok(None);
         }
+        let name = self.name(item)?;
         // The store can hold a file and a folder of one name, and a mount then shows only the folder.
         if self.is_mounted && item.kind != Kind::Folder && self.place(item)?.is_dir() {
             anyhow::bail!(

@@ -1,4 +1,4 @@
-//! Reading secrets at a console.
+//! Secrets and escape codes at a console.
 
 use std::io;
 
@@ -6,6 +6,15 @@ use winapi_util::HandleRef;
 use winapi_util::console::{mode, set_mode};
 
 const ENABLE_ECHO_INPUT: u32 = 4;
+const ENABLE_VIRTUAL_TERMINAL_PROCESSING: u32 = 4;
+
+/// The classic console prints escape codes as text unless it is told otherwise.
+pub fn enable_escape_codes() {
+    for stream in [HandleRef::stdout(), HandleRef::stderr()] {
+        // A stream that is no console has no mode.
+        let _ = mode(&stream).and_then(|old| set_mode(&stream, old | ENABLE_VIRTUAL_TERMINAL_PROCESSING));
+    }
+}
 
 pub fn without_echo<T>(read: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     let shown = mode(HandleRef::stdin())?;
