@@ -11,6 +11,7 @@ use kepler_protocol::manifest::Builder;
 use kepler_protocol::name::Name;
 
 use crate::client::Client;
+use crate::exit::Cause;
 
 /// A chunk of a stored file.
 pub struct Leaf {
@@ -51,7 +52,7 @@ pub async fn stat(client: &Client, name: &Name) -> Result<Stat> {
 /// The leaves of `root`, which is the head of `name`. `None` if it has only one, or the node does not list them.
 ///
 /// # Errors
-/// The file cannot be read.
+/// The file cannot be read, or no node answers.
 pub async fn compare(
     client: &Client,
     name: &Name,
@@ -61,9 +62,11 @@ pub async fn compare(
     if root.codec() == Codec::Raw {
         return Ok(None);
     }
-    let Some(mut leaves) = stat(client, name).await.ok().and_then(|stat| verified(&stat, root)) else {
-        return Ok(None);
+    let listed = match stat(client, name).await {
+        Err(error) if Cause::of(&error) == Cause::Unavailable => return Err(error),
+        stat => stat.ok().and_then(|stat| verified(&stat, root)),
     };
+    let Some(mut leaves) = listed else { return Ok(None) };
     let compare = move || {
         let mut bytes = Vec::new();
         for leaf in &mut leaves {

@@ -7,7 +7,7 @@
 mod again;
 mod parts;
 pub mod patch;
-mod snapshot;
+pub mod snapshot;
 
 use std::fs::Metadata;
 use std::io::Cursor;

@@ -84,9 +84,12 @@ in_conflict() {
   kepler stat shared/race --json | jq -e '.versions | length == 2'
 }
 eventually in_conflict
+echo text | kepler put --quiet - shared/implied/file
+KEPLER_TOKEN=$(kepler key create --name reader --read shared/ --json | jq -r '.id + "." + .secret') once reader
+kepler cat shared/race | cmp - reader/race
 both
 [ "$(sort a/race* | xargs)" = 'quick slow' ]
-ok "the store's concurrent versions become files"
+ok "the store's concurrent versions become files, and a read-only key follows the head"
 
 mkdir a/many && seq 520 | split --lines 1 - a/many/
 crash 1

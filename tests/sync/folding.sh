@@ -19,6 +19,14 @@ once usb/b a
 [ "$(modes a | xargs)" = 'Docs 755 Docs/file 644 NOTE 640' ]
 ok 'case-only renames go both ways, and a save keeps the stored mode'
 
+mkdir -p a/may/sub && echo photo >a/may/sub/file && once a usb/b
+echo view >usb/b/may/sub/.DS_Store
+mv a/may a/May && once a
+kepler sync --two-way usb/b $store --quiet --exclude .DS_Store
+rm usb/b/May/sub/.DS_Store
+agree a usb/b
+ok 'an excluded file goes with a folder whose case changes'
+
 mkdir a/DOCS a/.KEPLER && echo twin | tee a/note a/DOCS/other a/.KEPLER/answer
 cp -a a before
 once a

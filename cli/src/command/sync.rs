@@ -82,6 +82,7 @@ pub async fn run(client: &Client, output: &Output, sync: Sync) -> Result<()> {
         let found = std::fs::metadata(local).with_context(|| format!("read {}", local.display()))?;
         anyhow::ensure!(found.is_dir(), "{} is not a folder", local.display());
     }
+    let filter = two_way::sparing_state(filter, local)?;
     let pairing = Pairing::new(client, local, &prefix).await?;
     let warnings = Warnings::default();
     let boundary = || Boundary::new(local, sync.transfer.one_file_system);

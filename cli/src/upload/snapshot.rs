@@ -12,7 +12,7 @@ use crate::platform::files;
 
 /// For this many seconds after a change, a file can change again without getting a new timestamp: within one clock tick,
 /// by a long `write` that is still running, or through mapped pages, which Linux leaves dirty for up to 35 s.
-const RECENT_SECS: u64 = 35;
+pub const RECENT_SECS: u64 = 35;
 
 /// Bytes hashed at a time.
 const BLOCK: u64 = 256 << 10;

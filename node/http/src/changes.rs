@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use kepler_api as api;
 use kepler_service::{ChangeQuery, Changed, FeedError, FeedPage};
+use kepler_types::access::Right;
 use warp::http::{StatusCode, header};
 use warp::reply::Response;
 
@@ -22,6 +23,7 @@ pub(crate) async fn get(call: Call) -> Result<Response, Failure> {
         cursor: query.parsed("cursor", "the `cursor` of an earlier answer")?,
         limit: page_limit(&query, MAX_PAGE)?,
     };
+    let complete = call.caller.may_all(Right::Read, &changes.prefix);
     let shared = &call.shared;
     let is_known = !shared.config.access.has_tokens() || call.headers.contains_key(header::AUTHORIZATION);
     let slots = if is_known { &shared.pollers } else { &shared.anonymous_followers };
@@ -45,6 +47,7 @@ pub(crate) async fn get(call: Call) -> Result<Response, Failure> {
         changes: page.changes.into_iter().map(|change| describe(change, shows_writers)).collect(),
         cursor: page.cursor.to_string(),
         more: page.more,
+        complete,
         chunk_bytes: chunk_size as u64,
     })?;
     set(&mut response, KEPLER_CONSISTENCY, consistency.as_str());

@@ -42,7 +42,7 @@ pub enum FeedError {
     #[error("the cursor has expired, or is from another node or database: get a new one, then list again")]
     CursorGone,
     /// The caller lost its access while it waited.
-    #[error("the key was revoked or expired during the request")]
+    #[error("the key was revoked, expired or lost a permission during the request")]
     Revoked,
     /// The catalog could not be read.
     #[error(transparent)]

@@ -17,6 +17,8 @@ pub struct Changes {
     pub cursor: String,
     /// Whether further changes may be waiting.
     pub more: bool,
+    /// Whether the caller may list every name with the prefix. Otherwise the cursor may have passed changes to others.
+    pub complete: bool,
     /// The size of this node's chunks, for computing the CID that a local file would get.
     pub chunk_bytes: u64,
 }

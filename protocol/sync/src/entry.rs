@@ -227,6 +227,11 @@ impl Entry {
         }
     }
 
+    /// Undoes [`Entry::begin`] for a step that certainly had no effect. `planned` is the entry before it.
+    pub fn withdraw(&mut self, planned: &Self) {
+        self.sent.clone_from(&planned.sent);
+    }
+
     /// Records the result of a step. The old name of a move is [`Outcome::Gone`].
     pub fn finish(&mut self, outcome: Outcome) {
         // A backup may be older than a write and still know the cursor.
@@ -279,7 +284,9 @@ impl Entry {
             return Some(Step::SplitConflicts);
         }
         if self.local_content() == self.remote_content() {
-            return self.mode_step();
+            // A new version ends the doubt about an unanswered write. Another machine's could later be taken for it.
+            let is_in_doubt = !self.sent.is_empty() && self.local.is_some() && !Bug::KeepsSent.is_planted();
+            return self.mode_step().or(is_in_doubt.then_some(Step::Upload));
         }
         let push = if self.local.is_some() { Step::Upload } else { Step::DeleteRemote };
         let pull = if self.remote.is_some() { Step::Download } else { Step::DeleteLocal };

@@ -15,6 +15,8 @@ pub enum Bug {
     TrustsReceipt,
     /// A write is not recorded before it is sent.
     ForgetsSent,
+    /// An unanswered write is remembered after its change was undone.
+    KeepsSent,
     /// A download is not recorded before it is put in place.
     ForgetsFetched,
     /// A delete wins over a concurrent change.

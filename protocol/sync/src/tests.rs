@@ -15,7 +15,7 @@ const fn file(id: u64) -> Content {
 }
 
 fn local(content: &Content) -> Local {
-    Local { content: content.clone(), mode: None, stamp: String::new() }
+    Local { content: content.clone(), mode: None, stamp: String::new(), recent_cid: None }
 }
 
 fn remote(content: &Content, version: u64) -> Remote {
@@ -69,6 +69,7 @@ fn the_simulation_finds_each_planted_bug() {
         (Bug::TrustsReceipt, RemovedByRestore),
         (Bug::ForgetsSent, Conflict),
         (Bug::ForgetsFetched, Conflict),
+        (Bug::KeepsSent, Resurrected),
         (Bug::ForgetsBase, Resurrected),
     ] {
         PLANTED.set(Some(bug));

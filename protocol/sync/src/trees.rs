@@ -29,6 +29,9 @@ pub struct Local {
     pub mode: Option<u32>,
     /// Metadata that changes whenever the content does.
     pub stamp: String,
+    /// The CID that a scan computed, while the file is so new that it could change and keep its stamp.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub recent_cid: Option<ChunkId>,
 }
 
 /// The head of a name in the store.

@@ -7,7 +7,7 @@
 //! | `scan`, `stamp`, `feed` | reading the local and the remote tree |
 //! | `send`, `receive` | the steps that change the store; those that change the folder |
 //! | `disk`, `trash` | local changes that are checked and can be undone |
-//! | `home`, `state` | `DIR/.kepler/` and its database |
+//! | `home`, `state`, `members` | `DIR/.kepler/` and its database; the nodes to fail over to |
 //! | `status`, `install` | `--status` and `--resume`; `--install` and `--uninstall` |
 
 mod batch;
@@ -17,6 +17,7 @@ mod feed;
 mod hints;
 mod home;
 mod install;
+mod members;
 mod receive;
 mod scan;
 mod send;
@@ -34,6 +35,7 @@ use kepler_protocol::api::Durability;
 use kepler_protocol::name::{MAX_NAME_BYTES, Name};
 use kepler_protocol::time::UnixMillis;
 
+use self::home::Home;
 use self::session::Session;
 use self::status::Condition;
 use super::Change;
@@ -58,6 +60,8 @@ struct Config {
     durability: Durability,
     bwlimit: Option<Rate>,
     quiet: bool,
+    /// Whether it goes on after a pass.
+    watches: bool,
 }
 
 impl Config {
@@ -103,7 +107,14 @@ pub async fn run(
         parse(&prefix)?;
     }
     let filter = filter.always_excluding(home::FOLDER)?;
-    let config = Config { prefix, filter, durability, bwlimit: sync.transfer.bwlimit, quiet: sync.quiet };
+    let config = Config {
+        prefix,
+        filter,
+        durability,
+        bwlimit: sync.transfer.bwlimit,
+        quiet: sync.quiet,
+        watches: sync.watch,
+    };
     if sync.install {
         install::install(client, output, sync, local, &config).await
     } else if sync.watch {
@@ -111,6 +122,14 @@ pub async fn run(
     } else {
         once(Session::open(client, local, &config)?, config.report(output)).await
     }
+}
+
+/// `filter` for a one-way sync of `local`, which must neither copy nor delete the state of a two-way sync.
+///
+/// # Errors
+/// The working directory cannot be read.
+pub fn sparing_state(filter: Filter, local: &Path) -> Result<Filter> {
+    if Home::of(local)?.database().exists() { filter.always_excluding(home::FOLDER) } else { Ok(filter) }
 }
 
 /// `--status`, `--resume` and `--uninstall`, which need no node.

@@ -13,6 +13,7 @@ pub struct Client {
     pub disk: BTreeMap<String, Content>,
     pub folds_case: bool,
     pub is_offline: bool,
+    pub has_paused: bool,
     /// The paths for which an event arrived.
     pub hints: Vec<String>,
     pub cursor: Option<u64>,
@@ -54,7 +55,10 @@ impl Client {
         }
         let folder = Folder { files: self.state.len() as u64, recent_deletions: 0, has_settled: &|_| false };
         match plan(&self.planned, &folder) {
-            Plan::Pause(_, held) => held.into_iter().for_each(|at| self.stored(at).answer(answer)),
+            Plan::Pause(_, held) => {
+                self.has_paused = true;
+                held.into_iter().for_each(|at| self.stored(at).answer(answer));
+            }
             Plan::Act(actions) => {
                 for action in &actions {
                     self.stored(action.entry).begin(action.step);
@@ -73,7 +77,10 @@ impl Client {
         let entry = self.planned[at].clone();
         match self.perform(&entry, step, store, rng) {
             _ if crashes => self.restart(),
-            None => self.hints.push(entry.path),
+            None => {
+                self.stored(at).withdraw(&entry);
+                self.hints.push(entry.path);
+            }
             Some(outcome) => {
                 self.stored(at).finish(outcome);
                 if let Step::Move { from } = step {
@@ -93,6 +100,7 @@ impl Client {
                 Some(Outcome::Split)
             }
             _ if self.disk.get(path) != entry.local_content() => None,
+            Step::Upload if store.head(path).is_some_and(|head| head.has_conflicts) => None,
             Step::Upload | Step::DeleteRemote if store.meets(path, &entry.expect()) => {
                 Some(store.write(path, entry.local_content(), rng).map_or(Outcome::Gone, Outcome::Stored))
             }

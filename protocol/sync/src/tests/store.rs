@@ -28,10 +28,11 @@ impl Store {
         *expect == found || *expect == Expect::Anything
     }
 
-    /// Replaces or deletes the head.
+    /// Replaces all versions, or deletes the head.
     pub fn write(&mut self, path: &str, content: Option<&Content>, rng: &mut Rng) -> Option<Remote> {
         let mut versions = self.names.remove(path).unwrap_or_default().into_iter();
-        self.ended.extend(versions.next().map(|old| old.version));
+        let count = if content.is_some() { versions.len() } else { 1 };
+        self.ended.extend(versions.by_ref().take(count).map(|old| old.version));
         let new = content.map(|content| remote(content, rng.u64(..)));
         self.set(path, new.clone().into_iter().chain(versions).collect(), rng);
         new

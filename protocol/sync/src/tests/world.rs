@@ -28,10 +28,13 @@ pub enum Violation {
     RemovedByRestore,
     /// A listing plus the feed differs from a later listing.
     FeedDiffers,
+    /// A client paused, although the store has forgotten nothing.
+    NeedlessPause,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Scenario {
+    /// The role passes to another client only when all agree.
     OneWriter,
     ManyWriters,
     Restores,
@@ -45,12 +48,26 @@ struct World {
     clients: [Client; 3],
     /// Saved, and neither replaced nor deleted by a user.
     needed: BTreeSet<Content>,
+    writer: usize,
+    /// What the last edit replaced or deleted.
+    removed: Option<(&'static str, Content)>,
+    has_expired: bool,
 }
 
 pub fn run(seed: u64) -> Result<(), Violation> {
     let scenario = [Scenario::OneWriter, Scenario::ManyWriters, Scenario::Restores][seed as usize % 3];
-    let (store, backup, clients, needed) = Default::default();
-    let mut world = World { rng: Rng::with_seed(seed), scenario, store, backup, clients, needed };
+    let (store, backup, clients, needed, writer, removed, has_expired) = Default::default();
+    let mut world = World {
+        rng: Rng::with_seed(seed),
+        scenario,
+        store,
+        backup,
+        clients,
+        needed,
+        writer,
+        removed,
+        has_expired,
+    };
     // A real log is never empty.
     world.store.expire(&mut world.rng);
     world.backup = world.store.clone();
@@ -77,12 +94,22 @@ impl World {
         let (at, answer) = (self.rng.usize(..3), self.answer());
         let (client, rng) = (&mut self.clients[at], &mut self.rng);
         match (rng.u32(..100), self.scenario) {
-            (0..20, Scenario::OneWriter) => self.edit(0),
+            (0..5, Scenario::OneWriter) => self.undo(),
+            (5..20, Scenario::OneWriter) => self.edit(self.writer),
             (0..20, _) => self.edit(at),
             (20..22, _) => client.restart(),
             (22..26, _) => client.is_offline = rng.u32(..3) == 0,
             (26, _) => client.cursor = None,
-            (27, _) => self.store.expire(rng),
+            (27, _) => {
+                self.store.expire(rng);
+                self.has_expired = true;
+            }
+            // A disk that folds case may lack one of two twins.
+            (28..30, Scenario::OneWriter) if !client.folds_case => {
+                self.settle(3, answer)?;
+                self.check_contents()?;
+                (self.writer, self.removed) = (at, None);
+            }
             (28, Scenario::ManyWriters) => {
                 let content = file(rng.u64(..));
                 self.store.write_concurrently(NAMES[rng.usize(..NAMES.len())], &content, rng);
@@ -121,9 +148,23 @@ impl World {
         };
         if let Some(old) = client.disk.remove(path) {
             self.needed.remove(&old);
+            self.removed = Some((path, old));
         }
         client.disk.extend(new.map(|content| (path.to_owned(), content)));
         client.hints.extend([path, other].into_iter().filter(|_| rng.u32(..5) > 0).map(str::to_owned));
+    }
+
+    /// The writer brings back what the last edit removed.
+    fn undo(&mut self) {
+        let client = &mut self.clients[self.writer];
+        let Some((path, content)) = self.removed.take().filter(|(path, _)| !client.has_twin(path)) else {
+            return;
+        };
+        if let Some(old) = client.disk.insert(path.to_owned(), content.clone()) {
+            self.needed.remove(&old);
+        }
+        self.needed.insert(content);
+        client.hints.push(path.to_owned());
     }
 
     /// Runs the first `count` clients without faults, and checks that they agree and come to rest.
@@ -152,6 +193,8 @@ impl World {
         let loss =
             if self.scenario == Scenario::Restores { Violation::RemovedByRestore } else { Violation::Lost };
         ensure(self.needed.is_subset(&stored), loss)?;
+        let may_pause = self.has_expired || self.scenario == Scenario::Restores;
+        ensure(may_pause || self.clients.iter().all(|client| !client.has_paused), Violation::NeedlessPause)?;
         if self.scenario == Scenario::OneWriter {
             ensure(self.store.names.keys().all(|path| NAMES.contains(&path.as_str())), Violation::Conflict)?;
             ensure(self.store.names.len() == self.needed.len(), Violation::Resurrected)?;

@@ -1,13 +1,15 @@
-//! Takes steps of one phase between two commits: that of their intents, and that of their results.
+//! Takes steps of one phase after a commit of their intents, and commits their results as they come.
 
 use std::pin::pin;
+use std::time::Duration;
 
 use anyhow::Result;
 use futures::StreamExt as _;
 use kepler_protocol::chunk::SMALL_BYTES;
-use kepler_sync::{Action, Content, Entry, Outcome, Step};
+use kepler_sync::{Action, Content, Entry, Outcome, Phase, Step};
 use serde_json::json;
 use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout_at};
 
 use super::Config;
 use super::disk::Disk;
@@ -23,10 +25,37 @@ use crate::exit::Cause;
 use crate::report::Report;
 
 /// The most steps of a batch.
-pub const MAX_STEPS: usize = 512;
+const MAX_STEPS: usize = 512;
+
+/// A batch takes no further transfer once it has this size.
+const MAX_BYTES: u64 = 256 << 20;
+
+/// How long a result may wait for its commit. After a crash, an edit of a download that was not recorded is a conflict.
+const COMMIT_WITHIN: Duration = Duration::from_secs(1);
 
 /// Steps under way at once. Each holds up to four descriptors, and macOS allows 256 by default.
 const AT_ONCE: usize = if cfg!(target_os = "macos") { SMALL_TRANSFERS / 2 } else { SMALL_TRANSFERS };
+
+/// Orders the transfers so that few changes wait long: small files before large ones, and edits before new files.
+pub fn prioritize(entries: &[Entry], actions: &mut [Action]) {
+    let first = actions.partition_point(|action| action.phase < Phase::Transfer);
+    actions[first..].sort_by_key(|action| {
+        let entry = &entries[action.entry];
+        let magnitude = (size(entry, action.step) >> 20).checked_ilog10();
+        (magnitude, entry.base_version().is_none())
+    });
+}
+
+/// How many of the first actions form a batch.
+pub fn length(entries: &[Entry], actions: &[Action]) -> usize {
+    let mut bytes = 0;
+    let fits = |action: &&Action| {
+        let has_room = bytes < MAX_BYTES;
+        bytes += size(&entries[action.entry], action.step);
+        has_room && action.phase == actions[0].phase
+    };
+    actions.iter().take(MAX_STEPS).take_while(fits).count()
+}
 
 pub struct Batch<'a> {
     pub client: &'a Client,
@@ -87,7 +116,15 @@ impl Batch<'_> {
             }
         });
         let (mut running, mut taken) = (pin!(running.buffer_unordered(at_once)), Vec::new());
-        while let Some((action, result)) = running.next().await.transpose()? {
+        let mut commit_at = Instant::now() + COMMIT_WITHIN;
+        loop {
+            let Ok(next) = timeout_at(commit_at, running.next()).await else {
+                disk.sync()?;
+                disk.state.commit_so_far()?;
+                commit_at = Instant::now() + COMMIT_WITHIN;
+                continue;
+            };
+            let Some((action, result)) = next.transpose()? else { break };
             match result {
                 Ok(None) => {}
                 Ok(Some(outcome)) => {
@@ -95,10 +132,7 @@ impl Batch<'_> {
                     taken.push((action, Ok(())));
                 }
                 Err(error) => {
-                    disk.hints.add(&entries[action.entry].path);
-                    if let Step::Move { from } = action.step {
-                        disk.hints.add(&entries[from].path);
-                    }
+                    self.record_failure(action, &error)?;
                     taken.push((action, Err(error)));
                 }
             }
@@ -112,6 +146,20 @@ impl Batch<'_> {
             return !matches!(self.client.changes(&self.config.prefix, None, false).await, Ok((_, true)));
         }
         status(error) == Some(401) || error.is::<Missing>() || error.is::<rusqlite::Error>()
+    }
+
+    fn record_failure(&self, action: Action, error: &anyhow::Error) -> Result<()> {
+        // A failed condition may be the answer to a retry, whose first attempt took effect.
+        let may_have_effect = matches!(Cause::of(error), Cause::Unavailable | Cause::PreconditionFailed)
+            || status(error).is_some_and(|status| status >= 500 && status != 507);
+        let from = if let Step::Move { from } = action.step { Some(from) } else { None };
+        for planned in from.into_iter().chain([action.entry]).map(|at| &self.entries[at]) {
+            self.disk.hints.add(&planned.path);
+            if !may_have_effect {
+                self.disk.state.update(&planned.path, |entry| entry.withdraw(planned))?;
+            }
+        }
+        Ok(())
     }
 
     fn record(&self, action: Action, outcome: Outcome, report: &mut Report<'_>) -> Result<()> {
@@ -156,5 +204,30 @@ fn size(entry: &Entry, step: Step) -> u64 {
         (Step::Upload, Some(Content::File { size, .. }), _)
         | (Step::Download, _, Some(Content::File { size, .. })) => *size,
         _ => 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kepler_protocol::chunk::ChunkId;
+    use kepler_sync::Local;
+
+    use super::*;
+
+    #[test]
+    fn small_files_go_first_and_batches_are_capped() {
+        let new_file = |size| {
+            let (mut entry, content) = (Entry::default(), Content::File { cid: ChunkId::LEAST, size });
+            entry.local = Some(Local { content, mode: None, stamp: String::new(), recent_cid: None });
+            entry
+        };
+        let entries: Vec<_> = [MAX_BYTES; 2].into_iter().chain([1; MAX_STEPS + 1]).map(new_file).collect();
+        let upload = |entry| Action { entry, step: Step::Upload, phase: Phase::Transfer, is_deletion: false };
+        let mut actions: Vec<_> = (0..entries.len()).map(upload).collect();
+        prioritize(&entries, &mut actions);
+        assert_eq!(
+            [0, MAX_STEPS, MAX_STEPS + 2].map(|at| length(&entries, &actions[at..])),
+            [MAX_STEPS, 2, 1]
+        );
     }
 }

@@ -13,9 +13,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_sync::Entry;
+use unicode_normalization::UnicodeNormalization as _;
 
 use super::hints::Hints;
-use super::home::Home;
+use super::home::{Home, id_of};
 use super::stamp;
 use super::state::State;
 use crate::command::sync::focus::lineage;
@@ -81,7 +82,7 @@ impl<'a> Disk<'a> {
         for parent in lineage(path).filter(|parent| *parent != path) {
             let name = local_name(parent)?;
             if self.state.stamp(parent)?.is_none() {
-                make(&folder, &name)?;
+                self.make(&folder, parent)?;
                 self.touch(&self.path(parent)?);
                 self.hints.add(parent);
             }
@@ -90,6 +91,42 @@ impl<'a> Disk<'a> {
         let place = Place { folder, name: local_name(path)?, path: self.path(path)? };
         self.touch(&place.path);
         Ok(place)
+    }
+
+    /// Creates the folder `path` in `parent`, unless it exists in this very spelling.
+    pub fn make(&self, parent: &Folder, path: &str) -> Result<()> {
+        let name = local_name(path)?;
+        match parent.make(&name) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+                ensure!(parent.enter(&name).is_ok(), NameTaken)
+            }
+            made => return Ok(made?),
+        }
+        if is_listed(parent, &name)? {
+            return Ok(());
+        }
+        let twin = self.deleted_twin(path)?.ok_or(NameTaken)?;
+        self.hints.add(&twin);
+        // Some file systems ignore a rename that changes only the case.
+        let between = OsString::from(id_of(path.as_ref()));
+        parent.move_to(&local_name(&twin)?, parent, &between, false)?;
+        Ok(parent.move_to(&between, parent, &name, false)?)
+    }
+
+    /// The old spelling of a folder that another machine has renamed, if only excluded files keep it from being removed.
+    fn deleted_twin(&self, path: &str) -> Result<Option<String>> {
+        let fold = |path: &str| path.nfc().flat_map(char::to_lowercase).collect::<String>();
+        let folded = fold(path);
+        let is_twin = |other: &str| other.ends_with('/') && other != path && fold(other) == folded;
+        let Some(twin) = self.state.unsettled(is_twin)?.pop() else { return Ok(None) };
+        let inside = self.state.scanned(twin.trim_end_matches('/'), |_| true)?;
+        for path in &inside {
+            let entry = self.state.entry(path)?;
+            if !entry.is_folder() || entry.remote.is_some() || entry.base_version().is_none() {
+                return Ok(None);
+            }
+        }
+        Ok(inside.contains(&twin).then_some(twin))
     }
 
     /// The place of an entry, if that is as it was scanned and no program is writing to it.
@@ -150,17 +187,6 @@ impl<'a> Disk<'a> {
             (Instant::now(), open)
         });
         open.contains(path)
-    }
-}
-
-/// Creates a folder, unless it exists in this very spelling.
-pub fn make(parent: &Folder, name: &OsStr) -> Result<()> {
-    match parent.make(name) {
-        Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-            ensure!(is_listed(parent, name)? && parent.enter(name).is_ok(), NameTaken);
-            Ok(())
-        }
-        made => Ok(made?),
     }
 }
 

@@ -30,13 +30,19 @@ pub struct Feed<'a> {
     pub state: &'a State,
 }
 
-/// Fails unless the key may list the whole folder. The feed would otherwise leave names out without saying so.
-pub async fn check_access(client: &Client, prefix: &str) -> Result<()> {
-    let Me { id, grants, .. } = client.json("/v1/me").await?;
+/// Fails unless the key may list the whole folder, and returns whether it may also write anywhere in it.
+pub async fn check_access(client: &Client, prefix: &str) -> Result<bool> {
+    let Me { grants, .. } = client.json("/v1/me").await?;
+    let writes_below = grants
+        .iter()
+        .any(|grant| matches!(grant.right, Right::Write | Right::Admin) && grant.on.starts_with(prefix));
     let caller = Caller { grants, ..Caller::root() };
-    let why = format!("{id} may not list kepler:{prefix}: log in with a key for that folder");
-    ensure!(caller.may_all(Right::Read, prefix), Failure::Usage(why));
-    Ok(())
+    ensure!(caller.may_all(Right::Read, prefix), not_listable(prefix));
+    Ok(writes_below || caller.may_all(Right::Write, prefix))
+}
+
+fn not_listable(prefix: &str) -> Failure {
+    Failure::Usage(format!("this key may not list kepler:{prefix}: log in with a key for that folder"))
 }
 
 impl Feed<'_> {
@@ -61,12 +67,12 @@ impl Feed<'_> {
         Err(Failure::Unavailable(why.to_owned()).into())
     }
 
-    /// Waits until the store has changes, or the node is cut off.
+    /// Waits until the store has changes, the node is cut off, or the key has lost the folder.
     pub async fn wait(&self) -> Result<()> {
         let mut cursor: Option<String> = self.state.get(CURSOR)?;
         loop {
             let (page, has_majority) = self.client.changes(self.prefix, cursor.as_deref(), true).await?;
-            if !page.changes.is_empty() || !has_majority {
+            if !page.changes.is_empty() || !has_majority || !page.complete {
                 return Ok(());
             }
             cursor = Some(page.cursor);
@@ -115,6 +121,7 @@ impl Feed<'_> {
 
     async fn page(&self, cursor: Option<&str>) -> Result<Changes> {
         match self.client.changes(self.prefix, cursor, false).await {
+            Ok((page, _)) if !page.complete => Err(not_listable(self.prefix).into()),
             Ok((page, true)) => Ok(page),
             Ok((_, false)) => {
                 self.client.nodes.pass_over(self.client.nodes.current());

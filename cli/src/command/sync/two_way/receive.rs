@@ -9,11 +9,11 @@ use std::time::SystemTime;
 
 use anyhow::{Context as _, Result, ensure};
 use indicatif::ProgressBar;
-use kepler_protocol::chunk::ChunkId;
+use kepler_protocol::chunk::{ChunkId, Codec, MAX_CHUNK_BYTES};
 use kepler_sync::{Content, Entry, Outcome, Remote};
 use tokio::task::spawn_blocking;
 
-use super::disk::{self, Disk, Place};
+use super::disk::{Disk, Place};
 use super::home::id_of;
 use super::trash::Trash;
 use super::{Config, stamp};
@@ -42,7 +42,7 @@ impl Receiver<'_> {
         let remote = entry.remote.as_ref().context("it has no stored version")?;
         if entry.is_folder() {
             let place = self.disk.place(&entry.path)?;
-            disk::make(&place.folder, &place.name)?;
+            self.disk.make(&place.folder, &entry.path)?;
             return apply_mode(&place, remote);
         }
         self.disk.unchanged(entry)?;
@@ -83,7 +83,7 @@ impl Receiver<'_> {
         if let (Some(Content::File { size: ours, .. }), Some(Content::File { cid, size })) =
             (entry.local_content(), entry.remote_content())
             && ours == size
-            && self.compare(entry, *cid).await?.is_some_and(|all| all.iter().all(|leaf| leaf.is_shared))
+            && self.has_bytes_of(entry, *cid).await?
         {
             return self.disk.unchanged(entry).map(|_| Outcome::SameBytes);
         }
@@ -162,8 +162,17 @@ impl Receiver<'_> {
     /// An unchanged local file with this content, and its stamp.
     fn equal_file(&self, cid: ChunkId) -> Result<Option<(File, String)>> {
         let Some(path) = self.disk.state.settled_file_with(cid)? else { return Ok(None) };
-        let found = self.open(&path).ok().zip(self.disk.state.stamp(&path)?);
+        let trusted = self.disk.state.entry(&path)?.local.filter(|local| local.recent_cid.is_none());
+        let found = self.open(&path).ok().zip(trusted.map(|local| local.stamp));
         Ok(found.filter(|(file, stamp)| file.metadata().is_ok_and(|now| stamp::of(&now) == *stamp)))
+    }
+
+    /// Whether the local file has the bytes of a stored one of its size.
+    async fn has_bytes_of(&self, entry: &Entry, root: ChunkId) -> Result<bool> {
+        if root.codec() == Codec::Raw {
+            return Ok(leaves::root_of(self.open(&entry.path)?, MAX_CHUNK_BYTES as u64, || Ok(()))? == root);
+        }
+        Ok(self.compare(entry, root).await?.is_some_and(|all| all.iter().all(|leaf| leaf.is_shared)))
     }
 
     async fn compare(&self, entry: &Entry, root: ChunkId) -> Result<Option<Vec<Leaf>>> {

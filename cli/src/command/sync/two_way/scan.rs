@@ -36,7 +36,9 @@ pub struct Unknown {
 
 impl Unknown {
     pub fn covers(&self, path: &str) -> bool {
-        lineage(path).any(|part| self.skipped.contains_key(part) || self.unreadable.contains_key(part))
+        let has = |part: &str| self.skipped.contains_key(part) || self.unreadable.contains_key(part);
+        // A junction is listed without a slash, and may stand for the folder that was there.
+        lineage(path).any(|part| has(part) || has(part.trim_end_matches('/')))
     }
 }
 
@@ -58,15 +60,15 @@ impl Scan<'_> {
             walk_within(root.to_owned(), config.filter.clone(), Boundary::new(root, true), focus.clone());
         // Hashes take less memory than paths. A collision delays a deletion until the next scan.
         let (hasher, mut seen) = (RandomState::new(), HashSet::new());
-        let (mut transaction, mut began) = (state.begin()?, Instant::now());
+        let (transaction, mut began) = (state.begin()?, Instant::now());
         while let Some(item) = items.recv().await {
             if item.kind != Kind::Skipped(Skipped::Excluded) {
                 seen.insert(hasher.hash_one(item.path.as_slice()));
                 self.visit(&item)?;
             }
             if began.elapsed() > COMMIT_EVERY {
-                transaction.commit()?;
-                (transaction, began) = (state.begin()?, Instant::now());
+                state.commit_so_far()?;
+                began = Instant::now();
             }
         }
         let mut has_losses = false;
@@ -111,7 +113,7 @@ impl Scan<'_> {
         let place = names::below(self.root, path.as_bytes())?;
         let found = place.symlink_metadata()?;
         let stamp = stamp::of(&found);
-        if self.state.stamp(path)?.as_ref() == Some(&stamp) {
+        if self.state.is_unchanged(path, &stamp)? {
             return Ok(None);
         }
         let content = if found.is_dir() != path.ends_with('/') {
@@ -120,24 +122,32 @@ impl Scan<'_> {
             Content::Folder
         } else if found.is_symlink() {
             Content::Link(place.read_link()?.into_os_string().into_encoded_bytes())
-        } else if let Some(content) = self.before_rename(path, &found, &stamp)? {
-            content
+        } else if let Some(local) = self.before_rename(path, &found, &stamp)? {
+            return Ok(Some(local));
         } else {
-            // Nothing else runs during a scan, so it may block.
-            std::thread::sleep(stamp::uncertain_for(&found));
-            let file = files::open_without_blocking(&place)?;
-            let cid = leaves::root_of(&file, self.chunk_bytes, || stamp::check(&file.metadata()?, &stamp))?;
-            Content::File { cid, size: found.len() }
+            return self.read_file(path, &place, &found).map(Some);
         };
         Ok(Some(stamp::local(content, &found)))
     }
 
-    /// The known content of a file whose folder was renamed. Inodes alone do not prove that: FAT makes them up.
-    fn before_rename(&self, path: &str, found: &Metadata, stamp: &str) -> Result<Option<Content>> {
+    fn read_file(&self, path: &str, place: &Path, found: &Metadata) -> Result<Local> {
+        // Nothing else runs during a scan, so it may block.
+        std::thread::sleep(stamp::uncertain_for(found));
+        let (file, stamp, is_recent) =
+            (files::open_without_blocking(place)?, stamp::of(found), stamp::is_recent(found));
+        let cid = leaves::root_of(&file, self.chunk_bytes, || stamp::check(&file.metadata()?, &stamp))?;
+        // The store may have cut the same bytes into other chunks, and its CID then stays.
+        let known = self.state.entry(path)?.local.filter(|known| known.recent_cid == Some(cid));
+        let content = known.map_or(Content::File { cid, size: found.len() }, |known| known.content);
+        Ok(Local { recent_cid: is_recent.then_some(cid), ..stamp::local(content, found) })
+    }
+
+    /// What is known of a file whose folder was renamed. Inodes alone do not prove that: FAT makes them up.
+    fn before_rename(&self, path: &str, found: &Metadata, stamp: &str) -> Result<Option<Local>> {
         let Some(old) = self.state.large_file_with_stamp(stamp)? else { return Ok(None) };
         let has_moved = files::identity(found).is_some()
             && split(&old).1 == split(path).1
             && !names::below(self.root, old.as_bytes())?.exists();
-        Ok(self.state.entry(&old)?.local.filter(|_| has_moved).map(|local| local.content))
+        Ok(self.state.entry(&old)?.local.filter(|_| has_moved))
     }
 }

@@ -50,6 +50,9 @@ impl Sender<'_> {
             condition: condition(entry),
             attributes: Item { mode, ..Item::local(Vec::new(), &found, target) }.attributes()?,
         };
+        if entry.remote.is_some() && !entry.is_folder() {
+            self.check_no_conflict(&upload.name).await?;
+        }
         let patched = match entry.remote_content() {
             Some(Content::File { cid, .. }) => store_changes(client, &upload, *cid, check, bar).await?,
             _ => None,
@@ -123,6 +126,14 @@ impl Sender<'_> {
         // Nodes remember the latest replaced versions even without history.
         let earlier: Earlier = self.client.fetch(request("earlier")).await?;
         Ok(Outcome::Ended(earlier.versions.iter().any(|found| found.version == base)))
+    }
+
+    /// A write's condition names only the head, and would replace a concurrent version that has surfaced since the feed was read.
+    async fn check_no_conflict(&self, name: &Name) -> Result<()> {
+        let answer = self.client.send(self.client.request(Method::HEAD, &Client::file_path(name))).await?;
+        let is_alone = answer.headers().get("kepler-conflicts").is_none_or(|count| count == "0");
+        ensure!(is_alone, "it changed in the store during the sync");
+        Ok(())
     }
 
     async fn copy_conflict(&self, path: &str, other: &VersionInfo) -> Result<()> {

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use kepler_sync::{Action, Content, Entry, Folder, Plan, plan};
+use kepler_sync::{Action, Content, Entry, Folder, Phase, Plan, Step, plan};
 
-use super::Config;
-use super::batch::{Batch, MAX_STEPS};
+use super::batch::{self, Batch};
 use super::disk::Disk;
 use super::failures::Failures;
 use super::feed::{Feed, check_access};
@@ -19,6 +19,7 @@ use super::scan::{Scan, Unknown};
 use super::state::State;
 use super::status::{self, Condition, Sample, Status};
 use super::trash::Trash;
+use super::{Config, members};
 use crate::client::Client;
 use crate::exit::Cause;
 use crate::paths::LONGEST_PART;
@@ -32,10 +33,16 @@ const MAX_ROUNDS: usize = 12;
 /// The most scans of a round.
 const MAX_SCANS: usize = 5;
 
+/// After transfers of this length, a watching sync looks for newer changes.
+const REPLAN_AFTER: Duration = Duration::from_secs(30);
+
 pub struct Session<'a> {
+    given: Client,
+    /// `given` with its other members.
     pub client: Client,
     /// The same nodes, probed while they keep a request waiting. `None` until one has answered.
     worker: Option<Client>,
+    is_read_only: bool,
     config: &'a Config,
     state: State,
     /// After `state`, so that the lock outlasts the database.
@@ -57,8 +64,19 @@ impl<'a> Session<'a> {
         let hints = Arc::new(Hints::default());
         hints.add("");
         let (unknown, unfit, failed) = Default::default();
-        let session =
-            Self { client: client.clone(), worker: None, config, state, home, hints, unknown, unfit, failed };
+        let session = Self {
+            given: client.clone(),
+            client: members::recall(client),
+            worker: None,
+            is_read_only: false,
+            config,
+            state,
+            home,
+            hints,
+            unknown,
+            unfit,
+            failed,
+        };
         session.publish(Condition::Working)?;
         Ok(session)
     }
@@ -83,6 +101,11 @@ impl<'a> Session<'a> {
     /// Waits until the store has changes.
     pub async fn wait_for_store(&self) -> Result<()> {
         self.feed(&self.client).wait().await
+    }
+
+    /// The files that were too new at their last scan for their stamps to be trusted.
+    pub fn recent_files(&self) -> Result<Vec<String>> {
+        Ok(self.state.recent()?.into_iter().filter(|path| !self.unknown.covers(path)).collect())
     }
 
     /// Has the next pass try again what has failed.
@@ -112,6 +135,10 @@ impl<'a> Session<'a> {
                 return status::pause(&self.state, &self.home, pause, &held);
             }
         };
+        // A folder that the store only implies is made here, and then looks new.
+        let is_marker = |action: &Action| action.step == Step::Upload && entries[action.entry].is_folder();
+        actions.retain(|action| !(self.is_read_only && is_marker(action)));
+        batch::prioritize(&entries, &mut actions);
         self.failed.filter(&entries, &mut actions);
         if self.act(&client, &entries, &actions, report).await? {
             return Ok(Condition::Working);
@@ -143,9 +170,11 @@ impl<'a> Session<'a> {
         if let Some(worker) = &self.worker {
             return Ok(worker.clone());
         }
-        check_access(&self.client, &self.config.prefix).await?;
+        self.is_read_only = !check_access(&self.client, &self.config.prefix).await?;
         self.state.set(status::FOLDER, &self.config.prefix)?;
-        self.client = self.client.clone().with_members().await;
+        if self.client.nodes.address() == self.given.nodes.address() {
+            self.client = members::discover(&self.given).await;
+        }
         Ok(self.worker.insert(self.client.watchful()?.limited(self.config.bwlimit)).clone())
     }
 
@@ -157,6 +186,10 @@ impl<'a> Session<'a> {
             let mut entry = self.state.entry(&path)?;
             if entry.reconcile() {
                 self.state.put(&entry)?;
+            }
+            // Only a writer can give concurrent versions names, so a reader follows the head.
+            if let Some(remote) = entry.remote.as_mut().filter(|_| self.is_read_only) {
+                remote.has_conflicts = false;
             }
             match check_fit(&entry) {
                 Err(why) => self.unfit.extend([(path, why.to_string())]),
@@ -190,8 +223,16 @@ impl<'a> Session<'a> {
         actions: &[Action],
         report: &mut Report<'_>,
     ) -> Result<bool> {
-        let (mut has_acted, mut left) = (false, actions);
-        for actions in actions.chunk_by(|a, b| a.phase == b.phase).flat_map(|phase| phase.chunks(MAX_STEPS)) {
+        let (mut has_acted, mut left, began) = (false, actions, Instant::now());
+        while let Some(next) = left.first() {
+            if self.config.watches
+                && has_acted
+                && next.phase == Phase::Transfer
+                && began.elapsed() > REPLAN_AFTER
+            {
+                break;
+            }
+            let actions = &left[..batch::length(entries, left)];
             self.publish_with(Condition::Working, left.iter().map(|action| &entries[action.entry].path))?;
             left = &left[actions.len()..];
             let disk = Disk::new(&self.home, &self.state, &self.hints);

@@ -8,6 +8,7 @@ use kepler_sync::{Content, Local};
 
 use crate::item::{Item, Time};
 use crate::platform::files;
+use crate::upload::snapshot::RECENT_SECS;
 
 /// Size and modification time, then a slash and what a rename or `chmod` changes.
 pub fn of(found: &Metadata) -> String {
@@ -19,7 +20,7 @@ pub fn of(found: &Metadata) -> String {
 }
 
 pub fn local(content: Content, found: &Metadata) -> Local {
-    Local { content, mode: Item::local(Vec::new(), found, None).mode, stamp: of(found) }
+    Local { content, mode: Item::local(Vec::new(), found, None).mode, stamp: of(found), recent_cid: None }
 }
 
 /// Fails if the file has changed since it had `stamp`.
@@ -31,6 +32,13 @@ pub fn check(found: &Metadata, stamp: &str) -> Result<()> {
 /// Whether a file that was renamed since it had `stamp` is otherwise unchanged.
 pub fn survived_rename(found: &Metadata, stamp: &str) -> bool {
     of(found).split('/').next() == stamp.split('/').next()
+}
+
+/// Whether a write through mapped pages could still leave the stamp as it is. A date far in the future does not count, or
+/// the file would be read again and again.
+pub fn is_recent(found: &Metadata) -> bool {
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+    now.abs_diff(files::changed_at(found)) <= RECENT_SECS
 }
 
 /// For how long another write could still leave the stamp as it is. FAT keeps times in steps of two seconds.

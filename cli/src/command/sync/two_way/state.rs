@@ -11,18 +11,20 @@ use rusqlite::{Connection, OptionalExtension as _, Params, Transaction, params};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// `record` is an entry's JSON. The other columns repeat parts of it for queries; `stamp`, `cid` and `is_large` are local.
+/// `record` is an entry's JSON. The other columns repeat parts of it for queries; those from `is_large` on are local.
 const SCHEMA: &str = "
     BEGIN;
     CREATE TABLE meta (key TEXT PRIMARY KEY, value TEXT NOT NULL);
     CREATE TABLE entries (
         path TEXT PRIMARY KEY, is_settled INTEGER NOT NULL, has_base INTEGER NOT NULL, is_large INTEGER NOT NULL,
-        stamp TEXT, cid TEXT, record TEXT NOT NULL
+        is_recent INTEGER NOT NULL, stamp TEXT, cid TEXT, record TEXT NOT NULL
     );
     CREATE INDEX unsettled ON entries (path) WHERE NOT is_settled;
+    CREATE INDEX recent ON entries (path) WHERE is_recent;
     CREATE INDEX by_cid ON entries (cid, is_settled) WHERE cid IS NOT NULL;
     CREATE INDEX by_stamp ON entries (stamp) WHERE is_large;
-    CREATE TABLE trash (path TEXT PRIMARY KEY, cid TEXT NOT NULL, stamp TEXT NOT NULL);
+    CREATE TABLE trash (path TEXT PRIMARY KEY, cid TEXT NOT NULL, stamp TEXT NOT NULL, origin TEXT NOT NULL, size INTEGER NOT NULL);
+    CREATE INDEX trash_by_origin ON trash (origin);
     CREATE INDEX trash_by_cid ON trash (cid);
     CREATE TABLE deletions (at INTEGER NOT NULL);
     PRAGMA user_version = 1;
@@ -51,6 +53,11 @@ impl State {
     /// Starts a transaction, which all other methods then take part in.
     pub fn begin(&self) -> Result<Transaction<'_>> {
         Ok(self.0.unchecked_transaction()?)
+    }
+
+    /// Makes the open transaction's changes durable, and keeps one open.
+    pub fn commit_so_far(&self) -> Result<()> {
+        self.0.execute_batch("COMMIT; BEGIN").context("write the state of the sync")
     }
 
     pub fn get<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>> {
@@ -82,12 +89,13 @@ impl State {
         let (stamp, has_base) =
             (entry.local.as_ref().map(|local| &local.stamp), entry.base_version().is_some());
         self.execute(
-            "REPLACE INTO entries VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)",
+            "REPLACE INTO entries VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
             params![
                 entry.path,
                 entry.is_settled(),
                 has_base,
                 is_large,
+                entry.local.as_ref().is_some_and(|local| local.recent_cid.is_some()),
                 stamp,
                 cid,
                 serde_json::to_string(entry)?
@@ -105,6 +113,17 @@ impl State {
     /// The stamp of a path that is on the disk.
     pub fn stamp(&self, path: &str) -> Result<Option<String>> {
         Ok(self.one("SELECT stamp FROM entries WHERE path = ?1", [path])?.flatten())
+    }
+
+    /// Whether this stamp proves that the path is unchanged.
+    pub fn is_unchanged(&self, path: &str, stamp: &str) -> Result<bool> {
+        let sql = "SELECT 1 FROM entries WHERE path = ?1 AND stamp = ?2 AND NOT is_recent";
+        Ok(self.one(sql, [path, stamp])?.unwrap_or(false))
+    }
+
+    /// The files that have to be read once more, because they were too new for their stamps to be trusted.
+    pub fn recent(&self) -> Result<Vec<String>> {
+        self.paths("SELECT path FROM entries WHERE is_recent", [], |_| true)
     }
 
     /// The paths that `keep` accepts among those that need attention, in order.
@@ -159,8 +178,22 @@ impl State {
         self.execute("DELETE FROM deletions", [])
     }
 
-    pub fn note_trashed(&self, path: &str, cid: ChunkId, stamp: &str) -> Result<()> {
-        self.execute("REPLACE INTO trash VALUES (?1, ?2, ?3)", [path, &cid.to_string(), stamp])
+    pub fn note_trashed(&self, path: &str, origin: &str, cid: ChunkId, size: u64, stamp: &str) -> Result<()> {
+        let row = params![path, cid.to_string(), stamp, origin, size.cast_signed()];
+        self.execute("REPLACE INTO trash VALUES (?1, ?2, ?3, ?4, ?5)", row)
+    }
+
+    /// Removes the rows of the trashed versions of `origin` that have over `kept_bytes` of later ones, except the first.
+    /// Returns their paths and stamps.
+    pub fn take_surplus(&self, origin: &str, kept_bytes: u64) -> Result<Vec<(String, String)>> {
+        let sql = "DELETE FROM trash WHERE rowid IN (
+                SELECT id FROM (SELECT rowid AS id, min(rowid) OVER () AS oldest,
+                    sum(size) OVER (ORDER BY rowid DESC) - size AS later FROM trash WHERE origin = ?1)
+                WHERE id > oldest AND later > ?2
+            ) RETURNING path, stamp";
+        let mut statement = self.0.prepare_cached(sql)?;
+        let rows = statement.query_map(params![origin, kept_bytes.cast_signed()], |row| row.try_into())?;
+        Ok(rows.collect::<Result<_, _>>()?)
     }
 
     /// Removes the row of a trashed file with this content, and returns its path and stamp.

@@ -16,6 +16,9 @@ use crate::platform::{files, names};
 
 const KEPT: Duration = Duration::from_secs(7 * 86_400);
 
+/// Of the versions of one file, the first is kept, and the last ones until they have this size.
+const KEPT_BYTES: u64 = 256 << 20;
+
 pub struct Trash<'a> {
     home: &'a Home,
     state: &'a State,
@@ -40,8 +43,9 @@ impl<'a> Trash<'a> {
             }
             bail!("it is still being written");
         }
-        if let Content::File { cid, .. } = local.content {
-            self.state.note_trashed(&inside, cid, &local.stamp)?;
+        if let Content::File { cid, size } = local.content {
+            self.state.note_trashed(&inside, path, cid, size, &local.stamp)?;
+            self.thin(path)?;
         }
         Ok(trashed)
     }
@@ -67,6 +71,18 @@ impl<'a> Trash<'a> {
         Ok(())
     }
 
+    /// Keeps a large file that changes often from filling the disk. A version that was written to in the trash stays.
+    fn thin(&self, path: &str) -> Result<()> {
+        for (inside, stamp) in self.state.take_surplus(path, KEPT_BYTES)? {
+            let file = names::below(&self.home.path("trash"), inside.as_bytes())?;
+            if file.symlink_metadata().is_ok_and(|found| stamp::survived_rename(&found, &stamp)) {
+                // What cannot be removed now expires later.
+                let _ = std::fs::remove_file(file);
+            }
+        }
+        Ok(())
+    }
+
     fn place(&self, inside: &str) -> Result<Place> {
         Place::private(names::below(&self.home.path("trash"), inside.as_bytes())?)
     }
@@ -75,4 +91,28 @@ impl<'a> Trash<'a> {
 /// Such names sort by time, and are valid on every system.
 fn folder_for(time: SystemTime) -> String {
     UnixMillis::from(time).to_string().replace(':', "")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_file_keeps_its_first_and_its_last_versions() {
+        let folder = tempfile::tempdir().unwrap();
+        let (home, state) = (Home::of(folder.path()).unwrap(), State::open(":memory:".as_ref()).unwrap());
+        let place = Place::private(folder.path().join("file")).unwrap();
+        let trashed = [0, 1, 2, 3, 4, 5].map(|number| {
+            std::fs::write(&place.path, "").unwrap();
+            let content = Content::File { cid: ChunkId::LEAST, size: KEPT_BYTES };
+            let trash = Trash { folder: number.to_string(), ..Trash::new(&home, &state) };
+            let trashed =
+                trash.put("file", &stamp::local(content, &place.metadata().unwrap()), &place).unwrap();
+            if number == 2 {
+                std::fs::write(&trashed.path, "a late write").unwrap();
+            }
+            trashed.path
+        });
+        assert_eq!(trashed.map(|path| path.exists()), [true, false, true, false, true, true]);
+    }
 }

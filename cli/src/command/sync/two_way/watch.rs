@@ -17,12 +17,16 @@ use crate::client::Client;
 use crate::command::target::status;
 use crate::exit::{self, Cause};
 use crate::output::Output;
+use crate::upload::snapshot::RECENT_SECS;
 
 /// Between full scans, which find what events missed.
 const RESCAN: Duration = Duration::from_secs(3_600);
 
 /// The same for a folder that sends no events.
 const RESCAN_WITHOUT_EVENTS: Duration = Duration::from_secs(60);
+
+/// Until a file that was new at its scan is read again.
+const REREAD: Duration = Duration::from_secs(RECENT_SECS + 1);
 
 /// Between looks at `DIR/.kepler/`, and the first pause after a failure.
 const TICK: Duration = Duration::from_secs(1);
@@ -64,6 +68,7 @@ impl Watch<'_> {
         let rescan = if events.is_ok() { RESCAN } else { RESCAN_WITHOUT_EVENTS };
         let (mut rescan_at, mut retry_at) = (Instant::now() + rescan, None);
         let (mut pass_delay, mut file_delay) = (TICK, TICK);
+        let mut reread: Option<(Instant, Vec<String>)> = None;
         loop {
             let now = Instant::now();
             if now >= rescan_at {
@@ -73,6 +78,9 @@ impl Watch<'_> {
             if retry_at.take_if(|at| now >= *at).is_some() {
                 session.retry();
                 file_delay = MAX_FILE_DELAY.min(2 * file_delay);
+            }
+            if let Some((_, paths)) = reread.take_if(|(at, _)| now >= *at) {
+                paths.iter().for_each(|path| session.hints.add(path));
             }
             let Some(condition) = self.pass(&mut session).await? else {
                 sleep(pass_delay).await;
@@ -85,8 +93,17 @@ impl Watch<'_> {
             } else {
                 retry_at.get_or_insert_with(|| Instant::now() + file_delay);
             }
+            if reread.is_none() {
+                reread = Some((Instant::now() + REREAD, session.recent_files()?))
+                    .filter(|(_, paths)| !paths.is_empty());
+            }
+            let reread_at = reread.as_ref().map(|(at, _)| *at);
             let again_at = (condition == Condition::Working).then(|| Instant::now() + TICK);
-            wait(&session, [retry_at, again_at].into_iter().flatten().fold(rescan_at, Instant::min)).await;
+            wait(
+                &session,
+                [retry_at, reread_at, again_at].into_iter().flatten().fold(rescan_at, Instant::min),
+            )
+            .await;
         }
     }
 
