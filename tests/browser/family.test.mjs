@@ -37,6 +37,21 @@ async function enterPassword(page, name, password) {
 	await press(page, 'Sign in');
 }
 
+/** A new user's phone, with an upload that never finishes and an unsaved edit. */
+async function busyMember(name) {
+	const page = await member(name);
+	await node.put(`${name}/diary.txt`, 'saved', 'text/plain');
+	await page.reload();
+	await row(page, `${name}/diary.txt`).waitFor();
+	await page.route('**/slow.txt?durability=*', () => {});
+	await page.getByTestId('file-input').setInputFiles({ name: 'slow.txt', mimeType: 'text/plain', buffer: Buffer.from('slow') });
+	await press(page, 'Collapse the uploads');
+	await act(page, `${name}/diary.txt`, 'Details and versions');
+	await press(page, 'Edit');
+	await page.getByLabel('Your version').fill('private');
+	return page;
+}
+
 test('a person is added, uploads and shares a photo, and is removed', async () => {
 	const operator = await phone(node.url);
 	await signIn(operator, API_TOKEN);
@@ -188,5 +203,25 @@ test('on a phone the tools take one row, the page is installable, and a lost con
 	await page.getByText('Connection lost.').waitFor();
 	await page.context().setOffline(false);
 	await page.getByTestId('lost').waitFor({ state: 'detached' });
+	await close(page);
+});
+
+test('after a revocation, unsaved work returns to its owner and not to the next person', async () => {
+	const page = await busyMember('alice');
+	const revoke = async () => {
+		const [id] = (await tokenOf(page)).split('.');
+		assert.ok((await node.fetch(`/v1/keys/${id}`, { method: 'DELETE' })).ok);
+		await page.getByText('has expired or was revoked').waitFor();
+		assert.equal(await page.getByTestId('uploads').count(), 0);
+	};
+	await revoke();
+	await enterPassword(page, 'ALICE', PASSWORD);
+	assert.equal(await page.getByLabel('Your version').inputValue(), 'private');
+	await page.getByText('Uploading 1 file').waitFor();
+
+	await revoke();
+	await signIn(page, API_TOKEN);
+	await heading(page, 'diary.txt');
+	assert.equal(await page.getByLabel('Your version').or(page.getByTestId('uploads')).count(), 0);
 	await close(page);
 });

@@ -22,6 +22,7 @@
 	import { mayOpen, tabsFor } from '$lib/state/screens';
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
+	import { toasts } from '$lib/state/toasts.svelte';
 	import { uploads } from '$lib/state/uploads.svelte';
 	import { GLYPHS, TITLES } from '$lib/state/verdict';
 
@@ -76,11 +77,12 @@
 		drafts.closeAll();
 		uploads.cancelAll();
 		uploads.clear();
+		toasts.clear();
 	}
 
 	onMount(() => {
 		settings.apply();
-		const stops = friend ? [] : [live.start(), failover.start(), session.whenChanged(() => session.signedIn || discardWork())];
+		const stops = friend ? [] : [live.start(), failover.start(), session.whenOwnerLeaves(discardWork)];
 		const unload = (event: BeforeUnloadEvent) => {
 			if (uploads.unfinished > 0 || drafts.hasChanges) event.preventDefault();
 		};
@@ -143,7 +145,7 @@
 		</div>
 	</div>
 {/if}
-{#if !friend}<UploadDock />{/if}
+{#if !friend && !session.needed}<UploadDock />{/if}
 <Toasts />
 
 <style>

@@ -50,3 +50,6 @@ export async function cancelSignIn(id: string): Promise<void> {
 
 /** Makes an invitation for one new machine, valid for a day. */
 export const invite = (): Promise<CreatedInvitation> => post('/v1/invitations', {});
+
+/** Looks up the holder of a token, without using that token for any other request. */
+export const holderOf = (token: string): Promise<Me> => json('/v1/me', { anonymous: true, headers: { Authorization: `Bearer ${token}` } });

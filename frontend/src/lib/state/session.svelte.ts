@@ -19,6 +19,9 @@ const ANSWER_MS = 400;
 
 const storedToken = (storage: 'local' | 'session'): string | null => load(storage, 'token', (v) => (typeof v === 'string' ? v : null));
 
+/** Identifies a user across devices, or else a key. Null for an anonymous visitor. A removed user's name can be reused. */
+const ownerOf = ({ id, user }: Me): string | null => (user ? `${user.name} ${user.created_at}` : id === 'anyone' ? null : id);
+
 export class Session {
 	/** The node asked for a token, or refused the one that it got. */
 	needed = $state(false);
@@ -52,6 +55,9 @@ export class Session {
 	readonly publicOrigin = $derived(this.me?.public_url ?? this.me?.home_url ?? location.origin);
 	#token: string | null = null;
 	#listeners = new Set<() => void>();
+	/** The owner of this tab's drafts and uploads, also after the token was revoked. Anonymous work passes to the next sign-in. */
+	#owner: string | null = null;
+	#ownerListeners = new Set<() => void>();
 	/** The other tabs of this origin. */
 	#tabs = new BroadcastChannel('kepler.session');
 	#asking: Promise<boolean> | null = null;
@@ -70,11 +76,22 @@ export class Session {
 			if (this.#token !== null && !this.needed) this.#tell({ token: this.#token });
 		} else if (message.token === null) {
 			if (this.#token !== null) this.#change(null);
-		} else if (message.token !== this.#token && (this.needed || (this.#asking && this.#token === null))) {
-			this.needed = false;
-			this.#change(message.token);
-			this.#answered();
+		} else if (this.#wants(message.token)) {
+			// If the lookup fails, this tab stays on the sign-in page.
+			this.#adoptFromTab(message.token).catch(() => {});
 		}
+	}
+
+	#wants(token: string): boolean {
+		return token !== this.#token && (this.needed || (this.#asking !== null && this.#token === null));
+	}
+
+	async #adoptFromTab(token: string): Promise<void> {
+		const owner = this.#owner === null ? null : ownerOf(await api.access.holderOf(token));
+		if (!this.#wants(token)) return;
+		this.needed = false;
+		this.#change(token, owner);
+		this.#answered();
 	}
 
 	#tell(message: Message): void {
@@ -103,7 +120,10 @@ export class Session {
 		this.stays = token !== null && token === storedToken('local');
 	}
 
-	#change(token: string | null): void {
+	#change(token: string | null, owner: string | null = null): void {
+		const ownerLeaves = token === null || (this.#owner !== null && owner !== this.#owner);
+		if (ownerLeaves) for (const listener of this.#ownerListeners) listener();
+		this.#owner = owner;
 		this.me = null;
 		this.#take(token);
 		for (const listener of this.#listeners) listener();
@@ -113,7 +133,10 @@ export class Session {
 	async learn(): Promise<Me> {
 		const token = currentToken();
 		const me = await api.access.me();
-		if (token === currentToken()) this.me = me;
+		if (token === currentToken()) {
+			this.me = me;
+			this.#owner ??= ownerOf(me);
+		}
 		// Who is let in without a token may have one in another tab.
 		if (me.id === 'anyone' && this.#token === null) void this.#find();
 		return me;
@@ -135,29 +158,33 @@ export class Session {
 
 	/** Tries a token; false if the node refuses it. `stay`: as for {@link setStays}. */
 	async signIn(token: string, stay = false): Promise<boolean> {
-		setToken(token);
-		const works = await api.access.me().then(
-			() => true,
-			(error: unknown) => {
-				if (error instanceof ApiError && error.status === 401) return false;
-				setToken(null);
-				throw error;
-			}
-		);
-		this.needed = !works;
-		if (works) this.#adopt(token, stay);
-		else this.#take(null);
-		return works;
+		try {
+			await this.#adopt(token, stay);
+			return true;
+		} catch (error) {
+			if (!(error instanceof ApiError && error.status === 401)) throw error;
+			this.needed = true;
+			this.#take(null);
+			return false;
+		}
+	}
+
+	/** Leaves the sign-in page as an anonymous visitor. */
+	skipSignIn(): void {
+		this.needed = false;
+		if (this.#owner !== null) this.#change(null);
 	}
 
 	/** Signs in as a user, and stays signed in. @throws as {@link api.users.signIn} does. */
 	async signInAs(credentials: Omit<NewSession, 'device'>): Promise<void> {
-		this.#adopt(await api.users.signIn({ ...credentials, device: deviceName(navigator) }), true);
+		await this.#adopt(await api.users.signIn({ ...credentials, device: deviceName(navigator) }), true);
 	}
 
-	#adopt(token: string, stay: boolean): void {
+	async #adopt(token: string, stay: boolean): Promise<void> {
+		// Identify the holder first, so that another person's uploads never run with this token.
+		const owner = ownerOf(await api.access.holderOf(token));
 		this.needed = false;
-		this.#change(token);
+		this.#change(token, owner);
 		this.setStays(stay);
 		this.#tell({ token });
 	}
@@ -176,6 +203,12 @@ export class Session {
 		this.#change(null);
 		this.#tell({ token: null });
 		await revoked;
+	}
+
+	/** Calls back on sign-out and before another person's token takes effect, until the returned function is called. */
+	whenOwnerLeaves(callback: () => void): () => void {
+		this.#ownerListeners.add(callback);
+		return () => this.#ownerListeners.delete(callback);
 	}
 
 	/** Calls back whenever the token changes, until the returned function is called. */

@@ -69,6 +69,10 @@ class Toasts {
 		if (failures.length > 2) this.show(`${doing}: ${count(failures.length - 2)} more did not work`, 'bad');
 	}
 
+	clear(): void {
+		this.items = [];
+	}
+
 	dismiss(id: number): void {
 		this.items = this.items.filter((toast) => toast.id !== id);
 	}

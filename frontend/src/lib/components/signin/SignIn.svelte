@@ -42,7 +42,7 @@
 		<button class="button primary" disabled={submission.busy}>{submission.busy ? 'Signing in…' : 'Sign in'}</button>
 		<button type="button" class="button bare" onclick={switchMethod}>{usesKey ? 'Use a name and password' : 'Use a key or token'}</button>
 		{#if session.me && !session.signedIn}
-			<button type="button" class="button" onclick={() => (session.needed = false)}>Continue without signing in</button>
+			<button type="button" class="button" onclick={() => session.skipSignIn()}>Continue without signing in</button>
 		{/if}
 	</SignInCard>
 {/key}
