@@ -64,6 +64,11 @@ test('a cluster that loses one member and then its majority says so without a re
 	await folder.getByTestId('file-input').setInputFiles({ name: 'fast.txt', mimeType: 'text/plain', buffer: Buffer.from('fast') });
 	await eventually('the upload is done', async () => (await state(folder, 'sick/fast.txt')) === 'done', 60_000);
 	assert.equal(String(await stored(a, 'sick/fast.txt')), 'fast');
+	// Replacing a file still needs the user's consent.
+	await folder.getByTestId('file-input').setInputFiles({ name: 'fast.txt', mimeType: 'text/plain', buffer: Buffer.from('faster') });
+	await folder.getByRole('dialog').getByRole('button', { name: 'Replace' }).click();
+	await folder.getByText('2 files stored', { exact: true }).waitFor();
+	assert.equal(String(await stored(a, 'sick/fast.txt')), 'faster');
 	b.start();
 	c.start();
 	await cluster.settled();

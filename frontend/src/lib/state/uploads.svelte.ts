@@ -271,10 +271,15 @@ class Uploads {
 			try {
 				return await send(item.there ? api.versionOf(item.there) : null);
 			} catch (error) {
-				if (needsNobody(item, error)) return send(undefined);
-				if (!(error instanceof ApiError && error.status === 412) || changed === MOST_CHANGES) throw error;
+				if (!(error instanceof ApiError)) throw error;
+				const isFastWithoutQuorum = item.durability === 'fast' && error.kind === 'no-quorum';
+				if (!(isFastWithoutQuorum || error.status === 412) || changed === MOST_CHANGES) throw error;
+				const expected = item.there?.etag;
 				item.sent = 0;
 				item.there = await look(item, signal);
+				// A conditional write needs a quorum, so check the condition against this node's own view.
+				// A version that the node does not know survives as a conflict.
+				if (isFastWithoutQuorum && item.there?.etag === expected) return send(undefined);
 			}
 		}
 	}
@@ -310,13 +315,11 @@ class Uploads {
 	}
 }
 
-/** A node alone cannot say whether a name is free. What is to be `fast` does not wait for others to say so. */
-const needsNobody = (item: Upload, error: unknown): boolean => item.durability === 'fast' && error instanceof ApiError && error.status === 503;
-
 /** What is there under the name of an upload. */
 const look = (item: Upload, signal: AbortSignal): Promise<Head | null> =>
 	api.head(item.name, signal).catch((error: unknown) => {
-		if (needsNobody(item, error)) return null;
+		// Without a quorum, a node responds with 503 for a name that it does not know.
+		if (item.durability === 'fast' && error instanceof ApiError && error.status === 503) return null;
 		throw error;
 	});
 

@@ -80,6 +80,28 @@ describe('an upload that is tried again', () => {
 	});
 });
 
+describe('a fast upload whose conditional write gets 503', () => {
+	afterEach(() => {
+		vi.unstubAllGlobals();
+		vi.mocked(upload).mockReset();
+		uploads.cancelAll();
+		uploads.clear();
+		settings.durability = 'quorum';
+	});
+
+	it.each([
+		['asks if the node knows the name', 'no-quorum', 200, 'taken'],
+		['is stored if the node does not know the name', 'no-quorum', 503, 'done'],
+		['keeps its condition if the node is only overloaded', 'overloaded', 503, 'failed']
+	])('%s', async (_, kind, status, state) => {
+		settings.durability = 'fast';
+		vi.stubGlobal('fetch', async () => new Response(null, { status, headers: { ETag: '"n.1.9"' } }));
+		vi.mocked(upload).mockImplementation(async ({ name, over }) => (over === undefined ? receipt(name, 1) : Promise.reject(new ApiError(kind, 503, kind))));
+		uploads.add([{ file: body, name: 'f.txt' }]);
+		await until(() => expect(uploads.items[0]?.state).toBe(state));
+	});
+});
+
 describe('thousands of uploads', () => {
 	afterEach(() => {
 		vi.mocked(upload).mockReset();
