@@ -95,7 +95,13 @@
 {/if}
 
 {#if uploads.taken.length > 0}
-	<ReplaceDialog names={uploads.taken.map((item) => item.name)} onreplace={() => uploads.answer('replace')} onboth={() => uploads.answer('both')} onclose={() => uploads.answer('keep')} />
+	<ReplaceDialog
+		names={uploads.taken.map((item) => item.name)}
+		hasMore={sums.unfinished > uploads.taken.length}
+		onreplace={(includesLater) => uploads.answer('replace', includesLater)}
+		onboth={() => uploads.answer('both')}
+		onclose={() => uploads.answer('keep')}
+	/>
 {/if}
 
 <style>

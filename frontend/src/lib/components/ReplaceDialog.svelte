@@ -9,12 +9,15 @@
 		names: string[];
 		/** What it is called to leave them as they are. */
 		keep?: string;
-		onreplace: () => void;
+		/** More collisions may follow, so the dialog offers to replace those too. */
+		hasMore?: boolean;
+		onreplace: (includesLater: boolean) => void;
 		/** Offers to store the new files under numbered names. */
 		onboth?: () => void;
 		onclose: () => void;
 	}
-	const { names, keep = 'Cancel', onreplace, onboth, onclose }: Props = $props();
+	const { names, keep = 'Cancel', hasMore = false, onreplace, onboth, onclose }: Props = $props();
+	let includesLater = $state(false);
 	const folders = $derived(names.filter(isFolder).length);
 	const what = $derived(folders === names.length ? 'folder' : folders > 0 ? 'name' : 'file');
 </script>
@@ -26,10 +29,11 @@
 	</ul>
 	{#if folders > 0}<p class="muted">The folders are merged. Files whose name already exists in the target are skipped.</p>{/if}
 	{#if folders < names.length}<p class="muted">Replacing writes a new version over each file. The old version is listed on the file's page for as long as it is kept.</p>{/if}
+	{#if hasMore}<label class="choice"><input type="checkbox" bind:checked={includesLater} />Also replace existing files found later in this upload</label>{/if}
 	{#snippet actions()}
 		<button class="button" onclick={onclose}>{keep}</button>
 		{#if onboth}<button class="button" onclick={onboth}>Keep both</button>{/if}
-		<button class="button primary" onclick={onreplace}>{folders === names.length ? 'Merge' : 'Replace'}</button>
+		<button class="button primary" onclick={() => onreplace(hasMore && includesLater)}>{folders === names.length ? 'Merge' : 'Replace'}</button>
 	{/snippet}
 </Dialog>
 

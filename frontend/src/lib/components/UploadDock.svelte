@@ -143,7 +143,8 @@
 	<ReplaceDialog
 		names={uploads.taken.map((item) => item.name)}
 		keep={sums.count > uploads.taken.length ? 'Only the new ones' : 'Cancel'}
-		onreplace={() => uploads.answer('replace')}
+		hasMore={sums.unfinished > uploads.taken.length}
+		onreplace={(includesLater) => uploads.answer('replace', includesLater)}
 		onboth={() => uploads.answer('both')}
 		onclose={() => uploads.answer('keep')}
 	/>

@@ -8,7 +8,7 @@ export type Answer = 'replace' | 'keep' | 'both';
 const PAGE = 1_000;
 
 export class Batch {
-	/** The user's choice for taken names. It also applies to those that are found later. */
+	/** The user's choice for collisions that the dialog has not shown. */
 	answer: Answer | null = null;
 	readonly #repeated = new Set<string>();
 	readonly #claims = new Map<string, number>();

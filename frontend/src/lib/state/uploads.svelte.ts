@@ -41,6 +41,8 @@ export class Upload {
 	attempts = 0;
 	/** What the name holds, and is to be replaced if a person says so. */
 	there: Head | null = null;
+	/** The user's choice for this file's collision. It overrides that of the batch. */
+	answer: Answer | null = null;
 	abort = new AbortController();
 	#last = { at: 0, sent: 0 };
 
@@ -178,10 +180,14 @@ class Uploads {
 		this.#measured = { at: now, sent, done };
 	}
 
-	/** What is to be done with the names that are taken, also with those of the same files that are found later. */
-	answer(answer: Answer): void {
-		const items = this.taken;
-		for (const item of items) item.batch.answer = answer;
+	/** Resolves the collisions in `taken`. `includesLater` covers the rest of their batches too, by default only if nothing is overwritten. */
+	answer(answer: Answer, includesLater = answer !== 'replace'): void {
+		for (const item of this.taken) {
+			item.answer = answer;
+			if (includesLater) item.batch.answer = answer;
+		}
+		// `taken` lags behind by up to SHOW_MS.
+		const items = this.items.filter((item) => item.state === 'taken' && (item.answer ?? item.batch.answer) === answer);
 		if (answer !== 'keep') this.#send(items);
 		else for (const item of items) item.state = 'kept';
 		this.#show();
@@ -261,12 +267,13 @@ class Uploads {
 			});
 		for (let changed = 0; ; changed += 1) {
 			if (!force && (await wasUploaded(item, signal))) return 'present';
-			const keepsBoth = item.hasNamesake || batch.answer === 'both';
+			const answer = item.answer ?? batch.answer;
+			const keepsBoth = item.hasNamesake || answer === 'both';
 			while (keepsBoth && (item.there || !batch.claim(item.name, item.id))) {
 				item.name = batch.nextName(item.wantedName);
 				item.there = await look(item, signal);
 			}
-			if (item.there && batch.answer !== 'replace') return batch.answer === 'keep' ? 'kept' : 'taken';
+			if (item.there && answer !== 'replace') return answer === 'keep' ? 'kept' : 'taken';
 			item.state = 'sending';
 			try {
 				return await send(item.there ? api.versionOf(item.there) : null);

@@ -126,7 +126,7 @@ describe('thousands of uploads', () => {
 		await until(() => expect(uploads.sums).toMatchObject({ unfinished: 0, failed: 0, done: 10_000 }));
 	});
 
-	it('replace nothing before somebody has said so, and then also what is found later', async () => {
+	it.each([false, true])('replace later collisions only if the user chose that: %s', async (includesLater) => {
 		const there = new Set(['t/a', 't/c']);
 		vi.stubGlobal('fetch', () => Promise.resolve(new Response(null, { headers: { 'Content-Length': '9', ETag: '"n.1.9"', 'Kepler-Cid': 'old' } })));
 		let late = () => {};
@@ -138,9 +138,13 @@ describe('thousands of uploads', () => {
 		uploads.add(['a', 'b', 'c'].map((name) => ({ file: body, name: `t/${name}` })));
 		await until(() => expect(uploads.taken.map((item) => item.name)).toEqual(['t/a']));
 		await until(() => expect(uploads.sums.done).toBe(1));
-		uploads.answer('replace');
+		uploads.answer('replace', includesLater);
 		await until(() => expect(uploads.sums.done).toBe(2));
 		late();
+		if (!includesLater) {
+			await until(() => expect(uploads.taken.map((item) => item.name)).toEqual(['t/c']));
+			uploads.answer('replace');
+		}
 		await until(() => expect(uploads.sums).toMatchObject({ done: 3, unfinished: 0 }));
 		expect(uploads.taken).toEqual([]);
 	});
