@@ -1,7 +1,7 @@
 /** Files and folders that move or are copied elsewhere: what the nodes are asked, what is said of it, and the way back. */
 import { api, ApiError, type Durability } from '$lib/api';
 import { count, plural } from '$lib/format/format';
-import { base, folder, isFolder, shortName } from '$lib/format/names';
+import { base, beside, folder, isFolder, shortName } from '$lib/format/names';
 import { settings } from './settings.svelte';
 import { toasts, type Failure } from './toasts.svelte';
 import { inTurns } from './turns';
@@ -13,10 +13,26 @@ export interface Step {
 	to: string;
 }
 
-/** The way of these into a folder. What is in it already stays out, and a folder does not go into itself. */
+/**
+ * Plans a move or copy into a folder. Skips entries that are already there, and a folder that would go into itself.
+ * Search results can share a base name: they are numbered, so that no selected entry replaces another.
+ */
 export function into(names: string[], to: string): Step[] {
-	return names.map((from) => ({ from, to: to + base(from) })).filter(({ from, to }) => from !== to && !(isFolder(from) && to.startsWith(from)));
+	const steps = names.map((from) => ({ from, to: to + base(from) })).filter(({ from, to }) => from !== to && !(isFolder(from) && to.startsWith(from)));
+	const claimed = new Set(names);
+	const wanted = new Set(steps.map((step) => step.to));
+	const lastNumbers = new Map<string, number>();
+	for (const step of steps) {
+		const name = step.to;
+		let number = lastNumbers.get(name) ?? 0;
+		while (claimed.has(step.to) || (step.to !== name && wanted.has(step.to))) step.to = numbered(name, ++number);
+		lastNumbers.set(name, number);
+		claimed.add(step.to);
+	}
+	return steps;
 }
+
+const numbered = (name: string, number: number): string => (isFolder(name) ? `${name.slice(0, -1)} (${number})/` : beside(name, number));
 
 /** Whether it is a name alone that changes. */
 const renames = (how: How, steps: Step[]): boolean => how === 'move' && steps.every((step) => folder(step.from) === folder(step.to));
