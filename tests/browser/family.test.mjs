@@ -225,3 +225,17 @@ test('after a revocation, unsaved work returns to its owner and not to the next 
 	assert.equal(await page.getByLabel('Your version').or(page.getByTestId('uploads')).count(), 0);
 	await close(page);
 });
+
+test('signing out asks before it discards unsaved work', async () => {
+	const page = await busyMember('emil');
+	await openTab(page, 'Account');
+	for (const choice of ['Cancel', 'Discard and sign out']) {
+		await press(page, 'Sign out');
+		await page.getByText('discards your changes to diary.txt and 1 unfinished upload.').waitFor();
+		await press(page, choice);
+	}
+	await enterPassword(page, 'emil', PASSWORD);
+	await heading(page, 'emil');
+	assert.equal(await page.getByTestId('uploads').count(), 0);
+	await close(page);
+});

@@ -8,6 +8,7 @@
 	import { live } from '$lib/state/live.svelte';
 	import { session } from '$lib/state/session.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
+	import { signOutWarning } from '$lib/state/unsaved';
 	import Copy from './Copy.svelte';
 	import Dialog from './Dialog.svelte';
 	import Icon from './Icon.svelte';
@@ -22,6 +23,7 @@
 	let revoking = $state.raw<KeyInfo | null>(null);
 
 	const KINDS: Record<KeyInfo['kind'], string> = { key: 'key', link: 'link', public: 'public grant' };
+	const isThisDevice = (key: KeyInfo) => key.is_device && key.id === session.me?.id;
 	const called = (key: KeyInfo) => (key.name ? `the ${key.is_device ? 'device' : KINDS[key.kind]} ${key.name}` : `this ${KINDS[key.kind]}`);
 
 	onMount(() => {
@@ -32,7 +34,7 @@
 	async function revoke(key: KeyInfo) {
 		revoking = null;
 		try {
-			await (key.is_device && key.id === session.me?.id ? session.signOut() : list.revoke(key));
+			await (isThisDevice(key) ? session.signOut() : list.revoke(key));
 			toasts.show(`Revoked ${called(key)}`, 'good');
 		} catch (error) {
 			toasts.fail('Revoke', error);
@@ -93,8 +95,10 @@
 
 {#if revoking}
 	{@const key = revoking}
+	{@const warning = isThisDevice(key) && signOutWarning()}
 	<Dialog title="Revoke {called(key)}?" onclose={() => (revoking = null)}>
 		<p>It stops working within about a second. This cannot be undone.</p>
+		{#if warning}<p class="break">This signs you out. {warning}</p>{/if}
 		{#snippet actions()}
 			<button class="button" onclick={() => (revoking = null)}>Cancel</button>
 			<button class="button danger" onclick={() => void revoke(key)}><Icon name="trash" />Revoke</button>

@@ -47,8 +47,7 @@
 
 	const saveCopy = (): Promise<void> =>
 		attempt(async () => {
-			const name = await draft.saveCopy();
-			drafts.close(draft.name);
+			const name = await drafts.keepBoth(draft);
 			toasts.show(`Saved your version as ${shortName(name)}`, 'good');
 			await goto(fileHref(name));
 		});

@@ -60,16 +60,20 @@ export class Draft {
 		return this.#saveOver(head ? api.versionOf(head) : null);
 	}
 
-	/** Saves under a free name beside the file, and returns that name. */
-	async saveCopy(): Promise<string> {
-		const body = this.encoded();
+	/** Saves under a free name beside the file, and returns a draft of the copy with any text typed during the save. */
+	async saveCopy(hasDraft: (name: string) => boolean): Promise<Draft> {
+		const [text, body] = [this.text, this.encoded()];
 		for (let attempt = 1; ; attempt += 1) {
 			const name = beside(this.name, attempt);
+			if (hasDraft(name)) continue;
 			try {
-				await this.#write(name, body, null);
-				return name;
+				const copy = new Draft(name, this.#head, this.#original);
+				copy.#version = await this.#write(name, body, null);
+				copy.#savedText = text;
+				copy.text = this.text;
+				return copy;
 			} catch (error) {
-				if (!isPreconditionFailure(error) || attempt === MAX_COPIES) throw error;
+				if (!isPreconditionFailure(error) || attempt >= MAX_COPIES) throw error;
 			}
 		}
 	}
@@ -127,7 +131,11 @@ class Drafts {
 	}
 
 	get hasChanges(): boolean {
-		return [...this.#byName.values()].some((draft) => draft.isChanged);
+		return this.changed.length > 0;
+	}
+
+	get changed(): Draft[] {
+		return [...this.#byName.values()].filter((draft) => draft.isChanged);
 	}
 
 	/** Starts editing a file. @throws an error that says why the file cannot be edited. */
@@ -142,6 +150,17 @@ class Drafts {
 		const draft = new Draft(name, file.head, original);
 		this.#byName.set(name, draft);
 		return draft;
+	}
+
+	/** Saves a draft as a copy, and returns the copy's name. If the user typed meanwhile, editing continues there. */
+	async keepBoth(draft: Draft): Promise<string> {
+		const copy = await draft.saveCopy((name) => this.#byName.has(name));
+		// A sign-out may have discarded the draft.
+		if (this.get(draft.name) === draft) {
+			this.close(draft.name);
+			if (copy.isChanged) this.#byName.set(copy.name, copy);
+		}
+		return copy.name;
 	}
 
 	close(name: string): void {

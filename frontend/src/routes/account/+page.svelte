@@ -9,6 +9,7 @@
 	import KeyManager from '$lib/components/KeyManager.svelte';
 	import PhoneDialog from '$lib/components/PhoneDialog.svelte';
 	import QuotaMeter from '$lib/components/QuotaMeter.svelte';
+	import SignOutButton from '$lib/components/signin/SignOutButton.svelte';
 	import { describe } from '$lib/format/grants';
 	import { KeyList } from '$lib/state/keys.svelte';
 	import { quotas } from '$lib/state/quotas.svelte';
@@ -37,7 +38,7 @@
 <div class="page">
 	<header class="top">
 		<h1>Account</h1>
-		<button class="button" onclick={signOut}>Sign out</button>
+		<SignOutButton onsignout={signOut} />
 	</header>
 
 	<section class="card">

@@ -2,6 +2,7 @@
 	import { api, ApiError } from '$lib/api';
 	import Appearance from '$lib/components/Appearance.svelte';
 	import Icon from '$lib/components/Icon.svelte';
+	import SignOutButton from '$lib/components/signin/SignOutButton.svelte';
 	import { rate } from '$lib/format/format';
 	import { describe } from '$lib/format/grants';
 	import { live } from '$lib/state/live.svelte';
@@ -99,7 +100,7 @@
 		<header>
 			<h2>Account</h2>
 			{#if session.user}<a class="button small" href="/account">Open your account</a>
-			{:else if session.signedIn}<button class="button small" onclick={() => void session.signOut()}>Sign out</button>
+			{:else if session.signedIn}<SignOutButton small onsignout={() => void session.signOut()} />
 			{:else}<button class="button small" onclick={() => (session.needed = true)}>Sign in with a key</button>{/if}
 		</header>
 		<div class="body may">
