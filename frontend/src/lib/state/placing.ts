@@ -43,6 +43,8 @@ const renames = (how: How, steps: Step[]): boolean => how === 'move' && steps.ev
  */
 export async function place(how: How, steps: Step[], changed: () => Promise<void>, over = false): Promise<{ done: Step[]; taken: Step[] }> {
 	const [taken, done, failed]: [Step[], Step[], Failure[]] = [[], [], []];
+	/** Files that arrived from folders in which others failed. */
+	let partialFiles = 0;
 	const one = steps.length === 1 ? (steps[0] as Step) : null;
 	const what = one ? shortName(one.from) : plural(steps.length, 'entry', 'entries');
 	const doing = how === 'copy' ? 'Copying' : renames(how, steps) ? 'Renaming' : 'Moving';
@@ -56,6 +58,10 @@ export async function place(how: How, steps: Step[], changed: () => Promise<void
 						tell(`${doing} ${shortName(step.from)}: ${count(done)} of ${plural(total, 'file')}…`, total > 0 ? done / total : 0)
 					);
 					for (const [name, problem] of outcome.problems) failed.push({ name, error: problem });
+					if (outcome.failed > 0) {
+						partialFiles += outcome.done;
+						return;
+					}
 				}
 				if (!taken.includes(step)) done.push(step);
 			} catch (error) {
@@ -66,13 +72,16 @@ export async function place(how: How, steps: Step[], changed: () => Promise<void
 	});
 	toasts.failAll(how === 'copy' ? 'Copy' : renames(how, steps) ? 'Rename' : 'Move', failed);
 	await changed();
-	if (done.length === 0) return { done, taken };
+	if (done.length === 0 && partialFiles === 0) return { done, taken };
 	const said = how === 'copy' ? 'Copied' : renames(how, steps) ? 'Renamed' : 'Moved';
-	const where = shortName(folder(done[0]?.to ?? '')) || 'Files';
+	const where = shortName(folder(steps[0]?.to ?? '')) || 'Files';
 	const back = done.map(({ from, to }) => ({ from: to, to: from }));
-	const text = renames(how, steps) && one ? `Renamed to ${shortName(one.to)}` : `${said} ${what} to ${where}`;
+	const isComplete = done.length === steps.length;
+	const amount = isComplete ? what : done.length > 0 ? `${count(done.length)} of ${what}` : `only ${plural(partialFiles, 'file')} of ${what}`;
+	const text = renames(how, steps) && one ? `Renamed ${isComplete ? '' : `${amount} `}to ${shortName(one.to)}` : `${said} ${amount} to ${where}`;
+	const tone = isComplete ? 'good' : failed.length > 0 ? 'bad' : 'plain';
 	// What was put together cannot be told apart again.
-	toasts.show(text, 'good', how === 'move' && !over && failed.length === 0 ? { label: 'Undo', run: () => void place('move', back, changed) } : undefined);
+	toasts.show(text, tone, how === 'move' && !over && failed.length === 0 ? { label: 'Undo', run: () => void place('move', back, changed) } : undefined);
 	return { done, taken };
 }
 
