@@ -32,7 +32,9 @@ pub use self::history::{History, Log, Purge, Restore, Snapshot};
 pub use self::https::{Authority, Https};
 pub use self::mount::{Mount, from_fstab};
 pub use self::prefix::in_store;
-pub use self::setup::{Init, Invite, Join, Reset, Scope, Setup};
+#[cfg(target_os = "linux")]
+pub use self::setup::Setup;
+pub use self::setup::{Init, Invite, Join, Reset, Scope};
 pub use self::sync::{Resume, RuleArg, Sync};
 pub use self::user::{Permissions, User};
 

@@ -22,6 +22,18 @@ once a
 agree a b
 ok 'rm -rf pauses, and the files come back'
 
+for _ in 1 2; do
+  mkdir away && mv a/xa[a-n] away && once a
+  mv away/* a && rmdir away && once a
+done
+ok 'files that came back no longer count as deleted'
+
+refuses 'is a file' kepler sync --two-way other $store/xaa
+XDG_CONFIG_HOME=$work/home/.config kepler login "$KEPLER_URL"
+XDG_CONFIG_HOME=$work/home/.config kepler sync --two-way home kepler:home
+[ "$(api '/v1/files?prefix=home/' | jq --raw-output '.files[].name')" = home/.config/ ]
+ok 'a file is no folder, and the saved login stays on its machine'
+
 follow b
 eventually says b ': running'
 refuses 'another kepler process' kepler sync --two-way b $store --watch --quiet
@@ -74,6 +86,9 @@ says a 'failed: 1'
 kepler quota shared none
 eventually once a
 refuses 'No space left' once b
+refuses 'No space left' dd if=/dev/zero of=b/filler
+refuses 'is full' once b
+rm b/filler
 mount -o remount,size=20m disk
 once b
 agree a b
@@ -84,6 +99,11 @@ KEPLER_TOKEN=$(key_for other/) refuses 'may not list' once b
 KEPLER_TOKEN=$key follow b
 echo text >b/keyed
 eventually kepler stat shared/keyed
+eventually says b 'up to date'
+kill -STOP "$(cat n1.pid)"
+echo text >b/unsent
+eventually says b unsent
+kill -CONT "$(cat n1.pid)"
 kepler key revoke "${key%%.*}"
 echo text >b/revoked
 if wait "$(cat b.pid)"; then fail 'a revoked key is no error'; fi

@@ -13,7 +13,8 @@ install() { kepler sync --two-way 'my files' $store --install --exclude-from rul
 refuses 'kepler login' install
 kepler login "$KEPLER_URL"
 touch broken
-refuses 'systemctl --user enable' install
+refuses 'run it with --watch instead' install
+if grep enable calls; then fail 'a unit that did not start was enabled'; fi
 rm broken
 unit=$(install | jq -r .installed)
 systemd-analyze verify "$unit"

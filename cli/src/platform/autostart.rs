@@ -68,7 +68,10 @@ fn start(name: &str, file: &Path) -> Result<()> {
             let _ = run("launchctl", &["unload", file]);
             run("launchctl", &["load", "-w", file])
         }
-        _ => ["enable", "restart"].into_iter().try_for_each(|verb| run("systemctl", &["--user", verb, name])),
+        // Unlike `enable`, the first step fails if systemd is not running, and leaves no link behind.
+        _ => [&["--user", "daemon-reload"][..], &["--user", "restart", name], &["--user", "enable", name]]
+            .into_iter()
+            .try_for_each(|arguments| run("systemctl", arguments)),
     }
 }
 

@@ -24,7 +24,7 @@ const SEVERAL: u64 = 20;
 pub struct Folder<'a> {
     /// The files that have a base.
     pub files: u64,
-    /// The deletions within [`DELETION_WINDOW`].
+    /// The files that were deleted within [`DELETION_WINDOW`], and have not come back.
     pub recent_deletions: u64,
     /// Whether a settled file has this content.
     pub has_settled: &'a dyn Fn(&Content) -> bool,
@@ -114,7 +114,8 @@ pub fn plan(entries: &[Entry], folder: &Folder<'_>) -> Plan {
     let count =
         |step| actions.iter().filter(|action| action.is_deletion && action.step == step).count() as u64;
     let (local, remote) = (count(Step::DeleteLocal), count(Step::DeleteRemote));
-    if is_mass_deletion(local + remote, folder) {
+    let approved = entries.iter().filter(|entry| entry.may_delete && !entry.is_folder()).count() as u64;
+    if is_mass_deletion(local + remote, folder.recent_deletions, folder.files.saturating_sub(approved)) {
         let is_held = |action: &&Action| {
             action.is_deletion || matches!(action.phase, Phase::RemoveMarkers | Phase::RemoveFolders)
         };
@@ -191,7 +192,7 @@ const fn phase(step: Step, is_folder: bool) -> Phase {
     }
 }
 
-const fn is_mass_deletion(planned: u64, folder: &Folder<'_>) -> bool {
-    let (deleted, before) = (planned + folder.recent_deletions, folder.files + folder.recent_deletions);
+const fn is_mass_deletion(planned: u64, recent: u64, files: u64) -> bool {
+    let (deleted, before) = (planned + recent, files + recent);
     planned > 0 && (deleted > MANY || deleted >= SEVERAL && 2 * deleted >= before)
 }

@@ -107,6 +107,13 @@ fn mass_deletions_pause_until_they_are_answered_and_renames_do_not_count() {
 }
 
 #[test]
+fn approved_deletions_do_not_make_further_ones_look_few() {
+    let mut entries: Vec<_> = (1..=52).map(|id| entry(&format!("{id:02}"), [id, 0, id])).collect();
+    entries[..30].iter_mut().for_each(|entry| entry.answer(Answer::Apply));
+    assert_eq!(actions(&entries, 52, 0), None);
+}
+
+#[test]
 fn a_folder_is_emptied_and_removed_before_its_name_is_reused() {
     let entries =
         [("A/", [9, 9, 0]), ("A/b/", [9, 9, 0]), ("A/b/c", [1, 1, 0]), ("a/", [0, 0, 9]), ("a/c", [0, 0, 1])];

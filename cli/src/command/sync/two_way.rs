@@ -47,8 +47,10 @@ use crate::download::is_partial;
 use crate::exclude::Filter;
 use crate::exit::{Cause, Failure};
 use crate::given::parse;
+use crate::login::user_folder;
 use crate::output::Output;
 use crate::paths::{conflict_path, split};
+use crate::platform::names;
 use crate::report::Report;
 
 /// What a folder is synchronized with, and how.
@@ -106,7 +108,7 @@ pub async fn run(
     if !prefix.is_empty() {
         parse(&prefix)?;
     }
-    let filter = filter.always_excluding(home::FOLDER)?;
+    let filter = without_own_files(filter, local)?;
     let config = Config {
         prefix,
         filter,
@@ -122,6 +124,18 @@ pub async fn run(
     } else {
         once(Session::open(client, local, &config)?, config.report(output)).await
     }
+}
+
+/// Excludes the sync's state, and the saved login if it is below `local`. Others could otherwise read or replace it.
+fn without_own_files(filter: Filter, local: &Path) -> Result<Filter> {
+    let (mut filter, root) = (filter.always_excluding(home::FOLDER)?, Home::of(local)?.root);
+    let own = [user_folder("XDG_CONFIG_HOME", ".config"), user_folder("XDG_STATE_HOME", ".local/state")];
+    for folder in own.into_iter().flatten() {
+        if let Some(path) = Home::of(&folder)?.root.strip_prefix(&root).ok().and_then(names::stored_path) {
+            filter = filter.always_excluding(&format!("/{}/", globset::escape(&path)))?;
+        }
+    }
+    Ok(filter)
 }
 
 /// `filter` for a one-way sync of `local`, which must neither copy nor delete the state of a two-way sync.

@@ -167,7 +167,7 @@ impl Batch<'_> {
         let (name, is_conflict) = (&entry.path, !matches!(outcome, Outcome::SameBytes));
         state.update(name, |entry| entry.finish(outcome))?;
         if action.is_deletion {
-            state.note_deletion()?;
+            state.note_deletion(name)?;
         }
         let (side, verb, place) = match action.step {
             Step::Upload | Step::DeleteRemote => ("remote", "sent", "in the store"),

@@ -15,6 +15,7 @@ use kepler_sync::{Content, Remote};
 use super::state::State;
 use crate::client::{Client, files};
 use crate::command::target::status;
+use crate::download::look_up;
 use crate::exit::Failure;
 use crate::item::{Item, Kind};
 
@@ -23,6 +24,9 @@ const CHUNK_BYTES: &str = "chunk_bytes";
 
 /// How many listings in a row may be followed by a refused cursor.
 const MAX_LISTINGS: usize = 3;
+
+/// How often a node without a majority is asked. It may only be busy, and another node costs a whole listing.
+const MAX_ATTEMPTS: usize = 4;
 
 pub struct Feed<'a> {
     pub client: &'a Client,
@@ -39,6 +43,14 @@ pub async fn check_access(client: &Client, prefix: &str) -> Result<bool> {
     let caller = Caller { grants, ..Caller::root() };
     ensure!(caller.may_all(Right::Read, prefix), not_listable(prefix));
     Ok(writes_below || caller.may_all(Right::Write, prefix))
+}
+
+/// Fails if the folder's name is that of a file. No disk could hold both.
+pub async fn check_is_no_file(client: &Client, prefix: &str) -> Result<()> {
+    let Ok(name) = prefix.trim_end_matches('/').parse::<Name>() else { return Ok(()) };
+    let why = format!("kepler:{name} is a file: name a folder");
+    ensure!(look_up(client, &name, None).await.is_err(), Failure::Usage(why));
+    Ok(())
 }
 
 fn not_listable(prefix: &str) -> Failure {
@@ -120,7 +132,13 @@ impl Feed<'_> {
     }
 
     async fn page(&self, cursor: Option<&str>) -> Result<Changes> {
-        match self.client.changes(self.prefix, cursor, false).await {
+        let mut answer = self.client.changes(self.prefix, cursor, false).await;
+        for _ in 1..MAX_ATTEMPTS {
+            if matches!(answer, Ok((_, false))) {
+                answer = self.client.changes(self.prefix, cursor, false).await;
+            }
+        }
+        match answer {
             Ok((page, _)) if !page.complete => Err(not_listable(self.prefix).into()),
             Ok((page, true)) => Ok(page),
             Ok((_, false)) => {

@@ -22,8 +22,8 @@ pub const FOLDER: &str = ".kepler";
 /// The folder has lost its state.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "paused: {0} has lost its {FOLDER} folder, so its disk may not be mounted; mount it, or run \
-     `kepler sync --resume keep \"{0}\"` to merge both sides again without deleting anything"
+    "paused: {0} has lost its {FOLDER} folder, so its disk may not be mounted; mount it, give its new path if it \
+     was moved, or run `kepler sync --resume keep \"{0}\"` to merge both sides again without deleting anything"
 )]
 pub struct Missing(String);
 

@@ -49,7 +49,8 @@ pub async fn install(
     for rule in &sync.rules.0 {
         command.push(argument(rule)?);
     }
-    let file = autostart::install(&name(&home), &command)?;
+    let file = autostart::install(&name(&home), &command)
+        .context("the sync cannot start at login, so run it with --watch instead")?;
     output.print(&json!({ "installed": file.to_string_lossy() }), |_| {
         format!(
             "installed {}; `kepler sync --status \"{}\"` shows its progress",

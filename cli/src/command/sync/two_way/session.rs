@@ -11,7 +11,7 @@ use kepler_sync::{Action, Content, Entry, Folder, Phase, Plan, Step, plan};
 use super::batch::{self, Batch};
 use super::disk::Disk;
 use super::failures::Failures;
-use super::feed::{Feed, check_access};
+use super::feed::{Feed, check_access, check_is_no_file};
 use super::hints::Hints;
 use super::home::Home;
 use super::receive::INCOMING;
@@ -123,7 +123,15 @@ impl<'a> Session<'a> {
     }
 
     async fn round(&mut self, report: &mut Report<'_>) -> Result<Condition> {
+        // A long scan or a silent node must not look like "up to date".
+        let wakes = !self.hints.is_empty() && status::is_idle(&self.state)?;
+        if wakes {
+            self.publish(Condition::Working)?;
+        }
         self.scan().await.inspect_err(|_| self.hints.add(""))?;
+        if wakes {
+            self.publish(Condition::Working)?;
+        }
         let client = self.connect().await?;
         self.feed(&client).catch_up().await?;
         status::apply_answer(&self.state, &self.home)?;
@@ -171,6 +179,9 @@ impl<'a> Session<'a> {
             return Ok(worker.clone());
         }
         self.is_read_only = !check_access(&self.client, &self.config.prefix).await?;
+        if self.state.get::<String>(status::FOLDER)?.is_none() {
+            check_is_no_file(&self.client, &self.config.prefix).await?;
+        }
         self.state.set(status::FOLDER, &self.config.prefix)?;
         if self.client.nodes.address() == self.given.nodes.address() {
             self.client = members::discover(&self.given).await;

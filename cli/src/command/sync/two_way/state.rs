@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use kepler_protocol::chunk::{ChunkId, SMALL_BYTES};
 use kepler_sync::{Content, DELETION_WINDOW, Entry};
 use rusqlite::types::FromSql;
-use rusqlite::{Connection, OptionalExtension as _, Params, Transaction, params};
+use rusqlite::{Connection, OptionalExtension as _, Params, Transaction, ffi, params};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -26,7 +26,7 @@ const SCHEMA: &str = "
     CREATE TABLE trash (path TEXT PRIMARY KEY, cid TEXT NOT NULL, stamp TEXT NOT NULL, origin TEXT NOT NULL, size INTEGER NOT NULL);
     CREATE INDEX trash_by_origin ON trash (origin);
     CREATE INDEX trash_by_cid ON trash (cid);
-    CREATE TABLE deletions (at INTEGER NOT NULL);
+    CREATE TABLE deletions (path TEXT PRIMARY KEY, at INTEGER NOT NULL);
     PRAGMA user_version = 1;
     COMMIT;";
 
@@ -34,7 +34,7 @@ pub struct State(Connection);
 
 impl State {
     pub fn open(path: &Path) -> Result<Self> {
-        let open = || {
+        let open = || -> Result<Self> {
             let db = Connection::open(path)?;
             db.busy_timeout(Duration::from_secs(10))?;
             db.set_prepared_statement_cache_capacity(32);
@@ -47,7 +47,16 @@ impl State {
             }
             Ok(Self(db))
         };
-        open().with_context(|| format!("open {}", path.display()))
+        open().map_err(|error| {
+            let code =
+                error.downcast_ref().and_then(rusqlite::Error::sqlite_error).map(|it| it.extended_code);
+            match code {
+                Some(ffi::SQLITE_FULL | ffi::SQLITE_IOERR_SHMSIZE) => {
+                    anyhow!("the disk of {} is full: free some space", path.display())
+                }
+                _ => error.context(format!("open {}", path.display())),
+            }
+        })
     }
 
     /// Starts a transaction, which all other methods then take part in.
@@ -164,14 +173,14 @@ impl State {
         self.count("SELECT count(*) FROM entries WHERE has_base AND path NOT LIKE '%/'")
     }
 
-    pub fn note_deletion(&self) -> Result<()> {
-        self.execute("INSERT INTO deletions VALUES (unixepoch())", [])
+    pub fn note_deletion(&self, path: &str) -> Result<()> {
+        self.execute("REPLACE INTO deletions VALUES (?1, unixepoch())", [path])
     }
 
     pub fn recent_deletions(&self) -> Result<u64> {
         let window = DELETION_WINDOW.as_secs().cast_signed();
         self.execute("DELETE FROM deletions WHERE abs(unixepoch() - at) > ?1", [window])?;
-        self.count("SELECT count(*) FROM deletions")
+        self.count("SELECT count(*) FROM deletions LEFT JOIN entries USING (path) WHERE has_base IS NOT 1")
     }
 
     pub fn forget_deletions(&self) -> Result<()> {

@@ -101,9 +101,15 @@ pub fn check_folder(state: &State, home: &Home, prefix: &str) -> Result<()> {
     let Some(known) = state.get::<String>(FOLDER)?.filter(|known| known != prefix) else { return Ok(()) };
     let (root, database) = (home.root.display(), home.database());
     bail!(Failure::Usage(format!(
-        "{root} is synchronized with kepler:{known}; to merge it with another folder, remove {}",
+        "{root} is synchronized with kepler:{known}; to merge it with another folder, remove {} and run \
+         `kepler sync --resume keep \"{root}\"`",
         database.display()
     )))
+}
+
+/// Whether the last pass did what it could.
+pub fn is_idle(state: &State) -> Result<bool> {
+    Ok(state.get::<Status>(STATUS)?.is_some_and(|status| status.condition == Condition::Idle))
 }
 
 /// Records a pause, and says how to end it.
@@ -175,7 +181,11 @@ pub fn show(output: &Output, local: &Path) -> Result<()> {
         }
         state => {
             let state = state?;
-            let (status, held) = read(&state)?;
+            let (mut status, mut held) = read(&state)?;
+            held.retain(|path| !path.ends_with('/'));
+            if home.path(ANSWER).exists() {
+                (status.condition, held) = (Condition::Working, Vec::new());
+            }
             let (held, conflicts) = (Sample::of(held.iter()), Sample::of(state.conflict_copies()?.iter()));
             summary = Summary { folder: state.get(FOLDER)?, status, held, conflicts, ..summary };
         }
