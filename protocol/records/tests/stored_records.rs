@@ -4,11 +4,14 @@
 
 use std::fmt::Debug;
 
+use kepler_backup::alert::Alert;
+use kepler_backup::schedule::{Backup, State};
 use kepler_catalog::storage::Survivor;
 use kepler_records::folder::{Existing, FolderWork, JobRecord};
+use kepler_records::https::{Issued, Renewal};
 use kepler_records::lock::LockTable;
 use kepler_records::multipart::{OpenUpload, UploadRecord};
-use kepler_types::access::{Key, KeyKind};
+use kepler_types::access::{Key, KeyKind, User};
 use kepler_types::key_records::{LastUse, Revocation, SealedSecret};
 use kepler_types::quota::QuotaLimit;
 use kepler_types::record::{Encoded, Record, Stored, key_of};
@@ -31,7 +34,7 @@ fn recorded<R: Record + Debug>() -> Vec<R> {
 
 #[test]
 fn keys_and_links_keep_their_encoding() {
-    let keys = recorded::<Key>();
+    let keys = &recorded::<Key>()[..2];
     let found: Vec<_> =
         keys.iter().map(|key| (key.id.kind(), &*key.grants[0].on, key.expires.is_some())).collect();
     assert_eq!(found, [(KeyKind::Link, "photos/a", true), (KeyKind::Key, "photos/", false)]);
@@ -65,4 +68,24 @@ fn an_unfinished_folder_job_keeps_its_encoding() {
     let (from, to) = ("old/".parse().unwrap(), "new/".parse().unwrap());
     assert_eq!(job.work, FolderWork::Move { from, to, existing: Existing::Keep });
     assert!(job.begun && job.after.is_some() && job.node.as_str() == "node-a");
+}
+
+#[test]
+fn users_and_their_devices_keep_their_encoding() {
+    let users = recorded::<User>();
+    let found: Vec<_> = users
+        .iter()
+        .map(|user| (user.home.as_str(), user.password.is_some(), user.welcome.is_some()))
+        .collect();
+    assert_eq!(found, [("anna/", true, false), ("ben/", false, true)]);
+    assert!(users[0].grants_of(&recorded::<Key>()[2]).iter().any(|grant| grant.on == "films/"));
+}
+
+#[test]
+fn certificates_backups_and_alerts_keep_their_encoding() {
+    assert_eq!(recorded::<Issued>()[0].name, "home.example.org");
+    assert!(recorded::<Renewal>()[0].is_enabled);
+    assert_eq!(recorded::<Backup>()[0].target, "n1:/mnt/repo");
+    assert!(recorded::<State>()[0].last.is_some());
+    assert_eq!(recorded::<Alert>().len(), 1);
 }

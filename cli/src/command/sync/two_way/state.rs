@@ -234,3 +234,22 @@ impl State {
         Ok(paths.filter(|path| path.as_deref().map_or(true, &keep)).collect::<Result<_, _>>()?)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Unknown fields are ignored, so a renamed one would silently drop the base of every file.
+    #[test]
+    fn a_stored_entry_keeps_its_encoding() {
+        let cid = "bafkreigks6arfsq3xxfpvqrrwonchxcnu6do76auprhhfomao6c273sixm";
+        let file = serde_json::json!({ "file": { "cid": cid, "size": 1 } });
+        let stored = serde_json::json!({
+            "local": { "content": file, "mode": 420, "stamp": "s", "recent_cid": cid },
+            "remote": { "content": { "link": [97] }, "mode": null, "mtime": null, "version": "2", "has_conflicts": false },
+            "base": { "content": file, "version": "1", "local_mode": 420, "remote_mode": 420, "trust": "confirmed" },
+            "sent": [null, "folder"], "fetched": null, "may_delete": false,
+        });
+        assert_eq!(serde_json::json!(serde_json::from_value::<Entry>(stored.clone()).unwrap()), stored);
+    }
+}
