@@ -75,7 +75,10 @@ impl Keys {
             shares_home: change.shares_home.unwrap_or(user.shares_home),
             ..user
         };
-        apply(self.user(name).await?.ok_or_else(|| unknown(name))?).check().map_err(WriteError::from)?;
+        let before = self.user(name).await?.ok_or_else(|| unknown(name))?;
+        apply(before.clone()).check().map_err(WriteError::from)?;
+        // The last change may have failed to revoke them, and this one could revive them.
+        self.try_revoke_useless(&before).await?;
         let user =
             self.update_user(name, move |user| Some(apply(user))).await?.ok_or_else(|| unknown(name))?;
         info!(user = %name, "changed the permissions of a user");
@@ -134,17 +137,18 @@ impl Keys {
     /// Revokes the keys that have no permission left, so that a later change does not revive them.
     pub(super) async fn revoke_useless(&self, user: &User) {
         self.known.forget_all();
-        let revoking = async {
-            for key in self.keys_of(&user.id).await? {
-                if user.grants_of(&key).is_empty() {
-                    self.revoke_key(&key.id, None).await?;
-                }
-            }
-            Ok::<_, WriteError>(())
-        };
-        if let Err(error) = revoking.await {
+        if let Err(error) = self.try_revoke_useless(user).await {
             debug!(%error, user = %user.name, "could not revoke all keys that have no permission left");
         }
+    }
+
+    async fn try_revoke_useless(&self, user: &User) -> Result<(), WriteError> {
+        for key in self.keys_of(&user.id).await? {
+            if user.grants_of(&key).is_empty() {
+                self.revoke_key(&key.id, None).await?;
+            }
+        }
+        Ok(())
     }
 
     /// The id, the text and the expiry of a new welcome code.
