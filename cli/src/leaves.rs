@@ -13,6 +13,9 @@ use kepler_protocol::name::Name;
 use crate::client::Client;
 use crate::exit::Cause;
 
+/// The chunks that are hashed at once, each in a thread.
+const AT_ONCE: usize = 4;
+
 /// A chunk of a stored file.
 pub struct Leaf {
     pub id: ChunkId,
@@ -21,24 +24,25 @@ pub struct Leaf {
     pub is_shared: bool,
 }
 
-/// The CID that a node with this chunk size gives the bytes. `check` runs after each chunk.
+/// The CID that a node with this chunk size gives the bytes. `check` runs after every few chunks.
 ///
 /// # Errors
 /// The read or the check fails.
 pub fn root_of(mut source: impl Read, chunk_bytes: u64, check: impl Fn() -> Result<()>) -> Result<ChunkId> {
     ensure!((1..=MAX_CHUNK_BYTES as u64).contains(&chunk_bytes), "invalid chunk size {chunk_bytes}");
-    let (mut builder, mut bytes) = (Builder::default(), Vec::new());
-    for number in 0.. {
-        let id = next_id(&mut source, chunk_bytes, &mut bytes)?;
+    let (mut builder, mut buffers, mut is_first) = (Builder::default(), Default::default(), true);
+    loop {
+        let chunks = next_chunks(&mut source, [chunk_bytes; AT_ONCE], &mut buffers)?;
         check()?;
-        if number == 0 || !bytes.is_empty() {
-            builder.push(id, bytes.len())?;
-        }
-        if (bytes.len() as u64) < chunk_bytes {
-            break;
+        for (id, length) in chunks {
+            if std::mem::take(&mut is_first) || length > 0 {
+                builder.push(id, length)?;
+            }
+            if (length as u64) < chunk_bytes {
+                return Ok(builder.finish().root);
+            }
         }
     }
-    Ok(builder.finish().root)
 }
 
 /// The versions and chunks of a name. Unlike manifests, a key for one folder may read them.
@@ -68,9 +72,11 @@ pub async fn compare(
     };
     let Some(mut leaves) = listed else { return Ok(None) };
     let compare = move || {
-        let mut bytes = Vec::new();
-        for leaf in &mut leaves {
-            leaf.is_shared = next_id(&mut file, leaf.range.end - leaf.range.start, &mut bytes)? == leaf.id;
+        let mut buffers = Default::default();
+        for group in leaves.chunks_mut(AT_ONCE) {
+            let lengths = group.iter().map(|leaf| leaf.range.end - leaf.range.start);
+            let chunks = next_chunks(&mut file, lengths, &mut buffers)?;
+            group.iter_mut().zip(chunks).for_each(|(leaf, (id, _))| leaf.is_shared = id == leaf.id);
         }
         Ok(Some(leaves))
     };
@@ -88,8 +94,45 @@ fn verified(stat: &Stat, root: ChunkId) -> Option<Vec<Leaf>> {
     (at > 0 && builder.finish().root == root).then_some(leaves)
 }
 
-fn next_id(source: &mut impl Read, length: u64, bytes: &mut Vec<u8>) -> io::Result<ChunkId> {
-    bytes.clear();
-    source.take(length).read_to_end(bytes)?;
-    Ok(ChunkId::of(Codec::Raw, bytes))
+/// The CIDs and lengths of the next chunks, up to the first that is cut short.
+fn next_chunks(
+    source: &mut impl Read,
+    lengths: impl IntoIterator<Item = u64>,
+    buffers: &mut [Vec<u8>; AT_ONCE],
+) -> io::Result<Vec<(ChunkId, usize)>> {
+    let describe = |bytes: &[u8]| (ChunkId::of(Codec::Raw, bytes), bytes.len());
+    std::thread::scope(|scope| {
+        let (mut hashing, mut last) = (Vec::new(), None);
+        for (length, bytes) in lengths.into_iter().zip(buffers) {
+            bytes.clear();
+            if (source.take(length).read_to_end(bytes)? as u64) < length {
+                // A small file is not worth a thread.
+                last = Some(describe(bytes));
+                break;
+            }
+            hashing.push(std::thread::Builder::new().spawn_scoped(scope, move || describe(bytes))?);
+        }
+        Ok(hashing
+            .into_iter()
+            .map(|thread| thread.join().expect("hashing does not panic"))
+            .chain(last)
+            .collect())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_root_has_every_chunk_in_order() {
+        assert_eq!(root_of(io::empty(), 3, || Ok(())).unwrap(), ChunkId::of(Codec::Raw, b""));
+        for length in 1..30 {
+            let (bytes, mut builder) = (Vec::from_iter(0..length), Builder::default());
+            for chunk in bytes.chunks(3) {
+                builder.push(ChunkId::of(Codec::Raw, chunk), chunk.len()).unwrap();
+            }
+            assert_eq!(root_of(&bytes[..], 3, || Ok(())).unwrap(), builder.finish().root, "{length} bytes");
+        }
+    }
 }
