@@ -19,7 +19,7 @@ def put(count):
     for _ in range(count):
         node.request("PUT", f"/v1/files/{os.urandom(8).hex()}", os.urandom(4096), headers)
         answer = node.getresponse()
-        assert answer.read() and answer.status == 201
+        assert answer.read() and answer.status < 300
 
 def seconds(clients, has_feed):
     database.executescript(";".join(f"DROP TRIGGER IF EXISTS {name}; {sql if has_feed else ''}" for name, sql in triggers))

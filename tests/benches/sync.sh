@@ -2,7 +2,8 @@
 # Compares two watched folders on one node with two Syncthing devices. Syncthing has its defaults, except that it
 # contacts nothing but its peer.
 # BENCH_SMALL (10000), BENCH_LARGE_MIB (2048), BENCH_RENAMED_MIB (10240), BENCH_FILES (100000) and BENCH_IDLE_SECS (300)
-# set the sizes.
+# set the sizes. BENCH_PARTS (save small large rename idle) selects rows; each starts both programs without state.
+# BENCH_PROGRAMS=kepler leaves Syncthing out. BENCH_KEY=1 uses a key for the folder instead of the API token.
 . "$(dirname "$0")/../sync/lib.sh"
 demand syncthing
 small=${BENCH_SMALL:-10000} large=${BENCH_LARGE_MIB:-2048} renamed=${BENCH_RENAMED_MIB:-10240}
@@ -21,19 +22,22 @@ arrived() {
   until [ "$(names "b/$1" 2>/dev/null)" = "$expected" ]; do sleep 0.5; done
 }
 small_files() {
-  mkdir "$1"
   for first in $(seq 1 100 "$2"); do
     mkdir -p "$1/$first" && seq --format "$1 $first %g" 100 | split --lines 1 - "$1/$first/"
   done
 }
 
-kepler_start() { cluster 1 && follow a --quiet && follow b --quiet; }
-kepler_nudge() { :; }
+kepler_start() {
+  cluster 1
+  token=$KEPLER_TOKEN
+  [ -z "${BENCH_KEY:-}" ] || token=$(key_for shared/)
+}
+kepler_share() { for folder in a b; do KEPLER_TOKEN=$token follow $folder --quiet; done; }
 kepler_bytes() { metric received_bytes; }
 kepler_stop() { unfollow a b && crash 1; }
 
 syncthing_start() {
-  local ids=() folders=('' a b)
+  local folders=('' a b)
   for n in 1 2; do
     syncthing generate --home "st$n" >/dev/null 2>&1
     sed -Ei "s/(<(globalAnnounce|localAnnounce|relays|nat|crashReporting)Enabled>)true/\1false/; s/(<urAccepted>)0/\1-1/
@@ -45,49 +49,75 @@ syncthing_start() {
   done
   for n in 1 2; do
     rest $n config/devices --json "{\"deviceID\": ${ids[3 - n]}, \"addresses\": [\"tcp://127.0.0.1:2200$((3 - n))\"]}"
+  done
+  eventually is_connected
+}
+is_connected() { rest 1 system/connections | jq --exit-status 'any(.connections[]; .connected)'; }
+syncthing_share() {
+  local folders=('' a b)
+  for n in 1 2; do
     rest $n config/folders --json "{\"id\": \"f\", \"path\": \"$work/${folders[n]}\", \"devices\": [{\"deviceID\": ${ids[3 - n]}}]}"
   done
 }
-# A first sync does not wait for the watcher's delay.
-syncthing_nudge() { rest 1 'db/scan?folder=f' --request POST; }
 syncthing_bytes() { rest 1 system/connections | jq .total.outBytesTotal; }
 syncthing_stop() { unfollow a b; }
 
-add() { mv "$1" a/ && "${program}_nudge" && arrived "$1"; }
+first_sync() { "${program}_share" && arrived data; }
 save() { echo "$1" >a/saved && await holds b/saved "$1"; }
 sent() { echo "$((($("${program}_bytes") - before) / 1024)) KiB"; }
 
-# Prints one line for each row of the table.
-measure() {
-  mkdir a b large
-  "${program}_start"
-  save first
-  echo "$(for n in 1 2 3 4 5; do sleep 2 && seconds save $n; done | sort -n | sed -n 3p) s"
-  small_files small "$small"
-  echo "$(seconds add small) s"
-  for n in 1 2; do head -c $((large / 2))M /dev/urandom >large/$n; done
-  echo "$(seconds add large) s"
+row() { printf '%s\t%s\n' "$1" "$2" | tee --append "$program.rows" >&2; }
+
+measure_save() {
+  "${program}_share" && save first
+  row 'a saved file arrives, median of 5' "$(for n in 1 2 3 4 5; do sleep 2 && seconds save $n; done | sort -n | sed -n 3p) s"
+}
+
+measure_small() {
+  small_files a/data "$small" && sync
+  seconds first_sync >took
+  row "first sync of $small small files" "$(cat took) s"
+}
+
+measure_large() {
+  for n in 1 2; do head -c $((large / 2))M /dev/urandom >a/data/$n; done
+  sync
+  seconds first_sync >took
+  row "first sync of $large MiB" "$(cat took) s"
   before=$("${program}_bytes")
-  dd if=/dev/urandom of=a/large/1 bs=1M count=1 seek=1 conv=notrunc status=none
-  await cmp --bytes 2M a/large/1 b/large/1
-  sent
-  mkdir old && head -c "${renamed}M" /dev/urandom | split --bytes 64M - old/ && add old
+  dd if=/dev/urandom of=a/data/1 bs=1M count=1 seek=1 conv=notrunc status=none
+  await cmp --bytes 2M a/data/1 b/data/1
+  row "sent for 1 MiB changed in $((large / 2)) MiB" "$(sent)"
+}
+
+measure_rename() {
+  head -c "${renamed}M" /dev/urandom | split --bytes 64M - a/data/
+  first_sync
   before=$("${program}_bytes")
-  mv a/old a/new && arrived new
-  sent
-  small_files more $((files - small)) && add more
-  sleep 10
-  requests=
+  mv a/data a/new && arrived new
+  row "sent for a renamed folder of $renamed MiB" "$(sent)"
+}
+
+measure_idle() {
+  local requests=
+  small_files a/data "$files" && first_sync
+  sleep 40
   [ "$program" != kepler ] || before=$(metric requests_total)
   sleep "$idle"
   [ "$program" != kepler ] || requests=", $((($(metric requests_total) - before - 1) / 2)) requests"
-  echo "$(awk '/VmRSS/ {print int($2 / 1024)}' "/proc/$(cat a.pid)/status") MiB$requests"
-  "${program}_stop"
-  rm -rf a b kepler-data
+  resident=$(awk '/VmRSS/ {print int($2 / 1024)}' "/proc/$(cat a.pid)/status" "/proc/$(cat b.pid)/status" | sort -n | tail -1)
+  row "one client, $files files, idle for $idle s" "$resident MiB$requests"
 }
 
-for program in kepler syncthing; do measure >"$program.rows"; done
-printf '\n%s\n%s\n' '| | kepler sync --two-way | Syncthing |' '| --- | ---: | ---: |'
-printf '%s\n' 'a saved file arrives, median of 5' "first sync of $small small files" "first sync of $large MiB" \
-  "sent for 1 MiB changed in $((large / 2)) MiB" "sent for a renamed folder of $renamed MiB" "one client, $files files, idle for $idle s" |
-  paste - kepler.rows syncthing.rows | sed 's/\t/ | /g; s/.*/| & |/'
+touch syncthing.rows
+for part in ${BENCH_PARTS:-save small large rename idle}; do
+  for program in ${BENCH_PROGRAMS:-kepler syncthing}; do
+    mkdir -p a/data b
+    "${program}_start"
+    "measure_$part"
+    "${program}_stop"
+    rm -rf a b kepler-data st1 st2 state
+  done
+done
+printf '\n%s\n%s\n' "| | kepler sync --two-way | $(syncthing --version | cut -d' ' -f1,2) |" '| --- | ---: | ---: |'
+cut -f2 syncthing.rows | paste kepler.rows - | sed 's/\t/ | /g; s/.*/| & |/'

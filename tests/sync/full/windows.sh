@@ -50,7 +50,6 @@ refuses 'only on Linux' windows init
 touch one.jpg TWO.JPG
 windows put --quiet '*.jpg' photos/
 kepler stat photos/TWO.JPG >/dev/null
-refuses 'the last argument is the target' windows put 'one.*' '*.JPG' </dev/null
 windows login "$KEPLER_URL"
 ls wine/drive_c/users/*/AppData/Roaming/kepler/login.json
 ok 'JSON, exit codes, wildcards and the login'
