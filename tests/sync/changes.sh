@@ -87,6 +87,7 @@ eventually in_conflict
 echo text | kepler put --quiet - shared/implied/file
 KEPLER_TOKEN=$(kepler key create --name reader --read shared/ --json | jq -r '.id + "." + .secret') once reader
 kepler cat shared/race | cmp - reader/race
+says reader 'up to date'
 both
 [ "$(sort a/race* | xargs)" = 'quick slow' ]
 ok "the store's concurrent versions become files, and a read-only key follows the head"

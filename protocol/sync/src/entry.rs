@@ -123,6 +123,16 @@ impl Entry {
         self.step().is_none() && !self.clone().reconcile()
     }
 
+    /// The entry to plan for a client that may not write. It follows the head of a conflict, and none of its writes is in doubt.
+    #[must_use]
+    pub fn for_reader(self) -> Self {
+        Self {
+            remote: self.remote.map(|remote| Remote { has_conflicts: false, ..remote }),
+            sent: Vec::new(),
+            ..self
+        }
+    }
+
     /// The version on which both sides last agreed.
     pub fn base_version(&self) -> Option<&str> {
         self.base.as_ref().map(|base| base.version.as_str())

@@ -149,9 +149,11 @@ impl Batch<'_> {
     }
 
     fn record_failure(&self, action: Action, error: &anyhow::Error) -> Result<()> {
-        // A failed condition may be the answer to a retry, whose first attempt took effect.
-        let may_have_effect = matches!(Cause::of(error), Cause::Unavailable | Cause::PreconditionFailed)
-            || status(error).is_some_and(|status| status >= 500 && status != 507);
+        // An upload is retried after a lost answer. So its local error or failed condition may follow an attempt that took effect.
+        let may_have_effect = match status(error) {
+            Some(status) => status == 412 || status >= 500 && status != 507,
+            None => action.step == Step::Upload || Cause::of(error) == Cause::Unavailable,
+        };
         let from = if let Step::Move { from } = action.step { Some(from) } else { None };
         for planned in from.into_iter().chain([action.entry]).map(|at| &self.entries[at]) {
             self.disk.hints.add(&planned.path);

@@ -176,6 +176,8 @@ impl<'a> Session<'a> {
 
     async fn connect(&mut self) -> Result<Client> {
         if let Some(worker) = &self.worker {
+            // A user's permissions can change.
+            self.is_read_only = self.is_read_only && !check_access(worker, &self.config.prefix).await?;
             return Ok(worker.clone());
         }
         self.is_read_only = !check_access(&self.client, &self.config.prefix).await?;
@@ -198,10 +200,7 @@ impl<'a> Session<'a> {
             if entry.reconcile() {
                 self.state.put(&entry)?;
             }
-            // Only a writer can give concurrent versions names, so a reader follows the head.
-            if let Some(remote) = entry.remote.as_mut().filter(|_| self.is_read_only) {
-                remote.has_conflicts = false;
-            }
+            let entry = if self.is_read_only { entry.for_reader() } else { entry };
             match check_fit(&entry) {
                 Err(why) => self.unfit.extend([(path, why.to_string())]),
                 Ok(()) => entries.extend((!entry.is_settled()).then_some(entry)),
@@ -264,7 +263,10 @@ impl<'a> Session<'a> {
     }
 
     fn publish(&self, condition: Condition) -> Result<()> {
-        self.publish_with(condition, self.unsettled()?.iter())
+        let is_done = |path: &str| {
+            self.is_read_only && self.state.entry(path).is_ok_and(|entry| entry.for_reader().is_settled())
+        };
+        self.publish_with(condition, self.unsettled()?.iter().filter(|path| !is_done(path)))
     }
 
     fn publish_with<'p>(

@@ -183,7 +183,7 @@ pub fn show(output: &Output, local: &Path) -> Result<()> {
             let state = state?;
             let (mut status, mut held) = read(&state)?;
             held.retain(|path| !path.ends_with('/'));
-            if home.path(ANSWER).exists() {
+            if matches!(status.condition, Condition::Paused(_)) && home.path(ANSWER).exists() {
                 (status.condition, held) = (Condition::Working, Vec::new());
             }
             let (held, conflicts) = (Sample::of(held.iter()), Sample::of(state.conflict_copies()?.iter()));
