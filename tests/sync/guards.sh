@@ -51,7 +51,10 @@ ok 'an unmounted disk pauses until it is back'
 
 rm a/x*
 refuses paused once a
+# A watcher would carry out the first deletes before it sees the others.
+kill -STOP "$(cat b.pid)"
 kepler sync --resume apply a && once a
+kill -CONT "$(cat b.pid)"
 stored 0
 eventually says b '30 files would be deleted here'
 kepler sync --resume apply b

@@ -5,7 +5,7 @@ export XDG_STATE_HOME=$work/state CHUNK_SIZE_MB=1
 store=kepler:shared
 
 # once FOLDER...: synchronizes each folder in turn.
-once() { for folder; do kepler sync --two-way "$folder" "$store" --quiet; done; }
+once() { for folder; do kepler sync --two-way "$folder" "$store" --quiet || return; done; }
 
 # follow FOLDER FLAG...: keeps a folder in sync in the background.
 follow() {
