@@ -62,8 +62,9 @@ async fn until_all_say(cluster: &Cluster, start: &str, end: &str) -> Result<()> 
 }
 
 async fn until_collected(cluster: &Cluster, cid: &str) -> Result<()> {
-    let collected =
-        eventually("the chunk is collected", PATIENCE, async || !cluster.copies().contains_key(cid));
+    let collected = eventually("the chunk is collected", PATIENCE, async || {
+        !cluster.copies().keys().any(|name| name.starts_with(cid))
+    });
     collected.await.inspect_err(|_| cluster.print_logs())
 }
 
@@ -76,6 +77,19 @@ async fn delete(node: &Node, name: &str) -> Result<()> {
 async fn release(node: &Node, flag: &str) -> Result<Release> {
     let out = kepler(node, &["cluster", "release", "--json", flag]).await?;
     serde_json::from_str(&stdout(&out)).with_context(|| format!("{out:?}"))
+}
+
+/// Stores and deletes a file, and waits until its pieces are gone. Garbage collection has then had its chance at all others.
+///
+/// An older file cannot show that: if it is deleted while a node rebuilds its references, its chunk is held too.
+async fn collect_garbage(cluster: &Cluster) -> Result<()> {
+    eventually("all chunks are counted", PATIENCE, async || {
+        release(&cluster.nodes[1], "--dry-run").await.is_ok_and(|plan| plan.refusal.is_none())
+    })
+    .await?;
+    let garbage = put(&cluster.nodes[1], "garbage", 9).await?;
+    delete(&cluster.nodes[1], "garbage").await?;
+    until_collected(cluster, &garbage).await
 }
 
 async fn forget_b_and_c(cluster: &Cluster) -> Result<()> {
@@ -92,7 +106,7 @@ async fn forget_b_and_c(cluster: &Cluster) -> Result<()> {
 #[tokio::test]
 async fn chunks_that_are_newer_than_the_last_database_stay_until_they_are_released() -> Result<()> {
     let mut cluster = start(3).await?;
-    let old = put(&cluster.nodes[0], "old", 1).await?;
+    put(&cluster.nodes[0], "old", 1).await?;
     let copy = snapshot(&cluster.nodes[0])?;
     let photo = put(&cluster.nodes[0], "photo", 2).await?;
     for (node, copy) in cluster.nodes.iter_mut().zip([Some(copy.as_path()), None, None]) {
@@ -109,9 +123,7 @@ async fn chunks_that_are_newer_than_the_last_database_stay_until_they_are_releas
     cluster.nodes.iter_mut().for_each(Node::kill);
     cluster.nodes.iter_mut().try_for_each(Node::start)?;
     cluster.settle().await?;
-    // This also shows that garbage collection has had its chance at the photo.
-    delete(&cluster.nodes[1], "old").await?;
-    until_collected(&cluster, &old).await?;
+    collect_garbage(&cluster).await?;
     let plan = release(&cluster.nodes[1], "--dry-run").await?;
     ensure!((plan.chunks, plan.bytes, plan.released) == (3, 3 * MIB as u64, false), "{plan:?}");
     ensure!(cluster.copies().get(&photo) == Some(&3), "{:?}", cluster.copies());
@@ -133,7 +145,7 @@ async fn shards_that_no_file_names_stay_until_their_plan_is_released() -> Result
     let mut cluster = start(3).await?;
     let coded = kepler(&cluster.nodes[0], &["cluster", "redundancy", "2+1", "--wait"]).await?;
     ensure!(coded.status.success(), "{coded:?}");
-    let old = put(&cluster.nodes[0], "old", 1).await?;
+    put(&cluster.nodes[0], "old", 1).await?;
     let copy = snapshot(&cluster.nodes[0])?;
     let photo = put(&cluster.nodes[0], "photo", 2).await?;
     for (node, copy) in cluster.nodes.iter_mut().zip([Some(copy.as_path()), None, None]) {
@@ -149,8 +161,7 @@ async fn shards_that_no_file_names_stay_until_their_plan_is_released() -> Result
         let answer = cluster.nodes[0].client().post(url).header("Kepler-Client", "test").send().await?;
         ensure!(answer.status() == status, "{query}: {answer:?}");
     }
-    delete(&cluster.nodes[1], "old").await?;
-    eventually("garbage collection has run", PATIENCE, async || shards(&old) == 0).await?;
+    collect_garbage(&cluster).await?;
     ensure!(shards(&photo) == 3, "{:?}", cluster.copies());
 
     ensure!(release(&cluster.nodes[1], "--force").await?.released);
