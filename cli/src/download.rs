@@ -30,6 +30,7 @@ use self::sparse::Sparse;
 use crate::client::Client;
 use crate::exit::Failure;
 use crate::item::Time;
+use crate::leaves;
 use crate::output::size;
 use crate::platform::folder::Folder;
 
@@ -199,8 +200,6 @@ pub async fn fetch<'a>(
         anyhow::bail!("another kepler process is downloading {}: wait for it to finish", base.display());
     }
     let resumed = match verified_prefix(client, remote, file.metadata()?.len(), &mut file).await {
-        // Without its chunks nobody can say what is here already.
-        Err(error) if remote.name.is_some() && is_refused(&error) => 0,
         Err(error) if remote.may_have_holes && lacks_chunk(&error) => 0,
         resumed => resumed?,
     };
@@ -272,23 +271,36 @@ async fn verified_prefix(client: &Client, remote: &Remote, have: u64, file: &mut
     }
     let mut walk = walk(remote, 0)?;
     let mut kept = 0;
-    loop {
+    let name = loop {
         while let Some(leaf) = walk.poll_leaf() {
-            if kept + leaf.take > have {
-                return Ok(kept);
-            }
-            let mut bytes = vec![0; usize::try_from(leaf.take)?];
-            file.read_exact(&mut bytes).context("read the partial file")?;
-            if ChunkId::of(Codec::Raw, &bytes) != leaf.id {
+            if kept + leaf.take > have || !continues_with(file, leaf.id, leaf.take).await? {
                 return Ok(kept);
             }
             kept += leaf.take;
-            // Hashing takes a while; others have their turn.
-            tokio::task::yield_now().await;
         }
         let Some(node) = walk.poll_wanted() else { return Ok(kept) };
-        load(client, &mut walk, node).await?;
+        match (load(client, &mut walk, node).await, &remote.name) {
+            (Err(error), Some(name)) if node == remote.root && is_refused(&error) => break name,
+            (loaded, _) => loaded?,
+        }
+    };
+    // A key for one folder may not read manifests, but may list a file's chunks.
+    for leaf in leaves::list(client, name, remote.root).await?.unwrap_or_default() {
+        if leaf.range.end > have || !continues_with(file, leaf.id, leaf.range.end - kept).await? {
+            break;
+        }
+        kept = leaf.range.end;
     }
+    Ok(kept)
+}
+
+/// Whether the next `length` bytes of the file are the chunk `id`.
+async fn continues_with(file: &mut impl Read, id: ChunkId, length: u64) -> Result<bool> {
+    let mut bytes = vec![0; usize::try_from(length)?];
+    file.read_exact(&mut bytes).context("read the local file")?;
+    // Lets other transfers run between two chunks.
+    tokio::task::yield_now().await;
+    Ok(id.matches(&bytes))
 }
 
 async fn load(client: &Client, walk: &mut Walk, node: ChunkId) -> Result<()> {
@@ -313,15 +325,20 @@ pub async fn copy_verified(
     target: &mut impl Write,
     bar: &ProgressBar,
 ) -> Result<()> {
+    if start > 0 && start == remote.size {
+        return Ok(());
+    }
     let mut written = start;
     let copied = copy_chunks(client, remote, &mut written, target, bar).await;
-    match (copied, &remote.name) {
-        // Chunks are for whoever may read everything: others have the file by its name.
-        (Err(error), Some(name)) if written == 0 && is_refused(&error) => {
-            copy_named(client, remote, name, target, bar).await
-        }
-        (copied, _) => copied,
+    // Only a key that may read everything gets chunks. A lost chunk is refused too, but then its root is not.
+    if let Some(name) = &remote.name
+        && written == start
+        && copied.as_ref().is_err_and(is_refused)
+        && (start == 0 || client.chunk(remote.root).await.as_ref().is_err_and(is_refused))
+    {
+        return copy_named(client, remote, name, start, target, bar).await;
     }
+    copied
 }
 
 /// Whether the node refuses a chunk of a file that it has just told of.
@@ -330,26 +347,26 @@ fn is_refused(error: &anyhow::Error) -> bool {
     matches!(problem.status, 401 | 403 | 404)
 }
 
-/// Copies a file as the node gives it. One chunk is verified as ever; of more, the node's word and the length have to do.
+/// Copies a file by its name, from `start` on. A file of one chunk is verified. Of a longer one, only the length is checked.
 async fn copy_named(
     client: &Client,
     remote: &Remote,
     name: &Name,
+    start: u64,
     target: &mut impl Write,
     bar: &ProgressBar,
 ) -> Result<()> {
-    let request = client.request(Method::GET, &Client::file_path(name));
-    let request = match &remote.version {
-        Some(version) => request.query(&[("version", version)]),
-        None => request,
-    };
+    let mut request = client.request(Method::GET, &Client::file_path(name)).query(&[("version", &remote.version)]);
+    if start > 0 {
+        request = request.header("Range", format!("bytes={start}-"));
+    }
     let _admitted = client.admit(Some(remote.size)).await;
     let response = client.send(request).await?;
     let root = response.headers().get("kepler-cid").and_then(|cid| cid.to_str().ok()?.parse().ok());
     if root != Some(remote.root) {
         return Err(anyhow::anyhow!("{name} was replaced during the download: try again"));
     }
-    let mut written = 0;
+    let mut written = start;
     if remote.root.codec() == Codec::Raw {
         let bytes = client.body(response, usize::try_from(remote.size)?).await?;
         let chunk = Chunk::verify(remote.root, bytes).map_err(|e| Failure::Untrusted(e.to_string()))?;

@@ -56,6 +56,20 @@ pub async fn stat(client: &Client, name: &Name) -> Result<Stat> {
 /// The leaves of `root`, which is the head of `name`. `None` if it has only one, or the node does not list them.
 ///
 /// # Errors
+/// No node answers.
+pub async fn list(client: &Client, name: &Name, root: ChunkId) -> Result<Option<Vec<Leaf>>> {
+    if root.codec() == Codec::Raw {
+        return Ok(None);
+    }
+    match stat(client, name).await {
+        Err(error) if Cause::of(&error) == Cause::Unavailable => Err(error),
+        stat => Ok(stat.ok().and_then(|stat| verified(&stat, root))),
+    }
+}
+
+/// As [`list`], and marks the leaves that `file` shares.
+///
+/// # Errors
 /// The file cannot be read, or no node answers.
 pub async fn compare(
     client: &Client,
@@ -63,14 +77,7 @@ pub async fn compare(
     root: ChunkId,
     mut file: File,
 ) -> Result<Option<Vec<Leaf>>> {
-    if root.codec() == Codec::Raw {
-        return Ok(None);
-    }
-    let listed = match stat(client, name).await {
-        Err(error) if Cause::of(&error) == Cause::Unavailable => return Err(error),
-        stat => stat.ok().and_then(|stat| verified(&stat, root)),
-    };
-    let Some(mut leaves) = listed else { return Ok(None) };
+    let Some(mut leaves) = list(client, name, root).await? else { return Ok(None) };
     let compare = move || {
         let mut buffers = Default::default();
         for group in leaves.chunks_mut(AT_ONCE) {

@@ -92,7 +92,8 @@ impl Push<'_> {
         }
         if let Some(over) = over.filter(|_| !differs)
             && let Kind::File { size, cid: Some(root) } = over.kind
-            && is_same(self.client, &Remote::listed(root, size), size, open(&place)?).await?
+            && let stored = (Remote { name: Some(name.clone()), ..Remote::listed(root, size) })
+            && is_same(self.client, &stored, size, open(&place)?).await?
         {
             return self.dress(item, over, name).await;
         }
