@@ -356,7 +356,8 @@ async fn copy_named(
     target: &mut impl Write,
     bar: &ProgressBar,
 ) -> Result<()> {
-    let mut request = client.request(Method::GET, &Client::file_path(name)).query(&[("version", &remote.version)]);
+    let mut request =
+        client.request(Method::GET, &Client::file_path(name)).query(&[("version", &remote.version)]);
     if start > 0 {
         request = request.header("Range", format!("bytes={start}-"));
     }

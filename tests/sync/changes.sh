@@ -92,6 +92,27 @@ both
 [ "$(sort a/race* | xargs)" = 'quick slow' ]
 ok "the store's concurrent versions become files, and a read-only key follows the head"
 
+# surface FIRST SECOND: saves a file in each folder in turn, and then stores both saves again as concurrent versions.
+surface() {
+  local marks=() folder
+  for folder; do
+    echo "save ${#marks[@]}" >"$folder/draft" && both
+    marks+=("Kepler-Attributes: sync=$(kepler stat shared/draft --json | jq -r '.versions[0].attributes.sync')")
+  done
+  put() { api /v1/files/shared/draft --header "${marks[$1]}" --upload-file - >/dev/null; }
+  at_once() {
+    { echo 'save 1' && eventually has_upload && echo 'save 0' | put 0; } | put 1
+    kepler stat shared/draft --json | jq -e '.versions | length == 2' && [ "$(kepler cat shared/draft)" = 'save 1' ]
+  }
+  eventually at_once
+  once b && both
+}
+surface a a
+[ "$(cat a/draft*)" = 'save 1' ]
+surface a b
+[ "$(sort a/draft* | xargs)" = 'save 0 save 1' ]
+ok "a save that surfaces late is dropped if its writer has replaced it, and is otherwise kept"
+
 mkdir a/many && seq 520 | split --lines 1 - a/many/
 crash 1
 refuses 'no response' once a

@@ -9,14 +9,6 @@ all=http://127.0.0.1:3001,http://127.0.0.1:3002,http://127.0.0.1:3003
 mkdir a b c given-up
 for folder in a b c; do KEPLER_URL=$all follow $folder; done
 
-# An upload whose node dies can surface later as a conflict; see docs/reference/LIMITS.md. So nodes die only during uploads of
-# the shared names.
-own_files_rest() {
-  for folder in a b c; do
-    [ ! -e $folder/only-$folder ] || says $folder paused || kepler cat shared/only-$folder | cmp - $folder/only-$folder || return
-  done
-}
-
 for step in $(seq "$steps"); do
   folder=${folders[RANDOM % 3]}
   file=$folder/${names[RANDOM % 5]} other=$folder/${names[RANDOM % 5]}
@@ -34,7 +26,7 @@ for step in $(seq "$steps"); do
       ;;
   esac
   node=$((step / 40 % 3 + 1))
-  case $((step % 40)) in 5) eventually own_files_rest && crash $node ;; 15) restart $node ;; esac
+  case $((step % 40)) in 5) crash $node ;; 15) restart $node ;; esac
   sleep "0.$((RANDOM % 5))"
 done
 unfollow a b c

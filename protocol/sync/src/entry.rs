@@ -89,7 +89,10 @@ pub enum Outcome {
     /// The path is no longer on the disk, and has no base.
     Gone,
     /// Only the store changed, and the feed will say how.
-    Split,
+    Split {
+        /// Whether a version became a conflict copy.
+        has_copies: bool,
+    },
 }
 
 /// The user's answer to a pause.
@@ -274,7 +277,7 @@ impl Entry {
                 self.local = None;
                 self.rebase(None);
             }
-            Outcome::Split => {}
+            Outcome::Split { .. } => {}
         }
     }
 

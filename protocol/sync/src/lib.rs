@@ -13,6 +13,7 @@
 //! | `trees` | what each tree holds of a path |
 //! | `entry` | the next step of one path, and its bookkeeping |
 //! | `plan` | renames, the order of steps, and when to pause |
+//! | `save` | which concurrent versions their own writer has replaced |
 //! | `planted` | the bugs that the simulation must find |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
@@ -20,6 +21,7 @@
 mod entry;
 mod plan;
 mod planted;
+mod save;
 mod trees;
 
 #[cfg(test)]
@@ -27,4 +29,5 @@ mod tests;
 
 pub use self::entry::{Answer, Entry, Expect, Outcome, Step};
 pub use self::plan::{Action, DELETION_WINDOW, Folder, Pause, Phase, Plan, plan};
+pub use self::save::Save;
 pub use self::trees::{Content, Local, Remote};

@@ -97,7 +97,7 @@ impl Client {
             Step::CheckHistory => Some(Outcome::Ended(store.ended.contains(entry.base_version()?))),
             Step::SplitConflicts => {
                 store.split(path, rng);
-                Some(Outcome::Split)
+                Some(Outcome::Split { has_copies: true })
             }
             _ if self.disk.get(path) != entry.local_content() => None,
             Step::Upload if store.head(path).is_some_and(|head| head.has_conflicts) => None,

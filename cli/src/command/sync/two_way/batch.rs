@@ -61,6 +61,7 @@ pub struct Batch<'a> {
     pub client: &'a Client,
     pub config: &'a Config,
     pub disk: Disk<'a>,
+    pub writer: &'a str,
     pub entries: &'a [Entry],
 }
 
@@ -88,8 +89,8 @@ impl Batch<'_> {
     }
 
     async fn take(&self, actions: &[Action], report: &mut Report<'_>) -> Result<Vec<(Action, Result<()>)>> {
-        let (Self { client, config, disk, entries }, bar) = (self, &report.bar.clone());
-        let sender = Sender { client, config, disk, bar };
+        let (Self { client, config, disk, writer, entries }, bar) = (self, &report.bar.clone());
+        let sender = Sender { client, config, disk, writer, bar };
         let receiver = Receiver { client, config, disk, trash: Trash::new(disk.home, disk.state), bar };
         let large_files = Semaphore::new(TRANSFERS);
         let perform = async |action: Action| {
@@ -166,7 +167,8 @@ impl Batch<'_> {
 
     fn record(&self, action: Action, outcome: Outcome, report: &mut Report<'_>) -> Result<()> {
         let (state, entry) = (self.disk.state, &self.entries[action.entry]);
-        let (name, is_conflict) = (&entry.path, !matches!(outcome, Outcome::SameBytes));
+        let (name, is_conflict) =
+            (&entry.path, !matches!(outcome, Outcome::SameBytes | Outcome::Split { has_copies: false }));
         state.update(name, |entry| entry.finish(outcome))?;
         if action.is_deletion {
             state.note_deletion(name)?;

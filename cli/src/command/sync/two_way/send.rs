@@ -1,10 +1,12 @@
 //! The steps that change the store or read its history. Every write has a condition.
 
+use std::time::SystemTime;
+
 use anyhow::{Context as _, Result, ensure};
 use indicatif::ProgressBar;
 use kepler_protocol::api::{CopyRequest, Earlier, Receipt, VersionInfo, Versions};
 use kepler_protocol::name::Name;
-use kepler_sync::{Content, Entry, Expect, Outcome, Remote};
+use kepler_sync::{Content, Entry, Expect, Outcome, Remote, Save};
 use reqwest::{Method, RequestBuilder};
 
 use super::disk::Disk;
@@ -16,7 +18,7 @@ use crate::exit::{Cause, Failure};
 use crate::item::Item;
 use crate::leaves;
 use crate::upload::patch::store_changes;
-use crate::upload::{Condition, Source, Upload, store_stable};
+use crate::upload::{Condition, LARGE, Source, Upload, store_stable};
 
 /// The most pages of a name's history that are searched.
 const MAX_HISTORY_PAGES: usize = 20;
@@ -25,12 +27,14 @@ pub struct Sender<'a> {
     pub client: &'a Client,
     pub config: &'a Config,
     pub disk: &'a Disk<'a>,
+    /// See [`Save::writer`].
+    pub writer: &'a str,
     pub bar: &'a ProgressBar,
 }
 
 impl Sender<'_> {
     pub async fn upload(&self, entry: &Entry) -> Result<Outcome> {
-        let Self { client, config, disk, bar } = *self;
+        let Self { client, config, disk, writer, bar } = *self;
         let (local, path) = (entry.local.as_ref().context("it has no local file")?, disk.path(&entry.path)?);
         let found = path.symlink_metadata()?;
         let check = |found: &_| stamp::check(found, &local.stamp);
@@ -41,7 +45,7 @@ impl Sender<'_> {
             Content::Folder => (Source::Nothing, None),
         };
         let mode = entry.mode_to_store();
-        let upload = Upload {
+        let mut upload = Upload {
             source,
             name: config.name(&entry.path)?,
             append: false,
@@ -50,6 +54,11 @@ impl Sender<'_> {
             condition: condition(entry),
             attributes: Item { mode, ..Item::local(Vec::new(), &found, target) }.attributes()?,
         };
+        // A multipart upload resumes only with the same attributes, so it gets no mark.
+        if let Content::File { cid, size: ..LARGE } = local.content {
+            let save = Save { writer, time: SystemTime::now().into() };
+            save.mark(&mut upload.attributes, upload.name.as_str(), cid)?;
+        }
         if entry.remote.is_some() && !entry.is_folder() {
             self.check_no_conflict(&upload.name).await?;
         }
@@ -88,19 +97,21 @@ impl Sender<'_> {
         Ok(Outcome::Gone)
     }
 
-    /// Copies each concurrent version to a name that every client derives alike, and then deletes it.
+    /// Deletes each concurrent version. One that is not redundant is first copied to a name that every client derives alike.
     pub async fn split_conflicts(&self, entry: &Entry) -> Result<Outcome> {
         let name = self.config.name(&entry.path)?;
         let stat = leaves::stat(self.client, &name).await?;
         ensure!(stat.consistency == "majority", Failure::Partial);
         let (head, others) = stat.versions.split_first().context("the node returned no version")?;
+        let mut has_copies = false;
         for other in others {
-            if (other.cid, other.attributes.get("link")) != (head.cid, head.attributes.get("link")) {
+            if !is_redundant(&name, other, head) {
                 self.copy_conflict(&entry.path, other).await?;
+                has_copies = true;
             }
             self.client.send(self.deletion(&name, Some(&other.version))).await?;
         }
-        Ok(Outcome::Split)
+        Ok(Outcome::Split { has_copies })
     }
 
     pub async fn check_history(&self, entry: &Entry) -> Result<Outcome> {
@@ -166,6 +177,13 @@ impl Sender<'_> {
         let request = self.client.request(Method::DELETE, &Client::file_path(name));
         request.query(&[("durability", self.config.durability)]).query(&[("version", version)])
     }
+}
+
+/// Whether a concurrent version equals the head, or is an earlier save of the head's writer.
+fn is_redundant(name: &Name, other: &VersionInfo, head: &VersionInfo) -> bool {
+    let [earlier, later] = [other, head].map(|it| Save::of(&it.attributes, name.as_str(), it.cid));
+    (other.cid, other.attributes.get("link")) == (head.cid, head.attributes.get("link"))
+        || earlier.zip(later).is_some_and(|(earlier, later)| earlier.is_replaced_by(later))
 }
 
 fn condition(entry: &Entry) -> Condition {

@@ -13,7 +13,7 @@ use super::disk::Disk;
 use super::failures::Failures;
 use super::feed::{Feed, check_access, check_is_no_file};
 use super::hints::Hints;
-use super::home::Home;
+use super::home::{Home, id_of};
 use super::receive::INCOMING;
 use super::scan::{Scan, Unknown};
 use super::state::State;
@@ -23,8 +23,7 @@ use super::{Config, members};
 use crate::client::Client;
 use crate::exit::Cause;
 use crate::paths::LONGEST_PART;
-use crate::platform::HAS_LINKS;
-use crate::platform::names;
+use crate::platform::{HAS_LINKS, host_name, names};
 use crate::report::Report;
 
 /// The most rounds of a pass. A conflict after a new listing takes five.
@@ -44,6 +43,7 @@ pub struct Session<'a> {
     worker: Option<Client>,
     is_read_only: bool,
     config: &'a Config,
+    writer: String,
     state: State,
     /// After `state`, so that the lock outlasts the database.
     pub home: Home,
@@ -70,6 +70,8 @@ impl<'a> Session<'a> {
             worker: None,
             is_read_only: false,
             config,
+            // A copy of the folder has the same random id, but another path or host.
+            writer: id_of(&home.root.join(format!("{} {}", host_name(), state.random_id()?))),
             state,
             home,
             hints,
@@ -246,7 +248,9 @@ impl<'a> Session<'a> {
             self.publish_with(Condition::Working, left.iter().map(|action| &entries[action.entry].path))?;
             left = &left[actions.len()..];
             let disk = Disk::new(&self.home, &self.state, &self.hints);
-            let taken = Batch { client, config: self.config, disk, entries }.run(actions, report).await;
+            let taken = Batch { client, config: self.config, disk, writer: &self.writer, entries }
+                .run(actions, report)
+                .await;
             // Steps may have changed the disk without being recorded.
             let rescan = |action: &Action| self.hints.add(&entries[action.entry].path);
             let taken = taken.inspect_err(|_| actions.iter().for_each(rescan))?;

@@ -15,6 +15,7 @@ use serde::de::DeserializeOwned;
 const SCHEMA: &str = "
     BEGIN;
     CREATE TABLE meta (key TEXT PRIMARY KEY, value TEXT NOT NULL);
+    INSERT INTO meta VALUES ('id', json_quote(hex(randomblob(16))));
     CREATE TABLE entries (
         path TEXT PRIMARY KEY, is_settled INTEGER NOT NULL, has_base INTEGER NOT NULL, is_large INTEGER NOT NULL,
         is_recent INTEGER NOT NULL, stamp TEXT, cid TEXT, record TEXT NOT NULL
@@ -78,6 +79,11 @@ impl State {
     pub fn set(&self, key: &str, value: &impl Serialize) -> Result<()> {
         let sql = "INSERT INTO meta VALUES (?1, ?2) ON CONFLICT DO UPDATE SET value = ?2 WHERE value <> ?2";
         self.execute(sql, [key, &serde_json::to_string(value)?])
+    }
+
+    /// Tells this database from those of other machines.
+    pub fn random_id(&self) -> Result<String> {
+        self.get("id")?.context("the state of the sync has no id")
     }
 
     pub fn entry(&self, path: &str) -> Result<Entry> {
