@@ -100,11 +100,17 @@ pub(crate) async fn sample(lock: &Held<'_>, packs: &[Id], damage: &mut Damage) -
     let (packs, after, mut are_intact) = (BTreeSet::from_iter(packs.iter().copied()), damage.sampled, true);
     for &id in packs.iter().filter(|pack| Some(**pack) > after).chain(&packs).take(packs.len().div_ceil(100))
     {
-        let is_intact = is_intact(lock, &IndexedPack { id, blobs: Vec::new() }).await?;
-        damage.note(id, is_intact);
+        let is_intact = read_back(lock, id, damage).await?;
         (damage.sampled, are_intact) = (Some(id), are_intact && is_intact);
     }
     Ok(are_intact)
+}
+
+/// Verifies a pack by its SHA-256, and returns whether it is intact.
+pub(crate) async fn read_back(lock: &Held<'_>, id: Id, damage: &mut Damage) -> Result<bool> {
+    let is_intact = is_intact(lock, &IndexedPack { id, blobs: Vec::new() }).await?;
+    damage.note(id, is_intact);
+    Ok(is_intact)
 }
 
 async fn is_intact(lock: &Held<'_>, IndexedPack { id, blobs }: &IndexedPack) -> Result<bool> {

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use kepler_api::DAY;
 use kepler_types::time::UnixMillis;
 
-use crate::check::Damage;
+use crate::check::{Damage, read_back};
 use crate::format::Id;
 use crate::format::documents::{INCOMPLETE, IndexFile, IndexedPack, TAG};
 use crate::io::{Error, Folder, Listed, Result};
@@ -47,8 +47,8 @@ pub async fn prune(repository: &Repository<'_>, pruned_at: UnixMillis, damage: &
         delete(lock, Folder::Data, unindexed.map(|file| file.id).collect()).await?;
 
         // Unused packs go first, because a full target has no room for copies.
-        rewrite_index(lock, &mut index, false).await?;
-        let staying = rewrite_index(lock, &mut index, true).await?;
+        rewrite_index(lock, &mut index, false, damage).await?;
+        let staying = rewrite_index(lock, &mut index, true, damage).await?;
         damage.count(&staying, &index.unsound);
         Ok(())
     })
@@ -57,7 +57,12 @@ pub async fn prune(repository: &Repository<'_>, pruned_at: UnixMillis, damage: &
 }
 
 /// Takes the packs that are emptied out of the index. Returns those that stay.
-async fn rewrite_index(lock: &Held<'_>, index: &mut Index<'_>, may_copy: bool) -> Result<BTreeSet<Id>> {
+async fn rewrite_index(
+    lock: &Held<'_>,
+    index: &mut Index<'_>,
+    may_copy: bool,
+    damage: &mut Damage,
+) -> Result<BTreeSet<Id>> {
     let (repository, mut writer) = (lock.repository, Writer::new(lock));
     let (mut staying, mut replaced, mut done) = (BTreeSet::new(), BTreeSet::new(), 0);
     for Listed { id: file, .. } in repository.io.list(Folder::Index).await? {
@@ -78,6 +83,16 @@ async fn rewrite_index(lock: &Held<'_>, index: &mut Index<'_>, may_copy: bool) -
         }
     }
     writer.flush().await?;
+    // Blobs that only old snapshots have cannot be sent again, so the copies are verified before their sources go.
+    let mut failed = 0;
+    for pack in &writer.packs {
+        failed += u64::from(!read_back(lock, *pack, damage).await?);
+    }
+    if failed > 0 {
+        damage.packs += failed;
+        let why = "the target did not store a pack correctly, so the old packs stay: check the target's disk";
+        return Err(Error::Refused(why.to_owned()));
+    }
     delete(lock, Folder::Index, replaced).await?;
     Ok(staying)
 }

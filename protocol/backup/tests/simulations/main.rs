@@ -193,6 +193,21 @@ fn corrupt_packs_are_found_sent_again_and_pruned() {
 }
 
 #[test]
+fn a_prune_keeps_a_pack_whose_copy_was_not_stored_correctly() {
+    let (world, state) = (World::new(1), files(&[("f", "ae")]));
+    block_on(world.back_up("a", &files(&[("f", "abcdefgh")]))).unwrap();
+    block_on(world.back_up("a", &state)).unwrap();
+    for garbles in [true, true, false, false] {
+        world.garbles.set(garbles);
+        world.wait(DAY);
+        let pruned = block_on(world.prune());
+        assert_eq!(block_on(world.restore(None)), Ok(state.clone()));
+        assert_eq!((pruned.is_err(), world.damage.borrow().packs > 0), (garbles, garbles));
+    }
+    block_on(world.check()).unwrap();
+}
+
+#[test]
 fn a_successor_neither_expires_nor_hides_the_snapshots_of_a_lost_cluster() {
     let (world, state) = (World::new(1), files(&[("f", "abc")]));
     let lost = block_on(world.back_up("a", &state)).unwrap().id;

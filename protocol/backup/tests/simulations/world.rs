@@ -36,6 +36,8 @@ pub struct Inner {
     pub failures: Cell<f64>,
     /// Files with a bad sector.
     pub unreadable: RefCell<BTreeSet<String>>,
+    /// Whether new packs are stored as zeros.
+    pub garbles: Cell<bool>,
     pub cluster: Cell<&'static str>,
     now: Cell<u64>,
     pruned_at: Cell<UnixMillis>,
@@ -51,10 +53,20 @@ impl std::ops::Deref for World {
 
 impl World {
     pub fn new(seed: u64) -> Self {
-        let (target, damage, failures, unreadable, pruned_at) = Default::default();
+        let (target, damage, failures, unreadable, garbles, pruned_at) = Default::default();
         let (random, now, cluster) =
             (fastrand::Rng::with_seed(seed).into(), 1_800_000_000_000.into(), "home".into());
-        Self(Rc::new(Inner { target, random, damage, failures, unreadable, cluster, now, pruned_at }))
+        Self(Rc::new(Inner {
+            target,
+            random,
+            damage,
+            failures,
+            unreadable,
+            garbles,
+            cluster,
+            now,
+            pruned_at,
+        }))
     }
 
     pub fn wait(&self, time: Duration) {
@@ -168,6 +180,8 @@ impl Io for World {
 
     fn put(&self, path: String, bytes: Bytes) -> LocalBoxFuture<'static, Result<()>> {
         let world = self.clone();
+        let is_garbled = self.garbles.get() && path.starts_with(Folder::Data.as_str());
+        let bytes = if is_garbled { vec![0; bytes.len()].into() } else { bytes };
         Box::pin(async move {
             world.perform(|| drop(world.target.borrow_mut().insert(path, (bytes, world.now())))).await
         })
