@@ -59,3 +59,10 @@ refuses 'lacks files that were unreadable' kepler backup restore $target --passw
 kepler sync --quiet kepler:home back
 diff <(describe home) <(describe back)
 ok 'a restore says that its snapshot is incomplete'
+
+refuses ' 1 failed' kepler backup restore $target --password-file password
+printf ransom | dd of=back/a/film bs=1 seek=4400000 conv=notrunc status=none
+touch --reference home/a/film back/a/film
+kepler sync --quiet --checksum back kepler:home
+refuses 'home/a/film: another file has this name' kepler backup restore $target --password-file password
+ok 'a restore compares contents, whatever their chunks and times'

@@ -85,6 +85,11 @@ impl<'a> Reading<'a> {
         self.read(nodes.into_iter().find_map(|node| node.content?.pop()).ok_or_else(missing)?).await
     }
 
+    /// The length of one of a file's blobs; `None` if the index lacks it.
+    pub fn length(&self, id: Id) -> Option<u64> {
+        self.index.length(Kind::Data, id)
+    }
+
     /// The next file, or a part of the snapshot that cannot be restored. `None` at the end.
     ///
     /// # Errors

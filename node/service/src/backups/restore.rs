@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use futures::{Stream, stream};
+use futures::{Stream, TryStreamExt as _, stream};
 use kepler_api::{BackupRestore, BackupRestoreLine, BackupRestored, Durability, SkippedFile};
 use kepler_backup::format::Id;
 use kepler_backup::io::{Error, Result};
@@ -157,7 +157,7 @@ impl Restoring {
     async fn write(&mut self, reading: &mut Reading<'_>, file: File) -> Result<()> {
         if let Some(existing) = self.backups.names.local_head(&file.name).await.map_err(failed)? {
             self.progress.done.fetch_add(file.size, Ordering::Relaxed);
-            match self.is_same(&existing, &file).await {
+            match self.is_same(reading, &existing, &file).await {
                 true => self.total.unchanged += u64::from(!file.name.is_folder()),
                 false => self.fail(&file.name, EXISTS).await,
             }
@@ -197,19 +197,33 @@ impl Restoring {
         Ok(())
     }
 
-    /// Whether it has the same chunks. One that was cut differently is compared by its size and time, as `kepler sync` does.
-    async fn is_same(&self, existing: &Version, file: &File) -> bool {
+    /// Whether it has the same content. A file that may have been cut into other chunks is read and hashed.
+    async fn is_same(&self, reading: &Reading<'_>, existing: &Version, file: &File) -> bool {
         let Some(content) = existing.content.as_ref().filter(|content| content.size == file.size) else {
             return false;
         };
-        let has_same = |key| content.attributes.get(key) == file.attributes.get(key);
+        if content.attributes.get("link") != file.attributes.get("link") {
+            return false;
+        }
         let Ok(chunks) = self.backups.reader.chunks_of(existing, content.chunks).await else { return false };
         let leaves = chunks
             .iter()
             .filter(|(id, size)| id.codec() == Codec::Raw && *size > 0)
             .map(|(id, _)| Id(*id.digest()));
-        let may_be_recut = content.chunks > 1 || file.content.len() > 1;
-        has_same("link") && (leaves.eq(file.content.iter().copied()) || may_be_recut && has_same("mtime"))
+        if leaves.eq(file.content.iter().copied()) {
+            return true;
+        }
+        let mut start = 0;
+        for id in &file.content {
+            let end = reading.length(*id).map(|length| start + length);
+            let Some(end) = end.filter(|end| *end <= file.size) else { return false };
+            let bytes = self.backups.reader.read_range(content, existing.dot, start..end).map_ok(Vec::from);
+            if !bytes.try_concat().await.is_ok_and(|bytes| Id::of(&bytes) == *id) {
+                return false;
+            }
+            start = end;
+        }
+        start == file.size
     }
 
     /// Waits for the oldest writes, until at most `left` remain.

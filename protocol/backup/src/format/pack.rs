@@ -25,6 +25,13 @@ pub struct Blob {
     pub uncompressed_length: Option<u32>,
 }
 
+impl Blob {
+    /// The length of its plaintext. Encryption adds a nonce and a MAC of 16 bytes each.
+    pub fn plain_length(&self) -> u32 {
+        self.uncompressed_length.unwrap_or_else(|| self.length.saturating_sub(32))
+    }
+}
+
 /// The plaintext of a blob; `None` unless it has this id.
 pub fn open(key: &Key, id: Id, is_compressed: bool, sealed: &[u8]) -> Option<Vec<u8>> {
     let stored = key.open(sealed)?;

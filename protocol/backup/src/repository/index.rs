@@ -1,4 +1,4 @@
-//! Finds and reads blobs. It takes about 80 bytes of memory for each blob of the repository.
+//! Finds and reads blobs. It takes about 90 bytes of memory for each blob of the repository.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -25,6 +25,7 @@ struct Place {
     pack: u32,
     offset: u32,
     length: u32,
+    plain_length: u32,
     is_compressed: bool,
     /// Whether its pack is there, and not known to be damaged.
     is_sound: bool,
@@ -77,6 +78,7 @@ impl<'a> Index<'a> {
                 pack,
                 offset: blob.offset,
                 length: blob.length,
+                plain_length: blob.plain_length(),
                 is_compressed,
                 is_sound,
                 is_used: false,
@@ -92,6 +94,11 @@ impl<'a> Index<'a> {
     /// Whether a new snapshot may rely on this blob.
     pub fn has(&self, kind: Kind, id: Id) -> bool {
         self.places.get(&(kind, id)).is_some_and(|place| place.is_sound)
+    }
+
+    /// The length of a blob's plaintext.
+    pub fn length(&self, kind: Kind, id: Id) -> Option<u64> {
+        self.places.get(&(kind, id)).map(|place| place.plain_length.into())
     }
 
     /// Whether [`Index::mark`] has reached it.
