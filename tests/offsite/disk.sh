@@ -67,10 +67,12 @@ ok 'both programs prune, and a corrupt pack is replaced'
 
 crash 1 2
 cluster 1
+new_key=$(kepler key create --read home/ --json | jq -r '.id + "." + .secret')
 mount -o remount,ro usb
 refuses 'wrong password' kepler backup restore "n1:$RESTIC_REPOSITORY" --password-file home/a.txt
 refuses 'no such snapshot' kepler backup restore "n1:$RESTIC_REPOSITORY" --password-file password --snapshot 00000000
 kepler backup restore "n1:$RESTIC_REPOSITORY" --password-file password
+kepler --token "$new_key" ls home/
 kepler --token "$key" sync --quiet kepler:home back
 diff <(describe home) <(describe back)
 [ "$(kepler cat both both/inside)" = $'a file\nin a folder' ]

@@ -26,7 +26,7 @@ use kepler_store::Store;
 use kepler_types::access::{
     Caller, CallerId, Grant, InvalidKey, Key, KeyId, KeyKind, MAX_PASSWORD_CHARS, Owner, Right,
 };
-use kepler_types::key_records::{Author, LastUse, Revocation, SealedSecret};
+use kepler_types::key_records::{Author, LastUse, RestoredSecret, Revocation, SealedSecret};
 use kepler_types::record::{Record, Singleton};
 use kepler_types::time::UnixMillis;
 use kepler_types::{level, record};
@@ -113,7 +113,18 @@ impl Keys {
 
     /// The secret that proves the key `id`, whether or not that key exists; `None` before the first key is created.
     pub async fn secret(&self, id: &KeyId) -> Result<Option<String>, ReadError> {
-        Ok(self.master_secret().await?.map(|secret| secret.of(id)))
+        let Some(master) = self.master_secret().await? else { return Ok(None) };
+        let now = self.store.now();
+        if let Some(known) = self.known.key_secret(id, now) {
+            return Ok(Some(known));
+        }
+        // A local read, because the caller has proved nothing yet.
+        let secret = match self.records.get_local::<RestoredSecret>(id).await? {
+            Some(restored) => String::from_utf8_lossy(&self.unseal(&restored.value.0).await?).into_owned(),
+            None => master.of(id),
+        };
+        self.known.learn_key_secret(id, secret.clone(), now);
+        Ok(Some(secret))
     }
 
     /// The permissions of a key; `None` if it is unknown, revoked or expired.
@@ -292,14 +303,14 @@ impl Keys {
         })
     }
 
-    /// The master secret, for a backup.
-    pub(crate) async fn export_secret(&self) -> Result<Option<[u8; 32]>, ReadError> {
-        Ok(self.master_secret().await?.map(|master| master.0))
-    }
-
-    /// Takes the master secret of a backup unless this cluster has another, and returns whether it has that one now.
-    pub(crate) async fn adopt_secret(&self, secret: [u8; 32]) -> Result<bool, WriteError> {
-        Ok(self.master_secret_or(Secret(secret)).await?.0 == secret)
+    /// Makes `secret` prove a key from a backup.
+    pub(crate) async fn restore_secret(&self, id: &KeyId, secret: &str) -> Result<(), WriteError> {
+        if self.secret(id).await?.as_deref() != Some(secret) {
+            let sealed = RestoredSecret(self.seal(secret.as_bytes()).await?);
+            self.records.put(id, &sealed, Durability::Quorum).await?;
+            self.known.forget(id);
+        }
+        Ok(())
     }
 
     /// A new key that is checked and not stored yet.
@@ -373,7 +384,7 @@ impl Keys {
         Ok(stored.map(|stored| stored.value).filter(|key| key.id == *id && !key.has_ended(wall_clock())))
     }
 
-    /// The secret from which those of all keys are derived; `None` before the first key is created.
+    /// The secret from which those of new keys are derived; `None` before the first key is created.
     async fn master_secret(&self) -> Result<Option<Secret>, ReadError> {
         let now = self.store.now();
         if let Some(known) = self.known.secret(now) {
@@ -392,15 +403,10 @@ impl Keys {
 
     /// The master secret, which is generated if there is none. Of two nodes that do so at once, one wins.
     async fn create_master_secret(&self) -> Result<Secret, WriteError> {
-        self.master_secret_or(Secret::draw().map_err(WriteError::Store)?).await
-    }
-
-    /// The master secret, which becomes `proposed` if there is none.
-    async fn master_secret_or(&self, proposed: Secret) -> Result<Secret, WriteError> {
         if let Some(secret) = self.master_secret().await? {
             return Ok(secret);
         }
-        let sealed = proposed.seal(&self.known.cluster_keys());
+        let sealed = Secret::draw().and_then(|secret| secret.seal(&self.known.cluster_keys()));
         let drawn = SealedSecret(sealed.map_err(WriteError::Store)?);
         self.procedures
             .update(Singleton, move |stored: Option<SealedSecret>| Ok(stored.or_else(|| Some(drawn.clone()))))

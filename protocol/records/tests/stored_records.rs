@@ -12,7 +12,7 @@ use kepler_records::https::{Issued, Renewal};
 use kepler_records::lock::LockTable;
 use kepler_records::multipart::{OpenUpload, UploadRecord};
 use kepler_types::access::{Key, KeyKind, User};
-use kepler_types::key_records::{LastUse, Revocation, SealedSecret};
+use kepler_types::key_records::{LastUse, RestoredSecret, Revocation, SealedSecret};
 use kepler_types::quota::QuotaLimit;
 use kepler_types::record::{Encoded, Record, Stored, key_of};
 
@@ -40,6 +40,12 @@ fn keys_and_links_keep_their_encoding() {
     assert_eq!(found, [(KeyKind::Link, "photos/a", true), (KeyKind::Key, "photos/", false)]);
     assert_eq!((recorded::<Revocation>(), recorded::<LastUse>()), (vec![Revocation], vec![LastUse]));
     assert_eq!(recorded::<SealedSecret>().len(), 1);
+}
+
+#[test]
+fn a_restored_secret_keeps_its_encoding() {
+    let encoded = hex::encode(minicbor::to_vec(RestoredSecret(vec![7])).unwrap());
+    assert_eq!((RestoredSecret::PREFIX, &*encoded), ("access/restored/", "a1004107"));
 }
 
 #[test]

@@ -33,6 +33,18 @@ impl Record for Author {
 
 impl Cbor for Author {}
 
+/// The secret of a key that came from another cluster's backup, encrypted with this cluster's master secret.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct RestoredSecret(#[cbor(n(0), with = "minicbor::bytes")] pub Vec<u8>);
+
+impl Record for RestoredSecret {
+    const PREFIX: &'static str = "access/restored/";
+    type Key = KeyId;
+}
+
+impl Cbor for RestoredSecret {}
+
 /// A key that waits for its one-time code to be redeemed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]

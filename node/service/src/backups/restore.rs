@@ -134,22 +134,11 @@ impl Restoring {
         Ok(BackupRestored { snapshot: reading.id.short(), time: reading.time, settings, ..self.total })
     }
 
-    /// Also adopts their master secret, before an admin's new key can create another.
     async fn read_settings(&mut self, reading: &mut Reading<'_>) -> Result<Settings> {
         let mut settings = Settings::default();
         match reading.settings().await {
             Err(error @ Error::Damaged(_)) => self.fail("keys, quotas and policies", error).await,
             bytes => settings = minicbor::decode(&bytes?).map_err(failed)?,
-        }
-        if let Some(secret) = settings.master_secret.filter(|_| !settings.keys.is_empty())
-            && !self.backups.keys.adopt_secret(secret).await.map_err(failed)?
-        {
-            settings.keys.clear();
-            self.fail(
-                "access keys",
-                "only a cluster that never had a key, link, backup or alert can take them: restore into a new one, or create new keys",
-            )
-            .await;
         }
         Ok(settings)
     }

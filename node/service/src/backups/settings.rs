@@ -7,7 +7,7 @@ use kepler_api::Durability;
 use kepler_records::history::bucket::Bucket;
 use kepler_records::history::lifecycle::Lifecycle;
 use kepler_records::history::policy::{Keep, Policy};
-use kepler_types::access::{Key, KeyKind, User};
+use kepler_types::access::{Key, KeyId, KeyKind, User};
 use kepler_types::name::Name;
 use kepler_types::quota::QuotaLimit;
 use kepler_types::record::{Record, to_cbor};
@@ -19,11 +19,11 @@ use super::Backups;
 #[derive(Default, Encode, Decode)]
 #[cbor(map)]
 pub(super) struct Settings {
-    /// The secrets of all keys follow from it.
-    #[cbor(n(0), with = "minicbor::bytes")]
-    pub master_secret: Option<[u8; 32]>,
+    /// The secrets of the keys.
+    #[n(0)]
+    secrets: BTreeMap<KeyId, String>,
     #[n(1)]
-    pub keys: Vec<Key>,
+    keys: Vec<Key>,
     #[n(2)]
     quotas: BTreeMap<Name, u64>,
     /// By folder.
@@ -39,16 +39,19 @@ pub(super) struct Settings {
 
 impl Backups {
     pub(super) async fn export_settings(&self) -> Result<Vec<u8>> {
-        let mut keys = Vec::new();
+        let (mut keys, mut secrets) = (Vec::new(), BTreeMap::new());
         for (id, key) in self.all::<Key>().await?.filter(|(id, _)| id.kind() != KeyKind::Link) {
-            keys.extend(self.keys.key(&id).await?.and(Some(key)));
+            if self.keys.key(&id).await?.is_some() {
+                secrets.extend(self.keys.secret(&id).await?.map(|secret| (id, secret)));
+                keys.push(key);
+            }
         }
         let policies = self
             .all::<Policy>()
             .await?
             .filter_map(|(folder, policy)| Some((folder.0.as_str().to_owned(), policy.keep?)));
         Ok(to_cbor(&Settings {
-            master_secret: self.keys.export_secret().await?,
+            secrets,
             keys,
             quotas: self.all::<QuotaLimit>().await?.map(|(folder, limit)| (folder, limit.0)).collect(),
             policies: policies.collect(),
@@ -61,7 +64,7 @@ impl Backups {
     /// Writes the settings that this cluster lacks, and returns their number. Keys come last, so that no device meets a store
     /// without its rules.
     pub(super) async fn import_settings(&self, settings: Settings) -> Result<u64> {
-        let Settings { keys, quotas, policies, buckets, lifecycles, users, .. } = settings;
+        let Settings { secrets, keys, quotas, policies, buckets, lifecycles, users } = settings;
         let mut written = 0;
         for (folder, keep) in policies {
             if self.records.get::<Policy>(&folder.parse()?).await?.is_none() {
@@ -76,6 +79,9 @@ impl Backups {
         written +=
             self.put_missing(quotas.into_iter().map(|(folder, bytes)| (folder, QuotaLimit(bytes)))).await?;
         written += self.put_missing(users).await?;
+        for (id, secret) in &secrets {
+            self.keys.restore_secret(id, secret).await?;
+        }
         Ok(written + self.put_missing(keys.into_iter().map(|key| (key.id.clone(), key))).await?)
     }
 

@@ -28,6 +28,7 @@ struct Known {
     secret: Option<(Instant, Option<Secret>)>,
     public: Option<(Instant, Vec<Grant>)>,
     callers: BTreeMap<KeyId, (Instant, Option<Caller>)>,
+    key_secrets: BTreeMap<KeyId, (Instant, String)>,
     used: BTreeMap<KeyId, Used>,
 }
 
@@ -67,6 +68,19 @@ impl KnownKeys {
         self.0.lock().secret = None;
     }
 
+    pub fn key_secret(&self, id: &KeyId, now: Instant) -> Option<String> {
+        let known = self.0.lock();
+        known.key_secrets.get(id).filter(|(at, _)| is_fresh(*at, now)).map(|(_, secret)| secret.clone())
+    }
+
+    pub fn learn_key_secret(&self, id: &KeyId, secret: String, now: Instant) {
+        let secrets = &mut self.0.lock().key_secrets;
+        if secrets.len() >= MOST {
+            secrets.clear();
+        }
+        secrets.insert(id.clone(), (now, secret));
+    }
+
     pub fn public(&self, now: Instant) -> Option<Vec<Grant>> {
         let known = self.0.lock();
         known.public.as_ref().filter(|(at, _)| is_fresh(*at, now)).map(|(_, grants)| grants.clone())
@@ -98,10 +112,11 @@ impl KnownKeys {
         known.callers.insert(id.clone(), (now, caller));
     }
 
-    /// A key was created here.
+    /// A key was created or restored here.
     pub fn forget(&self, id: &KeyId) {
         let mut known = self.0.lock();
         known.callers.remove(id);
+        known.key_secrets.remove(id);
         known.public = None;
     }
 
@@ -138,6 +153,18 @@ mod tests {
     use kepler_types::access::{KeyKind, RANDOM};
 
     use super::*;
+
+    #[test]
+    fn the_caches_are_capped() {
+        let known = KnownKeys::default();
+        for number in 0..=MOST {
+            let id = KeyId::new(KeyKind::Key, std::array::from_fn(|at| number.to_le_bytes()[at % 2]));
+            known.learn(&id, None, Instant::ZERO);
+            known.learn_key_secret(&id, String::new(), Instant::ZERO);
+        }
+        let known = known.0.lock();
+        assert_eq!((known.callers.len(), known.key_secrets.len()), (1, 1));
+    }
 
     #[test]
     fn what_was_read_is_relied_on_for_a_moment_and_a_key_is_noted_once_an_hour() {
