@@ -15,6 +15,8 @@ kepler history home --keep 30d
 key=$(kepler key create --read home/ --json | jq -r '.id + "." + .secret')
 s3 create-bucket --bucket ledger --object-lock-enabled-for-bucket
 for body in password home/a.txt; do s3 put-object --bucket ledger --key k --body $body --object-lock-legal-hold-status ON; done
+s3 put-bucket-lifecycle-configuration --bucket ledger \
+  --lifecycle-configuration '{"Rules": [{"Status": "Enabled", "Filter": {}, "Expiration": {"Days": 9}}]}'
 crash 3
 
 refuses BACKUP_DIRS kepler backup add usb "n2:$work/elsewhere" --password-file password
@@ -65,6 +67,13 @@ kepler backup check usb
 restic_agrees
 ok 'both programs prune, and a corrupt pack is replaced'
 
+s3 delete-bucket-lifecycle --bucket ledger
+kepler rm home/a.txt
+kepler --url http://127.0.0.1:3002 backup restore "n2:$RESTIC_REPOSITORY" --password-file password
+kepler cat home/a.txt | cmp - home/a.txt
+refuses NoSuchLifecycleConfiguration s3 get-bucket-lifecycle-configuration --bucket ledger
+ok 'its own backup gives a cluster a file back, but no rule that it has removed'
+
 crash 1 2
 cluster 1
 new_key=$(kepler key create --read home/ --json | jq -r '.id + "." + .secret')
@@ -80,6 +89,7 @@ grep -q text/x-odd <(kepler ls -l both/)
 grep -q '30 days' <(kepler history home)
 kepler quota --json | jq --exit-status '.quotas[0].bytes == 1000000000'
 [ "$(kepler cat "$(kepler ls -r from-backup/locked/ledger/k/)")" = 'correct horse' ]
+s3 get-bucket-lifecycle-configuration --bucket ledger >/dev/null
 refuses 'hold' kepler rm --purge ledger/k
 echo newer | kepler put -q --force - both/inside
 refuses 'both/inside: another file has this name' kepler backup restore "n1:$RESTIC_REPOSITORY" --password-file password

@@ -46,6 +46,8 @@ pub struct Reading<'a> {
     pub bytes: u64,
     /// Whether every file could be read when it was taken.
     pub is_complete: bool,
+    /// Whether this cluster took it.
+    pub is_own: bool,
     index: Index<'a>,
     settings: Option<Id>,
     /// The folders above the next node, each with its path and its remaining nodes.
@@ -69,6 +71,7 @@ impl<'a> Reading<'a> {
             time,
             bytes,
             is_complete,
+            is_own: snapshot.hostname == repository.client.cluster,
             index,
             settings,
             open: vec![(String::new(), top.into_iter())],

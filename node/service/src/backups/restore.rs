@@ -140,7 +140,7 @@ impl Restoring {
             Err(error @ Error::Damaged(_)) => self.fail("keys, quotas and policies", error).await,
             bytes => settings = minicbor::decode(&bytes?).map_err(failed)?,
         }
-        Ok(settings)
+        Ok(if reading.is_own { settings.without_expiry() } else { settings })
     }
 
     async fn write(&mut self, reading: &mut Reading<'_>, file: File) -> Result<()> {

@@ -37,6 +37,13 @@ pub(super) struct Settings {
     users: BTreeMap<String, User>,
 }
 
+impl Settings {
+    /// Leaves out the rules that can expire files or history. A cluster that has removed one must not get it back with its files.
+    pub fn without_expiry(self) -> Self {
+        Self { quotas: BTreeMap::new(), policies: BTreeMap::new(), lifecycles: BTreeMap::new(), ..self }
+    }
+}
+
 impl Backups {
     pub(super) async fn export_settings(&self) -> Result<Vec<u8>> {
         let (mut keys, mut secrets) = (Vec::new(), BTreeMap::new());
