@@ -86,6 +86,11 @@ impl Disks {
         self.blobs.disks().has_outage()
     }
 
+    /// Whether a disk that is not drained cannot be read.
+    pub fn has_unreadable(&self) -> bool {
+        self.blobs.disks().has_unreadable()
+    }
+
     /// How much longer repair waits for a disk that cannot be read, or for its scan; `None` if it does not wait.
     pub fn repair_wait(&self) -> Option<Duration> {
         self.blobs.disks().repair_wait()

@@ -5,7 +5,9 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_protocol::api::{DiskState, DiskStatus, Health, HealthStatus, NodeDisks};
+use kepler_protocol::api::{
+    Cluster as Members, DiskState, DiskStatus, Health, HealthStatus, NodeDisks, Status,
+};
 use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
 
 use super::cli::{text, user};
@@ -164,7 +166,7 @@ async fn a_single_copy_survives_disks_that_turn_read_only_fill_up_or_are_drained
     node.start()?;
     cluster.settle().await?;
     let (node, mut stored) = (&cluster.nodes[0], Vec::new());
-    let members: kepler_protocol::api::Cluster = node.json("/v1/cluster").await?;
+    let members: Members = node.json("/v1/cluster").await?;
     ensure!(members.members[0].capacity == (52 + 80 + 80) * MIB as u64, "{members:?}");
     node.put("small", random_bytes(1, 1_000)).await?;
     write_onto(&cluster, &[1, 2], &mut stored).await?;
@@ -196,4 +198,38 @@ async fn a_single_copy_survives_disks_that_turn_read_only_fill_up_or_are_drained
     ensure!(text(&operator.exits(0, &["disk", "list"])?.stdout).contains("is drained"));
     ensure!(node.get("small").await? == random_bytes(1, 1_000));
     read_all(&cluster, &stored).await.map(drop)
+}
+
+#[tokio::test]
+async fn a_node_does_not_leave_without_one_of_its_disks() -> Result<()> {
+    let mut cluster =
+        Cluster::start_with(0, &with(&[("MIN_FREE_MB", "0"), ("REPLICATION_FACTOR", "1")])).await?;
+    let node = cluster.prepare()?;
+    let [real, path] = ["real", "mounted"].map(|name| node.data.with_extension(name));
+    let _mounted = (Disk::mount(&node.data, 96)?, Disk::mount(&real, 96)?);
+    let plugged = Disk::bind(&real, &path)?;
+    node.set("CHUNK_DIRS", path.to_str().context("a path")?);
+    node.set("CAPACITY", "1GB");
+    node.start()?;
+    let other = cluster.prepare()?;
+    other.set("CAPACITY", "1GB");
+    other.start()?;
+    cluster.settle().await?;
+    let (node, folder, mut stored) = (&cluster.nodes[0], tempfile::tempdir()?, Vec::new());
+    write_onto(&cluster, &[1], &mut stored).await?;
+    let operator = user(node, folder.path());
+
+    operator.exits(0, &["repair", "--all", "--pause"])?;
+    operator.exits(0, &["cluster", "leave", "--no-wait"])?;
+    drop(plugged);
+    let has_stayed = |members: Members| members.members.iter().all(|member| member.status == Status::Alive);
+    eventually("the leave is cancelled", PATIENCE, async || {
+        node.json("/v1/cluster").await.is_ok_and(has_stayed)
+    })
+    .await?;
+    let refused = operator.command(&["cluster", "leave"]).output()?;
+    ensure!(!refused.status.success() && text(&refused.stderr).contains("disk forget"), "{refused:?}");
+
+    let _plugged = Disk::bind(&real, &path)?;
+    eventually("every file is back", PATIENCE, async || read_all(&cluster, &stored).await.is_ok()).await
 }

@@ -24,7 +24,13 @@ impl Driver {
         let view = self.handles.view.borrow().clone();
         let Some(roster) = self.handles.roster_status.borrow().roster().cloned() else { return };
         let was_leaving = self.departure.is_leaving();
-        if let Err(stays) = self.departure.tell(self.handles.store.now(), fewer_copies, &view, &roster) {
+        let disks = self.handles.store.disks();
+        let told = if disks.has_unreadable() || disks.repair_wait().is_some() {
+            Err(Stays::Disk)
+        } else {
+            self.departure.tell(self.handles.store.now(), fewer_copies, &view, &roster)
+        };
+        if let Err(stays) = told {
             let _ = answer.send(Err(stays));
             return;
         }
@@ -70,12 +76,18 @@ impl Driver {
         let (now, drained) = (self.handles.store.now(), self.machine.is_drained());
         let (view, ready) = (self.handles.view.borrow().clone(), roster_status.standing().is_ok());
         let mut told = Ok(());
-        match self.departure.look(now, drained, ready, &view, roster_status.roster().map(AsRef::as_ref)) {
+        // The chunks of a missing disk look as if they had been handed off.
+        let step = if self.handles.store.disks().has_unreadable() && self.departure.cancel() {
+            Some(Step::Stay(Stays::Disk))
+        } else {
+            self.departure.look(now, drained, ready, &view, roster_status.roster().map(AsRef::as_ref))
+        };
+        match step {
             None => {}
             Some(Step::Ask) => self.ask_to_leave(),
             Some(Step::End) => self.end(),
             Some(Step::Stay(stays)) => {
-                warn!(why = %stays, "other members are leaving too: this node stays");
+                warn!(why = %stays, "the leave cannot go on: this node stays");
                 self.stay().await;
                 told = Err(stays);
             }

@@ -67,6 +67,14 @@ impl DiskSet {
         self.others.read().iter().any(|disk| is_out(&disk.state.lock()))
     }
 
+    /// Whether a disk that is not drained cannot be read.
+    pub fn has_unreadable(&self) -> bool {
+        let is_out = |state: &State| {
+            state.role != Role::Drained && (state.is_unmounted || !state.condition.is_readable())
+        };
+        self.others.read().iter().any(|disk| is_out(&disk.state.lock()))
+    }
+
     /// How much longer repair waits for a disk at most; `None` if it does not.
     pub fn repair_wait(&self) -> Option<Duration> {
         let now = self.now();

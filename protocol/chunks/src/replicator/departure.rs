@@ -46,6 +46,12 @@ pub enum Stays {
         /// `REPLICATION_FACTOR`.
         wanted: u8,
     },
+    /// A disk that cannot be read may hold the last copy of a chunk.
+    #[error(
+        "a disk of this node cannot be read or is still being scanned, so its data cannot be handed off: see `kepler disk \
+         list`, and mount the disk or give it up with `kepler disk forget`"
+    )]
+    Disk,
     /// Its shards would have no node to go to.
     #[error(
         "{scheme} needs {} members, and without this node {staying} would remain: add a node first, or \
