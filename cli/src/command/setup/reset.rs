@@ -43,6 +43,9 @@ const NODE_FILES: [&str; 14] = [
     "lock",
 ];
 
+/// What stays beside `adopted/`, because the lost member's chunks and database copies may still be in it.
+const INHERITED: [&str; 3] = ["chunks", "quarantine", "database-copies"];
+
 /// Settings that name files with secrets. The administrator made those, and other programs may use them.
 const SECRET_FILES: [&str; 3] = ["CLUSTER_KEY_FILE", "API_TOKEN_FILE", "TLS_KEY_FILE"];
 
@@ -127,9 +130,11 @@ fn clear(folder: &Path, last: &str) -> io::Result<Vec<PathBuf>> {
         entries => entries?.collect::<io::Result<Vec<_>>>()?,
     };
     let mut others = Vec::new();
+    let is_adopted = entries.iter().any(|entry| entry.file_name() == "adopted");
+    let is_own = |name: &str| is_node_file(name) && !(is_adopted && INHERITED.contains(&name));
     for entry in entries.iter().filter(|entry| entry.file_name() != last && entry.file_name() != "lost+found")
     {
-        match (is_node_file(&entry.file_name().to_string_lossy()), entry.file_type()?.is_dir()) {
+        match (is_own(&entry.file_name().to_string_lossy()), entry.file_type()?.is_dir()) {
             (true, true) => fs::remove_dir_all(entry.path())?,
             (true, false) => fs::remove_file(entry.path())?,
             (false, _) => others.push(entry.path()),
@@ -170,4 +175,22 @@ fn describe(report: &Report) -> String {
             .to_owned(),
     );
     lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_adopted_disk_keeps_what_the_lost_member_wrote() {
+        let disk = tempfile::tempdir().unwrap();
+        let folders = ["adopted", "chunks", "database-copies", "packs"].map(|name| disk.path().join(name));
+        folders.iter().try_for_each(fs::create_dir).unwrap();
+        let mut kept = clear(disk.path(), DISK_MARKER).unwrap();
+        kept.sort();
+        assert_eq!(kept, folders[..3]);
+        fs::remove_dir(&folders[0]).unwrap();
+        clear(disk.path(), DISK_MARKER).unwrap();
+        assert!(!folders.iter().any(|folder| folder.exists()));
+    }
 }
