@@ -11,6 +11,7 @@ use kepler_types::access::{Caller, CallerId, Right};
 use kepler_types::attributes::Attributes;
 use kepler_types::record;
 use kepler_types::record::Encoded;
+use kepler_types::time::Instant;
 use kepler_types::version::Dot;
 
 use self::world::{Error, MAX_PAST_VERSIONS, MAX_SNAPSHOTS, SIZE, World, name};
@@ -26,7 +27,7 @@ use super::sweep::{Pass, Report, sweep};
 use super::{object_version, *};
 use crate::multipart::{UploadId, UploadRecord};
 use crate::procedure::Procedure;
-use crate::procedure::{Call, Failure, Step};
+use crate::procedure::{Call, ErrorKind, Failure, Step};
 
 fn folder(text: &str) -> Folder {
     text.parse().unwrap()
@@ -555,6 +556,24 @@ fn an_interrupted_eviction_has_already_shortened_the_reach() {
 }
 
 #[test]
+fn an_eviction_goes_unrecorded_only_if_the_write_keeps_failing() {
+    for (mut failures, is_recorded) in [(2, true), (99, false)] {
+        let mut world = World::new(7);
+        let (dot, ended) = (world.trash("f"), world.now);
+        world.wait(DAY * 3);
+        let mut procedure = sweep(Pass::Evict(SIZE));
+        let mut step = Step::Call(procedure.start());
+        while let Step::Call(call) = step {
+            let fails = failures > 0 && matches!(call, Call::Put { .. });
+            failures -= u32::from(fails);
+            let result = if fails { Err(Error::Call(ErrorKind::Unknown)) } else { world.perform(call) };
+            step = procedure.resume(Instant::ZERO, result).unwrap();
+        }
+        assert_eq!((world.has(dot), world.policy("").reach == ended), (false, is_recorded));
+    }
+}
+
+#[test]
 fn a_lifecycle_rule_removes_a_conflict_once() {
     let mut world = World::new(0);
     world.version("b/", false);
@@ -570,7 +589,6 @@ fn a_lifecycle_rule_removes_a_conflict_once() {
 
 #[test]
 fn a_procedure_that_is_cut_off_has_changed_nothing_or_says_what_it_leaves() {
-    use crate::procedure::{ErrorKind, Procedure};
 
     fn check<T>(what: &str, procedure: impl Fn() -> Procedure<T>) {
         let mut unfinished = 0;

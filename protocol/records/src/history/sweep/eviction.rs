@@ -12,7 +12,7 @@ use kepler_types::time::UnixMillis;
 use kepler_types::version::Dot;
 
 use super::{Candidate, Sweep};
-use crate::history::calls::past_versions;
+use crate::history::calls::{past_versions, sync};
 use crate::history::policy::{Eviction, FolderEviction};
 use crate::history::rules::COST_OF_QUERY;
 use crate::history::space::{Load, Scales, Urgency, largest_first, payer_of, shares};
@@ -21,6 +21,9 @@ use crate::history::walk::Walk;
 use crate::history::{Folder, FolderKey, earlier};
 use crate::procedure::Stop;
 use crate::records::{scan, update};
+
+/// The attempts to record an eviction on a full disk.
+const ANNOUNCEMENTS: usize = 3;
 
 /// A pass remembers this many of the folders with the most history, and at most twice as many in all.
 const MAX_FOLDERS: usize = 256;
@@ -210,8 +213,20 @@ impl Sweep {
 
     /// Shortens the reach of a folder before versions go, so that a restore does not take an evicted file for a new one.
     async fn announce(&self, pressure: &Pressure, folder: Folder, horizon: UnixMillis) -> Result<(), Stop> {
+        for _ in 0..ANNOUNCEMENTS {
+            match (self.shorten_reach(folder.clone(), horizon).await, pressure) {
+                // Ends the pass if the majority is gone.
+                (Err(Stop::Call(_)), Pressure::Disk(_)) => sync(&self.calls).await?,
+                (announced, _) => return announced,
+            }
+        }
+        // A disk that is too full for this write still needs the space that the eviction frees.
+        Ok(())
+    }
+
+    async fn shorten_reach(&self, folder: Folder, horizon: UnixMillis) -> Result<(), Stop> {
         let eviction = Eviction { horizon, at: self.now() };
-        let announced = if self.conditions.has_old_member {
+        if self.conditions.has_old_member {
             let raise = |before: Option<Eviction>| Ok(Some(eviction.and(before.unwrap_or_default())));
             update(&self.calls, &Singleton, raise).await
         } else {
@@ -219,11 +234,6 @@ impl Sweep {
                 Ok(Some(FolderEviction(eviction.and(before.unwrap_or_default().0))))
             };
             update(&self.calls, &FolderKey(folder), raise).await
-        };
-        match (announced, pressure) {
-            // A disk that is too full for this write still needs the space that the eviction frees.
-            (Err(Stop::Call(_)), Pressure::Disk(_)) => Ok(()),
-            (announced, _) => announced,
         }
     }
 }
