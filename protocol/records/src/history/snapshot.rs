@@ -171,7 +171,7 @@ pub(super) fn create_up_to(
         }
         let announced = Snapshot { created_at: time(&calls).await?.agreed, by, seen: None };
         if Bug::SnapshotUnannounced.is_planted() {
-            return complete(&calls, &id, announced).await;
+            return complete(&calls, &id, announced).await?.ok_or_else(|| Refused::Contended.into());
         }
         let version =
             calls.conditionally(Call::put(&id, &announced, base)?).await?.ok_or_else(exists)?.into_dot();
@@ -186,14 +186,12 @@ pub(super) fn create_up_to(
             complete(&calls, &id, announced).await
         };
         let completed = completed.await;
-        // Another request has taken the announcement over, or deleted it.
-        let is_lost = completed == Err(Refused::Contended.into());
-        if is_lost
+        if completed == Ok(None)
             || completed.is_err() && delete_if_unchanged::<Snapshot>(&calls, &id, version).await == Ok(true)
         {
             calls.leave(None);
         }
-        completed
+        completed?.ok_or_else(|| Refused::Contended.into())
     })
 }
 
@@ -205,17 +203,16 @@ async fn check_own(calls: &Calls, by: Option<&CallerId>, limit: usize) -> Result
     if own > limit { Err(Refused::TooManyOwnSnapshots(limit).into()) } else { Ok(()) }
 }
 
-/// Gives an announced snapshot its dots.
-async fn complete(calls: &Calls, id: &SnapshotId, announced: Snapshot) -> Result<Snapshot, Stop> {
+/// Gives an announced snapshot its dots. Returns `None` if another request has taken the announcement over, or deleted it.
+async fn complete(calls: &Calls, id: &SnapshotId, announced: Snapshot) -> Result<Option<Snapshot>, Stop> {
     sync(calls).await?;
     let snapshot = Snapshot { seen: Some(seen(calls).await?), ..announced.clone() };
+    let mut written = None;
     let change = |current: Option<Snapshot>| {
         let is_own = |current| current == announced || current == snapshot;
-        match current.map_or(Bug::SnapshotUnannounced.is_planted(), is_own) {
-            true => Ok(Some(snapshot.clone())),
-            false => Err(Refused::Contended.into()),
-        }
+        written = current.map_or(Bug::SnapshotUnannounced.is_planted(), is_own).then(|| snapshot.clone());
+        Ok(written.clone())
     };
     update(calls, id, change).await?;
-    Ok(snapshot)
+    Ok(written)
 }

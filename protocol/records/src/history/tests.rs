@@ -518,6 +518,24 @@ fn a_late_announcement_does_not_hide_a_complete_snapshot() {
 }
 
 #[test]
+fn a_snapshot_that_times_out_withdraws_its_announcement() {
+    let (mut world, mut now) = (World::new(7), Instant::ZERO);
+    let mut procedure = snapshot::create("photos/late".parse().unwrap(), None);
+    let mut step = Ok(Step::Call(procedure.start()));
+    while let Ok(Step::Call(call)) = step {
+        let result = match call {
+            Call::Put { precondition: Precondition::Head(_), .. } => {
+                Err(Error::Call(ErrorKind::PreconditionFailed))
+            }
+            call => world.perform(call),
+        };
+        now = now + Duration::from_secs(1);
+        step = procedure.resume(now, result);
+    }
+    assert_eq!((refusal(step), world.records("history/snapshots/")), (Refused::Contended, 0));
+}
+
+#[test]
 fn a_purge_destroys_more_versions_than_one_timeline_shows() {
     for scope in [Scope::All, Scope::Trash] {
         let mut world = World::new(7);
@@ -589,7 +607,6 @@ fn a_lifecycle_rule_removes_a_conflict_once() {
 
 #[test]
 fn a_procedure_that_is_cut_off_has_changed_nothing_or_says_what_it_leaves() {
-
     fn check<T>(what: &str, procedure: impl Fn() -> Procedure<T>) {
         let mut unfinished = 0;
         for from in 0.. {
