@@ -43,7 +43,9 @@ grep -q 'Zoë B' <(kepler ls --deleted --long Family)
 crash 1 2 3
 cluster 1
 kepler backup restore "n1:$work/usb/repo" --password-file password
-# The restored device is in the new cluster's backup too.
+# The restored device is in the new cluster's backup too, as is more than one page of files.
+mkdir many && seq 520 | split --lines 1 - many/
+kepler sync --quiet many kepler:many
 kepler backup add usb "n1:$work/usb/second" --password-file password >/dev/null
 kepler backup run usb --wait
 crash 1
@@ -51,4 +53,6 @@ cluster 1
 kepler backup restore "n1:$work/usb/second" --password-file password
 [ "$(KEPLER_TOKEN=$(jq --raw-output .token config/kepler/login.json) kepler ls | xargs)" = 'Family/ zoe/' ]
 zoe login http://127.0.0.1:3001 --user 'Zoë B' <password
+kepler sync --quiet kepler:many back
+diff --recursive many back
 ok "users"

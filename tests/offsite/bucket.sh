@@ -52,6 +52,9 @@ refuses '1 to 40' add "$(printf '%041d' 0)"
 for name in {2..8}; do add "$name" >/dev/null; done
 refuses 'at most 8' add 9
 
+# These fill the first page of the listing of snapshots.
+curl --fail --fail-early --silent --show-error --aws-sigv4 aws:amz:us-east-1:s3 --user "backup:$AWS_SECRET_ACCESS_KEY" \
+  --header 'x-amz-content-sha256: UNSIGNED-PAYLOAD' --upload-file password 'http://127.0.0.1:9000/bucket/home/snapshots/0-[1-1000]'
 crash 1 2 3
 export KEPLER_URL=http://127.0.0.1:3001 CHUNK_SIZE_MB=1
 cluster 1

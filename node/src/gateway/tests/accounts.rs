@@ -79,6 +79,19 @@ async fn a_welcome_code_sets_one_password_which_only_the_sign_in_accepts() {
 }
 
 #[tokio::test]
+async fn too_many_grants_and_an_oversized_sign_in_are_refused() {
+    let gateway = Gateway::owned(&[]).await;
+    for (count, length) in [(33, 1), (20, 1_000)] {
+        let grants: Value =
+            (0..count).map(|at| json!({ "right": "read", "on": format!("{at:0length$}/") })).collect();
+        let new = json!({ "name": "anna", "grants": grants });
+        assert_eq!(gateway.by(OWNER, "POST /v1/users", new.to_string()).await.status, 400);
+    }
+    assert_eq!(gateway.by(OWNER, "GET /v1/users", "").await.json()["users"], json!([]));
+    assert_eq!(gateway.sign_in("anna", &"x".repeat(5_000), &Value::Null).await.status, 413);
+}
+
+#[tokio::test]
 async fn wrong_passwords_are_answered_and_throttled_alike_whoever_exists() {
     let gateway = Gateway::owned(&[]).await;
     let device = gateway.add_user("anna", json!([])).await;

@@ -58,6 +58,7 @@ does POST /v1/unlock {"token": "$DEVICE.a", "password": "a"}
 does POST /v1/sessions {"user": "anna", "password": "a new password", "code": "$DEVICE.a"}
 does POST /v1/password {"current": "a guess", "new": "a new password"}
 open GET /metrics
+does HEAD /v1/files/anna/a
 does GET /v1/stat/anna/a
 does GET /v1/earlier/anna/a
 does GET /v1/versions/anna/a
@@ -143,6 +144,9 @@ sees GET s3:/anna?list-type=2
 sees GET s3:/anna?versions
 sees GET s3:/anna?uploads
 open POST s3:/anna?delete <Delete><Object><Key>a</Key></Object></Delete>
+sees GET s3:/anna/a?versionId=null
+does HEAD s3:/anna/a
+does DELETE s3:/anna/a?versionId=null
 does GET s3:/anna/a?tagging
 does PUT s3:/anna/a
 does PUT s3:/ben/b x-amz-copy-source: /anna/a
