@@ -10,7 +10,7 @@ use super::{Repository, random};
 use crate::format::Id;
 use crate::format::documents::{IndexFile, IndexedPack};
 use crate::format::pack::{Kind, Packer};
-use crate::io::{Folder, Result};
+use crate::io::{Error, Folder, Result};
 
 /// Fills packs, and sends one while it fills the next.
 pub struct Writer<'a> {
@@ -94,7 +94,15 @@ impl<'a> Writer<'a> {
             self.await_upload().await?;
         }
         self.lock.confirm().await?;
-        self.lock.repository.save(Folder::Index, &std::mem::take(&mut self.unindexed)).await.map(drop)
+        let repository = self.lock.repository;
+        let id = repository.save(Folder::Index, &std::mem::take(&mut self.unindexed)).await?;
+        // One bad index file makes every snapshot unreadable.
+        let path = Folder::Index.path(id);
+        if repository.io.get(&path, None).await?.is_some_and(|stored| Id::of(&stored) == id) {
+            return Ok(());
+        }
+        repository.io.delete(&path).await?;
+        Err(Error::Refused(format!("the target did not store {path} correctly: check its disk")))
     }
 
     async fn await_upload(&mut self) -> Result<()> {

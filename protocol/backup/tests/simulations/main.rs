@@ -193,16 +193,19 @@ fn corrupt_packs_are_found_sent_again_and_pruned() {
 }
 
 #[test]
-fn a_prune_keeps_a_pack_whose_copy_was_not_stored_correctly() {
+fn a_prune_keeps_a_file_whose_copy_was_not_stored_correctly() {
     let (world, state) = (World::new(1), files(&[("f", "ae")]));
     block_on(world.back_up("a", &files(&[("f", "abcdefgh")]))).unwrap();
     block_on(world.back_up("a", &state)).unwrap();
-    for garbles in [true, true, false, false] {
+    for garbles in [Some(Folder::Data), Some(Folder::Index), Some(Folder::Data), None, None] {
         world.garbles.set(garbles);
         world.wait(DAY);
         let pruned = block_on(world.prune());
         assert_eq!(block_on(world.restore(None)), Ok(state.clone()));
-        assert_eq!((pruned.is_err(), world.damage.borrow().packs > 0), (garbles, garbles));
+        assert_eq!(
+            (pruned.is_err(), world.damage.borrow().packs > 0),
+            (garbles.is_some(), garbles.is_some())
+        );
     }
     block_on(world.check()).unwrap();
 }

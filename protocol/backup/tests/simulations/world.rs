@@ -36,8 +36,8 @@ pub struct Inner {
     pub failures: Cell<f64>,
     /// Files with a bad sector.
     pub unreadable: RefCell<BTreeSet<String>>,
-    /// Whether new packs are stored as zeros.
-    pub garbles: Cell<bool>,
+    /// The folder whose new files are stored as zeros.
+    pub garbles: Cell<Option<Folder>>,
     pub cluster: Cell<&'static str>,
     now: Cell<u64>,
     pruned_at: Cell<UnixMillis>,
@@ -180,7 +180,7 @@ impl Io for World {
 
     fn put(&self, path: String, bytes: Bytes) -> LocalBoxFuture<'static, Result<()>> {
         let world = self.clone();
-        let is_garbled = self.garbles.get() && path.starts_with(Folder::Data.as_str());
+        let is_garbled = self.garbles.get().is_some_and(|folder| path.starts_with(folder.as_str()));
         let bytes = if is_garbled { vec![0; bytes.len()].into() } else { bytes };
         Box::pin(async move {
             world.perform(|| drop(world.target.borrow_mut().insert(path, (bytes, world.now())))).await
