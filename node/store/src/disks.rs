@@ -91,6 +91,14 @@ impl Disks {
         self.blobs.disks().has_unreadable()
     }
 
+    /// Whether a readable disk may have chunks that are not indexed. After a scan this holds until the next [`Disks::work`],
+    /// so that its caller can first report what was found.
+    pub fn awaits_scan(&self) -> bool {
+        let mut states = self.blobs.disks().all().into_iter().map(|disk| disk.state());
+        self.has_several()
+            && states.any(|state| state.condition.is_readable() && (state.needs_scan || state.is_scanning))
+    }
+
     /// How much longer repair waits for a disk that cannot be read, or for its scan; `None` if it does not wait.
     pub fn repair_wait(&self) -> Option<Duration> {
         self.blobs.disks().repair_wait()
@@ -155,7 +163,11 @@ impl Disks {
         for disk in self.blobs.disks().all() {
             // A scan that hangs would hold up the work on all disks.
             if !disk.has_hung_operation()
-                && disk.update(|state| state.condition.is_readable() && std::mem::take(&mut state.needs_scan))
+                && disk.update(|state| {
+                    state.is_scanning =
+                        state.condition.is_readable() && std::mem::take(&mut state.needs_scan);
+                    state.is_scanning
+                })
             {
                 let (this, scanned) = (self.clone(), disk.clone());
                 let (found, has_adopted_folder) =

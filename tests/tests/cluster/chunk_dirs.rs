@@ -231,5 +231,9 @@ async fn a_node_does_not_leave_without_one_of_its_disks() -> Result<()> {
     ensure!(!refused.status.success() && text(&refused.stderr).contains("disk forget"), "{refused:?}");
 
     let _plugged = Disk::bind(&real, &path)?;
-    eventually("every file is back", PATIENCE, async || read_all(&cluster, &stored).await.is_ok()).await
+    await_disks(node, "the disk is back", |disks| disks[1].state == DiskState::Ok).await?;
+    operator.exits(0, &["repair", "--all", "--resume"])?;
+    operator.exits(0, &["cluster", "leave"])?;
+    cluster.nodes.remove(0);
+    read_all(&cluster, &stored).await.map(drop)
 }

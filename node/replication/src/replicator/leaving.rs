@@ -24,8 +24,7 @@ impl Driver {
         let view = self.handles.view.borrow().clone();
         let Some(roster) = self.handles.roster_status.borrow().roster().cloned() else { return };
         let was_leaving = self.departure.is_leaving();
-        let disks = self.handles.store.disks();
-        let told = if disks.has_unreadable() || disks.repair_wait().is_some() {
+        let told = if self.handles.store.disks().has_unreadable() {
             Err(Stays::Disk)
         } else {
             self.departure.tell(self.handles.store.now(), fewer_copies, &view, &roster)
@@ -63,6 +62,12 @@ impl Driver {
         let _ = self.handles.gossip.stay().await;
     }
 
+    /// The replicator knows only the chunks that are indexed.
+    fn is_drained(&self) -> bool {
+        let disks = self.handles.store.disks();
+        self.machine.is_drained() && !disks.has_unreadable() && !disks.awaits_scan()
+    }
+
     fn set_refusing(&self) {
         self.handle.refusing.store(!self.departure.takes_copies(), Ordering::Relaxed);
     }
@@ -73,7 +78,7 @@ impl Driver {
             return;
         }
         let roster_status = self.handles.roster_status.borrow().clone();
-        let (now, drained) = (self.handles.store.now(), self.machine.is_drained());
+        let (now, drained) = (self.handles.store.now(), self.is_drained());
         let (view, ready) = (self.handles.view.borrow().clone(), roster_status.standing().is_ok());
         let mut told = Ok(());
         // The chunks of a missing disk look as if they had been handed off.
@@ -118,7 +123,7 @@ impl Driver {
 
     /// The catalog has answered.
     pub(super) fn may_leave(&mut self, may: bool) {
-        let drained = self.machine.is_drained();
+        let drained = self.is_drained();
         if self.departure.answered(self.handles.store.now(), may, drained) == Some(Step::End) {
             self.end();
         } else if may {

@@ -157,6 +157,8 @@ pub(crate) struct State {
     pub is_unmounted: bool,
     /// It may have files that the database does not place on it.
     pub needs_scan: bool,
+    /// A scan has begun, and its result may not have been acted on yet.
+    pub is_scanning: bool,
     /// Files that are being written to it, or whose rows are not committed yet.
     pub writes: usize,
     /// Why its chunks cannot be moved away at the moment.
@@ -215,6 +217,7 @@ impl Disk {
             is_suspect: false,
             is_unmounted: false,
             needs_scan: false,
+            is_scanning: false,
             writes: 0,
             stalled: None,
             pass: DrainPass::default(),

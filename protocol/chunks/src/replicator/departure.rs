@@ -48,7 +48,7 @@ pub enum Stays {
     },
     /// A disk that cannot be read may hold the last copy of a chunk.
     #[error(
-        "a disk of this node cannot be read or is still being scanned, so its data cannot be handed off: see `kepler disk \
+        "a disk of this node cannot be read, so its data cannot be handed off: see `kepler disk \
          list`, and mount the disk or give it up with `kepler disk forget`"
     )]
     Disk,
