@@ -75,6 +75,9 @@ pub async fn run(output: &Output, Reset { force, scope }: Reset) -> Result<()> {
     service.disable()?;
     let secret_files = SECRET_FILES.iter().filter_map(|name| settings.get(name)).map(PathBuf::from);
     let mut report = Report { had_left, removed: Vec::new(), kept: secret_files.chain(absent).collect() };
+    let (foreign, disks): (Vec<_>, Vec<_>) =
+        disks.into_iter().partition(|disk| is_foreign(disk, settings.get("NODE_ID").as_deref()));
+    report.kept.extend(foreign);
     let has_data = had_left || holds_node(&data_dir);
     if !has_data {
         output.note(&format!(
@@ -105,6 +108,14 @@ fn chunk_dirs(settings: &Settings) -> Result<Vec<PathBuf>> {
     let home = std::env::var_os("HOME").map(PathBuf::from);
     typed::folders(&text, home.as_deref())
         .map_err(|(entry, why)| Failure::Usage(format!("CHUNK_DIRS: {entry} {why}")).into())
+}
+
+/// Whether a disk belongs to another node than `node`, or still has that node's database in its place. Nobody has handed
+/// its data off.
+fn is_foreign(disk: &Path, node: Option<&str>) -> bool {
+    let marker = fs::read(disk.join(DISK_MARKER)).unwrap_or_default();
+    let marker: serde_json::Value = serde_json::from_slice(&marker).unwrap_or_default();
+    node.is_some_and(|node| marker["node"] != node) || disk.join("adopted/INCOMPLETE").exists()
 }
 
 fn refuse_unless_safe(had_left: bool, absent: &[PathBuf]) -> Result<(), Failure> {
@@ -180,6 +191,17 @@ fn describe(report: &Report) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_disk_is_foreign_until_its_adoption_is_complete() {
+        let disk = tempfile::tempdir().unwrap();
+        let foreign_to = |node| is_foreign(disk.path(), Some(node));
+        fs::write(disk.path().join(DISK_MARKER), r#"{"node": "attic"}"#).unwrap();
+        assert_eq!(["attic", "flat"].map(foreign_to), [false, true]);
+        fs::create_dir(disk.path().join("adopted")).unwrap();
+        fs::write(disk.path().join("adopted/INCOMPLETE"), "").unwrap();
+        assert!(foreign_to("attic"));
+    }
 
     #[test]
     fn an_adopted_disk_keeps_what_the_lost_member_wrote() {
