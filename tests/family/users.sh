@@ -55,4 +55,7 @@ kepler backup restore "n1:$work/usb/second" --password-file password
 zoe login http://127.0.0.1:3001 --user 'Zoë B' <password
 kepler sync --quiet kepler:many back
 diff --recursive many back
+kepler user remove 'Zoë B'
+kepler user add 'Zoë B' --home other >/dev/null
+refuses 'user Zoë B: another user' kepler backup restore "n1:$work/usb/repo" --password-file password
 ok "users"

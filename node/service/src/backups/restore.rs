@@ -140,6 +140,12 @@ impl Restoring {
             Err(error @ Error::Damaged(_)) => self.fail("keys, quotas and policies", error).await,
             bytes => settings = minicbor::decode(&bytes?).map_err(failed)?,
         }
+        let taken = self.backups.taken_names(&settings).await.map_err(failed)?;
+        for name in taken {
+            let problem =
+                "another user has or had this name, so the old password, devices and keys do not come back";
+            self.fail(format!("user {name}"), problem).await;
+        }
         Ok(if reading.is_own { settings.without_expiry() } else { settings })
     }
 

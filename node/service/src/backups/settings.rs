@@ -7,7 +7,7 @@ use kepler_api::Durability;
 use kepler_records::history::bucket::Bucket;
 use kepler_records::history::lifecycle::Lifecycle;
 use kepler_records::history::policy::{Keep, Policy};
-use kepler_types::access::{Key, KeyId, KeyKind, User};
+use kepler_types::access::{Key, KeyId, KeyKind, User, UserName};
 use kepler_types::name::Name;
 use kepler_types::quota::QuotaLimit;
 use kepler_types::record::{Record, to_cbor};
@@ -66,6 +66,17 @@ impl Backups {
             lifecycles: self.all().await?.collect(),
             users: self.all::<User>().await?.filter(|(_, user)| !user.is_removed).collect(),
         }))
+    }
+
+    /// The users who cannot be restored, because this cluster has given their names to others.
+    pub(super) async fn taken_names(&self, settings: &Settings) -> Result<Vec<UserName>> {
+        let mut taken = Vec::new();
+        for (key, user) in &settings.users {
+            if self.records.get::<User>(key).await?.is_some_and(|other| other.value.id != user.id) {
+                taken.push(user.name.clone());
+            }
+        }
+        Ok(taken)
     }
 
     /// Writes the settings that this cluster lacks, and returns their number. Keys come last, so that no device meets a store
