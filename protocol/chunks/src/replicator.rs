@@ -214,7 +214,7 @@ impl Replicator {
             Input::DiskChanged => {
                 // A disk that is back may have what was looked for in vain. The next pass finds the rest again.
                 self.fetches = Fetches::new(self.config.limits);
-                self.pass.drained = false;
+                self.pass.outdate();
                 self.resume = Resume::default();
                 self.rounds.restart(now);
                 self.rounds.unsure(now);

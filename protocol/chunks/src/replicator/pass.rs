@@ -26,6 +26,8 @@ pub(super) struct Counts {
     pub(super) unreadable: u64,
     /// Whether a piece that is needed has no readable file.
     has_missing: bool,
+    /// Whether a disk changed during the pass, which may then have missed its chunks.
+    is_outdated: bool,
     pub(super) awaited: Awaited,
     /// Whether references of any may have been lost.
     pub(super) recovered: bool,
@@ -51,6 +53,11 @@ pub(super) struct Pass {
 }
 
 impl Pass {
+    /// A disk has changed, so only the next pass can show that all is handed off.
+    pub(super) const fn outdate(&mut self) {
+        (self.drained, self.counting.is_outdated) = (false, true);
+    }
+
     /// A superfluous copy is gone, which the pass under way had `counted` or has not come to.
     pub(super) fn released(&mut self, counted: bool) {
         self.counted.surplus = self.counted.surplus.saturating_sub(1);
@@ -298,7 +305,7 @@ impl Replicator {
             self.rounds.grace_over(now, at);
         }
         let left = self.pass.counted.kept + self.pass.counted.unreadable;
-        let drained = left == 0 || Bug::LeavesUndrained.is_planted();
+        let drained = left == 0 && !self.pass.counted.is_outdated || Bug::LeavesUndrained.is_planted();
         let before = std::mem::replace(&mut self.pass.drained, self.rings.is_leaving() && drained);
         if !self.rings.is_leaving() {
             return;
