@@ -222,6 +222,7 @@ async fn a_node_does_not_leave_without_one_of_its_disks() -> Result<()> {
     operator.exits(0, &["repair", "--all", "--pause"])?;
     operator.exits(0, &["cluster", "leave", "--no-wait"])?;
     drop(plugged);
+    await_disks(node, "the disk is missed", |disks| disks[1].state == DiskState::Missing).await?;
     let has_stayed = |members: Members| members.members.iter().all(|member| member.status == Status::Alive);
     eventually("the leave is cancelled", PATIENCE, async || {
         node.json("/v1/cluster").await.is_ok_and(has_stayed)

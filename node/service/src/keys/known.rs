@@ -158,7 +158,7 @@ mod tests {
     fn the_caches_are_capped() {
         let known = KnownKeys::default();
         for number in 0..=MOST {
-            let id = KeyId::new(KeyKind::Key, std::array::from_fn(|at| number.to_le_bytes()[at % 2]));
+            let id = KeyId::new(KeyKind::Key, std::array::from_fn(|at| (number >> (at % 4 * 4)) as u8 & 15));
             known.learn(&id, None, Instant::ZERO);
             known.learn_key_secret(&id, String::new(), Instant::ZERO);
         }

@@ -225,7 +225,7 @@ async fn repair_waits_for_a_missing_disk_and_for_its_scan_but_clients_do_not() {
 async fn a_scan_is_awaited_from_a_start_until_the_step_after_it() {
     let (machine, store) = Machine::filled().await;
     store.close().await;
-    let store = machine.open(&["a", "b"]).await;
+    let store = Store::open(machine.config(&["a", "b"])).unwrap().0;
     for is_awaited in [true, true, false] {
         assert_eq!(store.disks().awaits_scan(), is_awaited);
         store.disks().work().await.unwrap();
