@@ -35,6 +35,9 @@ once a
 agree a before
 holds usb/b/NOTE edited
 rm -r a/NOTE a/Docs a/.KEPLER
-once a usb/b
+once a
+# FUSE remembers this spelling for a second, also after the file is gone.
+[ -e usb/b/note ]
+once usb/b
 agree a usb/b
 ok 'twins are reported, and neither replaces or deletes the other'

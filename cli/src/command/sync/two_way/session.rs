@@ -130,6 +130,7 @@ impl<'a> Session<'a> {
         if wakes {
             self.publish(Condition::Working)?;
         }
+        self.failed.await_freed_names().await;
         self.scan().await.inspect_err(|_| self.hints.add(""))?;
         if wakes {
             self.publish(Condition::Working)?;
