@@ -529,7 +529,7 @@ fn a_snapshot_that_times_out_withdraws_its_announcement() {
             }
             call => world.perform(call),
         };
-        now = now + Duration::from_secs(1);
+        now += Duration::from_secs(1);
         step = procedure.resume(now, result);
     }
     assert_eq!((refusal(step), world.records("history/snapshots/")), (Refused::Contended, 0));
