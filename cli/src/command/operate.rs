@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use anyhow::Result;
 use kepler_protocol::api::{
-    Accepted, BANDWIDTH_MBPS, Cluster, Event, NodeStatus, Release, RepairRequest, ScrubRequest, Status,
+    Accepted, BANDWIDTH_MBPS, Cluster, DiskState, Event, NodeDisks, NodeStatus, Release, RepairRequest,
+    ScrubRequest, Status, describe_disk,
 };
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::version::Dot;
@@ -172,7 +173,8 @@ async fn watch_leave(client: &Client, output: &Output, cluster: &Cluster, node: 
         match state(client, node).await {
             Some(Status::Left) => return farewell(output, node),
             Some(Status::Alive) if told.is_some() => {
-                return Err(anyhow::anyhow!("{node} stays in the cluster: the leave was cancelled"));
+                let why = disk_fault(client).await.unwrap_or_else(|| "see the node's log".to_owned());
+                anyhow::bail!("{node} stays in the cluster: the leave was cancelled; {why}");
             }
             _ => {}
         }
@@ -205,6 +207,14 @@ async fn watch_leave(client: &Client, output: &Output, cluster: &Cluster, node: 
              another node"
         ))
         .into())
+}
+
+/// Describes a disk that the node cannot read, which cancels a leave.
+async fn disk_fault(client: &Client) -> Option<String> {
+    use DiskState::{Failed, Missing, Refused, Unlisted};
+    let NodeDisks { node, disks } = client.json("/v1/disks").await.ok()?;
+    let disk = disks.iter().find(|disk| matches!(disk.state, Failed | Missing | Refused | Unlisted))?;
+    describe_disk(node, disk).map(|(what, advice)| format!("{what}: {advice}"))
 }
 
 fn farewell(output: &Output, node: NodeId) -> Result<()> {

@@ -220,7 +220,10 @@ async fn a_node_does_not_leave_without_one_of_its_disks() -> Result<()> {
     let operator = user(node, folder.path());
 
     operator.exits(0, &["repair", "--all", "--pause"])?;
-    operator.exits(0, &["cluster", "leave", "--no-wait"])?;
+    let log = folder.path().join("leave.log");
+    let mut leave = operator.command(&["cluster", "leave"]).stderr(std::fs::File::create(&log)?).spawn()?;
+    let has_said = |words| std::fs::read_to_string(&log).is_ok_and(|said| said.contains(words));
+    eventually("the leave has begun", PATIENCE, async || has_said("is leaving")).await?;
     drop(plugged);
     await_disks(node, "the disk is missed", |disks| disks[1].state == DiskState::Missing).await?;
     let has_stayed = |members: Members| members.members.iter().all(|member| member.status == Status::Alive);
@@ -228,6 +231,8 @@ async fn a_node_does_not_leave_without_one_of_its_disks() -> Result<()> {
         node.json("/v1/cluster").await.is_ok_and(has_stayed)
     })
     .await?;
+    eventually("the command names the cause", PATIENCE, async || has_said("is missing")).await?;
+    ensure!(!leave.wait()?.success());
     let refused = operator.command(&["cluster", "leave"]).output()?;
     ensure!(!refused.status.success() && text(&refused.stderr).contains("disk forget"), "{refused:?}");
 
