@@ -91,7 +91,9 @@ kepler quota --json | jq --exit-status '.quotas[0].bytes == 1000000000'
 [ "$(kepler cat "$(kepler ls -r from-backup/locked/ledger/k/)")" = 'correct horse' ]
 s3 get-bucket-lifecycle-configuration --bucket ledger >/dev/null
 refuses 'hold' kepler rm --purge ledger/k
+kepler key revoke "${key%%.*}"
 echo newer | kepler put -q --force - both/inside
 refuses 'both/inside: another file has this name' kepler backup restore "n1:$RESTIC_REPOSITORY" --password-file password
 grep ' 0 files and 0 settings restored, .* 1 failed' said
-ok 'a new cluster gets files, locks, settings and working keys back, and keeps newer files'
+kepler --token "$key" ls home/ && exit 1
+ok 'a new cluster gets files, locks, settings and working keys back, and keeps newer files and revocations'

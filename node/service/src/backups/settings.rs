@@ -8,6 +8,7 @@ use kepler_records::history::bucket::Bucket;
 use kepler_records::history::lifecycle::Lifecycle;
 use kepler_records::history::policy::{Keep, Policy};
 use kepler_types::access::{Key, KeyId, KeyKind, User, UserName};
+use kepler_types::key_records::Revocation;
 use kepler_types::name::Name;
 use kepler_types::quota::QuotaLimit;
 use kepler_types::record::{Record, to_cbor};
@@ -97,10 +98,26 @@ impl Backups {
         written +=
             self.put_missing(quotas.into_iter().map(|(folder, bytes)| (folder, QuotaLimit(bytes)))).await?;
         written += self.put_missing(users).await?;
-        for (id, secret) in &secrets {
-            self.keys.restore_secret(id, secret).await?;
+        for key in keys {
+            if self.is_withdrawn(&key).await? {
+                continue;
+            }
+            if let Some(secret) = secrets.get(&key.id) {
+                self.keys.restore_secret(&key.id, secret).await?;
+            }
+            written += self.put_missing([(key.id.clone(), key)]).await?;
         }
-        Ok(written + self.put_missing(keys.into_iter().map(|key| (key.id.clone(), key))).await?)
+        Ok(written)
+    }
+
+    /// Whether this cluster has revoked the key, or lacks its user.
+    async fn is_withdrawn(&self, key: &Key) -> Result<bool> {
+        if let Some(owner) = &key.owner
+            && self.keys.owner(owner).await?.is_none()
+        {
+            return Ok(true);
+        }
+        Ok(self.records.get::<Revocation>(&key.id).await?.is_some())
     }
 
     /// The records of a type. One that cannot be decoded is an error, since the backup would lack it.
