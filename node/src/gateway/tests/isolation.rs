@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::accounts::grants;
 use super::client::{Answer, Gateway};
-use super::s3_client::S3;
+use super::s3_client::{S3, values};
 use super::users::{OWNER, id_of};
 
 /// It is in the content of Anna's files, and in the names that no request mentions.
@@ -148,6 +148,10 @@ sees GET s3:/anna/a?versionId=null
 does HEAD s3:/anna/a
 does DELETE s3:/anna/a?versionId=null
 does GET s3:/anna/a?tagging
+does GET s3:/anna/a?retention
+does GET s3:/anna/a?attributes x-amz-object-attributes: ETag
+does PUT s3:/anna/a?legal-hold <LegalHold><Status>ON</Status></LegalHold>
+does PUT s3:/anna/a?retention <Retention><Mode>COMPLIANCE</Mode><RetainUntilDate>2100-01-01T00:00:00Z</RetainUntilDate></Retention>
 does PUT s3:/anna/a
 does PUT s3:/ben/b x-amz-copy-source: /anna/a
 does POST s3:/anna/a?uploads
@@ -282,6 +286,20 @@ async fn another_user_a_removed_user_and_a_link_see_and_change_nothing() {
     }
     assert!(faults.is_empty(), "{}", faults.join("\n"));
     assert_eq!(everything(&gateway).await, before);
+}
+
+#[tokio::test]
+async fn a_part_is_copied_only_from_a_file_that_the_user_may_read() {
+    let gateway = Gateway::owned(&["anna/a", "ben/a"]).await;
+    let ben = S3::with_token(&gateway, &gateway.add_user("ben", json!([])).await);
+    let upload = values(&ben.ok("POST /ben/b?uploads", &[], "").await, "UploadId").remove(0);
+    let request = format!("PUT /ben/b?partNumber=1&uploadId={upload}");
+    for (source, expected) in
+        [("ben/a", 200..=200), ("anna/a", 403..=404), ("anna/a?versionId=null", 403..=404)]
+    {
+        let status = ben.send(&request, &[&format!("x-amz-copy-source: /{source}")], "").await.status;
+        assert!(expected.contains(&status), "{source}: {status}");
+    }
 }
 
 #[tokio::test]
