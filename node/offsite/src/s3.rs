@@ -232,3 +232,51 @@ fn region_of(host: &str) -> &str {
         _ => "us-east-1",
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// A new target on loopback, and the socket at which its requests arrive.
+    async fn target() -> (S3, TcpListener) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap()).parse().unwrap();
+        let credentials = S3Credentials { key_id: "a".into(), secret: "b".into(), token: None, region: None };
+        (S3::new(&url, "bucket", "", Some(credentials), true, Meter::default()).unwrap(), listener)
+    }
+
+    /// Answers one request with `length` zeros.
+    async fn answer(listener: &TcpListener, status: u16, length: usize) {
+        let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
+        while lines.next_line().await.unwrap().is_some_and(|line| !line.is_empty()) {}
+        let mut stream = lines.into_inner();
+        let head = format!("HTTP/1.1 {status} -\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n");
+        stream.write_all(head.as_bytes()).await.unwrap();
+        tokio::io::copy(&mut tokio::io::repeat(0).take(length as u64), &mut stream).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_server_that_keeps_throttling_is_given_up() {
+        let (s3, listener) = target().await;
+        let throttle = async move {
+            for _ in 0..FIRST_RETRIES {
+                answer(&listener, 503, 0).await;
+            }
+            answer(&listener, 429, 0).await;
+        };
+        tokio::spawn(throttle);
+        let error = s3.get("config", None).await.unwrap_err().to_string();
+        assert!(error.ends_with("429 Too Many Requests: the server keeps failing or throttling"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn an_answer_above_the_cap_is_refused() {
+        let (s3, listener) = target().await;
+        tokio::spawn(async move { answer(&listener, 200, MAX_BYTES + 1).await });
+        let error = s3.exchange(s3.client.get(s3.bucket.base_url().clone())).await.err().unwrap();
+        assert_eq!(error.root_cause().to_string(), "its answer is larger than 256 MiB");
+    }
+}

@@ -131,3 +131,18 @@ pub(crate) fn into_folder(node: Node, subtree: Id) -> Node {
         ..node
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn details_that_are_too_large_for_an_extended_attribute_are_kept_beside_it() {
+        for (length, attributes) in [(MAX_ATTRIBUTE - 100, 1), (MAX_ATTRIBUTE, 0)] {
+            let details = Details { content_type: Some("a".repeat(length)), ..Details::default() };
+            let node: Node = serde_json::from_slice(&to_json(&details.attach(Node::default()))).unwrap();
+            assert_eq!(node.extended_attributes.len(), attributes);
+            assert_eq!(Details::of(&node).unwrap().content_type, details.content_type);
+        }
+    }
+}
