@@ -10,6 +10,7 @@ use kepler_replication::Handles;
 use kepler_replication::catalog::CatalogHandle;
 use kepler_service::Cluster;
 use kepler_types::node_id::NodeId;
+use kepler_types::view::View;
 
 use super::disks::DiskMetrics;
 use super::link_metrics::LinkMetrics;
@@ -26,7 +27,7 @@ const MEASURE_EVERY: Duration = Duration::from_secs(5);
 /// Keeps what people are told of the members current: asks a few at a time, so that the cost does not
 /// grow with the cluster, only the age of what is shown.
 pub(super) async fn loads(handles: Handles, cluster: Arc<Cluster>) {
-    let Handles { me, store, swarm, view, tasks, .. } = handles;
+    let Handles { me, store, swarm, mut view, tasks, .. } = handles;
     let mut last = me;
     loop {
         cluster.refresh_load(me, LOAD_WITHIN).await;
@@ -43,10 +44,18 @@ pub(super) async fn loads(handles: Handles, cluster: Arc<Cluster>) {
             }
         }))
         .await;
-        if tasks.stop().run_until_cancelled(store.activity().pause(MEASURE_EVERY)).await.is_none() {
-            return;
+        tokio::select! {
+            () = store.activity().pause(MEASURE_EVERY) => {}
+            Ok(_) = view.wait_for(|view| has_newcomer(&now, view)) => {}
+            () = tasks.stop().cancelled() => return,
         }
     }
+}
+
+/// Whether a member has joined or returned. Its link is then measured without waiting for the next round.
+fn has_newcomer(before: &View, now: &View) -> bool {
+    let was_on_ring = |id| before.member(id).is_some_and(|member| member.state.is_on_ring());
+    now.members().any(|member| member.state.is_on_ring() && !was_on_ring(&member.id))
 }
 
 /// The next `most` nodes after `last` by id, going round.
@@ -108,7 +117,19 @@ pub(super) async fn gauges(handles: Handles, catalog: CatalogHandle) {
 
 #[cfg(test)]
 mod tests {
+    use kepler_testkit::samples::member;
+    use kepler_types::view::State::{Alive, Dead, Joining, Suspect};
+
     use super::*;
+
+    #[test]
+    fn only_a_member_that_joins_or_returns_is_measured_early() {
+        let view = |state| View::new(1, [member("a", state)]);
+        assert!(has_newcomer(&View::new(1, []), &view(Alive)));
+        let changes = [(Joining, Alive), (Dead, Alive), (Suspect, Alive), (Alive, Alive), (Alive, Dead)];
+        let is_early = changes.map(|(before, now)| has_newcomer(&view(before), &view(now)));
+        assert_eq!(is_early, [true, true, false, false, false]);
+    }
 
     #[test]
     fn members_are_asked_in_turn_and_none_is_left_out() {
