@@ -32,12 +32,9 @@ fn main() -> ExitCode {
         config.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
         return ExitCode::SUCCESS;
     }
-    let ended = run(config);
-    if let Err(error) = &ended {
-        telemetry::say(&format!("kepler-node: {error:#}{}", advice(error)));
-    }
-    telemetry::flush_logs();
-    if ended.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    let error = run(config).err().map(|error| format!("kepler-node: {error:#}{}", advice(&error)));
+    telemetry::close_logs(error.as_deref());
+    if error.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// A disk that has turned read-only may be all that is left of a cluster.
@@ -76,7 +73,7 @@ fn run(config: Config) -> anyhow::Result<()> {
             told().await;
             // Nothing is lost: what was acknowledged is durable, and the next start closes the rest.
             tracing::warn!("second signal: exiting immediately");
-            telemetry::flush_logs();
+            telemetry::close_logs(None);
             std::process::exit(1);
         });
         // On a worker: from this thread each connection would have to wake one.

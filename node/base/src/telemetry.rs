@@ -18,7 +18,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Metric, Registry};
 
-pub use self::logs::{LogFormat, check_filter, flush_logs, init_logging, say};
+pub use self::logs::{LogFormat, check_filter, close_logs, init_logging};
 
 /// Everything the node counts, in one registry. Names begin with `kepler_`.
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 //! Whoever reads them may be slow, stopped or gone. Nobody who logs waits for that or fails of it: lines for which
 //! there is no room are left out and counted, and what cannot be written is dropped.
 
-use std::io::{self, IsTerminal as _, Write as _};
+use std::io::{self, IsTerminal as _};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
@@ -100,16 +100,14 @@ fn with_crate_targets<'a>(filter: &'a str) -> String {
     directives.join(",")
 }
 
-/// Writes an error as plain text after what was logged before. What cannot be written is dropped.
-pub fn say(text: &str) {
-    let _ = Lines(Level::ERROR).write_all(format!("{text}\n").as_bytes());
-}
-
-/// Waits a moment for what was logged to be written: the last thing that a process does.
-pub fn flush_logs() {
+/// Waits a moment for the pending lines to be written, followed by the `error` that ends the process.
+///
+/// Threads that still run log nothing after it, because `kepler doctor` takes the cause of an exit from the last line.
+pub fn close_logs(error: Option<&str>) {
     let until = Instant::now() + FLUSH_WITHIN;
     let (done, flushed) = sync_channel(1);
-    let mut message = Message::Flush(done);
+    let last = error.map(|error| Lines(Level::ERROR).framed(format!("{error}\n").as_bytes()));
+    let mut message = Message::Close { last: last.unwrap_or_default(), done };
     while let Err(TrySendError::Full(back)) = WAITING.try_send(message) {
         if Instant::now() >= until {
             return;
@@ -150,14 +148,17 @@ static LEFT_OUT: AtomicU64 = AtomicU64::new(0);
 /// The way to the thread that writes. Without that thread there are no logs, and the node is the same.
 static WAITING: LazyLock<SyncSender<Message>> = LazyLock::new(|| {
     let (waiting, lines) = sync_channel(MAX_LINES);
-    let _ = std::thread::Builder::new().name("logs".into()).spawn(move || write(&lines));
+    let _ = std::thread::Builder::new().name("logs".into()).spawn(move || write(&lines, io::stderr()));
     waiting
 });
 
 enum Message {
     Line(Vec<u8>),
-    /// Answered once everything before it is written.
-    Flush(SyncSender<()>),
+    /// Ends the log with `last`, and answers once that is written.
+    Close {
+        last: Vec<u8>,
+        done: SyncSender<()>,
+    },
 }
 
 /// Whether journald reads standard error.
@@ -166,6 +167,13 @@ static IS_JOURNAL: AtomicBool = AtomicBool::new(false);
 /// Takes entries of this level, one a write.
 #[derive(Clone, Copy)]
 struct Lines(Level);
+
+impl Lines {
+    /// An entry as the reader of standard error expects it.
+    fn framed(self, entry: &[u8]) -> Vec<u8> {
+        if IS_JOURNAL.load(Ordering::Relaxed) { with_priority(self.0, entry) } else { entry.to_vec() }
+    }
+}
 
 impl MakeWriter<'_> for Lines {
     type Writer = Self;
@@ -197,9 +205,7 @@ fn with_priority(level: Level, entry: &[u8]) -> Vec<u8> {
 
 impl io::Write for Lines {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let text =
-            if IS_JOURNAL.load(Ordering::Relaxed) { with_priority(self.0, line) } else { line.to_vec() };
-        if let Err(TrySendError::Full(_)) = WAITING.try_send(Message::Line(text)) {
+        if let Err(TrySendError::Full(_)) = WAITING.try_send(Message::Line(self.framed(line))) {
             LEFT_OUT.fetch_add(1, Ordering::Relaxed);
         }
         Ok(line.len())
@@ -210,7 +216,7 @@ impl io::Write for Lines {
     }
 }
 
-fn write(lines: &Receiver<Message>) {
+fn write(lines: &Receiver<Message>, mut output: impl io::Write) {
     loop {
         let message = lines.try_recv().or_else(|_| {
             // Now there is room for this one.
@@ -222,8 +228,12 @@ fn write(lines: &Receiver<Message>) {
         });
         match message {
             // Where nobody reads any more, there is nobody to be told.
-            Ok(Message::Line(line)) => drop(io::stderr().write_all(&line)),
-            Ok(Message::Flush(done)) => drop(done.send(())),
+            Ok(Message::Line(line)) => drop(output.write_all(&line)),
+            Ok(Message::Close { last, done }) => {
+                let _ = output.write_all(&last);
+                let _ = done.send(());
+                return;
+            }
             Err(_) => return,
         }
     }
@@ -263,6 +273,19 @@ mod tests {
         ] {
             assert_eq!(debug_lines(filter), [true, true, false, false, false], "{filter}");
         }
+    }
+
+    #[test]
+    fn no_line_follows_the_error_that_ends_the_process() {
+        let ((waiting, lines), (done, flushed)) = (sync_channel(3), sync_channel(1));
+        waiting.send(Message::Line("early\n".into())).unwrap();
+        waiting.send(Message::Close { last: "fatal\n".into(), done }).unwrap();
+        waiting.send(Message::Line("late\n".into())).unwrap();
+        drop(waiting);
+        let mut output = Vec::new();
+        write(&lines, &mut output);
+        assert_eq!(output, b"early\nfatal\n");
+        assert_eq!(flushed.try_recv(), Ok(()));
     }
 
     #[test]
