@@ -108,6 +108,15 @@ impl Handle {
         answered.await.map_err(|_| Stopped)
     }
 
+    /// Returns once the view shows the change. A client that still saw `alive` would take its leave for cancelled.
+    async fn change_state(&self, change: fn(&mut Swim)) -> Result<(), Stopped> {
+        self.ask(move |driver| {
+            change(&mut driver.swim);
+            driver.publish_view();
+        })
+        .await
+    }
+
     async fn say_goodbye(&self, goodbye: fn(&mut Swim)) -> Result<(), Stopped> {
         let (said, heard) = oneshot::channel();
         self.tell(move |driver| {
@@ -182,12 +191,12 @@ impl Handle {
 
     /// Begins to leave: this node is `leaving` and owns nothing.
     pub async fn leave(&self) -> Result<(), Stopped> {
-        self.tell(|driver| driver.swim.leave()).await
+        self.change_state(Swim::leave).await
     }
 
     /// Calls that off: this node owns its share again.
     pub async fn stay(&self) -> Result<(), Stopped> {
-        self.tell(|driver| driver.swim.stay()).await
+        self.change_state(Swim::stay).await
     }
 
     /// Ends a leave: says `left`, waits until it is sent; the thread ends.

@@ -145,3 +145,16 @@ async fn a_taken_node_id_is_refused_and_the_newcomer_is_told() {
     let key = other.view().borrow().member(&"a".parse().unwrap()).unwrap().metadata.key;
     assert_eq!(key, swim::SigningKey::from_bytes(&[1; 32]).verifying_key().to_bytes());
 }
+
+#[tokio::test]
+async fn the_view_shows_a_leave_and_its_cancellation_when_the_call_returns() {
+    let (node, _inbox) = start(config("a", 1, Vec::new())).unwrap();
+    node.set_ready(true).await.unwrap();
+    let own_state = || state_of(&node.view().borrow(), "a".parse().unwrap());
+    for _ in 0..20 {
+        node.leave().await.unwrap();
+        assert_eq!(own_state(), Some(State::Leaving));
+        node.stay().await.unwrap();
+        assert_eq!(own_state(), Some(State::Alive));
+    }
+}
