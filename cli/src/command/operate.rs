@@ -25,6 +25,10 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Looks at the others, once the node has stopped, before they must know that it left.
 const FAREWELL_LOOKS: u32 = 30;
 
+/// Polls of the disks after a cancelled leave. A node cancels on the first failed access, but reports the disk only
+/// after its next check, about a second later.
+const DISK_LOOKS: u32 = 5;
+
 /// Hurries or pauses scrubbing.
 pub async fn scrub(client: &Client, output: &Output, steer: Steer) -> Result<()> {
     let request = ScrubRequest { action: steer.action(), all: steer.all };
@@ -212,9 +216,15 @@ async fn watch_leave(client: &Client, output: &Output, cluster: &Cluster, node: 
 /// Describes a disk that the node cannot read, which cancels a leave.
 async fn disk_fault(client: &Client) -> Option<String> {
     use DiskState::{Failed, Missing, Refused, Unlisted};
-    let NodeDisks { node, disks } = client.json("/v1/disks").await.ok()?;
-    let disk = disks.iter().find(|disk| matches!(disk.state, Failed | Missing | Refused | Unlisted))?;
-    describe_disk(node, disk).map(|(what, advice)| format!("{what}: {advice}"))
+    for _ in 0..DISK_LOOKS {
+        let NodeDisks { node, disks } = client.json("/v1/disks").await.ok()?;
+        match disks.iter().find(|disk| matches!(disk.state, Failed | Missing | Refused | Unlisted)) {
+            Some(disk) => return describe_disk(node, disk).map(|(what, advice)| format!("{what}: {advice}")),
+            None if disks.len() > 1 => tokio::time::sleep(LOOK_EVERY).await,
+            None => break,
+        }
+    }
+    None
 }
 
 fn farewell(output: &Output, node: NodeId) -> Result<()> {

@@ -231,8 +231,8 @@ async fn a_node_does_not_leave_without_one_of_its_disks() -> Result<()> {
         node.json("/v1/cluster").await.is_ok_and(has_stayed)
     })
     .await?;
-    eventually("the command names the cause", PATIENCE, async || has_said("is missing")).await?;
-    ensure!(!leave.wait()?.success());
+    eventually("the command ends", PATIENCE, async || has_said("was cancelled")).await?;
+    ensure!(!leave.wait()?.success() && has_said("is missing"), "{}", std::fs::read_to_string(&log)?);
     let refused = operator.command(&["cluster", "leave"]).output()?;
     ensure!(!refused.status.success() && text(&refused.stderr).contains("disk forget"), "{refused:?}");
 

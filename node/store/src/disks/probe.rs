@@ -123,8 +123,12 @@ fn examine(layout: &Layout, owner: &Owner) -> io::Result<Probed> {
         }
         Err(error) if is_transient(&error) => return Err(error),
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            // It was unmounted or emptied just now, or has lost its chunks.
-            return Ok(Found::Failed("its folder chunks/ is gone".to_owned()).into());
+            let found = match Marker::read(layout)? {
+                // It was unmounted during this probe.
+                None => unmarked(layout)?,
+                Some(_) => Found::Failed("its folder chunks/ is gone".to_owned()),
+            };
+            return Ok(found.into());
         }
         Err(error) => Some(error.to_string()),
     };
