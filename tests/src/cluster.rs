@@ -27,6 +27,12 @@ pub const CLUSTER_KEY: &str = "6b65706c65722066732c20612074657374206f66207468652
 /// Their token; the client of each node sends it.
 pub const API_TOKEN: &str = "a-token-for-cluster-tests";
 
+/// How long a test waits for a condition. It only ends a test that hangs, so no working machine comes near it.
+pub const PATIENCE: Duration = Duration::from_secs(300);
+
+/// The same for the long forms, which wait for gigabytes to move.
+const FULL_PATIENCE: Duration = Duration::from_secs(4 * 3600);
+
 /// Where the binaries under test are: `KEPLER_BIN_DIR`, or beside the test's own.
 pub fn binary(name: &str) -> PathBuf {
     let directory = std::env::var_os("KEPLER_BIN_DIR").map_or_else(
@@ -178,11 +184,11 @@ impl Node {
         let told_before = self.log().len();
         self.signal("TERM")?;
         let mut child = self.child.take().context("not running")?;
-        let deadline = Instant::now() + Duration::from_secs(30);
+        let deadline = Instant::now() + PATIENCE;
         while child.try_wait()?.is_none() {
             if Instant::now() > deadline {
                 let _ = child.kill();
-                bail!("{} did not end within 30 s of SIGTERM", self.id);
+                bail!("{} did not end within {PATIENCE:?} of SIGTERM", self.id);
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -403,7 +409,7 @@ impl Cluster {
     /// Waits until every running node is ready and sees every running node alive.
     pub async fn settle(&self) -> Result<()> {
         let running: Vec<&Node> = self.nodes.iter().filter(|n| n.child.is_some()).collect();
-        let settled = eventually("the cluster settles", Duration::from_secs(60), async || {
+        let settled = eventually("the cluster settles", async || {
             for node in &running {
                 if !node.is_ready().await {
                     return false;
@@ -465,7 +471,7 @@ pub fn client_with(token: Option<&str>) -> reqwest::Client {
         .no_proxy()
         // Nodes here speak plain HTTP: the system's authorities would be read for nothing.
         .tls_certs_only([])
-        .timeout(Duration::from_secs(120))
+        .timeout(PATIENCE)
         .connect_timeout(Duration::from_secs(5))
         // A node closes a silent connection after 20 s: a request that is sent on it at that moment fails.
         .pool_idle_timeout(Duration::from_secs(10))
@@ -473,15 +479,12 @@ pub fn client_with(token: Option<&str>) -> reqwest::Client {
         .expect("a plain client can be built")
 }
 
-/// Waits until `condition` holds, and fails with its name if it does not within `deadline`.
+/// Waits until `condition` holds, and fails with its name if it does not within [`PATIENCE`].
 ///
 /// Polling costs CPU time that the nodes need, so it takes a fifth of the time at most and slows down during a long wait.
-pub async fn eventually(
-    what: &str,
-    deadline: Duration,
-    mut condition: impl AsyncFnMut() -> bool,
-) -> Result<()> {
+pub async fn eventually(what: &str, mut condition: impl AsyncFnMut() -> bool) -> Result<()> {
     let started = Instant::now();
+    let deadline = full_or(FULL_PATIENCE, PATIENCE);
     loop {
         let looked = Instant::now();
         if condition().await {

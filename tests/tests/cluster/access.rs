@@ -150,10 +150,8 @@ async fn events_say_who_did_what() -> Result<()> {
         told.sort_by_key(|(name, _)| name != "inbox/own");
         Ok(told)
     };
-    eventually("the other node tells the same", HEARD_WITHIN, async || {
-        told().await.is_ok_and(|told| told == expected)
-    })
-    .await
+    eventually("the other node tells the same", async || told().await.is_ok_and(|told| told == expected))
+        .await
 }
 
 /// More than the keys are listed by.
@@ -245,11 +243,9 @@ async fn a_key_ends_with_the_one_that_made_it() -> Result<()> {
     let opens = async |key| {
         ask(other, Door::Http, key, Method::GET, "a/b", "").await.is_ok_and(|(status, _)| status == 200)
     };
-    eventually("both let people in", HEARD_WITHIN, async || opens(Some(&made[0])).await && opens(None).await)
-        .await?;
+    eventually("both let people in", async || opens(Some(&made[0])).await && opens(None).await).await?;
     revoke(one, &owner).await?;
-    eventually("both have ended", HEARD_WITHIN, async || !opens(Some(&made[0])).await && !opens(None).await)
-        .await
+    eventually("both have ended", async || !opens(Some(&made[0])).await && !opens(None).await).await
 }
 
 #[tokio::test]
@@ -271,7 +267,7 @@ async fn a_key_revoked_on_one_side_of_a_split_is_dead_on_both_after_it() -> Resu
     }
     cluster.network().split(&[&[0, 1], &[2]])?;
     let sees = async |by: usize, of: &str, status| cluster.nodes[by].sees(of).await == Some(status);
-    eventually("the split is seen", Duration::from_secs(30), async || {
+    eventually("the split is seen", async || {
         sees(2, "node-a", kepler_protocol::api::Status::Dead).await
             && sees(0, "node-c", kepler_protocol::api::Status::Dead).await
     })
@@ -282,7 +278,7 @@ async fn a_key_revoked_on_one_side_of_a_split_is_dead_on_both_after_it() -> Resu
     ensure!(!opens(2, &keys[0]).await && !opens(0, &keys[1]).await, "who revokes a key still takes it");
     ensure!(opens(0, &keys[0]).await && opens(2, &keys[1]).await, "nobody could have told the other side");
     cluster.network().heal()?;
-    eventually("both keys are dead everywhere", Duration::from_secs(30), async || {
+    eventually("both keys are dead everywhere", async || {
         for (node, key) in (0..3).flat_map(|node| keys.iter().map(move |key| (node, key))) {
             if opens(node, key).await {
                 return false;
@@ -320,7 +316,7 @@ async fn keys_outlive_the_cluster_key_that_they_were_made_under() -> Result<()> 
     // Each node has to take the new key before any sends with it.
     restart_with(&mut cluster, &format!("{CLUSTER_KEY},{new}")).await?;
     restart_with(&mut cluster, &format!("{new},{CLUSTER_KEY}")).await?;
-    eventually("the secret of the keys is sealed anew", Duration::from_secs(30), async || {
+    eventually("the secret of the keys is sealed anew", async || {
         let health = cluster.nodes[1].json::<Value>("/v1/health").await.unwrap_or_default();
         health["status"] == "ok" && !health.to_string().contains("CLUSTER_KEY")
     })

@@ -13,7 +13,7 @@ async fn nodes_bound_to_all_addresses_find_out_at_which_they_are_reached_or_say_
     founder.set("BIND_ADDR", "0.0.0.0");
     founder.start()?;
     // The hosts of these tests know the way to each other, and to nowhere else.
-    eventually("it ends", Duration::from_secs(10), async || founder.exited().is_some()).await?;
+    eventually("it ends", async || founder.exited().is_some()).await?;
     ensure!(founder.exited() == Some(1) && founder.log().contains("ADVERTISE_ADDR"), "{}", founder.log());
     founder.kill();
     let address = cluster.network().address(0).to_string();
@@ -33,7 +33,7 @@ async fn nodes_bound_to_all_addresses_find_out_at_which_they_are_reached_or_say_
     lost.set("SEEDS", &format!("{address}:9"));
     lost.start()?;
     let mut said = String::new();
-    eventually("who finds nobody says what to look at", Duration::from_secs(20), async || {
+    eventually("who finds nobody says what to look at", async || {
         let Ok(ready) = lost.client().get(format!("{}/readyz", lost.url())).send().await else {
             return false;
         };

@@ -73,18 +73,14 @@ async fn nodes_hold_no_more_than_they_offer_and_go_on_with_another_one_or_after_
         put.is_ok_and(|answer| answer.status() == StatusCode::OK)
     };
     let room = async || is_taken(&cluster, "again").await;
-    eventually("deleting made room", Duration::from_secs(60), room)
-        .await
-        .inspect_err(|_| cluster.print_logs())?;
+    eventually("deleting made room", room).await.inspect_err(|_| cluster.print_logs())?;
     let more = fill(&cluster, 10_000).await?;
 
     // Another node has room.
     cluster.add()?;
     cluster.settle().await?;
     let room = async || is_taken(&cluster, "with-a-fourth").await;
-    eventually("a fourth node makes room", Duration::from_secs(90), room)
-        .await
-        .inspect_err(|_| cluster.print_logs())?;
+    eventually("a fourth node makes room", room).await.inspect_err(|_| cluster.print_logs())?;
     for (number, node) in kept.iter().chain(&more).zip(cluster.nodes.iter().cycle()) {
         ensure!(node.get(&format!("f/{number}")).await? == body(*number), "f/{number} differs");
     }
@@ -110,7 +106,5 @@ async fn a_folder_is_deleted_on_a_node_that_is_full_to_the_last_byte() -> Result
     let (status, text) = (deleted.status(), deleted.text().await?);
     ensure!(status == StatusCode::OK && text.contains(r#""done":1"#), "{status} {text}");
     let room = async || node.put("again", random_bytes(2, MIB)).await.is_ok();
-    eventually("deleting made room", Duration::from_secs(60), room)
-        .await
-        .inspect_err(|_| cluster.print_logs())
+    eventually("deleting made room", room).await.inspect_err(|_| cluster.print_logs())
 }

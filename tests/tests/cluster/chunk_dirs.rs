@@ -33,12 +33,12 @@ async fn disks(node: &Node) -> Result<Vec<DiskStatus>> {
 }
 
 async fn await_disks(node: &Node, what: &str, holds: impl Fn(&[DiskStatus]) -> bool) -> Result<()> {
-    eventually(what, PATIENCE, async || disks(node).await.is_ok_and(|disks| holds(&disks))).await
+    eventually(what, async || disks(node).await.is_ok_and(|disks| holds(&disks))).await
 }
 
 async fn await_health(node: &Node, status: HealthStatus, reason: &str) -> Result<()> {
     let is_reported = |health: Health| health.status == status && health.reasons.join("\n").contains(reason);
-    eventually(reason, PATIENCE, async || node.json("/v1/health").await.is_ok_and(is_reported)).await
+    eventually(reason, async || node.json("/v1/health").await.is_ok_and(is_reported)).await
 }
 
 /// Writes files until the first node has some on each of these disks.
@@ -129,12 +129,10 @@ async fn an_unplugged_disk_is_awaited_costs_no_history_and_keeps_its_files() -> 
         let health = node.json::<Health>("/v1/health").await;
         health.is_ok_and(|health| health.nodes[0].waiting.iter().any(|waiting| waiting.what.contains(what)))
     };
-    eventually("the disk is missed", PATIENCE, async || {
-        disks(node).await.is_ok_and(|disks| disks[1].chunks == 0)
-    })
-    .await?;
+    eventually("the disk is missed", async || disks(node).await.is_ok_and(|disks| disks[1].chunks == 0))
+        .await?;
     let mut was_early = false;
-    eventually("repair has used the room of the data directory", PATIENCE, async || {
+    eventually("repair has used the room of the data directory", async || {
         let has_grown = disks(node).await.is_ok_and(|disks| disks[0].bytes > before[0].bytes);
         was_early |= has_grown && awaits("before its chunks are fetched").await;
         has_grown && awaits("no room for repair").await
@@ -172,7 +170,7 @@ async fn a_single_copy_survives_disks_that_turn_read_only_fill_up_or_are_drained
     write_onto(&cluster, &[1, 2], &mut stored).await?;
 
     // The remount is refused while a file is open for writing.
-    eventually("a remount", PATIENCE, async || mount(&["-o", "remount,ro"], &a).is_ok()).await?;
+    eventually("a remount", async || mount(&["-o", "remount,ro"], &a).is_ok()).await?;
     stored.extend(write(&cluster, "read-only", 6, SIZE).await?);
     await_health(node, HealthStatus::Degraded, &format!("{} of node-a cannot be written", a.display()))
         .await?;
@@ -223,15 +221,13 @@ async fn a_node_does_not_leave_without_one_of_its_disks() -> Result<()> {
     let log = folder.path().join("leave.log");
     let mut leave = operator.command(&["cluster", "leave"]).stderr(std::fs::File::create(&log)?).spawn()?;
     let has_said = |words| std::fs::read_to_string(&log).is_ok_and(|said| said.contains(words));
-    eventually("the leave has begun", PATIENCE, async || has_said("is leaving")).await?;
+    eventually("the leave has begun", async || has_said("is leaving")).await?;
     drop(plugged);
     await_disks(node, "the disk is missed", |disks| disks[1].state == DiskState::Missing).await?;
     let has_stayed = |members: Members| members.members.iter().all(|member| member.status == Status::Alive);
-    eventually("the leave is cancelled", PATIENCE, async || {
-        node.json("/v1/cluster").await.is_ok_and(has_stayed)
-    })
-    .await?;
-    eventually("the command ends", PATIENCE, async || has_said("was cancelled")).await?;
+    eventually("the leave is cancelled", async || node.json("/v1/cluster").await.is_ok_and(has_stayed))
+        .await?;
+    eventually("the command ends", async || has_said("was cancelled")).await?;
     ensure!(!leave.wait()?.success() && has_said("is missing"), "{}", std::fs::read_to_string(&log)?);
     let refused = operator.command(&["cluster", "leave"]).output()?;
     ensure!(!refused.status.success() && text(&refused.stderr).contains("disk forget"), "{refused:?}");

@@ -366,10 +366,7 @@ async fn a_dev_cluster_survives_a_death_and_takes_its_nodes_down_on_every_signal
             user.exits(0, &["cat", "kept"])?;
         }
         Dev::signal(dev.child.id().into(), signal)?;
-        eventually("kepler dev ends", Duration::from_secs(30), async || {
-            matches!(dev.child.try_wait(), Ok(Some(_)))
-        })
-        .await?;
+        eventually("kepler dev ends", async || matches!(dev.child.try_wait(), Ok(Some(_)))).await?;
         let status = dev.child.wait()?;
         ensure!(status.code() == Some(0) && status.signal().is_none(), "SIG{signal}: {status}");
         ensure!(!pids.iter().any(|pid| runs(*pid)), "SIG{signal} left a node behind");

@@ -27,7 +27,7 @@ pub async fn set_redundancy(cluster: &Cluster, redundancy: &str) -> Result<()> {
     };
     // A change is refused while the roster is still admitting a member.
     let mut last = Ok(());
-    let waiting = eventually("every node has the redundancy", survey::deadline(), async || {
+    let waiting = eventually("every node has the redundancy", async || {
         last = change().await;
         last.is_ok()
     });

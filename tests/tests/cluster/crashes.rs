@@ -69,10 +69,7 @@ async fn killing_nodes_at_random_moments_loses_no_acknowledged_write() -> Result
             reads += 1;
         }
     }
-    eventually("no temporary file is left", Duration::from_secs(10), async || {
-        cluster.temporary_files().is_empty()
-    })
-    .await?;
+    eventually("no temporary file is left", async || cluster.temporary_files().is_empty()).await?;
     let mut torn = 0;
     let mut files = 0;
     for node in &cluster.nodes {

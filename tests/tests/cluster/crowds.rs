@@ -97,7 +97,7 @@ async fn a_thousand_slow_clients_and_more_than_the_cap_leave_a_node_small_and_us
     // Now more than the cap of 1,024: every one is answered or cut off, none is left waiting.
     let mut surplus: Vec<_> = (0..200).map(|_| says(port, b"")).collect::<Result<_>>()?;
     let mut refused = 0;
-    eventually("connections above the cap are refused", Duration::from_secs(30), async || {
+    eventually("connections above the cap are refused", async || {
         surplus.retain_mut(|stream| {
             let mut heard = Vec::new();
             let over = ended(stream, &mut heard);
@@ -115,7 +115,7 @@ async fn a_thousand_slow_clients_and_more_than_the_cap_leave_a_node_small_and_us
     drop(surplus);
     // All that stopped half-way are told so and cut off, in time; readers who do not read as well.
     let mut answers = std::collections::BTreeMap::<String, usize>::new();
-    eventually("every slow client is cut off", Duration::from_secs(90), async || {
+    eventually("every slow client is cut off", async || {
         slow.retain_mut(|(kind, stream, heard)| {
             // Those who were to read nothing do not.
             if matches!(*kind, "a download" | "a block") {
@@ -164,7 +164,7 @@ async fn strangers_who_fill_the_transfer_port_do_not_keep_members_from_each_othe
     let most = resident_mib(&cluster.nodes[0])?;
     ensure!(most < before + MEMORY_MIB, "{before} MiB before, {most} MiB with strangers");
     let mut cut = 0;
-    eventually("strangers are cut off", Duration::from_secs(30), async || {
+    eventually("strangers are cut off", async || {
         strangers.retain_mut(|stream| !ended(stream, &mut Vec::new()));
         cut = 600 - strangers.len();
         strangers.is_empty()

@@ -106,7 +106,7 @@ async fn a_lost_a_damaged_and_an_old_database_lose_no_acknowledged_version() -> 
     written.extend(write(&cluster, "fourth!!!!", count).await?);
     check(&cluster, &written).await?;
 
-    eventually("all nodes list the same names", Duration::from_secs(30), async || {
+    eventually("all nodes list the same names", async || {
         let mut listings = Vec::new();
         for node in &cluster.nodes {
             listings.push(node.list().await.unwrap_or_default());

@@ -86,7 +86,7 @@ async fn with_two_of_three_killed_quorum_is_refused_and_fast_is_taken() -> Resul
         node.start()?;
     }
     cluster.settle().await?;
-    eventually("the fast write reaches the others", Duration::from_secs(60), async || {
+    eventually("the fast write reaches the others", async || {
         for node in &cluster.nodes {
             for (name, text) in [("fast", "y"), ("last", "z")] {
                 if !matches!(node.get(name).await, Ok(body) if body == text) {
@@ -125,10 +125,8 @@ async fn a_cluster_restarted_in_reverse_order_has_everything() -> Result<()> {
         }
     }
     let started = Instant::now();
-    eventually("three copies of each chunk", Duration::from_secs(60), async || {
-        cluster.copies().values().all(|copies| *copies == 3)
-    })
-    .await?;
+    eventually("three copies of each chunk", async || cluster.copies().values().all(|copies| *copies == 3))
+        .await?;
     println!("restart in reverse: 20 files through 3 nodes, three copies after {:?}", started.elapsed());
     Ok(())
 }
@@ -140,7 +138,7 @@ async fn a_frozen_node_is_suspected_then_dead_then_back_without_a_restart() -> R
     let frozen = &cluster.nodes[2];
     frozen.signal("STOP")?;
     let mut seen = Vec::new();
-    eventually("the frozen node is dead", Duration::from_secs(30), async || {
+    eventually("the frozen node is dead", async || {
         let status = cluster.nodes[0].sees(&frozen.id).await;
         if seen.last() != Some(&status) {
             seen.push(status);

@@ -139,7 +139,7 @@ async fn disks_without_a_byte_left_refuse_writes_and_take_them_again_without_a_r
         if full == disks.len() {
             // What each keeps in reserve makes room for a write or two, until it is given up.
             for node in &cluster.nodes {
-                eventually("a full disk is noticed", Duration::from_secs(30), async || {
+                eventually("a full disk is noticed", async || {
                     let name = format!("noticed/{}", node.id);
                     node.try_put(&name, "", "x").await.is_ok_and(|answer| answer.status() != StatusCode::OK)
                 })
@@ -175,7 +175,7 @@ async fn disks_without_a_byte_left_refuse_writes_and_take_them_again_without_a_r
         }
         let started = Instant::now();
         for (at, node) in cluster.nodes.iter().enumerate() {
-            eventually("writes are taken again", Duration::from_secs(30), async || {
+            eventually("writes are taken again", async || {
                 let name = format!("again/{full}/{at}");
                 node.try_put(&name, "", "x").await.is_ok_and(|answer| answer.status() == StatusCode::OK)
             })
@@ -225,7 +225,7 @@ async fn full_disks_keep_no_node_from_starting_and_deleting_files_makes_room_aga
     cluster.nodes[0].start()?;
     cluster.nodes[1].start()?;
     cluster.settle().await?;
-    eventually("a full disk is noticed", Duration::from_secs(30), async || {
+    eventually("a full disk is noticed", async || {
         let noticed = cluster.nodes[2].try_put("noticed", "", random_bytes(1, 100_000)).await;
         noticed.is_ok_and(|answer| answer.status() == StatusCode::INSUFFICIENT_STORAGE)
     })
@@ -239,7 +239,7 @@ async fn full_disks_keep_no_node_from_starting_and_deleting_files_makes_room_aga
         ensure!(status == StatusCode::NO_CONTENT, "delete f/{i}: {status} {}", answer.text().await?);
     }
     for node in &cluster.nodes {
-        eventually("deleting made room", Duration::from_secs(60), async || {
+        eventually("deleting made room", async || {
             let name = format!("again/{}", node.id);
             node.try_put(&name, "", body(99)).await.is_ok_and(|answer| answer.status() == StatusCode::OK)
         })
@@ -287,14 +287,12 @@ async fn a_disk_that_small_files_have_filled_is_free_again_once_they_are_deleted
         let answer = node.client().delete(node.file_url(&format!("small/{i}"))).send().await?;
         ensure!(answer.status() == StatusCode::NO_CONTENT, "delete small/{i}: {}", answer.status());
     }
-    eventually("database and packs give their room back", Duration::from_secs(90), async || {
-        taken() < full / 4
-    })
-    .await
-    .inspect_err(|_| println!("{} of {full} bytes", taken()))?;
+    eventually("database and packs give their room back", async || taken() < full / 4)
+        .await
+        .inspect_err(|_| println!("{} of {full} bytes", taken()))?;
     // Whether there is room again is looked at twice a second.
     let first = async || node.put("again", small(files)).await.is_ok();
-    eventually("writes are taken again", Duration::from_secs(5), first).await?;
+    eventually("writes are taken again", first).await?;
     // As much as before fits again, large or small.
     for i in 0..files / 2 {
         node.put(&format!("again/{i}"), small(i)).await?;
@@ -332,15 +330,12 @@ async fn a_damaged_database_on_a_full_disk_loses_nothing_and_waits_for_room() ->
     std::fs::write(node.data.join("kepler.db.suspect"), "")?;
     disk.fill()?;
     node.start()?;
-    eventually("it says that there is no room", Duration::from_secs(30), async || {
-        node.exited().is_some_and(|code| code != 0)
-    })
-    .await?;
+    eventually("it says that there is no room", async || node.exited().is_some_and(|code| code != 0)).await?;
     ensure!(node.log().contains("the disk is too full for the database"), "{}", node.log());
     node.kill();
     disk.free()?;
     node.start()?;
-    eventually("it is ready", Duration::from_secs(30), async || node.is_ready().await).await?;
+    eventually("it is ready", async || node.is_ready().await).await?;
     ensure!(node.list().await?.len() as u64 == FILES, "names are lacking");
     let mut read = 0;
     for i in 0..FILES {

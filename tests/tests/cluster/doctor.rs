@@ -31,7 +31,7 @@ async fn finds(node: &Node, check: &str, words: &str) -> Result<()> {
     };
     let is_found =
         async || doctor(node, check).is_ok_and(|(code, all)| code == Some(1) && all.iter().any(matches));
-    eventually(words, PATIENCE, is_found).await.with_context(|| format!("{:?}", doctor(node, check)))
+    eventually(words, is_found).await.with_context(|| format!("{:?}", doctor(node, check)))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -41,7 +41,7 @@ async fn doctor_finds_a_dead_node_another_token_and_an_expired_certificate() -> 
     for check in ["ports", "peers", "certificates", "tokens", "versions"] {
         let is_clean =
             async || doctor(&cluster.nodes[0], check).is_ok_and(|(_, findings)| findings.is_empty());
-        eventually(check, PATIENCE, is_clean).await?;
+        eventually(check, is_clean).await?;
     }
     cluster.nodes[2].kill();
     finds(&cluster.nodes[0], "peers", "node-c does not answer").await?;

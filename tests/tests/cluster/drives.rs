@@ -84,7 +84,7 @@ async fn a_folder_shows_what_its_quota_leaves_and_stays_when_it_is_emptied() -> 
         anyhow::Ok(ask(node, "PROPFIND", "/dav/phone/photos/", &[("depth", "0")], wish).await?.text().await?)
     };
     let is_counted = async || free().await.is_ok_and(|said| said.contains(">4996<"));
-    eventually("the quota is shown", Duration::from_secs(30), is_counted).await?;
+    eventually("the quota is shown", is_counted).await?;
     ask(node, "DELETE", "/dav/phone/photos/only", &[], "").await?.error_for_status()?;
     ensure!(free().await?.contains(">5000<"), "the folder went with its last file");
     Ok(())
@@ -144,7 +144,7 @@ async fn a_lock_holds_against_a_file_that_is_on_its_way_and_beside_many_others()
     let put = node.client().put(format!("{}/dav/notes/file", node.url()));
     let put = tokio::spawn(put.body(reqwest::Body::wrap_stream(pieces)).send());
     sender.unbounded_send(anyhow::Ok(random_bytes(1, 5 << 20)))?;
-    eventually("it has begun", Duration::from_secs(30), async || !node.chunk_files().is_empty()).await?;
+    eventually("it has begun", async || !node.chunk_files().is_empty()).await?;
     let locked = ask(node, "LOCK", "/dav/notes/file", &[], EXCLUSIVE).await?.error_for_status()?;
     ensure!(locked.text().await?.contains(">/dav/notes/file<"), "it says that something else is locked");
     drop(sender);

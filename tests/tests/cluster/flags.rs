@@ -177,12 +177,12 @@ async fn who_is_told_to_leave_without_waiting_leaves_all_the_same() -> Result<()
         .stdout(Stdio::piped())
         .spawn()?;
     let told = exits(&cluster.nodes[3], 0, &["cluster", "leave", "--no-wait"])?;
-    eventually("node-d has left", Duration::from_secs(60), async || {
+    eventually("node-d has left", async || {
         matches!(cluster.nodes[0].sees("node-d").await, None | Some(Status::Left))
     })
     .await?;
     let node = &mut cluster.nodes[3];
-    eventually("its process ends", Duration::from_secs(30), async || node.exited().is_some()).await?;
+    eventually("its process ends", async || node.exited().is_some()).await?;
     ensure!(cluster.nodes[1].get("kept").await? == "kept");
     follower.kill()?;
     let heard = String::from_utf8(follower.wait_with_output()?.stdout)?;

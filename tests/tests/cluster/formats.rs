@@ -158,7 +158,7 @@ async fn a_cluster_is_upgraded_node_by_node_under_load_and_loses_nothing() -> Re
     let more = async |what: &str| {
         let before = written.load(Ordering::Relaxed);
         let went_on = async || written.load(Ordering::Relaxed) >= before + 100;
-        eventually(what, Duration::from_secs(120), went_on).await
+        eventually(what, went_on).await
     };
     more("the previous program serves").await?;
     for index in 0..3 {
@@ -183,7 +183,7 @@ async fn a_cluster_is_upgraded_node_by_node_under_load_and_loses_nothing() -> Re
         more(&format!("{} of three are upgraded, and all serve", index + 1)).await?;
     }
     let node = &cluster.nodes[0];
-    eventually("all understand what is new", Duration::from_secs(10), async || {
+    eventually("all understand what is new", async || {
         let found: Result<api::Cluster> = node.json("/v1/cluster").await;
         found.is_ok_and(|cluster| cluster.roster.is_some_and(|roster| roster.level == level::CURRENT))
     })

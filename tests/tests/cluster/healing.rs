@@ -182,7 +182,7 @@ pub async fn exactly_placed(
     let started = Instant::now();
     let seen_by = cluster.nodes.iter().find(|node| node.pid().is_some()).context("nobody runs")?;
     let mut last = String::new();
-    let placed = eventually("every chunk is on exactly its owners", deadline, async || {
+    let placed = eventually("every chunk is on exactly its owners", async || {
         let Ok(owners) = Owners::by(seen_by).await else { return false };
         let (lacking, surplus) = misplaced(cluster, &owners, chunks);
         last = format!("{} on the ring, {lacking} chunks lacking, {surplus} surplus copies", owners.nodes());

@@ -23,7 +23,7 @@ async fn an_idle_cluster_stops_committing() -> Result<()> {
         Cluster::start_with(3, &[("SWIM_PERIOD_MS", "100"), ("INVENTORY_INTERVAL_SECS", "1")]).await?;
     cluster.nodes[0].put("file", "content").await?;
     let mut counts = None;
-    eventually("no node commits anything", Duration::from_secs(50), async || {
+    eventually("no node commits anything", async || {
         let before = commits(&cluster).await.ok();
         tokio::time::sleep(Duration::from_secs(3)).await;
         counts = commits(&cluster).await.ok();

@@ -184,7 +184,7 @@ async fn a_later_date_is_not_modified_only_for_a_file_that_never_had_another_ver
         node.put("f", "content").await?;
         let get = || node.client().get(node.file_url("f"));
         let mut later = None;
-        eventually("the node's date is past the write", Duration::from_secs(30), async || {
+        eventually("the node's date is past the write", async || {
             let Ok(answer) = get().send().await else { return false };
             later = answer.headers().get("date").cloned();
             answer.headers().get("last-modified").is_some_and(|modified| Some(modified) != later.as_ref())

@@ -69,7 +69,7 @@ async fn a_key_does_what_it_was_made_for_until_it_is_revoked() -> Result<()> {
     ensure!(told.contains("shown only once") && told.contains("administer photos/"), "{told}");
     let told = kepler(a, API_TOKEN, 0, &["key", "create", "--public", "--read", "www/"])?;
     ensure!(told.contains("without a secret"), "{told}");
-    eventually("everybody reads what is public", Duration::from_secs(10), async || {
+    eventually("everybody reads what is public", async || {
         user(c, here.path()).exits(0, &["cat", "www/index"]).is_ok()
     })
     .await?;
@@ -79,7 +79,7 @@ async fn a_key_does_what_it_was_made_for_until_it_is_revoked() -> Result<()> {
     let told = kepler(c, API_TOKEN, 0, &["key", "revoke", &id])?;
     ensure!(told == format!("revoked {id}\n"), "{told}");
     for node in &cluster.nodes {
-        eventually("it is dead on every node", Duration::from_secs(10), async || {
+        eventually("it is dead on every node", async || {
             kepler(node, &phone, 1, &["cat", "photos/cat"]).is_ok()
         })
         .await?;
@@ -170,11 +170,9 @@ async fn a_login_keeps_address_key_and_authority_of_a_node_that_speaks_https() -
         Ok(out)
     };
     let to_it = ["--url", &url, "--token", API_TOKEN, "--ca-file", "ca.pem"];
-    eventually("it answers by https", Duration::from_secs(60), async || {
-        run(0, &[&to_it[..], &["du"]].concat(), "").is_ok()
-    })
-    .await
-    .inspect_err(|_| println!("{}", node.log()))?;
+    eventually("it answers by https", async || run(0, &[&to_it[..], &["du"]].concat(), "").is_ok())
+        .await
+        .inspect_err(|_| println!("{}", node.log()))?;
 
     // Each refusal says what to do.
     for (url, advice) in [
@@ -208,7 +206,7 @@ async fn a_login_keeps_address_key_and_authority_of_a_node_that_speaks_https() -
     // Another authority signs from now on.
     let theirs = authority(&here.path().join("new-ca.pem"))?;
     sign(&theirs, here.path())?;
-    eventually("the new certificate is shown", Duration::from_secs(30), async || {
+    eventually("the new certificate is shown", async || {
         run(0, &["--ca-file", "new-ca.pem", "cat", "f"], "").is_ok()
     })
     .await?;

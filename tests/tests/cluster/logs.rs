@@ -23,7 +23,7 @@ async fn a_node_works_on_and_stops_when_nobody_reads_its_logs() -> Result<()> {
         cluster.settle().await.inspect_err(|_| println!("the reader is {}", said(asleep)))?;
         // A death and a return are told in the log, and each request at this level.
         cluster.nodes[2].kill();
-        eventually("the death is seen", Duration::from_secs(30), async || {
+        eventually("the death is seen", async || {
             cluster.nodes[0].sees("node-c").await == Some(kepler_protocol::api::Status::Dead)
         })
         .await?;

@@ -52,10 +52,7 @@ async fn a_lone_node_serves_the_versions_that_it_holds_and_denies_none() -> Resu
     cluster.nodes[1..].iter_mut().for_each(Node::kill);
     cluster.nodes[0].start()?;
     let lone = &cluster.nodes[0];
-    eventually("it serves what it has", Duration::from_secs(60), async || {
-        lone.get("bucket/file").await.is_ok()
-    })
-    .await?;
+    eventually("it serves what it has", async || lone.get("bucket/file").await.is_ok()).await?;
 
     let get = async |name: &str, query: &str| {
         lone.client().get(format!("{}?{query}", lone.file_url(name))).send().await

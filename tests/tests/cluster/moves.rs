@@ -115,7 +115,7 @@ async fn a_node_alone_lists_what_it_knows() -> Result<()> {
     for name in 0..20 {
         cluster.nodes[0].put(&format!("kept/{name}"), format!("file {name}")).await?;
     }
-    eventually("every node lists all", Duration::from_secs(20), async || {
+    eventually("every node lists all", async || {
         let lists = cluster.nodes.iter().map(|node| node.list());
         futures::future::join_all(lists).await.into_iter().all(|list| list.is_ok_and(|list| list.len() == 20))
     })
@@ -125,7 +125,7 @@ async fn a_node_alone_lists_what_it_knows() -> Result<()> {
     }
     cluster.nodes[1].start()?;
     let node = &cluster.nodes[1];
-    eventually("the node alone lists what it knows", Duration::from_secs(20), async || {
+    eventually("the node alone lists what it knows", async || {
         node.list().await.is_ok_and(|listed| listed.len() == 20)
     })
     .await?;

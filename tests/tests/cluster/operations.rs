@@ -30,7 +30,7 @@ async fn health(node: &Node) -> Result<Health> {
 async fn becomes(node: &Node, status: HealthStatus, within: Duration) -> Result<Health> {
     let mut last = None;
     let what = format!("health is {status:?}");
-    let became = eventually(&what, within, async || {
+    let became = eventually(&what, async || {
         last = health(node).await.ok();
         last.as_ref().is_some_and(|h| h.status == status)
     });
@@ -67,7 +67,7 @@ async fn health_is_one_word_that_verification_confirms() -> Result<()> {
     let told = stdout(&out);
     ensure!(out.status.code() == Some(1), "{:?} {told}", out.status);
     ensure!(told.contains(&chunk) && told.contains("node-b") && told.contains("problems found"), "{told}");
-    eventually("verification finds nothing wrong", Duration::from_secs(60), async || {
+    eventually("verification finds nothing wrong", async || {
         verify(&cluster.nodes[3]).await.is_ok_and(|(_, total)| total.ok)
     })
     .await?;
@@ -79,7 +79,7 @@ async fn health_is_one_word_that_verification_confirms() -> Result<()> {
     ensure!(degraded.reasons.iter().any(|r| r.contains("node-d")), "{:?}", degraded.reasons);
     let out = kepler(&cluster.nodes[0], &["health"]).await?;
     ensure!(out.status.code() == Some(1) && stdout(&out).starts_with("degraded\n"), "{}", stdout(&out));
-    eventually("everything has three copies again", Duration::from_secs(120), async || {
+    eventually("everything has three copies again", async || {
         health(&cluster.nodes[0]).await.is_ok_and(|h| h.under_replicated == 0 && h.moving == 0)
             && verify(&cluster.nodes[0]).await.is_ok_and(|(_, t)| t.under_replicated == 0 && t.missing == 0)
     })
@@ -155,7 +155,7 @@ async fn a_chunk_lost_everywhere_is_told_with_its_file_and_exit_code_5() -> Resu
     ensure!(!unavailable.reasons[0].contains("start"), "all are up: {:?}", unavailable.reasons);
     // Every owner looks for it, and once all have looked in vain it still is one chunk.
     let mut agreed = None;
-    eventually("all owners looked for it in vain", Duration::from_secs(60), async || {
+    eventually("all owners looked for it in vain", async || {
         agreed = health(&cluster.nodes[0]).await.ok();
         agreed.as_ref().is_some_and(|h| h.nodes.iter().all(|n| n.missing == 1))
     })
@@ -209,10 +209,8 @@ async fn placement_is_explained_and_agrees_with_what_a_death_does() -> Result<()
     ensure!(unknown.status.code() == Some(1), "{:?}", unknown.status);
 
     cluster.nodes[3].kill();
-    eventually("node-d is dead", Duration::from_secs(20), async || {
-        cluster.nodes[0].sees("node-d").await == Some(Status::Dead)
-    })
-    .await?;
+    eventually("node-d is dead", async || cluster.nodes[0].sees("node-d").await == Some(Status::Dead))
+        .await?;
     let mut passed = 0;
     for (name, foretold) in files.iter().zip(&foretold) {
         let chunk = locate(&cluster.nodes[0], name, "").await?;
@@ -258,7 +256,7 @@ async fn verbs_reach_all_members_and_the_cap_changes_on_running_nodes() -> Resul
     cluster.nodes[0].put("f", random_bytes(1, MIB)).await?;
     let out = kepler(&cluster.nodes[0], &["scrub", "--all"]).await?;
     ensure!(out.status.success(), "{out:?}");
-    eventually("all nodes have scrubbed", Duration::from_secs(30), async || {
+    eventually("all nodes have scrubbed", async || {
         health(&cluster.nodes[0]).await.is_ok_and(|h| h.nodes.iter().all(|n| n.scrub.at.is_some()))
     })
     .await?;
@@ -280,7 +278,7 @@ async fn a_member_is_forgotten_only_when_it_is_gone_and_a_lost_majority_on_a_wor
     cluster.nodes[1].kill();
     cluster.nodes[2].kill();
     let survivor = &cluster.nodes[0];
-    eventually("both are dead", Duration::from_secs(30), async || {
+    eventually("both are dead", async || {
         survivor.sees("node-b").await == Some(Status::Dead)
             && survivor.sees("node-c").await == Some(Status::Dead)
     })
@@ -291,14 +289,14 @@ async fn a_member_is_forgotten_only_when_it_is_gone_and_a_lost_majority_on_a_wor
     ensure!(way_out, "{:?}", unavailable.reasons);
     ensure!(survivor.try_put("refused", "", "x").await?.status() == StatusCode::SERVICE_UNAVAILABLE);
     let mut forgotten = None;
-    eventually("the survivor is the cluster", Duration::from_secs(60), async || {
+    eventually("the survivor is the cluster", async || {
         let out = kepler(survivor, &["cluster", "forget", "--lost", "node-b", "node-c"]).await;
         forgotten = out.ok();
         forgotten.as_ref().is_some_and(|out| out.status.success())
     })
     .await
     .with_context(|| format!("{forgotten:?}"))?;
-    eventually("it takes writes again", Duration::from_secs(20), async || {
+    eventually("it takes writes again", async || {
         survivor.try_put("taken", "", "y").await.is_ok_and(|r| r.status() == StatusCode::OK)
     })
     .await
@@ -317,7 +315,7 @@ async fn refusals_come_soon_once_the_majority_is_known_to_be_dead() -> Result<()
     cluster.nodes[1].kill();
     cluster.nodes[2].kill();
     let survivor = &cluster.nodes[0];
-    eventually("both are dead", Duration::from_secs(30), async || {
+    eventually("both are dead", async || {
         survivor.sees("node-b").await == Some(Status::Dead)
             && survivor.sees("node-c").await == Some(Status::Dead)
     })

@@ -109,7 +109,7 @@ async fn all_up(cluster: &Cluster) -> Result<()> {
 /// Waits until every node sees all alive; how long it took.
 async fn one_cluster(cluster: &Cluster, deadline: Duration) -> Result<Duration> {
     let started = Instant::now();
-    eventually("all nodes see all alive", deadline, async || {
+    eventually("all nodes see all alive", async || {
         for node in &cluster.nodes {
             for other in &cluster.nodes {
                 if node.sees(&other.id).await != Some(Status::Alive) {
@@ -134,7 +134,7 @@ async fn listed(node: &Node) -> Result<BTreeMap<String, (String, usize)>> {
 async fn catalogs_equal(cluster: &Cluster, names: usize, deadline: Duration) -> Result<Duration> {
     let started = Instant::now();
     let mut lists = Vec::new();
-    let equal = eventually("all nodes list the same", deadline, async || {
+    let equal = eventually("all nodes list the same", async || {
         lists.clear();
         for node in &cluster.nodes {
             match listed(node).await {

@@ -116,8 +116,7 @@ async fn an_upload_goes_on_whichever_node_dies() -> Result<()> {
             cluster.nodes[node].kill();
             cluster.nodes[node].start()?;
             let restarted = &cluster.nodes[node];
-            eventually("it is ready again", Duration::from_secs(60), async || restarted.is_ready().await)
-                .await?;
+            eventually("it is ready again", async || restarted.is_ready().await).await?;
         }
     }
     let there: Upload = ask(&cluster.nodes[1], Method::GET, &path, "").await?;
@@ -316,10 +315,7 @@ async fn a_write_whose_client_leaves_is_finished_all_the_same() -> Result<()> {
         drop(client);
     }
     let other = &cluster.nodes[1];
-    eventually("all ten are there", Duration::from_secs(30), async || {
-        other.list().await.is_ok_and(|files| files.len() == 10)
-    })
-    .await?;
+    eventually("all ten are there", async || other.list().await.is_ok_and(|files| files.len() == 10)).await?;
     cluster.nodes[2].signal("CONT")?;
     ensure!(other.get("left/9").await? == "whole");
     println!("10 writes finished after their clients had gone");

@@ -86,7 +86,7 @@ async fn a_folder_holds_no_more_than_its_quota_however_it_is_written() -> Result
     over_quota(post(b, &format!("/v1/uploads/{id}/complete"), json!({"parts": 1})).await?).await?;
     // The overwritten files take 12 MiB.
     person.exits(0, &["quota", "box", "12MiB"])?;
-    eventually("every node knows of the larger quota", Duration::from_secs(20), async || {
+    eventually("every node knows of the larger quota", async || {
         let done = post(c, &format!("/v1/uploads/{id}/complete"), json!({"parts": 1})).await;
         done.is_ok_and(|answer| answer.status() == StatusCode::OK)
     })
@@ -153,7 +153,7 @@ async fn many_writes_of_one_name_at_once_do_not_pass_for_one() -> Result<()> {
         let used = used(node, "same/").await?.context("the quota")?;
         ensure!(used <= 3 * SIZE as u64, "{used} bytes in a folder that may hold {}", 3 * SIZE);
         // All versions, where some were kept beside each other.
-        eventually("the folder is empty", Duration::from_secs(10), async || {
+        eventually("the folder is empty", async || {
             let _ = node.client().delete(node.file_url(&name)).send().await;
             self::used(node, "same/").await.is_ok_and(|used| used == Some(0))
         })

@@ -47,7 +47,7 @@ async fn await_path(cluster: &Cluster, path: LinkPath) -> Result<()> {
     let node = &cluster.nodes[1];
     let (word, gauge) = if path == LinkPath::Relayed { ("relayed", 1.0) } else { ("direct", 0.0) };
     let is_row = |row: &str| row.starts_with("node-c") && row.contains(word);
-    eventually(&format!("the link is {word}"), PATIENCE, async || {
+    eventually(&format!("the link is {word}"), async || {
         member(node, "node-c").await.is_some_and(|other| other.path == Some(path) && other.relays.len() == 1)
             && metric(node, "kepler_link_relayed", "node-c").await.is_ok_and(|value| value == gauge)
             && kepler(node, &["cluster", "status"]).is_ok_and(|table| table.lines().any(is_row))
@@ -60,7 +60,7 @@ async fn await_path(cluster: &Cluster, path: LinkPath) -> Result<()> {
 async fn await_writes(cluster: &Cluster, durability: &str) -> Result<()> {
     let query = format!("?durability={durability}");
     for node in cluster.nodes.iter().filter(|node| node.pid().is_some()) {
-        eventually(&format!("{} accepts a write at {durability}", node.id), PATIENCE, async || {
+        eventually(&format!("{} accepts a write at {durability}", node.id), async || {
             let response = node.try_put("probe", &query, random_bytes(fastrand::u64(..), 100_000)).await;
             response.is_ok_and(|response| response.status() == StatusCode::OK)
         })
@@ -180,7 +180,7 @@ async fn two_homes_connect_directly_by_hole_punching_and_outlast_their_relay() -
 
     let writers = Writers::start(&cluster);
     cluster.nodes[0].kill();
-    eventually("the relay is dead", PATIENCE, async || {
+    eventually("the relay is dead", async || {
         cluster.nodes[1].sees("node-a").await == Some(api::Status::Dead)
     })
     .await?;
@@ -196,7 +196,7 @@ async fn two_homes_that_defeat_hole_punching_use_the_relay_also_after_its_return
     let mut cluster = homes.cluster(&[]).await?;
     start(&mut cluster).await?;
     await_path(&cluster, LinkPath::Relayed).await?;
-    eventually("health names the only relay", PATIENCE, async || {
+    eventually("health names the only relay", async || {
         let warns = |reason: &String| reason.contains("node-a is the only relay for node-b, node-c");
         let health = cluster.nodes[1].json::<api::Health>("/v1/health").await;
         health.is_ok_and(|health| health.reasons.iter().any(warns))
@@ -204,7 +204,7 @@ async fn two_homes_that_defeat_hole_punching_use_the_relay_also_after_its_return
     .await?;
     let before = homes.uplink_bytes(0)?;
     let size = exchange_files(&cluster).await?;
-    eventually("a copy of everything has passed the relay", PATIENCE, async || {
+    eventually("a copy of everything has passed the relay", async || {
         homes.uplink_bytes(0).is_ok_and(|sent| sent - before > size)
     })
     .await?;
@@ -212,7 +212,7 @@ async fn two_homes_that_defeat_hole_punching_use_the_relay_also_after_its_return
     let writers = Writers::start(&cluster);
     await_writes(&cluster, "all").await?;
     cluster.nodes[0].kill();
-    eventually("the two have lost each other", PATIENCE, async || {
+    eventually("the two have lost each other", async || {
         cluster.nodes[1].sees("node-c").await == Some(api::Status::Dead)
     })
     .await?;
@@ -307,7 +307,7 @@ async fn upnp_makes_a_home_reachable_and_is_used_only_when_asked_for() -> Result
     let forwarded = homes.forwarded_by_upnp(0)?;
     ensure!(forwarded == ["tcp dport 5000", "udp dport 4000"], "{forwarded:?}");
     ensure!(homes.forwarded_by_upnp(1)?.is_empty(), "UPnP is off by default");
-    eventually("the node whose router has no UPnP says so", PATIENCE, async || {
+    eventually("the node whose router has no UPnP says so", async || {
         cluster.nodes[2].log().contains("UPNP: cannot forward this node's ports: no router answers")
     })
     .await
@@ -324,7 +324,7 @@ async fn upnp_reports_a_taken_port_and_follows_the_routers_address() -> Result<(
     for _ in 0..2 {
         homes.renumber(&[1])?;
         let public = homes.public_address(1).to_string();
-        eventually("the router's address is announced", PATIENCE, async || {
+        eventually("the router's address is announced", async || {
             member(&cluster.nodes[0], "node-b").await.is_some_and(|member| member.addr == public)
         })
         .await?;
@@ -338,7 +338,7 @@ async fn upnp_reports_a_taken_port_and_follows_the_routers_address() -> Result<(
 async fn any_two_of_three_accept_writes_however_long_the_third_was_off() -> Result<()> {
     let mut cluster = Cluster::start_with(3, &[("FORGET_AFTER_SECS", "1")]).await?;
     cluster.nodes[1].terminate().await?;
-    eventually("health says that it stays a member", PATIENCE, async || {
+    eventually("health says that it stays a member", async || {
         let names_command = |reason: &String| reason.ends_with("kepler cluster forget node-b");
         let health = cluster.nodes[0].json::<api::Health>("/v1/health").await;
         health.is_ok_and(|health| health.reasons.iter().any(names_command))

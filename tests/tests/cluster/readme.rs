@@ -107,7 +107,7 @@ fn shell(folder: &Path, line: &str) -> Command {
 
 async fn all_see_each_other(ports: &[u16]) -> Result<()> {
     let client = client();
-    eventually("the README's nodes see each other", Duration::from_secs(60), async || {
+    eventually("the README's nodes see each other", async || {
         for port in ports {
             let url = format!("http://127.0.0.1:{port}/v1/cluster");
             let Ok(answer) = client.get(url).send().await else { return false };
@@ -180,7 +180,7 @@ async fn make_run_starts_what_it_says_to_open_and_type() -> Result<()> {
         .stderr(said)
         .spawn()?;
     let running = Running(vec![child]);
-    eventually("it says that it is ready", Duration::from_secs(60), async || {
+    eventually("it says that it is ready", async || {
         std::fs::read_to_string(&log).is_ok_and(|text| text.contains("Ctrl-C"))
     })
     .await?;

@@ -236,7 +236,7 @@ async fn interrupt_move(cluster: &mut Cluster, victim: usize, from: &str, to: &s
     let other = &cluster.nodes[(victim + 1) % 3];
     ensure!(!files_in(other, from).await?.is_empty(), "the move was not interrupted");
     let is_moved = async || files_in(other, to).await.is_ok_and(|files| files.len() == count);
-    eventually("another node finishes the move", Duration::from_secs(180), is_moved).await?;
+    eventually("another node finishes the move", is_moved).await?;
     ensure!(files_in(other, from).await?.is_empty());
     Ok(())
 }

@@ -78,7 +78,7 @@ async fn await_copy(operator: &Operator, disk: &Path, versions: usize, small: &[
     let has_small: String = small.iter().map(|name| format!("; test -f probe/{name}")).collect();
     let export = format!("kepler-node export {} --to probe --json > probe.json || true", disk.display());
     let script = format!("rm -rf probe; {export}; grep -q '\"versions\":{versions}}}' probe.json{has_small}");
-    eventually("a copy of the database", PATIENCE, async || operator.run(0, &script).is_ok()).await
+    eventually("a copy of the database", async || operator.run(0, &script).is_ok()).await
 }
 
 fn kill_all(cluster: &mut Cluster) {

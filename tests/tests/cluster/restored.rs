@@ -49,7 +49,7 @@ fn replace_database(node: &mut Node, snapshot: Option<&Path>) -> Result<()> {
 async fn until_all_say(cluster: &Cluster, start: &str, end: &str) -> Result<()> {
     for node in &cluster.nodes {
         let mut reasons = Vec::new();
-        eventually("health names the command", PATIENCE, async || {
+        eventually("health names the command", async || {
             reasons =
                 node.json::<Health>("/v1/health").await.map(|health| health.reasons).unwrap_or_default();
             reasons.iter().any(|reason| reason.starts_with(start) && reason.ends_with(end))
@@ -62,7 +62,7 @@ async fn until_all_say(cluster: &Cluster, start: &str, end: &str) -> Result<()> 
 }
 
 async fn until_collected(cluster: &Cluster, cid: &str) -> Result<()> {
-    let collected = eventually("the chunk is collected", PATIENCE, async || {
+    let collected = eventually("the chunk is collected", async || {
         !cluster.copies().keys().any(|name| name.starts_with(cid))
     });
     collected.await.inspect_err(|_| cluster.print_logs())
@@ -83,7 +83,7 @@ async fn release(node: &Node, flag: &str) -> Result<Release> {
 ///
 /// An older file cannot show that: if it is deleted while a node rebuilds its references, its chunk is held too.
 async fn collect_garbage(cluster: &Cluster) -> Result<()> {
-    eventually("all chunks are counted", PATIENCE, async || {
+    eventually("all chunks are counted", async || {
         release(&cluster.nodes[1], "--dry-run").await.is_ok_and(|plan| plan.refusal.is_none())
     })
     .await?;
@@ -95,7 +95,7 @@ async fn collect_garbage(cluster: &Cluster) -> Result<()> {
 async fn forget_b_and_c(cluster: &Cluster) -> Result<()> {
     until_all_say(cluster, "node-b, node-c have", "on node-a: kepler cluster forget --lost node-b node-c")
         .await?;
-    eventually("the command works", PATIENCE, async || {
+    eventually("the command works", async || {
         let out = kepler(&cluster.nodes[0], &["cluster", "forget", "--lost", "node-b", "node-c"]).await;
         out.is_ok_and(|out| out.status.success())
     })
@@ -165,7 +165,7 @@ async fn shards_that_no_file_names_stay_until_their_plan_is_released() -> Result
     ensure!(shards(&photo) == 3, "{:?}", cluster.copies());
 
     ensure!(release(&cluster.nodes[1], "--force").await?.released);
-    eventually("the shards are collected", PATIENCE, async || shards(&photo) == 0).await?;
+    eventually("the shards are collected", async || shards(&photo) == 0).await?;
     let again = release(&cluster.nodes[1], "--force").await?;
     ensure!((again.chunks, again.released) == (0, false), "{again:?}");
     Ok(())

@@ -47,7 +47,7 @@ impl<'a> Clocked<'a> {
                 .await
                 .is_ok_and(|answer| answer.status() != StatusCode::FORBIDDEN)
         };
-        eventually("the node has its new time", PATIENCE, is_set).await?;
+        eventually("the node has its new time", is_set).await?;
         Ok(client)
     }
 
@@ -126,11 +126,11 @@ async fn one_wrong_clock_ends_no_lock_and_lifecycle_rules_follow_the_majority() 
     let s3 = Clocked::set(&cluster.nodes[1], 3).await?;
     let is_aborted =
         async || s3.ok(Method::GET, "?uploads=", "").await.is_ok_and(|xml| !xml.contains("unfinished"));
-    eventually("the upload is aborted", PATIENCE, is_aborted).await.inspect_err(|_| cluster.print_logs())?;
+    eventually("the upload is aborted", is_aborted).await.inspect_err(|_| cluster.print_logs())?;
     let has_expired = async || {
         s3.send(Method::GET, &unlocked, "").await.is_ok_and(|read| read.status() == StatusCode::NOT_FOUND)
     };
-    eventually("the noncurrent version has expired", PATIENCE, has_expired).await?;
+    eventually("the noncurrent version has expired", has_expired).await?;
     ensure!(s3.ok(Method::GET, "/plain", "").await? == "new");
     ensure!(s3.ok(Method::GET, &locked, "").await? == "evidence");
     Ok(())
@@ -149,14 +149,12 @@ async fn a_lone_node_keeps_its_history_when_its_clock_jumps_a_year_ahead_or_star
         metrics.await.is_ok_and(|text| text.lines().any(failed))
     };
     write_clock(&cluster.nodes[0], 365)?;
-    eventually("the sweep is refused", PATIENCE, async || has_refused_a_sweep(&cluster.nodes[0]).await)
-        .await?;
+    eventually("the sweep is refused", async || has_refused_a_sweep(&cluster.nodes[0]).await).await?;
     cluster.nodes[0].kill();
     cluster.nodes[0].start()?;
     cluster.settle().await?;
     let node = &cluster.nodes[0];
-    eventually("the sweep is refused after a restart", PATIENCE, async || has_refused_a_sweep(node).await)
-        .await?;
+    eventually("the sweep is refused after a restart", async || has_refused_a_sweep(node).await).await?;
     write_clock(node, 0)?;
     let history: kepler_protocol::api::HistoryUsages = node.json("/v1/history/usage").await?;
     ensure!(history.folders[0].versions == 1, "{history:?}");

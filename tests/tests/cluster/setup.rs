@@ -97,7 +97,7 @@ async fn a_refused_invitation_says_why_and_changes_nothing() -> Result<()> {
     new.fails(5, ":5001: Connection refused", &["join", &altered.to_string()])?;
 
     let expires = SystemTime::from(brief.parse::<Invitation>()?.expires);
-    eventually("a second has passed", Duration::from_secs(10), async || SystemTime::now() > expires).await?;
+    eventually("a second has passed", async || SystemTime::now() > expires).await?;
     new.fails(1, "expired at", &["join", &brief])?;
 
     let key = |grant: &str| -> Result<(String, String)> {

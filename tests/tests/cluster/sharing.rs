@@ -128,8 +128,7 @@ async fn links_work_during_an_upgrade_and_end_with_their_files_afterwards() -> R
         ensure!(!reads(&cluster, &locked, "d/a").await?, "a link opened without its password");
     }
     let node = &cluster.nodes[1];
-    eventually("the folder's link is bound", Duration::from_secs(60), async || node.get("d/").await.is_ok())
-        .await?;
+    eventually("the folder's link is bound", async || node.get("d/").await.is_ok()).await?;
     post(node, "folders/move", json!({ "from": "d/", "to": "e/" })).await?.bytes().await?;
     node.put("d/a", "private").await?;
     for link in &links {

@@ -28,7 +28,7 @@ async fn homes(megabits: u32, settings: &[(&str, &str)]) -> Result<Cluster> {
 async fn owes_nothing(node: &Node) -> Result<()> {
     let is_empty =
         async || node.json::<NodeStatus>("/v1/status").await.is_ok_and(|status| status.queue.depth == 0);
-    eventually("the queue is delivered", PATIENCE, is_empty).await
+    eventually("the queue is delivered", is_empty).await
 }
 
 /// The number of large chunks that a node holds, without those that are still arriving.
@@ -40,7 +40,7 @@ fn large_chunks(node: &Node) -> usize {
 async fn is_sending(cluster: &Cluster, host: usize) -> Result<()> {
     let before = cluster.network().uplink_bytes(host)?;
     let has_sent = async || cluster.network().uplink_bytes(host).is_ok_and(|now| now > before + MIB as u64);
-    eventually("the upload is under way", PATIENCE, has_sent).await
+    eventually("the upload is under way", has_sent).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -77,7 +77,7 @@ async fn a_put_outlasts_every_deadline_sends_each_copy_once_and_is_overtaken_by_
                 .iter()
                 .all(|name| text.contains(&format!("kepler_link_{name}{{peer=\"node-b\"")))
         };
-        eventually("the link is among the metrics", PATIENCE, has_metrics).await?;
+        eventually("the link is among the metrics", has_metrics).await?;
     }
     Ok(())
 }
@@ -169,7 +169,7 @@ async fn fast_writes_are_published_although_an_owner_is_full() -> Result<()> {
     }
     for number in 0..12 {
         let is_visible = async || cluster.nodes[2].get(&format!("f{number}")).await.is_ok();
-        eventually("a fast write is visible elsewhere", PATIENCE, is_visible).await?;
+        eventually("a fast write is visible elsewhere", is_visible).await?;
     }
     cluster.nodes[1].kill();
     for number in 0..12 {

@@ -26,9 +26,7 @@ async fn check(cluster: &Cluster, after: &str) -> Result<()> {
         health(node).await.is_some_and(|health| health.status == HealthStatus::Ok && only_snapshot(&health))
     };
     for node in &cluster.nodes {
-        eventually(after, PATIENCE, async || is_whole(node).await)
-            .await
-            .inspect_err(|_| cluster.print_logs())?;
+        eventually(after, async || is_whole(node).await).await.inspect_err(|_| cluster.print_logs())?;
     }
     read(cluster, after).await
 }

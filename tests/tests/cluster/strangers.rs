@@ -192,7 +192,7 @@ async fn strangers_that_say_they_are_alive_own_nothing_and_acknowledge_nothing()
     for number in 0..3 {
         strangers.push(Stranger::start(number, Ipv4Addr::LOCALHOST, seed).await?);
     }
-    eventually("every member has heard of every stranger", Duration::from_secs(20), async || {
+    eventually("every member has heard of every stranger", async || {
         for (node, stranger) in cluster.nodes.iter().flat_map(|n| strangers.iter().map(move |s| (n, s))) {
             if node.sees(stranger.id.as_str()).await.is_none() {
                 return false;
@@ -279,7 +279,7 @@ async fn what_a_member_of_an_earlier_version_would_refuse_waits_until_it_is_upgr
         let found: Result<api::Cluster> = cluster.nodes[0].json("/v1/cluster").await;
         found.is_ok_and(|cluster| cluster.roster.is_some_and(|roster| roster.level == level))
     };
-    eventually("its version is known", Duration::from_secs(20), async || knows(earlier).await).await?;
+    eventually("its version is known", async || knows(earlier).await).await?;
     let (status, problem) = folder(&cluster.nodes[0], "during").await?;
     ensure!(status == StatusCode::CONFLICT && problem.contains(id.as_str()), "{status} {problem}");
     let url = cluster.nodes[0].file_url("f");
@@ -292,7 +292,7 @@ async fn what_a_member_of_an_earlier_version_would_refuse_waits_until_it_is_upgr
     cluster.nodes[2].start()?;
     cluster.settle().await?;
     let node = &cluster.nodes[0];
-    eventually("it is upgraded", Duration::from_secs(20), async || {
+    eventually("it is upgraded", async || {
         folder(node, "after").await.is_ok_and(|(status, _)| status == StatusCode::OK)
     })
     .await?;
@@ -333,7 +333,7 @@ async fn history_is_refused_until_all_members_are_upgraded_and_begins_with_a_pol
         found.is_ok_and(|cluster| cluster.roster.is_some_and(|roster| roster.level == level))
     };
     let node = &cluster.nodes[0];
-    eventually("its version is known", Duration::from_secs(60), async || knows(node, earlier).await).await?;
+    eventually("its version is known", async || knows(node, earlier).await).await?;
     for request in [&policy, &snapshot, &purge] {
         let (status, problem) = send(node, request).await?;
         ensure!(status == StatusCode::CONFLICT && problem.contains(id.as_str()), "{status} {problem}");
@@ -350,7 +350,7 @@ async fn history_is_refused_until_all_members_are_upgraded_and_begins_with_a_pol
     cluster.nodes[2].start()?;
     cluster.settle().await?;
     let node = &cluster.nodes[0];
-    eventually("it is upgraded", Duration::from_secs(60), async || knows(node, level::CURRENT).await).await?;
+    eventually("it is upgraded", async || knows(node, level::CURRENT).await).await?;
     ensure!(versions_after_overwrite(node).await?.is_none(), "history began without a policy");
     let (status, answer) = send(node, &policy).await?;
     ensure!(status.is_success(), "{status} {answer}");

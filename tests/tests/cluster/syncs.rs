@@ -94,7 +94,7 @@ async fn an_answer_leaves_after_file_name_folder_and_database_are_synced_on_all_
     let read = || std::fs::read_to_string(log.path()).unwrap_or_default();
     // Once a small file leaves its traces, everything does.
     let probes = std::cell::Cell::new(0);
-    let traced = eventually("both nodes are traced", Duration::from_secs(20), async || {
+    let traced = eventually("both nodes are traced", async || {
         probes.set(probes.get() + 1);
         let name = format!("probe/{}", probes.get());
         if cluster.nodes[0].try_put(&name, "?durability=all", "x").await.is_err() {
@@ -111,11 +111,11 @@ async fn an_answer_leaves_after_file_name_folder_and_database_are_synced_on_all_
     let response = cluster.nodes[0].try_put("big", "?durability=all", random_bytes(1, 300_000)).await?;
     let (status, cid) = (response.status(), response.headers()["kepler-cid"].to_str()?.to_owned());
     ensure!(status == 200, "{status}");
-    eventually("the answer is in the trace", Duration::from_secs(10), async || read().contains(&cid)).await?;
+    eventually("the answer is in the trace", async || read().contains(&cid)).await?;
     // One that lies in a pack.
     let response = cluster.nodes[0].try_put("middling", "?durability=all", random_bytes(2, 40_000)).await?;
     let packed = response.error_for_status()?.headers()["kepler-cid"].to_str()?.to_owned();
-    eventually("so is the second", Duration::from_secs(10), async || read().contains(&packed)).await?;
+    eventually("so is the second", async || read().contains(&packed)).await?;
     let _ = Command::new("kill").args(["-INT", &strace.id().to_string()]).status();
     strace.wait()?;
     let calls = calls(&read());

@@ -188,8 +188,7 @@ async fn no_node_gives_anonymous_readers_a_chunk_that_only_history_holds() -> Re
             let response = client().get(format!("{}/v1/chunks/{cid}", node.url())).send().await;
             response.map_or(0, |response| response.status().as_u16())
         };
-        eventually("the old chunk is hidden", Duration::from_secs(60), async || status(old).await == 404)
-            .await?;
+        eventually("the old chunk is hidden", async || status(old).await == 404).await?;
         ensure!(status(new).await == 200);
         node.client().get(format!("{}/v1/chunks/{old}", node.url())).send().await?.error_for_status()?;
     }
@@ -266,8 +265,7 @@ async fn sqlite_on_a_mount_leaves_bounded_history() -> Result<()> {
     for name in ["log.db", "log.db-journal"] {
         let versions = async || node.json::<Versions>(&format!("/v1/versions/{name}")).await;
         let is_thinned = async || versions().await.is_ok_and(|page| page.versions.len() <= most);
-        eventually(&format!("{name} has at most {most} versions"), Duration::from_secs(180), is_thinned)
-            .await?;
+        eventually(&format!("{name} has at most {most} versions"), is_thinned).await?;
         println!("{name}: {} versions after {transactions} transactions", versions().await?.versions.len());
     }
     Ok(())

@@ -78,8 +78,7 @@ impl File {
     }
 
     pub async fn until_coded(&self, cluster: &Cluster, scheme: Scheme) -> Result<()> {
-        let coded =
-            eventually("the file is shards alone", deadline(), async || self.is_coded(cluster, scheme));
+        let coded = eventually("the file is shards alone", async || self.is_coded(cluster, scheme));
         coded
             .await
             .inspect_err(|_| cluster.print_logs())
@@ -141,7 +140,7 @@ async fn undisturbed(
     mut step: impl AsyncFnMut(u64) -> Result<()>,
 ) -> Result<()> {
     let (mut attempt, mut last) = (0, Ok(()));
-    let waiting = eventually(what, deadline(), async || {
+    let waiting = eventually(what, async || {
         attempt += 1;
         last = step(attempt).await;
         // A step that always fails should not write for minutes.
@@ -226,7 +225,7 @@ async fn a_coded_file_is_read_in_small_ranges_copied_and_patched() -> Result<()>
     for name in [&file.name, &witness.name] {
         node.client().delete(node.file_url(name)).send().await?.error_for_status()?;
     }
-    eventually("the witness is collected", deadline(), async || witness.pieces(&cluster).is_empty()).await?;
+    eventually("the witness is collected", async || witness.pieces(&cluster).is_empty()).await?;
     let copy = File { name: "copy".to_owned(), ..file };
     copy.until_coded(&cluster, scheme).await?;
     copy.read(&cluster.nodes[0]).await?;
@@ -268,7 +267,7 @@ async fn two_plus_one_is_read_and_written_without_any_one_node() -> Result<()> {
     }
     // The returned node has no piece at first, and the reads overlap with the conversion.
     let mut read = Ok(());
-    let converting = eventually("the copies are converted", deadline(), async || {
+    let converting = eventually("the copies are converted", async || {
         read = during.read(&cluster.nodes[2]).await;
         read.is_err() || during.is_coded(&cluster, scheme)
     });
@@ -300,7 +299,7 @@ async fn a_rotten_shard_is_read_around_and_too_few_shards_are_not_reported_as_ab
         rotten[9] ^= 1;
         std::fs::write(&path, rotten)?;
         let mut read = Ok(());
-        let repaired = eventually("the shard is rebuilt", deadline(), async || {
+        let repaired = eventually("the shard is rebuilt", async || {
             read = file.read_range(&cluster.nodes[(holder + reader) % 3], leaf * MIB..leaf * MIB + 100).await;
             read.is_err() || std::fs::read(&path).is_ok_and(|bytes| bytes == intact)
         });
@@ -323,7 +322,7 @@ async fn survives_m_nodes(scheme: Scheme) -> Result<()> {
     // A name has three home replicas; only a node that knows it already can answer without them.
     for node in &cluster.nodes {
         let knows = async || node.list().await.is_ok_and(|files| !files.is_empty());
-        eventually("the node knows the name", deadline(), knows).await?;
+        eventually("the node knows the name", knows).await?;
     }
     // The holders of data shards of the first leaf, so that it needs all parity.
     let first = file.leaves()[0];

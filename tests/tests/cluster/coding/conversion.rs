@@ -152,7 +152,7 @@ impl Watcher {
     async fn see_without(&self, cluster: &Cluster, node: usize) -> Result<()> {
         let is_dead =
             async || cluster.nodes[0].sees(&cluster.nodes[node].id).await == Some(api::Status::Dead);
-        eventually("the node is seen dead", deadline(), is_dead).await?;
+        eventually("the node is seen dead", is_dead).await?;
         self.shared.gone.store(1 << node, Ordering::SeqCst);
         let enough = self.shared.scans.load(Ordering::SeqCst) + 6;
         self.until("health is compared", |watched| watched.scans.load(Ordering::SeqCst) >= enough).await?;
@@ -167,7 +167,7 @@ impl Watcher {
 
     /// A watcher that has found a fault ends every wait; [`Watcher::finish`] reports it.
     async fn until(&self, what: &str, holds: impl Fn(&Watched) -> bool) -> Result<()> {
-        eventually(what, deadline(), async || self.task.is_finished() || holds(&self.shared)).await
+        eventually(what, async || self.task.is_finished() || holds(&self.shared)).await
     }
 
     /// The number of scans.

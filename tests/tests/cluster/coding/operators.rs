@@ -25,7 +25,7 @@ async fn run(node: &Node, code: i32, line: &str) -> Result<String> {
 /// Repeats a command until it ends with `code` and prints `words`.
 async fn until_it_says(node: &Node, code: i32, line: &str, words: &str) -> Result<String> {
     let mut last = Ok(String::new());
-    let waiting = eventually(words, PATIENCE, async || {
+    let waiting = eventually(words, async || {
         last = run(node, code, line).await;
         last.as_ref().is_ok_and(|text| text.contains(words))
     });
@@ -36,7 +36,7 @@ async fn until_it_says(node: &Node, code: i32, line: &str, words: &str) -> Resul
 async fn until_health(node: &Node, status: HealthStatus, margin: i8) -> Result<()> {
     let mut last = None;
     let what = format!("health is {status:?} with a margin of {margin}");
-    let waiting = eventually(&what, PATIENCE, async || {
+    let waiting = eventually(&what, async || {
         last = node.json::<Health>("/v1/health").await.ok();
         last.as_ref().is_some_and(|health| (health.status, health.margin) == (status, Some(margin)))
     });
@@ -79,7 +79,7 @@ async fn a_cluster_is_converted_and_its_shards_are_located_and_verified() -> Res
     ];
     ensure!(endings.iter().any(|ending| converted.contains(ending)), "{converted}");
     until_it_says(node, 0, "cluster redundancy", endings[0]).await?;
-    eventually("only shards are on the disks", PATIENCE, async || sizes(&cluster) == [150_032; 6]).await?;
+    eventually("only shards are on the disks", async || sizes(&cluster) == [150_032; 6]).await?;
     until_health(node, HealthStatus::Ok, 1).await?;
 
     let located = until_it_says(node, 0, "locate a/0 --json", r#""margin":1"#).await?;
@@ -89,7 +89,7 @@ async fn a_cluster_is_converted_and_its_shards_are_located_and_verified() -> Res
     let shards = &chunk.coding.as_ref().context("no shards")?.shards;
     ensure!(shards.iter().map(|shard| shard.index).eq(0..3) && chunk.holders.len() == 3, "{located}");
     until_it_says(node, 0, "locate a/0", "(parity shard 2 of 2+1) verified").await?;
-    eventually("stat shows the same shards", PATIENCE, async || {
+    eventually("stat shows the same shards", async || {
         node.json::<Stat>("/v1/stat/a/0").await.is_ok_and(|stat| stat.chunks[0].coding == chunk.coding)
     })
     .await?;
@@ -114,7 +114,7 @@ async fn a_cluster_with_too_few_members_for_its_scheme_is_told_the_way_out() -> 
     let mut cluster = Cluster::start_with(3, &FAST).await?;
     until_it_says(&cluster.nodes[0], 0, "cluster redundancy 2+1 --wait", "2+1: 3 shards").await?;
     let files = write(&cluster, "a", 2, SIZE).await?;
-    eventually("only shards are on the disks", PATIENCE, async || sizes(&cluster) == [150_032; 6]).await?;
+    eventually("only shards are on the disks", async || sizes(&cluster) == [150_032; 6]).await?;
     let way_out = "2+1 needs 3 members, and without this node 2 would remain: add a node first";
     until_it_says(&cluster.nodes[2], 1, "cluster leave --fewer-copies", way_out).await?;
 
@@ -131,8 +131,7 @@ async fn a_cluster_with_too_few_members_for_its_scheme_is_told_the_way_out() -> 
     until_it_says(node, 1, "health", "add nodes, or convert with `kepler cluster redundancy copies`").await?;
 
     until_it_says(node, 0, "cluster redundancy copies --wait", "copies: 2 copies of every chunk").await?;
-    eventually("only copies are on the disks", PATIENCE, async || sizes(&cluster) == [SIZE as u64; 4])
-        .await?;
+    eventually("only copies are on the disks", async || sizes(&cluster) == [SIZE as u64; 4]).await?;
     until_health(node, HealthStatus::Degraded, 1).await?;
     read_all(&cluster, &files).await.map(drop)
 }

@@ -90,7 +90,7 @@ async fn a_write_beside_a_full_owner_becomes_shards_and_leaves_nothing_queued() 
     cluster.nodes[full].set("MIN_FREE_MB", "1000000000");
     cluster.nodes[full].start()?;
     cluster.settle().await?;
-    eventually("the members have compared their chunks", deadline(), async || {
+    eventually("the members have compared their chunks", async || {
         let health = cluster.nodes[0].json::<api::Health>("/v1/health").await;
         health.is_ok_and(|health| health.margin.is_some())
     })
@@ -105,7 +105,7 @@ async fn a_write_beside_a_full_owner_becomes_shards_and_leaves_nothing_queued() 
     }
 
     until_coded(&cluster, &files, SCHEME).await?;
-    eventually("no copy is queued", deadline(), async || {
+    eventually("no copy is queued", async || {
         let health = cluster.nodes[0].json::<api::Health>("/v1/health").await;
         health.is_ok_and(|health| health.nodes.iter().all(|node| node.answered && node.queue_depth == 0))
     })
@@ -125,7 +125,7 @@ async fn a_folder_is_renamed_without_copies_while_a_node_is_down_and_keeps_that_
     };
     let before = on_disks(&cluster);
     cluster.nodes[2].terminate().await?;
-    eventually("health counts the absent shards", deadline(), async || {
+    eventually("health counts the absent shards", async || {
         let health = cluster.nodes[0].json::<api::Health>("/v1/health").await;
         health.is_ok_and(|health| health.single_copy == files.len() as u64)
     })
@@ -222,7 +222,7 @@ async fn a_leaving_node_hands_its_shards_over_and_a_joining_one_gets_its_share()
     let request = node.client().post(format!("{}/v1/cluster/leave", node.url()));
     let response = request.header("Kepler-Client", "test").send().await?;
     ensure!(response.status() == StatusCode::ACCEPTED, "{}", response.text().await?);
-    eventually("the node has left", deadline(), async || node.exited().is_some()).await?;
+    eventually("the node has left", async || node.exited().is_some()).await?;
     ensure!(node.exited() == Some(0), "{}", node.log());
     node.kill();
     ensure!(Survey::of(&cluster).margin(&files, 0b1111) >= 1, "it left before its shards were elsewhere");
@@ -258,7 +258,7 @@ async fn writes_that_owe_copies_end_as_shards_with_nothing_owed() -> Result<()> 
     ensure!(Survey::of(&cluster).margin(&files[files.len() - 4..], 0b11) == 1, "a write has no redundancy");
     cluster.nodes[2].start()?;
     cluster.settle().await?;
-    eventually("nothing is owed", deadline(), async || {
+    eventually("nothing is owed", async || {
         let health = cluster.nodes[0].json::<api::Health>("/v1/health").await;
         health.is_ok_and(|health| health.queue_depth == 0)
     })

@@ -23,8 +23,7 @@ fn shard_of(node: &Node, file: &Stored) -> Result<(String, PathBuf)> {
 }
 
 async fn until_health(node: &Node, what: &str, holds: impl Fn(&Health) -> bool) -> Result<Health> {
-    eventually(what, deadline(), async || node.json("/v1/health").await.is_ok_and(|health| holds(&health)))
-        .await?;
+    eventually(what, async || node.json("/v1/health").await.is_ok_and(|health| holds(&health))).await?;
     node.json("/v1/health").await
 }
 
@@ -77,8 +76,8 @@ async fn intact_shards_in_the_quarantine_are_put_back_when_they_are_needed() -> 
         fs::rename(path, node.data.join(format!("quarantine/{name}.1")))?;
     }
     verify(&cluster).await?;
-    eventually("the shards are back", deadline(), async || node.chunk_files().len() == files.len()).await?;
-    eventually("the files are readable", deadline(), async || read_all(&cluster, &files).await.is_ok()).await
+    eventually("the shards are back", async || node.chunk_files().len() == files.len()).await?;
+    eventually("the files are readable", async || read_all(&cluster, &files).await.is_ok()).await
 }
 
 #[tokio::test]
@@ -120,10 +119,7 @@ async fn a_wrong_shard_with_a_valid_checksum_is_rebuilt_once_a_reader_notices() 
         let response =
             reader.client().get(format!("{}/v1/chunks/{}", reader.url(), file.chunk)).send().await?;
         ensure!(response.error_for_status()?.bytes().await? == file.bytes());
-        eventually("the shard is rebuilt", deadline(), async || {
-            fs::read(path).is_ok_and(|bytes| bytes == right)
-        })
-        .await?;
+        eventually("the shard is rebuilt", async || fs::read(path).is_ok_and(|bytes| bytes == right)).await?;
     }
     read_all(&cluster, &files).await.map(drop)
 }

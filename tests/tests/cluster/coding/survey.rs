@@ -88,7 +88,7 @@ pub async fn until_all(
     holds: impl Fn(&Survey, &Stored) -> bool,
 ) -> Result<()> {
     let mut last = None;
-    let waiting = eventually(what, deadline(), async || {
+    let waiting = eventually(what, async || {
         let survey = Survey::of(cluster);
         last = files.iter().find(|file| !holds(&survey, file)).map(|file| (file.chunk, survey.pieces(file)));
         last.is_none()
@@ -101,7 +101,7 @@ pub async fn until_all(
 pub async fn until_coded(cluster: &Cluster, files: &[Stored], scheme: Scheme) -> Result<usize> {
     until_all("all files are shards", cluster, files, |survey, file| survey.is_coded(file, scheme)).await?;
     let mut bytes = 0;
-    let waiting = eventually("all shards are intact", deadline(), async || {
+    let waiting = eventually("all shards are intact", async || {
         let checked = check_shards(cluster, files, scheme);
         checked.map(|total| bytes = total).is_ok()
     });

@@ -29,7 +29,7 @@ async fn write_apart(cluster: &Cluster, names: [(&str, usize); 2]) -> Result<()>
     }
     cluster.network().heal()?;
     for node in &cluster.nodes {
-        eventually("the conflicts are known", Duration::from_secs(60), async || {
+        eventually("the conflicts are known", async || {
             let listed = node.list().await.unwrap_or_default();
             names
                 .iter()

@@ -43,7 +43,7 @@ async fn a_split_deletes_nothing_and_makes_last_copies_first_and_the_rest_slowly
     cluster.network().split(&[&[0, 1], &side])?;
     // All of them: until then each still deletes what it rightly may.
     let sides = [[0, 1].as_slice(), &side];
-    eventually("both sides see the other dead", Duration::from_secs(30), async || {
+    eventually("both sides see the other dead", async || {
         for (at, node) in cluster.nodes.iter().enumerate() {
             for other in sides.iter().filter(|side| !side.contains(&at)).copied().flatten() {
                 if node.sees(&cluster.nodes[*other].id).await != Some(Status::Dead) {
@@ -118,11 +118,7 @@ async fn a_split_deletes_nothing_and_makes_last_copies_first_and_the_rest_slowly
     let healed = Instant::now();
     let left =
         || -> Vec<_> { holders(&cluster).into_iter().filter(|(chunk, _)| deleted.contains(chunk)).collect() };
-    let collected = eventually(
-        "deleted files are collected once all are back",
-        PROMISE + Duration::from_secs(60),
-        async || left().is_empty(),
-    );
+    let collected = eventually("deleted files are collected once all are back", async || left().is_empty());
     if let Err(error) = collected.await {
         cluster.print_logs();
         anyhow::bail!("{error}: {:?}", left());

@@ -80,7 +80,7 @@ async fn a_second_death_during_the_healing_loses_nothing_and_the_healer_is_repla
     cluster.nodes[4].kill();
     wipe(&cluster.nodes[4].data)?;
     let mut sent = Vec::new();
-    eventually("repair is under way", Duration::from_secs(30), async || {
+    eventually("repair is under way", async || {
         sent.clear();
         for node in &cluster.nodes[..4] {
             sent.push(background_bytes(node).await.unwrap_or(0.0));
@@ -103,7 +103,7 @@ async fn a_second_death_during_the_healing_loses_nothing_and_the_healer_is_repla
     let outcome = load.finish().await?;
     ensure!(outcome.failed.is_empty(), "{} failed, such as {}", outcome.failed.len(), outcome.failed[0]);
     // Names with two dead homes cannot be written until the roster has dropped the first of them.
-    eventually("both are off the roster", Duration::from_secs(60), async || {
+    eventually("both are off the roster", async || {
         let status = cluster.nodes[0].json::<api::Cluster>("/v1/cluster").await;
         status.is_ok_and(|status| status.roster.is_some_and(|roster| roster.members.len() == 3))
     })

@@ -213,7 +213,7 @@ async fn deleted_files_free_every_disk_after_a_database_was_lost_and_a_member_gi
         Ok(seen.roster.map_or(0, |roster| roster.members.len()))
     };
     cluster.nodes[3].kill();
-    eventually("who is away for long is given up", Duration::from_secs(60), async || {
+    eventually("who is away for long is given up", async || {
         members(&cluster).await.is_ok_and(|members| members == 3)
     })
     .await?;
@@ -234,7 +234,7 @@ async fn deleted_files_free_every_disk_after_a_database_was_lost_and_a_member_gi
     let started = Instant::now();
     let mut held = 0;
     // The node that came back keeps its earlier promises, for up to two minutes.
-    eventually("three copies of what is live are left", Duration::from_secs(240), async || {
+    eventually("three copies of what is live are left", async || {
         held = 0;
         for node in &cluster.nodes {
             let status = node.json::<api::NodeStatus>("/v1/status").await;
@@ -283,7 +283,7 @@ async fn verify_tells_by_the_files_whether_a_chunk_without_references_lacks_copi
         let response = node.client().delete(node.file_url(&format!("f/{i}"))).send().await?;
         ensure!(response.status() == 204, "delete f/{i}: {}", response.status());
     }
-    eventually("the others have deleted their copies", Duration::from_secs(60), async || {
+    eventually("the others have deleted their copies", async || {
         let both = [chunks(&cluster.nodes[0]).await, chunks(&cluster.nodes[1]).await];
         both.iter().all(|held: &Result<u64>| matches!(held, Ok(10)))
     })

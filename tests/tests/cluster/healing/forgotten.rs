@@ -46,7 +46,7 @@ async fn what_a_member_given_up_brings_back_has_its_bytes_and_hides_nothing() ->
         futures::try_join!(try_join_all((0..NAMES).map(|name| write_until_cut(alone, name))), cutting)?;
     let forget = format!("{}/v1/cluster/forget/node-e", cluster.nodes[0].url());
     let mut said = None;
-    eventually("who is cut off is given up", Duration::from_secs(60), async || {
+    eventually("who is cut off is given up", async || {
         let asked = cluster.nodes[0].client().post(&forget).header("Kepler-Client", "test").send().await;
         said = asked.ok().map(|answer| answer.status());
         said.is_some_and(|status| status.is_success())
@@ -63,7 +63,7 @@ async fn what_a_member_given_up_brings_back_has_its_bytes_and_hides_nothing() ->
     cluster.network().heal()?;
     cluster.settle().await?;
     let mut last = None;
-    eventually("health is ok", Duration::from_secs(90), async || {
+    eventually("health is ok", async || {
         last = alone.json::<Health>("/v1/health").await.ok();
         last.as_ref().is_some_and(|health| health.status == HealthStatus::Ok)
     })

@@ -75,7 +75,7 @@ async fn nodes_join_under_load_and_old_copies_go_after_grace_and_not_before() ->
         }
         for newcomer in first..target {
             let node = &cluster.nodes[newcomer];
-            eventually("the newcomer is ready", Duration::from_secs(60), async || node.is_ready().await)
+            eventually("the newcomer is ready", async || node.is_ready().await)
                 .await
                 .inspect_err(|_| cluster.print_logs())?;
             let joined = Instant::now();
@@ -100,7 +100,7 @@ async fn nodes_join_under_load_and_old_copies_go_after_grace_and_not_before() ->
         // Owners have their copies soon; what they replace stays for the grace.
         let node = &cluster.nodes[0];
         let mut seen_surplus = 0;
-        eventually("every owner has its copy", Duration::from_secs(60), async || {
+        eventually("every owner has its copy", async || {
             let Ok(owners) = Owners::by(node).await else { return false };
             let (lacking, surplus) = misplaced(&cluster, &owners, &chunks);
             seen_surplus = seen_surplus.max(surplus);

@@ -121,12 +121,11 @@ async fn a_leave_that_takes_a_copy_of_everything_along_has_to_be_confirmed_and_i
         (StatusCode::ACCEPTED, StatusCode::CONFLICT) => (2, 3),
         _ => anyhow::bail!("{told:?}"),
     };
-    eventually("it has left", Duration::from_secs(200), async || cluster.nodes[goes].exited().is_some())
-        .await?;
+    eventually("it has left", async || cluster.nodes[goes].exited().is_some()).await?;
     cluster.nodes[goes].kill();
     let id = cluster.nodes[stays].id.clone();
     let alive = async || cluster.nodes[0].sees(&id).await == Some(api::Status::Alive);
-    eventually("the other stays", Duration::from_secs(10), alive).await?;
+    eventually("the other stays", alive).await?;
     let (status, text) = leave(&cluster.nodes[stays], "").await?;
     ensure!(status == StatusCode::CONFLICT, "{status} {text}");
     ensure!(text.contains("2 copies") && text.contains("fewer_copies=1"), "{text}");
@@ -134,7 +133,7 @@ async fn a_leave_that_takes_a_copy_of_everything_along_has_to_be_confirmed_and_i
     let (status, text) = leave(&cluster.nodes[stays], "?fewer_copies=1").await?;
     ensure!(status == StatusCode::ACCEPTED, "{status} {text}");
     let mut told = Vec::new();
-    eventually("health tells it, from the first moment on", Duration::from_secs(30), async || {
+    eventually("health tells it, from the first moment on", async || {
         let health = cluster.nodes[0].json::<api::Health>("/v1/health").await;
         told = health.map(|health| health.reasons).unwrap_or_default();
         told.iter().any(|reason| reason.contains("2 copies") || reason.contains("2 members for 3 copies"))
@@ -181,7 +180,7 @@ async fn fast_writes_are_soon_seen_everywhere_while_one_joins_and_two_leave() ->
         let acknowledged = Instant::now();
         for reader in [0, 1, 2] {
             let reader = &cluster.nodes[reader];
-            eventually("it is seen elsewhere", Duration::from_secs(30), async || {
+            eventually("it is seen elsewhere", async || {
                 reader.try_get(&name).await.is_ok_and(|response| response.status() == StatusCode::OK)
             })
             .await
@@ -191,7 +190,7 @@ async fn fast_writes_are_soon_seen_everywhere_while_one_joins_and_two_leave() ->
         slowest = slowest.max(acknowledged.elapsed());
     }
     ensure!(taken > 0 && taken * 10 >= written * 9, "only {taken} of {written} fast writes were taken");
-    eventually("the copies that are owed have come", Duration::from_secs(60), async || {
+    eventually("the copies that are owed have come", async || {
         for node in [0, 1, 2, 5] {
             let depth =
                 cluster.nodes[node].json::<api::NodeStatus>("/v1/status").await.map(|s| s.queue.depth);
@@ -219,7 +218,7 @@ async fn the_only_one_that_stays_takes_writes_while_the_others_leave() -> Result
     }
     wipe(&cluster.nodes[2].data)?;
     cluster.nodes[2].start()?;
-    eventually("the blank one is back", Duration::from_secs(60), async || {
+    eventually("the blank one is back", async || {
         let seen = [cluster.nodes[0].sees("node-c").await, cluster.nodes[1].sees("node-c").await];
         seen == [Some(api::Status::Alive); 2]
     })
@@ -229,7 +228,7 @@ async fn the_only_one_that_stays_takes_writes_while_the_others_leave() -> Result
         ensure!(status == StatusCode::ACCEPTED, "{status} {text}");
     }
     let mut seen = Vec::new();
-    eventually("it sees both leave", Duration::from_secs(10), async || {
+    eventually("it sees both leave", async || {
         seen = vec![cluster.nodes[2].sees("node-a").await, cluster.nodes[2].sees("node-b").await];
         seen == [Some(api::Status::Leaving); 2]
     })

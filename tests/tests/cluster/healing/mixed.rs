@@ -215,7 +215,7 @@ async fn seconds(random: &mut Rng, range: std::ops::Range<u64>) {
 
 async fn leaves(node: &mut Node) -> Result<()> {
     let url = format!("{}/v1/cluster/leave", node.url());
-    eventually("it takes its leave", Duration::from_secs(60), async || {
+    eventually("it takes its leave", async || {
         ask(node.client().post(&url)).await.is_ok_and(|answer| answer == Answer::Acknowledged)
     })
     .await?;
@@ -330,7 +330,7 @@ async fn torment(cluster: &mut Cluster, disks: &[Disk], random: &mut Rng) -> Res
 
 async fn is_well(cluster: &Cluster) -> Result<()> {
     let mut last = None;
-    let well = eventually("health is ok", Duration::from_secs(240), async || {
+    let well = eventually("health is ok", async || {
         for node in &cluster.nodes {
             last = node.json::<Health>("/v1/health").await.ok();
             if last.as_ref().is_none_or(|health| health.status != HealthStatus::Ok) {
@@ -349,7 +349,7 @@ async fn check(cluster: &Cluster, name: &str, known: &Known) -> Result<()> {
     for node in &cluster.nodes {
         let (mut status, mut body) = (StatusCode::SERVICE_UNAVAILABLE, Bytes::new());
         // Others run on this machine too: a majority may be late, and is asked again.
-        let answered = eventually("a majority answers", Duration::from_secs(60), async || {
+        let answered = eventually("a majority answers", async || {
             if let Ok(response) = node.try_get(name).await {
                 status = response.status();
                 body = response.bytes().await.unwrap_or_default();
@@ -407,7 +407,7 @@ async fn miscounted(cluster: &Cluster, owners: &Owners, needed: &BTreeMap<ChunkI
 /// Waits until every chunk is with its owners, and with `strict` until the disks have nothing else.
 async fn disks_are_right(cluster: &Cluster, strict: bool) -> Result<usize> {
     let mut last = String::new();
-    let right = eventually("the disks have what is needed", Duration::from_secs(420), async || {
+    let right = eventually("the disks have what is needed", async || {
         let (Ok(needed), Ok(owners)) = (needed(cluster).await, Owners::by(&cluster.nodes[0]).await) else {
             return false;
         };

@@ -35,7 +35,7 @@ async fn disks_are_replaced_in_turn_whenever_health_says_ok_and_no_file_is_lost(
     let started = Instant::now();
     cluster.add()?;
     cluster.add()?;
-    eventually("the newcomers have all", HOUR, async || {
+    eventually("the newcomers have all", async || {
         let statuses =
             futures::future::join_all(cluster.nodes.iter().map(|node| node.json::<NodeStatus>("/v1/status")));
         let have_all =
@@ -98,7 +98,7 @@ async fn replace_disk(cluster: &mut Cluster, at: usize) -> Result<()> {
 /// than the truth. Returns what it said.
 async fn well(other: &Node, blank: &Node, chunks: u64) -> Result<String> {
     let (mut most, mut looks, mut wrong) = (0, 0, Vec::new());
-    eventually("health says ok", HOUR, async || {
+    eventually("health says ok", async || {
         let Ok(health) = other.json::<Health>("/v1/health").await else { return false };
         // After it was asked: copies only come.
         let Ok(status) = blank.json::<NodeStatus>("/v1/status").await else { return false };
@@ -139,7 +139,7 @@ async fn files_that_were_lost_with_every_disk_are_counted_until_they_are_written
     }
     let asked = &cluster.nodes[1];
     let mut last = None;
-    eventually("health counts what is lost", Duration::from_secs(60), async || {
+    eventually("health counts what is lost", async || {
         last = asked.json::<Health>("/v1/health").await.ok();
         last.as_ref().is_some_and(|health| health.missing == stored.len() as u64)
     })
@@ -156,7 +156,7 @@ async fn files_that_were_lost_with_every_disk_are_counted_until_they_are_written
     for file in &stored {
         asked.put(&file.name, file.bytes()).await?;
     }
-    eventually("all is well again", Duration::from_secs(120), async || {
+    eventually("all is well again", async || {
         last = asked.json::<Health>("/v1/health").await.ok();
         last.as_ref().is_some_and(|health| health.status == HealthStatus::Ok)
     })
@@ -185,7 +185,7 @@ async fn a_member_that_was_away_while_another_got_a_new_disk_works_with_it() -> 
         cluster.nodes[replaced].set("SEEDS", &seed);
         cluster.nodes[replaced].start()?;
         let (blank, witness) = (&cluster.nodes[replaced], &cluster.nodes[third]);
-        eventually("the new disk's node is heard of", Duration::from_secs(20), async || {
+        eventually("the new disk's node is heard of", async || {
             witness.sees(&blank.id).await == Some(Status::Joining)
         })
         .await
@@ -208,7 +208,7 @@ async fn a_member_that_was_away_while_another_got_a_new_disk_works_with_it() -> 
         }
         ensure!(refused.is_empty(), "{} writes failed, such as {}", refused.len(), refused[0]);
         stored.extend(write(&cluster, &format!("after-{round}"), 6, file_size()).await?);
-        eventually("nothing is owed to anybody", Duration::from_secs(60), async || {
+        eventually("nothing is owed to anybody", async || {
             for node in &cluster.nodes {
                 let depth = node.json::<NodeStatus>("/v1/status").await.map(|status| status.queue.depth);
                 if !matches!(depth, Ok(0)) {

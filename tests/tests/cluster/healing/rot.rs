@@ -53,11 +53,9 @@ async fn mended(cluster: &Cluster, chunks: &BTreeSet<ChunkId>) -> Result<Duratio
             bytes.is_some_and(|bytes| Chunk::verify(*chunk, bytes.into()).is_ok())
         })
     };
-    eventually("every copy is repaired", Duration::from_secs(60), async || {
-        cluster.nodes.iter().all(is_whole)
-    })
-    .await
-    .inspect_err(|_| cluster.print_logs())?;
+    eventually("every copy is repaired", async || cluster.nodes.iter().all(is_whole))
+        .await
+        .inspect_err(|_| cluster.print_logs())?;
     let took = started.elapsed();
     hash_disks(cluster)?;
     Ok(took)
@@ -205,8 +203,7 @@ async fn chunks_of(node: &Node) -> Result<u64> {
 
 async fn has_again(node: &Node, before: u64) -> Result<()> {
     let what = format!("{} says again that it has {before} chunks", node.id);
-    eventually(&what, Duration::from_secs(30), async || chunks_of(node).await.is_ok_and(|now| now == before))
-        .await
+    eventually(&what, async || chunks_of(node).await.is_ok_and(|now| now == before)).await
 }
 
 #[tokio::test]
@@ -257,7 +254,7 @@ async fn a_disk_that_lost_its_chunks_is_well_without_those_of_deleted_files() ->
     cluster.nodes[0].start()?;
     cluster.settle().await?;
     let mut last = None;
-    eventually("health and verification find nothing wrong", Duration::from_secs(60), async || {
+    eventually("health and verification find nothing wrong", async || {
         let health = cluster.nodes[1].json::<api::Health>("/v1/health").await;
         last = verify(&cluster.nodes[2]).await.ok();
         health.is_ok_and(|health| health.status == api::HealthStatus::Ok)

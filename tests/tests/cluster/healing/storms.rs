@@ -24,7 +24,7 @@ async fn three_nodes_that_join_while_one_returns_stay_under_the_cap_and_clients_
     cluster.nodes[3].kill();
     // It is away for long enough that its chunks are copied.
     let seen_by = &cluster.nodes[0];
-    eventually("its chunks are copied", Duration::from_secs(90), async || {
+    eventually("its chunks are copied", async || {
         let Ok(owners) = Owners::by(seen_by).await else { return false };
         owners.nodes() == 3 && misplaced(&cluster, &owners, &chunks).0 == 0
     })

@@ -47,11 +47,9 @@ impl Told {
     }
 
     async fn wait(&self, what: &str, of: impl Fn(&Event) -> bool) -> Result<()> {
-        eventually(what, Duration::from_secs(30), async || {
-            self.0.lock().expect("no holder panics").iter().any(&of)
-        })
-        .await
-        .with_context(|| format!("{:?}", self.kinds()))
+        eventually(what, async || self.0.lock().expect("no holder panics").iter().any(&of))
+            .await
+            .with_context(|| format!("{:?}", self.kinds()))
     }
 }
 
@@ -93,7 +91,7 @@ async fn a_dead_member_is_forgotten_by_name_and_each_step_of_healing_is_told() -
     let started = Instant::now();
     let out = kepler(&cluster.nodes[0], &["cluster", "forget", "node-d"]).await?;
     ensure!(out.status.success(), "{} {}", stdout(&out), String::from_utf8_lossy(&out.stderr));
-    eventually("the roster lacks it", Duration::from_secs(20), async || {
+    eventually("the roster lacks it", async || {
         roster(&cluster.nodes[1]).await.is_ok_and(|members| members.len() == 3)
     })
     .await?;
@@ -112,11 +110,9 @@ async fn a_dead_member_is_forgotten_by_name_and_each_step_of_healing_is_told() -
     }
     // The first node to find that copies are missing may send them all.
     for (what, kind) in [("chunks are moved", "moved"), ("repair is complete", "repaired")] {
-        eventually(what, Duration::from_secs(30), async || {
-            told.iter().any(|one| one.kinds().contains_key(kind))
-        })
-        .await
-        .inspect_err(|_| cluster.print_logs())?;
+        eventually(what, async || told.iter().any(|one| one.kinds().contains_key(kind)))
+            .await
+            .inspect_err(|_| cluster.print_logs())?;
     }
     let (healed, copies) = exactly_placed(&cluster, 3, &chunks, Duration::from_secs(60)).await?;
     ensure!(started.elapsed() < DELAY, "in place after {:?}: the delay may have ended", started.elapsed());
@@ -127,7 +123,7 @@ async fn a_dead_member_is_forgotten_by_name_and_each_step_of_healing_is_told() -
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     cluster.nodes[3].start()?;
-    eventually("it is a newcomer", Duration::from_secs(60), async || {
+    eventually("it is a newcomer", async || {
         roster(&cluster.nodes[1]).await.is_ok_and(|members| members.contains("node-d"))
             && cluster.nodes[3].is_ready().await
     })
@@ -169,10 +165,8 @@ async fn a_leave_can_be_called_off_and_somebody_stays_where_all_are_told_to_leav
         let out = kepler(&cluster.nodes[2], verb).await?;
         ensure!(out.status.success(), "{verb:?}: {}", String::from_utf8_lossy(&out.stderr));
     }
-    eventually("node-c is alive", Duration::from_secs(20), async || {
-        cluster.nodes[0].sees("node-c").await == Some(Status::Alive)
-    })
-    .await?;
+    eventually("node-c is alive", async || cluster.nodes[0].sees("node-c").await == Some(Status::Alive))
+        .await?;
     exactly_placed(&cluster, 3, &chunks, Duration::from_secs(60)).await?;
     cluster.nodes[2].put("after", kepler_tests::cluster::random_bytes(5, MIB)).await?;
 

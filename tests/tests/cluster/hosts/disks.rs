@@ -23,12 +23,11 @@ async fn an_exceeded_disk_quota_is_a_full_disk() -> Result<()> {
     let answers =
         async |wanted| node.try_put("f", "", "x").await.is_ok_and(|response| response.status() == wanted);
     let refused =
-        eventually("writes get 507", PATIENCE, async || answers(StatusCode::INSUFFICIENT_STORAGE).await)
-            .await;
+        eventually("writes get 507", async || answers(StatusCode::INSUFFICIENT_STORAGE).await).await;
     Command::new("kill").arg(strace.id().to_string()).status()?;
     strace.wait()?;
     refused.inspect_err(|_| cluster.print_logs())?;
-    eventually("writes succeed again", PATIENCE, async || answers(StatusCode::OK).await).await
+    eventually("writes succeed again", async || answers(StatusCode::OK).await).await
 }
 
 #[tokio::test]
@@ -42,7 +41,7 @@ async fn a_file_system_without_permissions_is_refused_at_the_first_start() -> Re
     let mounted = Command::new("sh").args(["-c", script, "sh"]).args([&image, &mount_point]).output()?;
     ensure!(mounted.status.success(), "{}: {mounted:?}", kepler_tests::not_here("exfatprogs and exfat-fuse"));
     node.start()?;
-    let ended = eventually("it ends", PATIENCE, async || node.exited().is_some()).await;
+    let ended = eventually("it ends", async || node.exited().is_some()).await;
     let has_identity = mount_point.join("identity.key").exists();
     node.kill();
     Command::new("umount").arg(&mount_point).status()?;
@@ -64,7 +63,7 @@ async fn free_space_is_what_fits_with_all_replicas() -> Result<()> {
     let expected = api::Space { used: 2 * MIB, free: 18 * MIB };
     let is_shown =
         async || node.json::<api::Cluster>("/v1/cluster").await.is_ok_and(|c| c.space == Some(expected));
-    eventually("the smallest node limits the cluster", PATIENCE, is_shown).await?;
+    eventually("the smallest node limits the cluster", is_shown).await?;
     let asked = node.client().request(Method::from_bytes(b"PROPFIND")?, format!("{}/dav/", node.url()));
     let wish = "<propfind xmlns='DAV:'><prop><quota-available-bytes/></prop></propfind>";
     let answer = asked.header("depth", "0").body(wish).send().await?.text().await?;

@@ -23,10 +23,7 @@ async fn a_blank_founder_halts_when_its_cluster_calls_and_rejoins_with_cluster_i
     founder.kill();
     fs::remove_dir_all(&founder.data)?;
     founder.start()?;
-    eventually("it says why it halts", PATIENCE, async || {
-        founder.log().contains(&format!("CLUSTER_ID={id}"))
-    })
-    .await?;
+    eventually("it says why it halts", async || founder.log().contains(&format!("CLUSTER_ID={id}"))).await?;
     let listing = founder.client().get(format!("{}/v1/files", founder.url())).send().await?;
     let write = founder.try_put("meanwhile", "?durability=fast", "x").await?;
     for response in [write, founder.try_get("kept").await?, listing] {
@@ -45,10 +42,7 @@ async fn a_blank_founder_halts_when_its_cluster_calls_and_rejoins_with_cluster_i
     founder.kill();
     founder.set("CLUSTER_ID", &id);
     founder.start()?;
-    eventually("it refuses the directory of the false cluster", PATIENCE, async || {
-        founder.exited().is_some()
-    })
-    .await?;
+    eventually("it refuses the directory of the false cluster", async || founder.exited().is_some()).await?;
     ensure!(founder.exited() == Some(1) && founder.log().contains("belongs to cluster"), "{}", founder.log());
 
     founder.kill();
@@ -66,8 +60,7 @@ async fn a_node_with_cluster_id_joins_no_other_cluster() -> Result<()> {
     let stranger = cluster.prepare()?;
     stranger.set("CLUSTER_ID", &"ab".repeat(16));
     stranger.start()?;
-    eventually("it hears the other cluster", PATIENCE, async || stranger.log().contains("another cluster"))
-        .await?;
+    eventually("it hears the other cluster", async || stranger.log().contains("another cluster")).await?;
     ensure!(!stranger.is_ready().await);
     ensure!(cluster.nodes[0].sees("node-b").await.is_none());
     cluster.nodes[0].put("undisturbed", "x").await?;

@@ -11,7 +11,7 @@ use super::PATIENCE;
 /// Waits until the host findings of `node` are exactly `expected`.
 async fn finds(node: &Node, expected: &[(HostFindingKind, &[&str])]) -> Result<Health> {
     let mut health = Health::default();
-    let found = eventually("health has the expected findings", PATIENCE, async || {
+    let found = eventually("health has the expected findings", async || {
         let Ok(answer) = node.json("/v1/health").await else { return false };
         health = answer;
         let found = health
@@ -51,7 +51,7 @@ async fn an_unset_clock_is_named_on_both_sides_and_the_node_joins_once_it_is_set
             health.reasons.iter().any(|reason| reason.contains("node-c is 3 hours ahead"))
         })
     };
-    eventually("the offset is named", PATIENCE, names_the_offset).await
+    eventually("the offset is named", names_the_offset).await
 }
 
 #[tokio::test]

@@ -66,7 +66,7 @@ async fn a_journal_that_a_node_writes_late_does_not_come_back() -> Result<()> {
         if is_mounted_anew {
             mount.start(&relay.only(), &[])?;
             let is_gone = async || names(&cluster.nodes[1]).await.is_ok_and(|names| names.is_empty());
-            eventually("it is deleted though nobody looks", WITHIN, is_gone).await?;
+            eventually("it is deleted though nobody looks", is_gone).await?;
         }
         ensure!(!mount.path("db-journal").try_exists()? && names(&cluster.nodes[1]).await?.is_empty());
     }
@@ -81,7 +81,7 @@ async fn what_another_machine_has_deleted_does_not_come_back_by_a_late_attempt()
     relay.losing("POST /v1/folders", Loss::Delayed, || fs::create_dir(one.path("lock")))??;
     fs::remove_dir(two.path("lock"))?;
     ensure!(relay.deliver().await?.starts_with("HTTP/1.1 200"), "the store did not take it");
-    eventually("it is deleted", WITHIN, async || names(node).await.is_ok_and(|names| names.is_empty())).await
+    eventually("it is deleted", async || names(node).await.is_ok_and(|names| names.is_empty())).await
 }
 
 /// As vim saves.
@@ -133,10 +133,8 @@ async fn what_could_not_be_published_is_listed_and_outlives_the_mount() -> Resul
     node.client().delete(&quota).send().await?.error_for_status()?;
     node.put("small/overtaken", "theirs").await?;
     mount.start(&url, &["small"])?;
-    eventually("all is published", WITHIN, async || {
-        mount.status().is_ok_and(|said| said.starts_with("all changes"))
-    })
-    .await?;
+    eventually("all is published", async || mount.status().is_ok_and(|said| said.starts_with("all changes")))
+        .await?;
     let found = names(node).await?;
     let beside = found.iter().find(|name| name.contains("(conflict")).context("no conflict copy")?;
     for (name, text) in [

@@ -112,8 +112,7 @@ async fn an_edit_of_a_version_that_has_been_collected_becomes_a_conflict_copy() 
             [format!("/v1/chunks/{}", stored.cid), format!("/v1/files/{name}?version={}", stored.version)];
         for path in gone {
             let get = || node.client().get(format!("{}{path}", node.url())).send();
-            eventually(&path, WITHIN, async || get().await.is_ok_and(|got| !got.status().is_success()))
-                .await?;
+            eventually(&path, async || get().await.is_ok_and(|got| !got.status().is_success())).await?;
         }
         file.write_all(b" and more")?;
         ensure!(file.sync_all().is_ok() == (name == "read"), "only a whole copy is a success");
@@ -180,7 +179,7 @@ async fn without_a_majority_calls_in_one_folder_fail_together_and_the_status_ans
     ensure!(failed.iter().all(Result::is_err), "{failed:?}");
     println!("8 calls failed within {:.0?}", begun.elapsed());
     cluster.nodes[1].start()?;
-    eventually("the mount works again", WITHIN, async || fs::create_dir(mount.path("again")).is_ok()).await?;
+    eventually("the mount works again", async || fs::create_dir(mount.path("again")).is_ok()).await?;
     mount.end()
 }
 

@@ -53,7 +53,7 @@ async fn partitions_leave_a_node_that_answers_soon_and_says_what_is_missing() ->
             cluster.nodes[2].start()?;
         }
         let node = &cluster.nodes[2];
-        eventually("it listens", Duration::from_secs(10), async || node.list().await.is_ok()).await?;
+        eventually("it listens", async || node.list().await.is_ok()).await?;
         let asked: Vec<Asked> = vec![
             ("GET", "stat/alone/0".into(), "", StatusCode::OK),
             ("GET", "earlier/alone/0".into(), "", StatusCode::OK),

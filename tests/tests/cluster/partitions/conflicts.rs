@@ -24,7 +24,7 @@ async fn partitions_leave_both_versions_of_a_name_written_on_both_sides() -> Res
     let (mut refused, mut local, mut slowest) = (0, 0, Duration::ZERO);
     for noticed in [false, true] {
         if noticed {
-            eventually("each side sees the other dead", Duration::from_secs(30), async || {
+            eventually("each side sees the other dead", async || {
                 c.sees(&a.id).await == Some(Status::Dead)
                     && c.sees(&b.id).await == Some(Status::Dead)
                     && a.sees(&c.id).await == Some(Status::Dead)
@@ -64,7 +64,7 @@ async fn partitions_leave_both_versions_of_a_name_written_on_both_sides() -> Res
 
     cluster.network().heal()?;
     let merged = one_cluster(&cluster, Duration::from_secs(10)).await?;
-    eventually("every node lists every conflict", Duration::from_secs(30), async || {
+    eventually("every node lists every conflict", async || {
         for node in &cluster.nodes {
             let Ok(list) = listed(node).await else { return false };
             if !names.iter().all(|name| list.get(name).is_some_and(|(_, conflicts)| *conflicts == 1)) {

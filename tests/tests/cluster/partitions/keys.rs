@@ -31,7 +31,7 @@ async fn partitions_from_nodes_without_the_key_are_complete_and_unnoticed() -> R
     }
     let (members, strangers) = cluster.nodes.split_at(3);
     for stranger in strangers {
-        eventually("the stranger answers", Duration::from_secs(20), async || {
+        eventually("the stranger answers", async || {
             stranger.json::<api::NodeStatus>("/v1/status").await.is_ok()
         })
         .await
@@ -142,7 +142,7 @@ async fn partitions_do_not_come_of_replacing_the_key_by_rolling_restarts() -> Re
     let stranger = cluster.prepare()?;
     stranger.set("CLUSTER_KEY", OLD);
     stranger.start()?;
-    eventually("the stranger answers", Duration::from_secs(20), async || {
+    eventually("the stranger answers", async || {
         cluster.nodes[3].json::<api::NodeStatus>("/v1/status").await.is_ok()
     })
     .await?;
@@ -194,11 +194,9 @@ async fn partitions_do_not_come_of_replacing_the_key_of_running_nodes() -> Resul
             if round == 1 {
                 cluster.nodes[node].signal("HUP")?;
             }
-            eventually("the node has read its keys again", Duration::from_secs(10), async || {
-                taken_over(&cluster.nodes[node]) > round
-            })
-            .await
-            .inspect_err(|_| cluster.print_logs())?;
+            eventually("the node has read its keys again", async || taken_over(&cluster.nodes[node]) > round)
+                .await
+                .inspect_err(|_| cluster.print_logs())?;
             slowest = slowest.max(started.elapsed());
             for (i, member) in cluster.nodes.iter().enumerate() {
                 let name = format!("rotation/{round}/{node}/{i}");
@@ -211,7 +209,7 @@ async fn partitions_do_not_come_of_replacing_the_key_of_running_nodes() -> Resul
     // What cannot be used changes nothing.
     write(&files[0], "not a key")?;
     cluster.nodes[0].signal("HUP")?;
-    eventually("the fault is told", Duration::from_secs(10), async || {
+    eventually("the fault is told", async || {
         cluster.nodes[0].log().contains("keeping the current keys and tokens")
     })
     .await?;
@@ -224,7 +222,7 @@ async fn partitions_do_not_come_of_replacing_the_key_of_running_nodes() -> Resul
     let stranger = cluster.prepare()?;
     stranger.set("CLUSTER_KEY_FILE", &old);
     stranger.start()?;
-    eventually("the stranger answers", Duration::from_secs(20), async || {
+    eventually("the stranger answers", async || {
         cluster.nodes[3].json::<api::NodeStatus>("/v1/status").await.is_ok()
     })
     .await?;
@@ -234,15 +232,13 @@ async fn partitions_do_not_come_of_replacing_the_key_of_running_nodes() -> Resul
     for (round, keys) in [(3, format!("{THIRD},{NEW}")), (4, THIRD.to_owned())] {
         for (node, file) in files.iter().enumerate().take(2) {
             write(file, &keys)?;
-            eventually("the node has read its keys again", Duration::from_secs(10), async || {
-                taken_over(&cluster.nodes[node]) > round
-            })
-            .await
-            .inspect_err(|_| cluster.print_logs())?;
+            eventually("the node has read its keys again", async || taken_over(&cluster.nodes[node]) > round)
+                .await
+                .inspect_err(|_| cluster.print_logs())?;
         }
     }
     cluster.nodes[0].put("secret", "inside").await?;
-    eventually("who has the revoked key alone is dead to the others", Duration::from_secs(30), async || {
+    eventually("who has the revoked key alone is dead to the others", async || {
         cluster.nodes[0].sees("node-c").await == Some(Status::Dead)
             && cluster.nodes[1].sees("node-c").await == Some(Status::Dead)
     })

@@ -120,7 +120,7 @@ async fn partitions_one_way_heal() -> Result<()> {
         network.graph(|from, to| if deaf { to != 0 } else { from != 0 })?;
         let started = Instant::now();
         let mut n = 0;
-        eventually("the others see a dead", Duration::from_secs(patience), async || {
+        eventually("the others see a dead", async || {
             let written =
                 put_gives(&cluster.nodes[1 + n % 2], &format!("{deaf}/{n}"), "", "x", StatusCode::OK).await;
             written.expect("a majority is up and whole");

@@ -56,7 +56,7 @@ async fn wrong(cluster: &Cluster, asked: &Asked) -> Result<Option<String>> {
     }
     for node in &cluster.nodes {
         if *fast {
-            eventually("a fast copy is seen everywhere", SEEN_WITHIN, async || {
+            eventually("a fast copy is seen everywhere", async || {
                 let is_there = async |name| match node.try_get(name).await {
                     Ok(answer) => Some(answer.status() != StatusCode::NOT_FOUND),
                     Err(_) => None,

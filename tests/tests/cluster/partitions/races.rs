@@ -113,7 +113,7 @@ async fn partitions_never_let_two_conditional_writers_with_one_token_succeed() -
     let waited = Cell::new(0);
     for number in 0..NAMES {
         let (node, name) = (&cluster.nodes[number % 3], format!("raced/{number}"));
-        eventually(&format!("seed {seed}: {name} takes a write"), Duration::from_secs(15), async || {
+        eventually(&format!("seed {seed}: {name} takes a write"), async || {
             let Ok(response) = node.try_get(&name).await else { return false };
             let request = node.client().put(node.file_url(&name)).body("last");
             let request = match response.headers().get("etag").filter(|_| response.status() == StatusCode::OK)

@@ -66,8 +66,7 @@ async fn any_two_of_three_dead_nodes_give_back_every_file_with_its_time_and_mode
     let expected = operator.describe(&operator.path("tree"))?;
     let names = cluster.nodes[0].list().await?;
     for node in &cluster.nodes {
-        eventually("all names", PATIENCE, async || node.list().await.is_ok_and(|found| found == names))
-            .await?;
+        eventually("all names", async || node.list().await.is_ok_and(|found| found == names)).await?;
     }
     kill_all(&mut cluster);
     let data: Vec<&Path> = cluster.nodes.iter().map(|node| node.data.as_path()).collect();

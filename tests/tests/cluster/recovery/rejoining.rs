@@ -9,12 +9,12 @@ use crate::healing::{read_all, with, write};
 
 /// The command is refused until the node has noticed that it has no majority.
 async fn forget(operator: &Operator, mark: &str) -> Result<()> {
-    eventually("the others are forgotten", PATIENCE, async || operator.follow(0, mark, &[]).is_ok()).await
+    eventually("the others are forgotten", async || operator.follow(0, mark, &[]).is_ok()).await
 }
 
 async fn await_reason(node: &Node, reason: &str) -> Result<()> {
     let is_reported = |health: Health| health.reasons.iter().any(|it| it.contains(reason));
-    eventually(reason, PATIENCE, async || node.json("/v1/health").await.is_ok_and(is_reported)).await
+    eventually(reason, async || node.json("/v1/health").await.is_ok_and(is_reported)).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -50,10 +50,7 @@ async fn with_two_of_three_machines_lost_adopted_disks_make_coded_files_readable
     }
     await_reason(&cluster.nodes[0], &format!("of a lost member in {}/adopted", data.display())).await?;
     for (name, bytes) in &files {
-        eventually(name, PATIENCE, async || {
-            cluster.nodes[0].get(name).await.is_ok_and(|read| read == *bytes)
-        })
-        .await?;
+        eventually(name, async || cluster.nodes[0].get(name).await.is_ok_and(|read| read == *bytes)).await?;
     }
     Ok(())
 }

@@ -43,7 +43,7 @@ async fn finds(machine: &Machine<'_>, problem: &str, fix: &str) -> Result<()> {
             code != Some(0) && has(&report["cause"]["problem"], problem) && has(&report["cause"]["fix"], fix)
         })
     };
-    eventually(problem, PATIENCE, leads).await.with_context(|| format!("{:?}", doctor(machine)))
+    eventually(problem, leads).await.with_context(|| format!("{:?}", doctor(machine)))
 }
 
 async fn is_mended(machine: &Machine<'_>) -> Result<()> {
@@ -52,7 +52,7 @@ async fn is_mended(machine: &Machine<'_>) -> Result<()> {
             && machine.run(&["health"]).is_ok()
             && machine.shell("date | kepler put -q --durability all - probe").is_ok()
     };
-    eventually("all is well", PATIENCE, is_well).await.with_context(|| format!("{:?}", doctor(machine)))
+    eventually("all is well", is_well).await.with_context(|| format!("{:?}", doctor(machine)))
 }
 
 #[tokio::test]

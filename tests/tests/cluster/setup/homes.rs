@@ -66,7 +66,7 @@ async fn three_homes(nat: Router, path: &str) -> Result<()> {
     reader.run(&["join", &writer.invite(&[])?, "--name", "reader"])?;
     shell(&reader, "date | kepler put -q - first.txt")?;
 
-    eventually(&format!("the link between the NATs is {path}"), PATIENCE, async || {
+    eventually(&format!("the link between the NATs is {path}"), async || {
         let Ok(serde_json::Value::Array(members)) = writer.json(&["cluster", "members"]) else {
             return false;
         };

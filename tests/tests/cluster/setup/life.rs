@@ -15,9 +15,7 @@ const PATIENCE: Duration = Duration::from_secs(120);
 
 async fn writes_to_all(machine: &Machine<'_>) -> Result<()> {
     let put = || machine.shell("head -c 100000 /dev/urandom | kepler put -q --durability all - probe");
-    eventually("a write reaches every member", PATIENCE, async || put().is_ok())
-        .await
-        .or_else(|_| put().map(drop))
+    eventually("a write reaches every member", async || put().is_ok()).await.or_else(|_| put().map(drop))
 }
 
 #[tokio::test]
@@ -78,7 +76,7 @@ async fn a_reinstalled_machine_is_offered_its_old_place() -> Result<()> {
         third.run(&["reset", "--force"])?;
         let is_dead =
             async || first.run(&["status"]).is_ok_and(|said| said.contains(&format!("{name} is dead")));
-        eventually("it is dead", PATIENCE, is_dead).await?;
+        eventually("it is dead", is_dead).await?;
         first.invite(&[])
     };
     let invitation = reinstall().await?;
@@ -92,7 +90,7 @@ async fn a_reinstalled_machine_is_offered_its_old_place() -> Result<()> {
     ensure!(third.setting("NODE_ID")? == format!("{name}-2"), "a script never takes a place by accident");
     first.run(&["cluster", "forget", &name])?;
     let is_well = async || first.run(&["doctor"]).is_ok();
-    eventually("doctor no longer misses the forgotten member", PATIENCE, is_well).await
+    eventually("doctor no longer misses the forgotten member", is_well).await
 }
 
 #[test]

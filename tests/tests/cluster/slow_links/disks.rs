@@ -43,7 +43,7 @@ async fn writes_stop_waiting_for_a_slow_disk_and_health_names_it() -> Result<()>
         let has = |reason| health.reasons.iter().any(|given| given.starts_with(reason));
         put.is_ok() && has("the disk of node-c is slow") && has("node-c is slow to store its copies")
     };
-    eventually("health names the disk, and the member that is left out", PATIENCE, is_named).await?;
+    eventually("health names the disk, and the member that is left out", is_named).await?;
     drop(disk);
     owes_nothing(writer).await?;
     ensure!(large_chunks(slow) == large_chunks(writer), "the slow member lacks copies");
@@ -61,9 +61,9 @@ async fn a_node_whose_disk_stalls_refuses_writes_and_is_not_ready_until_it_recov
             && answer.json::<Problem>().await.is_ok_and(|problem| problem.detail.contains("disk is too slow"))
             && !node.is_ready().await
     };
-    eventually("a write is refused because of the disk", PATIENCE, is_refused).await?;
+    eventually("a write is refused because of the disk", is_refused).await?;
     drop(disk);
-    eventually("writes succeed again", PATIENCE, async || node.put("f", "y").await.is_ok()).await?;
+    eventually("writes succeed again", async || node.put("f", "y").await.is_ok()).await?;
     ensure!(node.is_ready().await && node.get("f").await? == "y");
     Ok(())
 }

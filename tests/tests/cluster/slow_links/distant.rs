@@ -32,7 +32,7 @@ async fn await_anti_entropy(cluster: &Cluster) -> Result<()> {
         waiting.what == "the next comparison with peers" && waiting.until_secs.is_some_and(|secs| secs > 300)
     };
     let is_idle = |node: &api::NodeHealth| !node.comparing && node.waiting.iter().any(is_far);
-    eventually("anti-entropy is idle on every node", PATIENCE, async || {
+    eventually("anti-entropy is idle on every node", async || {
         let health = cluster.nodes[0].json::<api::Health>("/v1/health").await;
         health.is_ok_and(|health| {
             health.nodes.iter().filter(|node| is_idle(node)).count() == cluster.nodes.len()
@@ -132,16 +132,11 @@ async fn on_a_full_link_puts_succeed_and_only_a_dead_member_is_declared_dead() -
         // The source of the first chunk falls silent while that chunk is on its way.
         let dying = async {
             let is_under_way = async || homes.uplink_bytes(0).is_ok_and(|now| now > sent + MIB as u64);
-            eventually("the second upload is under way", PATIENCE, is_under_way).await?;
+            eventually("the second upload is under way", is_under_way).await?;
             cluster.nodes[1].signal("STOP")?;
             let stopped = Instant::now();
             let is_dead = async || writer.sees("node-b").await == Some(Status::Dead);
-            eventually(
-                "the silent member is dead",
-                if is_full() { Duration::from_secs(10) } else { PATIENCE },
-                is_dead,
-            )
-            .await?;
+            eventually("the silent member is dead", is_dead).await?;
             anyhow::Ok(stopped.elapsed())
         };
         let (_, noticed) = tokio::try_join!(writer.put("second", random_bytes(2, size)), dying)?;
