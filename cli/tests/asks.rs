@@ -50,7 +50,7 @@ fn conditions(folder: &Path, terminal: bool, answer: &str, flags: &str) -> Vec<S
     command.args([if terminal { "-qec" } else { "-c" }, &put]);
     command.args(terminal.then_some("/dev/null"));
     command.current_dir(folder).env("KEPLER_URL", url).stdin(Stdio::piped()).stdout(Stdio::null());
-    let Ok(mut child) = command.spawn() else { panic!("skipped, not here: a terminal; install script(1)") };
+    let mut child = command.spawn().expect("it starts");
     child.stdin.take().expect("piped").write_all(answer.as_bytes()).expect("it reads");
     child.wait().expect("it ends");
     sent.lock().expect("not poisoned").clone()
@@ -58,6 +58,7 @@ fn conditions(folder: &Path, terminal: bool, answer: &str, flags: &str) -> Vec<S
 
 #[test]
 fn only_what_a_person_was_asked_about_is_replaced() {
+    kepler_skip::needs_programs!("script");
     let folder = tempfile::tempdir().expect("a folder");
     let conditions = |terminal, answer, flags| conditions(folder.path(), terminal, answer, flags);
     let (absent, is) = ("if-none-match: *", "if-match: \"v1\"");

@@ -59,7 +59,7 @@ fn a_dev_cluster_logs_through_no_planted_link() {
     std::fs::write(&victim, "precious").expect("written");
     std::os::unix::fs::symlink(&victim, &link).expect("linked");
     if std::os::unix::fs::lchown(&link, Some(65_534), None).is_err() {
-        panic!("skipped, not here: links of another user; run it as root");
+        return kepler_skip::skip("root, for files of another user");
     }
     let dir = folder.path().display().to_string();
     let mut command = Command::cargo_bin("kepler").expect("built");

@@ -350,7 +350,7 @@ fn no_planted_link_leads_a_fetch_astray() {
     assert!(made.success(), "{made}");
     for planted in [&link, &inside, &pipe] {
         if std::os::unix::fs::lchown(planted, Some(65_534), None).is_err() {
-            panic!("skipped, not here: links of another user; run it as root");
+            return kepler_skip::skip("root, for files of another user");
         }
     }
     for target in ["file", "inside/file", "inside/", "pipe"] {
@@ -369,7 +369,7 @@ fn a_partial_file_of_another_user_is_not_gone_on_with() {
     let partial = folder.path().join(format!(".file.{}.part", file.root));
     std::fs::write(&partial, &file.bytes[..LEAF]).expect("written");
     if std::os::unix::fs::chown(&partial, Some(65_534), None).is_err() {
-        panic!("skipped, not here: files of another user; run it as root");
+        return kepler_skip::skip("root, for files of another user");
     }
     let out = gateway.kepler(folder.path(), &["get", "file"]);
     assert!(out.status.success(), "{}", stderr(&out));

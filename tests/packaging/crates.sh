@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # The version names the commit that was built, and the workspace can be packed into crates.
 . "$(dirname "$0")/lib.sh"
+demand cargo
 
 snapshot "$work/source"
 cd "$work/source"
@@ -22,7 +23,8 @@ done
 ! grep -q '"fresh":false' "$work/messages" || fail "a commit recompiled a debug build"
 ok "an optimised build names its commit; a commit does not recompile a debug build"
 
-cargo package --quiet --offline --workspace --exclude kepler-tests --exclude kepler-testkit --exclude kepler-sim --no-verify
+cargo package --quiet --offline --workspace --exclude kepler-tests --exclude kepler-testkit --exclude kepler-sim \
+  --exclude kepler-skip --no-verify
 expected=$(stamp)
 tar --extract --file "$CARGO_TARGET_DIR/package/kepler-build-info-$release.crate" --directory "$work"
 cd "$work/kepler-build-info-$release"

@@ -195,6 +195,7 @@ impl Homes {
     /// Delays a home's packets in each direction; once per home. The round trip between two delayed homes is four times
     /// `one_way`. It uses `vde_switch` and `wirefilter`, because not every kernel has netem.
     pub fn delay(&mut self, home: usize, one_way: Duration) -> Result<()> {
+        crate::programs::demand_device("/dev/net/tun")?;
         let internet = self.internet();
         let (near, far, switch) =
             (format!("near{home}"), format!("far{home}"), self.file(&format!("vde{home}")));
@@ -209,7 +210,7 @@ impl Homes {
         self.spawn(&internet, "vde_switch", &["--hub", "--tap", &near, "--sock", &socket])?;
         let started = Instant::now();
         while !switch.join("ctl").exists() {
-            ensure!(started.elapsed() < Duration::from_secs(20), "vde_switch did not start");
+            ensure!(started.elapsed() < crate::cluster::PATIENCE, "vde_switch did not start");
             std::thread::sleep(Duration::from_millis(20));
         }
         let (plugs, delay) = (format!("{socket}:tap://{far}"), one_way.as_millis().to_string());

@@ -21,7 +21,8 @@ pub mod relay;
 pub mod signed;
 pub mod sources;
 
-/// Words for the error of a test that this machine cannot run: `tests/all` counts it as skipped and passes them on.
+/// Marks the test as skipped because it needs `what`, and returns the text of the error that ends it.
 pub fn not_here(what: &str) -> String {
-    format!("skipped, not here: {what}; run tests/install, and the tests as root")
+    kepler_skip::skip(what);
+    format!("this test needs {what}")
 }

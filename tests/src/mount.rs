@@ -1,14 +1,15 @@
 //! A `kepler mount` with a home of its own, as on another machine.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use tempfile::TempDir;
 
-use crate::cluster::binary;
+use crate::cluster::{PATIENCE, binary};
+use crate::programs::demand_device;
 
 /// A mount, which ends with this.
 pub struct Mount {
@@ -26,7 +27,7 @@ impl Mount {
 
     /// A place for one.
     pub fn prepare() -> Result<Self> {
-        ensure!(Path::new("/dev/fuse").exists(), "skipped, not here: /dev/fuse");
+        demand_device("/dev/fuse")?;
         let mount = Self { child: None, home: tempfile::tempdir()? };
         fs::create_dir(mount.path(""))?;
         Ok(mount)
@@ -39,7 +40,7 @@ impl Mount {
         let (status, begun) = (self.path(".kepler-mount"), Instant::now());
         let child = self.child.insert(kepler.spawn()?);
         while fs::read(&status).is_err() {
-            ensure!(child.try_wait()?.is_none() && begun.elapsed() < Duration::from_secs(60), "no mount");
+            ensure!(child.try_wait()?.is_none() && begun.elapsed() < PATIENCE, "no mount");
             std::thread::sleep(Duration::from_millis(50));
         }
         Ok(())

@@ -3,20 +3,11 @@
 use std::net::TcpListener;
 use std::os::unix::process::ExitStatusExt as _;
 
-use kepler_media::Finished;
-
 use super::*;
-
-fn run(sandbox: &Sandbox, command: &[&str]) -> Finished {
-    let mut words: Vec<_> = command.iter().map(Into::into).collect();
-    words[0] = demand(command[0]).into_os_string();
-    let finished = sandbox.run(&words, &tempfile::tempfile().unwrap()).unwrap();
-    assert!(!finished.message.contains("Landlock"), "skipped, not here: Landlock");
-    finished
-}
 
 #[test]
 fn a_program_reaches_no_other_file_address_or_process() {
+    needs_landlock!();
     let (folder, listener) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
     let file = format!("{}/private", folder.path().display());
     std::fs::write(&file, "private\n").unwrap();
@@ -47,6 +38,7 @@ fn a_program_reaches_no_other_file_address_or_process() {
 
 #[test]
 fn time_memory_and_output_are_limited() {
+    needs_landlock!();
     let impatient = Sandbox { timeout: Duration::from_millis(100), ..sandbox() };
     assert_eq!(run(&impatient, &["sleep", "1000"]).status.signal(), Some(libc::SIGKILL));
     assert!(run(&sandbox(), &["dd", "bs=512M"]).status.success());

@@ -17,6 +17,7 @@ fn with_profile(jpeg: &[u8], profile: &[u8]) -> Vec<u8> {
 
 #[test]
 fn jpegs_with_the_flaws_that_browsers_tolerate_have_thumbnails() {
+    kepler_skip::needs_programs!("djpeg", "cjpeg");
     for options in ["", "-progressive", "-restart 1", "-rgb", "-sample 4x1", "-sample 1x2", "-arithmetic"] {
         let jpeg = generate(&photo(), &format!("djpeg in.jpg | cjpeg {options} >out"));
         let tables = jpeg.windows(2).position(|bytes| bytes == [0xff, 0xdb]).unwrap();
@@ -39,6 +40,7 @@ fn jpegs_with_the_flaws_that_browsers_tolerate_have_thumbnails() {
 
 #[test]
 fn the_scans_of_a_progressive_jpeg_are_limited() {
+    kepler_skip::needs_programs!("jpegtran");
     let jpeg = generate(&photo(), "jpegtran -progressive in.jpg >out");
     let (last, end) = (jpeg.windows(2).rposition(|bytes| bytes == [0xff, 0xda]).unwrap(), jpeg.len() - 2);
     let with_more = |scans| [&jpeg[..end], &jpeg[last..end].repeat(scans), &jpeg[end..]].concat();

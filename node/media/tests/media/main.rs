@@ -1,17 +1,25 @@
 //! Thumbnails of generated media, with the real programs.
 #![cfg(test)]
 
+/// Skips the rest of the test if the kernel cannot confine a program.
+macro_rules! needs_landlock {
+    () => {
+        if run(&sandbox(), &["true"]).message.contains("Landlock") {
+            return kepler_skip::skip("a kernel with Landlock");
+        }
+    };
+}
+
 mod confinement;
 mod images;
 mod programs;
 
 use std::io::Cursor;
-use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
 use image::{DynamicImage, ImageFormat, Rgb, RgbImage};
-use kepler_media::{Rendered, Sandbox};
+use kepler_media::{Finished, Rendered, Sandbox};
 
 const RED: [u8; 3] = [220, 30, 30];
 const BLUE: [u8; 3] = [30, 30, 220];
@@ -21,13 +29,15 @@ fn sandbox() -> Sandbox {
     Sandbox { launcher, timeout: Duration::from_secs(600), ..Sandbox::default() }
 }
 
-fn demand(program: &str) -> PathBuf {
-    sandbox().find(program).unwrap_or_else(|| panic!("skipped, not here: {program}; tests/install brings it"))
+/// Runs a command in the sandbox.
+fn run(sandbox: &Sandbox, command: &[&str]) -> Finished {
+    let mut words: Vec<_> = command.iter().map(Into::into).collect();
+    words[0] = sandbox.find(command[0]).expect(command[0]).into_os_string();
+    sandbox.run(&words, &tempfile::tempfile().unwrap()).unwrap()
 }
 
 /// Runs a shell script beside `in.jpg`, and returns the file `out`.
 fn generate(jpeg: &[u8], script: &str) -> Vec<u8> {
-    demand(script.split(' ').next().unwrap());
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("in.jpg"), jpeg).unwrap();
     let output = Command::new("sh").args(["-ec", script]).current_dir(&folder).output().unwrap();

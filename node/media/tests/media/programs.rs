@@ -30,12 +30,13 @@ fn convert_sparse(start: &[u8], gap: u64, end: &[u8]) -> (Rendered, u64) {
     let rendered = input.map_err(|error| error.downcast().unwrap()).and_then(|input| {
         Converter::new(&sandbox(), format)?.render(&input, ThumbnailSize::Small, drop).unwrap()
     });
-    assert_ne!(rendered, Err(NoThumbnail::NeedsSandbox), "skipped, not here: Landlock");
     (rendered, read_bytes.get())
 }
 
 #[test]
 fn heic_photos_are_turned_once() {
+    kepler_skip::needs_programs!("heif-enc");
+    needs_landlock!();
     for options in ["", "--avif", "in.jpg"] {
         let heic = generate(&photo(), &format!("heif-enc -o out {options} in.jpg"));
         assert_shows(convert(&heic), (128, 64), RED, options);
@@ -52,6 +53,8 @@ fn heic_photos_are_turned_once() {
 
 #[test]
 fn videos_show_an_upright_frame_that_is_not_black() {
+    kepler_skip::needs_programs!("ffmpeg");
+    needs_landlock!();
     for container in ["mp4", "mp4 -movflags empty_moov", "webm", "avi", "asf", "ogv", "vob", "mpegts"] {
         let video = generate(&photo(), &format!("{FFMPEG} -frames:v 5 -f {container} out"));
         assert_shows(convert(&video), (128, 64), RED, container);
@@ -74,6 +77,8 @@ fn videos_show_an_upright_frame_that_is_not_black() {
 
 #[test]
 fn only_the_start_and_the_index_of_a_long_video_are_read() {
+    kepler_skip::needs_programs!("ffmpeg");
+    needs_landlock!();
     let mut video = generate(&photo(), &format!("{FFMPEG} -f mp4 out"));
     let [frames, index] =
         [b"free", b"moov"].map(|kind| video.windows(4).position(|b| b == kind).unwrap() - 4);
@@ -92,7 +97,8 @@ fn only_the_start_and_the_index_of_a_long_video_are_read() {
 
 #[test]
 fn a_pdf_shows_its_first_page_with_the_systems_fonts() {
-    demand("pdftoppm");
+    kepler_skip::needs_programs!("pdftoppm");
+    needs_landlock!();
     let pdf = b"%PDF-1.4
 1 0 obj <</Type/Catalog/Pages 2 0 R>> endobj
 2 0 obj <</Type/Pages/Count 2/Kids[3 0 R 4 0 R]/MediaBox[0 0 200 100]>> endobj
@@ -111,6 +117,7 @@ trailer <</Root 1 0 R>>";
 
 #[test]
 fn a_child_decodes_webp() {
+    needs_landlock!();
     let webp = encode(image::RgbaImage::new(1024, 16), ImageFormat::WebP);
     assert!(!Format::of(&webp).unwrap().has_bounded_decoder());
     assert_shows(convert(&webp), (384, 6), [255; 3], "transparent");
@@ -118,6 +125,8 @@ fn a_child_decodes_webp() {
 
 #[test]
 fn a_child_decodes_the_jpegs_that_are_too_large_for_the_node() {
+    kepler_skip::needs_programs!("jpegtran");
+    needs_landlock!();
     // Cropping beyond the edges adds grey.
     let jpeg =
         with_orientation(&generate(&photo(), "jpegtran -progressive -crop 4096x3072+512+512 in.jpg >out"), 5);

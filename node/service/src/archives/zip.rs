@@ -294,12 +294,13 @@ mod tests {
 
     #[test]
     fn zip64_archives_open_with_unzip_and_python() {
+    kepler_skip::needs_programs!("unzip");
         const SCRIPT: &str = "import sys, zipfile
 z = zipfile.ZipFile(sys.argv[1])
 assert z.read('last') == bytes(3) and not (sys.argv[2] and z.testzip())
 print(len(z.infolist()), sum(i.file_size for i in z.infolist()))";
         // Reading the large members takes a minute.
-        let reads_all = std::env::var_os("FULL").is_some();
+        let reads_all = std::env::var_os("FULL").is_some_and(|full| full == "1");
         let large = vec![
             member("above with its block headers", OVERFLOW - 1),
             member("above", 5 << 30),

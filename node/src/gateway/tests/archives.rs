@@ -69,6 +69,7 @@ async fn link(gateway: &Gateway, token: &str, request: Value) -> Answer {
 
 #[tokio::test]
 async fn a_tree_with_odd_names_unpacks_equal_with_its_times() {
+    kepler_skip::needs_programs!("unzip");
     let gateway = Gateway::owned(&["tree-not/x", "treetop"]).await;
     let long = format!("{0}/{0}/{0}", "n".repeat(250));
     let kept = ["日本/語.txt", "e\u{301} é 😀", " a", "-rf", "100% #+", ".hidden", "IMG.JPG", &long];
@@ -105,6 +106,7 @@ async fn a_tree_with_odd_names_unpacks_equal_with_its_times() {
 
 #[tokio::test]
 async fn a_streaming_reader_finds_the_end_of_each_file() {
+    kepler_skip::needs_programs!("unzip");
     // Like Java's ZipInputStream, it knows only the local headers.
     const SCRIPT: &str = "import struct, zlib
 rest = open('a.zip', 'rb').read()
@@ -128,6 +130,7 @@ while rest[:4] == b'PK\\3\\4':
 
 #[tokio::test]
 async fn every_range_is_a_part_of_the_whole_archive() {
+    kepler_skip::needs_programs!("unzip");
     let gateway = Gateway::owned(&[]).await;
     gateway.store("a/1/", "").await;
     let get = async |headers: &str| gateway.by(OWNER, &format!("GET /v1/archive/a/{headers}"), "").await;
@@ -207,6 +210,7 @@ async fn an_expired_ticket_only_resumes_its_unchanged_archive() {
 
 #[tokio::test]
 async fn an_archive_has_only_what_the_caller_may_read() {
+    kepler_skip::needs_programs!("unzip");
     let gateway = Gateway::owned(&["a/1", "a/10", "a/sub/2", "b/3"]).await;
     let key = gateway.grant("key", "read", &["a/1", "a/sub/"]).await;
     assert_eq!(paths(&gateway.by(&key, "GET /v1/archive/", "").await), ["a/1", "a/sub/2"]);
@@ -224,6 +228,7 @@ async fn an_archive_has_only_what_the_caller_may_read() {
 
 #[tokio::test]
 async fn a_ticket_opens_its_selection_until_the_link_is_revoked() {
+    kepler_skip::needs_programs!("unzip");
     let gateway = Gateway::owned(&["a b/1", "a b/2", "a b/sub/3", "a b/sub/4", "a b/x/5", "c/6"]).await;
     let friend = gateway.grant("link", "read", &["a b/", "c/"]).await;
     let names = ["x/5", "sub/3", "1", "sub/", "1"];
@@ -269,6 +274,7 @@ async fn bad_and_oversized_selections_are_refused() {
 
 #[tokio::test]
 async fn a_file_that_changes_meanwhile_is_whole_and_a_lost_one_breaks_the_download() {
+    kepler_skip::needs_programs!("unzip");
     let gateway = Gateway::owned(&["a/1", "a/2"]).await;
     let planned = gateway.node.root.archive("a/", None).await.unwrap();
     gateway.store("a/1", "a longer version").await;

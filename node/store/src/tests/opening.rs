@@ -63,7 +63,7 @@ async fn a_directory_of_another_user_is_refused() {
     let data = dir.path().join("data");
     std::fs::create_dir(&data).unwrap();
     if std::os::unix::fs::chown(&data, Some(65_534), None).is_err() {
-        panic!("skipped, not here: files of another user; run it as root");
+        return kepler_skip::skip("root, for files of another user");
     }
     assert!(matches!(Store::open(config(dir.path())), Err(OpenError::OtherUser { owner: 65_534, .. })));
     assert_eq!(std::fs::read_dir(&data).unwrap().count(), 0, "nothing was written");
