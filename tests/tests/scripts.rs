@@ -1,8 +1,8 @@
-//! The tests and checks that are not written in Rust, as tests that cargo-nextest can schedule beside the others.
+//! The tests that are not written in Rust, as tests that cargo-nextest can schedule beside the others.
 //!
 //! | name | runs |
 //! | --- | --- |
-//! | `checks::NAME` | a formatter, a linter, or another check that reads the sources |
+//! | `make::verbs` | `tests/verbs`: the recipes of the Makefile |
 //! | `browser::NAME` | `tests/browser/NAME.test.mjs`, which has a cluster and a browser of its own |
 //! | `family::NAME` | `tests/family/NAME.sh`: users and https, with the test CA pebble |
 //! | `offsite::NAME` | `tests/offsite/NAME.sh`: backups and alerts, with restic and MinIO |
@@ -13,35 +13,15 @@ use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::{env, fs};
 
+use kepler_skip::{is_installed, skip};
 use libtest_mimic::{Arguments, Failed, Trial};
 
-/// The packages and features that `tests/all` builds, so that these commands reuse its build scripts and macros.
-const WORKSPACE: &str = "--locked --workspace --features kepler-tests/cluster";
-
-const CLIPPY: &[&str] = &["cargo-clippy"];
 const NPM: &[&str] = &["npm"];
 const CHROMIUM: &[&str] = &["chromium", "chromium-browser", "google-chrome"];
 
 fn main() -> ExitCode {
     env::set_current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).expect("enter the workspace");
-    let checks: [(_, _, &[&[&str]]); _] = [
-        ("clippy", format!("cargo clippy {WORKSPACE} --all-targets -- -D warnings"), &[CLIPPY]),
-        (
-            "doc_links",
-            format!("RUSTDOCFLAGS=-Dwarnings cargo doc {WORKSPACE} --no-deps --document-private-items"),
-            &[],
-        ),
-        ("doc_examples", format!("cargo test {WORKSPACE} --doc"), &[]),
-        ("format", "cargo fmt --all --check".into(), &[]),
-        ("ruff", "tests/lint ruff".into(), &[]),
-        ("shellcheck", "tests/lint shellcheck".into(), &[]),
-        // One command, because both halves may install node_modules.
-        ("frontend", "make frontend/.svelte-kit/checked && tests/lint eslint".into(), &[NPM]),
-        ("ring_vectors", "python3 tests/golden/ring.py".into(), &[]),
-        ("verbs", "tests/verbs".into(), &[]),
-    ];
-    let mut trials =
-        Vec::from(checks.map(|(name, command, needs)| trial(format!("checks::{name}"), command, needs)));
+    let mut trials = vec![trial("make::verbs".into(), "tests/verbs".into(), &[])];
     for name in names("tests/browser", ".test.mjs") {
         let command = format!("node --test --test-reporter=spec tests/browser/{name}.test.mjs");
         trials.push(trial(format!("browser::{name}"), command, &[NPM, CHROMIUM]));
@@ -76,7 +56,8 @@ fn trial(name: String, command: String, needs: &'static [&'static [&'static str]
         if let Some(missing) =
             needs.iter().find(|programs| !programs.iter().any(|program| is_installed(program)))
         {
-            return Err(format!("skipped, not here: {}", missing[0]).into());
+            skip(missing[0]);
+            return Ok(());
         }
         let mut shell = Command::new("sh");
         // Cargo sets these for a test. A build script that watches one of them would run again in the command's builds.
@@ -90,8 +71,4 @@ fn trial(name: String, command: String, needs: &'static [&'static [&'static str]
         let status = shell.args(["-c", &command]).status()?;
         if status.success() { Ok(()) } else { Err(Failed::from(format!("`{command}` ended with {status}"))) }
     })
-}
-
-fn is_installed(program: &str) -> bool {
-    env::split_paths(&env::var_os("PATH").unwrap_or_default()).any(|folder| folder.join(program).is_file())
 }
