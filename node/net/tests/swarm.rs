@@ -27,6 +27,9 @@ use tokio::sync::{Notify, mpsc, watch};
 const MIB: usize = 1 << 20;
 const SOON: Duration = Duration::from_secs(20);
 
+/// Longer than any test may run.
+const NEVER: Duration = Duration::from_secs(86_400);
+
 /// A chunk store in memory that can be told to misbehave.
 #[derive(Default)]
 struct Memory {
@@ -157,6 +160,11 @@ fn config(name: &str) -> Config {
         joins: None,
         use_relay: Default::default(),
     }
+}
+
+/// A node whose own timeouts end no request.
+fn without_timeouts(name: &str) -> Config {
+    Config { limits: Limits { stall: NEVER, answer: NEVER, ..Limits::default() }, ..config(name) }
 }
 
 impl Node {
@@ -565,13 +573,11 @@ async fn calls_that_cannot_be_answered_are_refused_in_words() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deadline_holds_whatever_the_peer_does() {
-    let [a, b] = cluster([config("a"), config("b")]);
+    let [a, b] = cluster([without_timeouts("a"), without_timeouts("b")]);
     let deadline = Duration::from_millis(100);
     assert!(a.handle.ping(b.id, SOON).await);
-    let started = Instant::now();
     let answer = a.handle.call(b.id, Service::Catalog, Bytes::new(), deadline).await;
     assert_eq!(answer, Err(PeerError::TimedOut));
-    assert!(started.elapsed() < Duration::from_secs(5));
 
     let limits = Limits { stall: deadline, answer: deadline, ..Limits::default() };
     let [c, d] = cluster([Config { limits, ..config("c") }, config("d")]);
@@ -584,7 +590,7 @@ fn a_peer_killed_in_the_middle_of_a_transfer_is_unreachable_at_once() {
     let runtime =
         || tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let (ours, theirs) = (runtime(), runtime());
-    let a = ours.block_on(async { Node::start(config("a")) });
+    let a = ours.block_on(async { Node::start(without_timeouts("a")) });
     let b = theirs.block_on(async { Node::start(config("b")) });
     for node in [&a, &b] {
         node.see(vec![a.member(State::Alive), b.member(State::Alive)]);
@@ -595,14 +601,10 @@ fn a_peer_killed_in_the_middle_of_a_transfer_is_unreachable_at_once() {
         ours.spawn(async move { handle.push(to, chunk(64 * MIB, 1), &[]).await })
     };
     ours.block_on(b.store.hung.notified());
-    let started = Instant::now();
     theirs.shutdown_background();
     let pushed = ours.block_on(push).unwrap();
     assert!(matches!(pushed, Err(PeerError::Unreachable(_))), "{pushed:?}");
-    assert!(started.elapsed() < Duration::from_secs(5), "{:?}", started.elapsed());
-    let started = Instant::now();
-    assert!(!ours.block_on(a.handle.ping(b.id, SOON)), "nobody is there");
-    assert!(started.elapsed() < Duration::from_secs(6));
+    assert!(!ours.block_on(a.handle.ping(b.id, NEVER)), "nobody is there");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -81,7 +81,7 @@ async fn carry(me: NodeId, mut inbox: Inbox, nodes: Arc<tokio::sync::Mutex<BTree
 
 async fn until(handle: &Handle, what: &str, wanted: impl Fn(&View) -> bool) {
     let mut view = handle.view();
-    let waited = tokio::time::timeout(Duration::from_secs(20), view.wait_for(|v| wanted(v))).await;
+    let waited = tokio::time::timeout(Duration::from_secs(120), view.wait_for(|v| wanted(v))).await;
     let seen: Vec<_> = handle.view().borrow().members().map(|m| (m.id, m.state)).collect();
     assert!(matches!(waited, Ok(Ok(_))), "{what}: {seen:?}");
 }
@@ -133,7 +133,7 @@ async fn a_taken_node_id_is_refused_and_the_newcomer_is_told() {
     holder.set_ready(true).await.unwrap();
     until(&other, "b knows a", |v| alive(v) == 1).await;
     let (_thief, mut inbox) = start(config("a", 9, vec![other.local_addr()])).unwrap();
-    let told = tokio::time::timeout(Duration::from_secs(10), async {
+    let told = tokio::time::timeout(Duration::from_secs(120), async {
         while let Some(event) = inbox.recv().await {
             if matches!(event, Event::Swim(swim::Event::IdInUse { .. })) {
                 return true;

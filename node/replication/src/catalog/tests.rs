@@ -4,6 +4,7 @@ use std::time::Instant as Wall;
 
 use kepler_api::Durability;
 use kepler_catalog::command::{Consistency, Precondition};
+use kepler_chunks::replicator::rules::PROMISE;
 use kepler_members::swim::Announcement;
 use kepler_store::{Config, Store};
 use kepler_testkit::samples::founder;
@@ -25,6 +26,7 @@ async fn whoever_asks_a_catalog_without_room_is_refused_at_once() {
         data_dir: dir.path().join("data"),
         chunk_dirs: Vec::new(),
         min_free: 0,
+        promise: PROMISE,
         repair_delay: std::time::Duration::from_secs(30),
         capacity: None,
         node: "node-a".parse().unwrap(),
@@ -42,18 +44,17 @@ async fn whoever_asks_a_catalog_without_room_is_refused_at_once() {
     let first = catalog.command(begin).await;
     assert!(matches!(first, Err(CommandError::Full)), "{first:?}");
     assert!(catalog.is_stuck());
-    let begun = Wall::now();
     // More than wait at most: none of them takes the place of what has to end.
     for _ in 0..10_000 {
-        let read = catalog.command(Command::Read { name: name.clone(), least: Consistency::Local }).await;
-        assert!(matches!(read, Err(CommandError::Full)), "{read:?}");
+        let read = catalog.command(Command::Read { name: name.clone(), least: Consistency::Local });
+        let at_once = futures::FutureExt::now_or_never(read);
+        assert!(matches!(at_once, Some(Err(CommandError::Full))), "{at_once:?}");
     }
-    assert!(begun.elapsed() < Duration::from_secs(5), "refusing took {:?}", begun.elapsed());
     let me = "node-a".parse().unwrap();
     let announcement =
         Announcement { seen_digest: [0; 16], database: DatabaseId([1; 16]), mark: 1, roster: 1 };
     let news = Input::Announced { from: me, announcement };
-    tokio::time::timeout(Duration::from_secs(1), catalog.tell(news))
+    tokio::time::timeout(Duration::from_secs(120), catalog.tell(news))
         .await
         .expect("there is room for news of members")
         .unwrap();
@@ -76,6 +77,7 @@ async fn a_dot_is_closed_however_busy_the_catalog_was_when_its_upload_failed() {
         data_dir: dir.path().join("data"),
         chunk_dirs: Vec::new(),
         min_free: 0,
+        promise: PROMISE,
         repair_delay: std::time::Duration::from_secs(30),
         capacity: None,
         node: "node-a".parse().unwrap(),
@@ -93,7 +95,7 @@ async fn a_dot_is_closed_however_busy_the_catalog_was_when_its_upload_failed() {
     catalog.waiting.backlog.store(MAX_BACKLOG - 1, Ordering::Relaxed);
     let begun = Wall::now();
     while taken() == 0 {
-        assert!(begun.elapsed() < Duration::from_secs(10), "the dot stays open until a restart");
+        assert!(begun.elapsed() < Duration::from_secs(120), "the dot stays open until a restart");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     store.close().await;

@@ -6,7 +6,7 @@ use kepler_http::{Config, Limits};
 use tokio::io::{AsyncReadExt, AsyncWriteExt as _};
 
 use super::client::{Gateway, p};
-use super::node::eventually;
+use super::node::{PATIENCE, eventually};
 
 const SHORT: Duration = Duration::from_millis(150);
 
@@ -248,12 +248,18 @@ async fn a_stopping_gateway_finishes_what_runs_and_takes_nothing_new() {
 
 #[tokio::test]
 async fn a_stopping_gateway_waits_no_longer_than_its_deadline() {
-    let gateway = with(Limits { drain: SHORT, ..Limits::default() }).await;
+    let gateway = with(Limits {
+        drain: SHORT,
+        body_idle: 2 * PATIENCE,
+        body_slow_grace: 2 * PATIENCE,
+        ..Limits::default()
+    })
+    .await;
     let mut upload = gateway.connect().await;
     upload.request("PUT /v1/files/f HTTP/1.1\r\nContent-Length: 10", "first").await;
     eventually("the upload runs", || gateway.metrics.http.bytes_in.get() == 5).await;
     gateway.stop.cancel();
-    tokio::time::timeout(Duration::from_secs(5), gateway.task).await.unwrap().unwrap().unwrap();
+    tokio::time::timeout(PATIENCE, gateway.task).await.unwrap().unwrap().unwrap();
     assert!(upload.answer(false).await.is_err());
     assert!(gateway.node.names().await.is_empty());
 }

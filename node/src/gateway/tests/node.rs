@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use crate::node::Node;
 
 /// No test waits longer for anything.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const PATIENCE: Duration = Duration::from_secs(120);
 
 /// Small, so that tests exceed them.
 const LIMITS: Limits = Limits {

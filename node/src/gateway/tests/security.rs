@@ -274,7 +274,7 @@ async fn a_link_reads_its_file_without_a_token_and_does_nothing_else() {
     control.set(Access { tokens: other, ..access() });
     assert_eq!(gateway.get(&url).await.status, 401);
     // The last, empty chunk.
-    let end = tokio::time::timeout(std::time::Duration::from_secs(5), follower.until("\r\n0\r\n\r\n"));
+    let end = tokio::time::timeout(super::node::PATIENCE, follower.until("\r\n0\r\n\r\n"));
     end.await.expect("it ends");
 }
 

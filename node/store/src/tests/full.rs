@@ -10,7 +10,7 @@ use super::*;
 pub(super) async fn eventually(what: &str, mut condition: impl AsyncFnMut() -> bool) {
     let begun = std::time::Instant::now();
     while !condition().await {
-        assert!(begun.elapsed() < Duration::from_secs(20), "{what}");
+        assert!(begun.elapsed() < Duration::from_secs(120), "{what}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

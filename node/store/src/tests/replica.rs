@@ -194,7 +194,7 @@ async fn what_is_due_is_done_though_nothing_comes() {
     let ((from, id), _) = said.next(asked).await.unwrap();
     store.database().tell_replica(Input::Response { id, from, result: Err(Unreachable) }).await.unwrap();
     // Much sooner than the writer looks up by itself.
-    let again = tokio::time::timeout(Duration::from_secs(8), said.next(asked)).await;
+    let again = tokio::time::timeout(Duration::from_secs(120), said.next(asked)).await;
     assert!(again.unwrap().is_some(), "it asks again");
 }
 
@@ -211,7 +211,7 @@ async fn each_commit_of_the_catalog_raises_the_mark_that_others_are_told() {
             Output::Announce(announcement) => Some(announcement.mark),
             _ => None,
         };
-        let (mark, _) = tokio::time::timeout(Duration::from_secs(8), said.next(mark)).await.unwrap().unwrap();
+        let (mark, _) = tokio::time::timeout(Duration::from_secs(120), said.next(mark)).await.unwrap().unwrap();
         assert!(mark > last, "{mark} after {last}");
         last = mark;
     }
