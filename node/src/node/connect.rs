@@ -60,6 +60,11 @@ pub(super) fn connect(
     let meters = store.meters().clone();
     metrics.register(|registry| {
         registry.register("database_commits", "Transactions committed", meters.commits);
+        registry.register(
+            "database_steps",
+            "Steps that SQLite has executed",
+            kepler_store::steps::database_steps(),
+        );
         registry.register("disk_sync_duration_seconds", "Latency of fsync", meters.sync_seconds);
     });
 

@@ -7,7 +7,7 @@
 //! | `open`, `layout`, `schema`, `check`, `rescue` | opening a data directory: its paths, migrations, and recovery from damage |
 //! | `database`, `writer` | SQLite: read-only connections, and one thread that writes in shared transactions |
 //! | `columns` | what the columns hold and how rows are read |
-//! | `commit_times`, `activity` | how long the latest commits took; whether the node is idle |
+//! | `commit_times`, `steps`, `activity` | how long the latest commits took; how much work queries did; whether the node is idle |
 //! | `blobs` | the bytes of chunks, in rows, packs or files. No other module reads or writes them |
 //! | `chunks`, `pieces`, `references`, `holdings` | which copies and shards are here, and what keeps them |
 //! | `release`, `scrub` | promises to keep chunks and their deletion; rehashing and quarantine |
@@ -65,6 +65,7 @@ mod room;
 mod schema;
 mod scrub;
 mod space;
+pub mod steps;
 mod threads;
 mod unclaimed;
 mod writer;
@@ -133,6 +134,7 @@ impl Store {
     /// See [`OpenError`]. A damaged database is no error.
     pub fn open(config: Config) -> Result<(Self, Opened), OpenError> {
         let meters = Meters::default();
+        let promise = config.promise;
         let open::Directory { layout, database, blobs, watch, space, has_quotas, was_unclean, opened } =
             open::directory(config, &meters)?;
         let references = References::new(database.clone());
@@ -152,7 +154,7 @@ impl Store {
                 (scrubber.clone(), "the search for chunk files without a database row failed");
             threads::in_background("store-strays", failed, move || scrubber.adopt_strays());
         }
-        let holdings = Arc::new(Holdings::new(database.clone(), blobs.clone(), references.clone()));
+        let holdings = Arc::new(Holdings::new(database.clone(), blobs.clone(), references.clone(), promise));
         let parts = Parts {
             unclaimed: Unclaimed::new(
                 database.clone(),
@@ -163,7 +165,7 @@ impl Store {
                 opened.fresh,
             )?,
             holdings,
-            release: Release::new(database.clone(), blobs, chunks.clone()),
+            release: Release::new(database.clone(), blobs, chunks.clone(), promise),
             queue: Queue::new(database.clone()),
             catalog: CatalogTables::new(database.clone()),
             quotas: Quotas::new(database.clone(), has_quotas),

@@ -318,6 +318,7 @@ fn set_up(connection: &Connection) -> rusqlite::Result<()> {
     // Plans do not depend on what is bound: else SQLite compiles many statements anew each time they are run.
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
     connection.set_prepared_statement_cache_capacity(128);
+    crate::steps::count(connection)?;
     connection.execute_batch("PRAGMA temp_store = MEMORY; PRAGMA trusted_schema = OFF;")
 }
 
