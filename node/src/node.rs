@@ -305,6 +305,7 @@ impl Disk {
             min_free: config.storage.min_free,
             capacity: config.node.capacity,
             repair_delay: config.timing.repair_delay,
+            promise: config.timing.promise,
             node: config.node.id,
         };
         let (store, opened) = tokio::task::spawn_blocking(move || Store::open(settings))
@@ -346,6 +347,7 @@ fn replicator_config(config: &Config) -> kepler_chunks::replicator::Config {
     kepler_chunks::replicator::Config {
         repair_delay: timing.repair_delay,
         handoff_grace: timing.handoff_grace,
+        promise: timing.promise,
         gc_grace: GcGrace::new(timing.gc_grace),
         inventory_interval: timing.inventory_interval,
         scrub_interval: timing.scrub_interval,

@@ -171,6 +171,8 @@ pub struct TimingConfig {
     pub repair_delay: Duration,
     /// `HANDOFF_GRACE_SECS`.
     pub handoff_grace: Duration,
+    /// `PROMISE_SECS`, 2 to 120 s.
+    pub promise: Duration,
     /// `GC_GRACE_SECS`.
     pub gc_grace: Duration,
     /// `FORGET_AFTER_SECS`, at least 1 s.

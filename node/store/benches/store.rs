@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use kepler_chunks::replicator::rules::PROMISE;
 use kepler_store::{Config, Store};
 use kepler_types::chunk::{Chunk, Codec};
 use kepler_types::version::{Dot, Origin};
@@ -34,6 +35,7 @@ async fn measure(dir: &std::path::Path, clients: u64, time: Duration, size: usiz
         data_dir: dir.join("data"),
         chunk_dirs: Vec::new(),
         min_free: 0,
+        promise: PROMISE,
         repair_delay: Duration::from_secs(30),
         capacity: None,
         node: "bench".parse().expect("a valid id"),

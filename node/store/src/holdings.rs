@@ -54,10 +54,12 @@ pub struct Holdings {
     live: Mutex<Option<Arc<Seen>>>,
     pub(crate) tally: Mutex<Tally>,
     rest: Mutex<Rest>,
+    /// See [`Config::promise`](crate::Config::promise).
+    promise: Duration,
 }
 
 impl Holdings {
-    pub(crate) fn new(db: Database, blobs: Arc<Blobs>, references: References) -> Self {
+    pub(crate) fn new(db: Database, blobs: Arc<Blobs>, references: References, promise: Duration) -> Self {
         Self {
             db,
             blobs,
@@ -65,6 +67,7 @@ impl Holdings {
             live: Mutex::default(),
             tally: Mutex::default(),
             rest: Mutex::default(),
+            promise,
         }
     }
 
@@ -226,6 +229,7 @@ impl Holdings {
     /// # Errors
     /// The database failed.
     pub async fn forms(&self, load: Load) -> Result<Forms, DatabaseError> {
+        let promise = self.promise;
         let (clock, now) = (self.db.clock(), self.db.now());
         let read = move |db: &Connection| -> Result<_, DatabaseError> {
             let sql = "SELECT id, size, surplus.chunk_id NOTNULL, until FROM chunks
@@ -243,7 +247,10 @@ impl Holdings {
                     let form = Redundancy::of(id.shard());
                     *forms.large.entry(form).or_default() += size;
                     *forms.large_surplus.entry(form).or_default() += surplus;
-                    if row.get::<_, Option<i64>>(3)?.is_some_and(|until| now < promise_end(clock, until)) {
+                    if row
+                        .get::<_, Option<i64>>(3)?
+                        .is_some_and(|until| now < promise_end(clock, until, promise))
+                    {
                         *forms.large_promised.entry(form).or_default() += size;
                     }
                 }

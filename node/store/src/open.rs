@@ -50,6 +50,8 @@ pub struct Config {
     pub capacity: Option<u64>,
     /// How long repair waits for a disk that cannot be read.
     pub repair_delay: Duration,
+    /// `PROMISE_SECS`: promises to keep chunks last at least this long after a restart.
+    pub promise: Duration,
     /// Whose directory it is.
     pub node: NodeId,
 }

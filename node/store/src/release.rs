@@ -44,19 +44,26 @@ pub struct Release {
     db: Database,
     blobs: Arc<Blobs>,
     chunks: StoredChunks,
+    /// See [`Config::promise`](crate::Config::promise).
+    after_restart: Duration,
 }
 
 impl Release {
-    pub(crate) const fn new(db: Database, blobs: Arc<Blobs>, chunks: StoredChunks) -> Self {
-        Self { db, blobs, chunks }
+    pub(crate) const fn new(
+        db: Database,
+        blobs: Arc<Blobs>,
+        chunks: StoredChunks,
+        after_restart: Duration,
+    ) -> Self {
+        Self { db, blobs, chunks, after_restart }
     }
 
-    /// Promises to keep a chunk for [`rules::PROMISE`] from the commit on, having verified it and
-    /// adopted `dots`. `false` if it is not here, or is being deleted.
+    /// Promises to keep a chunk for `period` from the commit on, having verified it and
+    /// adopted `dots`. `false` if it is not here, or is being deleted. An earlier promise is never shortened.
     ///
     /// # Errors
     /// [`ReadError::Corrupt`] if it is rotten: quarantine it.
-    pub async fn promise(&self, id: ChunkId, dots: Vec<Dot>) -> Result<bool, ReadError> {
+    pub async fn promise(&self, id: ChunkId, dots: Vec<Dot>, period: Duration) -> Result<bool, ReadError> {
         let store = self.clone();
         let (_lock, verified) = self.blobs.run_locked(&id, move || store.verify(id)).await;
         let is_hashed = match verified {
@@ -77,10 +84,10 @@ impl Release {
             }
             insert_references(db, &id, &dots)?;
             // A margin for the time until the commit, from which the promise counts.
-            let until = to_millis(clock.running() + rules::PROMISE + COMMIT_MARGIN);
+            let until = to_millis(clock.running() + period + commit_margin(period));
             db.prepare_cached(
                 "INSERT INTO promises (chunk_id, until) VALUES (?1, ?2)
-                 ON CONFLICT DO UPDATE SET until = excluded.until",
+                 ON CONFLICT DO UPDATE SET until = max(until, excluded.until)",
             )?
             .execute(params![text, until])?;
             Ok(true)
@@ -109,7 +116,7 @@ impl Release {
     /// # Errors
     /// The database failed.
     pub async fn forget_promises(&self) -> Result<(), DatabaseError> {
-        if self.db.now() < Instant::ZERO + rules::PROMISE {
+        if self.db.now() < Instant::ZERO + self.after_restart {
             return Ok(()); // Those of an earlier process hold until then, whatever their rows say.
         }
         let clock = self.db.clock();
@@ -160,7 +167,8 @@ impl Release {
         let deleting = tokio::spawn(async move {
             let _lock = store.blobs.lock_of(&id).lock_owned().await;
             let clock = store.db.clock();
-            let marked = store.db.execute(move |db| mark_gone(db, clock, &id, rule)).await?;
+            let after_restart = store.after_restart;
+            let marked = store.db.execute(move |db| mark_gone(db, clock, after_restart, &id, rule)).await?;
             if let Ok(Held { in_file: true, disk, .. }) = marked {
                 store.finish_deletion(id, disk).await?;
             }
@@ -200,18 +208,22 @@ impl Release {
     }
 }
 
-/// How long a commit may take after its transaction looked at the clock.
-const COMMIT_MARGIN: Duration = Duration::from_secs(10);
+/// How long a commit may take after its transaction looked at the clock: 10 s for a promise of the default length.
+fn commit_margin(period: Duration) -> Duration {
+    period / 12
+}
 
-/// When a promise ends whose row has this `until`. One of an earlier process starts again with this process.
-pub(crate) fn promise_end(clock: Clock, until: i64) -> Instant {
-    clock.instant_of(until).max(Instant::ZERO + rules::PROMISE)
+/// When a promise ends whose row has this `until`. Running time stands still between processes, so a restart only
+/// extends a promise. None ends in the first `after_restart` of this process.
+pub(crate) fn promise_end(clock: Clock, until: i64, after_restart: Duration) -> Instant {
+    clock.instant_of(until).max(Instant::ZERO + after_restart)
 }
 
 /// Asks the rule, and marks the chunk; returns what it was. Bytes in the database go with it.
 fn mark_gone(
     db: &Connection,
     clock: Clock,
+    after_restart: Duration,
     id: &ChunkId,
     rule: impl FnOnce(&Facts, Instant) -> Result<(), Kept>,
 ) -> Result<Result<Held, Kept>, DatabaseError> {
@@ -224,7 +236,7 @@ fn mark_gone(
         noted.query_row([&text], |row| Ok((row.get(0)?, row.get(1)?, row.get(2)?)))?;
     let facts = Facts {
         here: true,
-        promised_until: until.map(|until| promise_end(clock, until)),
+        promised_until: until.map(|until| promise_end(clock, until, after_restart)),
         references: Judge::new(db).references(id)?,
         recovered,
         unreferenced_for: since.map(|since| elapsed(clock.running_millis(), since)),

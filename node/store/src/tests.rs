@@ -31,6 +31,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use kepler_catalog::storage::{Storage as _, Survivor};
+use kepler_chunks::replicator::rules::PROMISE;
 use kepler_members::swim::{Record, SigningKey, Statement};
 use kepler_types::chunk::{Chunk, ChunkId, Codec, SMALL_BYTES};
 use kepler_types::node_id::NodeId;
@@ -59,6 +60,7 @@ fn config(dir: &Path) -> Config {
         data_dir: dir.join("data"),
         chunk_dirs: Vec::new(),
         min_free: 0,
+        promise: PROMISE,
         repair_delay: std::time::Duration::from_secs(30),
         capacity: None,
         node: "node-a".parse().unwrap(),

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use bytes::Bytes;
+use kepler_chunks::replicator::rules::PROMISE;
 use kepler_chunks::upload::Owed;
 use kepler_store::{Config, Store};
 use kepler_types::chunk::{Chunk, ChunkId, Codec};
@@ -20,6 +21,7 @@ fn config(dir: &Path) -> Config {
         data_dir: dir.to_owned(),
         chunk_dirs: Vec::new(),
         min_free: 0,
+        promise: PROMISE,
         repair_delay: std::time::Duration::from_secs(30),
         capacity: None,
         node: "node-a".parse().unwrap(),

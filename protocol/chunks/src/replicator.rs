@@ -23,7 +23,7 @@
 //! | [`Action::Look`] | [`Done::Looked`] | looks up chunks and the digests of their references |
 //! | [`Action::Inspect`] | [`Done::Inspected`] | looks up the shards and copies of chunks, and whether the node is full |
 //! | [`Action::Mend`] | [`Done::Mended`] | sends a local piece unchanged. For any other piece it decodes the chunk, checks the CID, encodes it and test-decodes it. Throttled |
-//! | [`Action::Promise`] | [`Done::Promised`] | hashes the file, unless it was just hashed and is unchanged. Then, in one transaction, checks [`rules::promise`], adopts the references, and records a promise that lasts [`rules::PROMISE`] from the commit |
+//! | [`Action::Promise`] | [`Done::Promised`] | hashes the file, unless it was just hashed and is unchanged. Then, in one transaction, checks [`rules::promise`], adopts the references, and records a promise that lasts [`message::Vouch::period`] from the commit |
 //! | [`Action::References`] | [`Done::References`] | reads the references that have not ended |
 //! | [`Action::Send`] | [`Done::Sent`] for each | pushes chunks with their references, or only the references if the receiver has the chunk. Throttled |
 //! | [`Action::Fetch`] | [`Done::Fetched`], [`Done::NoRoom`] | fetches a chunk from one of the given nodes, or else from any node. Throttled |

@@ -210,6 +210,10 @@ pub struct TimingArgs {
     #[arg(long, env = "HANDOFF_GRACE_SECS", hide_env_values = true, default_value = "600")]
     pub handoff_grace_secs: String,
 
+    /// Seconds that the owners promise to keep a chunk when this node deletes its surplus copy; lower it only in tests.
+    #[arg(long, env = "PROMISE_SECS", hide_env_values = true, default_value = "120")]
+    pub promise_secs: String,
+
     /// Seconds before an unreferenced chunk is garbage collected.
     #[arg(long, env = "GC_GRACE_SECS", hide_env_values = true, default_value = "3600")]
     pub gc_grace_secs: String,

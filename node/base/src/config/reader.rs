@@ -11,6 +11,7 @@ use std::time::Duration;
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches};
 use kepler_api::{DAY, MAX_HISTORY_DAYS};
+use kepler_chunks::replicator::rules::PROMISE;
 use kepler_members::wire::seal::MAX_KEYS;
 use kepler_types::node_id::NodeId;
 use kepler_types::typed;
@@ -381,6 +382,7 @@ impl Reader {
             ack_grace: self.millis("ACK_GRACE_MS", &args.ack_grace_ms, 0..=60_000),
             repair_delay: self.secs("REPAIR_DELAY_SECS", &args.repair_delay_secs, 0),
             handoff_grace: self.secs("HANDOFF_GRACE_SECS", &args.handoff_grace_secs, 0),
+            promise: self.secs_within("PROMISE_SECS", &args.promise_secs, 2..=PROMISE.as_secs()),
             gc_grace: self.secs("GC_GRACE_SECS", &args.gc_grace_secs, 0),
             forget_after: self.secs("FORGET_AFTER_SECS", &args.forget_after_secs, 1),
             scrub_interval: self.secs("SCRUB_INTERVAL_SECS", &args.scrub_interval_secs, 1),
@@ -419,8 +421,12 @@ impl Reader {
     }
 
     fn secs(&mut self, variable: &'static str, text: &str, low: u64) -> Duration {
-        let secs = self
-            .read(variable, Some(text), |text| parse::duration(text, Duration::from_secs(1), low..=MAX_SECS));
+        self.secs_within(variable, text, low..=MAX_SECS)
+    }
+
+    fn secs_within(&mut self, variable: &'static str, text: &str, bounds: RangeInclusive<u64>) -> Duration {
+        let secs =
+            self.read(variable, Some(text), |text| parse::duration(text, Duration::from_secs(1), bounds));
         Duration::from_secs(secs.unwrap_or_default())
     }
 

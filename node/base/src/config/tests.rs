@@ -145,6 +145,7 @@ fn each_variable_refuses_what_it_cannot_be() {
         ("SCRUB_INTERVAL_SECS", &["0"]),
         ("DATABASE_COPY_INTERVAL_SECS", &["-1", "daily"]),
         ("INVENTORY_INTERVAL_SECS", &["0"]),
+        ("PROMISE_SECS", &["1", "121"]),
         ("LOG_FORMAT", &["xml"]),
         ("LOG_LEVEL", &["kepler_node=loud"]),
     ];

@@ -192,8 +192,10 @@ impl Worker {
         self.tell(Input::Unreadable(id));
     }
 
-    async fn promise(&self, Vouch { chunk, dots }: Vouch) -> bool {
-        match self.handles.store.release().promise(chunk, dots).await {
+    async fn promise(&self, vouch: Vouch) -> bool {
+        let period = vouch.period();
+        let Vouch { chunk, dots, .. } = vouch;
+        match self.handles.store.release().promise(chunk, dots, period).await {
             Ok(promised) => promised,
             Err(bad @ (ReadError::Corrupt(_) | ReadError::Io { .. })) => {
                 warn!(chunk = %chunk, error = %bad, "cannot confirm a chunk to a peer: it is corrupt or unreadable");

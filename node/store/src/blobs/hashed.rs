@@ -13,7 +13,7 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::time::Instant;
 use parking_lot::Mutex;
 
-/// How long a hash is reused. A release that relies on it then still falls within the promise for which it was computed.
+/// How long a hash is reused. A release that relies on it then still falls within [`PROMISE`] of the hash.
 const REUSED_FOR: Duration = PROMISE.saturating_sub(PROMISE_VALID);
 
 /// The most files that are remembered; others are hashed again.

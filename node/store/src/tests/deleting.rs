@@ -55,6 +55,7 @@ pub(super) fn claim(store: &Store, id: ChunkId, dots: &[Dot]) -> Claim {
     Claim {
         chunk: id,
         asked_at: store.now(),
+        period: PROMISE,
         promises: owners.clone(),
         owners,
         references: dots.iter().copied().collect(),
@@ -134,7 +135,7 @@ async fn a_release_is_refused_for_want_of_anything() {
         assert_eq!(store.release_claim(untold, CALM).await.unwrap(), Err(Kept::Referenced));
         let breaker = Calm { breaker: true, ..CALM };
         assert_eq!(store.release_claim(good.clone(), breaker).await.unwrap(), Err(Kept::Breaker));
-        assert!(store.release().promise(id, vec![dot(1)]).await.unwrap());
+        assert!(store.release().promise(id, vec![dot(1)], PROMISE).await.unwrap());
         assert_eq!(store.release_claim(good, CALM).await.unwrap(), Err(Kept::Promised));
         assert!(is_here(&store, id).await);
     }
@@ -146,9 +147,9 @@ async fn a_promise_is_given_after_hashing_and_begins_anew_with_the_process() {
     let (store, _) = open(dir.path());
     let [chunk, _] = both(3);
     let id = chunk.id();
-    assert!(!store.release().promise(id, vec![dot(1)]).await.unwrap(), "it is not here");
+    assert!(!store.release().promise(id, vec![dot(1)], PROMISE).await.unwrap(), "it is not here");
     store.chunks().put(chunk.clone(), &[]).await.unwrap();
-    assert!(store.release().promise(id, vec![dot(1)]).await.unwrap());
+    assert!(store.release().promise(id, vec![dot(1)], PROMISE).await.unwrap());
     assert_eq!(store.dots_of(id).await.unwrap(), [dot(1)], "the references are adopted");
     store.database().execute(|db| Ok(db.execute("UPDATE promises SET until = 1", [])?)).await.unwrap();
     store.close().await;
@@ -158,7 +159,7 @@ async fn a_promise_is_given_after_hashing_and_begins_anew_with_the_process() {
     let claimed = claim(&store, id, &[dot(1)]);
     assert_eq!(store.release_claim(claimed, CALM).await.unwrap(), Err(Kept::Promised));
     std::fs::write(file_of(dir.path(), &chunk), b"rot").unwrap();
-    assert!(matches!(store.release().promise(id, vec![]).await, Err(ReadError::Corrupt(_))));
+    assert!(matches!(store.release().promise(id, vec![], PROMISE).await, Err(ReadError::Corrupt(_))));
 }
 
 #[tokio::test]
@@ -217,7 +218,10 @@ async fn a_deletion_that_a_crash_cut_short_is_finished_at_the_start() {
         assert!(!is_here(&store, chunk.id()).await, "what is gone is not here");
         assert!(matches!(store.chunks().read(chunk.id()).await, Err(ReadError::Missing(_))));
         assert!(!store.chunks().adopt(chunk.id(), &[dot(2)]).await.unwrap(), "and counts as no hit");
-        assert!(!store.release().promise(chunk.id(), vec![]).await.unwrap(), "and is not vouched for");
+        assert!(
+            !store.release().promise(chunk.id(), vec![], PROMISE).await.unwrap(),
+            "and is not vouched for"
+        );
     }
     store.close().await;
     drop(store);
@@ -360,7 +364,25 @@ async fn logs_of_a_lost_database_end_and_others_do_not() {
     store.cluster().note_databases(later.clone()).await.unwrap();
     assert_eq!(store.cluster().noted_databases().await.unwrap(), later);
     assert_eq!(kept(b.id()).await.len(), 2, "the member is gone");
-    assert!(rules::PROMISE > rules::PROMISE_VALID);
+    assert!(PROMISE > rules::PROMISE_VALID);
+}
+
+#[tokio::test]
+async fn a_long_promise_outlasts_a_later_short_one_and_a_restart_with_a_short_setting() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path());
+    let [long, short] = both(7);
+    for (chunk, period) in [(&long, PROMISE), (&short, Duration::ZERO)] {
+        store.chunks().put(chunk.clone(), &[]).await.unwrap();
+        assert!(store.release().promise(chunk.id(), Vec::new(), period).await.unwrap());
+    }
+    assert!(store.release().promise(long.id(), Vec::new(), Duration::ZERO).await.unwrap());
+    store.close().await;
+
+    let (store, _) = Store::open(Config { promise: Duration::ZERO, ..config(dir.path()) }).unwrap();
+    let release = async |id| store.release_claim(claim(&store, id, &[]), CALM).await.unwrap();
+    assert_eq!(release(long.id()).await, Err(Kept::Promised));
+    assert_eq!(release(short.id()).await, Ok(100));
 }
 
 #[tokio::test]

@@ -21,7 +21,7 @@ async fn promised(dir: &Path) -> (Store, Chunk, File) {
     let file = File::options().write(true).open(file_of(dir, &chunk)).unwrap();
     // A later write then changes this time, however coarse the file system's clock is.
     file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
-    assert!(store.release().promise(chunk.id(), Vec::new()).await.unwrap());
+    assert!(store.release().promise(chunk.id(), Vec::new(), PROMISE).await.unwrap());
     assert_eq!(hashes(&store), 1);
     (store, chunk, file)
 }
@@ -32,7 +32,7 @@ async fn six_holders_that_ask_at_once_share_one_hash_and_each_gets_its_reference
     let ((store, _), chunk) = (open(dir.path()), large("converted"));
     store.chunks().put(chunk.clone(), &[]).await.unwrap();
     let dots: Vec<Dot> = (1..=6).map(dot).collect();
-    let promises = dots.iter().map(|dot| store.release().promise(chunk.id(), vec![*dot]));
+    let promises = dots.iter().map(|dot| store.release().promise(chunk.id(), vec![*dot], PROMISE));
     assert_eq!(futures::future::try_join_all(promises).await.unwrap(), [true; 6]);
     assert_eq!(hashes(&store), 1);
     assert_eq!(store.dots_of(chunk.id()).await.unwrap(), dots);
@@ -42,7 +42,7 @@ async fn six_holders_that_ask_at_once_share_one_hash_and_each_gets_its_reference
 async fn a_file_that_was_changed_or_removed_since_its_hash_is_not_promised() {
     let dir = tempfile::tempdir().unwrap();
     let (store, chunk, file) = promised(dir.path()).await;
-    let promise = async || store.release().promise(chunk.id(), Vec::new()).await;
+    let promise = async || store.release().promise(chunk.id(), Vec::new(), PROMISE).await;
     file.write_all_at(b"!", 7).unwrap();
     for _ in 0..2 {
         assert!(matches!(promise().await, Err(ReadError::Corrupt(_))));
@@ -61,6 +61,6 @@ async fn a_failed_read_ends_the_reuse_of_a_hash() {
     // A short read fails as rot does, and leaves the file's metadata alone.
     let short = Stored::File(DiskId::DATA_DIR, 1);
     assert!(matches!(store.chunks().blobs().read(chunk.id(), &short), Err(ReadError::Corrupt(_))));
-    assert!(store.release().promise(chunk.id(), Vec::new()).await.unwrap());
+    assert!(store.release().promise(chunk.id(), Vec::new(), PROMISE).await.unwrap());
     assert_eq!(hashes(&store), 3);
 }

@@ -98,8 +98,8 @@ impl Both {
                 }
             }
             6 => {
-                let promised = self.store.release().promise(id, dots.clone()).await.unwrap();
-                assert_eq!(promised, self.rows.promise(self.store.now(), id, &dots), "a promise");
+                let promised = self.store.release().promise(id, dots.clone(), PROMISE).await.unwrap();
+                assert_eq!(promised, self.rows.promise(self.store.now(), id, &dots, PROMISE), "a promise");
             }
             7..10 => {
                 let owners = vec!["b".parse().unwrap()];

@@ -130,7 +130,7 @@ async fn bytes_are_counted_by_form_with_their_surplus_and_promises() {
     let surplus = [&whole, &small].map(|piece| (piece.id(), vec!["b".parse().unwrap()])).into();
     store.holdings().note(Note { surplus, ..Note::default() }).await.unwrap();
     for piece in [&filed, &small] {
-        assert!(store.release().promise(piece.id(), Vec::new()).await.unwrap());
+        assert!(store.release().promise(piece.id(), Vec::new(), PROMISE).await.unwrap());
     }
     let forms = store.holdings().forms(store.space().load().await.unwrap()).await.unwrap();
     let (copies, coded) = (Redundancy::Copies, Redundancy::Coded(Scheme::TwoPlusOne));

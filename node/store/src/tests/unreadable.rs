@@ -25,7 +25,7 @@ async fn what_the_disk_fails_to_give_stays_until_it_is_given_up_and_is_then_fetc
     spoil(dir.path(), &bad);
     assert!(matches!(store.chunks().read(bad.id()).await, Err(ReadError::Io { .. })));
     assert!(
-        matches!(store.release().promise(bad.id(), vec![]).await, Err(ReadError::Io { .. })),
+        matches!(store.release().promise(bad.id(), vec![], PROMISE).await, Err(ReadError::Io { .. })),
         "nobody is promised it"
     );
     let step = store.scrubber().scrub(true, 16).await.unwrap();

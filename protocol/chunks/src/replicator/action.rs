@@ -14,7 +14,7 @@ pub use kepler_types::wire::Unreachable;
 use super::holding::{Note, Page};
 use super::limits::Limits;
 use super::message::{Answer, Holds, Inspected, Item, Question, Vouch};
-use super::rules::{Claim, Databases, GcGrace, Kept};
+use super::rules::{Claim, Databases, GcGrace, Kept, PROMISE};
 use crate::throttle::Pace;
 
 /// Settings; durations are running time.
@@ -26,6 +26,8 @@ pub struct Config {
     pub repair_delay: Duration,
     /// `HANDOFF_GRACE_SECS`: how long a superfluous copy is kept.
     pub handoff_grace: Duration,
+    /// `PROMISE_SECS`: how long owners are asked to keep a chunk when this node releases its copy. At most [`PROMISE`].
+    pub promise: Duration,
     /// `GC_GRACE_SECS`: how long a chunk is kept after its last reference ended.
     pub gc_grace: GcGrace,
     /// `INVENTORY_INTERVAL_SECS`: between two passes over the disk.
@@ -43,6 +45,7 @@ impl Config {
             node,
             repair_delay: Duration::from_secs(30),
             handoff_grace: Duration::from_secs(600),
+            promise: PROMISE,
             gc_grace: GcGrace::new(Duration::from_secs(3600)),
             inventory_interval: Duration::from_secs(600),
             scrub_interval: Duration::from_secs(604_800),

@@ -12,7 +12,7 @@ use kepler_types::time::Instant;
 
 use super::message::{Answer, Held, Holds, Item, MAX_CHUNKS, Question, Vouch};
 use super::rings::Rings;
-use super::rules::{Kept, PROMISE};
+use super::rules::Kept;
 use super::{Action, ActionId, Done, Event, Replicator, Sent};
 
 /// Questions of peers that wait for the store.
@@ -228,7 +228,7 @@ impl Replicator {
                 self.events.push_back(Event::Released { chunk, bytes });
             }
             // Nothing else would have it looked at just when that is over.
-            Err(Kept::Promised) => self.rounds.grace_over(now, now + PROMISE),
+            Err(Kept::Promised) => self.rounds.grace_over(now, now + self.config.promise),
             Err(_) => {}
         }
     }

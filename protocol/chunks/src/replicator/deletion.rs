@@ -10,6 +10,7 @@
 //! does not answer keeps all that it was asked about.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
 
 use kepler_types::chunk::ChunkId;
 use kepler_types::level::PROMISES;
@@ -94,6 +95,7 @@ impl Releases {
         chunk: ChunkId,
         dots: Option<Vec<Dot>>,
         owners: &[NodeId],
+        period: Duration,
     ) -> Vec<Vouch> {
         if !matches!(self.under_way.get(&chunk), Some(State::Reading)) {
             return Vec::new();
@@ -106,13 +108,14 @@ impl Releases {
             dots.clear();
         }
         let mut vouches: Vec<Vouch> =
-            dots.chunks(MAX_DOTS).map(|part| Vouch { chunk, dots: part.to_vec() }).collect();
+            dots.chunks(MAX_DOTS).map(|part| Vouch::new(chunk, part.to_vec(), period)).collect();
         if vouches.is_empty() {
-            vouches.push(Vouch { chunk, dots: Vec::new() });
+            vouches.push(Vouch::new(chunk, Vec::new(), period));
         }
         let mut claim = Claim {
             chunk,
             asked_at: now,
+            period,
             owners: owners.iter().copied().collect(),
             promises: BTreeSet::new(),
             references: dots.into_iter().collect(),
@@ -224,7 +227,7 @@ impl Replicator {
             let owners = self.rings.present_owners(&chunk);
             let enough = owners.len() >= self.rings.promises_needed() && !owners.is_empty();
             let dots = dots.filter(|_| enough && !self.rings.is_mine(&chunk));
-            let vouches = self.releases.references(now, chunk, dots, &owners);
+            let vouches = self.releases.references(now, chunk, dots, &owners, self.config.promise);
             for owner in owners {
                 questions.entry(owner).or_default().extend(vouches.iter().cloned());
             }

@@ -312,7 +312,7 @@ impl ChunkRows {
     }
 
     /// Carries out [`Action::Promise`](super::Action::Promise), the file being whole.
-    pub fn promise(&mut self, now: Instant, chunk: ChunkId, dots: &[Dot]) -> bool {
+    pub fn promise(&mut self, now: Instant, chunk: ChunkId, dots: &[Dot], period: Duration) -> bool {
         let Some(row) = self.rows.get_mut(&chunk) else { return false };
         if !rules::promise(!row.aside, row.gone) {
             return false;
@@ -322,7 +322,8 @@ impl ChunkRows {
         if !dots.is_empty() {
             row.unreferenced = None;
         }
-        self.promised_until.insert(chunk, now + PROMISE);
+        let until = self.promised_until.entry(chunk).or_insert(now);
+        *until = (*until).max(now + period);
         true
     }
 

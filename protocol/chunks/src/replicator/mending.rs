@@ -20,7 +20,7 @@ use kepler_types::version::Dot;
 
 use super::calls::Call;
 use super::message::{MAX_DOTS, Question, Vouch};
-use super::rules::{Claim, Kept, PROMISE};
+use super::rules::{Claim, Kept};
 use super::stripes::{Purpose, Subject};
 use super::{Action, DEADLINE, Event, Limits, Replicator, Sent, VOUCH_DEADLINE};
 use crate::coding::stripe::{Slot, Stripe, Verdict};
@@ -320,7 +320,7 @@ impl Replicator {
                 _ => Question::Vouch,
             };
             for part in &parts {
-                let vouch = Vouch { chunk: *piece, dots: part.to_vec() };
+                let vouch = Vouch::new(*piece, part.to_vec(), self.config.promise);
                 if *node == self.config.node {
                     self.act(Call::Job(number), |id| Action::Promise { id, vouches: vec![vouch] });
                 } else {
@@ -331,6 +331,7 @@ impl Replicator {
         let claim = Claim {
             chunk,
             asked_at: now,
+            period: self.config.promise,
             owners: slots.iter().map(|slot| slot.node).collect(),
             promises: BTreeSet::new(),
             references: dots.iter().copied().collect(),
@@ -368,7 +369,7 @@ impl Replicator {
                 }
                 self.events.push_back(Event::Released { chunk: piece.whole(), bytes });
             }
-            Err(Kept::Promised) => self.rounds.grace_over(now, now + PROMISE),
+            Err(Kept::Promised) => self.rounds.grace_over(now, now + self.config.promise),
             Err(_) => {}
         }
         self.end_job(now, number);

@@ -3,12 +3,15 @@
 //! An encoded message is at most [`MAX_MESSAGE_BYTES`]. Fields that a reader does not know are
 //! ignored. Decoding checks every count, so a decoded message is safe to act upon.
 
+use std::time::Duration;
+
 use kepler_types::chunk::ChunkId;
 use kepler_types::version::Dot;
 use kepler_types::wire::Message;
 use minicbor::{Decode, Encode};
 
 use super::holding::{Fingerprint, MAX_DEPTH, Prefix};
+use super::rules::PROMISE;
 use crate::coding::stripe::{MAX_PIECES, Piece};
 
 /// The longest encoded question or answer: [`MAX_DOTS`] dots of the longest node ids fit.
@@ -113,6 +116,23 @@ pub struct Vouch {
     /// References that the asker holds: to be adopted. At most [`MAX_DOTS`].
     #[n(1)]
     pub dots: Vec<Dot>,
+    /// The length of the promise, if it is shorter than [`PROMISE`]. Earlier releases ignore it and keep the chunk longer.
+    #[n(2)]
+    seconds: Option<u64>,
+}
+
+impl Vouch {
+    /// Asks to keep `chunk` for `period`, in whole seconds.
+    pub fn new(chunk: ChunkId, dots: Vec<Dot>, period: Duration) -> Self {
+        debug_assert!(period <= PROMISE, "no owner keeps a chunk for {period:?}");
+        let seconds = (period < PROMISE).then_some(period.as_secs());
+        Self { chunk, dots, seconds }
+    }
+
+    /// For how long the chunk is to be kept.
+    pub fn period(&self) -> Duration {
+        self.seconds.map_or(PROMISE, Duration::from_secs).min(PROMISE)
+    }
 }
 
 /// The answer to a question.
@@ -263,12 +283,15 @@ mod tests {
         let questions = [
             Question::Compare(Compare { ranges: vec![Range { prefix: Prefix::ROOT, fingerprint }] }),
             Question::Held(Held { chunks: vec![Item { chunk, references: u64::MAX }] }),
-            Question::Vouch(Vouch { chunk, dots: vec![dot, dot] }),
-            Question::VouchAll(vec![Vouch { chunk, dots: vec![dot] }, Vouch { chunk, dots: vec![] }]),
+            Question::Vouch(Vouch::new(chunk, vec![dot, dot], PROMISE)),
+            Question::VouchAll(vec![
+                Vouch::new(chunk, vec![dot], PROMISE),
+                Vouch::new(chunk, vec![], PROMISE),
+            ]),
             Question::Pieces(vec![chunk]),
             Question::Review(chunk.piece(shard)),
-            Question::VouchAsStandIn(Vouch { chunk: chunk.piece(shard), dots: vec![dot] }),
-            Question::VouchAsHeir(Vouch { chunk: chunk.piece(shard), dots: vec![dot] }),
+            Question::VouchAsStandIn(Vouch::new(chunk.piece(shard), vec![dot], PROMISE)),
+            Question::VouchAsHeir(Vouch::new(chunk.piece(shard), vec![dot], PROMISE)),
         ];
         let answers = [
             Answer::Differ(vec![Prefix::ROOT, prefix]),
@@ -313,6 +336,19 @@ mod tests {
         let (questions, answers) = examples();
         fuzz::ignores_later_fields(&questions, question);
         fuzz::ignores_later_fields(&answers, answer);
+    }
+
+    #[test]
+    fn the_period_of_a_promise_reaches_the_owner_and_is_capped() {
+        let chunk = ChunkId::of(Codec::Raw, b"a");
+        let received = |vouch| match question(&Question::Vouch(vouch).to_bytes()) {
+            Some(Question::Vouch(vouch)) => Some(vouch.period()),
+            _ => None,
+        };
+        for period in [Duration::from_secs(7), PROMISE] {
+            assert_eq!(received(Vouch::new(chunk, Vec::new(), period)), Some(period));
+        }
+        assert_eq!(received(Vouch { chunk, dots: Vec::new(), seconds: Some(u64::MAX) }), Some(PROMISE));
     }
 
     #[test]

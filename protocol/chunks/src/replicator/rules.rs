@@ -12,6 +12,9 @@
 //! released, and whether owners or stand-ins hold them. Promises that follow each other closely may share one hash of an
 //! unchanged file.
 //!
+//! Both periods are those of the node that asks. It may name a [shorter promise](super::message::Vouch::period), and then
+//! acts on it for [half of that](valid_for). So members with different settings are safe together.
+//!
 //! A leaving node may also [hand a shard over](crate::coding::stripe::Stripe::hand_over) against one promise for the very same shard. That
 //! loses no shard, whether the chunk is garbage or its other holders return.
 
@@ -30,11 +33,16 @@ use kepler_types::version::{Dot, Origin};
 use kepler_types::view::{State, View};
 
 /// For how long an owner that gave a promise keeps the chunk, whatever happens; again from the start
-/// after a restart.
+/// after a restart. This is the default and the maximum of `PROMISE_SECS`.
 pub const PROMISE: Duration = Duration::from_secs(120);
 
-/// For how long a promise may be acted upon, counted from *sending* the question.
-pub const PROMISE_VALID: Duration = Duration::from_secs(60);
+/// For how long a promise of the default length may be acted upon.
+pub const PROMISE_VALID: Duration = valid_for(PROMISE);
+
+/// For how long a promise of this length may be acted upon, counted from *sending* the question.
+pub const fn valid_for(period: Duration) -> Duration {
+    Duration::from_secs(period.as_secs() / 2)
+}
 
 /// What a reference is worth.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -216,6 +224,8 @@ pub struct Claim {
     pub chunk: ChunkId,
     /// When the first of the questions was *sent*; of this process.
     pub asked_at: Instant,
+    /// For how long the owners were asked to keep their pieces.
+    pub period: Duration,
     /// All owners: N of copies, or k+m of shards with the stand-ins for full ones. Or the one heir of a shard.
     pub owners: BTreeSet<NodeId>,
     /// Those that gave a promise.
@@ -252,7 +262,7 @@ pub fn release(claim: &Claim, facts: &Facts, now: Instant, breaker: bool) -> Res
     if claim.owners.is_empty() || claim.promises != claim.owners || !is_replaced {
         return Err(Kept::NoPromise);
     }
-    if now.since(claim.asked_at) >= PROMISE_VALID && !Bug::StalePromises.is_planted() {
+    if now.since(claim.asked_at) >= valid_for(claim.period) && !Bug::StalePromises.is_planted() {
         return Err(Kept::Stale);
     }
     let told = |dot: &Dot, worth: &Reference| worth.has_ended() || claim.references.contains(dot);

@@ -10,12 +10,18 @@ use kepler_types::version::Dot;
 
 use super::world::chunk;
 use crate::replicator::memory::{ChunkRows, Judge};
-use crate::replicator::rules::{self, Claim, Facts, GcGrace, Kept, PROMISE, PROMISE_VALID, Reference};
+use crate::replicator::rules::{self, Claim, Facts, GcGrace, Kept, PROMISE, Reference};
 
 /// Promises alone, step by step: nodes with any idea of who the owners are ask, vouch, release, restart and
 /// get copies again, in any order and with pauses. Whoever releases leaves N copies elsewhere.
 pub fn promises(seed: u64) -> Result<(), String> {
-    let (nodes, needed) = (6, 2);
+    promises_of(seed, &[PROMISE; 6])
+}
+
+/// The same with the period that each node asks for.
+fn promises_of(seed: u64, periods: &[Duration]) -> Result<(), String> {
+    let nodes = periods.len();
+    let needed = 2;
     let mut random = fastrand::Rng::with_seed(seed);
     let ids: Vec<NodeId> = (0..nodes).map(|i| format!("n{i}").parse().unwrap()).collect();
     let chunk = chunk(1);
@@ -39,6 +45,7 @@ pub fn promises(seed: u64) -> Result<(), String> {
                 claims[at] = Some(Claim {
                     chunk,
                     asked_at: clock(at),
+                    period: periods[at],
                     owners: others.into_iter().take(needed).map(|other| ids[other]).collect(),
                     promises: BTreeSet::new(),
                     references: BTreeSet::new(),
@@ -50,11 +57,11 @@ pub fn promises(seed: u64) -> Result<(), String> {
                 let outstanding = claim.owners.difference(&claim.promises).copied().collect::<Vec<_>>();
                 if let Some(owner) = random.choice(&outstanding) {
                     let of = ids.iter().position(|id| id == owner).unwrap();
-                    if stores[of].promise(clock(of), chunk, &[]) {
+                    if stores[of].promise(clock(of), chunk, &[], claim.period) {
                         if !stores[of].has(&chunk) {
                             return Err(format!("I8: {owner} vouches for what it is deleting"));
                         }
-                        promised[of] = Some(now);
+                        promised[of] = promised[of].max(Some(now + claim.period));
                         claim.promises.insert(*owner);
                     } else {
                         claims[at] = None;
@@ -69,8 +76,8 @@ pub fn promises(seed: u64) -> Result<(), String> {
                 if stores[at].release(&judge, &claim).is_ok() {
                     let others = (0..nodes).filter(|o| *o != at && stores[*o].has(&chunk)).count();
                     let age = clock(at).since(claim.asked_at);
-                    let kept = promised[at].is_none_or(|given| now.since(given) >= PROMISE);
-                    if others < needed || age >= PROMISE_VALID || !kept {
+                    let kept = promised[at].is_none_or(|until| now >= until);
+                    if others < needed || age >= claim.period / 2 || !kept {
                         let me = ids[at];
                         return Err(format!(
                             "I8: {me} leaves {others} after {age:?}, its promise kept: {kept}"
@@ -105,6 +112,14 @@ fn whoever_releases_leaves_enough_copies_in_any_order_of_steps() {
 }
 
 #[test]
+fn nodes_with_different_promise_periods_leave_enough_copies() {
+    let periods = [4, 10, 10, 30, 120, 120].map(Duration::from_secs);
+    for seed in 0..200 {
+        assert_eq!(promises_of(seed, &periods), Ok(()), "seed {seed}");
+    }
+}
+
+#[test]
 fn a_release_against_shards_needs_every_index_of_one_scheme_from_a_node_of_its_own() {
     let ids =
         |count: usize| -> BTreeSet<NodeId> { (0..count).map(|i| format!("n{i}").parse().unwrap()).collect() };
@@ -119,6 +134,7 @@ fn a_release_against_shards_needs_every_index_of_one_scheme_from_a_node_of_its_o
         let claim = Claim {
             chunk: chunk(1),
             asked_at: Instant::ZERO,
+            period: PROMISE,
             owners: ids(owners),
             promises: ids(promises),
             references: BTreeSet::new(),
@@ -154,6 +170,7 @@ fn one_promise_releases_only_the_very_same_shard() {
         let claim = Claim {
             chunk: chunk(1).piece(released),
             asked_at: Instant::ZERO,
+            period: PROMISE,
             owners: heir.clone(),
             promises: promises.clone(),
             references: BTreeSet::new(),

@@ -10,6 +10,7 @@ use kepler_types::wire::Message;
 use crate::coding::stripe::Piece;
 use crate::replicator::holding::{Fingerprint, MAX_DEPTH, Prefix};
 use crate::replicator::message::{Answer, Compare, Held, Holds, Inspected, Item, Question, Range, Vouch};
+use crate::replicator::rules::PROMISE;
 
 #[test]
 fn questions_and_answers_are_written_and_read_as_recorded() {
@@ -20,13 +21,13 @@ fn questions_and_answers_are_written_and_read_as_recorded() {
     let questions = [
         Question::Compare(Compare { ranges: vec![Range { prefix, fingerprint: Fingerprint::default() }] }),
         Question::Held(Held { chunks: vec![Item { chunk, references: u64::MAX }] }),
-        Question::Vouch(Vouch { chunk, dots: vec![dot] }),
-        Question::VouchAll(vec![Vouch { chunk, dots: vec![dot] }, Vouch { chunk, dots: vec![] }]),
+        Question::Vouch(Vouch::new(chunk, vec![dot], PROMISE)),
+        Question::VouchAll(vec![Vouch::new(chunk, vec![dot], PROMISE), Vouch::new(chunk, vec![], PROMISE)]),
         Question::Pieces(vec![chunk]),
         Question::Review(chunk.piece(shard)),
         Question::Rebuild(chunk.piece(shard)),
-        Question::VouchAsStandIn(Vouch { chunk: chunk.piece(shard), dots: vec![dot] }),
-        Question::VouchAsHeir(Vouch { chunk: chunk.piece(shard), dots: vec![dot] }),
+        Question::VouchAsStandIn(Vouch::new(chunk.piece(shard), vec![dot], PROMISE)),
+        Question::VouchAsHeir(Vouch::new(chunk.piece(shard), vec![dot], PROMISE)),
     ];
     let (kind, read) = (|q: &Question| format!("{q:?}"), |bytes: &[u8]| Question::from_bytes(bytes).ok());
     vectors::hold(MESSAGES, "replicator.question", &questions, kind, Question::to_bytes, read);

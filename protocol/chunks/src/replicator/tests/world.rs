@@ -504,9 +504,10 @@ impl World {
                 (id, Done::Looked(holds), 2)
             }
             Action::Promise { id, vouches } => {
-                let promise = |Vouch { chunk, dots }: &Vouch| {
+                let promise = |vouch: &Vouch| {
+                    let Vouch { chunk, dots, .. } = vouch;
                     let whole = node.files.contains(chunk) && !node.rotten.contains(chunk);
-                    whole && node.rows.promise(clock, *chunk, dots)
+                    whole && node.rows.promise(clock, *chunk, dots, vouch.period())
                 };
                 (id, Done::Promised(vouches.iter().map(promise).collect()), 10)
             }

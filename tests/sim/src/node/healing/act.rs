@@ -191,9 +191,10 @@ impl Node {
         })
     }
 
-    fn promise(&mut self, room: &mut Room, now: Instant, Vouch { chunk, dots }: &Vouch) -> bool {
+    fn promise(&mut self, room: &mut Room, now: Instant, vouch: &Vouch) -> bool {
+        let Vouch { chunk, dots, .. } = vouch;
         let good = Bug::VouchesUnhashed.is_planted() || self.hash(room, now, chunk);
-        let given = good && room.rows.promise(now, *chunk, dots);
+        let given = good && room.rows.promise(now, *chunk, dots, vouch.period());
         let rotten = given && !room.is_whole(chunk);
         room.witness
             .break_if(rotten, "I8", || format!("{} vouches for {chunk}, which is rotten", self.seat.id));
