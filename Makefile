@@ -90,7 +90,7 @@ browser: ## The browser UI in Chromium, against real clusters
 	tests/install
 	tests/all browser
 
-bench: ## Measure, and write reports to target/bench; T=nodes, browsing, history, rivals, mounts, homes, backup, sync or photos for one page
+bench: ## Measure throughput (T=rivals), nodes and browsing into target/bench; T=history, mounts, homes, backup, sync or photos for other pages
 	tests/bench
 
 fmt: ## Format all code

@@ -1,43 +1,40 @@
 #!/usr/bin/env python3
-"""`mounts.py URL`: measures `kepler mount` of that node beside s3fs and `rclone mount` of a rival, and prints a table.
+"""`tests/rivals mounts`: measures `kepler mount`, beside s3fs and `rclone mount` of SeaweedFS if they are available.
 
-The rival's bucket is named by EP, BUCKET, KEY, SECRET and REGION. The mounts take turns at each row, as they ship, mounted anew
-with empty caches. One program works on them, and all three have a file in their store when its close returns.
+The mounts take turns at each row, as they ship, mounted anew with empty caches. One program works on them, and all have
+a file in their store when its close returns.
 """
 
 import http.client
 import os
 import random
 import re
+import shutil
 import subprocess
 import sys
-import tempfile
 import time
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
 
-URL = sys.argv[1]
+from clients import REGION, LoadError
+from stores import BUCKET, ENVIRONMENT, KEY, SECRET, SYSTEMS, chosen_systems, run, scratch_folder, setting
+
 MIB, PAGE = 1 << 20, 4096
-LARGE_MIB = int(os.environ.get("BENCH_LARGE_MIB", 1024))
-FILES = int(os.environ.get("BENCH_MOUNT_FILES", 10_000))
+LARGE_MIB = setting("BENCH_LARGE_MIB", 1024)
+FILES = setting("BENCH_MOUNT_FILES", 10_000)
 # Random reads end after so many, or so many seconds.
 READS, READ_FOR = 2_000, 15
 NOISE = os.urandom(MIB)
-EP, BUCKET, KEY, SECRET, REGION = (os.environ[name] for name in ("EP", "BUCKET", "KEY", "SECRET", "REGION"))
-MOUNTS = {
-    "kepler mount": ["kepler", "mount", "--foreground", "--url", URL],
-    "s3fs": ["s3fs", "-f", "-o", f"url={EP},use_path_request_style,endpoint={REGION}", BUCKET],
-    "rclone mount": ["rclone", "mount", f":s3,provider=SeaweedFS,env_auth,endpoint='{EP}',region={REGION}:{BUCKET}"],
-}
 
 
 @contextmanager
 def mounted(command):
     """A new mount with a home of its own."""
-    with tempfile.TemporaryDirectory() as home:
+    with scratch_folder() as home:
         at = f"{home}/at"
         os.mkdir(at)
         keys = {"AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": SECRET, "AWSACCESSKEYID": KEY, "AWSSECRETACCESSKEY": SECRET}
-        environment = {"PATH": os.environ["PATH"], "HOME": home, "AWS_EC2_METADATA_DISABLED": "true", **keys}
+        environment = {**ENVIRONMENT, "HOME": home, **keys}
         with subprocess.Popen([*command, at], env=environment, stdout=sys.stderr) as process:
             while not os.path.ismount(at):
                 assert process.poll() is None, f"{command[0]} ended"
@@ -45,7 +42,7 @@ def mounted(command):
             try:
                 yield Folder(at)
             finally:
-                subprocess.run(["umount", "-l", at], check=True)
+                run(["umount", "-l", at] if os.geteuid() == 0 else ["fusermount3", "-uz", at])
 
 
 class Folder:
@@ -65,8 +62,8 @@ class Folder:
 class Api:
     """The same by the HTTP API, on one connection."""
 
-    def __init__(self):
-        self.connection = http.client.HTTPConnection(URL.removeprefix("http://"))
+    def __init__(self, url):
+        self.connection = http.client.HTTPConnection(url.removeprefix("http://"))
 
     def open(self, name, headers=()):
         self.connection.request("GET", f"/v1/files/by-kepler/{name}", headers=dict(headers))
@@ -97,7 +94,7 @@ def read_large(source):
 
 
 def read_random(source):
-    offsets = random.Random(1).sample(range(0, LARGE_MIB * MIB, PAGE), READS)
+    offsets = random.Random(1).sample(range(0, LARGE_MIB * MIB, PAGE), min(READS, LARGE_MIB * MIB // PAGE))
     end, done = time.monotonic() + READ_FOR, 0
     for offset, page in zip(offsets, source.pages("large", offsets)):
         assert page[8:] == NOISE[offset % MIB + 8:offset % MIB + PAGE]
@@ -139,25 +136,62 @@ def rate(work, place):
     return work(place) / (time.monotonic() - begun)
 
 
-def main():
-    for program in ("s3fs", "rclone"):
-        print("-", program, re.search(r"\d+\.[\d.]+", subprocess.getoutput(f"{program} --version"))[0], "on SeaweedFS's S3, without fsync")
+def other_mounts(clusters: ExitStack) -> dict[str, list[str]]:
+    """The commands of the other mounts that can be measured. Starts SeaweedFS for them."""
+    weed = SYSTEMS["weed-s3"]
+    if not any(system.program == weed.program for system in chosen_systems()) or not weed.introduce():
+        print("- s3fs and rclone mount: left out; they need SeaweedFS")
+        return {}
+    try:
+        _, endpoint = clusters.enter_context(weed.running())
+    except LoadError as error:
+        print(f"- s3fs and rclone mount: left out; SeaweedFS failed: {error}")
+        return {}
+    commands = {
+        "s3fs": ["s3fs", "-f", "-o", f"url={endpoint.url},use_path_request_style,endpoint={REGION}", BUCKET],
+        "rclone mount": ["rclone", "mount", f":s3,provider=SeaweedFS,env_auth,endpoint='{endpoint.url}',region={REGION}:{BUCKET}"],
+    }
+    available = {}
+    for title, command in commands.items():
+        if shutil.which(command[0]):
+            print(f"- {title}:", re.search(r"\d+\.[\d.]+", run([command[0], "--version"]))[0], "on SeaweedFS")
+            available[title] = command
+        else:
+            print(f"- {title}: left out; install {command[0]}")
+    return available
+
+
+def main(clusters: ExitStack) -> None:
+    if not os.access("/dev/fuse", os.R_OK | os.W_OK):
+        sys.exit("mounts need access to /dev/fuse")
+    ours = {}
+    urls = []
+    for system in SYSTEMS["kepler"].builds():
+        system.introduce()
+        _, endpoint = clusters.enter_context(system.running())
+        client = str(Path(system.program).with_name("kepler"))
+        ours[system.title.replace("KeplerFS", "kepler mount")] = [client, "mount", "--foreground", "--url", endpoint.url]
+        urls.append(endpoint.url)
+    others = other_mounts(clusters)
+    mounts = ours | others
     print("\nOne program; the mounts take turns at each row, as they ship, mounted anew with empty caches.\n")
-    print("| what |", " | ".join(MOUNTS), "| to the better | HTTP API | to the API |\n|" + " --- |" * (len(MOUNTS) + 4))
+    print("| what |", " | ".join(mounts), "| to the better | HTTP API | to the API |\n|" + " --- |" * (len(mounts) + 4))
     for what, work in [
         (f"write {LARGE_MIB} MiB, MB/s", write_large), ("read it, MB/s", read_large), ("random reads of 4 KiB in it, a second", read_random),
         (f"create {FILES:,} files of 4 KiB, a second", create), ("list them with their sizes", list_long),
         ("read them", read_small), ("delete them", delete),
     ]:
         rates = []
-        for command in MOUNTS.values():
+        for command in mounts.values():
             with mounted(command) as folder:
-                folder.path += f"/by-{command[0]}"
+                folder.path += f"/by-{Path(command[0]).name}"
                 os.makedirs(folder.path, exist_ok=True)
                 rates.append(rate(work, folder))
-        api = rate(work, Api()) if work in (read_large, read_random, read_small) else None
-        cells = [*(f"{one:,.0f}" for one in rates), f"{rates[0] / max(rates[1:]):.2f}", *([f"{api:,.0f}", f"{rates[0] / api:.2f}"] if api else "--")]
+        api = rate(work, Api(urls[0])) if work in (read_large, read_random, read_small) else None
+        to_better = f"{rates[0] / max(rates[len(ours):]):.2f}" if others else "-"
+        cells = [*(f"{one:,.0f}" for one in rates), to_better, *([f"{api:,.0f}", f"{rates[0] / api:.2f}"] if api else "--")]
         print(f"| {what} |", " | ".join(cells), "|", flush=True)
 
 
-main()
+with ExitStack() as stack:
+    main(stack)

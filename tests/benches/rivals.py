@@ -1,18 +1,11 @@
 #!/usr/bin/env python3
-"""The loads and the report of `tests/rivals`, which starts the clusters.
+"""The loads and the report of `tests/rivals`, which describes the variables that choose systems, loads and sizes."""
 
-    rivals.py measure LABEL FOLDER [--http]   loads the cluster that FOLDER/env.sh describes; prints a JSON line for each figure
-    rivals.py disk                            prints such a line for `dd` on the disk that the clusters use
-    rivals.py report                          turns such lines on standard input into Markdown tables
-
-`tests/rivals` describes the variables that choose loads and sizes.
-"""
-
-import json
 import os
 import random
+import re
 import shlex
-import signal
+import shutil
 import statistics
 import subprocess
 import sys
@@ -21,90 +14,75 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+from clients import REGION, Endpoint, LoadError
+from stores import CURL, SYSTEMS, Nodes, System, chosen_systems, run, scratch_folder, setting
+
 Figures = dict[str, Any]
 
-BASE = Path(os.environ["B"])
-LOADS = os.environ.get("BENCH_LOADS", "large small single range parts down").split()
-LARGE_BYTES = int(os.environ.get("BENCH_LARGE_MIB", "1024")) << 20
+ALL_LOADS = "large small single range parts down"
+LOADS = set(os.environ.get("BENCH_LOADS", ALL_LOADS).split())
+ROUNDS = setting("BENCH_ROUNDS", 3)
+LARGE_BYTES = setting("BENCH_LARGE_MIB", 1024) << 20
 LARGE = f"{LARGE_BYTES >> 30} GiB" if LARGE_BYTES % (1 << 30) == 0 else f"{LARGE_BYTES >> 20} MiB"
 SETS = [pair.split(":") for pair in os.environ.get("BENCH_SETS", "4K:3000,64K:1500,4M:100").split(",")]
 
 # Time for the other nodes to notice that one was killed.
 NOTICE_SECONDS = 5
 
-# Puts of each size by a single client.
+# The most puts of each size by a single client.
 SINGLE_PUTS = 50
 
-TITLES = {
-    "disk": "the disk (`dd` with fsync)",
-    "kepler": "KeplerFS",
-    "kepler-s3": "KeplerFS S3",
-    "kepler-2+1": "KeplerFS 2+1",
-    "kepler-2+1-s3": "KeplerFS 2+1 S3",
-    "kepler-slow-disk": "KeplerFS, 10 ms fsync",
-    "minio": "MinIO 2+1",
-    "garage": "Garage, no fsync",
-    "garage-fsync": "Garage",
-    "weed": "SeaweedFS filer, no fsync",
-    "weed-s3": "SeaweedFS S3, no fsync",
-    "weed-s3-fsync": "SeaweedFS S3",
-}
+DISK = "the disk (`dd` with fsync)"
 
 
-class LoadError(Exception):
-    """A request failed or returned wrong bytes."""
-
-
-def run(command: list[str], environment: dict[str, str] | None = None) -> str:
-    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
-    if done.returncode != 0:
-        raise LoadError((done.stdout + done.stderr)[-400:])
-    return done.stdout
-
-
-def large_file() -> Path:
+def large_file(folder: Path, name: str = "large") -> Path:
     """A file of random bytes, in the page cache. Each system gets it once, on a new cluster."""
-    path = BASE / "data" / "large"
-    if not path.exists() or path.stat().st_size != LARGE_BYTES:
-        path.parent.mkdir(exist_ok=True)
+    path = folder / name
+    if not path.exists():
         with path.open("wb") as file:
             file.writelines(os.urandom(1 << 20) for _ in range(LARGE_BYTES >> 20))
     subprocess.run(["cat", path], stdout=subprocess.DEVNULL, check=True)
     return path
 
 
-def measure_disk() -> None:
+def flush(folder: Path) -> None:
+    """Writes out the folder's file system only: the smoke test runs beside tests that hold back writes."""
+    run(["sync", "--file-system", str(folder)])
+
+
+def measure_disk(inputs: Path) -> Figures:
     """The faster of a direct and a buffered write of the large file, with fsync."""
-    target, seconds = BASE / "run" / "dd", []
+    target = inputs / "dd"
+    seconds = []
     for flags in (["oflag=direct"], []):
-        command = ["dd", f"if={large_file()}", f"of={target}", "bs=4M", "conv=fsync", *flags]
-        os.sync()
+        command = ["dd", f"if={large_file(inputs)}", f"of={target}", "bs=4M", "conv=fsync", "status=none", *flags]
+        flush(inputs)
         began = time.monotonic()
         # Not every file system can write directly.
         if subprocess.run(command, check=False).returncode == 0:
             seconds.append(time.monotonic() - began)
         target.unlink(missing_ok=True)
-    print(json.dumps({"label": "disk", "row": f"put {LARGE}", "limit": LARGE_BYTES / 1e6 / min(seconds)}))
+    return {"label": DISK, "row": f"put {LARGE}", "limit": LARGE_BYTES / 1e6 / min(seconds)}
 
 
 class Cluster:
     """Three running nodes of one system. Every request goes to the first."""
 
-    def __init__(self, folder: Path, is_http: bool) -> None:
-        listing = run(["bash", "-c", 'set -a; . "$0"; env', str(folder / "env.sh")])
-        env = dict(line.split("=", 1) for line in listing.splitlines() if "=" in line)
-        self.folder, self.env, self.is_http, self.pids = folder, env, is_http, env["PIDS"].split()
-        self.curl = ["curl", "--silent", "--show-error", "--fail", "--max-time", "300"]
-        if is_http:
-            endpoint, prefix = env["FEP"], env.get("HTTPPREFIX", "buckets/bench")
-            access = ["--mode", "http"]
-        else:
-            endpoint, prefix = env["EP"], env["BUCKET"]
-            access = ["--mode", "s3", "--key", env["KEY"], "--secret", env["SECRET"], "--region", env["REGION"]]
-            self.curl += ["-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "--aws-sigv4", f"aws:amz:{env['REGION']}:s3"]
-            self.curl += ["-u", f"{env['KEY']}:{env['SECRET']}"]
-        self.curl.append(f"{endpoint}/{prefix}/large")
-        self.loader = [str(BASE / "loader-target/release/loader"), "--endpoint", endpoint, "--bucket", prefix, *access]
+    def __init__(self, nodes: Nodes, endpoint: Endpoint, inputs: Path) -> None:
+        self.nodes = nodes
+        self.endpoint = endpoint
+        self.inputs = inputs
+        self.curl = list(CURL)
+        if endpoint.key:
+            self.curl += ["-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "--aws-sigv4", f"aws:amz:{REGION}:s3"]
+            self.curl += ["-u", f"{endpoint.key}:{endpoint.secret}"]
+        self.curl.append(f"{endpoint.url}/{endpoint.folder}/large")
+
+    @property
+    def pids(self) -> list[int]:
+        if any(process.poll() is not None for process in self.nodes.processes):
+            raise LoadError("a node has exited")
+        return [process.pid for process in self.nodes.processes]
 
     def cpu_seconds(self) -> float:
         stats = [Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split() for pid in self.pids]
@@ -116,8 +94,8 @@ class Cluster:
 
     def evict(self) -> None:
         """Drops the nodes' files from the page cache."""
-        os.sync()
-        for folder, _, names in os.walk(self.folder):
+        flush(self.inputs)
+        for folder, _, names in os.walk(self.nodes.folder):
             for name in names:
                 try:
                     with Path(folder, name).open("rb") as file:
@@ -126,7 +104,7 @@ class Cluster:
                     continue  # a socket, or removed meanwhile
 
     def kill_one(self) -> None:
-        os.kill(int(self.pids.pop()), signal.SIGKILL)
+        self.nodes.kill_last()
         time.sleep(NOTICE_SECONDS)
 
     def transfer(self, command: list[str], environment: dict[str, str] | None = None) -> Figures:
@@ -135,8 +113,8 @@ class Cluster:
         return {"mb_per_s": LARGE_BYTES / 1e6 / (time.monotonic() - began), "cpu": self.cpu_seconds() - cpu}
 
     def put_large(self) -> Figures:
-        path = large_file()
-        os.sync()
+        path = large_file(self.inputs)
+        flush(self.inputs)
         return self.transfer([*self.curl, "-o", os.devnull, "-T", str(path)])
 
     def get_cold(self) -> Figures:
@@ -145,7 +123,7 @@ class Cluster:
 
     def get_warm(self) -> Figures:
         """The second of two downloads; the first is compared with the file."""
-        run(["bash", "-c", f"{shlex.join(self.curl)} | cmp - {shlex.quote(str(large_file()))}"])
+        run(["bash", "-c", f"{shlex.join(self.curl)} | cmp - {shlex.quote(str(large_file(self.inputs)))}"])
         return self.transfer([*self.curl, "-o", os.devnull])
 
     def first_byte(self, is_cold: bool) -> Figures:
@@ -160,25 +138,34 @@ class Cluster:
 
     def many(self, operation: str, size: str, count: str, clients: int = 16) -> Figures:
         """Gets compare every byte, which costs the client far less than hashing would."""
-        os.sync()
-        load = ["--op", operation, "--size", size, "--count", count, "--concurrency", str(clients)]
-        # Each number of clients has its own names and bytes, so that nothing is overwritten or deduplicated.
-        load += ["--prefix", f"{size}-{clients}", "--seed", str(clients)]
-        order = ["--shuffle"] if operation == "get" else []
+        length = int(size[:-1]) << {"K": 10, "M": 20}[size[-1]]
+        # Each set has its own names and bytes for each number of clients, so that nothing is overwritten or deduplicated.
+        prefix = f"{size}-{count}-{clients}"
+        chance = random.Random(prefix)
+        build = self.endpoint.put if operation == "put" else self.endpoint.get
+        requests = [build(f"{prefix}/{number}", chance.randbytes(length)) for number in range(int(count))]
+        if operation == "get":
+            chance.shuffle(requests)
+        flush(self.inputs)
         cpu = self.cpu_seconds()
-        result = json.loads(run([*self.loader, *load, *order, "--verify", "bytes", "--max-seconds", "150"]))
-        if result["errors"]:
-            raise LoadError(result["err"])
-        latencies = {"p50": result["p50_ms"], "p99": result["p99_ms"]}
-        return {"per_s": result["objects_per_s"], **latencies, "cpu": self.cpu_seconds() - cpu}
+        client_cpu = time.process_time()
+        began = time.monotonic()
+        latencies = sorted(self.endpoint.send(requests, clients))
+        return {
+            "per_s": len(latencies) / (time.monotonic() - began),
+            "client_cpu": time.process_time() - client_cpu,
+            "cpu": self.cpu_seconds() - cpu,
+            "p50": 1000 * statistics.median(latencies),
+            "p99": 1000 * latencies[len(latencies) * 99 // 100],
+        }
 
     def put_parts(self) -> Figures:
         """One multipart upload by rclone, of bytes that the cluster does not have."""
         settings = {
-            "ENDPOINT": self.env["EP"],
-            "ACCESS_KEY_ID": self.env["KEY"],
-            "SECRET_ACCESS_KEY": self.env["SECRET"],
-            "REGION": self.env["REGION"],
+            "ENDPOINT": self.endpoint.url,
+            "ACCESS_KEY_ID": self.endpoint.key,
+            "SECRET_ACCESS_KEY": self.endpoint.secret,
+            "REGION": REGION,
             "PROVIDER": "Other",
             "FORCE_PATH_STYLE": "true",
             "NO_CHECK_BUCKET": "true",
@@ -187,16 +174,9 @@ class Cluster:
             "UPLOAD_CUTOFF": "16M",
         }
         environment = {f"RCLONE_S3_{key}": value for key, value in settings.items()}
-        path = BASE / "data" / "parts"
-        path.parent.mkdir(exist_ok=True)
-        try:
-            with path.open("wb") as file:
-                file.writelines(os.urandom(1 << 20) for _ in range(LARGE_BYTES >> 20))
-            os.sync()
-            command = [str(BASE / "venv/bin/rclone"), "copyto", str(path), f":s3:{self.env['BUCKET']}/parts"]
-            return self.transfer(command, {"HOME": str(self.folder), "AWS_EC2_METADATA_DISABLED": "true", **environment})
-        finally:
-            path.unlink()
+        command = ["rclone", "copyto", str(large_file(self.inputs, "parts")), f":s3:{self.endpoint.folder}/parts"]
+        flush(self.inputs)
+        return self.transfer(command, {"HOME": str(self.inputs), **environment})
 
     def loads(self) -> Iterator[tuple[str, Callable[[], Figures]]]:
         """The rows of the report. Each load must run before the next is asked for."""
@@ -209,11 +189,12 @@ class Cluster:
             for operation in ("put", "get"):
                 yield f"{operation} {name}", lambda load=(operation, size, count): self.many(*load)
             if "single" in LOADS:
-                yield f"put {name}, one client", lambda size=size: self.many("put", size, str(SINGLE_PUTS), clients=1)
+                puts = str(min(SINGLE_PUTS, int(count)))
+                yield f"put {name}, one client", lambda load=("put", size, puts): self.many(*load, clients=1)
         if "large" in LOADS and "range" in LOADS:
             yield "first byte of a range, warm", lambda: self.first_byte(is_cold=False)
             yield "first byte of a range, cold", lambda: self.first_byte(is_cold=True)
-        if "parts" in LOADS and not self.is_http:
+        if "parts" in LOADS and self.endpoint.key:
             yield f"put {LARGE}, eight parts at once", self.put_parts
         yield "peak memory of a node", self.peak_memory
         if "down" in LOADS:
@@ -224,13 +205,18 @@ class Cluster:
                 yield f"get {name}, one node down", lambda load=("get", size, count): self.many(*load)
 
 
-def measure(label: str, cluster: Cluster) -> None:
-    for row, load in cluster.loads():
-        try:
-            figures = load()
-        except (LoadError, OSError) as error:
-            figures = {"failed": str(error)}
-        print(json.dumps({"label": label, "row": row, **figures}), flush=True)
+def measure(system: System, inputs: Path) -> Iterator[Figures]:
+    """One round on a new cluster."""
+    try:
+        with system.running() as (nodes, endpoint):
+            for row, load in Cluster(nodes, endpoint, inputs).loads():
+                try:
+                    figures = load()
+                except (LoadError, OSError) as error:
+                    figures = {"failed": str(error)}
+                yield {"label": system.title, "row": row, **figures}
+    except (LoadError, OSError) as error:
+        yield {"label": system.title, "row": "start", "failed": str(error)}
 
 
 def medians(rounds: list[Figures]) -> Figures:
@@ -244,7 +230,7 @@ def cell(figures: Figures) -> str:
     forms = {
         "failed": "failed",
         "mb_per_s": "{mb_per_s:.0f} MB/s, {cpu:.1f} s",
-        "per_s": "{per_s:.0f}/s, {p50:.1f} / {p99:.1f} ms, {cpu:.1f} s",
+        "per_s": "{per_s:.0f}/s, {p50:.1f} / {p99:.1f} ms, {cpu:.1f} + {client_cpu:.2f} s",
         "limit": "{limit:.0f} MB/s",
         "ms": "{ms:.1f} ms",
         "mib": "{mib:.0f} MiB",
@@ -258,7 +244,7 @@ def speed(figures: Figures) -> float:
 
 
 def print_table(labels: list[str], rows: dict[str, list[str]]) -> None:
-    for cells in [["what", *(TITLES[label] for label in labels)], ["---"] * (len(labels) + 1)]:
+    for cells in [["what", *labels], ["---"] * (len(labels) + 1)]:
         print(f"| {' | '.join(cells)} |")
     for row, cells in rows.items():
         print(f"| {row} | {' | '.join(cells)} |")
@@ -266,8 +252,8 @@ def print_table(labels: list[str], rows: dict[str, list[str]]) -> None:
 
 def print_disk_shares(puts: dict[str, Figures]) -> None:
     """All three nodes write to one disk, which so limits a put to its own rate divided by the redundancy."""
-    limit = puts["disk"]["limit"]
-    limits = {label: limit / (1.5 if "2+1" in TITLES[label] else 3) for label in puts if speed(puts[label])}
+    limit = puts[DISK]["limit"]
+    limits = {label: limit / (1.5 if "2+1" in label else 3) for label in puts if speed(puts[label])}
     print("\nThe disk's limit for a put: its rate divided by 3 for copies, or by 1.5 for 2+1.\n")
     rows = {
         "limit": [f"{rate:.0f} MB/s" for rate in limits.values()],
@@ -276,40 +262,64 @@ def print_disk_shares(puts: dict[str, Figures]) -> None:
     print_table(list(limits), rows)
 
 
-def report(lines: list[Figures]) -> None:
+def report(lines: list[Figures], ours: list[str]) -> None:
     labels = list(dict.fromkeys(line["label"] for line in lines))
     rounds: dict[str, dict[str, list[Figures]]] = {}
     for line in lines:
         rounds.setdefault(line["row"], {}).setdefault(line["label"], []).append(line)
     table = {row: {label: medians(of[label]) if label in of else {} for label in labels} for row, of in rounds.items()}
     print("Medians. Three copies and fsync, unless the column says otherwise. Cells show the rate, then for small files the")
-    print("p50 / p99 latency, then the CPU seconds of all nodes. Small files have 16 clients, unless the row says otherwise.\n")
+    print("p50 / p99 latency, then the CPU seconds of all nodes, and for small files + those of the clients.")
+    print("Small files have 16 clients, unless the row says otherwise.\n")
     print_table(labels, {row: [cell(figures) for figures in of.values()] for row, of in table.items()})
-    if "disk" in labels:
+    if DISK in labels:
         print_disk_shares(table[f"put {LARGE}"])
 
-    ours = [label for label in labels if label.startswith("kepler")]
     ratios = {}
     for row, of in table.items():
         best = max((speed(of[label]) for label in labels if label not in ours), default=0)
         if best:
-            rivals = (best, speed(of.get("minio", {})))
+            rivals = (best, speed(of.get(SYSTEMS["minio"].title, {})))
             ratios[row] = [
                 " / ".join(f"{own / rival:.2f}" if own and rival else "-" for rival in rivals)
                 for own in (speed(of[label]) for label in ours)
             ]
-    print("\nKeplerFS's speed relative to the fastest other system / to MinIO.\n")
-    print_table(ours, ratios)
+    if ratios:
+        print("\nKeplerFS's speed relative to the fastest other system / to MinIO.\n")
+        print_table(ours, ratios)
+
+
+def main() -> None:
+    if unknown := LOADS - set(ALL_LOADS.split()):
+        sys.exit(f"BENCH_LOADS has {', '.join(sorted(unknown))}; the loads are {ALL_LOADS}")
+    if not all(re.fullmatch(r"[1-9]\d*[KM]:[1-9]\d*", ":".join(pair)) for pair in SETS):
+        sys.exit("BENCH_SETS must have the form 4K:3000,4M:100")
+    systems = [system for system in chosen_systems() if system.introduce()]
+    ours = [system.title for system in systems if system.is_kepler]
+    if not ours:
+        sys.exit("BENCH_SYSTEMS must include KeplerFS")
+    if "parts" in LOADS and not shutil.which("rclone"):
+        print("- the multipart upload: left out; install rclone")
+        LOADS.remove("parts")
+    print(f"- rounds: {ROUNDS}, in each of which the systems take turns on new clusters")
+
+    lines = []
+    with scratch_folder() as inputs:
+        for _ in range(ROUNDS):
+            if "large" in LOADS:
+                lines.append(measure_disk(inputs))
+            for system in systems:
+                lines.extend(measure(system, inputs))
+    failures = [line for line in lines if "failed" in line]
+    for line in failures:
+        print(f"- {line['label']} failed at `{line['row']}`: {' '.join(line['failed'].split())}")
+    print()
+    report(lines, ours)
+    if any(line["label"] in ours for line in failures):
+        sys.exit("a load on KeplerFS failed")
+    if not any(speed(line) for line in lines if line["label"] in ours):
+        sys.exit("nothing was measured: add large or small to BENCH_LOADS")
 
 
 if __name__ == "__main__":
-    match sys.argv[1:]:
-        case ["measure", system, folder, *flags]:
-            measure(system, Cluster(Path(folder), is_http=flags == ["--http"]))
-        case ["disk"]:
-            if "large" in LOADS:
-                measure_disk()
-        case ["report"]:
-            report([json.loads(line) for line in sys.stdin])
-        case _:
-            sys.exit(__doc__)
+    main()

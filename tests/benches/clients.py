@@ -1,0 +1,117 @@
+"""Concurrent HTTP clients that put and get many files, by S3 or by a store's own API.
+
+The clients share the processors with the nodes. Requests are therefore built and signed before the clock starts, and
+sent on plain sockets: `http.client` spends several times as much CPU time on each.
+"""
+
+import hashlib
+import hmac
+import socket
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from io import BufferedReader
+
+REGION = "us-east-1"
+TIMEOUT_SECONDS = 300
+MAX_LINE = 8192
+# Small enough to be compared while it is in the processor's cache.
+PIECE_BYTES = 256 << 10
+
+
+class LoadError(Exception):
+    """A store did not start, or a request failed or returned wrong bytes."""
+
+
+@dataclass(frozen=True)
+class Request:
+    head: bytes
+    body: bytes
+    # The body that the response must have, if that is known.
+    expected: bytes | None
+
+
+@dataclass(frozen=True)
+class Endpoint:
+    """A bucket or folder on one node. With a key, requests are signed for S3."""
+
+    host: str
+    port: int
+    folder: str
+    key: str = ""
+    secret: str = ""
+
+    @property
+    def url(self) -> str:
+        return f"http://{self.host}:{self.port}"
+
+    def put(self, name: str, content: bytes) -> Request:
+        return Request(self.head("PUT", name, len(content)), content, None)
+
+    def get(self, name: str, content: bytes) -> Request:
+        return Request(self.head("GET", name, 0), b"", content)
+
+    def head(self, method: str, name: str, length: int) -> bytes:
+        path = f"/{self.folder}/{name}".rstrip("/")
+        headers = {"host": f"{self.host}:{self.port}"}
+        if self.key:
+            headers["x-amz-content-sha256"] = "UNSIGNED-PAYLOAD"
+            headers["x-amz-date"] = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
+            headers["authorization"] = self.authorization(method, path, headers)
+        if method == "PUT":
+            headers["content-length"] = str(length)
+        lines = "".join(f"{header}: {value}\r\n" for header, value in headers.items())
+        return f"{method} {path} HTTP/1.1\r\n{lines}\r\n".encode()
+
+    def authorization(self, method: str, path: str, headers: dict[str, str]) -> str:
+        """Signature Version 4, for sorted headers and a path that needs no escaping."""
+        date = headers["x-amz-date"]
+        scope = f"{date[:8]}/{REGION}/s3/aws4_request"
+        names = ";".join(headers)
+        lines = "".join(f"{header}:{value}\n" for header, value in headers.items())
+        digest = hashlib.sha256(f"{method}\n{path}\n\n{lines}\n{names}\nUNSIGNED-PAYLOAD".encode()).hexdigest()
+        signature = f"AWS4{self.secret}".encode()
+        for part in [*scope.split("/"), f"AWS4-HMAC-SHA256\n{date}\n{scope}\n{digest}"]:
+            signature = hmac.digest(signature, part.encode(), "sha256")
+        return f"AWS4-HMAC-SHA256 Credential={self.key}/{scope}, SignedHeaders={names}, Signature={signature.hex()}"
+
+    def send(self, requests: list[Request], clients: int = 1) -> list[float]:
+        """Sends each request once, and returns the latencies in seconds. Each client keeps one connection."""
+        queue = iter(requests)
+        with ThreadPoolExecutor(clients) as pool:
+            return [latency for latencies in pool.map(self.run_client, [queue] * clients) for latency in latencies]
+
+    def run_client(self, queue: Iterator[Request]) -> list[float]:
+        latencies = []
+        with socket.create_connection((self.host, self.port), TIMEOUT_SECONDS) as connection, connection.makefile("rb") as responses:
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            for request in queue:
+                began = time.monotonic()
+                connection.sendall(request.head, socket.MSG_MORE if request.body else 0)
+                if request.body:
+                    connection.sendall(request.body)
+                check_response(responses, request.expected)
+                latencies.append(time.monotonic() - began)
+        return latencies
+
+
+def check_response(responses: BufferedReader, expected: bytes | None) -> None:
+    """Reads the next response, which must be a success with a Content-Length."""
+    status = responses.readline(MAX_LINE)
+    length = None
+    while line := responses.readline(MAX_LINE).strip():
+        if line[:15].lower() == b"content-length:":
+            length = int(line[15:])
+    if not status.startswith(b"HTTP/1.1 2") or length is None:
+        raise LoadError(f"unexpected response: {status!r} {responses.read(min(length or 0, 300))!r}")
+    if expected is not None and length != len(expected):
+        raise LoadError(f"the response has {length} bytes instead of {len(expected)}")
+    offset = 0
+    while offset < length:
+        piece = responses.read1(min(PIECE_BYTES, length - offset))
+        if not piece:
+            raise LoadError("the response was cut off")
+        if expected is not None and not expected.startswith(piece, offset):
+            raise LoadError("the response has wrong bytes")
+        offset += len(piece)

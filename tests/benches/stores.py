@@ -1,0 +1,288 @@
+"""Starts three nodes of KeplerFS, MinIO, SeaweedFS or Garage on this machine. `tests/rivals` describes the variables."""
+
+import json
+import os
+import secrets
+import shutil
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+
+from clients import REGION, Endpoint, LoadError
+
+NODES = (1, 2, 3)
+LOOPBACK = "127.0.0.1"
+# Empty unless the run has a network namespace of its own.
+PRIVATE_ADDRESS = os.environ["PRIVATE_ADDRESS"]
+START_SECONDS = 180
+
+BUCKET = "bench"
+# Garage accepts only keys of this form.
+KEY = f"GK{secrets.token_hex(12)}"
+SECRET = secrets.token_hex(32)
+
+# Programs get none of the user's settings, proxies or credentials.
+ENVIRONMENT = {"PATH": os.environ["PATH"], "AWS_EC2_METADATA_DISABLED": "true"}
+CURL = ["curl", "--disable", "--silent", "--show-error", "--fail", "--max-time", "300"]
+
+
+def run(command: list[str], variables: dict[str, str] | None = None, text: str = "") -> str:
+    done = subprocess.run(command, env=ENVIRONMENT | (variables or {}), input=text, capture_output=True, text=True, check=False)
+    if done.returncode != 0:
+        raise LoadError(f"{command[0]} exited with {done.returncode}: {(done.stdout + done.stderr)[-400:]}")
+    return done.stdout
+
+
+def setting(variable: str, default: int) -> int:
+    value = os.environ.get(variable, str(default))
+    if not value.isdecimal() or int(value) == 0:
+        sys.exit(f"{variable} must be a positive number, not {value!r}")
+    return int(value)
+
+
+@contextmanager
+def scratch_folder() -> Iterator[Path]:
+    """A temporary folder on the measured disk. /tmp may be in memory."""
+    parent = Path(os.environ.get("BENCH_DIR", "target/bench")).resolve()
+    parent.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=parent) as folder:
+        yield Path(folder)
+
+
+class Nodes:
+    """The processes of one cluster, and their files."""
+
+    def __init__(self, program: str, folder: Path) -> None:
+        self.program = program
+        self.folder = folder
+        self.processes: list[subprocess.Popen[bytes]] = []
+        for node in NODES:
+            self.home(node).mkdir()
+
+    def home(self, node: int) -> Path:
+        return self.folder / f"n{node}"
+
+    def spawn(self, node: int, arguments: list[str], variables: dict[str, str]) -> None:
+        home = self.home(node)
+        environment = ENVIRONMENT | {"HOME": str(home)} | variables
+        with (home / "log").open("w") as log:
+            self.processes.append(subprocess.Popen([self.program, *arguments], cwd=home, env=environment, stdout=log, stderr=log))
+
+    def wait_for(self, step: Callable[..., object], *arguments: object) -> None:
+        """Repeats a step of the setup until it succeeds."""
+        deadline = time.monotonic() + START_SECONDS
+        while True:
+            try:
+                step(*arguments)
+                return
+            except (LoadError, OSError) as error:
+                if time.monotonic() > deadline or any(process.poll() is not None for process in self.processes):
+                    for log in self.folder.glob("*/log"):
+                        print(f"{log}:\n{run(['tail', str(log)])}", file=sys.stderr)
+                    raise LoadError(f"the cluster did not start: {error}") from error
+            time.sleep(0.5)
+
+    def kill_last(self) -> None:
+        process = self.processes.pop()
+        process.kill()
+        process.wait()
+
+
+def start_kepler(nodes: Nodes, is_s3: bool = False, is_coded: bool = False, has_slow_disk: bool = False, base: int = 3600) -> Endpoint:
+    """Uses the ports just above `base`."""
+    common = {}
+    if has_slow_disk:
+        common["LD_PRELOAD"] = str(nodes.folder / "slow_fsync.so")
+        run(["cc", "-shared", "-fPIC", "-o", common["LD_PRELOAD"], "tests/benches/slow_fsync.c"])
+    for node in NODES:
+        # Fails if another server has the port, which would otherwise get the load.
+        socket.create_server((LOOPBACK, base + node)).close()
+        ports = {"HTTP_PORT": str(base + node), "GOSSIP_PORT": str(base + 10 + node), "TRANSFER_PORT": str(base + 20 + node)}
+        seeds = {"SEEDS": f"{LOOPBACK}:{base + 11}"} if node > 1 else {}
+        nodes.spawn(node, [], {"NODE_ID": f"bench-{node}"} | common | ports | seeds)
+    for node in NODES:
+        nodes.wait_for(check_members, f"http://{LOOPBACK}:{base + node}")
+    native = Endpoint(LOOPBACK, base + 1, f"v1/files/{BUCKET}")
+    if is_coded:
+        client = str(Path(nodes.program).with_name("kepler"))
+        # A new cluster refuses a scheme until its members have agreed on their format level.
+        nodes.wait_for(run, [client, "--url", native.url, "cluster", "redundancy", "2+1", "--yes"], {"HOME": str(nodes.folder)})
+    # A folder with a file is also a bucket.
+    nodes.wait_for(native.send, [native.put("bucket", b"bucket")])
+    return Endpoint(LOOPBACK, base + 1, BUCKET, "root", "kepler") if is_s3 else native
+
+
+def check_members(url: str) -> None:
+    """A node that has not met the others yet would store fewer copies."""
+    run([*CURL, f"{url}/readyz"])
+    cluster = json.loads(run([*CURL, f"{url}/v1/cluster"]))
+    alive = [member for member in cluster["members"] if member["status"] == "alive"]
+    roster = cluster.get("roster") or {"members": []}
+    if len(alive) != len(NODES) or len(roster["members"]) != len(NODES):
+        raise LoadError(f"{url} does not have {len(NODES)} members")
+
+
+def create_bucket(nodes: Nodes, first: Endpoint) -> None:
+    """Also waits until each node stores a file in it. Their ports follow the first one's."""
+    nodes.wait_for(first.send, [first.put("", b"")])
+    for node in NODES:
+        endpoint = replace(first, port=first.port + node - 1)
+        nodes.wait_for(endpoint.send, [endpoint.put(f"ready-{node}", os.urandom(1 << 20))])
+
+
+def start_minio(nodes: Nodes) -> Endpoint:
+    drives = [f"http://{PRIVATE_ADDRESS}:{9000 + node}{nodes.home(node)}/drive" for node in NODES]
+    variables = {
+        "MINIO_ROOT_USER": KEY,
+        "MINIO_ROOT_PASSWORD": SECRET,
+        "MINIO_BROWSER": "off",
+        "MINIO_UPDATE": "off",
+        # Allows drives on the system's disk.
+        "MINIO_CI_CD": "on",
+    }
+    for node in NODES:
+        nodes.spawn(node, ["server", f"--address={PRIVATE_ADDRESS}:{9000 + node}", *drives], variables)
+    endpoint = Endpoint(PRIVATE_ADDRESS, 9001, BUCKET, KEY, SECRET)
+    create_bucket(nodes, endpoint)
+    return endpoint
+
+
+def start_weed(nodes: Nodes, is_s3: bool = False, has_fsync: bool = False) -> Endpoint:
+    """Each node is a master, a volume server, a filer and an S3 gateway."""
+    masters = ",".join(f"{LOOPBACK}:{9100 + node}" for node in NODES)
+    for node in NODES:
+        flags = {
+            "ip": LOOPBACK,
+            "dir": nodes.home(node),
+            "master.port": 9100 + node,
+            "master.peers": masters,
+            "master.defaultReplication": "002",
+            "master.telemetry": "false",
+            "volume.port": 9200 + node,
+            "volume.max": 100,
+            "filer": "true",
+            "filer.port": 9300 + node,
+            "s3": "true",
+            "s3.port": 9400 + node,
+            "s3.port.iceberg": 0,
+        }
+        arguments = [f"-logdir={nodes.home(node)}", "server", *(f"-{flag}={value}" for flag, value in flags.items())]
+        nodes.spawn(node, arguments, {"AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": SECRET})
+    s3 = Endpoint(LOOPBACK, 9401, BUCKET, KEY, SECRET)
+    create_bucket(nodes, s3)
+    if has_fsync:
+        shell = [nodes.program, "shell", f"-master={masters}", f"-filer={LOOPBACK}:9301"]
+        settings = run(shell, {"HOME": str(nodes.folder)}, "fs.configure -locationPrefix=/buckets/ -fsync -apply\n")
+        if '"fsync":true' not in settings.replace(" ", ""):
+            raise LoadError(f"fsync was not turned on: {settings}")
+    return s3 if is_s3 else Endpoint(LOOPBACK, 9301, f"buckets/{BUCKET}")
+
+
+def start_garage(nodes: Nodes, has_fsync: bool = False) -> Endpoint:
+    def garage(node: int, *arguments: str) -> str:
+        return run([nodes.program, "-c", str(nodes.home(node) / "garage.toml"), *arguments]).strip()
+
+    for node in NODES:
+        settings = {
+            "metadata_dir": str(nodes.home(node) / "meta"),
+            "data_dir": str(nodes.home(node) / "data"),
+            "metadata_fsync": has_fsync,
+            "data_fsync": has_fsync,
+            "replication_factor": len(NODES),
+            "rpc_bind_addr": f"{LOOPBACK}:{9500 + node}",
+            "rpc_public_addr": f"{LOOPBACK}:{9500 + node}",
+            "rpc_secret": SECRET,
+            "s3_api.s3_region": REGION,
+            "s3_api.api_bind_addr": f"{LOOPBACK}:{9600 + node}",
+        }
+        (nodes.home(node) / "garage.toml").write_text("".join(f"{key} = {json.dumps(value)}\n" for key, value in settings.items()))
+        nodes.spawn(node, ["-c", "garage.toml", "server"], {})
+    for node in NODES:
+        nodes.wait_for(garage, node, "status")
+        peer = garage(node, "node", "id", "-q")
+        for earlier in range(1, node):
+            garage(earlier, "node", "connect", peer)
+        nodes.wait_for(garage, 1, "layout", "assign", "-z", f"zone{node}", "-c", "100G", peer.partition("@")[0])
+    garage(1, "layout", "apply", "--version", "1")
+    nodes.wait_for(garage, 1, "key", "import", "--yes", KEY, SECRET)
+    garage(1, "bucket", "create", BUCKET)
+    garage(1, "bucket", "allow", "--read", "--write", BUCKET, "--key", KEY)
+    return Endpoint(LOOPBACK, 9601, BUCKET, KEY, SECRET)
+
+
+@dataclass(frozen=True)
+class System:
+    """A store with its settings and the API that is measured: one column of a report."""
+
+    title: str
+    program: str
+    start: Callable[..., Endpoint]
+
+    @property
+    def is_kepler(self) -> bool:
+        return Path(self.program).name == "kepler-node"
+
+    @contextmanager
+    def running(self) -> Iterator[tuple[Nodes, Endpoint]]:
+        """A new cluster that has stored a file, and its first node."""
+        with scratch_folder() as folder:
+            nodes = Nodes(self.program, folder)
+            try:
+                endpoint = self.start(nodes)
+                nodes.wait_for(endpoint.send, [endpoint.put("first", os.urandom(4096))])
+                yield nodes, endpoint
+            finally:
+                while nodes.processes:
+                    nodes.kill_last()
+
+    def introduce(self) -> bool:
+        """Prints the version, or why the system is left out. Returns whether it can be measured."""
+        if not shutil.which(self.program):
+            if self.is_kepler:
+                sys.exit(f"{self.program} does not exist")
+            print(f"- {self.title}: left out; install micromamba, or put `{self.program}` on PATH")
+            return False
+        if not self.is_kepler and not PRIVATE_ADDRESS:
+            print(f"- {self.title}: left out; it needs `ip`, and root or user namespaces")
+            return False
+        version = run([self.program, "version" if self.program == "weed" else "--version"])
+        print(f"- {self.title}: {version.splitlines()[0].partition(' [')[0]}")
+        return True
+
+    def builds(self) -> list["System"]:
+        """This system, and for KeplerFS also the earlier build if one is given."""
+        folder = os.environ.get("BENCH_EARLIER")
+        if not folder or not self.is_kepler:
+            return [self]
+        # Other ports, because the mounts of both builds take turns.
+        return [self, System(f"{self.title}, earlier", os.path.abspath(f"{folder}/kepler-node"), partial(self.start, base=3700))]
+
+
+KEPLER = os.path.abspath(f"{os.environ['KEPLER_BIN_DIR']}/kepler-node")
+SYSTEMS = {
+    "kepler": System("KeplerFS", KEPLER, start_kepler),
+    "kepler-s3": System("KeplerFS S3", KEPLER, partial(start_kepler, is_s3=True)),
+    "kepler-2+1": System("KeplerFS 2+1", KEPLER, partial(start_kepler, is_coded=True)),
+    "kepler-2+1-s3": System("KeplerFS 2+1 S3", KEPLER, partial(start_kepler, is_coded=True, is_s3=True)),
+    "kepler-slow-disk": System("KeplerFS, 10 ms fsync", KEPLER, partial(start_kepler, has_slow_disk=True)),
+    "minio": System("MinIO 2+1", "minio", start_minio),
+    "garage": System("Garage, no fsync", "garage", start_garage),
+    "garage-fsync": System("Garage", "garage", partial(start_garage, has_fsync=True)),
+    "weed": System("SeaweedFS filer, no fsync", "weed", start_weed),
+    "weed-s3": System("SeaweedFS S3, no fsync", "weed", partial(start_weed, is_s3=True)),
+    "weed-s3-fsync": System("SeaweedFS S3", "weed", partial(start_weed, is_s3=True, has_fsync=True)),
+}
+
+
+def chosen_systems() -> list[System]:
+    words = dict.fromkeys(os.environ["BENCH_SYSTEMS"].split())
+    if unknown := words.keys() - SYSTEMS.keys():
+        sys.exit(f"BENCH_SYSTEMS has {', '.join(sorted(unknown))}; the systems are {', '.join(SYSTEMS)}")
+    return [build for word in words for build in SYSTEMS[word].builds()]
