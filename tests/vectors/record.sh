@@ -1,20 +1,25 @@
 #!/bin/bash
-# Records the data of a release as a test fixture. README.md describes both kinds.
+# Records the data of a release as a test fixture. README.md describes each kind.
 #
-#   record.sh node|cluster FOLDER_WITH_THE_RELEASE ARCHIVE
+#   record.sh node|cluster|family|folder FOLDER_WITH_THE_RELEASE ARCHIVE
 set -eu
 
-# The nodes and the firewall rule get a network namespace of their own, which needs root.
-[ -n "${IN_NAMESPACE:-}" ] || IN_NAMESPACE=1 exec unshare --net "$0" "$@"
+# The nodes and the firewall rule get namespaces of their own, which needs root.
+[ -n "${IN_NAMESPACE:-}" ] || IN_NAMESPACE=1 exec unshare --net --mount --uts --pid --fork --kill-child --mount-proc "$0" "$@"
 ip link set lo up
+hostname recorder
+umask 022
 
+. "$(dirname "$0")/lib.sh"
 kind=$1
 PATH=$(realpath "$2"):$PATH
 archive=$(realpath "$3")
 work=$(mktemp -d)
 declare -A pids=()
 trap 'for node in "${!pids[@]}"; do stop "$node"; done; rm -rf "$work"' EXIT
-cd "$work"
+enter_recorded "$work"
+unset "${!KEPLER_@}" "${!XDG_@}"
+export HOME=$PWD/home
 
 # Nodes save their peers' addresses and contact them later, so these ports are below those that tests use.
 declare -A digits=([a]=1 [b]=2 [c]=3)
@@ -98,7 +103,7 @@ record_node() {
 
 record_cluster() {
     mkdir node-a.disk
-    start a CHUNK_DIRS="$work/node-a.disk"
+    start a CHUNK_DIRS="$PWD/node-a.disk"
     start b
     start c
     eventually has_members 3
@@ -146,6 +151,95 @@ record_cluster() {
         find "$folder/chunks" -type f -size +120k | grep -q . || { echo "no shard in $folder: record again" >&2 && exit 1; }
     done
     pack node-a node-a.disk node-b node-c version-ids.txt
+}
+
+# start_with_secrets [VARIABLE=VALUE...] starts node-a, and saves its settings for lib.sh.
+start_with_secrets() {
+    export KEPLER_TOKEN=a-token-for-these-tests
+    local settings=("API_TOKEN=$KEPLER_TOKEN" "CLUSTER_KEY=$(kepler key generate)" "$@")
+    printf '%s\n' "${settings[@]}" >node.env
+    start a "${settings[@]}"
+}
+
+# add_user NAME [FLAG...] also chooses a password, and saves the login of one device in devices/NAME.
+add_user() {
+    kepler user add "$@" --json | jq '{user: .user.name, code, password: "password of \(.user.name)"}' |
+        curl -fsS --json @- -o /dev/null "$KEPLER_URL/v1/sessions"
+    on_device "$1" login "$KEPLER_URL" --user "$1" <<<"password of $1"
+}
+
+# Orders a certificate from pebble, whose root is left in root.pem.
+enable_https() {
+    echo '127.0.0.1 localhost home.example.org' >hosts
+    mount --bind hosts /etc/hosts
+    nft 'table ip router { chain out { type nat hook output priority -100; tcp dport 443 redirect to 9701; }; }'
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=pebble -keyout pebble.key \
+        -addext basicConstraints=critical,CA:FALSE -addext subjectAltName=IP:127.0.0.1 -out pebble.pem
+    jq -n '{pebble: {listenAddress: "127.0.0.1:14000", managementListenAddress: "127.0.0.1:15000", certificate: "pebble.pem",
+        privateKey: "pebble.key", httpPort: 80, tlsPort: 443, certificateValidityPeriod: 7776000}}' >pebble.json
+    PEBBLE_VA_NOSLEEP=1 PEBBLE_WFE_NONCEREJECT=0 pebble -config pebble.json >pebble.log 2>&1 &
+    eventually curl -fsS --cacert pebble.pem https://127.0.0.1:15000/roots/0 -o root.pem
+    kepler https enable home.example.org --directory https://127.0.0.1:14000/dir --directory-ca pebble.pem
+}
+
+record_family() {
+    mkdir -p usb files/empty
+    start_with_secrets HTTP_BIND_ADDR=0.0.0.0 BACKUP_DIRS="$PWD/usb"
+    add_user anna --admin
+    add_user ben --quota 1MB --write Family --read Films --no-links
+    add_user removed --write Family
+    kepler user remove removed
+    kepler user add cleo --read Family --json >welcome.json
+    kepler key create --name television --read Films/ --json | jq -r '.id + "." + .secret' >television.key
+
+    content small 100 >files/über
+    content 'two chunks' 1048676 >'files/two chunks'
+    ln -s über files/link
+    chmod 600 files/über
+    # tar keeps only whole seconds.
+    find files -exec touch -h -d 2020-02-02T02:02:02Z {} +
+    on_device ben sync files kepler:Family/files
+    for file in anna/diary Films/film Family/deleted; do echo "$file" | kepler put - "$file"; done
+
+    enable_https
+    kepler alert add http://127.0.0.1:8000/ntfy/recorded --after 2h
+    echo 'correct horse' >password
+    kepler backup add usb "node-a:$PWD/usb/repo" --password-file password >/dev/null
+    kepler backup run usb --wait --json >earlier-run.json
+    kepler rm Family/deleted
+    kepler backup run usb --wait
+
+    kepler user list --json >users.json
+    kepler alert list --json >alerts.json
+    kepler backup status --json >backups.json
+    stop a
+    date +%s >recorded-at
+    pack node-a node.env recorded-at devices television.key root.pem usb password files {welcome,users,alerts,backups,earlier-run}.json
+}
+
+record_folder() {
+    start_with_secrets
+    add_user ben --write shared
+    mkdir -p laptop/empty laptop/kept
+    for file in kept/{1..12} über {edited,deleted}-{before,here,there}; do echo "$file" >"laptop/$file"; done
+    content 'two chunks' 1048676 >'laptop/two chunks'
+    ln -s über laptop/link
+    chmod 755 laptop/kept/1
+    on_device ben sync --two-way laptop kepler:shared
+    echo edited | kepler put --force - shared/edited-before
+    kepler rm shared/deleted-before
+    on_device ben sync --two-way laptop kepler:shared
+
+    # Only the state tells these changes from conflicts and from new files.
+    for file in edited added; do
+        echo "$file" >"laptop/$file-here"
+        echo "$file" | kepler put --force - "shared/$file-there"
+    done
+    rm laptop/deleted-here
+    kepler rm shared/deleted-there
+    stop a
+    date +%s >recorded-at
+    pack node-a node.env recorded-at devices laptop
 }
 
 "record_$kind"

@@ -1,0 +1,57 @@
+#!/usr/bin/env bash
+# The data directory of an earlier release keeps its users, certificate, alert and backup.
+. "$(dirname "$0")/lib.sh"
+. "$root/tests/vectors/lib.sh"
+start_server
+open_archive family-1
+start_recorded
+
+still_says users.json user list
+refuses 'the name or the password is wrong' on_device new login "$KEPLER_URL" --user ben <<<'password of anna'
+on_device new login "$KEPLER_URL" --user ben <<<'password of ben'
+for device in ben new; do
+  [ "$(on_device $device ls | xargs)" = 'Family/ Films/ ben/' ]
+  [ "$(on_device $device cat Films/film)" = Films/film ]
+  on_device $device put --quiet password "Family/from-$device"
+  refuses 'may not write' on_device $device put password Films/other
+  refuses 'there is no file' on_device $device cat anna/diary
+  refuses 'may not share' on_device $device share ben/
+  refuses 'may not' on_device $device user add dora
+done
+refuses quota on_device ben put 'files/two chunks' ben/large
+on_device ben sync --quiet kepler:Family/files back
+diff <(describe files) <(describe back)
+[ "$(on_device anna cat anna/diary)" = anna/diary ]
+on_device anna user add dora >/dev/null
+[ "$(kepler --token "$(cat television.key)" cat Films/film)" = Films/film ]
+refuses revoked on_device removed ls
+refuses 'the name or the password is wrong' on_device removed login "$KEPLER_URL" --user removed <<<'password of removed'
+ok 'passwords, saved logins and keys give the same access'
+
+# welcome PASSWORD
+welcome() {
+  jq --arg password "$1" '{user: .user.name, code, $password}' welcome.json |
+    curl --fail --silent --show-error --json @- --output /dev/null "$KEPLER_URL/v1/sessions"
+}
+welcome 'password of cleo'
+refuses 'error: 40' welcome 'another password'
+on_device cleo login "$KEPLER_URL" --user cleo <<<'password of cleo'
+[ "$(on_device cleo ls | xargs)" = 'Family/ cleo/' ]
+ok 'the welcome link works once'
+
+# No CA runs, so only the recorded certificate can have this root.
+resolve 127.0.0.1
+eventually kepler --url "https://$name:9701" --ca-file root.pem ls
+ok 'the certificate is served'
+
+still_says alerts.json alert list
+kepler alert test
+[ -s ntfy ] || fail 'the alert did not reach its URL'
+jq '.backups[] |= {name, target, every_secs, append_only, last}' backups.json >settings.json
+still_says settings.json backup status
+kepler backup run usb --wait
+kepler backup check usb
+kepler rm Family/from-ben
+kepler backup restore "node-a:$PWD/usb/repo" --password-file password
+on_device ben cat Family/from-ben | cmp - password
+ok 'the alert and the backup still work'

@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# A folder that an earlier release synchronized continues, with the changes that both sides had made since.
+. "$(dirname "$0")/lib.sh"
+. "$root/tests/vectors/lib.sh"
+open_archive folder-1
+start_recorded
+
+cp --archive laptop expected
+echo edited >expected/edited-there
+echo added >expected/added-there
+rm expected/deleted-there
+kepler ls --recursive --json shared/kept/ >kept.json
+
+for folder in laptop desktop; do
+  on_device ben sync --two-way $folder "$store"
+  agree expected $folder
+  diff <(modes laptop) <(modes $folder)
+done
+[ -x desktop/kept/1 ]
+still_says kept.json ls --recursive shared/kept/
+kepler ls --recursive --json shared/ >all.json
+jq --exit-status 'all(.files[]; .conflicts == 0)' all.json >/dev/null
+ok 'edits and deletions arrive without conflicts, and unchanged files are not sent again'
+
+on_device ben sync --two-way laptop "$store"
+agree expected laptop
+still_says all.json ls --recursive shared/
+says laptop 'up to date'
+ok 'another pass changes nothing'

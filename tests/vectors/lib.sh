@@ -1,0 +1,49 @@
+# shellcheck shell=bash
+# What record.sh and the script tests of its archives share. Both have network and mount namespaces of their own.
+vectors=$(realpath "$(dirname "${BASH_SOURCE[0]}")")
+
+# enter_recorded FOLDER: enters it as /run/recorded, because backups and two-way sync store their paths.
+enter_recorded() {
+  mount -t tmpfs tmpfs /run
+  mkdir /run/recorded
+  mount --bind "$1" /run/recorded
+  cd /run/recorded || exit
+}
+
+# on_device NAME ARGUMENT...: runs kepler with only what that device has saved.
+on_device() {
+  env -u KEPLER_TOKEN -u KEPLER_URL -u XDG_CONFIG_HOME -u XDG_STATE_HOME HOME="/run/recorded/devices/$1" kepler "${@:2}"
+}
+
+# The rest is for tests, and needs ../offsite/lib.sh.
+
+# open_archive NAME: unpacks it into the current folder. For all later programs, the recording was an hour ago, so
+# that its links and certificates never expire.
+open_archive() {
+  local library
+  library=$(compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1') || skip libfaketime
+  tar --extract --gzip --preserve-permissions --file "$vectors/$1.tar.gz"
+  enter_recorded "$PWD"
+  printf -v FAKETIME %+d $(($(cat recorded-at) + 3600 - EPOCHSECONDS))
+  export FAKETIME LD_PRELOAD=$library FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1
+}
+
+# Starts the current node on the recorded data directory.
+start_recorded() {
+  local settings
+  mapfile -t settings <node.env
+  env "${settings[@]}" NODE_ID=node-a DATA_DIR=node-a CHUNK_SIZE_MB=1 HTTP_PORT=9701 GOSSIP_PORT=9711 TRANSFER_PORT=9721 \
+    kepler-node >>node-a.log 2>&1 &
+  KEPLER_URL=http://127.0.0.1:9701
+  KEPLER_TOKEN=$(sed -n 's/^API_TOKEN=//p' node.env)
+  export KEPLER_URL KEPLER_TOKEN
+  eventually curl --fail --silent "$KEPLER_URL/readyz"
+}
+
+# still_says FILE ARGUMENT...: kepler's JSON has every value that the release printed into the file. It may have more.
+still_says() {
+  kepler "${@:2}" --json >now.json
+  jq --exit-status --slurpfile now now.json \
+    'all(tostream | select(length == 2); . as [$path, $value] | $now[0] | getpath($path) == $value)' "$1" >/dev/null ||
+    fail "kepler ${*:2} said $(cat "$1"), and now says $(cat now.json)"
+}
