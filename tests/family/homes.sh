@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Three homes behind NATs, from `kepler init` to a second person's first photo in four steps. A relative opens her album.
 . "$(dirname "$0")/lib.sh"
-demand node chromium certutil nft
+demand node npm certutil nft
 unset KEPLER_URL KEPLER_TOKEN XDG_CONFIG_HOME XDG_DATA_HOME
 mount -t tmpfs tmpfs /run
 ip link add internet up type bridge

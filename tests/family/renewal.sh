@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # Any node serves the certificate, health warns of a failing renewal, and renewal needs no particular node.
 . "$(dirname "$0")/lib.sh"
-demand aws
 faketime=$(compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1') || skip libfaketime
 export HTTP_BIND_ADDR=0.0.0.0
 resolve 127.0.0.1
@@ -29,7 +28,7 @@ first=$(serial)
 [ "$(curl --silent --output /dev/null --write-out '%{redirect_url}' "http://$name:3001/files/a?b")" = "https://$name/files/a?b" ]
 kepler --url "http://$name:3001" ls
 kepler put --quiet password home/a
-AWS_ACCESS_KEY_ID=root AWS_SECRET_ACCESS_KEY=$KEPLER_TOKEN aws --endpoint-url "https://$name" --ca-bundle root.pem s3 ls home
+grep -q '<Key>a</Key>' <(KEPLER_URL=https://$name s3_request GET 'home?list-type=2' --cacert root.pem)
 ok "every node serves the name, and plain HTTP still works at home"
 
 kepler https disable

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Alerts come once for a fault and once for its end, also from a node without a majority.
 . "$(dirname "$0")/lib.sh"
-python3 "$root/tests/offsite/server.py" &
+start_server
 cluster 3
 server=http://127.0.0.1:8000
 # has COUNT FILE WORDS: whether so many messages have these words.

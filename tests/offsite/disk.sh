@@ -1,9 +1,8 @@
 #!/usr/bin/env bash
 # A backup to a disk, from its first run to the loss of all nodes.
 . "$(dirname "$0")/lib.sh"
-demand restic restic-current aws
-export RESTIC_REPOSITORY=$work/usb/repo AWS_ACCESS_KEY_ID=root AWS_SECRET_ACCESS_KEY=$KEPLER_TOKEN
-s3() { aws --endpoint-url "$KEPLER_URL" s3api "$@"; }
+demand restic
+export RESTIC_REPOSITORY=$work/usb/repo
 mount -t tmpfs -o size=20m tmpfs usb
 cluster 3
 kepler cluster redundancy 2+1 --wait
@@ -13,10 +12,10 @@ echo 'in a folder' | kepler put -q --content-type text/x-odd - both/inside
 kepler quota home 1GB
 kepler history home --keep 30d
 key=$(kepler key create --read home/ --json | jq -r '.id + "." + .secret')
-s3 create-bucket --bucket ledger --object-lock-enabled-for-bucket
-for body in password home/a.txt; do s3 put-object --bucket ledger --key k --body $body --object-lock-legal-hold-status ON; done
-s3 put-bucket-lifecycle-configuration --bucket ledger \
-  --lifecycle-configuration '{"Rules": [{"Status": "Enabled", "Filter": {}, "Expiration": {"Days": 9}}]}'
+s3_request PUT ledger --header 'x-amz-bucket-object-lock-enabled: true'
+for body in password home/a.txt; do s3_request PUT ledger/k --upload-file $body --header 'x-amz-object-lock-legal-hold: ON'; done
+rule='<Rule><Status>Enabled</Status><Filter/><Expiration><Days>9</Days></Expiration></Rule>'
+s3_request PUT 'ledger?lifecycle=' --data "<LifecycleConfiguration>$rule</LifecycleConfiguration>"
 crash 3
 
 refuses BACKUP_DIRS kepler backup add usb "n2:$work/elsewhere" --password-file password
@@ -44,19 +43,20 @@ refuses 'plugged in' kepler backup run usb --wait
 umount usb
 head -c 2000000 /dev/urandom >home/new
 kepler sync --quiet home kepler:home
-mount -o remount,size=5m usb
+remount size=5m usb
 refuses 'No space left' kepler backup run usb --wait
-mount -o remount,size=20m usb
+remount size=20m usb
 kepler backup run usb --wait
 kepler snapshot list / --json | grep backup- && fail 'a run has left its snapshot'
 ok 'a rename reads nothing, and an unplugged or full disk is named'
 
 sleep infinity | restic backup --stdin >/dev/null &
-eventually compgen -G 'usb/repo/locks/*'
+# restic writes a lock under a longer name first.
+eventually compgen -G "usb/repo/locks/$(printf '?%.0s' {1..64})"
 refuses 'was locked at' kepler backup prune usb
 kill -INT $!
 eventually rmdir usb/repo/locks
-restic-current --quiet forget --keep-last 1 --prune --max-unused 0
+restic --quiet forget --keep-last 1 --prune --max-unused 0
 pack=$(find usb/repo/data -type f -size +4M)
 printf rot | dd of="$pack" bs=1 seek=100000 conv=notrunc status=none
 refuses 'corrupt or missing' kepler backup check usb
@@ -67,17 +67,17 @@ kepler backup check usb
 restic_agrees
 ok 'both programs prune, and a corrupt pack is replaced'
 
-s3 delete-bucket-lifecycle --bucket ledger
+s3_request DELETE 'ledger?lifecycle='
 kepler rm home/a.txt
 kepler --url http://127.0.0.1:3002 backup restore "n2:$RESTIC_REPOSITORY" --password-file password
 kepler cat home/a.txt | cmp - home/a.txt
-refuses NoSuchLifecycleConfiguration s3 get-bucket-lifecycle-configuration --bucket ledger
+refuses NoSuchLifecycleConfiguration s3_request GET 'ledger?lifecycle='
 ok 'its own backup gives a cluster a file back, but no rule that it has removed'
 
 crash 1 2
 cluster 1
 new_key=$(kepler key create --read home/ --json | jq -r '.id + "." + .secret')
-mount -o remount,ro usb
+remount ro usb
 refuses 'wrong password' kepler backup restore "n1:$RESTIC_REPOSITORY" --password-file home/a.txt
 refuses 'no such snapshot' kepler backup restore "n1:$RESTIC_REPOSITORY" --password-file password --snapshot 00000000
 kepler backup restore "n1:$RESTIC_REPOSITORY" --password-file password
@@ -89,7 +89,7 @@ grep -q text/x-odd <(kepler ls -l both/)
 grep -q '30 days' <(kepler history home)
 kepler quota --json | jq --exit-status '.quotas[0].bytes == 1000000000'
 [ "$(kepler cat "$(kepler ls -r from-backup/locked/ledger/k/)")" = 'correct horse' ]
-s3 get-bucket-lifecycle-configuration --bucket ledger >/dev/null
+s3_request GET 'ledger?lifecycle=' >/dev/null
 refuses 'hold' kepler rm --purge ledger/k
 kepler key revoke "${key%%.*}"
 echo newer | kepler put -q --force - both/inside

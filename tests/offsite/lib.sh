@@ -7,14 +7,15 @@ cd "$work"
 mkdir usb
 echo 'correct horse' >password
 unset AWS_CA_BUNDLE AWS_SESSION_TOKEN AWS_REGION
-export PATH=${KEPLER_BIN_DIR:-$built}:$PATH HOME=$work KEPLER_URL=http://127.0.0.1:3001 KEPLER_TOKEN=a-token-for-these-tests
+api_token=a-token-for-these-tests
+export PATH=$built:$PATH HOME=$work KEPLER_URL=http://127.0.0.1:3001 KEPLER_TOKEN=$api_token
 export RESTIC_PASSWORD_FILE=$work/password AWS_EC2_METADATA_DISABLED=true AWS_DEFAULT_REGION=us-east-1
 
 # start NUMBER: starts the node nNUMBER.
 start() {
   local seeds=()
   [ "$1" = 1 ] || seeds=(--seeds 127.0.0.1:4001)
-  NODE_ID=n$1 ZONE=z$1 HTTP_PORT=300$1 GOSSIP_PORT=400$1 TRANSFER_PORT=500$1 API_TOKEN=$KEPLER_TOKEN BACKUP_DIRS=$work/usb \
+  NODE_ID=n$1 ZONE=z$1 HTTP_PORT=300$1 GOSSIP_PORT=400$1 TRANSFER_PORT=500$1 API_TOKEN=$api_token BACKUP_DIRS=$work/usb \
     kepler-node "${seeds[@]}" >>"n$1.log" 2>&1 &
   echo $! >"n$1.pid"
 }
@@ -36,8 +37,33 @@ cluster() {
     start "$number"
     eventually curl --fail --silent "http://127.0.0.1:300$number/readyz"
   done
-  [ "$1" = 1 ] || eventually kepler health
+  [ "$1" = 1 ] || eventually admin kepler health
 }
+
+# admin COMMAND...: runs it with the API token.
+admin() { KEPLER_TOKEN=$api_token "$@"; }
+
+# new_member NAME FLAG...: adds a user with these flags of `kepler user add`, signs in, and prints the device key.
+new_member() {
+  admin kepler user add "$@" --json | jq '{user: .user.name, code, password: "correct horse"}' |
+    curl --fail --silent --show-error --json @- "$KEPLER_URL/v1/sessions" | jq --raw-output .token
+}
+
+# s3_request METHOD PATH CURL-FLAG...: signed with the API token. Older curls sign `?name` correctly only as `?name=`.
+s3_request() {
+  curl --fail-with-body --silent --show-error --aws-sigv4 aws:amz:us-east-1:s3 --user "root:$api_token" \
+    --header 'x-amz-content-sha256: UNSIGNED-PAYLOAD' --request "$1" "${@:3}" "$KEPLER_URL/$2"
+}
+
+# start_server: starts server.py on port 8000.
+start_server() {
+  demand python3
+  python3 "$root/tests/offsite/server.py" &
+  eventually curl --silent http://127.0.0.1:8000/moved
+}
+
+# remount OPTIONS FOLDER: the old options are not passed again, because they name a user outside a user namespace.
+remount() { mount --options-mode ignore -o "remount,$1" "$2"; }
 
 # refuses WORDS COMMAND...: the command fails, and says these words.
 refuses() {
@@ -67,12 +93,15 @@ store_home() {
   kepler sync --quiet home kepler:home
 }
 
-# restic_agrees: Debian's restic and a current one find the repository intact, and restore `home`.
+# restic_agrees [PROGRAM]: restic finds the repository intact, and restores `home`.
+# shellcheck disable=SC2120 # The argument is optional.
 restic_agrees() {
-  for program in restic restic-current; do
-    rm -rf restored
-    $program --no-cache --quiet check --read-data
-    $program --no-cache --quiet restore latest --tag keplerfs --target restored
-    diff <(describe home) <(describe restored/files/home)
-  done
+  local program=${1:-restic}
+  rm -rf restored
+  "$program" --no-cache --quiet check --read-data
+  "$program" --no-cache --quiet restore latest --tag keplerfs --target restored
+  diff <(describe home) <(describe restored/files/home)
 }
+
+set -E
+trap '[ "$BASH_SUBSHELL" != 0 ] || echo "FAILED: line $LINENO, called from ${BASH_LINENO[*]}" >&2' ERR

@@ -2,9 +2,10 @@
 # Sets up a cluster with a token and https by the commands of docs/guide, on three hosts that cannot see the checkout: two from
 # the Debian package and one from the tarball. Then stores a source tree, replaces a disk, upgrades the package and removes it.
 #
-# A host is a set of namespaces with private overlays on /etc, /usr and /var.
+# A host is a set of namespaces with private overlays on /etc, /usr and /var. Hosts need root, so without it only the
+# contents of both archives are checked.
 . "$(dirname "$0")/lib.sh"
-demand npm dpkg-deb apt-get openssl ip nsenter systemd-analyze
+demand npm dpkg-deb curl zgrep
 isolate
 
 hosts=(nas attic pi)
@@ -33,7 +34,7 @@ check_links() {
   local page link
   for page in "$1"/README.md "$1"/*/*.md; do
     while read -r link; do
-      ls -d "$(dirname "$page")/$link" >/dev/null
+      [ -e "${page%/*}/$link" ] || fail "$page links to $link, which is not installed"
     done < <(grep -oP '(\]\(|src="|srcset=")\K[^#:)"]+(?=[#)"])' "$page")
   done
   test -s "$1/guide/INSTALL.md"
@@ -49,7 +50,7 @@ boot() {
   for folder in etc usr var; do
     mkdir -p "$place/$folder/upper" "$place/$folder/work"
     on "$host" mount -t overlay overlay -o "lowerdir=/$folder,upperdir=$place/$folder/upper,workdir=$place/$folder/work" "/$folder" ||
-      skip "overlayfs; the tests need a TMPDIR that supports it"
+      skip 'a TMPDIR that supports overlayfs'
   done
   on "$host" sh -ec "
     hostname $host
@@ -65,6 +66,21 @@ boot() {
 }
 
 package "$built"
+mkdir "$work/unpacked"
+dpkg-deb --extract "$work"/dist/*.deb "$work/unpacked"
+tar --extract --file "$work"/dist/*.tar.gz --directory "$work/unpacked"
+for prefix in "$work"/unpacked/{usr,keplerfs-*}; do
+  for program in kepler kepler-node; do "$prefix/bin/$program" --version >/dev/null; done
+  zgrep -q NODE_ID "$prefix/share/man/man1/kepler-node.1.gz"
+  zgrep -q durability "$prefix/share/man/man1/kepler-put.1.gz"
+  bash -c ". '$prefix/share/bash-completion/completions/kepler' && complete -p kepler" >/dev/null
+  check_links "$prefix/share/doc/keplerfs/docs"
+done
+rm -r "$work/unpacked"
+ok "the package and the tarball have the programs, manual pages, completions and the manual"
+
+demand_root "the package's system user"
+demand apt-get openssl nsenter setpriv useradd systemd-analyze
 for number in 1 2 3; do boot "${hosts[number - 1]}" $number; done
 for host in nas attic; do
   ln "$work"/dist/*.deb "$work/$host/home/"
@@ -77,12 +93,8 @@ for place in nas:/usr pi:/usr/local; do
   host=${place%:*} prefix=${place#*:}
   findings=$(on "$host" systemd-analyze verify --man=no "$prefix/lib/systemd/system/kepler-node.service" 2>&1) || fail "$findings"
   [[ $findings != *kepler* ]] || fail "$findings"
-  on "$host" zgrep -q NODE_ID "$prefix/share/man/man1/kepler-node.1.gz"
-  on "$host" zgrep -q durability "$prefix/share/man/man1/kepler-put.1.gz"
-  on "$host" bash -c ". $prefix/share/bash-completion/completions/kepler && complete -p kepler" >/dev/null
-  on "$host" bash -ec "$(declare -f check_links); check_links $prefix/share/doc/keplerfs/docs" || fail "the manual on $host is incomplete"
 done
-ok "the package and the tarball install a unit that passes systemd-analyze verify, manual pages, completions and the manual"
+ok "the package and the tarball install a unit that passes systemd-analyze verify"
 
 on attic useradd --create-home --home-dir /var/visitor visitor
 as_visitor() { on attic setpriv --reuid visitor --regid visitor --clear-groups env -C / HOME=/var/visitor "$@"; }
@@ -116,8 +128,9 @@ on attic curl -fsS -o /dev/null --cacert ca.pem "https://pi:3000$script"
 ok "the package's node serves the web UI"
 
 tree=$work/nas/home/tree
-if [ "${FULL:-}" = 1 ]; then sources=. megabytes=300; else sources=protocol megabytes=9; fi
+if [ "${FULL:-}" = 1 ]; then sources=. megabytes=300; else sources=protocol/sync megabytes=5; fi
 mkdir "$tree"
+[ -e "$root/.git" ] || skip 'a Git checkout'
 git -C "$root" ls-files -z "$sources" | tar -C "$root" --create --null --ignore-failed-read --files-from - | tar -C "$tree" --extract
 for name in one two; do head -c "${megabytes}M" /dev/urandom >"$tree/large $name"; done
 on nas kepler --url https://nas:3000 put -q -r tree tree

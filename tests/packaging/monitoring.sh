@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The alert rules and the dashboard are valid, use only metrics that a real cluster exports, and each alert can fire.
 . "$(dirname "$0")/lib.sh"
-demand promtool curl ip
+demand promtool curl python3
 isolate
 
 cp "$root"/examples/monitoring/* "$root/tests/packaging/alerts.test.yml" "$work"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # A node without privileges names the optional programs that it lacks, and uses them once they are installed.
 . "$(dirname "$0")/lib.sh"
-demand ffmpeg heif-enc heif-convert pdftoppm jpegtran curl ip setpriv
+demand ffmpeg heif-enc heif-convert pdftoppm jpegtran curl setpriv setsid
 isolate
 
 cd "$work"
@@ -17,10 +17,17 @@ cat >page.pdf <<'PDF'
 trailer <</Root 1 0 R>>
 PDF
 
-install -d -o nobody data bin
+mkdir data bin
+# In a user namespace, the node runs as the ordinary user who started the test.
+user=()
+if is_real_root; then
+  chown nobody data bin
+  user=(--reuid nobody --regid "$(id -g nobody)" --clear-groups)
+fi
 install "$built/kepler-node" .
 # Like the systemd unit's User, NoNewPrivileges and CapabilityBoundingSet.
-setpriv --reuid nobody --regid nogroup --clear-groups --no-new-privs --bounding-set -all \
+# The node decodes at a low priority. With autogroups, a session of its own keeps other programs from starving that.
+setsid setpriv "${user[@]}" --no-new-privs --bounding-set -all \
   env -i PATH="$work/bin" NODE_ID=a DATA_DIR="$work/data" REPLICATION_FACTOR=1 ./kepler-node >node.log 2>&1 &
 url=http://127.0.0.1:3000
 eventually curl -fsS $url/readyz

@@ -1,9 +1,8 @@
 #!/usr/bin/env bash
-# Each kind of change, in single runs with a key for one folder.
+# Each kind of change, in single runs.
 . "$(dirname "$0")/lib.sh"
-cluster 1
-key=$(key_for shared/)
-both() { KEPLER_TOKEN=$key once a b a && agree a b && diff <(modes a) <(modes b); }
+member_cluster 1
+both() { once a b a && agree a b && diff <(modes a) <(modes b); }
 
 mkdir -p a/docs/deep a/empty
 for name in one two three 'Büro <&> "x"' docs/deep/note; do echo "$name" >"a/$name"; done

@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# A key for one folder may not read chunks. It still resumes downloads and compares files.
+# A key for one folder, such as one that a member makes for an app, may not read chunks.
+# It still resumes downloads and compares files.
 . "$(dirname "$0")/lib.sh"
-cluster 1
-key=$(key_for shared/)
+member_cluster 1
+key=$(kepler key create --name app --read shared/ --write shared/ --json | jq --raw-output '.id + "." + .secret')
 member() { KEPLER_TOKEN=$key kepler "$@" --quiet; }
 mkdir a got
 head -c 5M /dev/urandom >a/film

@@ -1,12 +1,15 @@
 #!/usr/bin/env bash
 # A folder on exFAT, which ignores case and has no modes.
 . "$(dirname "$0")/lib.sh"
+demand_root 'loop devices'
+demand_device /dev/fuse
 demand mkfs.exfat mount.exfat-fuse
 truncate --size 32M image
 mkfs.exfat image >/dev/null
-mount -t exfat-fuse -o loop image usb || skip 'loop devices'
+losetup --find >/dev/null || skip 'loop devices'
+mount -t exfat-fuse -o loop image usb
 trap 'umount usb' EXIT
-cluster 1
+member_cluster 1
 mkdir -p a/docs && echo one >a/docs/file && echo two >a/note && chmod 640 a/note
 once a usb/b
 

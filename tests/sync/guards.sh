@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Accidents lose nothing, and say how to go on.
 . "$(dirname "$0")/lib.sh"
-cluster 1
+demand python3
+member_cluster 1
 stored() { [ "$(api '/v1/files?prefix=shared/x' | jq '.files | length')" = "$1" ]; }
 mkdir a disk b
 mount -t tmpfs -o size=4m tmpfs disk
@@ -30,14 +31,14 @@ ok 'files that came back no longer count as deleted'
 
 refuses 'is a file' kepler sync --two-way other $store/xaa
 XDG_CONFIG_HOME=$work/home/.config kepler login "$KEPLER_URL"
-XDG_CONFIG_HOME=$work/home/.config kepler sync --two-way home kepler:home
-[ "$(api '/v1/files?prefix=home/' | jq --raw-output '.files[].name')" = home/.config/ ]
+XDG_CONFIG_HOME=$work/home/.config kepler sync --two-way home kepler:anna/home
+[ "$(api '/v1/files?prefix=anna/home/' | jq --raw-output '.files[].name')" = anna/home/.config/ ]
 ok 'a file is no folder, and the saved login stays on its machine'
 
 follow b
 eventually says b ': running'
 refuses 'another kepler process' kepler sync --two-way b $store --watch --quiet
-refuses 'is synchronized with kepler:shared/' kepler sync --two-way a kepler:other
+refuses 'is synchronized with kepler:shared/' kepler sync --two-way a kepler:anna
 refuses 'cannot be used' kepler sync --two-way a $store --dry-run
 umount --lazy b
 eventually grep 'may not be mounted' b.log
@@ -83,21 +84,21 @@ is_refused() { grep 'still being written' <(once a 2>&1); }
 eventually is_refused
 kill $writer && wait $writer || true
 head -c 5M /dev/urandom >a/large
-kepler quota shared 1MB
+admin kepler quota shared 1MB
 refuses quota once a
 says a 'failed: 1'
-kepler quota shared none
+admin kepler quota shared none
 eventually once a
 refuses 'No space left' once b
 refuses 'No space left' dd if=/dev/zero of=b/filler
 refuses 'is full' once b
 rm b/filler
-mount -o remount,size=20m disk
+remount size=20m disk
 once b
 agree a b
 ok 'a file that is being written, a full quota and a full disk only delay'
 
-key=$(key_for shared/)
+key=$(new_member ben --write shared)
 KEPLER_TOKEN=$(key_for other/) refuses 'may not list' once b
 KEPLER_TOKEN=$key follow b
 echo text >b/keyed
@@ -107,7 +108,7 @@ kill -STOP "$(cat n1.pid)"
 echo text >b/unsent
 eventually says b unsent
 kill -CONT "$(cat n1.pid)"
-kepler key revoke "${key%%.*}"
+admin kepler key revoke "${key%%.*}"
 echo text >b/revoked
 if wait "$(cat b.pid)"; then fail 'a revoked key is no error'; fi
 says b 'kepler login'
@@ -126,7 +127,7 @@ agree a c
 holds c/since newer
 grep -q newer c/keyed*
 crash 1
-cluster 1
+member_cluster 1
 refuses paused once a
 agree a c
 ok 'neither a restored nor a new cluster removes a local file'

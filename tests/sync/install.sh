@@ -2,7 +2,7 @@
 # --install and --uninstall. A script stands in for systemctl.
 . "$(dirname "$0")/lib.sh"
 demand systemd-analyze
-cluster 1
+member_cluster 1
 mkdir bin 'my files'
 printf '#!/bin/sh\necho "$*" >>calls; test ! -e broken\n' >bin/systemctl
 chmod +x bin/systemctl

@@ -4,6 +4,13 @@
 export XDG_STATE_HOME=$work/state CHUNK_SIZE_MB=1
 store=kepler:shared
 
+# member_cluster COUNT: founds a cluster, and signs in as the user anna, who may write her home and shared/.
+# All later commands use her device key, unless `admin` runs them.
+member_cluster() {
+  cluster "$1"
+  KEPLER_TOKEN=$(new_member anna --write shared)
+}
+
 # once FOLDER...: synchronizes each folder in turn.
 once() { for folder; do kepler sync --two-way "$folder" "$store" --quiet || return; done; }
 
@@ -41,7 +48,7 @@ says() {
 api() { curl --silent --show-error --fail --header "Authorization: Bearer $KEPLER_TOKEN" "${@:2}" "$KEPLER_URL$1"; }
 
 # metric PATTERN: the sum of the matching HTTP metrics.
-metric() { api /metrics | awk "/^kepler_http_$1/ {sum += \$NF} END {printf \"%.0f\", sum}"; }
+metric() { admin api /metrics | awk "/^kepler_http_$1/ {sum += \$NF} END {printf \"%.0f\", sum}"; }
 
 # transfers_under BYTES COMMAND...: the command moves fewer bytes in both directions together.
 transfers_under() {
@@ -53,10 +60,7 @@ transfers_under() {
 }
 
 # key_for FOLDER: prints a new key for it.
-key_for() { kepler key create --name test --read "$1" --write "$1" --json | jq --raw-output '.id + "." + .secret'; }
+key_for() { admin kepler key create --name test --read "$1" --write "$1" --json | jq --raw-output '.id + "." + .secret'; }
 
 # restart NUMBER
 restart() { start "$1" && eventually curl --fail --silent "http://127.0.0.1:300$1/readyz"; }
-
-set -E
-trap '[ "$BASH_SUBSHELL" != 0 ] || echo "FAILED: line $LINENO, called from ${BASH_LINENO[*]}" >&2' ERR

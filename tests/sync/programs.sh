@@ -2,7 +2,7 @@
 # Real programs in watched folders, while a node dies.
 . "$(dirname "$0")/lib.sh"
 demand vim git
-cluster 3
+member_cluster 3
 mkdir a b
 follow a
 KEPLER_URL=http://127.0.0.1:3002 follow b
@@ -43,3 +43,10 @@ start 1 && start 2
 eventually holds b/Letter offline
 [ -z "$(find a b -name '*(conflict*')" ]
 ok 'it catches up after an outage, and one writer at a time made no conflict'
+
+unfollow a b
+crash 1
+echo later >a/later
+eventually once a b
+holds b/later later
+ok 'a sync starts while the only node that it was given is down'

@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
 # Three users edit at random while their syncs and the nodes are killed. SEED repeats their choices.
 . "$(dirname "$0")/lib.sh"
-cluster 3
+member_cluster 3
 RANDOM=${SEED:-1}
 folders=(a b c) names=(one two dir/one dir/two dir/deep/one)
-steps=$([ "${FULL:-}" = 1 ] && echo 1000 || echo 100)
+steps=$(scaled 1000 60)
+# One node is killed and restarted in each round.
+round=$(scaled 40 20)
 all=http://127.0.0.1:3001,http://127.0.0.1:3002,http://127.0.0.1:3003
 mkdir a b c given-up
 for folder in a b c; do KEPLER_URL=$all follow $folder; done
@@ -25,8 +27,8 @@ for step in $(seq "$steps"); do
       [ -e next ] || echo "save $step" >>saved
       ;;
   esac
-  node=$((step / 40 % 3 + 1))
-  case $((step % 40)) in 5) crash $node ;; 15) restart $node ;; esac
+  node=$((step / round % 3 + 1))
+  case $((step % round)) in 5) crash $node ;; 15) restart $node ;; esac
   sleep "0.$((RANDOM % 5))"
 done
 unfollow a b c

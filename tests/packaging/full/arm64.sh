@@ -7,7 +7,7 @@ demand qemu-aarch64 aarch64-linux-gnu-gcc dpkg-deb ip
 
 if [ -z "${ARM64_BUILT:-}" ]; then
   target=aarch64-unknown-linux-gnu
-  [ -d "$(rustc --print target-libdir --target $target)" ] || skip "Rust's standard library for arm64; rustup target add $target"
+  [ -d "$(rustc --print target-libdir --target $target)" ] || skip "the Rust target $target"
   make -C "$root" build TARGET=$target PROFILE=quick DIST="$work/arm64"
   export ARM64_BUILT=$work/arm64
 fi

@@ -5,7 +5,8 @@
 # and namespaces stand in for Docker's network. The stages that compile are not run.
 . "$(dirname "$0")/../lib.sh"
 demand buildah debootstrap ip nsenter
-[ "$(id -u)" -eq 0 ] || skip "root; debootstrap needs it"
+demand_root debootstrap
+python3 -c 'import yaml' 2>/dev/null || skip PyYAML
 
 if [ -z "${IMAGE:-}" ]; then
   export BUILDAH_ISOLATION=chroot BUILDAH_FORMAT=docker

@@ -2,9 +2,9 @@
 # The client passes `cargo check` for macOS. Nothing is linked or run.
 . "$(dirname "$0")/../../packaging/lib.sh"
 target=aarch64-apple-darwin
-[ -d "$(rustc --print target-libdir --target $target)" ] || skip "Rust's standard library for macOS; rustup target add $target"
+[ -d "$(rustc --print target-libdir --target $target)" ] || skip "the Rust target $target"
 cd "$root"
-python3 -m ziglang version || skip "ziglang; FULL=1 tests/install installs it"
+python3 -m ziglang version || skip ziglang
 # Build scripts compile C. Zig has the headers of macOS, and its own name for the target.
 cat >"$work/cc" <<'CC'
 #!/usr/bin/env bash

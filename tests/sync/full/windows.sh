@@ -6,7 +6,7 @@ if [ -z "${WINDOWS_BUILT:-}" ]; then
   . "$(dirname "$0")/../../packaging/lib.sh"
   demand x86_64-w64-mingw32-gcc nasm
   target=x86_64-pc-windows-gnu
-  [ -d "$(rustc --print target-libdir --target $target)" ] || skip "Rust's standard library for Windows; rustup target add $target"
+  [ -d "$(rustc --print target-libdir --target $target)" ] || skip "the Rust target $target"
   cargo build --locked --profile quick --package kepler --target $target
   WINDOWS_BUILT=$root/target/$target/quick "$0"
   exit
@@ -20,7 +20,7 @@ unzip -qj dist/keplerfs-*-windows-amd64.zip '*/kepler.exe'
 x86_64-w64-mingw32-gcc -shared -o bcryptprimitives.dll "$root/tests/sync/full/prng.c"
 mkdir wine && wineserver --persistent && wineboot --init >wine.log 2>&1
 windows() { env --unset XDG_CONFIG_HOME --unset XDG_STATE_HOME wine "$work/kepler.exe" "$@"; }
-cluster 1
+member_cluster 1
 
 mkdir -p a/aux a/empty jail/in
 for name in plain '..\..\out' 'C:x' CON nul.txt 'dot.' 'blank ' 'Büro <?*|> "文"' aux/inner; do echo "$name" >"a/$name"; done
@@ -33,8 +33,8 @@ windows sync --quiet $store jail/in/sync
 [ "$(echo jail/* jail/in/*)" = 'jail/in jail/in/get jail/in/one jail/in/sync' ]
 agree jail/in/get jail/in/sync
 windows sync --json $store jail/in/sync | jq -se '.[-1].done == 0'
-windows put --quiet --recursive jail/in/get copy
-kepler get --quiet --recursive copy copy && mkdir copy/empty
+windows put --quiet --recursive jail/in/get anna/copy
+kepler get --quiet --recursive anna/copy copy && mkdir copy/empty
 agree a copy
 echo edited >jail/in/sync/plain
 windows sync --quiet --delete jail/in/sync $store
@@ -44,12 +44,12 @@ holds back/plain edited
 ok 'no name leaves its folder, and a round trip keeps names, bytes and modes'
 
 diff <(windows ls --json shared) <(kepler ls --json shared)
-code=0 && windows cat absent || code=$?
+code=0 && windows cat shared/absent || code=$?
 [ $code = 3 ]
 refuses 'only on Linux' windows init
 touch one.jpg TWO.JPG
-windows put --quiet '*.jpg' photos/
-kepler stat photos/TWO.JPG >/dev/null
+windows put --quiet '*.jpg' anna/photos/
+kepler stat anna/photos/TWO.JPG >/dev/null
 windows login "$KEPLER_URL"
 ls wine/drive_c/users/*/AppData/Roaming/kepler/login.json
 ok 'JSON, exit codes, wildcards and the login'
