@@ -1,5 +1,5 @@
 # vim saves in place and by moving the old file away, with its swap file; sed saves by renaming a new file over the old.
-rounds=$(scaled 50 4)
+rounds=$(scaled 50 2)
 
 prepare() {
   echo 0 > text

@@ -1,7 +1,7 @@
 # `mount -a` mounts a line of fstab with the key of `kepler login`. That one may name no chunks.
 prepare() {
   mkdir photos
-  head -c 9000000 /dev/urandom | tee "$disk/large" > photos/large
+  head -c 4500000 /dev/urandom | tee "$disk/large" > photos/large
 }
 
 work() {

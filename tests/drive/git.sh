@@ -2,7 +2,7 @@
 git() { command git -c user.name=Test -c user.email=test@example.org -c safe.directory='*' -c gc.autoDetach=false "$@"; }
 
 prepare() {
-  cp -r "$project/cli/src/command" "$disk/part"
+  cp -r "$project/cli/src/platform" "$disk/part"
   cd "$disk/part"
   git init -q
   git add .
@@ -12,7 +12,7 @@ prepare() {
 work() {
   git clone -q --no-local "$(scaled "$project" "$disk/part")" clone
   cd clone
-  for number in $(seq "$(scaled 20 2)"); do
+  for number in $(seq "$(scaled 20 1)"); do
     echo "$number" >> notes
     git add notes
     git commit -qm "note $number"

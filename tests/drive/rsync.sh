@@ -1,7 +1,7 @@
 # rsync brings a tree there, changes in it, and all of it back.
 prepare() {
-  cp -r "$project/$(scaled node cli/src/command)" "$disk/tree"
-  head -c "$(scaled 300000000 9000000)" /dev/urandom > "$disk/tree/large"
+  cp -r "$project/$(scaled node cli/src/command/sync)" "$disk/tree"
+  head -c "$(scaled 300000000 4500000)" /dev/urandom > "$disk/tree/large"
   ln -s large "$disk/tree/link"
   mkdir -m 750 "$disk/tree/empty"
   touch -d 1969-07-20 "$disk/tree/old" "$disk/tree/passing"

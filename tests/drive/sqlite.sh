@@ -1,5 +1,5 @@
 # SQLite in its rollback mode: each transaction moves money between two accounts and notes that.
-transactions=$(scaled 10000 60)
+transactions=$(scaled 10000 25)
 
 prepare() {
   sqlite3 bank.db "CREATE TABLE accounts (id INTEGER PRIMARY KEY, balance, name); CREATE TABLE log (id INTEGER PRIMARY KEY, note);

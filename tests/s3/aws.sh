@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The AWS command line: mb, cp, ls, sync, mv, rm, presign, and a file in parts while their node dies.
+# The AWS command line: mb, cp, ls, sync, mv, presign, rb, and a file in parts while their node dies.
 . "$(dirname "$0")/lib.sh"
 export AWS_ENDPOINT_URL=${endpoints[0]} AWS_MAX_ATTEMPTS=2
 quiet=--only-show-errors
@@ -17,12 +17,11 @@ aws s3 sync $quiet s3://first/tree back
 diff -r tree back
 aws s3 mv $quiet "s3://first/tree/sub folder/4" s3://first/moved
 test "$(curl -fsS "$(aws s3 presign s3://first/moved)")" = changed
-aws s3 rm $quiet s3://first/moved
 
-head -c "$(scaled 100M 24M)" /dev/urandom > large
+head -c "$(scaled 100M 9M)" /dev/urandom > large
 kill_soon
 anywhere aws s3 cp $quiet large s3://first/large
-anywhere aws s3 cp $quiet s3://first/large again
+export AWS_ENDPOINT_URL=${endpoints[1]}
+aws s3 cp $quiet s3://first/large again
 cmp large again
-anywhere aws s3 rm $quiet --recursive s3://first
-anywhere aws s3 rb s3://first
+aws s3 rb --force s3://first

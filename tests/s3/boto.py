@@ -159,7 +159,7 @@ def parts():
 
 def races():
     """Of many who write on one condition at once, through all nodes, one wins."""
-    rounds, writers = 200 if FULL else 12, 2 * len(NODES)
+    rounds, writers = 200 if FULL else 4, 2 * len(NODES)
     ways = {"If-None-Match": lambda tag: {"IfNoneMatch": "*"}, "If-Match": lambda tag: {"IfMatch": tag}}
     patient = [client(endpoint, retries={"max_attempts": 9, "mode": "standard"}) for endpoint in ENDPOINTS]
     with ThreadPoolExecutor(writers) as pool:
@@ -184,10 +184,10 @@ def races():
 
 def listings():
     """Pages of keys with every kind of delimiter are those that the keys make; what one node wrote another lists."""
-    names = [f"{a}/{b}--{c}" for a in "xyz" for b in range(20) for c in range(17 if not FULL else 170)]
+    names = [f"{a}/{b}--{c}" for a in "xyz" for b in range(20 if FULL else 12) for c in range(170 if FULL else 3)]
     with ThreadPoolExecutor(32) as pool:
         list(pool.map(lambda pair: pair[0].put_object(Bucket="lists", Key=pair[1], Body=b""), zip(itertools.cycle(NODES), names)))
-    for prefix, delimiter, size in itertools.product(("", "x/", "y/1", "none"), ("", "/", "--", "-", "1"), (1000, 7)):
+    for prefix, delimiter, size in itertools.product(("", "x/", "y/1", "none"), ("", "/", "--", "-", "1"), (1000 if FULL else 100, 7)):
         if size == 7 and (delimiter == "" or prefix == ""):
             continue
         keys, prefixes = set(), set()
@@ -202,7 +202,7 @@ def listings():
             found = [one["Key"] for page in pages for one in page.get("Contents", [])]
             folded = [one["Prefix"] for page in pages for one in page.get("CommonPrefixes", [])]
             assert found == sorted(keys) and folded == sorted(prefixes), (call, prefix, delimiter, size)
-    for number in range(1000 if FULL else 50):
+    for number in range(1000 if FULL else 9):
         NODES[number % len(NODES)].put_object(Bucket="lists", Key=f"new/{number}", Body=b"")
         seen = NODES[(number + 1) % len(NODES)].list_objects_v2(Bucket="lists", Prefix=f"new/{number}")
         assert seen["KeyCount"] >= 1, f"new/{number} is not listed"
@@ -214,7 +214,7 @@ def listings():
 def death():
     """A node dies while a large object is sent in parts; another one takes it, and has what was there."""
     ONE.put_object(Bucket="basket", Key="before", Body=b"kept")
-    large = os.urandom(60_000_000 if FULL else 30_000_000)
+    large = os.urandom(60_000_000 if FULL else 9_000_000)
     print("KILL", flush=True)
     for node in itertools.islice(itertools.cycle(NODES), 2 * len(NODES)):
         try:

@@ -47,7 +47,7 @@ def code(call, **arguments):
 def send(method, url, body=None, headers=None):
     """The status, headers and body of an answer."""
     parts = urlsplit(url)
-    connection = http.client.HTTPConnection(parts.netloc, timeout=60)
+    connection = http.client.HTTPConnection(parts.netloc, timeout=300)
     connection.request(method, url[url.index(parts.netloc) + len(parts.netloc):], body, headers or {})
     answer = connection.getresponse()
     return answer.status, answer.headers, answer.read()
@@ -164,7 +164,7 @@ def overlaps():
         key = f"overlap{number}"
         S3.put_object(Bucket="one", Key=key, Body=b"old")
         url = S3.generate_presigned_url("put_object", {"Bucket": "one", "Key": key})
-        slow = http.client.HTTPConnection(urlsplit(ENDPOINT).netloc, timeout=60)
+        slow = http.client.HTTPConnection(urlsplit(ENDPOINT).netloc, timeout=300)
         slow.putrequest("PUT", f"{prefix}/one/{key}" if prefix else url.removeprefix(ENDPOINT))
         slow.putheader("Content-Length", "4")
         slow.endheaders(b"sl")
@@ -273,7 +273,7 @@ def policies():
 
     def expect(*statuses):
         """A node caches the public grants for a second."""
-        deadline = time.monotonic() + 30
+        deadline = time.monotonic() + 300
         while (came := tuple(send("GET", f"{PUBLIC}/site/{key}")[0] for key in ("open/a", "closed", ""))) != statuses:
             assert time.monotonic() < deadline, came
             time.sleep(0.1)

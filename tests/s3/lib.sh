@@ -20,10 +20,16 @@ kill_soon() {
   echo "KILL"
 }
 
+# Waits until the first node has been killed.
+wait_for_death() {
+  local address=${endpoints[0]#http://}
+  while true 2> /dev/null <> "/dev/tcp/${address/://}"; do sleep 0.2; done
+}
+
 # A folder with files of some sizes and odd names.
 tree() {
   mkdir -p "$1/sub folder/deep"
-  for number in $(seq "${2:-20}"); do head -c $((number * 9000)) /dev/urandom > "$1/sub folder/$number"; done
+  for number in $(seq "${2:-$(scaled 20 6)}"); do head -c $((number * 9000)) /dev/urandom > "$1/sub folder/$number"; done
   echo odd > "$1/a b+c%é'&.txt"
   : > "$1/sub folder/deep/empty"
 }

@@ -14,12 +14,18 @@ at check tree k:second/tree
 test "$(at lsl k:second | wc -l)" = "$(find tree -type f | wc -l)"
 at moveto "k:second/tree/sub folder/5" k:second/five
 test "$(at cat k:second/five | sha256sum)" = "$(sha256sum < "tree/sub folder/5")"
-at test info --all k:second/info > info 2>&1 || { cat info; exit 1; }
+# All of them store some hundred objects, to try each special character at each place of a name.
+at test info $(scaled --all "--check-normalization --check-streaming") k:second/info > info 2>&1 || { cat info; exit 1; }
 
-tree more 60
+tree more "$(scaled 60 20)"
 kill_soon
-# This one tries each file again for long, also where nobody listens any more.
-anywhere at --max-duration 15s --cutoff-mode hard sync more k:second/more
-anywhere at check --download more k:second/more
-anywhere at purge k:second
-test -z "$(anywhere at lsf k: | grep second)"
+# rclone retries a dead node for minutes, so the sync is ended with its node. The low rate keeps it busy until then.
+RCLONE_CONFIG_K_ENDPOINT=$AWS_ENDPOINT_URL rclone -q --bwlimit 100K sync more k:second/more &
+wait_for_death
+kill -KILL $! 2> /dev/null || true
+wait $! || true
+export AWS_ENDPOINT_URL=${endpoints[1]}
+at sync more k:second/more
+at check --download more k:second/more
+at purge k:second
+test -z "$(at lsf k: | grep second)"

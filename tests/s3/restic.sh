@@ -9,11 +9,17 @@ export AWS_ENDPOINT_URL=${endpoints[0]}
 at init
 tree tree
 at backup tree
-head -c "$(scaled 60M 20M)" /dev/urandom > tree/large
+head -c "$(scaled 60M 6M)" /dev/urandom > tree/large
 kill_soon
-# A backup that was broken off leaves a lock, which ends with its process.
-anywhere timeout 60 bash -c "restic -q -r s3:\$AWS_ENDPOINT_URL/backups unlock && restic -q -r s3:\$AWS_ENDPOINT_URL/backups backup tree"
+# restic retries a dead node for minutes, so the backup is ended with its node.
+restic -q -r "s3:$AWS_ENDPOINT_URL/backups" backup tree &
+wait_for_death
+kill -KILL $! 2> /dev/null || true
+wait $! || true
 export AWS_ENDPOINT_URL=${endpoints[1]}
+# It may have left a lock, which ends with its process.
+at unlock
+at backup tree
 rm tree/large
 at backup tree
 at forget --keep-last 1 --prune

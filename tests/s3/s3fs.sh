@@ -11,7 +11,7 @@ relay=$!
 trap 'umount mnt; kill $relay' EXIT
 for _ in $(seq 50); do curl -fs 127.0.0.1:5200/healthz > /dev/null && break; sleep 0.2; done
 s3fs mounted mnt -o passwd_file=password,url=http://127.0.0.1:5200,use_path_request_style,endpoint=us-east-1
-tree tree
+tree tree 20
 cp -r tree mnt/
 diff -r tree mnt/tree
 mv "mnt/tree/sub folder/7" mnt/seven
