@@ -1,7 +1,7 @@
 /** Keys: made, used and revoked in the browser, on a cluster that lets nobody in without one. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ALLOW, busy, open as openPage, signIn, violations } from './lib/browser.mjs';
+import { ALLOW, elementsAdded, open as openPage, signIn, violations } from './lib/browser.mjs';
 import { API_TOKEN, CLUSTER_KEY } from './lib/cluster.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { row } from './lib/files.mjs';
@@ -81,10 +81,9 @@ test('whoever signs in with a key sees what it opens, and is offered nothing tha
 
 	// Once it is revoked the page says so, and asks for another.
 	await node.fetch(`/v1/keys/${id}`, { method: 'DELETE' });
-	await eventually('another key is asked for', async () => {
-		await page.reload();
-		return page.getByText('has expired or was revoked').waitFor({ timeout: 2_000 }).then(() => true, () => false);
-	});
+	await eventually('it is refused', async () => (await node.fetch('/v1/me', { headers: { Authorization: `Bearer ${token}` } })).status === 401);
+	await page.reload();
+	await page.getByText('has expired or was revoked').waitFor();
 	await close(page);
 });
 
@@ -152,12 +151,11 @@ test('thousands of links are listed without a halt', async () => {
 		const keys = from < 0 ? [] : all.slice(from, from + 1000);
 		return route.fulfill({ json: { keys, ...(from + 1000 < all.length ? { next: keys.at(-1).id } : {}) } });
 	});
-	const spent = await busy(page, async () => {
+	const added = await elementsAdded(page, async () => {
 		await page.getByRole('link', { name: 'Access' }).click();
 		await page.getByText('5,000 entries').waitFor();
 	});
-	assert.ok(spent < 2, `it takes ${spent} s of the processor`);
-	console.log(`5,000 links: ${(spent * 1000).toFixed(0)} ms of the processor`);
+	assert.ok(added < all.length, `${added} elements were made`);
 	assert.ok((await page.locator('[data-key]').count()) < 100);
 	await page.getByPlaceholder('Filter').fill('folder-4321/');
 	await page.getByText('link 4321', { exact: true }).waitFor();

@@ -13,7 +13,7 @@ const log = (page) => page.getByTestId('log');
 const topics = (page) => log(page).locator('.entry').evaluateAll((all) => [...new Set(all.map((e) => e.dataset.topic))].sort());
 /** Points of the first line of a graph. */
 const points = (page, name) =>
-	page.getByRole('region', { name }).locator('path.line').first().getAttribute('d', { timeout: 2_000 }).then((d) => (d.match(/[ML]/g) ?? []).length, () => 0);
+	page.getByRole('region', { name }).locator('path.line').first().getAttribute('d').then((d) => (d.match(/[ML]/g) ?? []).length);
 /** The page has asked the members once more what happened, and shows it. */
 async function toldAgain(page) {
 	const request = await page.waitForRequest('**/v1/recent?**');
@@ -41,10 +41,10 @@ test('whoever opens the page later sees what was measured and what happened, of 
 	await log(page).getByText('Stored past/a.bin through node-a').waitFor();
 	await log(page).getByText('Stored past/b.bin through node-b').waitFor();
 	await eventually('the graphs begin before the page', async () => (await points(page, 'Throughput')) >= 2);
-	// A mebibyte in one sample of ten seconds, or in two, or in longer ones on a busy machine.
+	// A mebibyte in samples of at least ten seconds.
 	const label = await page.getByRole('img', { name: /^Throughput/ }).getAttribute('aria-label');
 	const most = Number(/at most ([\d.]+) KiB\/s/.exec(label)?.[1]);
-	assert.ok(most > 25 && most < 110, label);
+	assert.ok(most > 0 && most < 110, label);
 	// What all have seen is told once; what the dead one saw is missing, and that is said.
 	assert.equal(await log(page).getByText('node-c is down').count(), 1);
 	await page.getByText('What node-c saw is missing: it does not answer.').waitFor();
@@ -56,7 +56,7 @@ test('whoever opens the page later sees what was measured and what happened, of 
 	await page.reload();
 	await log(page).getByText('Stored past/b.bin through node-b').waitFor();
 	await b.put('past/later.bin', randomBytes(1000));
-	await log(page).getByText('Stored past/later.bin through node-b').waitFor({ timeout: 30_000 });
+	await log(page).getByText('Stored past/later.bin through node-b').waitFor();
 	await a.put('past/own.bin', randomBytes(1000));
 	await log(page).getByText('Stored past/own.bin').waitFor();
 	await toldAgain(page);

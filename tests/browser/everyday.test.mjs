@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import { ALLOW, open, signIn } from './lib/browser.mjs';
 import { API_TOKEN, CLUSTER_KEY } from './lib/cluster.mjs';
+import { demand } from './lib/demand.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { act, row, stored } from './lib/files.mjs';
 import { inspect } from './lib/inspect.mjs';
@@ -11,9 +12,11 @@ import { film, wav } from './lib/media.mjs';
 import { photo } from './lib/photos.mjs';
 import { close, suite } from './lib/suite.mjs';
 
-const PHOTOS = 20;
+const PHOTOS = 12;
 const PHONE = { viewport: { width: 360, height: 740 }, hasTouch: true, isMobile: true };
 const allow = [ALLOW.token];
+
+demand('python3');
 
 let browser, node;
 suite({ nodes: 1, env: { CLUSTER_KEY, API_TOKEN } }, async (begun) => {

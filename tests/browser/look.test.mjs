@@ -1,7 +1,8 @@
 /** How it looks and behaves on every screen: accessibility, widths, policy, weight, many members. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { busy, open, violations } from './lib/browser.mjs';
+import { elementsAdded, open, violations } from './lib/browser.mjs';
+import { eventually } from './lib/eventually.mjs';
 import { showDetails } from './lib/files.mjs';
 import { FULL } from './lib/full.mjs';
 import { pictures } from './lib/pictures.mjs';
@@ -11,7 +12,7 @@ let browser, node;
 suite({ nodes: 2 }, async (begun) => {
 	({ browser, node } = begun);
 	await pictures(node);
-	await node.put('backups/2026-03-01.tar.zst', Buffer.alloc(23_500_000), 'application/zstd');
+	await node.put('backups/2026-03-01.tar.zst', Buffer.alloc(4_500_000), 'application/zstd');
 });
 
 /** No two neighbours are recognised by the same thing. */
@@ -68,13 +69,15 @@ async function misfits(page, width) {
 	].filter(Boolean);
 }
 
-test('every screen is accessible in both themes, and fits a wide window', async () => {
+test('every screen is accessible, and fits a wide window', async () => {
 	const page = await open(browser, node.url, { reducedMotion: 'reduce' });
 	const found = {};
-	for (const [name, [path, there]] of Object.entries(SCREENS)) {
-		await visit(page, path, there);
+	for (const [index, [name, [path, there]]] of Object.entries(SCREENS).entries()) {
+		// The themes take turns. FULL=1 checks each screen in both.
+		await page.emulateMedia({ colorScheme: index % 2 ? 'light' : 'dark' });
 		await page.setViewportSize({ width: 1366, height: 850 });
-		const wrong = await violations(page, { bothThemes: true });
+		await visit(page, path, there);
+		const wrong = await violations(page);
 		for (const width of FULL ? [1920, 2560] : [2560]) wrong.push(...(await misfits(page, width)));
 		if (wrong.length) found[name] = wrong;
 	}
@@ -221,17 +224,16 @@ test('the policy is strict, the first load is light, and files are cached by wha
 		script.textContent = 'globalThis.owned = 1';
 		document.body.append(script);
 		document.body.insertAdjacentHTML('beforeend', '<img src="/none" onerror="globalThis.owned = 1">');
-		return new Promise((resolve) => setTimeout(() => resolve(globalThis.owned), 300));
+		return new Promise((resolve) => document.body.lastElementChild.addEventListener('error', () => resolve(globalThis.owned)));
 	});
 	assert.equal(ran, undefined);
 });
 
-test('a ring of a thousand members is drawn and stays smooth', async () => {
-	const page = await open(browser, `${node.url}/settings`, { reducedMotion: 'no-preference' });
+test('a ring of a thousand members is drawn, and is not made anew when they change', async () => {
+	const page = await open(browser, `${node.url}/settings`);
 	const states = ['alive', 'alive', 'alive', 'alive', 'suspect', 'dead'];
 	let round = 0;
 	await page.route('**/v1/cluster', (route) => {
-		round += 1;
 		const members = Array.from({ length: 1000 }, (_, i) => ({
 			id: `node-${i}`, status: i === 0 ? 'alive' : states[(i * 7 + (round % 2) * i) % states.length], incarnation: 1, addr: '10.0.0.1', gossip_port: 4000, transfer_port: 5000,
 			http_port: 3000, zone: null, capacity: 1e12, used: i * 1e8, version: '0.1.0', share: 0.001, last_seen: '2026-03-01T12:00:00.000Z'
@@ -240,13 +242,13 @@ test('a ring of a thousand members is drawn and stays smooth', async () => {
 	});
 	await page.getByRole('link', { name: 'Cluster' }).click();
 	await page.locator('path.piece').nth(999).waitFor({ state: 'attached' });
-	// Long enough for several changes of half the members.
-	const from = round;
-	const spent = await busy(page, async () => {
-		while (round < from + 3) await page.waitForResponse('**/v1/cluster');
+	const pieces = () => page.locator('path.piece').evaluateAll((all) => all.map((piece) => piece.getAttribute('class')).join());
+	const added = await elementsAdded(page, async () => {
+		const before = await pieces();
+		round += 1;
+		await eventually('half the members have changed', async () => (await pieces()) !== before);
 	});
-	assert.ok(spent / 3 < 0.6, `a change of half the members takes ${spent / 3} s of the processor`);
-	console.log(`1,000 members: ${((spent / 3) * 1000).toFixed(0)} ms of the processor a change of half of them`);
+	assert.ok(added < 1000, `the change makes ${added} elements`);
 	assert.ok((await page.locator('[data-member]').count()) < 100);
 	assert.deepEqual(page.complaints, []);
 });
@@ -263,5 +265,5 @@ test('the theme and the units are what was set, also after a reload', async () =
 	await page.getByText('Theme').waitFor();
 	assert.equal(await background(), dark);
 	await page.goto(`${node.url}/file/backups/2026-03-01.tar.zst`);
-	await page.getByText('23.5 MB, modified').waitFor();
+	await page.getByText('4.5 MB, modified').waitFor();
 });

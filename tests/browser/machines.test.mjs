@@ -53,8 +53,7 @@ test('the command that the dialog shows adds a machine, and its link appears', a
 		async () => {
 			await node.put('large.bin', randomBytes(9 << 20), undefined, '?durability=all');
 			return /direct\s*[\d.,]+ ms\s*[\d.,]+ Mbit\/s/.test(await link.textContent());
-		},
-		60_000
+		}
 	);
 	assert.deepEqual(await violations(page), []);
 	await close(page);

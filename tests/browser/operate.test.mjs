@@ -8,7 +8,7 @@ import { suite } from './lib/suite.mjs';
 
 let browser, cluster;
 suite(
-	{ nodes: 5, env: { REPAIR_DELAY_SECS: '2', INVENTORY_INTERVAL_SECS: '3', HANDOFF_GRACE_SECS: '3', REBALANCE_BANDWIDTH_MBPS: '40' } },
+	{ nodes: 5, env: { REPAIR_DELAY_SECS: '2', INVENTORY_INTERVAL_SECS: '3', HANDOFF_GRACE_SECS: '3', PROMISE_SECS: '20', REBALANCE_BANDWIDTH_MBPS: '40' } },
 	(begun) => ({ browser, cluster } = begun)
 );
 
@@ -57,7 +57,7 @@ test('repair is paused and resumed everywhere, and a pause is seen', async () =>
 
 test('a scrub that is asked for is made on every member', async () => {
 	const [a] = cluster.nodes;
-	await a.put('scrub/me.bin', randomBytes(3 << 20), 'application/octet-stream', '?durability=all');
+	await a.put('scrub/me.bin', randomBytes(100_000), 'application/octet-stream', '?durability=all');
 	const before = new Map();
 	for (const node of running()) before.set(node.id, (await node.json('/v1/status')).healing.scrub.at ?? null);
 	const page = await open(browser, `${a.url}/settings`);
@@ -80,7 +80,7 @@ test('what one member refuses to do is said with its name', async () => {
 
 test('a member that is gone is told of calmly once everything has its copies, and is forgotten on request', async () => {
 	const [a, , , , e] = cluster.nodes;
-	for (let i = 0; i < 5; i += 1) await a.put(`calm/${i}.bin`, randomBytes(2 << 20), 'application/octet-stream', '?durability=all');
+	for (let i = 0; i < 5; i += 1) await a.put(`calm/${i}.bin`, randomBytes(100_000), 'application/octet-stream', '?durability=all');
 	const page = await open(browser, `${a.url}/`);
 	await page.getByTestId('health-word').getByText('Healthy').waitFor();
 	await e.kill();
@@ -133,12 +133,13 @@ test('a member that is alive is not forgotten, and why is said in the dialog', a
 test('a node leaves after a question, is seen draining, and the page goes on with another member', async () => {
 	const [a, b, c, d] = cluster.nodes;
 	const files = [];
-	for (let i = 0; i < 8; i += 1) {
-		const bytes = randomBytes(5 << 20);
+	for (let i = 0; i < 12; i += 1) {
+		const bytes = randomBytes(100_000);
 		await a.put(`leave/${i}.bin`, bytes);
 		files.push([`leave/${i}.bin`, bytes]);
 	}
-	await d.fetch('/v1/repair', { method: 'POST', body: JSON.stringify({ action: 'start', bandwidth_mbps: 4, all: true }) });
+	// The handoff waits until the pages have shown it.
+	await a.repair('pause');
 	const elsewhere = await open(browser, `${a.url}/nodes/node-d`);
 	const page = await open(browser, `${d.url}/nodes/node-d`);
 	const farewell = page.getByTestId('farewell');
@@ -151,10 +152,11 @@ test('a node leaves after a question, is seen draining, and the page goes on wit
 	await farewell.getByRole('progressbar', { name: 'Handed off' }).waitFor();
 	await farewell.getByText(/\d+ chunks? of \d+ left to hand off/).waitFor();
 	await elsewhere.getByTestId('farewell').getByText(/left to hand off|All data is handed off/).waitFor();
+	await a.repair('resume');
 	await d.exited;
 	d.child = null;
 	await elsewhere.getByText(/It has left\.|No member of this name is known/).first().waitFor();
-	await page.waitForURL((url) => [a, b, c].some((n) => url.origin === n.url), { timeout: 60_000 });
+	await page.waitForURL((url) => [a, b, c].some((n) => url.origin === n.url));
 	for (const [name, bytes] of files) {
 		assert.ok(Buffer.from(await (await b.fetch(`/v1/files/${name}`)).arrayBuffer()).equals(bytes), name);
 	}

@@ -21,7 +21,7 @@ async function diverge(names, left, right) {
 	cluster.network.split([0], [1, 2]);
 	for (const name of names) {
 		await a.put(name, left, 'text/plain', '?durability=fast');
-		await eventually('the greater side writes', () => b.put(name, right, 'text/plain').then(() => true), 60_000);
+		await eventually('the greater side writes', () => b.put(name, right, 'text/plain').then(() => true));
 		assert.equal(await (await a.fetch(`/v1/files/${name}`)).text(), left);
 		assert.equal(await (await c.fetch(`/v1/files/${name}`)).text(), right);
 	}
@@ -34,7 +34,7 @@ async function diverge(names, left, right) {
 			for (const name of names) if ((await node.json(`/v1/stat/${name}`)).versions.length !== 2) return false;
 		}
 		return true;
-	}, 60_000);
+	});
 }
 
 async function conflict(node, name) {

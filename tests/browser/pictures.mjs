@@ -145,10 +145,10 @@ test('a picture of a conflict', async () => {
 		await a.put('notes/orbit.md', '# Orbit\n\nA circle, surely.\n', 'text/markdown');
 		apart.network.split([0], [1, 2]);
 		await a.put('notes/orbit.md', '# Orbit\n\nAn ellipse,\nwith the sun at its centre.\n', 'text/markdown', '?durability=fast');
-		await eventually('the greater side writes', () => b.put('notes/orbit.md', '# Orbit\n\nAn ellipse,\nwith the sun in one of its foci.\n', 'text/markdown').then(() => true), 60_000);
+		await eventually('the greater side writes', () => b.put('notes/orbit.md', '# Orbit\n\nAn ellipse,\nwith the sun in one of its foci.\n', 'text/markdown').then(() => true));
 		apart.network.heal();
 		await apart.settled();
-		await eventually('both are known', async () => (await a.json('/v1/stat/notes/orbit.md')).versions.length === 2, 60_000);
+		await eventually('both are known', async () => (await a.json('/v1/stat/notes/orbit.md')).versions.length === 2);
 		await take('conflict', `${a.url}/file/notes/orbit.md`, async (page) => {
 			await signIn(page, API_TOKEN);
 			await page.getByRole('button', { name: 'Keep as a copy' }).waitFor();
@@ -168,7 +168,7 @@ test('manual: a fourth node takes its share', async () => {
 	await cluster.add();
 	for (const [page, colorScheme] of pages) {
 		await page.locator('[data-member="node-d"]').waitFor();
-		await page.locator('path.flight').first().waitFor({ state: 'attached', timeout: 60_000 });
+		await page.locator('path.flight').first().waitFor({ state: 'attached' });
 		await page.waitForTimeout(500);
 		await save(page, `cluster-${colorScheme}`, true);
 	}

@@ -8,6 +8,7 @@ import { after, test } from 'node:test';
 import { promisify } from 'node:util';
 import { ALLOW, open, signIn } from './lib/browser.mjs';
 import { API_TOKEN, CLUSTER_KEY } from './lib/cluster.mjs';
+import { demand } from './lib/demand.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { act, row, sha, stored } from './lib/files.mjs';
 import { HOST, SETTINGS, startProxy } from './lib/proxies.mjs';
@@ -18,6 +19,8 @@ const PROGRAMS = ['nginx', 'caddy'];
 /** More than nginx accepts by default. */
 const BYTES = randomBytes(1_200_000);
 const ODD_NAME = "a b+c%é'&.bin";
+
+for (const program of [...PROGRAMS, 'openssl', 'rclone']) demand(program);
 
 let browser, cluster, node;
 const proxies = {};

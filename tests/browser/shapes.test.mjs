@@ -3,13 +3,14 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { after, before, test } from 'node:test';
 import { Cluster } from './lib/cluster.mjs';
+import { DEADLINE_MS } from './lib/eventually.mjs';
 
 let cluster;
-before(async () => (cluster = await Cluster.start(3)));
+before(async () => (cluster = await Cluster.start(2)));
 after(() => cluster?.stop());
 
 test('a live node answers in the shapes that the UI reads', () => {
-	const run = spawnSync('npx', ['vitest', 'run', 'src/lib/api/live.test.ts', '--reporter=json'], {
+	const run = spawnSync(process.execPath, ['node_modules/vitest/vitest.mjs', 'run', 'src/lib/api/live.test.ts', '--reporter=json', `--testTimeout=${DEADLINE_MS}`], {
 		cwd: new URL('../../frontend/', import.meta.url).pathname,
 		env: { ...process.env, KEPLER_URL: cluster.nodes[0].url, NO_COLOR: '1' },
 		encoding: 'utf8'

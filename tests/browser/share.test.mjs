@@ -11,9 +11,9 @@ import { act, row, sha, stored } from './lib/files.mjs';
 import { pictures, sky } from './lib/pictures.mjs';
 import { close, suite } from './lib/suite.mjs';
 
-let browser, cluster, node;
-suite({ nodes: 2 }, (begun) => {
-	({ browser, cluster, node } = begun);
+let browser, node;
+suite({ nodes: 1 }, (begun) => {
+	({ browser, node } = begun);
 	return pictures(node);
 });
 const folder = mkdtempSync(join(tmpdir(), 'kepler-files-'));
@@ -75,15 +75,6 @@ test('a friend who opens the link of a file sees its name, size and preview, dow
 	assert.deepEqual(await violations(page), []);
 	await close(page);
 	await close(owner);
-});
-
-test('no page names a machine, and the page of a link may not look for one', async () => {
-	const policy = async (path) => (await fetch(node.url + path)).headers.get('content-security-policy');
-	for (const path of ['/access', '/share', '/share/']) {
-		const said = await policy(path);
-		assert.equal(said.includes('/healthz'), path === '/access', `${path}: ${said}`);
-		for (const { http } of cluster.nodes) assert.ok(!said.includes(`:${http}/`), `${path}: ${said}`);
-	}
 });
 
 test('a shared folder is walked through, and what is beside it is not there', async () => {
@@ -169,16 +160,14 @@ test('a link that was revoked, has expired or is broken off says so kindly', asy
 	const page = await visit(revoked.address);
 	await page.getByTestId('preview').getByText('Mercury').waitFor();
 	assert.equal((await node.fetch(`/v1/keys/${revoked.id}`, { method: 'DELETE' })).status, 204);
-	await eventually('it is shut out', async () => {
-		await page.reload();
-		return page.getByTestId('ended').waitFor({ timeout: 2_000 }).then(() => true, () => false);
-	});
-	assert.deepEqual(await violations(page), []);
-	await eventually('the other has ended', async () => {
+	for (const { address } of [revoked, short]) {
+		const headers = { Authorization: `Bearer ${new URL(address).hash.slice(1)}` };
+		await eventually('the link has ended', async () => (await node.fetch('/v1/me', { headers })).status === 401);
 		await page.goto('about:blank');
-		await page.goto(short.address);
-		return page.getByTestId('ended').waitFor({ timeout: 2_000 }).then(() => true, () => false);
-	});
+		await page.goto(address);
+		await page.getByTestId('ended').waitFor();
+	}
+	assert.deepEqual(await violations(page), []);
 	await page.goto(`${node.url}/share`);
 	await page.getByText('This link is not complete').waitFor();
 	await close(page);

@@ -8,7 +8,7 @@ import { chooseDurability, showDetails, state, stored } from './lib/files.mjs';
 import { close, suite } from './lib/suite.mjs';
 
 let browser, cluster, node;
-suite({ env: { REPAIR_DELAY_SECS: '600' } }, (begun) => ({ browser, cluster, node } = begun));
+suite({ env: { REPAIR_DELAY_SECS: '600', CHUNK_SIZE_MB: '1' } }, (begun) => ({ browser, cluster, node } = begun));
 
 const word = (page, text) => page.getByTestId('health-word').getByText(text, { exact: true }).waitFor();
 
@@ -32,7 +32,8 @@ test('what the word for the cluster is, and its reasons, are those of the node, 
 		for (const reason of reasons) await region.getByText(reason).waitFor();
 		if (status === 'at-risk') await page.getByText('7 chunks with a single known copy').waitFor();
 		if (status === 'unavailable') await page.getByText('2 chunks without any known copy').waitFor();
-		assert.deepEqual(await violations(page), [], status);
+		// The other states are checked where they really occur.
+		if (status === 'at-risk') assert.deepEqual(await violations(page), []);
 	}
 	await page.unrouteAll({ behavior: 'wait' });
 	await close(page);
@@ -40,16 +41,32 @@ test('what the word for the cluster is, and its reasons, are those of the node, 
 
 test('a cluster that loses one member and then its majority says so without a reload, and is well again', async () => {
 	const [a, b, c] = cluster.nodes;
-	await a.put('sick/a.bin', randomBytes(9 << 20), 'application/octet-stream', '?durability=all');
+	await a.put('sick/a.bin', randomBytes(2_200_000), 'application/octet-stream', '?durability=all');
 	const page = await open(browser, `${a.url}/`);
 	const file = await open(browser, `${a.url}/file/sick/a.bin`);
 	await showDetails(file);
 	await word(page, 'Healthy');
+	await file.getByText('every owner has every chunk').waitFor();
+	const members = await open(browser, `${a.url}/cluster`);
+	await members.locator('[data-member="node-c"] [data-status="alive"]').waitFor();
+	// Without polling, only the node's event can show the death.
+	await members.route('**/v1/cluster', (route) => route.abort());
 	await c.kill();
+	await members.locator('[data-member="node-c"] [data-status="dead"]').waitFor();
+	await close(members);
 	await page.getByRole('region', { name: 'Health' }).getByText(/node-c/).first().waitFor();
 	await word(page, 'Degraded');
 	await page.getByText('2 of 3 alive').waitFor();
 	await file.getByText('4 chunks short of a copy').waitFor();
+	// A node that is away stays an owner only until it is declared dead. These answers prolong that state.
+	await file.route('**/v1/stat/**', async (route) => {
+		const json = await a.json('/v1/stat/sick/a.bin');
+		for (const chunk of json.chunks) chunk.owners = cluster.nodes.map(({ id }) => id);
+		await route.fulfill({ json });
+	});
+	const lacking = file.getByTitle('node-c owns it and is dead');
+	assert.match(await lacking.nth(3).textContent(), /away/);
+	await file.unrouteAll({ behavior: 'wait' });
 	assert.deepEqual(await violations(page), []);
 	await b.kill();
 	await word(page, 'Unavailable');
@@ -62,7 +79,7 @@ test('a cluster that loses one member and then its majority says so without a re
 	const folder = await open(browser, `${a.url}/files/sick`);
 	await chooseDurability(folder, 'fast');
 	await folder.getByTestId('file-input').setInputFiles({ name: 'fast.txt', mimeType: 'text/plain', buffer: Buffer.from('fast') });
-	await eventually('the upload is done', async () => (await state(folder, 'sick/fast.txt')) === 'done', 60_000);
+	await eventually('the upload is done', async () => (await state(folder, 'sick/fast.txt')) === 'done');
 	assert.equal(String(await stored(a, 'sick/fast.txt')), 'fast');
 	// Replacing a file still needs the user's consent.
 	await folder.getByTestId('file-input').setInputFiles({ name: 'fast.txt', mimeType: 'text/plain', buffer: Buffer.from('faster') });
@@ -76,7 +93,44 @@ test('a cluster that loses one member and then its majority says so without a re
 	await page.getByText('3 of 3 alive').waitFor();
 	await file.getByText('every owner has every chunk').waitFor();
 	await file.getByText(/Too few members answered/).waitFor({ state: 'detached' });
+	assert.equal(await lacking.count(), 0);
+	assert.equal(await file.getByTitle(/^node-c owns and holds it/).count(), 4);
 	for (const p of [page, file, folder]) await close(p);
+});
+
+test('an upload for all owners fails while one is away, is no success when tried again, and is one with its receipt later', async () => {
+	const [a, b, c] = cluster.nodes;
+	const page = await open(browser, `${a.url}/files/all`);
+	await chooseDurability(page, 'all');
+	await c.kill();
+	const sent = [];
+	page.on('request', (request) => {
+		if (['PUT', 'POST'].includes(request.method())) sent.push(`${request.method()} ${new URL(request.url()).pathname}`);
+	});
+	const bytes = randomBytes(1_200_000);
+	await page.route('**/v1/files/all/f.bin?**', async (route) => {
+		if (route.request().method() !== 'PUT') return route.continue();
+		// As an owner leaves it that goes away in the middle: published, and not durable on all.
+		await a.put('all/f.bin', bytes);
+		return route.fulfill({ status: 503, contentType: 'application/problem+json', body: JSON.stringify({ type: 'unknown', title: 'Unknown', status: 503, detail: 'not confirmed' }) });
+	});
+	await page.getByTestId('file-input').setInputFiles({ name: 'f.bin', mimeType: 'application/octet-stream', buffer: bytes });
+	const item = page.locator('[data-testid=uploads] [data-name="all/f.bin"]');
+	const state = () => item.getAttribute('data-state');
+	await eventually('it has failed', async () => (await state()) === 'failed');
+	assert.equal((await b.fetch('/v1/files/all/f.bin', { method: 'HEAD' })).status, 200, 'its bytes can be read all the same');
+	await item.getByRole('button', { name: /^Try/ }).click();
+	await eventually('it has failed again', async () => sent.length === 2 && (await state()) === 'failed');
+	await item.getByText(/2 of the 3 needed replicas/).waitFor();
+	assert.equal(await item.getByRole('button', { name: 'Receipt' }).count(), 0);
+	c.start();
+	await cluster.settled();
+	await item.getByRole('button', { name: /^Try/ }).click();
+	await item.getByText('not uploaded again, 3 of 3 copies durable').waitFor();
+	assert.deepEqual(sent, ['PUT /v1/files/all/f.bin', 'POST /v1/copy', 'POST /v1/copy']);
+	const [head] = (await a.json('/v1/stat/all/f.bin')).versions;
+	assert.deepEqual([head.size, (await a.json('/v1/stat/all/f.bin')).versions.length], [bytes.length, 1]);
+	assert.deepEqual(page.complaints, []);
 });
 
 test('a page whose node is gone says so, finds another member, and recovers when it is back', async () => {
@@ -89,17 +143,15 @@ test('a page whose node is gone says so, finds another member, and recovers when
 	await a.kill();
 	const banner = page.getByTestId('lost');
 	await banner.getByText('Connection lost').waitFor();
-	await banner.getByRole('link', { name: /^Open node-[bc]$/ }).waitFor({ timeout: 20_000 });
-	assert.deepEqual(await violations(page), []);
+	await banner.getByRole('link', { name: /^Open node-[bc]$/ }).waitFor();
 	await banner.getByRole('button', { name: 'Stay here' }).click();
+	assert.deepEqual(await violations(page), []);
 	a.start();
-	await banner.waitFor({ state: 'detached', timeout: 60_000 });
+	await banner.waitFor({ state: 'detached' });
 	await cluster.settled();
 
 	await a.kill();
-	await banner.getByText(/going there in/).waitFor({ timeout: 20_000 });
-	await page.waitForURL((url) => url.port !== String(a.http) && url.pathname === '/files/', { timeout: 40_000 });
+	await banner.getByText(/going there in/).waitFor();
+	await page.waitForURL((url) => url.port !== String(a.http) && url.pathname === '/files/');
 	await page.getByText(/via node-[bc]/).waitFor();
-	a.start();
-	await cluster.settled();
 });

@@ -53,7 +53,8 @@ test('a film is sought in by ranges where a token is needed, and goes on when it
 	const first = await video.getAttribute('src');
 	assert.ok(Math.abs((await seek(10)) - 10) < 0.2);
 	// An address says in which second it ends: two of one second are one.
-	await page.waitForTimeout(1_100);
+	const second = Math.floor(Date.now() / 1000);
+	await eventually('the next second has begun', () => Math.floor(Date.now() / 1000) > second);
 	await video.evaluate((v) => void v.dispatchEvent(new Event('error')));
 	await eventually('another address is asked for', async () => (await video.getAttribute('src')) !== first);
 	await eventually('it is where it was sent', () => video.evaluate((v) => Math.abs(v.currentTime - 10) < 0.5 && v.readyState >= 2));
@@ -153,7 +154,7 @@ test('a link that is opened in a new tab needs no token again, and signing out e
 		page.context().waitForEvent('page'),
 		page.getByRole('link', { name: 'deep', exact: true }).click({ modifiers: ['ControlOrMeta'] })
 	]);
-	await tab.locator('[data-row="tabs/deep/a.txt"]').waitFor({ timeout: 30_000 });
+	await tab.locator('[data-row="tabs/deep/a.txt"]').waitFor();
 	assert.equal(await tab.getByTestId('sign-in').count(), 0);
 	assert.equal(await tab.evaluate(() => Object.keys(localStorage).filter((key) => localStorage[key].includes('a-token')).length), 0);
 

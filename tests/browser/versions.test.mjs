@@ -1,16 +1,16 @@
-/** The versions of a file in a browser: listed, read, brought back. */
+/** The versions of a file in a browser: listed, read, brought back. Also the other file tests that need several nodes. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { open, violations } from './lib/browser.mjs';
 import { eventually } from './lib/eventually.mjs';
-import { sha, stored } from './lib/files.mjs';
+import { chooseDurability, item, row, sha, stored } from './lib/files.mjs';
 import { inspect } from './lib/inspect.mjs';
 import { close, suite } from './lib/suite.mjs';
 
 let browser, cluster, node;
-suite({}, (begun) => ({ browser, cluster, node } = begun));
+suite({ env: { CHUNK_SIZE_MB: '1' } }, (begun) => ({ browser, cluster, node } = begun));
 
 const versions = (page) => page.getByRole('region', { name: 'Versions' });
 const of = (page, version) => versions(page).locator(`[data-version="${version}"]`);
@@ -45,7 +45,7 @@ test('every version is listed with its size and how it ended, and each can be re
 });
 
 test('an earlier version comes back without a byte sent, and what was current becomes an earlier one', async () => {
-	const old = randomBytes(5 << 20);
+	const old = randomBytes(1_200_000);
 	const first = await node.put('again/a.bin', old, 'application/x-old');
 	const second = await node.put('again/a.bin', randomBytes(300), 'application/x-new');
 	const page = await open(browser, `${node.url}/file/again/a.bin`);
@@ -97,4 +97,33 @@ test('a file that is deleted says what it was, and comes back from its own page'
 	await page.getByText('File not found').waitFor();
 	assert.equal(await versions(page).count(), 0);
 	await close(page);
+});
+
+test('what is written and deleted through other nodes is shown without a reload', async () => {
+	const [, b, c] = cluster.nodes;
+	const page = await open(browser, `${node.url}/files/elsewhere`);
+	await page.getByTestId('empty').waitFor();
+	await b.put('elsewhere/b.txt', 'b', 'text/plain');
+	await row(page, 'elsewhere/b.txt').waitFor();
+	await c.fetch('/v1/files/elsewhere/b.txt', { method: 'DELETE' });
+	await row(page, 'elsewhere/b.txt').waitFor({ state: 'detached' });
+	await close(page);
+});
+
+test('the durability that is chosen is the one that is asked for', async () => {
+	const page = await open(browser, `${node.url}/files/durable`);
+	await chooseDurability(page, 'all');
+	await page.getByTestId('file-input').setInputFiles({ name: 'all.txt', mimeType: 'text/plain', buffer: Buffer.from('all') });
+	await item(page, 'durable/all.txt').getByText('3 of 3 copies durable').waitFor();
+	assert.ok(page.requests.some((url) => url.endsWith('/v1/files/durable/all.txt?durability=all')));
+	await close(page);
+});
+
+test('no page names a machine, and the page of a link may not look for one', async () => {
+	const policy = async (path) => (await fetch(node.url + path)).headers.get('content-security-policy');
+	for (const path of ['/access', '/share', '/share/']) {
+		const said = await policy(path);
+		assert.equal(said.includes('/healthz'), path === '/access', `${path}: ${said}`);
+		for (const { http } of cluster.nodes) assert.ok(!said.includes(`:${http}/`), `${path}: ${said}`);
+	}
 });

@@ -1,6 +1,8 @@
 /** Debian's Chromium, watched: a page that logs an error or breaks its own policy fails the test. */
 import { createRequire } from 'node:module';
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
+import { demand, findProgram } from './demand.mjs';
+import { DEADLINE_MS } from './eventually.mjs';
 import { FULL } from './full.mjs';
 
 const frontend = createRequire(new URL('../../../frontend/package.json', import.meta.url));
@@ -8,15 +10,14 @@ const { chromium } = frontend('playwright-core');
 const AXE = readFileSync(frontend.resolve('axe-core/axe.min.js'), 'utf8');
 
 /** It needs a fraction of the whole browser's CPU time, but has no PDF viewer. */
-const HEADLESS_SHELL = '/usr/bin/chromium-headless-shell';
-const WHOLE_BROWSERS = ['/usr/bin/chromium', '/usr/bin/chromium-browser', '/usr/bin/google-chrome'];
+const HEADLESS_SHELL = 'chromium-headless-shell';
+const WHOLE_BROWSERS = ['chromium', 'chromium-browser', 'google-chrome'];
 /** Without a GPU, Chromium would emulate one, which costs more than drawing in software. */
 const NO_GPU = ['--disable-gpu', '--disable-software-rasterizer'];
 
 export async function launch({ pdfViewer = false } = {}) {
-	const executablePath = [...(pdfViewer ? [] : [HEADLESS_SHELL]), ...WHOLE_BROWSERS].find((path) => existsSync(path));
-	if (!executablePath) throw new Error('no Chromium here: run tests/install browser');
-	return chromium.launch({ executablePath, args: ['--no-sandbox', '--autoplay-policy=no-user-gesture-required', ...NO_GPU] });
+	const executablePath = (!pdfViewer && findProgram(HEADLESS_SHELL)) || demand(...WHOLE_BROWSERS);
+	return chromium.launch({ executablePath, timeout: DEADLINE_MS, args: ['--no-sandbox', '--autoplay-policy=no-user-gesture-required', ...NO_GPU] });
 }
 
 /** Complaints of the browser's own that belong to what a test does: a page is told which with `allow`. */
@@ -59,7 +60,7 @@ export async function open(browser, url, { allow = [], viewport = { width: 1366,
 		await page.emulateMedia({ colorScheme, reducedMotion });
 	} else {
 		page = await (await browser.newContext({ viewport, colorScheme, reducedMotion, acceptDownloads: true, ...options })).newPage();
-		page.setDefaultTimeout(120_000);
+		page.context().setDefaultTimeout(DEADLINE_MS);
 		page.plain = plain;
 	}
 	if (permissions.length) await page.context().grantPermissions(permissions);
@@ -137,14 +138,16 @@ export async function violations(page, { bothThemes = FULL } = {}) {
 	return found;
 }
 
-/** Seconds of processor time that the page's main thread needs for something: a busy machine makes it no longer. */
-export async function busy(page, act) {
-	const devtools = await page.context().newCDPSession(page);
-	await devtools.send('Performance.enable', { timeDomain: 'threadTicks' });
-	const spent = async () => (await devtools.send('Performance.getMetrics')).metrics.find((m) => m.name === 'TaskDuration').value;
-	const before = await spent();
+/** How many elements the page adds to its document during `act`. It measures rendering work equally on every machine. */
+export async function elementsAdded(page, act) {
+	const counter = await page.evaluateHandle(() => {
+		const counter = { added: 0 };
+		new MutationObserver((records) => {
+			const elements = records.flatMap((record) => [...record.addedNodes]).filter((node) => node instanceof Element);
+			counter.added += new Set(elements.flatMap((element) => [element, ...element.querySelectorAll('*')])).size;
+		}).observe(document.body, { subtree: true, childList: true });
+		return counter;
+	});
 	await act();
-	const after = await spent();
-	await devtools.detach();
-	return after - before;
+	return counter.evaluate(({ added }) => added);
 }

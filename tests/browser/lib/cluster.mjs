@@ -9,7 +9,8 @@ import { mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { eventually } from './eventually.mjs';
+import { demand } from './demand.mjs';
+import { DEADLINE_MS, eventually } from './eventually.mjs';
 import { Network } from './network.mjs';
 
 const ROOT = new URL('../../../', import.meta.url).pathname;
@@ -54,7 +55,7 @@ export class Node {
 	start() {
 		const log = openSync(join(this.folder, `${this.id}.log`), 'a');
 		// `ip netns exec` becomes the node: its process id is the node's.
-		const [program, ...args] = this.namespace ? ['ip', 'netns', 'exec', this.namespace, BIN] : [BIN];
+		const [program, ...args] = this.namespace ? [demand('ip'), 'netns', 'exec', this.namespace, BIN] : [BIN];
 		this.child = spawn(program, args, {
 			cwd: this.folder,
 			stdio: ['ignore', log, log],
@@ -83,7 +84,7 @@ export class Node {
 		return fetch(this.url + path, {
 			...options,
 			headers: { ...headers, ...options.headers },
-			signal: options.signal ?? AbortSignal.timeout(20_000)
+			signal: options.signal ?? AbortSignal.timeout(DEADLINE_MS)
 		});
 	}
 
@@ -93,29 +94,10 @@ export class Node {
 		return response.json();
 	}
 
-	/**
-	 * When an event of this kind is told. It is listened for once this returns: the answer is a promise of the
-	 * time in milliseconds, wrapped so that only the listening is awaited.
-	 */
-	async when(wanted) {
-		const abort = new AbortController();
-		const response = await this.fetch('/v1/events', { signal: AbortSignal.any([abort.signal, AbortSignal.timeout(60_000)]) });
-		const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
-		const told = (async () => {
-			let text = '';
-			for (;;) {
-				const { value, done } = await reader.read();
-				if (done) throw new Error('the events ended');
-				const now = Date.now();
-				const lines = (text + value).split('\n');
-				text = lines.pop();
-				const events = lines.filter((line) => line.startsWith('data: ')).map((line) => JSON.parse(line.slice(6)));
-				if (events.some(wanted)) return now;
-			}
-		})().finally(() => abort.abort());
-		// Nobody waits for it yet.
-		told.catch(() => {});
-		return { time: () => told };
+	/** Tells every member to `start`, `pause` or `resume` repair. */
+	async repair(action) {
+		const response = await this.fetch('/v1/repair', { method: 'POST', body: JSON.stringify({ action, all: true }) });
+		if (!response.ok) throw new Error(`${action} repair: ${response.status} ${await response.text()}`);
 	}
 
 	async put(name, body, type = 'application/octet-stream', query = '') {
@@ -170,7 +152,7 @@ export class Cluster {
 		const node = new Node(id, ports, this.folder, env, host === null ? null : this.network.namespace(host));
 		node.start();
 		this.nodes.push(node);
-		await eventually(`${id} is ready`, () => node.ready(), 60_000).catch((error) => {
+		await eventually(`${id} is ready`, () => node.ready()).catch((error) => {
 			error.message += `\n${this.log(node)}`;
 			throw error;
 		});
@@ -190,8 +172,7 @@ export class Cluster {
 					if ((roster?.members.length ?? 0) < running.length) return false;
 				}
 				return true;
-			},
-			60_000
+			}
 		);
 	}
 

@@ -1,20 +1,22 @@
 /**
  * A network of namespaces on this machine whose links can be cut, as the cluster tests have it (tests/src/network.rs):
  * a host is a network namespace with one address, a bridge joins them with this machine, and faults are `nft` rules
- * inside the hosts. The machine's own rules are never touched. It needs root, iproute2 and nftables (tests/install).
+ * inside the hosts. The machine's own rules are never touched. It needs iproute2, nftables, and root or the user namespace
+ * of `tests/wrap isolated`.
  *
  * Everything is gone after `close`; what a killed test left is removed by the next one.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
+import { demand, skip } from './demand.mjs';
 
 /** The names of all namespaces begin with this, and go on with the process id. */
 const PREFIX = 'kepler-';
 let made = 0;
 
 function run(program, args, input = '') {
-	const done = spawnSync(program, args, { input, encoding: 'utf8' });
-	if (done.error) throw new Error(`skipped, not here: ${program}; run tests/install, and the tests as root`);
+	const done = spawnSync(demand(program), args, { input, encoding: 'utf8' });
+	if (done.error) throw done.error;
 	if (done.status !== 0) throw new Error(`${program} ${args.join(' ')}: ${done.stderr}\n${input}`);
 	return done.stdout;
 }
@@ -30,6 +32,8 @@ function removeLeftOver() {
 
 export class Network {
 	constructor() {
+		demand('nft');
+		if (spawnSync(demand('unshare'), ['--net', '--mount', 'true']).status !== 0) skip('user namespaces');
 		removeLeftOver();
 		const number = made++;
 		this.tag = `${PREFIX}${process.pid}-${number}`;
@@ -93,7 +97,7 @@ export class Network {
 	dropped() {
 		let packets = 0;
 		for (let host = 0; host < this.hosts; host += 1) {
-			const rules = run('ip', ['netns', 'exec', this.namespace(host), 'nft', 'list', 'ruleset']);
+			const rules = run('ip', ['netns', 'exec', this.namespace(host), demand('nft'), 'list', 'ruleset']);
 			for (const [, n] of rules.matchAll(/counter packets (\d+)/g)) packets += Number(n);
 		}
 		return packets;
@@ -102,7 +106,7 @@ export class Network {
 	/** Replaces the rules of one host, in one transaction of its kernel. */
 	#impose(host, rules) {
 		const table = rules && `table ip faults {\nchain hears {\ntype filter hook input priority 0\n${rules}}\n}\n`;
-		run('ip', ['netns', 'exec', this.namespace(host), 'nft', '-f', '-'], `add table ip faults\ndelete table ip faults\n${table}`);
+		run('ip', ['netns', 'exec', this.namespace(host), demand('nft'), '-f', '-'], `add table ip faults\ndelete table ip faults\n${table}`);
 	}
 
 	/** The rules go with their namespaces. */

@@ -7,10 +7,10 @@ import http from 'node:http';
 import net from 'node:net';
 import { join } from 'node:path';
 import { freePort } from './cluster.mjs';
+import { demand } from './demand.mjs';
 import { eventually } from './eventually.mjs';
 
 const ROOT = new URL('../../../', import.meta.url).pathname;
-const PATH = `${ROOT}target/clients/bin:${process.env.PATH}:/usr/sbin`;
 const DOCS = readFileSync(join(ROOT, 'docs/guide/PROXY.md'), 'utf8');
 export const HOST = 'files.example.com';
 
@@ -33,9 +33,10 @@ const CONFIGURE = {
 		execFileSync('openssl', request.split(' '), { cwd: folder, stdio: 'ignore' });
 		const site = documented('nginx', nodes).replace('listen 443', `listen 127.0.0.1:${port}`).replaceAll('/etc/ssl/kepler', folder);
 		const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((kind) => `${kind}_temp_path ${folder}/${kind};`);
-		const main = `daemon off; master_process off; pid ${folder}/pid; error_log stderr crit; events {}`;
+		// As root, nginx gives its folders to this user. A user namespace has no other.
+		const main = `user root; daemon off; master_process off; pid ${folder}/pid; error_log stderr crit; events {}`;
 		writeFileSync(join(folder, 'nginx.conf'), `${main}\nhttp { access_log off; ${paths.join(' ')}\n${site}}\n`);
-		return ['-c', join(folder, 'nginx.conf')];
+		return ['-e', 'stderr', '-c', join(folder, 'nginx.conf')];
 	},
 	caddy(folder, port, nodes) {
 		// A certificate of Caddy's own authority, which is installed nowhere.
@@ -59,10 +60,10 @@ export async function startProxy(program, cluster) {
 	const folder = mkdtempSync(join(cluster.folder, `${program}-`));
 	const port = await freePort();
 	const args = CONFIGURE[program](folder, port, cluster.nodes);
-	const child = spawn(program, args, { env: { PATH, HOME: folder }, stdio: ['ignore', 'ignore', 'inherit'] });
+	const child = spawn(demand(program), args, { env: { HOME: folder }, stdio: ['ignore', 'ignore', 'inherit'] });
 	const exited = once(child, 'exit');
 	const failed = exited.then(() => assert.fail(`${program} ended`));
-	await Promise.race([failed, eventually(`${program} listens`, () => accepts(port), 60_000)]);
+	await Promise.race([failed, eventually(`${program} listens`, () => accepts(port))]);
 	const server = http.createServer((_, response) => response.writeHead(403).end());
 	server.on('connect', (request, client) => {
 		client.on('error', () => client.destroy());
