@@ -274,8 +274,8 @@ pub(crate) fn open_writer(path: &Path) -> rusqlite::Result<Connection> {
         | OpenFlags::SQLITE_OPEN_CREATE
         | OpenFlags::SQLITE_OPEN_NO_MUTEX
         | OpenFlags::SQLITE_OPEN_PRIVATE_CACHE;
-    let connection = Connection::open_with_flags(path, flags)?;
-    set_up(&connection)?;
+    let mut connection = Connection::open_with_flags(path, flags)?;
+    set_up(&mut connection)?;
     if connection.query_row("PRAGMA page_count", [], |row| row.get::<_, i64>(0))? == 0 {
         // Only a database without a table can be told to keep what giving pages back to the disk takes.
         connection.execute_batch("PRAGMA auto_vacuum = INCREMENTAL")?;
@@ -296,8 +296,8 @@ pub(crate) fn open_reader(path: &Path) -> rusqlite::Result<Connection> {
     let flags = OpenFlags::SQLITE_OPEN_READ_ONLY
         | OpenFlags::SQLITE_OPEN_NO_MUTEX
         | OpenFlags::SQLITE_OPEN_PRIVATE_CACHE;
-    let connection = Connection::open_with_flags(path, flags)?;
-    set_up(&connection)?;
+    let mut connection = Connection::open_with_flags(path, flags)?;
+    set_up(&mut connection)?;
     connection.execute_batch("PRAGMA query_only = ON; PRAGMA cache_size = -8192;")?;
     Ok(connection)
 }
@@ -313,7 +313,7 @@ pub(crate) fn in_snapshot<T>(
     done
 }
 
-fn set_up(connection: &Connection) -> rusqlite::Result<()> {
+fn set_up(connection: &mut Connection) -> rusqlite::Result<()> {
     connection.busy_timeout(Duration::from_secs(10))?;
     // Plans do not depend on what is bound: else SQLite compiles many statements anew each time they are run.
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;

@@ -16,7 +16,7 @@ pub fn database_steps() -> Counter {
 }
 
 /// Adds a connection's steps to [`database_steps`] from now on.
-pub(crate) fn count(connection: &Connection) -> rusqlite::Result<()> {
+pub(crate) fn count(connection: &mut Connection) -> rusqlite::Result<()> {
     let add_and_continue = || {
         STEPS.inc_by(BATCH.into());
         false
