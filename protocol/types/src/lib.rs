@@ -9,6 +9,7 @@
 //! | [`chunk`], [`chunker`], [`shard`] | bytes and their CIDs; cutting a file; erasure coding schemes and the format of a shard |
 //! | [`manifest`], [`holes`] | the DAG that lists a file's chunks, and the chunks of a byte range; the ranges that a damaged file lacks |
 //! | [`version`], [`attributes`], [`sums`] | which version supersedes which; a file's metadata and S3 checksums |
+//! | [`crc`] | the checksum of blocks on disk |
 //! | [`durability`] | what a write must have reached before it is answered |
 //! | [`ring`], [`view`], [`explain`] | where chunks belong, which members are present, and why a chunk belongs there |
 //! | [`link`] | the measured link to a peer: windows, frame sizes and hedged reads |
@@ -24,6 +25,7 @@ pub mod access;
 pub mod attributes;
 pub mod chunk;
 pub mod chunker;
+pub mod crc;
 pub mod durability;
 pub mod explain;
 pub mod holes;

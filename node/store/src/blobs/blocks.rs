@@ -8,10 +8,9 @@ use std::io::{self, IoSliceMut};
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt as _;
 
-use crc_fast::CrcAlgorithm::Crc64Nvme;
-use crc_fast::Digest;
 use kepler_api::DiskId;
 use kepler_types::chunk::{ChunkId, Verifier};
+use kepler_types::crc::Crc64;
 use rusqlite::{Connection, params};
 use rustix::buffer::spare_capacity;
 use rustix::io::{Errno, ReadWriteFlags, pread, preadv2};
@@ -51,19 +50,19 @@ const fn multiply(mut left: u64, mut right: u64) -> u64 {
 #[derive(Default)]
 pub(super) struct Summing {
     /// Of the block that is not full, with how many bytes it has.
-    open: Option<(Digest, usize)>,
+    open: Option<(Crc64, usize)>,
     sums: Vec<u8>,
 }
 
 impl Summing {
     pub(super) fn update(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
-            let (mut digest, filled) = self.open.take().unwrap_or_else(|| (Digest::new(Crc64Nvme), 0));
+            let (mut digest, filled) = self.open.take().unwrap_or_default();
             let (now, later) = bytes.split_at(bytes.len().min(BLOCK - filled));
             digest.update(now);
             bytes = later;
             match filled + now.len() {
-                BLOCK => self.sums.extend(digest.finalize().to_le_bytes()),
+                BLOCK => self.sums.extend(digest.value().to_le_bytes()),
                 filled => self.open = Some((digest, filled)),
             }
         }
@@ -87,7 +86,7 @@ impl Summing {
     /// The checksums, one after another.
     pub(super) fn finish(mut self) -> Vec<u8> {
         if let Some((digest, _)) = self.open {
-            self.sums.extend(digest.finalize().to_le_bytes());
+            self.sums.extend(digest.value().to_le_bytes());
         }
         self.sums
     }
@@ -138,7 +137,7 @@ pub(super) fn read(
     for from in (first * block..end).step_by(PIECE as usize) {
         let wanted = PIECE.min(end - from) as usize;
         let mut bytes = read_at(file, from, wanted)?;
-        let holds = |block| expected.next() == Some(&crc_fast::checksum(Crc64Nvme, block).to_le_bytes());
+        let holds = |block| expected.next() == Some(&Crc64::of(block).to_le_bytes());
         if bytes.len() != wanted || !bytes.chunks(BLOCK).all(holds) {
             return Ok(None);
         }
