@@ -3,7 +3,7 @@
 //! | module | owns |
 //! | --- | --- |
 //! | [`node`], [`process`] | the machines of the crates in `protocol`, put together as a node does it |
-//! | [`mod@run`], [`world`] | one run from a seed, phase by phase, and what happens in it |
+//! | [`mod@run`], [`stepped`], [`world`] | one run from a seed, phase by phase or step by step, and what happens in it |
 //! | [`faults`], [`client`] | what goes wrong, and what clients ask |
 //! | [`trace`], [`rng`] | the fingerprint of all that happened; a generator for each part of a run |
 //! | [`network`], [`disk`] | what becomes of a message; chunk files: durable image and page cache |
@@ -22,11 +22,10 @@ pub mod node;
 pub mod process;
 pub mod rng;
 pub mod run;
+pub mod stepped;
 pub mod trace;
 pub mod world;
 
-#[cfg(test)]
-mod slow_links;
 #[cfg(test)]
 mod toy;
 

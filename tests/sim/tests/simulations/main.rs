@@ -7,3 +7,4 @@ mod membership;
 mod past;
 mod planted_bugs;
 mod records;
+mod slow_links;

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use kepler_api::Durability;
 use kepler_chunks::quorum::{Config, Outcome, Placement};
+use kepler_sim::network::{Link, Network, Place};
+use kepler_sim::node::Setup;
+use kepler_sim::run::{Options, Plan};
+use kepler_sim::stepped::SteppedRun;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::{Bug, Bugs};
 use kepler_types::time::Instant;
 use kepler_types::view::State;
-
-use crate::network::{Link, Network, Place};
-use crate::node::{Node, Setup};
-use crate::run::{Options, Plan, Run};
 
 const FRAME_BYTES: usize = 64 << 10;
 const FRAMES: usize = 64;
@@ -106,15 +106,15 @@ fn a_planted_fixed_deadline_is_found() {
 }
 
 /// A cluster of homes: 2 to 100 Mbit/s behind a full queue of 100 ms, 40 to 150 ms round trip, 1 % loss.
-fn homes(seed: u64, has_faults: bool) -> Run<Node> {
+fn homes(seed: u64, has_faults: bool) -> SteppedRun {
     let latency = Duration::from_millis(if seed.is_multiple_of(3) { 75 } else { 20 });
     let mut plan =
         Plan::new(Options { usual: Link { latency, loss: 10_000, ..Link::default() }, ..Options::new(seed) });
     plan.faults.retain(|_| has_faults);
-    let mut run = Run::new(&plan, Setup::default());
+    let mut run = SteppedRun::new(&plan, Setup::default());
     let megabits = [2, 5, 20, 100][seed as usize % 4];
     for place in 0..plan.options.nodes {
-        run.world.network.fill_uplink(place, megabits * 125_000, Duration::from_millis(100));
+        run.network().fill_uplink(place, megabits * 125_000, Duration::from_millis(100));
     }
     run
 }
@@ -123,7 +123,7 @@ fn homes(seed: u64, has_faults: bool) -> Run<Node> {
 fn every_promise_holds_on_full_uplinks() {
     for seed in 0..8 {
         let has_faults = seed % 8 < 4;
-        let report = homes(seed, has_faults).to_end();
+        let report = homes(seed, has_faults).finish();
         assert!(report.violations.is_empty(), "seed {seed}: {:#?}", report.violations);
         assert!(
             report.operations[0] > 0 && (has_faults || report.operations[2] == 0),
@@ -134,20 +134,20 @@ fn every_promise_holds_on_full_uplinks() {
 
 #[test]
 fn on_full_uplinks_a_dead_member_is_reported_within_ten_seconds_and_no_other() {
-    let dead = |run: &Run<Node>| -> Vec<Vec<NodeId>> {
-        let views = run.world.nodes.iter().filter_map(|node| Some(node.process.as_ref()?.view()));
+    let dead = |run: &SteppedRun| -> Vec<Vec<NodeId>> {
+        let views = run.world().nodes.iter().filter_map(|node| Some(node.process.as_ref()?.view()));
         views.map(|view| view.members().filter(|m| m.state == State::Dead).map(|m| m.id).collect()).collect()
     };
     for seed in 0..8 {
         let mut run = homes(seed, false);
-        let nodes = run.world.nodes.len();
-        (0..nodes).for_each(|place| run.world.start(place));
+        let nodes = run.world().nodes.len();
+        (0..nodes).for_each(|place| run.start(place));
         for _ in 0..1200 {
             run.advance(Duration::from_millis(100));
             assert_eq!(dead(&run), vec![vec![]; nodes], "seed {seed}");
         }
-        run.world.kill(1, true);
+        run.kill(1);
         run.advance(Duration::from_secs(10));
-        assert_eq!(dead(&run), vec![vec![run.world.nodes[1].id]; nodes - 1], "seed {seed}");
+        assert_eq!(dead(&run), vec![vec![run.world().nodes[1].id]; nodes - 1], "seed {seed}");
     }
 }
