@@ -294,7 +294,7 @@ mod tests {
 
     #[test]
     fn zip64_archives_open_with_unzip_and_python() {
-    kepler_skip::needs_programs!("unzip");
+        kepler_skip::needs_programs!("unzip");
         const SCRIPT: &str = "import sys, zipfile
 z = zipfile.ZipFile(sys.argv[1])
 assert z.read('last') == bytes(3) and not (sys.argv[2] and z.testzip())
