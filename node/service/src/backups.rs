@@ -6,8 +6,10 @@
 //! | `runner` | starting the tasks that are due here, and holding their leases |
 //! | `source`, `settings` | the cluster's files, keys, quotas and policies as a run reads them |
 //! | `restore` | writing a snapshot into this cluster |
+//! | `repair` | putting back the lost chunks of a file that the cluster still lists |
 
 mod registry;
+mod repair;
 mod restore;
 mod runner;
 mod settings;

@@ -1,4 +1,6 @@
 //! Writes a snapshot of a backup into this cluster. It replaces and deletes nothing, so repeating it resumes it.
+//!
+//! A file counts as already there only after all its chunks were read.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -8,9 +10,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use futures::{Stream, TryStreamExt as _, stream};
+use futures::{Stream, stream};
 use kepler_api::{BackupRestore, BackupRestoreLine, BackupRestored, Durability, SkippedFile};
-use kepler_backup::format::Id;
 use kepler_backup::io::{Error, Result};
 use kepler_backup::repository::Repository;
 use kepler_backup::restore::{File, Reading};
@@ -19,7 +20,6 @@ use kepler_catalog::command::Precondition;
 use kepler_offsite::{Connection, Options, Progress};
 use kepler_records::history::object_version::Label;
 use kepler_types::access::CallerId;
-use kepler_types::chunk::Codec;
 use kepler_types::name::Name;
 use kepler_types::version::Version;
 use sync_wrapper::SyncStream;
@@ -28,6 +28,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::registry::parse_target;
+use super::repair::Outcome;
 use super::settings::Settings;
 use super::{Backups, failed, on_own_thread};
 use crate::writer::{self, Role};
@@ -151,12 +152,7 @@ impl Restoring {
 
     async fn write(&mut self, reading: &mut Reading<'_>, file: File) -> Result<()> {
         if let Some(existing) = self.backups.names.local_head(&file.name).await.map_err(failed)? {
-            self.progress.done.fetch_add(file.size, Ordering::Relaxed);
-            match self.is_same(reading, &existing, &file).await {
-                true => self.total.unchanged += u64::from(!file.name.is_folder()),
-                false => self.fail(&file.name, EXISTS).await,
-            }
-            return Ok(());
+            return self.repair(reading, &existing, &file).await;
         }
         let File { name, is_in_place, size, content_type, attributes, content } = file;
         self.settle(if size > SMALL { 1 } else { AT_ONCE }).await?;
@@ -192,33 +188,19 @@ impl Restoring {
         Ok(())
     }
 
-    /// Whether it has the same content. A file that may have been cut into other chunks is read and hashed.
-    async fn is_same(&self, reading: &Reading<'_>, existing: &Version, file: &File) -> bool {
-        let Some(content) = existing.content.as_ref().filter(|content| content.size == file.size) else {
-            return false;
-        };
-        if content.attributes.get("link") != file.attributes.get("link") {
-            return false;
+    /// Checks the file that has this name already, and repairs it if it has the backup's content.
+    async fn repair(&mut self, reading: &mut Reading<'_>, existing: &Version, file: &File) -> Result<()> {
+        let outcome = Box::pin(self.backups.repair(reading, existing, file)).await;
+        self.progress.done.fetch_add(file.size, Ordering::Relaxed);
+        match outcome {
+            Ok(Outcome::Intact) => self.total.unchanged += u64::from(!file.name.is_folder()),
+            Ok(Outcome::Repaired) => self.total.restored += u64::from(!file.name.is_folder()),
+            Ok(Outcome::Unreadable(error)) => self.fail(&file.name, error).await,
+            Ok(Outcome::Different) => self.fail(&file.name, EXISTS).await,
+            Err(error @ Error::Damaged(_)) => self.fail(&file.name, error).await,
+            Err(error) => return Err(error),
         }
-        let Ok(chunks) = self.backups.reader.chunks_of(existing, content.chunks).await else { return false };
-        let leaves = chunks
-            .iter()
-            .filter(|(id, size)| id.codec() == Codec::Raw && *size > 0)
-            .map(|(id, _)| Id(*id.digest()));
-        if leaves.eq(file.content.iter().copied()) {
-            return true;
-        }
-        let mut start = 0;
-        for id in &file.content {
-            let end = reading.length(*id).map(|length| start + length);
-            let Some(end) = end.filter(|end| *end <= file.size) else { return false };
-            let bytes = self.backups.reader.read_range(content, existing.dot, start..end).map_ok(Vec::from);
-            if !bytes.try_concat().await.is_ok_and(|bytes| Id::of(&bytes) == *id) {
-                return false;
-            }
-            start = end;
-        }
-        start == file.size
+        Ok(())
     }
 
     /// Waits for the oldest writes, until at most `left` remain.
