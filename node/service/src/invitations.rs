@@ -14,7 +14,7 @@ use kepler_net::swarm::JoinCall;
 use kepler_records::invitation::{revoke, spend};
 use kepler_records::procedure::CallError as _;
 use kepler_replication::{Handles, RosterStatus};
-use kepler_types::access::{CallerId, Right};
+use kepler_types::access::CallerId;
 use kepler_types::invitation::ledger::{Entry, MAX_OPEN, NameUse};
 use kepler_types::invitation::message::{Answer, Refusal, Request, Welcome};
 use kepler_types::invitation::{Contact, Invitation, Secret, ledger};
@@ -218,15 +218,8 @@ impl Invitations {
 
     /// The record under a key, unless the access key that made it has ended or is no admin any more.
     async fn standing(&self, key: &String) -> Result<Option<Stored<Entry>>, ReadError> {
-        let stored = self.records.get::<Entry>(key).await?;
-        match stored.as_ref().and_then(|stored| stored.value.made_by.key()) {
-            Some(maker)
-                if !self.keys.key(maker).await?.is_some_and(|key| key.caller().may_all(Right::Admin, "")) =>
-            {
-                Ok(None)
-            }
-            _ => Ok(stored),
-        }
+        let Some(stored) = self.records.get::<Entry>(key).await? else { return Ok(None) };
+        Ok(self.keys.is_still_admin(&stored.value.made_by).await?.then_some(stored))
     }
 
     async fn entries(&self) -> Result<Vec<Stored<Entry>>, ReadError> {

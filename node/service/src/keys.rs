@@ -11,6 +11,7 @@ mod secret;
 mod sessions;
 mod signins;
 mod users;
+mod welcomes;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -228,6 +229,12 @@ impl Keys {
     pub(crate) async fn key(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
         let Some(key) = self.valid_key(id).await? else { return Ok(None) };
         self.in_force(key).await
+    }
+
+    /// Whether a caller that had admin permission on the whole store still has it.
+    pub(crate) async fn is_still_admin(&self, caller: &CallerId) -> Result<bool, ReadError> {
+        let Some(id) = caller.key() else { return Ok(true) };
+        Ok(self.key(id).await?.is_some_and(|key| key.caller().may_all(Right::Admin, "")))
     }
 
     pub(crate) async fn revoke_key(&self, id: &KeyId, by: Option<CallerId>) -> Result<(), WriteError> {

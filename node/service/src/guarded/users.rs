@@ -32,7 +32,7 @@ impl Guarded {
         if quota.is_some() {
             self.set_quota(user.home.clone(), quota).boxed().await?;
         }
-        self.services.keys.add_user(user).boxed().await
+        self.services.keys.add_user(user, self.caller.id.clone()).boxed().await
     }
 
     /// Changes a user's permissions, and with them those of their keys and links.
@@ -55,10 +55,10 @@ impl Guarded {
         self.services.keys.remove_user(name).boxed().await
     }
 
-    /// Issues a code with which a user chooses a new password.
+    /// Issues a code with which a user chooses a new password. It ends with the caller's key or admin permission.
     pub async fn welcome(&self, name: &UserName) -> Result<api::Welcome, AdminError> {
         self.check_operator().await?;
-        self.services.keys.welcome(name).boxed().await
+        self.services.keys.welcome(name, self.caller.id.clone()).boxed().await
     }
 
     /// The user whose signed-in device the caller is.

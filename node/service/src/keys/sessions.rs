@@ -114,10 +114,14 @@ impl Keys {
         let code = self.master_secret().await?.and_then(|master| master.read_code(Purpose::Welcome, code));
         let code = code.ok_or(PasswordError::UnknownCode)?;
         // Checked first, so that an old code costs no hash.
-        if !self.user(name).await?.is_some_and(|user| user.awaits(&code, wall_clock())) {
+        if !self.is_welcome(name, &code).await? {
             return Err(PasswordError::UnknownCode);
         }
         let hash = self.hash_new(password).await?;
+        // The issuer may have been removed while the hash waited for its turn.
+        if !self.is_welcome(name, &code).await? {
+            return Err(PasswordError::UnknownCode);
+        }
         let user = self.update_user(name, move |user| user.welcomed(&code, hash, wall_clock())).await?;
         user.inspect(|_| info!(user = %name, "set a password by a welcome link"))
             .ok_or(PasswordError::UnknownCode)

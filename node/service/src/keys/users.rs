@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kepler_api as api;
 use kepler_base::clock::wall_clock;
-use kepler_types::access::{Key, KeyId, KeyKind, Owner, User, UserName};
+use kepler_types::access::{CallerId, Key, KeyId, KeyKind, Owner, Right, User, UserName};
 use kepler_types::level;
 use kepler_types::time::UnixMillis;
 use tracing::{debug, info};
@@ -14,7 +14,7 @@ use super::secret::Purpose;
 use crate::{AdminError, ReadError, WriteError, random};
 
 /// How long a welcome code is valid.
-const WELCOME_FOR: Duration = Duration::from_secs(7 * 86_400);
+pub(super) const WELCOME_FOR: Duration = Duration::from_secs(7 * 86_400);
 
 impl Keys {
     pub(crate) async fn users(&self) -> Result<Vec<User>, ReadError> {
@@ -38,15 +38,17 @@ impl Keys {
             is_removed: false,
             epoch: 0,
             kept: None,
+            welcome_by: None,
         };
         user.check().map_err(WriteError::from)?;
         self.names.requires(level::USERS).await?;
         self.user(&user.name).await?.map_or(Ok(user), |other| Err(taken(&other.name)))
     }
 
-    pub(crate) async fn add_user(&self, user: User) -> Result<api::Welcome, AdminError> {
+    pub(crate) async fn add_user(&self, user: User, by: CallerId) -> Result<api::Welcome, AdminError> {
         let (id, code, expires) = self.welcome_code().await?;
-        let (name, user) = (user.name.clone(), User { welcome: Some((id, expires)), ..user });
+        let name = user.name.clone();
+        let user = User { welcome: Some((id, expires)), welcome_by: Some(by), ..user };
         let add = move |stored: Option<User>| match stored {
             Some(stored) if stored.id == user.id => Some(stored),
             stored => stored.is_none_or(|other| other.is_removed).then(|| user.clone()),
@@ -57,10 +59,12 @@ impl Keys {
     }
 
     /// Issues a welcome code in place of any earlier one. The password stays valid until the code is used.
-    pub(crate) async fn welcome(&self, name: &UserName) -> Result<api::Welcome, AdminError> {
+    pub(crate) async fn welcome(&self, name: &UserName, by: CallerId) -> Result<api::Welcome, AdminError> {
         let (id, code, expires) = self.welcome_code().await?;
         let user = self
-            .update_user(name, move |user| Some(User { welcome: Some((id.clone(), expires)), ..user }))
+            .update_user(name, move |user| {
+                Some(User { welcome: Some((id.clone(), expires)), welcome_by: Some(by.clone()), ..user })
+            })
             .await?;
         Ok(api::Welcome { user: user.ok_or_else(|| unknown(name))?.into(), code, expires })
     }
@@ -76,7 +80,11 @@ impl Keys {
             ..user
         };
         let before = self.user(name).await?.ok_or_else(|| unknown(name))?;
-        apply(before.clone()).check().map_err(WriteError::from)?;
+        let after = apply(before.clone());
+        after.check().map_err(WriteError::from)?;
+        if is_admin(&before) != is_admin(&after) {
+            self.delete_ended_welcomes(is_admin(&before)).await?;
+        }
         // The last change may have failed to revoke them, and this one could revive them.
         self.try_revoke_useless(&before).await?;
         let user =
@@ -157,6 +165,10 @@ impl Keys {
         let code = self.create_master_secret().await?.code(Purpose::Welcome, &id);
         Ok((id, code, UnixMillis(wall_clock().0 + WELCOME_FOR.as_millis() as u64)))
     }
+}
+
+fn is_admin(user: &User) -> bool {
+    user.caller().may_all(Right::Admin, "")
 }
 
 fn taken(name: &UserName) -> AdminError {

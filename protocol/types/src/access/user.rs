@@ -107,6 +107,10 @@ pub struct User {
     /// The device that did so last, which stays signed in.
     #[n(10)]
     pub kept: Option<KeyId>,
+    /// The caller that issued the last welcome code, which ends with that caller's admin permission. `None` if an earlier
+    /// release has written this record since.
+    #[n(11)]
+    pub welcome_by: Option<CallerId>,
 }
 
 /// The user whom a key belongs to.
@@ -185,9 +189,15 @@ impl User {
         Some(Self { password: Some(new), welcome: None, ..self })
     }
 
-    /// Whether the welcome code with this id can be spent.
+    /// Whether the welcome code with this id is unused and has not expired.
     pub fn awaits(&self, code: &KeyId, now: UnixMillis) -> bool {
         self.welcome.as_ref().is_some_and(|(id, expires)| id == code && now < *expires)
+    }
+
+    /// Withdraws the welcome code with this id. A newer code stays.
+    pub fn without_welcome(mut self, code: &KeyId) -> Self {
+        self.welcome.take_if(|(id, _)| id == code);
+        self
     }
 
     /// Spends a welcome code on a password. Spending it again on the same salted hash succeeds, as an update requires.
@@ -244,6 +254,7 @@ mod tests {
             is_removed: false,
             epoch: 0,
             kept: None,
+            welcome_by: None,
         };
         assert_eq!(user.clone().welcomed(&code, first, UnixMillis(9)), None);
         assert_eq!(user.clone().welcomed(&id, first, UnixMillis(8)), None);

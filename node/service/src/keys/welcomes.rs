@@ -1,0 +1,53 @@
+//! Decides whether a welcome code is still backed by its issuer.
+//!
+//! A code sets a user's password, so it is valid only while the key that issued it could issue another. Earlier releases record
+//! no issuer, and drop it when they rewrite the user. Such a code ends with any event that may have concerned its issuer.
+
+use kepler_base::clock::wall_clock;
+use kepler_types::access::{KeyId, KeyKind, User, UserName};
+use kepler_types::key_records::Revocation;
+use tracing::info;
+
+use super::Keys;
+use super::users::WELCOME_FOR;
+use crate::{ReadError, WriteError};
+
+impl Keys {
+    /// Whether the code with this id can set the user's password now.
+    pub(super) async fn is_welcome(&self, name: &UserName, code: &KeyId) -> Result<bool, ReadError> {
+        let Some(user) = self.user(name).await?.filter(|user| user.awaits(code, wall_clock())) else {
+            return Ok(false);
+        };
+        // This node may have missed the issuer's end.
+        self.names.catch_up().await?;
+        self.has_valid_issuer(&user).await
+    }
+
+    /// Deletes the codes that have ended with their issuers, so that a promotion does not revive them. If an admin is about to
+    /// lose that permission, codes without a recorded issuer go too.
+    pub(super) async fn delete_ended_welcomes(&self, is_demotion: bool) -> Result<(), WriteError> {
+        for user in self.users().await? {
+            let Some((code, _)) = user.welcome.clone() else { continue };
+            let has_ended = match user.welcome_by {
+                Some(_) => !self.has_valid_issuer(&user).await?,
+                None => is_demotion,
+            };
+            if has_ended {
+                self.update_user(&user.name, move |user| Some(user.without_welcome(&code))).await?;
+                info!(user = %user.name, "deleted a welcome link that ended with its issuer");
+            }
+        }
+        Ok(())
+    }
+
+    async fn has_valid_issuer(&self, user: &User) -> Result<bool, ReadError> {
+        if let Some(issuer) = &user.welcome_by {
+            return self.is_still_admin(issuer).await;
+        }
+        let Some((_, expires)) = &user.welcome else { return Ok(false) };
+        let issued_millis = expires.0.saturating_sub(WELCOME_FOR.as_millis() as u64);
+        // Removing a user revokes their keys too.
+        let revocations = self.records.scan_prefix::<Revocation>(KeyKind::Key.prefix()).await?.records;
+        Ok(revocations.iter().all(|revocation| revocation.written_at.0 < issued_millis))
+    }
+}
