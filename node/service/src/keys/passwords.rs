@@ -43,7 +43,8 @@ pub enum PasswordError {
     UnknownLink,
     /// The welcome code cannot be spent.
     #[error(
-        "this welcome link is wrong, was already used or has expired: sign in with your password, or ask for a new link"
+        "this welcome link is wrong, was already used or has expired, or its issuer has signed out or is no longer an admin: \
+         sign in with your password, or ask for a new link"
     )]
     UnknownCode,
     /// The password does not match.
@@ -71,18 +72,16 @@ pub enum PasswordError {
 
 /// Hashes passwords, one at a time, and counts attempts.
 pub struct Passwords {
-    hashing: Arc<Semaphore>,
+    /// Argon2's memory, which the first hash allocates and all later ones reuse. glibc 2.36 cannot fit an aligned buffer
+    /// into the gap that an equal one left, so a new buffer for each hash would grow the heap by 19 MiB each time.
+    memory: Arc<tokio::sync::Mutex<Vec<Block>>>,
     waiting: Semaphore,
     attempts: Mutex<Attempts>,
 }
 
 impl Default for Passwords {
     fn default() -> Self {
-        Self {
-            hashing: Arc::new(Semaphore::new(1)),
-            waiting: Semaphore::new(MAX_WAITING),
-            attempts: Mutex::default(),
-        }
+        Self { memory: Arc::default(), waiting: Semaphore::new(MAX_WAITING), attempts: Mutex::default() }
     }
 }
 
@@ -146,13 +145,13 @@ impl Passwords {
     /// Hashes a password with the salt and costs of `settings`. Keyboards differ in the Unicode form that they type.
     async fn argon2(&self, password: &str, settings: PasswordHash) -> anyhow::Result<[u8; 32]> {
         let password: String = password.nfkc().collect();
-        let turn = self.hashing.clone().acquire_owned().await?;
+        let mut memory = self.memory.clone().lock_owned().await;
         let hashing = tokio::task::spawn_blocking(move || {
-            let _turn = turn;
             let params = Params::new(settings.memory_kib, settings.passes, 1, None)?;
-            let (mut memory, mut hash) = (vec![Block::default(); params.block_count()], [0; 32]);
+            memory.resize(params.block_count(), Block::default());
+            let mut hash = [0; 32];
             Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
-                .hash_password_into_with_memory(password.as_bytes(), &settings.salt, &mut hash, &mut memory)
+                .hash_password_into_with_memory(password.as_bytes(), &settings.salt, &mut hash, &mut *memory)
                 .map(|()| hash)
         });
         hashing.await?.map_err(|error| anyhow::anyhow!("hash a password: {error}"))
