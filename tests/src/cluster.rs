@@ -27,6 +27,9 @@ pub const CLUSTER_KEY: &str = "6b65706c65722066732c20612074657374206f66207468652
 /// Their token; the client of each node sends it.
 pub const API_TOKEN: &str = "a-token-for-cluster-tests";
 
+/// With these settings, a request without a token or key is refused.
+pub const SECRETS: [(&str, &str); 2] = [("CLUSTER_KEY", CLUSTER_KEY), ("API_TOKEN", API_TOKEN)];
+
 /// How long a test waits for a condition. It only ends a test that hangs, so no working machine comes near it.
 pub const PATIENCE: Duration = Duration::from_secs(300);
 
@@ -91,6 +94,15 @@ pub struct Node {
     environment: BTreeMap<String, String>,
     log: PathBuf,
     child: Option<Child>,
+    /// Sends `API_TOKEN`, if the node has one.
+    operator: reqwest::Client,
+    member: Option<Member>,
+}
+
+/// A member's device, as which a test works with files.
+struct Member {
+    key: String,
+    home: String,
     client: reqwest::Client,
 }
 
@@ -107,7 +119,23 @@ impl Node {
 
     /// The address of a file.
     pub fn file_url(&self, name: &str) -> String {
-        format!("{}/v1/files/{name}", self.url())
+        format!("{}/v1/files/{}{name}", self.url(), self.home())
+    }
+
+    /// Makes file operations use a member's key, and names relative to `home`.
+    pub(crate) fn act_as(&mut self, key: &str, home: &str) {
+        self.member =
+            Some(Member { key: key.to_owned(), home: home.to_owned(), client: client_with(Some(key)) });
+    }
+
+    /// The device key of the member that is signed in.
+    pub fn member_key(&self) -> Option<&str> {
+        self.member.as_ref().map(|member| member.key.as_str())
+    }
+
+    /// The folder that file names are relative to: the member's home, or else the whole store.
+    pub fn home(&self) -> &str {
+        self.member.as_ref().map_or("", |member| &member.home)
     }
 
     /// Starts the process, or starts it again.
@@ -215,7 +243,7 @@ impl Node {
 
     /// PUT; any answer.
     pub async fn try_put(&self, name: &str, query: &str, body: impl Into<reqwest::Body>) -> Result<Response> {
-        Ok(self.client.put(format!("{}{query}", self.file_url(name))).body(body).send().await?)
+        Ok(self.client().put(format!("{}{query}", self.file_url(name))).body(body).send().await?)
     }
 
     /// PUT that must succeed.
@@ -229,7 +257,7 @@ impl Node {
 
     /// GET; any answer.
     pub async fn try_get(&self, name: &str) -> Result<Response> {
-        Ok(self.client.get(self.file_url(name)).send().await?)
+        Ok(self.client().get(self.file_url(name)).send().await?)
     }
 
     /// GET that must succeed.
@@ -244,17 +272,24 @@ impl Node {
 
     /// GET of a JSON document.
     pub async fn json<T: serde::de::DeserializeOwned>(&self, path: &str) -> Result<T> {
-        let response = self.client.get(format!("{}{path}", self.url())).send().await?.error_for_status()?;
+        let response = self.client().get(format!("{}{path}", self.url())).send().await?.error_for_status()?;
         Ok(serde_json::from_slice(&response.bytes().await?)?)
     }
 
-    /// All files that the node lists, page by page.
+    /// All files in [`Node::home`], page by page.
     pub async fn list(&self) -> Result<Vec<api::FileEntry>> {
         let mut files = Vec::new();
         let mut query = String::new();
         loop {
-            let page: api::Listing = self.json(&format!("/v1/files?limit=500{query}")).await?;
-            files.extend(page.files);
+            let page: api::Listing =
+                self.json(&format!("/v1/files?limit=500&prefix={}{query}", self.home())).await?;
+            for file in page.files {
+                let relative =
+                    file.name.as_str().strip_prefix(self.home()).context("a name outside the home")?;
+                if !relative.is_empty() {
+                    files.push(api::FileEntry { name: relative.parse()?, ..file });
+                }
+            }
             let Some(next) = page.next else { return Ok(files) };
             query = format!("&after={next}");
         }
@@ -263,7 +298,7 @@ impl Node {
     /// Whether `/readyz` says so.
     pub async fn is_ready(&self) -> bool {
         let url = format!("{}/readyz", self.url());
-        self.client.get(url).send().await.is_ok_and(|r| r.status() == StatusCode::OK)
+        self.client().get(url).send().await.is_ok_and(|r| r.status() == StatusCode::OK)
     }
 
     /// The status of a member as this node sees it.
@@ -277,9 +312,21 @@ impl Node {
         members.unwrap_or_default().iter().map(|member| (member.id.to_string(), member.status)).collect()
     }
 
-    /// The client whose connections go to this node.
-    pub const fn client(&self) -> &reqwest::Client {
-        &self.client
+    /// The client of the member that is signed in, or else the operator's.
+    pub fn client(&self) -> &reqwest::Client {
+        self.member.as_ref().map_or(&self.operator, |member| &member.client)
+    }
+
+    /// The client that may administer the cluster.
+    pub const fn operator(&self) -> &reqwest::Client {
+        &self.operator
+    }
+
+    /// The sum of the metrics whose lines start with `name` and contain `label`.
+    pub async fn metric(&self, name: &str, label: &str) -> Result<f64> {
+        let text = self.operator.get(format!("{}/metrics", self.url())).send().await?.text().await?;
+        let lines = text.lines().filter(|line| line.starts_with(name) && line.contains(label));
+        Ok(lines.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum())
     }
 
     /// Files below `chunks/` on its disk, by name.
@@ -329,8 +376,7 @@ impl Cluster {
 
     /// Starts `count` nodes with a host each, on a network of their own.
     pub async fn start_apart(count: usize, environment: &[(&str, &str)]) -> Result<Self> {
-        let secrets = [("CLUSTER_KEY", CLUSTER_KEY), ("API_TOKEN", API_TOKEN)];
-        let environment: Vec<(&str, &str)> = secrets.iter().chain(environment).copied().collect();
+        let environment: Vec<(&str, &str)> = SECRETS.iter().chain(environment).copied().collect();
         Self::start_on(Some(Network::new(0)?), count, &environment).await
     }
 
@@ -393,7 +439,8 @@ impl Cluster {
         let node = Node {
             host,
             launcher,
-            client: client_with(token),
+            operator: client_with(token),
+            member: None,
             log: self.directory.path().join(format!("{id}.log")),
             id,
             ports,

@@ -3,6 +3,7 @@
 //! | module | owns |
 //! | --- | --- |
 //! | [`cluster`] | nodes in temporary directories, driven over HTTP and by signals |
+//! | [`situations`] | a member's key, unequal machines, interruptions, and a store that grows |
 //! | [`network`] | namespaces for them, whose links can be cut |
 //! | [`homes`] | namespaces behind NATs and firewalls, whose addresses change |
 //! | [`mount`], [`programs`] | a `kepler mount` with a home of its own; other projects' programs |
@@ -19,6 +20,7 @@ pub mod observer;
 pub mod programs;
 pub mod relay;
 pub mod signed;
+pub mod situations;
 pub mod sources;
 
 /// Marks the test as skipped because it needs `what`, and returns the text of the error that ends it.

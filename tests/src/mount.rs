@@ -8,13 +8,15 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use tempfile::TempDir;
 
-use crate::cluster::{PATIENCE, binary};
+use crate::cluster::{Node, PATIENCE, binary};
 use crate::programs::demand_device;
 
 /// A mount, which ends with this.
 pub struct Mount {
     child: Option<Child>,
     home: TempDir,
+    /// What every start passes.
+    arguments: Vec<String>,
 }
 
 impl Mount {
@@ -25,10 +27,19 @@ impl Mount {
         Ok(mount)
     }
 
+    /// Mounts the home of the member that is signed in at `node`, with their key, through these addresses.
+    pub fn of_member(node: &Node, urls: &str, more: &[&str]) -> Result<Self> {
+        let key = node.member_key().context("no member is signed in")?;
+        let mut mount = Self::prepare()?;
+        mount.arguments = [node.home(), "--token", key].map(str::to_owned).into();
+        mount.start(urls, more)?;
+        Ok(mount)
+    }
+
     /// A place for one.
     pub fn prepare() -> Result<Self> {
         demand_device("/dev/fuse")?;
-        let mount = Self { child: None, home: tempfile::tempdir()? };
+        let mount = Self { child: None, home: tempfile::tempdir()?, arguments: Vec::new() };
         fs::create_dir(mount.path(""))?;
         Ok(mount)
     }
@@ -36,7 +47,11 @@ impl Mount {
     /// Mounts it, or mounts it again at the same place.
     pub fn start(&mut self, urls: &str, more: &[&str]) -> Result<()> {
         let mut kepler = self.command(binary("kepler"));
-        kepler.args(["mount", "--foreground", "--url", urls]).arg(self.path("")).args(more);
+        kepler
+            .args(["mount", "--foreground", "--url", urls])
+            .arg(self.path(""))
+            .args(&self.arguments)
+            .args(more);
         let (status, begun) = (self.path(".kepler-mount"), Instant::now());
         let child = self.child.insert(kepler.spawn()?);
         while fs::read(&status).is_err() {

@@ -10,13 +10,17 @@ use tokio::task::JoinHandle;
 
 use crate::cluster::Node;
 
-/// What becomes of a request whose client only sees its connection break.
+/// What becomes of a request whose client does not get the node's answer.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Loss {
-    /// It is done at once.
+    /// It is done at once, and the connection breaks.
     Answer,
-    /// It is done by [`Relay::deliver`], as by a node that was frozen.
+    /// The connection breaks. It is done by [`Relay::deliver`], as by a node that was frozen.
     Delayed,
+    /// It reaches no node, and the proxy answers 502.
+    BadGateway,
+    /// It is done at once, but the proxy answers 504.
+    GatewayTimeout,
 }
 
 #[derive(Default)]
@@ -127,12 +131,24 @@ async fn serve(client: TcpStream, state: Arc<Mutex<State>>) -> Result<()> {
         state.lock().delayed = request;
         return Ok(());
     }
+    if loss == Some(Loss::BadGateway) {
+        return Ok(client.write_all(&error_page("502 Bad Gateway")).await?);
+    }
     let answer = ask(&node, &request).await?;
+    if loss == Some(Loss::GatewayTimeout) {
+        return Ok(client.write_all(&error_page("504 Gateway Time-out")).await?);
+    }
     state.lock().bytes.1 += answer.len() as u64;
     if loss.is_none() {
         client.write_all(&answer).await?;
     }
     Ok(())
+}
+
+fn error_page(status: &str) -> Vec<u8> {
+    let page = format!("<h1>{status}</h1>");
+    let headers = format!("Content-Type: text/html\r\nContent-Length: {}\r\nConnection: close", page.len());
+    format!("HTTP/1.1 {status}\r\n{headers}\r\n\r\n{page}").into_bytes()
 }
 
 async fn ask(node: &str, request: &[u8]) -> Result<Vec<u8>> {
