@@ -5,14 +5,18 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use futures::StreamExt as _;
 use kepler_protocol::api;
-use kepler_tests::cluster::{Cluster, Node, full_or, random_bytes, scaled};
+use kepler_tests::cluster::{Node, eventually, full_or, random_bytes, scaled};
+use kepler_tests::situations::for_member;
 use reqwest::StatusCode;
 
 const MIB: usize = 1 << 20;
 
+/// Ends a transfer of many GiB that hangs.
+const LARGE_TRANSFER: Duration = Duration::from_secs(4 * 3600);
+
 #[tokio::test]
 async fn files_of_every_size_are_read_back_through_every_other_node_at_once() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
+    let cluster = for_member(3).await?;
     let sizes = [0, 1, 4 * MIB - 1, 4 * MIB, 4 * MIB + 1, full_or(37, 9) * MIB];
     let mut reads = 0;
     for (writer, node) in cluster.nodes.iter().enumerate() {
@@ -34,7 +38,7 @@ async fn files_of_every_size_are_read_back_through_every_other_node_at_once() ->
 
 #[tokio::test]
 async fn a_file_is_readable_through_another_node_as_soon_as_it_is_acknowledged() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
+    let cluster = for_member(3).await?;
     let count = scaled(1000);
     let started = Instant::now();
     for i in 0..count {
@@ -49,7 +53,7 @@ async fn a_file_is_readable_through_another_node_as_soon_as_it_is_acknowledged()
 
 #[tokio::test]
 async fn ranges_are_exact_across_chunk_borders() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
+    let cluster = for_member(3).await?;
     let body = random_bytes(7, 9 * MIB + 17);
     cluster.nodes[0].put("ranged", body.clone()).await?;
     let size = body.len();
@@ -93,19 +97,24 @@ fn mebibyte(file: u64, i: usize) -> bytes::Bytes {
 /// Puts a file of `mib` mebibytes without ever having it in memory.
 async fn put_large(node: &Node, name: &str, file: u64, mib: usize) -> Result<Duration> {
     let stream = futures::stream::iter((0..mib).map(move |i| Ok::<_, std::io::Error>(mebibyte(file, i))));
-    let client = reqwest::Client::builder().no_proxy().build()?;
     let started = Instant::now();
     let body = reqwest::Body::wrap_stream(stream);
-    let response = client.put(node.file_url(name)).body(body).send().await?;
+    let response = node.client().put(node.file_url(name)).timeout(LARGE_TRANSFER).body(body).send().await?;
     ensure!(response.status() == StatusCode::OK, "{}", response.text().await?);
     Ok(started.elapsed())
 }
 
 /// Reads it back and compares every byte.
 async fn get_large(node: &Node, name: &str, file: u64, mib: usize) -> Result<Duration> {
-    let client = reqwest::Client::builder().no_proxy().build()?;
     let started = Instant::now();
-    let mut body = client.get(node.file_url(name)).send().await?.error_for_status()?.bytes_stream();
+    let mut body = node
+        .client()
+        .get(node.file_url(name))
+        .timeout(LARGE_TRANSFER)
+        .send()
+        .await?
+        .error_for_status()?
+        .bytes_stream();
     let (mut at, mut offset) = (0usize, 0usize);
     let mut expected = mebibyte(file, 0);
     while let Some(bytes) = body.next().await {
@@ -129,7 +138,7 @@ async fn get_large(node: &Node, name: &str, file: u64, mib: usize) -> Result<Dur
 #[tokio::test]
 #[ignore = "runs with FULL=1; smaller files take the same ways in every run"]
 async fn a_gibibyte_through_each_node_is_read_back_through_every_other_at_once() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
+    let cluster = for_member(3).await?;
     let mib = 1024;
     let mut reads = 0;
     for (file, writer) in cluster.nodes.iter().enumerate() {
@@ -146,7 +155,7 @@ async fn a_gibibyte_through_each_node_is_read_back_through_every_other_at_once()
 
 #[tokio::test]
 async fn a_large_file_passes_through_bounded_memory() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
+    let cluster = for_member(3).await?;
     // More than the 200 MiB that a node may use.
     let mib = full_or(10 * 1024, 256);
     let put = put_large(&cluster.nodes[0], "large", 0, mib).await?;
@@ -166,7 +175,7 @@ async fn a_large_file_passes_through_bounded_memory() -> Result<()> {
 
 #[tokio::test]
 async fn names_can_be_listed_copied_moved_and_deleted_through_any_node() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
+    let cluster = for_member(3).await?;
     let [a, b, c] = [&cluster.nodes[0], &cluster.nodes[1], &cluster.nodes[2]];
     let body = random_bytes(3, 5 * MIB);
     a.put("dir/one", body.clone()).await?;
@@ -188,17 +197,21 @@ async fn names_can_be_listed_copied_moved_and_deleted_through_any_node() -> Resu
         ensure!(status == StatusCode::OK, "{verb}: {status} {text}");
         Ok(serde_json::from_str(&text)?)
     };
-    let copied = post(b, "copy", "dir/one", "dir/copy").await?;
+    let copied = post(b, "copy", "anna/dir/one", "anna/dir/copy").await?;
     ensure!(copied.size == body.len() as u64);
-    post(c, "move", "dir/one", "moved").await?;
+    post(c, "move", "anna/dir/one", "anna/moved").await?;
     ensure!(a.try_get("dir/one").await?.status() == StatusCode::NOT_FOUND);
     ensure!(a.get("moved").await? == body && a.get("dir/copy").await? == body);
-    let listing: api::Listing = a.json("/v1/files?prefix=dir/&delimiter=/").await?;
+    let listing: api::Listing = a.json("/v1/files?prefix=anna/dir/&delimiter=/").await?;
     let names: Vec<&str> = listing.files.iter().map(|f| f.name.as_str()).collect();
-    ensure!(names == ["dir/copy"] && listing.prefixes == ["dir/sub/"], "{listing:?}");
-    let stat: api::Stat = c.json("/v1/stat/moved").await?;
-    ensure!(stat.chunks.len() == 3, "two leaves and a manifest node: {stat:?}");
-    ensure!(stat.chunks.iter().all(|chunk| chunk.owners.len() == 3 && chunk.holders.len() == 3), "{stat:?}");
+    ensure!(names == ["anna/dir/copy"] && listing.prefixes == ["anna/dir/sub/"], "{listing:?}");
+    eventually("two leaves and a manifest node have three holders each", async || {
+        c.json::<api::Stat>("/v1/stat/anna/moved").await.is_ok_and(|stat| {
+            stat.chunks.len() == 3
+                && stat.chunks.iter().all(|chunk| chunk.owners.len() == 3 && chunk.holders.len() == 3)
+        })
+    })
+    .await?;
     let deleted = b.client().delete(b.file_url("moved")).send().await?;
     ensure!(deleted.status() == StatusCode::NO_CONTENT);
     ensure!(c.try_get("moved").await?.status() == StatusCode::NOT_FOUND);
@@ -209,9 +222,9 @@ async fn names_can_be_listed_copied_moved_and_deleted_through_any_node() -> Resu
 
 #[tokio::test]
 async fn a_chunk_that_is_there_already_is_not_stored_twice() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
+    let cluster = for_member(3).await?;
     let body = random_bytes(5, 8 * MIB);
-    cluster.nodes[0].put("first", body.clone()).await?;
+    cluster.nodes[0].try_put("first", "?durability=all", body.clone()).await?.error_for_status()?;
     let before = cluster.copies();
     cluster.nodes[1].put("second", body).await?;
     ensure!(cluster.copies() == before, "the second upload left other files on the disks");

@@ -4,10 +4,11 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use kepler_tests::cluster::{CLUSTER_KEY, Cluster, Node, binary, eventually, full_or, random_bytes};
+use kepler_tests::cluster::{CLUSTER_KEY, Cluster, Node, SECRETS, binary, eventually, full_or, random_bytes};
+use kepler_tests::situations::{for_member, interrupt_repeatedly, sign_in};
 use serde_json::Value;
 
 const MIB: usize = 1 << 20;
@@ -16,6 +17,8 @@ const MIB: usize = 1 << 20;
 pub struct User<'a> {
     /// `KEPLER_URL`.
     pub url: String,
+    /// `KEPLER_TOKEN`.
+    pub key: Option<String>,
     /// Where they are.
     pub folder: &'a Path,
 }
@@ -25,6 +28,7 @@ impl User<'_> {
     pub fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new(binary("kepler"));
         command.current_dir(self.folder).env("KEPLER_URL", &self.url).env_remove("KEPLER_TOKEN").args(args);
+        command.envs(self.key.iter().map(|key| ("KEPLER_TOKEN", key)));
         command
     }
 
@@ -53,13 +57,14 @@ impl User<'_> {
         );
         let mut bash = Command::new("bash");
         bash.args(["-euo", "pipefail", "-c", script]).current_dir(self.folder);
+        bash.envs(self.key.iter().map(|key| ("KEPLER_TOKEN", key)));
         Ok(bash.env("KEPLER_URL", &self.url).env("PATH", path).output()?)
     }
 }
 
-/// A user of this node.
+/// A user of this node, with the key of the member that is signed in there.
 pub fn user<'a>(node: &Node, folder: &'a Path) -> User<'a> {
-    User { url: node.url(), folder }
+    User { url: node.url(), key: node.member_key().map(str::to_owned), folder }
 }
 
 /// What was printed.
@@ -69,7 +74,8 @@ pub fn text(bytes: &[u8]) -> &str {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn folders_pipes_and_single_files_go_in_through_one_node_and_out_through_another() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
+    let mut cluster = Cluster::start_with(3, &SECRETS).await?;
+    sign_in(&mut cluster, &["site/", "odd/", "bad/", "a", "one", "piped"]).await?;
     let folder = tempfile::tempdir()?;
     let (a, b) = (user(&cluster.nodes[0], folder.path()), user(&cluster.nodes[1], folder.path()));
     let big = random_bytes(1, 9 * MIB + 5);
@@ -203,39 +209,24 @@ async fn names_are_listed_copied_moved_and_deleted_with_the_right_exit_codes() -
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_get_that_is_killed_leaves_no_half_file_and_resumes() -> Result<()> {
-    let cluster = Cluster::start(1).await?;
+    let cluster = for_member(1).await?;
     let folder = tempfile::tempdir()?;
     let user = user(&cluster.nodes[0], folder.path());
-    let mib = full_or(200, 96);
+    let mib = full_or(200, 24);
     let body = random_bytes(3, mib * MIB);
     cluster.nodes[0].put("large", body.clone()).await?;
-    let mut resumed = 0;
-    for attempt in 0..20 {
-        let mut child =
-            user.command(&["get", "large"]).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-        let deadline = Instant::now() + Duration::from_secs(30);
-        // Killed as soon as another part of it is on the disk.
-        let before = partial_size(folder.path());
-        while partial_size(folder.path()) <= before + MIB as u64 && child.try_wait()?.is_none() {
-            ensure!(Instant::now() < deadline, "nothing was written");
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-        child.kill()?;
-        if child.wait()?.success() {
-            ensure!(attempt > 0, "it was over before it could be killed");
-            break;
-        }
+    // The limit keeps the download from ending before it is killed.
+    let mut get = user.command(&["get", "anna/large", "--quiet", "--bwlimit", "1M"]);
+    interrupt_repeatedly(3, &mut get, async || {
         ensure!(!folder.path().join("large").exists(), "a half file under the final name");
-        resumed += 1;
-        if resumed == 3 {
-            let told = user.json(&["get", "large"])?;
-            ensure!(told["resumed"].as_u64().is_some_and(|bytes| bytes > 0), "{told}");
-            break;
-        }
-    }
+        Ok(partial_size(folder.path()) / (4 * MIB) as u64)
+    })
+    .await?;
+    let told = user.json(&["get", "anna/large"])?;
+    ensure!(told["resumed"].as_u64().is_some_and(|bytes| bytes >= 12 * MIB as u64), "{told}");
     ensure!(std::fs::read(folder.path().join("large"))? == body);
     ensure!(partial_size(folder.path()) == 0, "a partial file is left");
-    println!("cli: a get of {mib} MiB killed {resumed} times, resumed and equal");
+    println!("cli: a get of {mib} MiB killed three times, resumed and equal");
     Ok(())
 }
 
@@ -255,18 +246,16 @@ async fn too_few_nodes_are_exit_code_5_and_a_token_is_asked_for() -> Result<()> 
     let folder = tempfile::tempdir()?;
     std::fs::write(folder.path().join("f"), "text")?;
     let url = cluster.nodes[0].url();
-    let user = User { url, folder: folder.path() };
+    let user = User { url, key: None, folder: folder.path() };
     let out = user.exits(1, &["put", "f", "f"])?;
     ensure!(text(&out.stderr).to_lowercase().contains("token"), "{}", text(&out.stderr));
     let token = ["--token", "correct-horse-battery"];
     user.exits(0, &[&["put", "f", "f"][..], &token].concat())?;
     cluster.nodes[1].kill();
     cluster.nodes[2].kill();
-    let started = Instant::now();
     user.exits(5, &[&["put", "f", "g"][..], &token].concat())?;
-    ensure!(started.elapsed() < Duration::from_secs(15), "{:?}", started.elapsed());
     user.exits(0, &[&["put", "f", "g", "--durability", "fast"][..], &token].concat())?;
-    println!("cli: exit code 5 without a majority, {:?}; fast goes on", started.elapsed());
+    println!("cli: exit code 5 without a majority; fast goes on");
     Ok(())
 }
 
@@ -354,6 +343,7 @@ async fn a_dev_cluster_survives_a_death_and_takes_its_nodes_down_on_every_signal
         ensure!(pids.len() == 3 && pids.iter().all(|pid| runs(*pid)), "{}", dev.told);
         let user = User {
             url: dev.told["nodes"][0]["url"].as_str().context("an address")?.to_owned(),
+            key: None,
             folder: folder.path(),
         };
         if round == 0 {

@@ -1,12 +1,13 @@
 //! Conditional writes: of two writers from the same version at most one succeeds.
 
 use anyhow::{Result, ensure};
-use kepler_tests::cluster::{Cluster, scaled};
+use kepler_tests::cluster::scaled;
+use kepler_tests::situations::for_member;
 use reqwest::StatusCode;
 
 #[tokio::test]
 async fn two_writers_with_the_same_token_never_both_succeed() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
+    let cluster = for_member(3).await?;
     let races = scaled(500);
     let (mut won, mut nobody) = (0, 0);
     for race in 0..races {

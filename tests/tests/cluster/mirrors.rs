@@ -7,9 +7,10 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::{Cluster, binary, is_full};
+use kepler_tests::cluster::{Cluster, SECRETS, binary, is_full};
 use kepler_tests::mount::Mount;
-use kepler_tests::programs::demand;
+use kepler_tests::programs::{demand, demand_root};
+use kepler_tests::situations::sign_in;
 use tempfile::TempDir;
 
 use crate::cli::text;
@@ -31,18 +32,27 @@ struct Desk {
 }
 
 impl Desk {
-    async fn new() -> Result<Self> {
-        Ok(Self {
-            cluster: Cluster::start(1).await?,
-            folder: tempfile::tempdir()?,
-            home: tempfile::tempdir()?,
-        })
+    /// The desk of a member, who may also write these folders.
+    async fn new(shared: &[&str]) -> Result<Self> {
+        let mut cluster = Cluster::start_with(1, &SECRETS).await?;
+        sign_in(&mut cluster, shared).await?;
+        Self::at(cluster)
+    }
+
+    /// For commands on the top folder of the store, which no member may write.
+    async fn of_operator() -> Result<Self> {
+        Self::at(Cluster::start(1).await?)
+    }
+
+    fn at(cluster: Cluster) -> Result<Self> {
+        Ok(Self { cluster, folder: tempfile::tempdir()?, home: tempfile::tempdir()? })
     }
 
     fn command(&self, program: impl AsRef<std::ffi::OsStr>) -> Command {
         let mut command = Command::new(program);
         command.current_dir(&self.folder).env("KEPLER_URL", self.cluster.nodes[0].url());
         command.env("HOME", self.home.path()).env_remove("XDG_STATE_HOME").env_remove("KEPLER_TOKEN");
+        command.envs(self.cluster.nodes[0].member_key().map(|key| ("KEPLER_TOKEN", key)));
         command
     }
 
@@ -60,7 +70,7 @@ impl Desk {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_that_keeps_changing_is_reported_and_never_stored_as_a_mixture() -> Result<()> {
-    let desk = Desk::new().await?;
+    let desk = Desk::new(&["d/"]).await?;
     desk.sh("mkdir d; echo good > d/f; kepler sync -q d kepler:d")?;
     let file = std::fs::File::options().write(true).open(desk.folder.path().join("d/f"))?;
     let stop = AtomicBool::new(false);
@@ -90,17 +100,19 @@ async fn a_file_that_keeps_changing_is_reported_and_never_stored_as_a_mixture() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_that_changes_once_is_sent_again_with_its_new_time() -> Result<()> {
-    Desk::new().await?.sh(r#"mkdir d; head -c 300000 /dev/urandom > d/f; head -c 300000 /dev/urandom > new
+    Desk::new(&["d/"]).await?.sh(
+        r#"mkdir d; head -c 300000 /dev/urandom > d/f; head -c 300000 /dev/urandom > new
         kepler sync -q d kepler:d --bwlimit 100K &
         until ls -l /proc/$!/fd | grep 'd/f$' >/dev/null; do kill -0 $!; sleep .01; done; sleep .2
         kill -STOP $!; dd if=new of=d/f conv=notrunc status=none; kill -CONT $!; wait $!
         kepler cat d/f | cmp - new
-        exits 0 kepler sync d kepler:d; said '0 files sent'"#)
+        exits 0 kepler sync d kepler:d; said '0 files sent'"#,
+    )
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn recursive_commands_stay_out_of_mounts() -> Result<()> {
-    let desk = Desk::new().await?;
+    let desk = Desk::of_operator().await?;
     desk.sh("echo precious | kepler put -q - photos/a; echo x | kepler put -q - other/at/new")?;
     desk.sh("for name in both/a both/a/b; do echo x | curl -sf -H 'Kepler-Client: t' -T - $KEPLER_URL/v1/files/$name; done")?;
     let mount = Mount::new(&desk.cluster.nodes[0].url(), &[])?;
@@ -127,11 +139,12 @@ async fn recursive_commands_stay_out_of_mounts() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disk_that_ignores_case_loses_nothing_silently() -> Result<()> {
+    demand_root("loop devices")?;
     demand("mkfs.exfat")?;
     demand("mount.exfat-fuse")?;
-    let desk = Desk::new().await?;
+    let desk = Desk::new(&["twins/", "s/"]).await?;
     let has_loop = desk.command("losetup").arg("-f").output().is_ok_and(|out| out.status.success());
-    ensure!(has_loop, "skipped, not here: loop devices");
+    ensure!(has_loop, kepler_tests::not_here("loop devices"));
     desk.sh(
         r#"truncate -s 16M image; mkfs.exfat image; loop=$(losetup -f --show image); mkdir usb
         trap 'umount usb; losetup -d $loop' EXIT; mount.exfat-fuse $loop usb
@@ -157,7 +170,7 @@ async fn a_disk_that_ignores_case_loses_nothing_silently() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn folder_targets_and_the_store_prefix_work_in_every_command() -> Result<()> {
-    Desk::new().await?.sh(
+    Desk::of_operator().await?.sh(
         r#"for name in a b c; do echo $name > $name; done
         kepler mkdir kepler:docs; kepler put a docs; kepler put b kepler:docs; kepler put c kepler:
         kepler cp kepler:c docs; kepler mv c kepler:d; kepler mv d docs; stored kepler: 'docs/a docs/b docs/c docs/d'
@@ -177,7 +190,7 @@ async fn folder_targets_and_the_store_prefix_work_in_every_command() -> Result<(
 #[tokio::test(flavor = "multi_thread")]
 async fn metadata_and_holes_come_back_and_what_does_not_is_reported() -> Result<()> {
     demand("setfattr")?;
-    Desk::new().await?.sh(
+    Desk::new(&["a/"]).await?.sh(
         r#"mkdir -p a/dir; echo s > a/dir/private; chmod 600 a/dir/private; chmod 700 a/dir
         truncate -s 5M a/image; echo data | dd of=a/image seek=99 conv=notrunc status=none
         echo 1 > a/one; ln a/one a/two; setfattr -n user.tag -v red a/image; touch -d 2011-01-01 a/dir/private a/dir
@@ -201,7 +214,7 @@ async fn metadata_and_holes_come_back_and_what_does_not_is_reported() -> Result<
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_person_is_asked_before_a_large_deletion_and_a_script_is_not() -> Result<()> {
-    Desk::new().await?.sh(
+    Desk::of_operator().await?.sh(
         r#"mkdir d empty; touch d/{a,b,c,d}; kepler sync -q d kepler:d; all='d/a d/b d/c d/d'
         asked 1 n 'kepler sync empty kepler:d --delete'; said 'is its disk mounted'; stored d "$all"
         asked 1 '' 'kepler rm -r d'; said 'delete 4 files'; stored d "$all"
@@ -225,7 +238,7 @@ async fn a_person_is_asked_before_a_large_deletion_and_a_script_is_not() -> Resu
 
 #[tokio::test(flavor = "multi_thread")]
 async fn delete_is_refused_for_a_different_cluster_until_that_is_confirmed() -> Result<()> {
-    let (desk, blank) = (Desk::new().await?, Cluster::start(1).await?);
+    let (desk, blank) = (Desk::of_operator().await?, Cluster::start(1).await?);
     desk.sh(&format!(
         r#"echo 1 | kepler put - p/precious; kepler sync kepler: backup
         export KEPLER_URL={}; echo 2 | kepler put - p/meanwhile

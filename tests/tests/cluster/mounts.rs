@@ -7,8 +7,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::{Cluster, full_or};
+use kepler_tests::cluster::{PATIENCE, full_or};
 use kepler_tests::mount::Mount;
+use kepler_tests::situations::for_member;
 
 mod faults;
 mod programs;
@@ -20,7 +21,7 @@ mod unfinished;
 fn soon(what: &str, mut holds: impl FnMut() -> bool) -> Result<()> {
     let begun = Instant::now();
     while !holds() {
-        ensure!(begun.elapsed() < Duration::from_secs(10), "{what}");
+        ensure!(begun.elapsed() < PATIENCE, "{what}");
         std::thread::sleep(Duration::from_millis(50));
     }
     Ok(())
@@ -28,8 +29,12 @@ fn soon(what: &str, mut holds: impl FnMut() -> bool) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn programs_work_on_a_mount_as_on_a_disk() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
-    let mount = Mount::new(&cluster.nodes[0].url(), &["--cache-size", "10MB", "--allow-other"])?;
+    let cluster = for_member(3).await?;
+    let mount = Mount::of_member(
+        &cluster.nodes[0],
+        &cluster.nodes[0].url(),
+        &["--cache-size", "10MB", "--allow-other"],
+    )?;
     let path = |name: &str| mount.path(name);
     fs::create_dir_all(path("a/b"))?;
     fs::write(path("a/b/one"), "one")?;
@@ -64,7 +69,7 @@ async fn programs_work_on_a_mount_as_on_a_disk() -> Result<()> {
     ensure!(mount.status()? == "all changes are uploaded\n");
     mount.end()?;
 
-    let mount = Mount::new(&cluster.nodes[1].url(), &["--read-only", "--"])?;
+    let mount = Mount::of_member(&cluster.nodes[0], &cluster.nodes[1].url(), &["--read-only", "--"])?;
     ensure!(fs::metadata(mount.path("many"))?.is_dir());
     let refused = fs::write(mount.path("x"), "x").map_err(|error| error.kind());
     ensure!(refused == Err(ErrorKind::ReadOnlyFilesystem), "{refused:?}");
@@ -75,8 +80,8 @@ async fn programs_work_on_a_mount_as_on_a_disk() -> Result<()> {
 /// it dies.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_byte_differs_while_the_node_of_a_mount_dies() -> Result<()> {
-    let mut cluster = Cluster::start(3).await?;
-    let mount = Mount::new(&cluster.nodes[0].url(), &[])?;
+    let mut cluster = for_member(3).await?;
+    let mount = Mount::of_member(&cluster.nodes[0], &cluster.nodes[0].url(), &[])?;
     let path = mount.path("file");
     let mut rng = fastrand::Rng::with_seed(5);
     let (mut model, steps) = (Vec::new(), full_or(5_000, 120));
@@ -114,15 +119,15 @@ async fn no_byte_differs_while_the_node_of_a_mount_dies() -> Result<()> {
     }
     drop(file);
     ensure!(fs::read(&path)? == model, "it differs in the end");
-    let read = reqwest::get(format!("{}/v1/files/file", cluster.nodes[2].url())).await?.bytes().await?;
+    let read = cluster.nodes[2].get("file").await?;
     ensure!(read == model, "another node has something else");
     mount.end()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_two_machines_write_excludes_each_other_or_is_kept_beside() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
-    let [one, two] = [0, 2].map(|node| Mount::new(&cluster.nodes[node].url(), &[]));
+    let cluster = for_member(3).await?;
+    let [one, two] = [0, 2].map(|node| Mount::of_member(&cluster.nodes[0], &cluster.nodes[node].url(), &[]));
     let (one, two) = (one?, two?);
     // Lock files.
     let lock =

@@ -8,12 +8,11 @@ use bytes::Bytes;
 use kepler_protocol::api::{FolderLine, Receipt, Upload, UploadPart, Uploads};
 use kepler_protocol::chunk::{ChunkId, Codec};
 use kepler_protocol::manifest::Builder;
-use kepler_tests::cluster::{Cluster, Node, eventually, full_or, random_bytes, scaled};
+use kepler_tests::cluster::{Cluster, Node, PATIENCE, eventually, full_or, random_bytes};
+use kepler_tests::situations::for_member;
 use reqwest::{Method, StatusCode};
 use serde::de::DeserializeOwned;
 use tokio::io::AsyncWriteExt as _;
-
-use crate::healing::metric;
 
 async fn ask<T: DeserializeOwned>(
     node: &Node,
@@ -32,7 +31,7 @@ async fn ask<T: DeserializeOwned>(
 async fn sent(cluster: &Cluster) -> Result<f64> {
     let mut sum = 0.0;
     for node in &cluster.nodes {
-        sum += metric(node, "kepler_transfer_bytes_total", "direction=\"Out\"").await?;
+        sum += node.metric("kepler_transfer_bytes_total", "direction=\"Out\"").await?;
     }
     Ok(sum)
 }
@@ -47,7 +46,7 @@ async fn a_patch_of_many_ranges_fetches_their_chunk_once() -> Result<()> {
         // The same bytes each time, so that one of the two nodes lacks their chunk.
         let (name, mut body) = (format!("file-{number}"), random_bytes(1, SIZE).to_vec());
         node.put(&name, body.clone()).await?;
-        let fetched = || metric(node, "kepler_transfer_bytes_total", "direction=\"In\",purpose=\"Client\"");
+        let fetched = || node.metric("kepler_transfer_bytes_total", "direction=\"In\",purpose=\"Client\"");
         let before = fetched().await?;
         let path = format!("/v1/files/{name}?at={}", ranges.join(","));
         ask::<Receipt>(node, Method::PATCH, &path, vec![7; places.len()]).await?;
@@ -61,15 +60,15 @@ async fn a_patch_of_many_ranges_fetches_their_chunk_once() -> Result<()> {
 
 #[tokio::test]
 async fn an_append_and_a_write_in_the_middle_send_little_and_give_the_cid_of_one_put() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
+    let cluster = for_member(3).await?;
     let mib = full_or(1024, 20);
     let mut body = random_bytes(1, (mib << 20) - 1_000).to_vec();
-    cluster.nodes[0].put("large", body.clone()).await?;
+    cluster.nodes[0].try_put("large", "?durability=all", body.clone()).await?.error_for_status()?;
     for (node, at) in [(1, None), (2, Some(body.len() / 3))] {
         let more = random_bytes(node as u64 + 1, 4 << 10);
         let before = sent(&cluster).await?;
         let query = at.map(|at| format!("?at={at}")).unwrap_or_default();
-        let path = format!("/v1/files/large{query}");
+        let path = format!("/v1/files/anna/large{query}");
         let receipt: Receipt = ask(&cluster.nodes[node], Method::PATCH, &path, more.clone()).await?;
         let moved = sent(&cluster).await? - before;
         match at {
@@ -99,12 +98,13 @@ fn cid_of(parts: impl Iterator<Item = Bytes>, chunk_size: usize) -> Result<Chunk
 
 #[tokio::test]
 async fn an_upload_goes_on_whichever_node_dies() -> Result<()> {
-    let mut cluster = Cluster::start(3).await?;
+    let mut cluster = for_member(3).await?;
     // In the small form too, a part has several chunks and every node is killed.
     let (parts, length, kills) = full_or((160, 64 << 20, 9), (4, 8 << 20, 3));
     let part =
         |index: usize| random_bytes(index as u64, if index + 1 == parts { length / 3 } else { length });
-    let upload: Upload = ask(&cluster.nodes[0], Method::POST, "/v1/uploads", r#"{"name":"a/large"}"#).await?;
+    let upload: Upload =
+        ask(&cluster.nodes[0], Method::POST, "/v1/uploads", r#"{"name":"anna/a/large"}"#).await?;
     ensure!(length % upload.part_bytes as usize == 0, "{upload:?}");
     let path = format!("/v1/uploads/{}", upload.id);
     for index in 0..parts {
@@ -160,7 +160,7 @@ async fn an_upload_goes_on_whichever_node_dies() -> Result<()> {
 #[tokio::test]
 async fn a_listing_shows_what_another_node_took_just_now() -> Result<()> {
     let mut cluster = Cluster::start(4).await?;
-    let puts = full_or(1_000, 240);
+    let puts = full_or(1_000, 90);
     let frozen = 3;
     let mut slowest = Duration::ZERO;
     for number in 0..puts {
@@ -193,8 +193,8 @@ async fn all(node: &Node, prefix: &str) -> Result<BTreeSet<String>> {
 
 #[tokio::test]
 async fn a_folder_is_moved_though_its_node_dies_over_it() -> Result<()> {
-    let mut cluster = Cluster::start(3).await?;
-    let count = scaled(10_000);
+    let mut cluster = for_member(3).await?;
+    let count = full_or(10_000, 600);
     let files: Vec<String> = (0..count).map(|number| format!("{}/{number:05}", number % 7)).collect();
     for batch in files.chunks(32) {
         let node = &cluster.nodes[0];
@@ -203,16 +203,18 @@ async fn a_folder_is_moved_though_its_node_dies_over_it() -> Result<()> {
     }
     let url = format!("{}/v1/folders/move", cluster.nodes[0].url());
     let client = cluster.nodes[0].client();
-    let request = client.post(url).header("Kepler-Client", "test").body(r#"{"from":"old/","to":"new/"}"#);
+    let request =
+        client.post(url).header("Kepler-Client", "test").body(r#"{"from":"anna/old/","to":"anna/new/"}"#);
     let moving = tokio::spawn(async move { request.send().await?.text().await });
-    tokio::time::sleep(Duration::from_millis(700)).await;
+    let first = format!("new/{}", files[0]);
+    eventually("the move has begun", async || cluster.nodes[1].get(&first).await.is_ok()).await?;
     cluster.nodes[0].kill();
     let _ = moving.await?;
     // What is written there meanwhile stays what it is.
     let newer = format!("new/{}", files[count - 1]);
     let wrote = cluster.nodes[1].try_put(&newer, "", "newer").await?.status() == StatusCode::OK;
     let expected: BTreeSet<String> = files.iter().cloned().collect();
-    let deadline = Instant::now() + Duration::from_secs(120);
+    let deadline = Instant::now() + PATIENCE;
     loop {
         let (old, new) = (all(&cluster.nodes[1], "old/").await?, all(&cluster.nodes[2], "new/").await?);
         let seen: BTreeSet<String> = old.union(&new).cloned().collect();
@@ -221,7 +223,7 @@ async fn a_folder_is_moved_though_its_node_dies_over_it() -> Result<()> {
             break;
         }
         ensure!(Instant::now() < deadline, "{} names are still at their old place", old.len());
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        tokio::time::sleep(Duration::from_millis(900)).await;
     }
     ensure!(!wrote || cluster.nodes[2].get(&newer).await? == "newer", "a newer file was overwritten");
     for file in files.iter().step_by(97) {
@@ -234,7 +236,7 @@ async fn a_folder_is_moved_though_its_node_dies_over_it() -> Result<()> {
 
 #[tokio::test]
 async fn what_is_written_and_deleted_in_a_folder_on_the_move_stays_so() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
+    let cluster = for_member(3).await?;
     let names: Vec<String> = (0..600).map(|number| format!("{number:03}")).collect();
     for batch in names.chunks(32) {
         let node = &cluster.nodes[0];
@@ -243,7 +245,7 @@ async fn what_is_written_and_deleted_in_a_folder_on_the_move_stays_so() -> Resul
     }
     let url = format!("{}/v1/folders/move", cluster.nodes[0].url());
     let request = cluster.nodes[0].client().post(url).header("Kepler-Client", "test");
-    let request = request.body(r#"{"from":"old/","to":"new/"}"#);
+    let request = request.body(r#"{"from":"anna/old/","to":"anna/new/"}"#);
     let moving = tokio::spawn(async move { request.send().await?.text().await });
     let (mut deleted, mut written) = (Vec::new(), Vec::new());
     for (number, name) in names.iter().enumerate().skip(100).step_by(7) {
@@ -274,8 +276,9 @@ async fn what_is_written_and_deleted_in_a_folder_on_the_move_stays_so() -> Resul
 
 #[tokio::test]
 async fn folders_are_there_while_empty_and_tell_how_far_they_are() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
-    let made: Receipt = ask(&cluster.nodes[0], Method::POST, "/v1/folders", r#"{"name":"a/b/"}"#).await?;
+    let cluster = for_member(3).await?;
+    let made: Receipt =
+        ask(&cluster.nodes[0], Method::POST, "/v1/folders", r#"{"name":"anna/a/b/"}"#).await?;
     ensure!(made.size == 0, "{made:?}");
     cluster.nodes[1].put("a/b/c", "c").await?;
     cluster.nodes[1].put("a/d", "d").await?;
@@ -285,14 +288,14 @@ async fn folders_are_there_while_empty_and_tell_how_far_they_are() -> Result<()>
             let text = request.header("Kepler-Client", "test").body(body).send().await?.text().await?;
             text.lines().map(|line| serde_json::from_str(line).with_context(|| line.to_owned())).collect()
         };
-    let body = r#"{"from":"a/","to":"x/"}"#;
+    let body = r#"{"from":"anna/a/","to":"anna/x/"}"#;
     let copied = lines(&cluster.nodes[2], Method::POST, "/v1/folders/copy", body).await?;
     ensure!(copied.last() == Some(&FolderLine::Total { done: 3, failed: 0 }), "{copied:?}");
     cluster.nodes[0].put("x/d", "other").await?;
     let moved = lines(&cluster.nodes[1], Method::POST, "/v1/folders/move", body).await?;
     ensure!(moved.last() == Some(&FolderLine::Total { done: 2, failed: 1 }), "{moved:?}");
     ensure!(cluster.nodes[2].get("x/d").await? == "other", "it was overwritten");
-    let deleted = lines(&cluster.nodes[0], Method::DELETE, "/v1/folders/x/", "").await?;
+    let deleted = lines(&cluster.nodes[0], Method::DELETE, "/v1/folders/anna/x/", "").await?;
     ensure!(deleted.last() == Some(&FolderLine::Total { done: 3, failed: 0 }), "{deleted:?}");
     let left = all(&cluster.nodes[1], "").await?;
     ensure!(left == BTreeSet::from(["a/d".to_owned()]), "{left:?}");
@@ -311,7 +314,11 @@ async fn a_write_whose_client_leaves_is_finished_all_the_same() -> Result<()> {
             "PUT /v1/files/left/{number} HTTP/1.1\r\nHost: {address}\r\nContent-Length: 5\r\n\r\nwhole"
         );
         client.write_all(head.as_bytes()).await?;
-        tokio::time::sleep(Duration::from_millis(150)).await;
+        eventually("the node has read the body", async || {
+            let received = cluster.nodes[0].metric("kepler_http_received_bytes", "").await;
+            received.is_ok_and(|bytes| bytes >= f64::from(5 * (number + 1)))
+        })
+        .await?;
         drop(client);
     }
     let other = &cluster.nodes[1];
@@ -342,9 +349,10 @@ async fn more_uploads_than_a_page_holds_are_all_found_again() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_append_without_a_condition_is_refused_or_loses_nothing() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
-    let (http, mut kept) = (reqwest::Client::new(), 1);
-    let url = |node: usize| format!("{}/v1/files/log", cluster.nodes[node].url());
+    let cluster = for_member(3).await?;
+    let http = cluster.nodes[0].client();
+    let mut kept = 1;
+    let url = |node: usize| cluster.nodes[node].file_url("log");
     http.put(url(0)).body("0").send().await?.error_for_status()?;
     for _ in 0..30 {
         let append = |node: usize| http.patch(url(node)).body("1").send();

@@ -7,7 +7,8 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::{Cluster, random_bytes, scaled};
+use kepler_tests::cluster::{Cluster, PATIENCE, full_or, random_bytes};
+use kepler_tests::situations::for_member;
 use serde_json::Value;
 
 use crate::cli::{User, text, user};
@@ -50,7 +51,7 @@ fn total(user: &User<'_>, code: i32, args: &[&str]) -> Result<(u64, u64, u64)> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_synced_folder_comes_back_as_it_was_and_is_sent_once() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
+    let cluster = for_member(3).await?;
     let folder = tempfile::tempdir()?;
     let (a, b) = (user(&cluster.nodes[0], folder.path()), user(&cluster.nodes[1], folder.path()));
     let at = |path: &str| folder.path().join(path);
@@ -79,16 +80,16 @@ async fn a_synced_folder_comes_back_as_it_was_and_is_sent_once() -> Result<()> {
     std::fs::set_permissions(at("here"), std::fs::Permissions::from_mode(0o750))?;
     let top = |path: &str| at(path).metadata().map(|found| (found.mode(), found.mtime(), found.mtime_nsec()));
 
-    ensure!(total(&a, 0, &["here", "kepler:there", "--dry-run"])?.0 == 10);
-    ensure!(a.exits(0, &["ls", "-r"])?.stdout.is_empty(), "a dry run changes nothing");
-    ensure!(total(&a, 0, &["here", "kepler:there"])? == (10, 0, 0));
+    ensure!(total(&a, 0, &["here", "kepler:anna/there", "--dry-run"])?.0 == 10);
+    ensure!(cluster.nodes[0].list().await?.is_empty(), "a dry run changes nothing");
+    ensure!(total(&a, 0, &["here", "kepler:anna/there"])? == (10, 0, 0));
     cluster.settle().await?;
-    ensure!(total(&a, 0, &["here", "kepler:there"])? == (0, 0, 0), "nothing has changed");
-    ensure!(total(&b, 0, &["kepler:there", "back"])? == (10, 0, 0));
+    ensure!(total(&a, 0, &["here", "kepler:anna/there"])? == (0, 0, 0), "nothing has changed");
+    ensure!(total(&b, 0, &["kepler:anna/there", "back"])? == (10, 0, 0));
     ensure!(tree(&at("here"))? == tree(&at("back"))?, "{:?}", tree(&at("back"))?.keys());
     ensure!(top("here")? == top("back")? && top("back")?.1 < 0, "{:?}", top("back")?);
-    ensure!(total(&b, 0, &["kepler:there", "back", "--checksum"])? == (0, 0, 0));
-    for get in [&["get", "there/b/link", "fetched"][..], &["cat", "there/b/link"]] {
+    ensure!(total(&b, 0, &["kepler:anna/there", "back", "--checksum"])? == (0, 0, 0));
+    for get in [&["get", "anna/there/b/link", "fetched"][..], &["cat", "anna/there/b/link"]] {
         let out = b.exits(2, get)?;
         ensure!(text(&out.stderr).contains("is a symbolic link to ../a.txt"), "{}", text(&out.stderr));
     }
@@ -98,27 +99,27 @@ async fn a_synced_folder_comes_back_as_it_was_and_is_sent_once() -> Result<()> {
     let time = at("back/a/f").metadata()?.modified()?;
     std::fs::write(at("back/a/f"), "x")?;
     std::fs::File::options().write(true).open(at("back/a/f"))?.set_modified(time)?;
-    ensure!(total(&b, 0, &["kepler:there", "back"])? == (0, 0, 0));
-    ensure!(total(&b, 0, &["kepler:there", "back", "--checksum"])?.0 == 1);
+    ensure!(total(&b, 0, &["kepler:anna/there", "back"])? == (0, 0, 0));
+    ensure!(total(&b, 0, &["kepler:anna/there", "back", "--checksum"])?.0 == 1);
 
     // What is gone here goes there only if asked, what is excluded never, and what cannot be stored stops nothing.
     std::fs::remove_dir_all(at("here/b"))?;
     std::fs::remove_file(at("here/a-b"))?;
     std::fs::write(at("here/line\nbreak"), "")?;
-    ensure!(total(&a, 1, &["here", "kepler:there"])?.1 == 0);
-    ensure!(total(&a, 1, &["here", "kepler:there", "--delete", "--exclude", "a-*"])?.1 == 3);
+    ensure!(total(&a, 1, &["here", "kepler:anna/there"])?.1 == 0);
+    ensure!(total(&a, 1, &["here", "kepler:anna/there", "--delete", "--exclude", "a-*"])?.1 == 3);
     std::fs::remove_file(at("here/line\nbreak"))?;
     cluster.settle().await?;
-    ensure!(total(&b, 0, &["kepler:there", "back", "--delete"])?.1 == 3);
+    ensure!(total(&b, 0, &["kepler:anna/there", "back", "--delete"])?.1 == 3);
     ensure!(at("back/a-b").exists() && !at("back/b").exists());
 
     // No link leads out of the target, whoever made it.
     std::os::unix::fs::symlink(at("victim"), at("back/out"))?;
     std::fs::create_dir(at("here/out"))?;
     std::fs::write(at("here/out/f"), "evil")?;
-    total(&a, 0, &["here", "kepler:there"])?;
+    total(&a, 0, &["here", "kepler:anna/there"])?;
     cluster.settle().await?;
-    total(&b, 0, &["kepler:there", "back"])?;
+    total(&b, 0, &["kepler:anna/there", "back"])?;
     ensure!(std::fs::read(at("back/out/f"))? == b"evil");
     ensure!(std::fs::read_dir(at("victim"))?.count() == 0, "a link was followed");
     println!("cli: 10 files, links and folders synced there and back, nothing sent twice");
@@ -127,26 +128,26 @@ async fn a_synced_folder_comes_back_as_it_was_and_is_sent_once() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sync_that_is_killed_goes_on_and_a_node_that_dies_stops_none() -> Result<()> {
-    let mut cluster = Cluster::start(3).await?;
+    let mut cluster = for_member(3).await?;
     let folder = tempfile::tempdir()?;
-    let count = scaled(10_000) as u64;
+    let count = full_or(10_000, 500);
     std::fs::create_dir(folder.path().join("many"))?;
     for file in 0..count {
         std::fs::write(folder.path().join(format!("many/{file}")), format!("file {file}"))?;
     }
     let stored = async |cluster: &Cluster| cluster.nodes[0].list().await.map_or(0, |list| list.len() as u64);
     let until = async |cluster: &Cluster, least: u64| {
-        let deadline = Instant::now() + Duration::from_secs(120);
+        let deadline = Instant::now() + PATIENCE;
         while stored(cluster).await < least {
             ensure!(Instant::now() < deadline, "it came to a halt");
-            tokio::time::sleep(Duration::from_millis(5)).await;
+            tokio::time::sleep(Duration::from_millis(50)).await;
         }
         Ok(())
     };
     // The first node dies, the second is asked.
     let urls = format!("{},{}", cluster.nodes[1].url(), cluster.nodes[0].url());
-    let user = User { url: urls, folder: folder.path() };
-    let sync = ["sync", "-q", "many", "kepler:many"];
+    let user = User { url: urls, ..user(&cluster.nodes[0], folder.path()) };
+    let sync = ["sync", "-q", "many", "kepler:anna/many"];
     let mut killed = user.command(&sync).stdout(Stdio::null()).spawn()?;
     until(&cluster, count / 4).await?;
     killed.kill()?;
@@ -158,7 +159,7 @@ async fn a_sync_that_is_killed_goes_on_and_a_node_that_dies_stops_none() -> Resu
     cluster.nodes[1].kill();
     let status = tokio::task::spawn_blocking(move || going.wait()).await??;
     ensure!(status.success(), "{status}");
-    user.exits(0, &["get", "-r", "-q", "many", "back"])?;
+    user.exits(0, &["get", "-r", "-q", "anna/many", "back"])?;
     let there = tree(&folder.path().join("back"))?;
     ensure!(there.len() as u64 == count, "{} of {count}", there.len());
     for (name, (.., bytes)) in there {

@@ -48,7 +48,7 @@ type Tree = BTreeMap<PathBuf, (u32, i64, Vec<u8>)>;
 #[tokio::test(flavor = "multi_thread")]
 async fn sync_up_and_down_gives_what_rsync_gives() -> Result<()> {
     demand("rsync")?;
-    let desk = Desk::new().await?;
+    let desk = Desk::new(&[]).await?;
     let seeds = match std::env::var("SEED") {
         Ok(seed) => vec![seed.parse()?],
         Err(_) => (0..full_or(80, 4)).collect(),
@@ -64,7 +64,7 @@ fn compare(desk: &Desk, seed: u64) -> Result<()> {
     let mut rng = Rng::with_seed(seed);
     let top = desk.folder.path().join(seed.to_string());
     let [source, up, down, mirror] = ["source", "up", "down", "mirror"].map(|name| format!("{seed}/{name}/"));
-    let store = format!("kepler:{seed}");
+    let store = format!("kepler:anna/{seed}");
     fs::create_dir_all(top.join("source"))?;
     let mut clock = 1_000_000_000;
     for round in 0..ROUNDS {

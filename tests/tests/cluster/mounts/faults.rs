@@ -10,6 +10,7 @@ use anyhow::{Context as _, Result, ensure};
 use kepler_tests::cluster::{Cluster, Node, binary, eventually};
 use kepler_tests::mount::Mount;
 use kepler_tests::relay::{Loss, Relay};
+use kepler_tests::situations::for_member;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
@@ -29,9 +30,9 @@ fn write(mount: &Mount, name: &str, text: &str) -> std::io::Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn whatever_loses_its_answer_is_done_once() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
+    let cluster = for_member(3).await?;
     let relay = Relay::start(&cluster.nodes).await?;
-    let mount = Mount::new(&relay.only(), &[])?;
+    let mount = Mount::of_member(&cluster.nodes[0], &relay.only(), &[])?;
     let path = |name| mount.path(name);
     relay.losing("POST /v1/folders", Loss::Answer, || fs::create_dir(path("a")))??;
     let mut file = relay.losing("PUT", Loss::Answer, || File::create_new(path("a/lock")))??;
@@ -53,9 +54,9 @@ async fn whatever_loses_its_answer_is_done_once() -> Result<()> {
 /// SQLite would take it for that of a transaction which broke off, and undo what was committed since.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_journal_that_a_node_writes_late_does_not_come_back() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
+    let cluster = for_member(3).await?;
     let relay = Relay::start(&cluster.nodes).await?;
-    let mut mount = Mount::new(&relay.only(), &[])?;
+    let mut mount = Mount::of_member(&cluster.nodes[0], &relay.only(), &[])?;
     for is_mounted_anew in [false, true] {
         relay.losing("PUT", Loss::Delayed, || write(&mount, "db-journal", "old pages"))??;
         fs::remove_file(mount.path("db-journal"))?;
@@ -75,9 +76,12 @@ async fn a_journal_that_a_node_writes_late_does_not_come_back() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_another_machine_has_deleted_does_not_come_back_by_a_late_attempt() -> Result<()> {
-    let cluster = Cluster::start(1).await?;
+    let cluster = for_member(1).await?;
     let (node, relay) = (&cluster.nodes[0], Relay::start(&cluster.nodes).await?);
-    let (one, two) = (Mount::new(&relay.only(), &[])?, Mount::new(&node.url(), &[])?);
+    let (one, two) = (
+        Mount::of_member(&cluster.nodes[0], &relay.only(), &[])?,
+        Mount::of_member(&cluster.nodes[0], &node.url(), &[])?,
+    );
     relay.losing("POST /v1/folders", Loss::Delayed, || fs::create_dir(one.path("lock")))??;
     fs::remove_dir(two.path("lock"))?;
     ensure!(relay.deliver().await?.starts_with("HTTP/1.1 200"), "the store did not take it");
@@ -87,9 +91,9 @@ async fn what_another_machine_has_deleted_does_not_come_back_by_a_late_attempt()
 /// As vim saves.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_move_that_a_node_does_late_takes_no_newer_file() -> Result<()> {
-    let cluster = Cluster::start(1).await?;
+    let cluster = for_member(1).await?;
     let relay = Relay::start(&cluster.nodes).await?;
-    let mount = Mount::new(&relay.only(), &[])?;
+    let mount = Mount::of_member(&cluster.nodes[0], &relay.only(), &[])?;
     write(&mount, "text", "old")?;
     relay
         .losing("POST /v1/move", Loss::Delayed, || fs::rename(mount.path("text"), mount.path("text~")))??;
@@ -187,8 +191,8 @@ async fn a_mount_and_a_watch_leave_a_node_that_stands_still() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn files_that_are_written_while_their_folder_moves_are_in_it_once() -> Result<()> {
-    let cluster = Cluster::start(1).await?;
-    let mount = Mount::new(&cluster.nodes[0].url(), &[])?;
+    let cluster = for_member(1).await?;
+    let mount = Mount::of_member(&cluster.nodes[0], &cluster.nodes[0].url(), &[])?;
     fs::create_dir(mount.path("0"))?;
     let script = "for n in $(seq 60); do echo $n >> $((n % 6)) || exit 1; done";
     let mut writer = mount.command("sh").args(["-c", script]).current_dir(mount.path("0")).spawn()?;

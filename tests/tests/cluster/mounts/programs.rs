@@ -12,7 +12,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
 /// How long a program has been at it when the first node dies.
-const INTO_IT: Duration = Duration::from_millis(150);
+const INTO_IT: Duration = Duration::from_millis(20);
 
 /// How long no majority can be had.
 const OUTAGE: Duration = Duration::from_secs(4);

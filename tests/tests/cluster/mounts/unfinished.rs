@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use kepler_tests::cluster::{Cluster, binary, eventually};
 use kepler_tests::mount::Mount;
+use kepler_tests::situations::for_member;
 use serde_json::Value;
 
 use super::soon;
@@ -70,10 +71,10 @@ async fn a_save_that_fills_the_disk_leaves_the_stored_file_as_it_was() -> Result
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mount_that_is_terminated_publishes_no_half_written_file() -> Result<()> {
-    let cluster = Cluster::start(1).await?;
+    let cluster = for_member(1).await?;
     let node = &cluster.nodes[0];
     node.put("saved", "the old text").await?;
-    let mut mount = Mount::new(&node.url(), &[])?;
+    let mut mount = Mount::of_member(&cluster.nodes[0], &node.url(), &[])?;
     let [mut saved, mut new, mut synced] =
         ["saved", "new", "synced"].map(|name| File::create(mount.path(name)).unwrap());
     for file in [&mut saved, &mut new, &mut synced] {
@@ -185,9 +186,13 @@ async fn without_a_majority_calls_in_one_folder_fail_together_and_the_status_ans
 
 #[tokio::test(flavor = "multi_thread")]
 async fn flags_set_the_owner_forbid_execution_and_make_writes_synchronous() -> Result<()> {
-    let cluster = Cluster::start(1).await?;
+    let cluster = for_member(1).await?;
     let node = &cluster.nodes[0];
-    let mount = Mount::new(&node.url(), &["--uid", "1234", "--gid", "5678", "--no-exec", "--sync"])?;
+    let mount = Mount::of_member(
+        &cluster.nodes[0],
+        &node.url(),
+        &["--uid", "1234", "--gid", "5678", "--no-exec", "--sync"],
+    )?;
     let mut file = File::create(mount.path("script"))?;
     file.write_all(b"#!/bin/sh\n")?;
     ensure!(node.get("script").await? == "#!/bin/sh\n", "the write is stored before the file is closed");
