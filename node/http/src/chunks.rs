@@ -7,13 +7,14 @@ use ::headers::HeaderMapExt as _;
 use kepler_service::OpenChunk;
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::time::UnixMillis;
+use kepler_types::version::Dot;
 use warp::http::header::{self, HeaderName};
 use warp::http::{Method, StatusCode};
 use warp::reply::{Reply as _, Response};
 
 use crate::conditions::{Verdict, etag};
 use crate::error::Failure;
-use crate::{Call, body, conditions, headers, set};
+use crate::{Call, body, conditions, headers, set, url};
 
 const RAW: &str = "application/vnd.ipld.raw";
 const DAG_PB: &str = "application/vnd.ipld.dag-pb";
@@ -23,8 +24,19 @@ const PROBE: &str = "bafkqaaa";
 /// `GET /v1/chunks/{cid}`
 pub(crate) async fn get(call: Call) -> Result<Response, Failure> {
     let id = parse(&call.rest)?;
-    call.query(&[])?;
-    let chunk = call.services.chunk(id).await?;
+    let query = call.query(&["file", "version", "offset"])?;
+    let version = query.parsed::<Dot>("version", url::VERSION)?;
+    let offset = query.parsed::<u64>("offset", "a number of bytes")?;
+    let chunk = match query.get("file") {
+        Some(file) => {
+            let name = url::parse(file)?;
+            call.services.manifest_node(&name, version, id, offset.unwrap_or(0)).await?
+        }
+        None if version.is_some() || offset.is_some() => {
+            return Err(Failure::bad_parameter("the parameters version and offset need the parameter file"));
+        }
+        None => call.services.chunk(id).await?,
+    };
     let content_type = match id.codec() {
         Codec::Raw => RAW,
         Codec::DagPb => DAG_PB,

@@ -362,6 +362,19 @@ impl Guarded {
         self.check_chunk(id).await?;
         self.services.reader.open_chunk(id).await
     }
+
+    /// Opens the node `id` of a file's manifest, which covers the byte at `offset`. It takes only the permission to read that
+    /// version of the file.
+    pub async fn manifest_node(
+        &self,
+        name: &Name,
+        version: Option<Dot>,
+        id: ChunkId,
+        offset: u64,
+    ) -> Result<OpenChunk, ReadError> {
+        let file = self.open(name, version).await?;
+        self.services.reader.open_manifest_node(&file.version, id, offset).await
+    }
 }
 
 /// Folders.

@@ -88,6 +88,33 @@ impl Reader {
         Ok(OpenChunk { size, reader: Box::new(move |range| reader.read_chunk(chunk, share, range)) })
     }
 
+    /// Opens the node `id` of a version's manifest. It is found only on the way from the root to the byte at `offset`.
+    pub async fn open_manifest_node(
+        &self,
+        version: &Version,
+        id: ChunkId,
+        offset: u64,
+    ) -> Result<OpenChunk, ReadError> {
+        let not_found = || ReadError::NotFound(Missing::Chunk(id));
+        let content =
+            version.content.as_ref().filter(|content| offset < content.size).ok_or_else(not_found)?;
+        let mut walk = Walk::new(content.root, content.size, offset..offset + 1)?;
+        while let Some(wanted) = walk.poll_wanted() {
+            let node = self.manifest_node(wanted, version.dot).await.map_err(|e| e.of_file(&version.name))?;
+            if wanted == id {
+                let size = node.bytes().len() as u64;
+                // A node is small enough to go out in one piece, so it needs no share of the read budget.
+                let reader = move |range: Range<u64>| -> ByteStream {
+                    let piece = node.bytes().slice(range.start as usize..range.end as usize);
+                    Box::pin(futures::stream::iter([piece]).map(Ok))
+                };
+                return Ok(OpenChunk { size, reader: Box::new(reader) });
+            }
+            walk.handle_node(&node)?;
+        }
+        Err(not_found())
+    }
+
     /// The verified bytes of `range` of a file.
     pub fn read_range(self: &Arc<Self>, content: &Content, dot: Dot, mut range: Range<u64>) -> ByteStream {
         let (reader, content) = (self.clone(), content.clone());
