@@ -87,6 +87,8 @@ pub struct Client {
     pub limiter: Option<Arc<Limiter>>,
     /// See [`Client::reading_as_of`].
     pub as_of: Option<Arc<Past>>,
+    /// Where the warnings of downloads go.
+    pub output: Output,
 }
 
 impl Client {
@@ -125,6 +127,7 @@ impl Client {
             is_watchful: false,
             limiter: None,
             as_of: None,
+            output: Output::new(false),
         })
     }
 
@@ -186,7 +189,9 @@ impl Client {
         let others = members.iter().filter(is_usable).map(url).filter(|url| *url != own);
         let urls: Vec<String> = std::iter::once(own.clone()).chain(others).collect();
         match Self::new(&Login { url: urls.join(","), ..self.login.clone() }) {
-            Ok(client) => Self { as_of: self.as_of, unused_login: self.unused_login, ..client },
+            Ok(client) => {
+                Self { as_of: self.as_of, output: self.output, unused_login: self.unused_login, ..client }
+            }
             Err(_) => self,
         }
     }
@@ -203,6 +208,11 @@ impl Client {
     /// The same client, whose listings and lookups show the store at this time or snapshot, and warn where that is not exact.
     pub fn reading_as_of(&self, token: String, output: &Output) -> Self {
         Self { as_of: Some(Arc::new(Past::new(token, Output::new(output.is_json())))), ..self.clone() }
+    }
+
+    /// The same client, whose downloads warn on `output`.
+    pub fn warning_on(self, output: Output) -> Self {
+        Self { output, ..self }
     }
 
     /// The same client, with all its uploads and downloads together limited to `rate`.

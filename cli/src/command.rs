@@ -95,7 +95,7 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Version => return cluster::version(client.await.ok().as_ref(), output).await,
         _ => {}
     }
-    let client = client.await?;
+    let client = client.await?.warning_on(*output);
     match args.command {
         Command::Put(put) => put::run(&client, output, put).await,
         Command::Get(get) => {

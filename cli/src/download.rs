@@ -1,6 +1,7 @@
 //! A file's way from a node to the disk: every chunk is verified against the file's root CID here, so a gateway that lies is
 //! caught, and a fetch that broke off goes on where it ended.
 
+pub mod named;
 pub mod patch;
 pub mod salvage;
 mod sparse;
@@ -16,7 +17,7 @@ use futures::StreamExt as _;
 use futures::stream::FuturesOrdered;
 use indicatif::ProgressBar;
 use kepler_protocol::api::Inexact;
-use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
+use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::holes::Holes;
 use kepler_protocol::manifest::Walk;
 use kepler_protocol::name::Name;
@@ -25,13 +26,14 @@ use reqwest::Method;
 use tokio::sync::{Mutex, MutexGuard};
 use unicode_normalization::UnicodeNormalization as _;
 
+use self::named::{Leaves, Named, NoManifest};
 use self::salvage::{lacks_chunk, salvage};
 use self::sparse::Sparse;
 use crate::client::Client;
 use crate::exit::Failure;
 use crate::item::Time;
-use crate::leaves;
 use crate::output::size;
+use crate::platform::flush;
 use crate::platform::folder::Folder;
 
 /// Chunks on their way at the same time.
@@ -49,8 +51,10 @@ pub struct Remote {
     pub age: Option<Duration>,
     /// Where it leads, if it is a symbolic link: then it has no bytes. For people.
     pub link: Option<String>,
-    /// By which name it may be read where the node gives no chunks; none where only the CID counts.
+    /// By which name it may be read where the node gives no chunks.
     pub name: Option<Name>,
+    /// Whether the download fails, instead of warning, where an older node leaves the CID unconfirmed.
+    pub needs_proof: bool,
     /// The permission bits that were stored with it.
     pub mode: Option<u32>,
     /// The modification time that was stored with it.
@@ -71,6 +75,7 @@ impl Remote {
             age: None,
             link: None,
             name: None,
+            needs_proof: false,
             mode: None,
             mtime: None,
             may_have_holes: false,
@@ -93,6 +98,16 @@ pub struct Fetched<'a> {
 }
 
 impl Fetched<'_> {
+    /// Writes the file to the disk. If it got its name first, a power cut could leave that name with an empty file.
+    ///
+    /// # Errors
+    /// The disk fails or is full.
+    pub async fn flush(&self) -> Result<()> {
+        let file = self.file.try_clone()?;
+        // Concurrent flushes share the file system's commits.
+        tokio::task::spawn_blocking(move || flush::file(&file)).await?.context("flush")
+    }
+
     /// Gives the file its name. With `replace` false nothing that is there is replaced.
     ///
     /// # Errors
@@ -160,6 +175,7 @@ pub async fn look_up(client: &Client, name: &Name, version: Option<&str>) -> Res
         mode: attribute("mode").and_then(|mode| u32::from_str_radix(&mode, 8).ok()).map(|mode| mode & 0o777),
         mtime: attribute("mtime").as_deref().and_then(Time::parse),
         name: Some(name.clone()),
+        needs_proof: false,
         may_have_holes: false,
         is_confirmed: header("kepler-consistency") == Some("majority"),
         age: now.zip(written).map(|(now, written)| now.duration_since(written).unwrap_or_default()),
@@ -284,14 +300,19 @@ async fn verified_prefix(client: &Client, remote: &Remote, have: u64, file: &mut
             (loaded, _) => loaded?,
         }
     };
-    // A key for one folder may not read manifests, but may list a file's chunks.
-    for leaf in leaves::list(client, name, remote.root).await?.unwrap_or_default() {
-        if leaf.range.end > have || !continues_with(file, leaf.id, leaf.range.end - kept).await? {
-            break;
+    // A key for one folder gets the manifest only by the file's name.
+    let mut leaves = Leaves::new(Named::new(client, name, remote), remote, 0)?;
+    loop {
+        let next = match leaves.next_leaf().await {
+            Err(error) if is_refused(&error) || error.is::<NoManifest>() => None,
+            next => next?,
+        };
+        let Some(leaf) = next else { return Ok(kept) };
+        if kept + leaf.take > have || !continues_with(file, leaf.id, leaf.take).await? {
+            return Ok(kept);
         }
-        kept = leaf.range.end;
+        kept += leaf.take;
     }
-    Ok(kept)
 }
 
 /// Whether the next `length` bytes of the file are the chunk `id`.
@@ -336,7 +357,7 @@ pub async fn copy_verified(
         && copied.as_ref().is_err_and(is_refused)
         && (start == 0 || client.chunk(remote.root).await.as_ref().is_err_and(is_refused))
     {
-        return copy_named(client, remote, name, start, target, bar).await;
+        return Box::pin(named::copy(Named::new(client, name, remote), remote, start, target, bar)).await;
     }
     copied
 }
@@ -345,47 +366,6 @@ pub async fn copy_verified(
 fn is_refused(error: &anyhow::Error) -> bool {
     let Some(Failure::Problem(problem)) = error.downcast_ref() else { return false };
     matches!(problem.status, 401 | 403 | 404)
-}
-
-/// Copies a file by its name, from `start` on. A file of one chunk is verified. Of a longer one, only the length is checked.
-async fn copy_named(
-    client: &Client,
-    remote: &Remote,
-    name: &Name,
-    start: u64,
-    target: &mut impl Write,
-    bar: &ProgressBar,
-) -> Result<()> {
-    let mut request =
-        client.request(Method::GET, &Client::file_path(name)).query(&[("version", &remote.version)]);
-    if start > 0 {
-        request = request.header("Range", format!("bytes={start}-"));
-    }
-    let _admitted = client.admit(Some(remote.size)).await;
-    let response = client.send(request).await?;
-    let root = response.headers().get("kepler-cid").and_then(|cid| cid.to_str().ok()?.parse().ok());
-    if root != Some(remote.root) {
-        return Err(anyhow::anyhow!("{name} was replaced during the download: try again"));
-    }
-    let mut written = start;
-    if remote.root.codec() == Codec::Raw {
-        let bytes = client.body(response, usize::try_from(remote.size)?).await?;
-        let chunk = Chunk::verify(remote.root, bytes).map_err(|e| Failure::Untrusted(e.to_string()))?;
-        target.write_all(chunk.bytes()).context("write")?;
-        written = chunk.bytes().len() as u64;
-        pace(client, chunk.bytes()).await;
-        bar.inc(written);
-    } else {
-        let mut response = response;
-        while let Some(piece) = client.piece(&mut response).await? {
-            target.write_all(&piece).context("write")?;
-            written += piece.len() as u64;
-            pace(client, &piece).await;
-            bar.inc(piece.len() as u64);
-        }
-    }
-    target.flush().context("write")?;
-    is_whole(remote, written)
 }
 
 async fn pace(client: &Client, bytes: &[u8]) {
@@ -437,6 +417,8 @@ async fn copy_chunks(
 
 #[cfg(test)]
 mod tests {
+    use kepler_protocol::chunk::Codec;
+
     use super::*;
 
     #[test]

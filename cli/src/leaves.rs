@@ -45,7 +45,7 @@ pub fn root_of(mut source: impl Read, chunk_bytes: u64, check: impl Fn() -> Resu
     }
 }
 
-/// The versions and chunks of a name. Unlike manifests, a key for one folder may read them.
+/// The versions and chunks of a name. A key for its folder may read them.
 ///
 /// # Errors
 /// As [`Client::send`].
@@ -57,7 +57,7 @@ pub async fn stat(client: &Client, name: &Name) -> Result<Stat> {
 ///
 /// # Errors
 /// No node answers.
-pub async fn list(client: &Client, name: &Name, root: ChunkId) -> Result<Option<Vec<Leaf>>> {
+async fn list(client: &Client, name: &Name, root: ChunkId) -> Result<Option<Vec<Leaf>>> {
     if root.codec() == Codec::Raw {
         return Ok(None);
     }

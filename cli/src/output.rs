@@ -15,6 +15,7 @@ use serde::Serialize;
 use crate::exit;
 
 /// Where results go: for people or for scripts.
+#[derive(Clone, Copy)]
 pub struct Output {
     json: bool,
 }

@@ -1,11 +1,13 @@
 //! Every call that is specific to an operating system.
 //!
-//! `files`, `folder` and `terminal` are for Unix, and `windows` has the same functions. Nodes run only on Linux, so
+//! `files`, `flush`, `folder` and `terminal` are for Unix, and `windows` has the same functions. Nodes run only on Linux, so
 //! `process` and `users` exist only there. The mount is FUSE throughout, and makes its own calls.
 
 pub mod autostart;
 #[cfg(unix)]
 pub mod files;
+#[cfg(unix)]
+pub mod flush;
 #[cfg(unix)]
 pub mod folder;
 pub mod mounts;
@@ -22,7 +24,7 @@ pub mod wildcards;
 mod windows;
 
 #[cfg(windows)]
-pub use self::windows::{files, folder, terminal};
+pub use self::windows::{files, flush, folder, terminal};
 
 /// Whether files have permission bits.
 pub const HAS_MODES: bool = cfg!(unix);

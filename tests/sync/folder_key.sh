@@ -14,7 +14,8 @@ partial=got/.film.$(kepler stat shared/film --json | jq --raw-output '.versions[
 transfers_under 2200000 member get shared/film got/film
 cmp a/film got/film
 mv got/film "$partial"
-transfers_under 1 member get shared/film got/film
+# Only the manifest is fetched.
+transfers_under 1000 member get shared/film got/film
 cmp a/film got/film
 ok 'a download keeps the good chunks of its partial file'
 

@@ -29,7 +29,13 @@ impl Client {
     /// As [`Client::new`].
     pub fn watchful(&self) -> Result<Self> {
         let (nodes, as_of) = (self.nodes.clone(), self.as_of.clone());
-        Ok(Self { is_watchful: nodes.count() > 1, nodes, as_of, ..Self::new(&self.login)? })
+        Ok(Self {
+            is_watchful: nodes.count() > 1,
+            nodes,
+            as_of,
+            output: self.output,
+            ..Self::new(&self.login)?
+        })
     }
 
     /// Ends once `silence` has ended and the node has no transfer under way. A node behind a slow link can take minutes for

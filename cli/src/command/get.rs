@@ -34,9 +34,9 @@ use crate::item::Item;
 use crate::links::{make_folder, refuse_foreign};
 use crate::output::{Output, size};
 use crate::places::Places;
-use crate::platform::files;
 use crate::platform::folder::Folder;
 use crate::platform::names::{self, NameTaken};
+use crate::platform::{files, flush};
 use crate::report::{Report, ends_all};
 use crate::restore::{partial_mode, restore};
 use crate::warnings::{Warning, Warnings};
@@ -77,7 +77,7 @@ pub async fn run(client: &Client, output: &Output, get: Get) -> Result<()> {
             return Err(Failure::Untrusted(format!("{name} has CID {}, not {expected}", remote.root)).into());
         }
         // Then no byte counts that its CID does not prove.
-        remote.name = None;
+        remote.needs_proof = true;
     }
     let base = || names::local(last_segment(name.as_str()).as_bytes());
     let target = match &get.file {
@@ -223,6 +223,7 @@ async fn folder(client: &Client, output: &Output, get: &Get) -> Result<()> {
     }
     Folder::open(&root)
         .and_then(|root| root.sync_disk())
+        .and_then(|()| flush::drive_cache(&root))
         .with_context(|| format!("write {}", root.display()))?;
     report.finish()
 }
@@ -272,7 +273,7 @@ enum Got {
 /// The role of a file in a fetch.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Part {
-    /// The only one: it is flushed to the disk on its own.
+    /// The only one: its name is flushed to the disk on its own.
     Single,
     /// One of a folder, and the local folder listed its name.
     Listed,
@@ -346,8 +347,8 @@ impl Fetcher<'_> {
         if part == Part::Single {
             // Partial files of earlier contents of this file.
             sweep(&folder, |of, root| OsStr::new(of) != base || root == remote.root);
-            fetched.file.sync_all().with_context(|| format!("write {what}"))?;
         }
+        fetched.flush().await.with_context(|| format!("write {what}"))?;
         if fetched.holes.missing > 0 {
             let file = damaged::publish(&fetched, &target)?;
             return Ok(Got::Incomplete(Incomplete {
@@ -370,6 +371,12 @@ impl Fetcher<'_> {
             named = fetched.publish(base, true);
         }
         named.with_context(|| format!("rename to {}", target.display()))?;
+        if part == Part::Single {
+            // The dot lets the folder be a link.
+            flush::path(&parent.join("."))
+                .and_then(|()| flush::drive_cache(parent))
+                .with_context(|| format!("write {what}"))?;
+        }
         Ok(done(fetched.resumed))
     }
 }

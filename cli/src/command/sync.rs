@@ -40,6 +40,7 @@ use crate::given::{in_folder, no_such};
 use crate::item::{Item, Kind};
 use crate::links::make_folder;
 use crate::output::{Output, size};
+use crate::platform::flush;
 use crate::platform::folder::Folder;
 use crate::report::{Report, ends_all};
 use crate::warnings::{Warning, Warnings};
@@ -189,7 +190,10 @@ async fn fetch(trees: &Trees<'_>, sync: &Sync, options: Options, report: &mut Re
     pull.finish(fetched.is_ok()).iter().for_each(|error| report.failed(error));
     fetched?;
     if !sync.dry_run {
-        open()?.sync_disk().with_context(|| format!("write {}", local.display()))?;
+        open()?
+            .sync_disk()
+            .and_then(|()| flush::drive_cache(local))
+            .with_context(|| format!("write {}", local.display()))?;
     }
     Ok(())
 }

@@ -1,13 +1,14 @@
 //! Bytes of versions: from memory, from the cache on this disk, or from a node.
 //!
 //! Sequential reads get whole chunks, which are fetched ahead and checked against their CIDs. Random reads get just their
-//! bytes, which the node checks. A key that may not name chunks reads in windows of the same size, and none is kept on disk.
+//! bytes, which the node checks. Where an older node withholds a manifest, the file is read in unverified windows, with a
+//! warning, and none is kept on disk.
 
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
-use anyhow::{Result, anyhow, bail, ensure};
+use anyhow::{Result, anyhow, ensure};
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
@@ -24,6 +25,7 @@ use super::cache::Cache;
 use super::retry::{Retry, status};
 use super::store::Entry;
 use crate::client::Client;
+use crate::download::named::{Named, NoManifest};
 
 /// Bytes that are kept in memory.
 const IN_MEMORY: u64 = 192 << 20;
@@ -52,7 +54,7 @@ const AT_ONCE: usize = 16;
 /// How many versions are remembered as collected.
 const MOST_COLLECTED: usize = 64;
 
-/// Files of which the extent that was read last is remembered.
+/// Files of which the extent that was read last is remembered, and as many suspect ones.
 const MOST_FILES: usize = 64;
 
 /// How a file is read.
@@ -99,6 +101,8 @@ enum Fetched {
     Chunk(Chunk),
     /// It has no CID, and so is not hashed.
     Window(Bytes),
+    /// In place of a manifest node; see [`NoManifest`].
+    Withheld,
 }
 
 impl Fetched {
@@ -106,6 +110,7 @@ impl Fetched {
         match self {
             Self::Chunk(chunk) => chunk.into_bytes(),
             Self::Window(bytes) => bytes,
+            Self::Withheld => Bytes::new(),
         }
     }
 }
@@ -152,6 +157,9 @@ pub struct Reader {
     collected: Mutex<LruCache<String, ()>>,
     /// By a file's root. The kernel reads a chunk in up to 32 pieces, and each would decode the manifest again.
     last_read: Mutex<LruCache<ChunkId, Extent>>,
+    /// The roots of files of which a chunk arrived damaged. They are read only in whole chunks: the kernel repeats a failed
+    /// read page by page, which would pass as random and unverified.
+    suspect: Mutex<LruCache<ChunkId, ()>>,
     fetching: Semaphore,
     caching: Arc<Semaphore>,
 }
@@ -163,7 +171,8 @@ impl Reader {
         let (fetching, caching) = (Semaphore::new(AT_ONCE), Arc::new(Semaphore::new(AT_ONCE)));
         let collected = Mutex::new(LruCache::new(MOST_COLLECTED));
         let last_read = Mutex::new(LruCache::new(MOST_FILES));
-        Self { client, cache, names_chunks, memory, collected, last_read, fetching, caching }
+        let suspect = Mutex::new(LruCache::new(MOST_FILES));
+        Self { client, cache, names_chunks, memory, collected, last_read, suspect, fetching, caching }
     }
 
     /// The store no longer has this version: a chunk of it that cannot be fetched at once will not come back.
@@ -203,6 +212,7 @@ impl Reader {
                 (range.start.max(place.start)..range.end.min(place.end), place.end - place.start);
             let is_whole = pattern != Pattern::Random
                 || size <= SMALL
+                || self.suspect.lock().get(&file.cid).is_some()
                 || self.memory.lock().held.contains_key(&key)
                 || place.start == 0 && matches!(key, Key::Chunk(id) if self.cache.has(id));
             // A version that was replaced may be forgotten while its chunks are still there.
@@ -210,7 +220,7 @@ impl Reader {
                 pieces.push(bytes);
                 continue;
             }
-            let whole = self.get(file, key, Some(place.clone())).await?.into_bytes();
+            let whole = self.get(file, key, place.clone()).await?.into_bytes();
             ensure!(whole.len() as u64 == size, "a chunk of {} has an unexpected size", file.name);
             if pattern != Pattern::Random && wanted.end == place.end && file.size > IN_MEMORY {
                 self.memory.lock().note_passed(key);
@@ -228,7 +238,7 @@ impl Reader {
         tokio::spawn(async move {
             for (key, place) in reader.extents(&file, range).await.unwrap_or_default() {
                 if reader.fetching.available_permits() > 0 {
-                    drop(reader.begin(&file, key, Some(place)));
+                    drop(reader.begin(&file, key, place));
                 }
             }
         });
@@ -243,35 +253,34 @@ impl Reader {
         if let Some(last) = last.filter(|(_, place)| place.start <= range.start && range.end <= place.end) {
             return Ok(vec![last]);
         }
-        if !self.names_chunks && file.cid.codec() != Codec::Raw {
-            let starts = (range.start / WINDOW * WINDOW..range.end).step_by(WINDOW as usize);
-            return Ok(starts
-                .map(|at| (Key::Window(file.cid, at), at..file.size.min(at + WINDOW)))
-                .collect());
-        }
-        let (mut walk, mut extents) = (Walk::new(file.cid, file.size, range)?, Vec::new());
+        let mut walk = Walk::new(file.cid, file.size, range.clone())?;
+        let mut extents: Vec<Extent> = Vec::new();
         loop {
             let leaves = std::iter::from_fn(|| walk.poll_leaf());
             extents.extend(leaves.map(|leaf| (Key::Chunk(leaf.id), leaf.offset..leaf.offset + leaf.size)));
             let Some(node) = walk.poll_wanted() else { return Ok(extents) };
-            let Fetched::Chunk(node) = self.get(file, Key::Chunk(node), None).await? else {
-                bail!("manifest node {node} was not fetched as a chunk");
+            let offset = extents.last().map_or(range.start, |(_, place)| place.end);
+            let Fetched::Chunk(node) = self.get(file, Key::Chunk(node), offset..offset).await? else {
+                let starts = (range.start / WINDOW * WINDOW..range.end).step_by(WINDOW as usize);
+                return Ok(starts
+                    .map(|at| (Key::Window(file.cid, at), at..file.size.min(at + WINDOW)))
+                    .collect());
             };
             walk.handle_node(&node)?;
         }
     }
 
-    /// A chunk or window of a file; a manifest node has no `place`.
-    async fn get(self: &Arc<Self>, file: &Entry, key: Key, place: Option<Range<u64>>) -> Result<Fetched> {
+    /// A chunk or window of a file. The `place` of a manifest node is empty, and starts at a byte that the node covers.
+    async fn get(self: &Arc<Self>, file: &Entry, key: Key, place: Range<u64>) -> Result<Fetched> {
         self.begin(file, key, place).await.map_err(|error| anyhow!("{error:#}"))
     }
 
-    fn begin(self: &Arc<Self>, file: &Entry, key: Key, place: Option<Range<u64>>) -> Fetching {
+    fn begin(self: &Arc<Self>, file: &Entry, key: Key, place: Range<u64>) -> Fetching {
         let memory = &mut *self.memory.lock();
         if let Some((fetching, _)) = memory.held.get(&key) {
             return fetching.clone();
         }
-        let size = place.as_ref().map_or(0, |place| place.end - place.start).max(LEAST);
+        let size = (place.end - place.start).max(LEAST);
         let (reader, file) = (Arc::clone(self), Arc::clone(file));
         let task = tokio::spawn(async move {
             reader.fetch(&file, key, place).await.inspect_err(|_| reader.memory.lock().remove(&key))
@@ -287,12 +296,7 @@ impl Reader {
         fetching
     }
 
-    async fn fetch(
-        self: &Arc<Self>,
-        file: &FileEntry,
-        key: Key,
-        place: Option<Range<u64>>,
-    ) -> Result<Fetched> {
+    async fn fetch(self: &Arc<Self>, file: &FileEntry, key: Key, place: Range<u64>) -> Result<Fetched> {
         let (_turn, reader) = (self.fetching.acquire().await?, Arc::clone(self));
         if let Key::Chunk(id) = key
             && self.cache.has(id)
@@ -318,20 +322,42 @@ impl Reader {
     }
 
     /// By its CID a node hashes a chunk; by its file it asks a majority for the name. So that is for the large ones.
-    async fn download(&self, file: &FileEntry, key: Key, place: Option<Range<u64>>) -> Result<Fetched> {
-        let place = place.filter(|place| place.end - place.start > SMALL || !self.names_chunks);
-        let by_name = match place {
-            Some(place) => Some(self.by_name(file, place).await),
-            None => None,
+    async fn download(&self, file: &FileEntry, key: Key, place: Range<u64>) -> Result<Fetched> {
+        if let Key::Chunk(id) = key
+            && id.codec() == Codec::DagPb
+            && !self.names_chunks
+        {
+            return self.manifest_node_by_name(file, id, place.start).await;
+        }
+        let by_name = if place.end - place.start > SMALL || !self.names_chunks {
+            Some(self.by_name(file, place).await)
+        } else {
+            None
         };
         match (key, by_name) {
             (Key::Chunk(id), Some(Ok(bytes))) => {
                 // Hashing takes milliseconds, in which the runtime's threads receive the next chunks and answer the kernel.
-                Ok(Fetched::Chunk(spawn_blocking(move || Chunk::verify(id, bytes)).await??))
+                let verified = spawn_blocking(move || Chunk::verify(id, bytes)).await?;
+                if verified.is_err() {
+                    self.suspect.lock().insert(file.cid, ());
+                }
+                Ok(Fetched::Chunk(verified?))
             }
             (Key::Chunk(_), Some(Err(error))) if !self.names_chunks || status(&error).is_none() => Err(error),
             (Key::Chunk(id), _) => self.client.chunk(id).await.map(Fetched::Chunk),
             (Key::Window(..), bytes) => Ok(Fetched::Window(bytes.transpose()?.unwrap_or_default())),
+        }
+    }
+
+    async fn manifest_node_by_name(&self, file: &FileEntry, id: ChunkId, offset: u64) -> Result<Fetched> {
+        let version = Some(file.etag.trim_matches('"'));
+        let named = Named { client: &self.client, name: &file.name, version, root: file.cid };
+        match named.manifest_node(id, offset).await {
+            Err(error) if error.is::<NoManifest>() => {
+                named.warn_unverified();
+                Ok(Fetched::Withheld)
+            }
+            node => node.map(Fetched::Chunk),
         }
     }
 

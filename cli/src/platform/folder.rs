@@ -177,14 +177,6 @@ impl Folder {
         Ok(())
     }
 
-    /// Makes the folder's entries durable.
-    ///
-    /// # Errors
-    /// The file system reports an error.
-    pub fn sync(&self) -> io::Result<()> {
-        Ok(rustix::fs::fsync(&self.0)?)
-    }
-
     /// A handle for setting the folder's time and mode.
     ///
     /// # Errors

@@ -16,7 +16,7 @@ use serde_json::Value;
 use crate::client::Client;
 use crate::exit::Failure;
 use crate::login::user_folder;
-use crate::platform::folder::Folder;
+use crate::platform::flush;
 
 /// The cluster that a sync started with.
 pub struct Pairing<'a> {
@@ -85,7 +85,7 @@ impl<'a> Pairing<'a> {
             let mut file = fs::File::options().append(true).create(true).open(&path)?;
             file.write_all(format!("{cluster}\n").as_bytes())?;
             file.sync_all()?;
-            Folder::open(folder)?.sync()
+            flush::path(folder)
         };
         append().with_context(|| format!("record the cluster in {}", path.display()))
     }

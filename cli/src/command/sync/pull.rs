@@ -264,6 +264,7 @@ impl<'a> Pull<'a> {
             let fetched = fetch(self.client, &remote, folder, base, partial_mode(mode), &self.bar).await;
             let fetched = fetched.inspect_err(|_| self.broken.borrow_mut().extend([root]))?;
             let has_mode = restore(&fetched.file, mode, item.mtime)?;
+            fetched.flush().await?;
             if replaced.is_some()
                 && let Ok(old) = folder.read(base)
             {

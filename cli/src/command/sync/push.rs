@@ -15,7 +15,7 @@ use crate::client::Client;
 use crate::download::{Remote, is_same};
 use crate::exit::Cause;
 use crate::item::{Item, Kind};
-use crate::platform::{HAS_LINKS, files, names};
+use crate::platform::{HAS_LINKS, files, flush, names};
 use crate::upload::{Condition, Source, Upload, content_type, store_stable};
 use crate::warnings::{Warning, Warnings};
 
@@ -89,6 +89,12 @@ impl Push<'_> {
             && let Ok(file) = open(&place)
         {
             self.warnings.add_unstored_metadata(&file, &item.name());
+        }
+        if !self.dry_run && !self.is_mounted {
+            // Otherwise a power cut could empty the file here, and the next sync would replace the stored one with that.
+            let path = place.clone();
+            let flushed = tokio::task::spawn_blocking(move || flush::path(&path)).await?;
+            flushed.with_context(|| format!("flush {}", place.display()))?;
         }
         if let Some(over) = over.filter(|_| !differs)
             && let Kind::File { size, cid: Some(root) } = over.kind

@@ -6,7 +6,7 @@
 //! | `watch`, `hints` | when to run; the paths that may have changed |
 //! | `scan`, `stamp`, `feed` | reading the local and the remote tree |
 //! | `send`, `receive` | the steps that change the store; those that change the folder |
-//! | `disk`, `trash` | local changes that are checked and can be undone |
+//! | `disk`, `trash`, `unflushed` | local changes: checking them, undoing them, making them durable |
 //! | `home`, `state`, `members` | `DIR/.kepler/` and its database; the nodes to fail over to |
 //! | `status`, `install` | `--status` and `--resume`; `--install` and `--uninstall` |
 
@@ -26,6 +26,7 @@ mod stamp;
 mod state;
 mod status;
 mod trash;
+mod unflushed;
 mod watch;
 
 use std::path::Path;

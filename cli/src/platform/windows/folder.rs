@@ -79,11 +79,6 @@ impl Folder {
         retry_in_use(|| fs::remove_dir(&path))
     }
 
-    /// Windows has no such call. A rename that replaces nothing is written through.
-    pub const fn sync(&self) -> io::Result<()> {
-        Ok(())
-    }
-
     /// Only an administrator may flush a volume, so this is left to the system.
     pub const fn sync_disk(&self) -> io::Result<()> {
         Ok(())

@@ -4,7 +4,7 @@
 //! a twin as [`NameTaken`], and never merges two names.
 
 use std::cell::RefCell;
-use std::collections::{BTreeSet, HashSet};
+use std::collections::HashSet;
 use std::ffi::{OsStr, OsString};
 use std::fs::Metadata;
 use std::io::{self, ErrorKind};
@@ -19,6 +19,7 @@ use super::hints::Hints;
 use super::home::{Home, id_of};
 use super::stamp;
 use super::state::State;
+use super::unflushed::Unflushed;
 use crate::command::sync::focus::lineage;
 use crate::paths::split;
 use crate::platform::folder::Folder;
@@ -61,14 +62,14 @@ pub struct Disk<'a> {
     pub home: &'a Home,
     pub state: &'a State,
     pub hints: &'a Hints,
-    /// The folders whose entries may have changed.
-    touched: RefCell<BTreeSet<PathBuf>>,
+    unflushed: RefCell<Unflushed>,
     open_files: RefCell<Option<(Instant, HashSet<PathBuf>)>>,
 }
 
 impl<'a> Disk<'a> {
     pub fn new(home: &'a Home, state: &'a State, hints: &'a Hints) -> Self {
-        Self { home, state, hints, touched: RefCell::default(), open_files: RefCell::default() }
+        let unflushed = RefCell::new(Unflushed::new(&home.root));
+        Self { home, state, hints, unflushed, open_files: RefCell::default() }
     }
 
     pub fn path(&self, path: &str) -> io::Result<PathBuf> {
@@ -83,13 +84,12 @@ impl<'a> Disk<'a> {
             let name = local_name(parent)?;
             if self.state.stamp(parent)?.is_none() {
                 self.make(&folder, parent)?;
-                self.touch(&self.path(parent)?);
                 self.hints.add(parent);
             }
             folder = folder.enter(&name).inspect_err(|_| self.hints.add(parent))?;
         }
         let place = Place { folder, name: local_name(path)?, path: self.path(path)? };
-        self.touch(&place.path);
+        self.unflushed.borrow_mut().add_name(&place.path);
         Ok(place)
     }
 
@@ -163,20 +163,13 @@ impl<'a> Disk<'a> {
 
     /// Makes the changes durable. Otherwise a power cut could undo a download, which would then look like a deletion.
     pub fn sync(&self) -> Result<()> {
-        use ErrorKind::{InvalidInput, NotADirectory, NotFound, Unsupported};
-        for path in self.touched.take() {
-            match Folder::open(&path).and_then(|folder| folder.sync()) {
-                // It was removed since, or its file system does not sync folders.
-                Err(error)
-                    if matches!(error.kind(), NotFound | NotADirectory | InvalidInput | Unsupported) => {}
-                synced => synced.with_context(|| format!("write {}", path.display()))?,
-            }
-        }
-        Ok(())
+        self.unflushed.borrow_mut().flush()
     }
 
-    fn touch(&self, path: &Path) {
-        self.touched.borrow_mut().extend(path.parent().map(Path::to_owned));
+    /// Has [`Self::sync`] flush the mode and time of a path, and not only its name.
+    pub fn note_metadata_change(&self, path: &str) -> Result<()> {
+        self.unflushed.borrow_mut().add(&self.path(path)?);
+        Ok(())
     }
 
     fn is_open(&self, path: &Path) -> bool {

@@ -43,6 +43,7 @@ impl Receiver<'_> {
         if entry.is_folder() {
             let place = self.disk.place(&entry.path)?;
             self.disk.make(&place.folder, &entry.path)?;
+            self.disk.note_metadata_change(&entry.path)?;
             return apply_mode(&place, remote);
         }
         self.disk.unchanged(entry)?;
@@ -59,6 +60,7 @@ impl Receiver<'_> {
     }
 
     pub fn set_mode(&self, entry: &Entry) -> Result<Outcome> {
+        self.disk.note_metadata_change(&entry.path)?;
         apply_mode(&self.disk.unchanged(entry)?, entry.remote.as_ref().context("it has no stored version")?)
     }
 
@@ -122,6 +124,7 @@ impl Receiver<'_> {
         let mtime = remote.mtime.as_deref().and_then(Time::parse);
         if let Some(trashed) = self.trash.find(cid)? {
             restore(&trashed.folder.read(&trashed.name)?, mode, mtime)?;
+            self.disk.note_metadata_change(&entry.path)?;
             return Ok(trashed);
         }
         let file = self.write(entry, cid, size, &staged, partial_mode(mode)).await.inspect_err(|error| {

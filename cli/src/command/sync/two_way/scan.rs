@@ -2,6 +2,9 @@
 //!
 //! Invariant: a path becomes absent only if its folder was listed without it. What cannot be read, or lies on another file
 //! system, is unknown, and keeps its entry.
+//!
+//! Each change is flushed before it is committed. A base comes only from what a scan or a step recorded, so it is never more
+//! durable than its file.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs::Metadata;
@@ -13,6 +16,7 @@ use anyhow::{Result, bail};
 use kepler_sync::{Content, Entry, Local};
 
 use super::state::State;
+use super::unflushed::Unflushed;
 use super::{Config, stamp};
 use crate::boundary::Boundary;
 use crate::command::sync::focus::{Focus, lineage};
@@ -61,12 +65,14 @@ impl Scan<'_> {
         // Hashes take less memory than paths. A collision delays a deletion until the next scan.
         let (hasher, mut seen) = (RandomState::new(), HashSet::new());
         let (transaction, mut began) = (state.begin()?, Instant::now());
+        let mut unflushed = Unflushed::new(root);
         while let Some(item) = items.recv().await {
             if item.kind != Kind::Skipped(Skipped::Excluded) {
                 seen.insert(hasher.hash_one(item.path.as_slice()));
-                self.visit(&item)?;
+                self.visit(&item, &mut unflushed)?;
             }
-            if began.elapsed() > COMMIT_EVERY {
+            if began.elapsed() > COMMIT_EVERY || unflushed.is_full() {
+                unflushed.flush()?;
                 state.commit_so_far()?;
                 began = Instant::now();
             }
@@ -76,16 +82,25 @@ impl Scan<'_> {
             for path in state.scanned(top, |path| !seen.contains(&hasher.hash_one(path.as_bytes())))? {
                 if config.excludes(&path) {
                     state.update(&path, Entry::exclude)?;
-                } else if !self.unknown.covers(&path) {
-                    state.update(&path, |entry| has_losses |= entry.local.take().is_some())?;
+                } else if !self.unknown.covers(&path) && state.stamp(&path)?.is_some() {
+                    state.update(&path, |entry| entry.local = None)?;
+                    has_losses = true;
+                    // The state may come from a system that allows other names.
+                    if let Ok(place) = names::below(root, path.as_bytes()) {
+                        unflushed.add_name(&place);
+                    }
+                }
+                if unflushed.is_full() {
+                    unflushed.flush()?;
                 }
             }
         }
+        unflushed.flush()?;
         transaction.commit()?;
         Ok(has_losses)
     }
 
-    fn visit(&mut self, item: &Item) -> Result<()> {
+    fn visit(&mut self, item: &Item, unflushed: &mut Unflushed) -> Result<()> {
         let path = item.name();
         let (list, why) = match (&item.kind, item.text().and_then(|path| self.config.name(path))) {
             (Kind::Unreadable(why), _) if item.path.is_empty() => {
@@ -100,7 +115,10 @@ impl Scan<'_> {
             }
             (_, Ok(_)) => match self.read(&path) {
                 Ok(None) => return Ok(()),
-                Ok(local) => return self.state.update(&path, |entry| entry.local = local),
+                Ok(local) => {
+                    unflushed.add(&names::below(self.root, path.as_bytes())?);
+                    return self.state.update(&path, |entry| entry.local = local);
+                }
                 Err(error) => (&mut self.unknown.unreadable, format!("{error:#}")),
             },
         };

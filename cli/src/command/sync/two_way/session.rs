@@ -66,7 +66,7 @@ impl<'a> Session<'a> {
         let (unknown, unfit, failed) = Default::default();
         let session = Self {
             given: client.clone(),
-            client: members::recall(client),
+            client: members::recall(client).warning_on(client.output),
             worker: None,
             is_read_only: false,
             config,

@@ -1,0 +1,49 @@
+"""A proxy on 127.0.0.1:3100 for the node on port 3001. The first segment of a path lists its faults, joined by "+".
+
+content   flips the last bit of a file's bytes
+flaky     does that to every other answer
+manifest  flips the last bit of a manifest node
+old       refuses parameters of /v1/chunks, as older nodes do
+stall     never sends an answer of 1 MiB or more
+"""
+
+import itertools
+import threading
+from http.client import HTTPConnection
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+alternating = itertools.cycle([True, False])
+
+
+def is_damaged(faults, path):
+    if path.startswith("v1/files/"):
+        return "content" in faults or ("flaky" in faults and next(alternating))
+    return "manifest" in faults and path.startswith("v1/chunks/")
+
+
+class Proxy(BaseHTTPRequestHandler):
+    def do_GET(self):
+        _, faults, path = self.path.split("/", 2)
+        if "old" in faults and path.startswith("v1/chunks/") and "?" in path:
+            path += "&unknown=1"
+        node = HTTPConnection("127.0.0.1", 3001)
+        node.request(self.command, f"/{path}", headers=dict(self.headers))
+        answer = node.getresponse()
+        body = bytearray(answer.read())
+        node.close()
+        if "stall" in faults and len(body) >= 1 << 20:
+            threading.Event().wait()
+        if body and answer.status in (200, 206) and is_damaged(faults, path):
+            body[-1] ^= 1
+        self.send_response_only(answer.status)
+        for name, value in answer.getheaders():
+            if name.lower() != "transfer-encoding":
+                self.send_header(name, value)
+        self.end_headers()
+        self.wfile.write(body)
+
+    def do_HEAD(self):
+        self.do_GET()
+
+
+ThreadingHTTPServer(("127.0.0.1", 3100), Proxy).serve_forever()
