@@ -1,7 +1,5 @@
 //! Who may do what: callers by doors by verbs, and a key that is revoked while the network is split.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _};
 use kepler_tests::cluster::{API_TOKEN, CLUSTER_KEY, Cluster, Node, client, client_with, eventually};
@@ -9,8 +7,8 @@ use kepler_tests::signed::{self, Key};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-/// A revocation holds on every node that has heard of it within this.
-const HEARD_WITHIN: Duration = Duration::from_secs(5);
+use crate::healing::metric;
+use crate::waits::{PROBES, try_eventually, until_counted};
 
 /// How a caller comes in.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -99,7 +97,16 @@ async fn every_caller_does_what_was_granted_through_every_door() -> Result<()> {
     let expired = make_key(one, json!({ "grants": photos, "expires_in_secs": 1 })).await?;
     revoke(other, &revoked).await?;
     make_key(one, json!({ "kind": "public", "grants": [grant("read", "public/")] })).await?;
-    tokio::time::sleep(Duration::from_millis(2_500)).await;
+    for node in [one, other] {
+        let opens = async |key: Option<&Key>, name: &str| {
+            anyhow::Ok(ask(node, Door::Http, key, Method::GET, name, "").await?.0 == 200)
+        };
+        for key in [&revoked, &expired] {
+            try_eventually("the key has ended", async || Ok(!opens(Some(key), "photos/there").await?))
+                .await?;
+        }
+        try_eventually("the folder is public", async || opens(None, "public/there").await).await?;
+    }
     let root = Key { id: "root".to_owned(), secret: API_TOKEN.to_owned() };
     let nothing = ".... .... ....";
     for (who, key, expected) in [
@@ -191,9 +198,11 @@ async fn held_back(
     let pieces = futures::stream::iter([Ok(first)]).chain(rest);
     let request = client_with(Some(token)).post(format!("{}{path}", node.url()));
     let request = request.header("Content-Type", "application/json").body(reqwest::Body::wrap_stream(pieces));
+    let received = async || metric(node, "kepler_http_received_bytes_total", "").await;
+    let before = received().await?;
     let answer = tokio::spawn(request.send());
-    // It is let in before the key ends.
-    tokio::time::sleep(Duration::from_millis(300)).await;
+    // The node reads a body only after it has accepted the key.
+    try_eventually("the node reads the body", async || Ok(received().await? > before)).await?;
     Ok((go, answer))
 }
 
@@ -287,7 +296,8 @@ async fn a_key_revoked_on_one_side_of_a_split_is_dead_on_both_after_it() -> Resu
         true
     })
     .await?;
-    tokio::time::sleep(HEARD_WITHIN).await;
+    // Further exchanges between the sides bring neither key back.
+    until_counted(&cluster.nodes[2], PROBES, 10).await?;
     for (node, key) in (0..3).flat_map(|node| keys.iter().map(move |key| (node, key))) {
         ensure!(!opens(node, key).await, "{} is back at node {node}", key.id);
     }

@@ -1,7 +1,5 @@
 //! Nodes that listen on all addresses, as containers do, tell others one at which they are reached.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use kepler_tests::cluster::{Cluster, eventually};
 use reqwest::StatusCode;

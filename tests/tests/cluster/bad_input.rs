@@ -5,7 +5,7 @@ use std::net::{TcpStream, UdpSocket};
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use kepler_tests::cluster::{Cluster, binary};
+use kepler_tests::cluster::{Cluster, PATIENCE, binary, eventually};
 
 #[tokio::test]
 async fn bad_requests_are_refused_with_a_problem_that_names_the_mend() -> Result<()> {
@@ -146,7 +146,7 @@ async fn a_node_that_cannot_start_says_why() -> Result<()> {
     ];
     for (environment, word) in &cases {
         let output = Command::new("timeout")
-            .arg("20")
+            .arg(PATIENCE.as_secs().to_string())
             .arg(binary("kepler-node"))
             .env_clear()
             .envs(environment.iter().copied())
@@ -176,15 +176,9 @@ async fn a_node_id_in_use_is_refused() -> Result<()> {
         third.start()?;
         cluster.nodes.len() - 1
     };
-    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(20);
-    loop {
-        let node = &mut cluster.nodes[twin];
-        if node.log().contains("in use") || node.exited().is_some() {
-            break;
-        }
-        ensure!(std::time::Instant::now() < deadline, "the twin does not say why it is refused");
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-    }
+    let node = &mut cluster.nodes[twin];
+    eventually("the twin is refused", async || node.log().contains("in use") || node.exited().is_some())
+        .await?;
     ensure!(cluster.nodes[twin].log().contains("in use"), "{}", cluster.nodes[twin].log());
     ensure!(!cluster.nodes[twin].is_ready().await);
     cluster.nodes[1].put("still", "here").await?;

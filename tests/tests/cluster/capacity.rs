@@ -1,7 +1,5 @@
 //! `CAPACITY`: how much a node holds.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use kepler_protocol::api::{Health, HealthStatus, NodeStatus, Problem};
 use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{
@@ -13,8 +12,7 @@ use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
 use super::cli::{text, user};
 use super::disks::Disk;
 use super::healing::{MIB, Stored, read_all, with, write};
-
-const PATIENCE: Duration = Duration::from_secs(90);
+use crate::waits::{PROBES, until_counted};
 
 /// The size of a file that is one chunk file.
 const SIZE: usize = 100 << 10;
@@ -54,7 +52,8 @@ async fn write_onto(cluster: &Cluster, wanted: &[usize], stored: &mut Vec<Stored
 }
 
 fn mount(flags: &[&str], path: &Path) -> Result<()> {
-    let status = Command::new("mount").args(flags).arg(path).status()?;
+    // In a user namespace, the current options name an owner that the kernel refuses on a remount.
+    let status = Command::new("mount").arg("--options-mode=ignore").args(flags).arg(path).status()?;
     ensure!(status.success(), "mount {flags:?} {}", path.display());
     Ok(())
 }
@@ -63,7 +62,7 @@ fn mount(flags: &[&str], path: &Path) -> Result<()> {
 async fn a_lost_disk_is_repaired_named_by_health_and_replaced() -> Result<()> {
     // No regular inventory comes to the rescue.
     let settings =
-        with(&[("INVENTORY_INTERVAL_SECS", "3600"), ("MIN_FREE_MB", "0"), ("REPLICATION_FACTOR", "2")]);
+        with(&[("INVENTORY_INTERVAL_SECS", "86400"), ("MIN_FREE_MB", "0"), ("REPLICATION_FACTOR", "2")]);
     let mut cluster = Cluster::start_with(0, &settings).await?;
     let node = cluster.prepare()?;
     let ([a, _], mut mounted) = mount_disks(node, [96, 64, 64])?;
@@ -140,11 +139,11 @@ async fn an_unplugged_disk_is_awaited_costs_no_history_and_keeps_its_files() -> 
     .await?;
     ensure!(!was_early, "chunks were fetched during the repair delay");
 
-    // Clients may use the headroom. Nothing shows that a sweep has evicted nothing, so two are given the time.
+    // Clients may use the headroom. The probes span two checks of the history sweeper.
     let data_dir = disks(node).await?.remove(0);
     ensure!(data_dir.free > RESERVE, "{data_dir:?}");
     std::fs::write(node.data.join("filler"), vec![1; usize::try_from(data_dir.free - RESERVE)?])?;
-    tokio::time::sleep(Duration::from_secs(4)).await;
+    until_counted(node, PROBES, 20).await?;
     let metrics = node.client().get(format!("{}/metrics", node.url())).send().await?.text().await?;
     ensure!(metrics.lines().any(|line| line == "kepler_history_evicted_total 0"), "history was evicted");
     std::fs::remove_file(node.data.join("filler"))?;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_tests::cluster::{Cluster, is_full};
-use kepler_tests::programs::{demand, search_path};
+use kepler_tests::programs::{demand, demand_device, search_path};
 
 /// How long a program has been at it when its node dies.
 const INTO_IT: Duration = Duration::from_millis(400);
@@ -116,6 +116,7 @@ async fn a_registry_keeps_images_while_a_node_dies() -> Result<()> {
 #[tokio::test]
 #[ignore = "part of `make conformance`"]
 async fn s3fs_mounts_a_bucket_while_a_node_dies() -> Result<()> {
+    demand_device("/dev/fuse")?;
     run("s3fs.sh", "s3fs").await
 }
 

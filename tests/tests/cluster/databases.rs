@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::{Cluster, eventually, random_bytes, scaled};
+use kepler_tests::cluster::{Cluster, eventually, full_or, random_bytes, scaled};
+
+use crate::waits::try_eventually;
 
 const FILES: [&str; 3] = ["kepler.db", "kepler.db-wal", "kepler.db-shm"];
 
@@ -70,7 +71,7 @@ async fn of_which_cluster_its_chunks_are_is_noted_before_a_node_has_any() -> Res
 #[tokio::test]
 async fn a_lost_a_damaged_and_an_old_database_lose_no_acknowledged_version() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
-    let count = scaled(300);
+    let count = full_or(300, 12);
     let mut written = write(&cluster, "first", count).await?;
 
     // One database is deleted.
@@ -144,12 +145,8 @@ async fn a_damaged_page_in_every_database_at_once_loses_nothing() -> Result<()> 
         node.start()?;
     }
     let mut stopped = 0;
-    let end = Instant::now() + Duration::from_secs(120);
-    while let Err(error) = check(&cluster, &written).await {
-        if Instant::now() > end {
-            cluster.print_logs();
-            return Err(error);
-        }
+    let mut checked = Ok(());
+    let waiting = try_eventually("every version is readable", async || {
         // Who finds the damage stops, and whatever looks after it starts it again.
         for node in &mut cluster.nodes {
             if node.exited().is_some() {
@@ -158,8 +155,10 @@ async fn a_damaged_page_in_every_database_at_once_loses_nothing() -> Result<()> 
                 node.start()?;
             }
         }
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
+        checked = check(&cluster, &written).await;
+        Ok(checked.is_ok())
+    });
+    waiting.await.inspect_err(|_| cluster.print_logs()).with_context(|| format!("{checked:?}"))?;
     println!(
         "databases: a page of each was damaged, {stopped} were replaced; {} versions are there",
         written.len()

@@ -3,7 +3,7 @@
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::Health;
@@ -22,7 +22,7 @@ impl Disk {
         std::fs::create_dir_all(path)?;
         let size = format!("size={mib}m");
         let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(path).status()?;
-        ensure!(mounted.success(), "{}", kepler_tests::not_here("leave to mount a small disk"));
+        ensure!(mounted.success(), "{}", kepler_tests::not_here("permission to mount a tmpfs"));
         Ok(Self(path.to_owned()))
     }
 

@@ -2,13 +2,10 @@
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use kepler_tests::cluster::{API_TOKEN, CLUSTER_KEY, Cluster, Node, binary, eventually};
 use serde_json::Value;
-
-const PATIENCE: Duration = Duration::from_secs(90);
 
 /// The exit code, and the findings of one check.
 fn doctor(node: &Node, check: &str) -> Result<(Option<i32>, Vec<Value>)> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kepler_protocol::api::CreatedKey;
-use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, eventually, full_or, random_bytes};
 use kepler_tests::programs::demand;
 use kepler_tests::relay::Relay;
 use reqwest::{Method, Response, StatusCode};
@@ -226,7 +226,7 @@ async fn repeated_moves_lose_no_file_and_crossing_ones_only_what_they_replace() 
         tokio::time::sleep(Duration::from_millis(after)).await;
         ask(node, "MOVE", &format!("/dav/{from}/"), &[("destination", &format!("/dav/{to}/"))], "").await
     };
-    for (round, after) in [0, 5, 20, 50, 100, 200, 400].into_iter().enumerate() {
+    for (round, after) in [0, 5, 20, 50, 100, 200, 400].into_iter().step_by(full_or(1, 2)).enumerate() {
         let [a, b, c] = ["a", "b", "c"].map(|folder| format!("{round}/{folder}"));
         let names = (0..40).map(|file| format!("{a}/{file}")).chain([format!("{c}/40")]);
         let writing = stream::iter(names).map(|name| async move { first.put(&name, "x").await });
@@ -305,7 +305,7 @@ async fn a_large_file_and_a_large_folder_are_whole() -> Result<()> {
     let written = node.client().put(&address).body(body.clone()).send().await?;
     ensure!(written.status() == StatusCode::CREATED, "{written:?}");
     ensure!(node.client().get(&address).send().await?.bytes().await? == body, "other bytes");
-    let names = 2_100;
+    let names = full_or(2_100, 1_050);
     let writing =
         stream::iter(0..names).map(|name| async move { node.put(&format!("many/{name}"), "x").await });
     writing.buffer_unordered(16).try_for_each(|_| async { Ok(()) }).await?;

@@ -5,6 +5,7 @@ use std::process::{Command, Output, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_tests::cluster::{Cluster, binary};
+use kepler_tests::programs::demand;
 
 use super::readme::{flag, root};
 
@@ -53,6 +54,8 @@ fn a_death_is_survived() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn curl_and_python_speak_to_a_real_cluster() -> Result<()> {
+    demand("curl")?;
+    demand("python3")?;
     let cluster = Cluster::start(3).await?;
     for (node, program) in cluster.nodes.iter().zip(["curl.sh", "client.py"]) {
         let out = Command::new(root().join("examples").join(program))

@@ -49,7 +49,7 @@ async fn the_data_directories_of_earlier_programs_are_opened_and_served() -> Res
         let mut cluster = Cluster::start(0).await?;
         let node = cluster.prepare()?;
         std::fs::create_dir_all(&node.data)?;
-        sh(&format!("tar -xzf '{}' -C '{}'", archive.display(), node.data.display()))?;
+        sh(&format!("tar --no-same-owner -xzf '{}' -C '{}'", archive.display(), node.data.display()))?;
         node.start()?;
         cluster.settle().await?;
         let node = &mut cluster.nodes[0];
@@ -144,7 +144,16 @@ async fn load(
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "builds the previous program"]
 async fn a_cluster_is_upgraded_node_by_node_under_load_and_loses_nothing() -> Result<()> {
-    let previous = program_of(PREVIOUS, "KEPLER_PREVIOUS")?;
+    upgrade_under_load(program_of(PREVIOUS, "KEPLER_PREVIOUS")?).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "builds the latest release"]
+async fn a_cluster_of_the_latest_release_is_upgraded_under_load() -> Result<()> {
+    upgrade_under_load(program_of("17f96db2", "KEPLER_LATEST_RELEASE")?).await
+}
+
+async fn upgrade_under_load(previous: PathBuf) -> Result<()> {
     let mut cluster = Cluster::start(0).await?;
     for _ in 0..3 {
         let node = cluster.prepare()?;

@@ -30,6 +30,8 @@ use kepler_protocol::chunk::{Chunk, ChunkId, SMALL_BYTES};
 use kepler_tests::cluster::{Cluster, Node, eventually, full_or, is_full, random_bytes};
 use kepler_types::ring::{Ring, Weighted};
 
+use crate::operations::kepler;
+
 pub const MIB: usize = 1 << 20;
 
 /// The size of a file where a test needs chunk files on the disks and no particular volume.
@@ -38,9 +40,10 @@ pub fn file_size() -> usize {
 }
 
 /// Everything that waits, waits for seconds.
-pub const FAST: [(&str, &str); 8] = [
+pub const FAST: [(&str, &str); 9] = [
     ("REPAIR_DELAY_SECS", "2"),
     ("HANDOFF_GRACE_SECS", "4"),
+    ("PROMISE_SECS", "10"),
     ("GC_GRACE_SECS", "3"),
     ("INVENTORY_INTERVAL_SECS", "3"),
     ("SWIM_PERIOD_MS", "200"),
@@ -86,10 +89,13 @@ pub async fn write(cluster: &Cluster, prefix: &str, count: usize, size: usize) -
     stored.into_iter().collect()
 }
 
-/// Reads every file through every running node, and compares.
+/// Reads and compares every file: the first eight through every running node, and the others through one node in turn.
+/// With `FULL=1` all are read through every node.
 pub async fn read_all(cluster: &Cluster, stored: &[Stored]) -> Result<usize> {
     let running: Vec<&Node> = cluster.nodes.iter().filter(|node| node.pid().is_some()).collect();
-    let pairs = running.iter().flat_map(|node| stored.iter().map(move |file| (*node, file)));
+    let (everywhere, once) = stored.split_at(full_or(stored.len(), stored.len().min(8)));
+    let pairs = running.iter().flat_map(|node| everywhere.iter().map(move |file| (*node, file)));
+    let pairs = pairs.chain(running.iter().copied().cycle().zip(once));
     let reading = futures::stream::iter(pairs).map(|(node, file)| async move {
         let body = node.get(&file.name).await?;
         ensure!(body == file.bytes(), "{} through {} is not what was written", file.name, node.id);
@@ -177,7 +183,6 @@ pub async fn exactly_placed(
     cluster: &Cluster,
     members: usize,
     chunks: &BTreeSet<ChunkId>,
-    deadline: Duration,
 ) -> Result<(Duration, usize)> {
     let started = Instant::now();
     let seen_by = cluster.nodes.iter().find(|node| node.pid().is_some()).context("nobody runs")?;
@@ -234,6 +239,22 @@ pub async fn verify(node: &Node) -> Result<(Vec<api::VerifyLine>, api::VerifyTot
     Ok((lines, total))
 }
 
+/// Pauses a node's repair. Until that is resumed, the node sends no missing copies and does not finish a leave.
+async fn pause_repair(node: &Node) -> Result<()> {
+    let out = kepler(node, &["repair", "--pause"]).await?;
+    ensure!(out.status.success(), "{out:?}");
+    Ok(())
+}
+
+/// Waits until the roster of `observer` no longer has `node`.
+async fn until_forgotten(observer: &Node, node: &Node) -> Result<()> {
+    eventually("the member is off the roster", async || {
+        let Ok(cluster) = observer.json::<api::Cluster>("/v1/cluster").await else { return false };
+        cluster.roster.is_some_and(|roster| roster.members.iter().all(|id| id.as_str() != node.id))
+    })
+    .await
+}
+
 /// Makes a node's disk a new one.
 pub fn wipe(data: &Path) -> Result<()> {
     std::fs::remove_dir_all(data).with_context(|| format!("remove {}", data.display()))
@@ -287,12 +308,12 @@ impl Outcome {
 const WRITTEN_BYTES: usize = 20_000;
 
 impl Load {
-    /// Four clients that read `files` and write new ones of 20 kB under `prefix`.
+    /// Starts clients that read `files` and write new ones of 20 kB under `prefix`.
     pub fn start(cluster: &Cluster, files: &[Stored], prefix: &str) -> Self {
         let running = cluster.nodes.iter().filter(|node| node.pid().is_some());
         let urls = Arc::new(Mutex::new(running.map(Node::url).collect()));
         let (stop, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
-        let workers = (0..4_u64).map(|worker| {
+        let workers = (0..full_or(4_u64, 2)).map(|worker| {
             let client = Client {
                 worker,
                 prefix: prefix.to_owned(),
@@ -357,7 +378,7 @@ impl Client {
             let urls = self.urls.lock().expect("no panic").clone();
             let url = &urls[random.usize(..urls.len())];
             let started = Instant::now();
-            let result = if i.is_multiple_of(3) {
+            let result = if i % 3 == 1 {
                 let (name, seed) = (format!("{}/{}/{i}", self.prefix, self.worker), (self.worker << 32) | i);
                 let put =
                     client.put(format!("{url}/v1/files/{name}")).body(random_bytes(seed, WRITTEN_BYTES));
@@ -377,7 +398,7 @@ impl Client {
             outcome.slowest = outcome.slowest.max(started.elapsed());
             self.done.fetch_add(1, Ordering::Relaxed);
             // Without a long pause the clients use all the CPU time there is, for as long as a test waits.
-            tokio::time::sleep(Duration::from_millis(full_or(10, 200))).await;
+            tokio::time::sleep(Duration::from_millis(full_or(10, 300))).await;
         }
         outcome
     }

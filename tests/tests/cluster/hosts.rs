@@ -5,8 +5,3 @@ mod founding;
 mod health;
 mod network;
 mod settings;
-
-use std::time::Duration;
-
-/// How long a state is waited for; far more than it takes on an idle machine.
-const PATIENCE: Duration = Duration::from_secs(60);

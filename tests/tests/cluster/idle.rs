@@ -1,9 +1,9 @@
 //! A cluster without clients leaves its disks alone.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, Result};
-use kepler_tests::cluster::{Cluster, eventually};
+use kepler_tests::cluster::Cluster;
+
+use crate::waits::{PROBES, try_eventually, until_counted};
 
 /// The transactions that each node has committed.
 async fn commits(cluster: &Cluster) -> Result<Vec<u64>> {
@@ -22,12 +22,12 @@ async fn an_idle_cluster_stops_committing() -> Result<()> {
     let cluster =
         Cluster::start_with(3, &[("SWIM_PERIOD_MS", "100"), ("INVENTORY_INTERVAL_SECS", "1")]).await?;
     cluster.nodes[0].put("file", "content").await?;
-    let mut counts = None;
-    eventually("no node commits anything", async || {
-        let before = commits(&cluster).await.ok();
-        tokio::time::sleep(Duration::from_secs(3)).await;
-        counts = commits(&cluster).await.ok();
-        counts.as_ref().is_some_and(|counts| !counts.contains(&0)) && counts == before
+    let mut counts = Vec::new();
+    try_eventually("no node commits anything", async || {
+        let before = commits(&cluster).await?;
+        until_counted(&cluster.nodes[0], PROBES, 30).await?;
+        counts = commits(&cluster).await?;
+        Ok(!counts.contains(&0) && counts == before)
     })
     .await
     .with_context(|| format!("commits: {counts:?}"))

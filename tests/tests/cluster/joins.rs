@@ -1,22 +1,22 @@
 //! Nodes join while clients read and write.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::Instant;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use kepler_tests::cluster::{Cluster, client, random_bytes, scaled};
+use kepler_tests::cluster::{Cluster, client, full_or, random_bytes};
 use reqwest::StatusCode;
 
 #[tokio::test]
 async fn five_nodes_join_one_after_another_under_reads_and_writes() -> Result<()> {
     let mut cluster = Cluster::start(1).await?;
-    let target = scaled(1000);
+    let target = full_or(1000, 40);
     let stop = Arc::new(AtomicBool::new(false));
-    let done = Arc::new(AtomicUsize::new(0));
     let urls = Arc::new(std::sync::Mutex::new(vec![cluster.nodes[0].url()]));
     let worker = {
-        let (stop, done, urls) = (stop.clone(), done.clone(), urls.clone());
+        let stop = stop.clone();
+        let urls = urls.clone();
         tokio::spawn(async move {
             let client = client();
             let mut failed_writes = Vec::new();
@@ -43,7 +43,7 @@ async fn five_nodes_join_one_after_another_under_reads_and_writes() -> Result<()
                     failed_writes.push(format!("{name} after {took:?}: {status} {}", response.text().await?));
                 }
                 i += 1;
-                done.store(i, Ordering::Relaxed);
+                tokio::time::sleep(Duration::from_millis(full_or(0, 100))).await;
             }
             anyhow::Ok((i, failed_writes))
         })

@@ -4,7 +4,6 @@ use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Output, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_tests::cluster::{API_TOKEN, CLUSTER_KEY, Cluster, Node, eventually, random_bytes};

@@ -3,7 +3,6 @@
 use std::fs::File;
 use std::io::{ErrorKind, Read as _};
 use std::os::fd::OwnedFd;
-use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use kepler_tests::cluster::{Cluster, eventually, random_bytes};

@@ -6,7 +6,6 @@ use kepler_tests::cluster::{API_TOKEN, Cluster, Node, binary, client, eventually
 use kepler_tests::signed::{self, Key};
 use reqwest::{Method, Response, StatusCode};
 use serde_json::{Value, json};
-use std::time::Duration;
 
 const VERSIONING: &str = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
 

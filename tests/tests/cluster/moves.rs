@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use kepler_protocol::api::{Durability, Receipt, Upload};
-use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, eventually, full_or, random_bytes};
 use reqwest::{Method, Response, StatusCode};
+
+use crate::waits::{PROBES, try_eventually, until_counted, until_dead};
 
 async fn shift(node: &Node, from: &str, to: &str, durability: &str) -> Result<Response> {
     let body = serde_json::json!({"from": from, "to": to, "durability": durability});
@@ -19,8 +21,8 @@ async fn status(node: &Node, name: &str) -> Result<StatusCode> {
 
 #[tokio::test]
 async fn a_file_that_was_moved_fast_outlives_the_node_that_moved_it() -> Result<()> {
-    let mut cluster = Cluster::start(3).await?;
-    let body = random_bytes(41, 9 << 20);
+    let mut cluster = Cluster::start_with(3, &[("CHUNK_SIZE_MB", "1")]).await?;
+    let body = random_bytes(41, full_or(9 << 20, (1 << 20) + 1));
     for round in 0..6 {
         let (from, to) = (format!("before/{round}"), format!("after/{round}"));
         cluster.nodes[0].put(&from, body.clone()).await?;
@@ -138,7 +140,8 @@ async fn a_node_alone_lists_what_it_knows() -> Result<()> {
 async fn a_delete_that_races_with_a_move_never_removes_the_target() -> Result<()> {
     let cluster = Cluster::start(3).await?;
     let (mut both, mut expected) = (0, Vec::new());
-    for round in 0..60_u64 {
+    let rounds: u64 = full_or(60, 20);
+    for round in 0..rounds {
         let (from, to) = (format!("from/{round}"), format!("to/{round}"));
         cluster.nodes[0].put(&to, "old").await?;
         cluster.nodes[0].put(&from, "new").await?;
@@ -157,7 +160,7 @@ async fn a_delete_that_races_with_a_move_never_removes_the_target() -> Result<()
         ensure!(status(node, from).await? == StatusCode::NOT_FOUND, "{from} is still there");
         ensure!(node.get(to).await? == content, "{to} is not the {content} file");
     }
-    println!("of 60 files that were moved and deleted at once, both requests succeeded for {both}");
+    println!("of {rounds} files that were moved and deleted at once, both requests succeeded for {both}");
     Ok(())
 }
 
@@ -169,7 +172,7 @@ async fn an_abort_beside_a_frozen_completion_leaves_the_old_file_or_the_new_one(
         request.header("Kepler-Client", "test").body(body).send().await
     };
     let (mut given_up, mut completed) = (0, 0);
-    for round in 0..6_u64 {
+    for round in (0..6_u64).step_by(full_or(1, 2)) {
         cluster.nodes[0].put(&format!("up/{round}"), "old").await?;
         let name = format!("{{\"name\": \"up/{round}\"}}");
         let begun = call(&cluster.nodes[0], Method::POST, "/v1/uploads".into(), name).await?;
@@ -180,22 +183,31 @@ async fn an_abort_beside_a_frozen_completion_leaves_the_old_file_or_the_new_one(
             call(&cluster.nodes[1], Method::POST, format!("{path}/complete"), "{\"parts\": 1}".into());
         let meanwhile = async {
             tokio::time::sleep(Duration::from_millis(5 * round)).await;
-            cluster.nodes[1].signal("STOP").unwrap();
-            let mut aborted = call(&cluster.nodes[2], Method::DELETE, path.clone(), String::new()).await;
-            tokio::time::sleep(Duration::from_secs(4)).await;
-            cluster.nodes[1].signal("CONT").unwrap();
-            // Who is told to try again does: both may have been refused.
-            while aborted.as_ref().is_ok_and(|answer| answer.status() == StatusCode::SERVICE_UNAVAILABLE) {
-                tokio::time::sleep(Duration::from_secs(1)).await;
-                aborted = call(&cluster.nodes[2], Method::DELETE, path.clone(), String::new()).await;
-            }
-            aborted
+            cluster.nodes[1].signal("STOP")?;
+            let abort = async || {
+                anyhow::Ok(
+                    call(&cluster.nodes[2], Method::DELETE, path.clone(), String::new()).await?.status(),
+                )
+            };
+            let mut aborted = abort().await?;
+            until_dead(&cluster.nodes[2], &cluster.nodes[1]).await?;
+            cluster.nodes[1].signal("CONT")?;
+            // Both requests may have been refused. A client repeats its own after a 503.
+            try_eventually("the abort is decided", async || {
+                if aborted == StatusCode::SERVICE_UNAVAILABLE {
+                    aborted = abort().await?;
+                }
+                Ok(aborted != StatusCode::SERVICE_UNAVAILABLE)
+            })
+            .await?;
+            anyhow::Ok(aborted)
         };
         let (_, aborted) = tokio::join!(complete, meanwhile);
-        let is_given_up = aborted?.status() == StatusCode::NO_CONTENT;
+        let is_given_up = aborted? == StatusCode::NO_CONTENT;
         given_up += usize::from(is_given_up);
         completed += usize::from(!is_given_up);
-        tokio::time::sleep(Duration::from_secs(2)).await;
+        cluster.settle().await?;
+        until_counted(&cluster.nodes[1], PROBES, 4).await?;
         let there = cluster.nodes[0].get(&format!("up/{round}")).await?;
         ensure!(
             there == "part" || there == "old" && is_given_up,

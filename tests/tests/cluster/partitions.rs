@@ -1,6 +1,6 @@
 //! Networks that split, lose, and hear one way only; strangers without the key.
 //!
-//! Each node has a network namespace of its own, so these need root (see `kepler_tests::network`).
+//! Each node has a network namespace of its own (see `kepler_tests::network`).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -22,7 +22,7 @@ mod races;
 
 /// What the nodes said of members while it looked: from `/v1/events` of each, which misses
 /// nothing that lasted shorter than a poll.
-struct Witness {
+pub struct Witness {
     said: Arc<Mutex<Vec<Said>>>,
     tasks: Vec<JoinHandle<()>>,
 }
@@ -30,15 +30,15 @@ struct Witness {
 /// Who said what of whom, and when.
 #[derive(Clone, Debug)]
 #[expect(dead_code, reason = "printed where a test fails")]
-struct Said {
+pub struct Said {
     by: String,
-    of: String,
+    pub of: String,
     status: Status,
     after: Duration,
 }
 
 impl Witness {
-    async fn follow(cluster: &Cluster) -> Result<Self> {
+    pub async fn follow(cluster: &Cluster) -> Result<Self> {
         let said = Arc::new(Mutex::new(Vec::new()));
         let mut tasks = Vec::new();
         let started = Instant::now();
@@ -69,7 +69,7 @@ impl Witness {
     }
 
     /// All that was said of the members' states so far.
-    fn said(&self, status: Status) -> Vec<Said> {
+    pub fn said(&self, status: Status) -> Vec<Said> {
         let said = self.said.lock().expect("no holder panics");
         said.iter().filter(|s| s.status == status).cloned().collect()
     }
@@ -107,14 +107,13 @@ async fn all_up(cluster: &Cluster) -> Result<()> {
 }
 
 /// Waits until every node sees all alive; how long it took.
-async fn one_cluster(cluster: &Cluster, deadline: Duration) -> Result<Duration> {
+async fn one_cluster(cluster: &Cluster) -> Result<Duration> {
     let started = Instant::now();
     eventually("all nodes see all alive", async || {
         for node in &cluster.nodes {
-            for other in &cluster.nodes {
-                if node.sees(&other.id).await != Some(Status::Alive) {
-                    return false;
-                }
+            let seen = node.statuses().await;
+            if cluster.nodes.iter().any(|other| seen.get(&other.id) != Some(&Status::Alive)) {
+                return false;
             }
         }
         true
@@ -131,7 +130,7 @@ async fn listed(node: &Node) -> Result<BTreeMap<String, (String, usize)>> {
 }
 
 /// Waits until all nodes list the same, and that with at least this many names; how long it took.
-async fn catalogs_equal(cluster: &Cluster, names: usize, deadline: Duration) -> Result<Duration> {
+async fn catalogs_equal(cluster: &Cluster, names: usize) -> Result<Duration> {
     let started = Instant::now();
     let mut lists = Vec::new();
     let equal = eventually("all nodes list the same", async || {

@@ -1,10 +1,8 @@
 //! Quotas: how much a folder holds.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{Problem, Quotas, Receipt};
-use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, eventually, full_or, random_bytes};
 use reqwest::{Response, StatusCode};
 use serde_json::json;
 
@@ -144,7 +142,7 @@ async fn many_writes_of_one_name_at_once_do_not_pass_for_one() -> Result<()> {
     let quota =
         node.client().put(format!("{}/v1/quotas/same/", node.url())).json(&json!({ "bytes": 3 * SIZE }));
     quota.send().await?.error_for_status()?;
-    for round in 0..8 {
+    for round in 0..full_or(8, 3) {
         let name = format!("same/{round}");
         let puts = (0..16).map(|seed| node.try_put(&name, "", random_bytes(round * 16 + seed, SIZE)));
         for answer in futures::future::try_join_all(puts).await? {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use kepler_protocol::api::{self, LinkPath};
-use kepler_tests::cluster::{API_TOKEN, Cluster, Node, binary, eventually, is_full, random_bytes};
+use kepler_tests::cluster::{API_TOKEN, Cluster, Node, binary, eventually, full_or, is_full, random_bytes};
 use kepler_tests::homes::{Homes, Router};
 use kepler_tests::mount::Mount;
 use kepler_tests::signed;
@@ -19,8 +19,8 @@ use reqwest::{Method, StatusCode};
 use tokio::task::JoinHandle;
 
 use crate::healing::metric;
+use crate::waits::{PROBES, until_counted};
 
-const PATIENCE: Duration = Duration::from_secs(180);
 const MIB: usize = 1 << 20;
 
 async fn start(cluster: &mut Cluster) -> Result<()> {
@@ -249,14 +249,16 @@ pub fn faked_clock(offset: &str) -> Result<[(&'static str, String); 3]> {
     Ok([("LD_PRELOAD", library), ("FAKETIME", offset.into()), ("FAKETIME_DONT_FAKE_MONOTONIC", "1".into())])
 }
 
-/// Changes the address of each home in turn, and then of all at once. Only the first home announces a host name.
+/// Changes the address of one home (with `FULL=1` of each in turn), and then of all at once.
+/// Only the first home announces a host name.
 async fn change_addresses(routers: [Router; 3], path: Option<LinkPath>) -> Result<()> {
     let mut homes = Homes::new(&routers)?;
     let mut cluster = homes.cluster(&[]).await?;
     start(&mut cluster).await?;
     let writers = Writers::start(&cluster);
     await_writes(&cluster, "all").await?;
-    for changing in [&[2][..], &[1], &[0], &[0, 1, 2]] {
+    let changes: [&[usize]; 4] = [&[2], &[1], &[0], &[0, 1, 2]];
+    for changing in changes.into_iter().step_by(full_or(1, 3)) {
         let started = std::time::Instant::now();
         homes.renumber(changing)?;
         await_writes(&cluster, "all")
@@ -344,8 +346,8 @@ async fn any_two_of_three_accept_writes_however_long_the_third_was_off() -> Resu
         health.is_ok_and(|health| health.reasons.iter().any(names_command))
     })
     .await?;
-    // Nothing is to happen, so there is no state to wait for.
-    tokio::time::sleep(Duration::from_secs(5)).await;
+    // The probes take five times `FORGET_AFTER_SECS`.
+    until_counted(&cluster.nodes[0], PROBES, 10).await?;
     cluster.nodes[0].put("meanwhile", "kept").await?;
     cluster.nodes[2].terminate().await?;
     cluster.nodes[1].start()?;

@@ -3,11 +3,11 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api;
 use kepler_tests::cluster::{binary, client, eventually};
+use kepler_tests::programs::demand;
 use tempfile::TempDir;
 
 /// The root of the repository.
@@ -128,6 +128,7 @@ async fn all_see_each_other(ports: &[u16]) -> Result<()> {
 
 #[tokio::test]
 async fn every_command_of_the_readme_does_what_it_says() -> Result<()> {
+    demand("curl")?;
     let _ports = fixed_ports()?;
     let folder = as_built()?;
     let blocks = blocks()?;
@@ -166,6 +167,7 @@ async fn every_command_of_the_readme_does_what_it_says() -> Result<()> {
 
 #[tokio::test]
 async fn make_run_starts_what_it_says_to_open_and_type() -> Result<()> {
+    demand("aws")?;
     let _ports = fixed_ports()?;
     let folder = as_built()?;
     let makefile = std::fs::read_to_string(root().join("Makefile"))?;
@@ -190,8 +192,7 @@ async fn make_run_starts_what_it_says_to_open_and_type() -> Result<()> {
         text.lines().filter(|l| l.starts_with("  export ") || l.starts_with("  kepler ")).collect();
     ensure!(typed.len() == 5, "{text}");
     // The last two are for clients of S3, which see what was stored.
-    let s3 = "command -v aws >/dev/null || { echo 'skipped, not here: aws; tests/install brings it' >&2; exit 1; }\n\
-        aws s3 ls s3://docs/ | grep readme.md";
+    let s3 = "AWS_EC2_METADATA_DISABLED=true aws s3 ls s3://docs/ | grep readme.md";
     let clients = root().join("target/clients/bin");
     let path = format!("PATH=$PWD/dist:{}:$PATH", clients.display());
     let out = shell(folder.path(), &format!("{path}\n{}\n{s3}", typed.join("\n"))).output()?;

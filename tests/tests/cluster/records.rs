@@ -1,7 +1,5 @@
 //! Locks, folder jobs and the other records on real nodes, also beside the previous release.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kepler_protocol::api::{CreatedKey, Receipt, Upload};

@@ -6,7 +6,6 @@ mod rejoining;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_tests::cluster::{Cluster, Node, binary, eventually};
@@ -14,8 +13,6 @@ use kepler_tests::programs::search_path;
 
 use super::cli::text;
 use super::readme::read;
-
-const PATIENCE: Duration = Duration::from_secs(90);
 
 /// An operator in a folder of their own.
 struct Operator {

@@ -1,7 +1,6 @@
 //! After databases were lost or restored, the chunks of forgotten files stay until an operator releases them.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{Health, Release};
@@ -9,8 +8,6 @@ use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
 
 use crate::healing::{MIB, with};
 use crate::operations::{kepler, stdout};
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 async fn start(nodes: usize) -> Result<Cluster> {
     let settings = [("GC_GRACE_SECS", "1"), ("INVENTORY_INTERVAL_SECS", "1"), ("HISTORY_DAYS", "0")];

@@ -9,7 +9,6 @@ use kepler_tests::cluster::{Cluster, Node, eventually};
 use kepler_tests::signed::{self, Key};
 use reqwest::{Method, Response, StatusCode};
 
-const PATIENCE: Duration = Duration::from_secs(60);
 const DAY: Duration = Duration::from_secs(86_400);
 
 const VERSIONING: &str = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";

@@ -9,13 +9,13 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt as _;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::invitation::Invitation;
 use kepler_protocol::invitation::ledger::MAX_OPEN;
 use kepler_protocol::invitation::message::GREETING;
-use kepler_tests::cluster::{API_TOKEN, Cluster, Node, eventually};
+use kepler_tests::cluster::{API_TOKEN, Cluster, Node, PATIENCE, eventually};
 use kepler_tests::homes::{Homes, Router};
 
 use self::machine::Machine;
@@ -184,7 +184,7 @@ async fn open_invitations_are_capped_and_a_silent_stranger_is_cut_off() -> Resul
     ensure!(invite(&without_secrets.nodes[0]).await?.text().await?.contains("no CLUSTER_KEY"));
 
     let mut heard = Vec::new();
-    stranger.set_read_timeout(Some(Duration::from_secs(60)))?;
+    stranger.set_read_timeout(Some(PATIENCE))?;
     stranger.read_to_end(&mut heard).context("the node keeps the connection")?;
     ensure!(heard == GREETING, "{heard:?}");
     Ok(())

@@ -5,7 +5,6 @@ mod disks;
 mod distant;
 
 use std::os::unix::fs::FileExt as _;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{self, NodeStatus, Problem};
@@ -15,8 +14,6 @@ use kepler_tests::network::Traffic;
 use reqwest::StatusCode;
 
 use super::healing::MIB;
-
-const PATIENCE: Duration = Duration::from_secs(120);
 
 /// Three nodes with an uplink of so many Mbit/s each.
 async fn homes(megabits: u32, settings: &[(&str, &str)]) -> Result<Cluster> {

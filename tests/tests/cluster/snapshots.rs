@@ -1,15 +1,11 @@
 //! Snapshots under the loss of disks and databases.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use kepler_protocol::api::{Health, HealthStatus, Problem};
 use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
 use reqwest::StatusCode;
 
 use super::healing::{MIB, verify, wipe, with};
-
-const PATIENCE: Duration = Duration::from_secs(120);
 
 /// In a row of the database, in a pack, and in two chunks with a manifest.
 const SIZES: [usize; 3] = [1_000, 100_000, MIB + 1];

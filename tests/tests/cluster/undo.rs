@@ -148,6 +148,7 @@ async fn the_commands_say_what_is_missing_and_what_to_type_instead() -> Result<(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_person_is_asked_before_history_is_shortened_or_a_snapshot_is_deleted() -> Result<()> {
+    demand("script")?;
     let cluster = Cluster::start(1).await?;
     let node = &cluster.nodes[0];
     node.put("d/a", "one").await?;

@@ -14,10 +14,10 @@ use kepler_protocol::chunk::{ChunkId, Codec};
 use kepler_protocol::manifest::Builder;
 use kepler_protocol::shard::{Scheme, Shard};
 use kepler_tests::cluster::{Cluster, Node, eventually, is_full, random_bytes};
+use kepler_tests::programs::demand;
 use reqwest::StatusCode;
 
 use super::set_redundancy;
-use super::survey::deadline;
 use crate::healing::{MIB, metric, with};
 
 /// Two full chunks, and a third whose last data shard is padded. Even at 8+3 its shards are large enough to be files.
@@ -180,6 +180,7 @@ async fn write_coded(cluster: &Cluster, scheme: Scheme, name: &str, seed: u64) -
 
 #[tokio::test]
 async fn a_coded_file_is_read_in_small_ranges_copied_and_patched() -> Result<()> {
+    demand("unzip")?;
     let scheme = Scheme::TwoPlusOne;
     let cluster = start(3, scheme).await?;
     let file = write_coded(&cluster, scheme, "box/original", 1).await?;

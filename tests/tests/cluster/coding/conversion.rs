@@ -9,12 +9,12 @@ use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api;
 use kepler_protocol::chunk::{ChunkId, Codec};
 use kepler_protocol::shard::Scheme;
-use kepler_tests::cluster::{Cluster, Node, eventually, full_or, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, PATIENCE, eventually, full_or, random_bytes};
 use reqwest::StatusCode;
 use tokio::task::JoinHandle;
 
 use super::set_redundancy;
-use super::survey::{Survey, deadline, until_all, until_coded};
+use super::survey::{Survey, until_all, until_coded};
 use crate::healing::{MIB, Stored, with, write};
 
 const NODES: usize = 6;
@@ -39,7 +39,7 @@ async fn copies_become_shards_and_copies_again_without_ever_losing_margin() -> R
         ("CHUNK_SIZE_MB", "4"),
         ("REBALANCE_BANDWIDTH_MBPS", cap),
         ("SWIM_PERIOD_MS", "500"),
-        ("INVENTORY_INTERVAL_SECS", "20"),
+        ("INVENTORY_INTERVAL_SECS", full_or("20", "10")),
     ]);
     let mut cluster = Cluster::start_apart(NODES, &settings).await?;
     let files = Arc::new(write(&cluster, "old", total / size, size).await?);
@@ -181,7 +181,7 @@ impl Watcher {
 /// The margin of the files on these nodes, with further scans if it is below `expected`.
 ///
 /// A scan is not atomic: it can pass one disk before a shard arrives, and reach another after the copy has gone. But a piece
-/// goes only after its replacements exist, and their promises keep those for a minute, so the next scan finds them.
+/// goes only after its replacements exist, and their promises keep those for seconds, so the next scan finds them.
 fn margin(survey: &mut Survey, directories: &[PathBuf], files: &[Stored], nodes: u32, expected: i64) -> i64 {
     let first = survey.margin(files, nodes);
     if first >= expected {
@@ -223,7 +223,7 @@ impl Clients {
                         reads += 1;
                     }
                 }
-                tokio::time::sleep(Duration::from_millis(full_or(20, 400))).await;
+                tokio::time::sleep(Duration::from_millis(full_or(20, 800))).await;
             }
             Ok(written)
         });
@@ -233,7 +233,7 @@ impl Clients {
     /// The files that were acknowledged.
     async fn finish(self) -> Result<Vec<Stored>> {
         self.stop.store(true, Ordering::SeqCst);
-        tokio::time::timeout(deadline(), self.task).await.context("no request succeeds")??
+        tokio::time::timeout(PATIENCE, self.task).await.context("no request succeeds")??
     }
 }
 

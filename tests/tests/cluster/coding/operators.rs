@@ -1,7 +1,5 @@
 //! Erasure coding as an operator sees it: the command, health, `locate` and `verify`.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{Health, HealthStatus, LocatedChunk, RedundancyStatus, Stat};
 use kepler_tests::cluster::{Cluster, Node, eventually};
@@ -11,8 +9,6 @@ use crate::operations::{kepler, stdout};
 
 /// Large enough to be coded.
 const SIZE: usize = 300_000;
-
-const PATIENCE: Duration = Duration::from_secs(400);
 
 /// Runs a command that must end with `code`, and returns all that it printed.
 async fn run(node: &Node, code: i32, line: &str) -> Result<String> {

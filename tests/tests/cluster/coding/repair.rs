@@ -10,7 +10,7 @@ use kepler_tests::cluster::{Cluster, eventually, full_or, random_bytes};
 use reqwest::StatusCode;
 
 use super::set_redundancy;
-use super::survey::{Survey, deadline, until_all, until_coded};
+use super::survey::{Survey, until_all, until_coded};
 use crate::cli::user;
 use crate::disks::Disk;
 use crate::healing::{MIB, Owners, Stored, read_all, with, write};
@@ -83,7 +83,7 @@ async fn a_node_with_room_holds_the_shards_of_a_full_owner_until_that_has_room()
 #[tokio::test]
 async fn a_write_beside_a_full_owner_becomes_shards_and_leaves_nothing_queued() -> Result<()> {
     // No periodic comparison comes in time, so the write itself has to start the conversion.
-    let settings = [("INVENTORY_INTERVAL_SECS", "86400"), ("REPAIR_DELAY_SECS", "600")];
+    let settings = [("INVENTORY_INTERVAL_SECS", "86400"), ("REPAIR_DELAY_SECS", "86400")];
     let (mut cluster, _) = coded(4, 8, &settings).await?;
     let full = fullest(&cluster);
     cluster.nodes[full].terminate().await?;
@@ -115,7 +115,7 @@ async fn a_write_beside_a_full_owner_becomes_shards_and_leaves_nothing_queued() 
 
 #[tokio::test]
 async fn a_folder_is_renamed_without_copies_while_a_node_is_down_and_keeps_that_nodes_shards() -> Result<()> {
-    let (mut cluster, files) = coded(3, 4, &[("HISTORY_DAYS", "0"), ("REPAIR_DELAY_SECS", "600")]).await?;
+    let (mut cluster, files) = coded(3, 4, &[("HISTORY_DAYS", "0"), ("REPAIR_DELAY_SECS", "86400")]).await?;
     let on_disks = |cluster: &Cluster| -> Vec<Vec<String>> {
         cluster
             .nodes
@@ -242,7 +242,7 @@ async fn a_leaving_node_hands_its_shards_over_and_a_joining_one_gets_its_share()
 
 #[tokio::test]
 async fn writes_that_owe_copies_end_as_shards_with_nothing_owed() -> Result<()> {
-    let (mut cluster, mut files) = coded(3, 1, &[("REPAIR_DELAY_SECS", "600")]).await?;
+    let (mut cluster, mut files) = coded(3, 1, &[("REPAIR_DELAY_SECS", "86400")]).await?;
     let bytes = random_bytes(1, SIZE);
     files.push(Stored {
         name: "fast".to_owned(),

@@ -10,11 +10,10 @@ use kepler_protocol::shard;
 use kepler_tests::cluster::{Cluster, Node, eventually};
 
 use super::repair::coded;
-use super::survey::deadline;
 use crate::healing::{Stored, read_all};
 
 /// No periodic comparison comes in time, and a dead node keeps its place.
-const QUIET: [(&str, &str); 2] = [("INVENTORY_INTERVAL_SECS", "86400"), ("REPAIR_DELAY_SECS", "600")];
+const QUIET: [(&str, &str); 2] = [("INVENTORY_INTERVAL_SECS", "86400"), ("REPAIR_DELAY_SECS", "86400")];
 
 /// The id and the file of a node's shard.
 fn shard_of(node: &Node, file: &Stored) -> Result<(String, PathBuf)> {

@@ -2,20 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_chunks::coding::codec;
 use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
 use kepler_protocol::shard::{Scheme, Shard};
-use kepler_tests::cluster::{Cluster, eventually, full_or};
+use kepler_tests::cluster::{Cluster, eventually};
 
 use crate::healing::Stored;
-
-/// A write that fell back to copies is converted against promises, and these hold its shards in place for 130 s.
-pub fn deadline() -> Duration {
-    Duration::from_secs(full_or(7_200, 400))
-}
 
 /// The pieces of one chunk: the number of the node, and the shard or `None` for a copy.
 pub type Pieces = BTreeSet<(usize, Option<Shard>)>;

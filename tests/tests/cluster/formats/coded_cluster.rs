@@ -73,7 +73,7 @@ impl Recorded {
         (0..3).try_for_each(|_| cluster.prepare().map(drop))?;
         let root = cluster.nodes[0].data.parent().context("the cluster's folder")?.to_owned();
         let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("vectors").join(archive);
-        sh(&format!("tar -xzf '{}' -C '{}'", archive.display(), root.display()))?;
+        sh(&format!("tar --no-same-owner -xzf '{}' -C '{}'", archive.display(), root.display()))?;
         // `disks.json` has another path. The node finds the disk by its marker file.
         cluster.nodes[0].set("CHUNK_DIRS", &root.join("node-a.disk").display().to_string());
         let ids = std::fs::read_to_string(root.join("version-ids.txt"))?;

@@ -1,7 +1,5 @@
 //! Conflicts that an earlier release has stored keep their heads through an upgrade.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use kepler_tests::cluster::{Cluster, Node, binary, eventually};
 

@@ -1,19 +1,19 @@
 //! A network that splits in the middle: nothing is deleted, and last copies are made first.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Result, bail, ensure};
-use kepler_chunks::replicator::rules::PROMISE;
 use kepler_protocol::api::{Health, Status};
 use kepler_tests::cluster::{Cluster, eventually, is_full};
 
 use super::{
-    Stored, background_bytes, exactly_placed, file_size, hash_disks, holders, read_all, with, write,
+    Stored, background_bytes, exactly_placed, file_size, hash_disks, holders, metric, read_all, with, write,
 };
+use crate::waits::{PROBES, try_eventually};
 
-/// Longer than the grace and an inventory interval together: by then a node would have collected deleted chunks.
-const WATCHED: Duration = Duration::from_secs(10);
+/// These probes take longer than the grace and an inventory interval: by then a node would have collected deleted chunks.
+const WATCHED_PROBES: f64 = 50.0;
 
 /// What each node holds, without what is still on its way.
 fn files_of(cluster: &Cluster) -> Vec<BTreeSet<String>> {
@@ -29,7 +29,7 @@ async fn a_split_deletes_nothing_and_makes_last_copies_first_and_the_rest_slowly
     let doomed = write(&cluster, "doomed", 10, file_size()).await?;
     // Else what a slow moment left elsewhere would rightly go.
     let chunks = files.iter().chain(&doomed).map(|file| file.chunk).collect();
-    exactly_placed(&cluster, 5, &chunks, Duration::from_secs(60)).await?;
+    exactly_placed(&cluster, 5, &chunks).await?;
     let side = [2, 3, 4];
     let copies = |disks: &[BTreeSet<String>], file: &Stored| {
         let name = file.chunk.to_string();
@@ -67,16 +67,15 @@ async fn a_split_deletes_nothing_and_makes_last_copies_first_and_the_rest_slowly
         }
     }
     ensure!(!deleted.is_empty(), "nothing could be deleted");
-    let deleted_at = Instant::now();
+    let watched = metric(&cluster.nodes[2], PROBES, "").await? + WATCHED_PROBES;
     let mut done_first = None;
     let mut last_second = (Instant::now(), background_bytes(&cluster.nodes[2]).await?);
     let mut fastest_slow = 0.0_f64;
-    loop {
+    try_eventually("the majority has three copies of everything", async || {
         let disks = files_of(&cluster);
         for (at, (now, before)) in disks.iter().zip(&before).enumerate() {
             let deleted: Vec<&String> = before.difference(now).collect();
             if !deleted.is_empty() {
-                cluster.print_logs();
                 bail!("{} deleted {deleted:?} {:?} after the split", cluster.nodes[at].id, split.elapsed());
             }
         }
@@ -92,15 +91,11 @@ async fn a_split_deletes_nothing_and_makes_last_copies_first_and_the_rest_slowly
             }
             last_second = (now, bytes);
         }
-        if files.iter().all(|file| copies(&disks, file) == 3) && deleted_at.elapsed() > WATCHED {
-            break;
-        }
-        if split.elapsed() > Duration::from_secs(60) {
-            cluster.print_logs();
-            anyhow::bail!("the majority is not healed");
-        }
-        tokio::time::sleep(Duration::from_millis(250)).await;
-    }
+        let is_healed = files.iter().all(|file| copies(&disks, file) == 3);
+        Ok(is_healed && metric(&cluster.nodes[2], PROBES, "").await? >= watched)
+    })
+    .await
+    .inspect_err(|_| cluster.print_logs())?;
     let took = split.elapsed();
     let (first, third) = done_first.unwrap_or((took, double.len()));
     // Each node sends its last copies first, and the rest slowly; one that others hold up may be late with both.
@@ -114,7 +109,6 @@ async fn a_split_deletes_nothing_and_makes_last_copies_first_and_the_rest_slowly
 
     cluster.network().heal()?;
     cluster.settle().await?;
-    // Seconds, unless an owner has just promised to keep its copy to a node that has a surplus one.
     let healed = Instant::now();
     let left =
         || -> Vec<_> { holders(&cluster).into_iter().filter(|(chunk, _)| deleted.contains(chunk)).collect() };

@@ -1,7 +1,7 @@
 //! Nodes die for good, with their disks.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use kepler_protocol::api;
@@ -17,9 +17,9 @@ use super::{
 async fn chunks_of_a_node_that_died_with_its_disk_regain_three_copies_on_exactly_their_owners() -> Result<()>
 {
     let mut cluster = Cluster::start_with(5, &with(&[("REBALANCE_BANDWIDTH_MBPS", "100")])).await?;
-    let files = write(&cluster, "death", full_or(500, 40), MIB).await?;
+    let files = write(&cluster, "death", full_or(500, 24), MIB).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
-    exactly_placed(&cluster, 5, &chunks, Duration::from_secs(60)).await?;
+    exactly_placed(&cluster, 5, &chunks).await?;
     let lost = holders(&cluster).values().filter(|nodes| nodes.contains("node-e")).count();
     let before = sent_in_background(&cluster).await? - background_bytes(&cluster.nodes[4]).await?;
 
@@ -27,7 +27,7 @@ async fn chunks_of_a_node_that_died_with_its_disk_regain_three_copies_on_exactly
     load.leave_out(&cluster.nodes[4]);
     cluster.nodes[4].kill();
     wipe(&cluster.nodes[4].data)?;
-    let (took, copies) = exactly_placed(&cluster, 4, &chunks, Duration::from_secs(120)).await?;
+    let (took, copies) = exactly_placed(&cluster, 4, &chunks).await?;
     // Client's chunks are of other sizes, and the dead node's share of them is not owed by anybody.
     let moved = (sent_in_background(&cluster).await? - before) / MIB as f64;
     let outcome = load.finish().await?;
@@ -73,7 +73,7 @@ async fn a_second_death_during_the_healing_loses_nothing_and_the_healer_is_repla
     let mut cluster = Cluster::start_with(5, &settings).await?;
     let files = write(&cluster, "twice", count, size).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
-    exactly_placed(&cluster, 5, &chunks, Duration::from_secs(60)).await?;
+    exactly_placed(&cluster, 5, &chunks).await?;
     let load = Load::start(&cluster, &files, "meanwhile");
 
     load.leave_out(&cluster.nodes[4]);
@@ -98,7 +98,7 @@ async fn a_second_death_during_the_healing_loses_nothing_and_the_healer_is_repla
     let killed = Instant::now();
     cluster.nodes[healer].kill();
     wipe(&cluster.nodes[healer].data)?;
-    let (took, copies) = exactly_placed(&cluster, 3, &chunks, Duration::from_secs(240)).await?;
+    let (took, copies) = exactly_placed(&cluster, 3, &chunks).await?;
     let operations = load.operations();
     let outcome = load.finish().await?;
     ensure!(outcome.failed.is_empty(), "{} failed, such as {}", outcome.failed.len(), outcome.failed[0]);
@@ -110,7 +110,7 @@ async fn a_second_death_during_the_healing_loses_nothing_and_the_healer_is_repla
     .await
     .inspect_err(|_| cluster.print_logs())?;
     let load = Load::start(&cluster, &files, "afterwards");
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    eventually("clients have read and written", async || load.operations() >= 24).await?;
     let after = load.finish().await?;
     ensure!(after.failed.is_empty() && after.unavailable == 0, "after both were dropped: {after:?}");
     let read = read_all(&cluster, &files).await? + outcome.read_back(&cluster).await?;

@@ -1,6 +1,6 @@
 //! A member is cut off in the middle of its uploads, is given up, and comes back with them.
 
-use std::time::Duration;
+use std::cell::Cell;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
@@ -8,7 +8,7 @@ use kepler_protocol::api::{Health, HealthStatus, Stat};
 use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
 use reqwest::StatusCode;
 
-use super::with;
+use super::{file_size, holders, until_forgotten, with};
 
 /// Names that are written all the time.
 const NAMES: u64 = 60;
@@ -21,11 +21,11 @@ fn body(name: u64, round: u64) -> bytes::Bytes {
 }
 
 /// Writes one name again and again until that fails; the round that did.
-async fn write_until_cut(node: &Node, name: u64) -> Result<u64> {
+async fn write_until_cut(node: &Node, name: u64, acknowledged: &Cell<u64>) -> Result<u64> {
     for round in 0.. {
         let response = node.try_put(&format!("cut/{name}"), "", body(name, round)).await?;
         match response.status() {
-            StatusCode::OK => {}
+            StatusCode::OK => acknowledged.set(acknowledged.get() + 1),
             StatusCode::SERVICE_UNAVAILABLE => return Ok(round),
             status => anyhow::bail!("cut/{name}: {status} {}", response.text().await?),
         }
@@ -38,12 +38,15 @@ async fn what_a_member_given_up_brings_back_has_its_bytes_and_hides_nothing() ->
     // Three copies among five: who takes an upload often keeps none.
     let cluster = Cluster::start_apart(5, &with(&[("GC_GRACE_SECS", "2")])).await?;
     let (alone, others) = (&cluster.nodes[4], [0, 1, 2, 3]);
+    let acknowledged = Cell::new(0);
     let cutting = async {
-        tokio::time::sleep(Duration::from_secs(2)).await;
+        eventually("uploads are under way", async || acknowledged.get() >= NAMES / 4).await?;
         cluster.network().split(&[&[4], &others])
     };
-    let (cut, ()) =
-        futures::try_join!(try_join_all((0..NAMES).map(|name| write_until_cut(alone, name))), cutting)?;
+    let (cut, ()) = futures::try_join!(
+        try_join_all((0..NAMES).map(|name| write_until_cut(alone, name, &acknowledged))),
+        cutting
+    )?;
     let forget = format!("{}/v1/cluster/forget/node-e", cluster.nodes[0].url());
     let mut said = None;
     eventually("who is cut off is given up", async || {
@@ -53,8 +56,14 @@ async fn what_a_member_given_up_brings_back_has_its_bytes_and_hides_nothing() ->
     })
     .await
     .with_context(|| format!("{said:?}"))?;
-    // Longer than the grace, and than several looks at the disks.
-    tokio::time::sleep(Duration::from_secs(15)).await;
+    until_forgotten(&cluster.nodes[0], alone).await?;
+    // Once later garbage is gone, collection has had its chance at the chunks of the interrupted uploads.
+    for seed in 0..2 {
+        let node = &cluster.nodes[0];
+        let garbage = node.put("garbage", random_bytes(seed, file_size())).await?.cid;
+        node.client().delete(node.file_url("garbage")).send().await?.error_for_status()?;
+        eventually("the garbage is collected", async || !holders(&cluster).contains_key(&garbage)).await?;
+    }
     for name in 0..NAMES {
         cluster.nodes[others[(name % 4) as usize]]
             .put(&format!("cut/{name}"), body(name, u64::from(u32::MAX)))

@@ -9,7 +9,12 @@ use kepler_protocol::chunk::ChunkId;
 use kepler_tests::cluster::{Cluster, Node, eventually, full_or, random_bytes, scaled};
 use reqwest::StatusCode;
 
-use super::{Load, MIB, exactly_placed, file_size, holders, read_all, wipe, with, write};
+use super::{
+    Load, MIB, exactly_placed, file_size, holders, pause_repair, read_all, sent_in_background, wipe, with,
+    write,
+};
+use crate::operations::kepler;
+use crate::waits::{PROBES, try_eventually, until_counted, until_exited};
 
 #[tokio::test]
 async fn a_leaving_node_ends_only_when_everything_has_its_copies_elsewhere() -> Result<()> {
@@ -19,8 +24,9 @@ async fn a_leaving_node_ends_only_when_everything_has_its_copies_elsewhere() -> 
     let mut cluster = Cluster::start_with(4, &settings).await?;
     let files = write(&cluster, "leave", count, size).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
-    exactly_placed(&cluster, 4, &chunks, Duration::from_secs(60)).await?;
+    exactly_placed(&cluster, 4, &chunks).await?;
     let held = holders(&cluster).values().filter(|nodes| nodes.contains("node-d")).count();
+    let sent_before = sent_in_background(&cluster).await?;
     let load = Load::start(&cluster, &files, "meanwhile");
     load.leave_out(&cluster.nodes[3]);
 
@@ -28,32 +34,30 @@ async fn a_leaving_node_ends_only_when_everything_has_its_copies_elsewhere() -> 
     let response = cluster.nodes[3].client().post(url).header("Kepler-Client", "test").send().await?;
     ensure!(response.status() == 202, "{} {}", response.status(), response.text().await?);
     // A crash on the way out only delays it: it goes on to leave after its next start.
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    eventually("the drain is under way", async || {
+        sent_in_background(&cluster).await.is_ok_and(|sent| sent >= sent_before + (2 * size) as f64)
+    })
+    .await?;
     let half = holders(&cluster).values().filter(|nodes| nodes.contains("node-d")).count();
     cluster.nodes[3].kill();
     cluster.nodes[3].start()?;
     let started = Instant::now();
     let mut least = usize::MAX;
-    loop {
+    try_eventually("the node has left", async || {
         let holders = holders(&cluster);
         let copies = |chunk: &ChunkId| holders.get(chunk).map_or(0, BTreeSet::len);
         // While its process runs its copies count; from its end on those of the others alone.
         least = chunks.iter().map(copies).min().unwrap_or(0).min(least);
         ensure!(least >= 3, "a chunk had {least} copies, {:?} after the farewell began", started.elapsed());
-        if cluster.nodes[3].exited().is_some() {
-            break;
-        }
-        if started.elapsed() > Duration::from_secs(120) {
-            cluster.print_logs();
-            anyhow::bail!("it has not left within two minutes");
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+        Ok(cluster.nodes[3].exited().is_some())
+    })
+    .await
+    .inspect_err(|_| cluster.print_logs())?;
     let took = started.elapsed();
     let code = cluster.nodes[3].exited();
     ensure!(code == Some(0), "it ended with {code:?}: {}", cluster.nodes[3].log());
     cluster.nodes[3].kill();
-    let (_, copies) = exactly_placed(&cluster, 3, &chunks, Duration::from_secs(30)).await?;
+    let (_, copies) = exactly_placed(&cluster, 3, &chunks).await?;
     let roster: api::Cluster = cluster.nodes[0].json("/v1/cluster").await?;
     let members = roster.roster.map_or(0, |roster| roster.members.len());
     let outcome = load.finish().await?;
@@ -84,18 +88,14 @@ async fn a_node_that_left_comes_back_under_its_id_on_an_empty_disk_and_on_its_ol
         let (status, text) = leave(&cluster.nodes[3], "").await?;
         ensure!(status == StatusCode::ACCEPTED, "{status} {text}");
         // The node stays until its promises to keep copies have expired.
-        let left = Instant::now();
-        while cluster.nodes[3].exited().is_none() {
-            ensure!(left.elapsed() < Duration::from_secs(200), "it has not left: {}", cluster.nodes[3].log());
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
+        until_exited(&mut cluster.nodes[3]).await?;
         cluster.nodes[3].kill();
         if blank {
             wipe(&cluster.nodes[3].data)?;
         }
         cluster.nodes[3].start()?;
         cluster.settle().await.with_context(|| format!("it is to come back, blank: {blank}"))?;
-        exactly_placed(&cluster, 4, &chunks, Duration::from_secs(200)).await?;
+        exactly_placed(&cluster, 4, &chunks).await?;
     }
     read_all(&cluster, &files).await?;
     Ok(())
@@ -106,13 +106,15 @@ async fn a_leave_that_takes_a_copy_of_everything_along_has_to_be_confirmed_and_i
     let mut cluster = Cluster::start_with(4, &with(&[])).await?;
     let files = write(&cluster, "fewer", 4, file_size()).await?;
     // The leave is cancelled before it is decided which node stays. Both requests are still answered.
+    pause_repair(&cluster.nodes[3]).await?;
     let called_off = async {
-        tokio::time::sleep(Duration::from_millis(500)).await;
+        let is_leaving = async || cluster.nodes[3].sees("node-d").await == Some(api::Status::Leaving);
+        eventually("the leave has begun", is_leaving).await?;
         leave(&cluster.nodes[3], "?cancel=1").await
     };
-    let both = async { tokio::try_join!(leave(&cluster.nodes[3], ""), called_off) };
-    let both = tokio::time::timeout(Duration::from_secs(10), both).await.context("nobody was answered")??;
+    let both = tokio::try_join!(leave(&cluster.nodes[3], ""), called_off)?;
     ensure!((both.0.0, both.1.0) == (StatusCode::ACCEPTED, StatusCode::ACCEPTED), "{both:?}");
+    ensure!(kepler(&cluster.nodes[3], &["repair", "--resume"]).await?.status.success());
     cluster.settle().await?;
     // Of two that are told at the same moment one may go.
     let told = tokio::try_join!(leave(&cluster.nodes[2], ""), leave(&cluster.nodes[3], ""))?;
@@ -140,11 +142,7 @@ async fn a_leave_that_takes_a_copy_of_everything_along_has_to_be_confirmed_and_i
     })
     .await
     .with_context(|| format!("{told:?}"))?;
-    let left = Instant::now();
-    while cluster.nodes[stays].exited().is_none() {
-        ensure!(left.elapsed() < Duration::from_secs(200), "it has not left: {}", cluster.nodes[stays].log());
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    until_exited(&mut cluster.nodes[stays]).await?;
     cluster.nodes[stays].kill();
     read_all(&cluster, &files).await?;
     Ok(())
@@ -157,15 +155,14 @@ async fn fast_writes_are_soon_seen_everywhere_while_one_joins_and_two_leave() ->
     let files = write(&cluster, "before", 60, file_size()).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
     cluster.add()?;
-    // The nodes that will leave have promised to keep copies, which can hold them for two minutes.
-    exactly_placed(&cluster, 6, &chunks, Duration::from_secs(90)).await?;
+    // The nodes that will leave have promised to keep copies, which delays their exit.
+    exactly_placed(&cluster, 6, &chunks).await?;
     for leaving in [3, 4] {
         let (status, text) = leave(&cluster.nodes[leaving], "").await?;
         ensure!(status == StatusCode::ACCEPTED, "{status} {text}");
     }
     let (mut slowest, mut written, mut taken) = (Duration::ZERO, 0, 0);
-    let started = Instant::now();
-    while full_or(started.elapsed() < Duration::from_secs(30), written < 24) {
+    while written < full_or(500, 24) {
         let writer = &cluster.nodes[[0, 1, 2, 5][written % 4]];
         let (name, body) =
             (format!("fast/{written}"), random_bytes(written as u64, [2_000, file_size()][written % 2]));
@@ -210,11 +207,14 @@ async fn fast_writes_are_soon_seen_everywhere_while_one_joins_and_two_leave() ->
 
 #[tokio::test]
 async fn the_only_one_that_stays_takes_writes_while_the_others_leave() -> Result<()> {
-    let mut cluster = Cluster::start_with(3, &with(&[("REBALANCE_BANDWIDTH_MBPS", "1")])).await?;
-    // The node that stays has much to fetch.
+    let mut cluster = Cluster::start_with(3, &with(&[])).await?;
+    // The node that stays lacks chunks, and the others cannot finish their leaves.
+    for node in &cluster.nodes[..2] {
+        pause_repair(node).await?;
+    }
     cluster.nodes[2].kill();
-    for number in 0..40 {
-        cluster.nodes[1].put(&format!("before/{number}"), random_bytes(number, MIB)).await?;
+    for number in 0..full_or(40, 6) {
+        cluster.nodes[1].put(&format!("before/{number}"), random_bytes(number, file_size())).await?;
     }
     wipe(&cluster.nodes[2].data)?;
     cluster.nodes[2].start()?;
@@ -234,15 +234,12 @@ async fn the_only_one_that_stays_takes_writes_while_the_others_leave() -> Result
     })
     .await
     .with_context(|| format!("{seen:?}"))?;
-    let (mut written, started) = (0, Instant::now());
-    while started.elapsed() < Duration::from_secs(4) {
+    for written in 0..20 {
         ensure!(cluster.nodes[..2].iter_mut().all(|node| node.exited().is_none()), "they left too soon");
         let name = format!("meanwhile/{written}");
         let response = cluster.nodes[2].try_put(&name, "", random_bytes(written, 2_000)).await?;
         ensure!(response.status() == StatusCode::OK, "{}", response.text().await?);
-        written += 1;
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        until_counted(&cluster.nodes[2], PROBES, 1).await?;
     }
-    println!("{written} writes taken by the only one that stays while two leave");
     Ok(())
 }

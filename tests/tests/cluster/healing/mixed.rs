@@ -15,14 +15,15 @@ use fastrand::Rng;
 use kepler_protocol::api::{Health, HealthStatus, NodeStatus, Stat};
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::time::UnixMillis;
-use kepler_tests::cluster::{Cluster, Node, eventually, is_full, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, eventually, full_or, is_full, random_bytes};
 use kepler_tests::network::Traffic;
 use reqwest::{Client, RequestBuilder, StatusCode};
 use serde_json::{Value, json};
 
-use super::{Owners, hash_disks, holders, misplaced, verify, wipe, with};
+use super::{Owners, hash_disks, holders, misplaced, until_forgotten, verify, wipe, with};
 use crate::disks::Disk;
 use crate::strangers::Stranger;
+use crate::waits::{PROBES, until_counted, until_exited};
 
 const NODES: usize = 5;
 const WRITERS: u64 = 6;
@@ -204,7 +205,7 @@ async fn write(
             }
             _ => {}
         }
-        tokio::time::sleep(Duration::from_millis(random.u64(..200))).await;
+        tokio::time::sleep(Duration::from_millis(random.u64(..full_or(200, 1_200)))).await;
     }
     Ok(names)
 }
@@ -219,11 +220,7 @@ async fn leaves(node: &mut Node) -> Result<()> {
         ask(node.client().post(&url)).await.is_ok_and(|answer| answer == Answer::Acknowledged)
     })
     .await?;
-    let end = Instant::now() + Duration::from_secs(180);
-    while node.exited().is_none() {
-        ensure!(Instant::now() < end, "{} has not left within three minutes", node.id);
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    until_exited(node).await?;
     node.kill();
     wipe(&node.data)
 }
@@ -252,7 +249,8 @@ async fn torment(cluster: &mut Cluster, disks: &[Disk], random: &mut Rng) -> Res
             cluster.nodes[one].kill();
             seconds(random, 1..4).await;
             cluster.network().heal()?;
-            seconds(random, 25..35).await;
+            until_forgotten(&cluster.nodes[two], &cluster.nodes[one]).await?;
+            until_counted(&cluster.nodes[two], PROBES, random.u32(25..75)).await?;
             cluster.nodes[one].start()?;
             "one was away until it was given up"
         }

@@ -1,6 +1,6 @@
 //! Disks that are replaced one after the other, as docs/guide/DISKS.md says, with more files than any list remembers.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -13,13 +13,10 @@ use crate::operations::kepler;
 /// Large enough to differ, small enough to be many.
 const SIZE: usize = 100;
 
-/// No step takes as long.
-const HOUR: Duration = Duration::from_secs(3600);
-
 #[tokio::test]
 async fn disks_are_replaced_in_turn_whenever_health_says_ok_and_no_file_is_lost() -> Result<()> {
     // The replicator remembers 8,192 missing copies.
-    let (files, disks) = full_or((1_000_000, 3), (9_000, 1));
+    let (files, disks) = full_or((1_000_000, 3), (8_400, 1));
     // Copies by the hundred cost less than each by an upload of its own.
     let mut cluster = Cluster::start(1).await?;
     let started = Instant::now();
@@ -71,7 +68,7 @@ async fn disks_are_replaced_in_turn_whenever_health_says_ok_and_no_file_is_lost(
         ensure!(names == files as u64, "{} knows {names} of {files} names", node.id);
     }
     // Every copy was hashed above.
-    let read = futures::stream::iter((0..files).step_by(full_or(1, 20))).map(|i| {
+    let read = futures::stream::iter((0..files).step_by(full_or(1, 50))).map(|i| {
         let node = &cluster.nodes[i % 3];
         async move {
             let body = node.get(&format!("small/{i}")).await?;
@@ -174,7 +171,7 @@ async fn a_member_that_was_away_while_another_got_a_new_disk_works_with_it() -> 
     let mut stored = write(&cluster, "before", 6, file_size()).await?;
     // The node that is away, the node whose disk is replaced, and whether both stop gracefully.
     for (round, (away, replaced, kindly)) in
-        [(2, 1, true), (0, 2, false), (1, 0, true)].into_iter().enumerate()
+        [(2, 1, true), (0, 2, false), (1, 0, true)].into_iter().take(full_or(3, 2)).enumerate()
     {
         let third = 3 - away - replaced;
         for stopped in [away, replaced] {

@@ -62,13 +62,13 @@ async fn mended(cluster: &Cluster, chunks: &BTreeSet<ChunkId>) -> Result<Duratio
 }
 
 #[tokio::test]
-async fn damage_on_one_node_and_on_all_is_never_served_and_mended_within_a_minute() -> Result<()> {
+async fn damage_on_one_node_and_on_all_is_never_served_and_is_mended() -> Result<()> {
     let settings = with(&[("SCRUB_INTERVAL_SECS", "10"), ("REBALANCE_BANDWIDTH_MBPS", "100")]);
     let cluster = Cluster::start_with(3, &settings).await?;
     let count = full_or(60, 24);
     let files = write(&cluster, "rot", count, file_size()).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
-    exactly_placed(&cluster, 3, &chunks, Duration::from_secs(60)).await?;
+    exactly_placed(&cluster, 3, &chunks).await?;
 
     // On one node, every second chunk; readers find some of it, the scrub and the inventory the rest.
     let mut damaged = 0;
@@ -98,15 +98,12 @@ async fn damage_on_one_node_and_on_all_is_never_served_and_mended_within_a_minut
 
 /// By comparison with peers alone: nothing is hashed again, nobody reads.
 #[tokio::test]
-async fn a_chunk_file_removed_by_hand_is_back_within_one_inventory_interval() -> Result<()> {
-    const INTERVAL: Duration = Duration::from_secs(6);
-    /// A pass, questions and answers, and the chunk itself.
-    const WORK: Duration = Duration::from_secs(2);
-    let settings = with(&[("INVENTORY_INTERVAL_SECS", "6"), ("REBALANCE_BANDWIDTH_MBPS", "100")]);
+async fn a_chunk_file_removed_by_hand_is_restored_by_the_inventory() -> Result<()> {
+    let settings = with(&[("REBALANCE_BANDWIDTH_MBPS", "100")]);
     let cluster = Cluster::start_with(3, &settings).await?;
-    let files = write(&cluster, "removed", 30, file_size()).await?;
+    let files = write(&cluster, "removed", full_or(30, 6), file_size()).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
-    exactly_placed(&cluster, 3, &chunks, Duration::from_secs(60)).await?;
+    exactly_placed(&cluster, 3, &chunks).await?;
     for node in &cluster.nodes {
         let pause = node.client().post(format!("{}/v1/scrub", node.url())).header("Kepler-Client", "test");
         let paused = pause.json(&serde_json::json!({"action": "pause"})).send().await?;
@@ -118,19 +115,14 @@ async fn a_chunk_file_removed_by_hand_is_back_within_one_inventory_interval() ->
         let node = round % 3;
         ensure!(damage(&cluster, node, file, file, Damage::Delete)?);
         let removed = Instant::now();
-        while path_of(&cluster, node, file).is_none() {
-            let waited = removed.elapsed();
-            if waited > INTERVAL + WORK {
-                cluster.print_logs();
-                anyhow::bail!("{} is not back on node {node} after {waited:?}", file.chunk);
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
+        eventually("the file is back", async || path_of(&cluster, node, file).is_some())
+            .await
+            .inspect_err(|_| cluster.print_logs())?;
         slowest = slowest.max(removed.elapsed());
     }
     let hashed = hash_disks(&cluster)?;
     println!(
-        "{rounds} files removed by hand, scrub paused: back after {slowest:?} at most (interval {INTERVAL:?}), {hashed} copies hashed"
+        "{rounds} files removed by hand, scrub paused: back after {slowest:?} at most, {hashed} copies hashed"
     );
     Ok(())
 }
@@ -211,7 +203,7 @@ async fn a_lost_database_and_a_lost_disk_come_back_by_themselves() -> Result<()>
     let mut cluster = Cluster::start_with(4, &with(&[("REBALANCE_BANDWIDTH_MBPS", "100")])).await?;
     let files = write(&cluster, "lost", full_or(80, 30), file_size()).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
-    exactly_placed(&cluster, 4, &chunks, Duration::from_secs(60)).await?;
+    exactly_placed(&cluster, 4, &chunks).await?;
 
     let database_before = chunks_of(&cluster.nodes[1]).await?;
     ensure!(database_before > 0);
@@ -221,7 +213,7 @@ async fn a_lost_database_and_a_lost_disk_come_back_by_themselves() -> Result<()>
     }
     cluster.nodes[1].start()?;
     cluster.settle().await?;
-    let (database, _) = exactly_placed(&cluster, 4, &chunks, Duration::from_secs(120)).await?;
+    let (database, _) = exactly_placed(&cluster, 4, &chunks).await?;
     has_again(&cluster.nodes[1], database_before).await?;
     let mut read = read_all(&cluster, &files).await?;
 
@@ -230,7 +222,7 @@ async fn a_lost_database_and_a_lost_disk_come_back_by_themselves() -> Result<()>
     wipe(&cluster.nodes[2].data)?;
     cluster.nodes[2].start()?;
     cluster.settle().await?;
-    let (disk, copies) = exactly_placed(&cluster, 4, &chunks, Duration::from_secs(120)).await?;
+    let (disk, copies) = exactly_placed(&cluster, 4, &chunks).await?;
     has_again(&cluster.nodes[2], disk_before).await?;
     read += read_all(&cluster, &files).await?;
     println!(

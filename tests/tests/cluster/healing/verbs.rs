@@ -5,13 +5,13 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_chunks::replicator::rules::PROMISE;
 use kepler_protocol::api::{Cluster as Members, Event, Status};
 use kepler_protocol::chunk::ChunkId;
 use kepler_tests::cluster::{Cluster, Node, eventually};
 
 use super::{MIB, exactly_placed, file_size, read_all, with, write};
 use crate::operations::{kepler, stdout};
+use crate::waits::{PROBES, until_counted};
 
 /// Everything that a node tells, until it ends.
 struct Told(Arc<Mutex<Vec<Event>>>);
@@ -61,13 +61,12 @@ async fn roster(node: &Node) -> Result<BTreeSet<String>> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_member_is_forgotten_by_name_and_each_step_of_healing_is_told() -> Result<()> {
-    // Only that it is forgotten has its chunks copied so soon.
-    const DELAY: Duration = Duration::from_secs(40);
-    let settings = with(&[("REBALANCE_BANDWIDTH_MBPS", "100"), ("REPAIR_DELAY_SECS", "40")]);
+    // The repair delay never ends, so only forgetting the member has its chunks copied.
+    let settings = with(&[("REBALANCE_BANDWIDTH_MBPS", "100"), ("REPAIR_DELAY_SECS", "86400")]);
     let mut cluster = Cluster::start_with(4, &settings).await?;
     let files = write(&cluster, "forget", 40, file_size()).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
-    exactly_placed(&cluster, 4, &chunks, Duration::from_secs(60)).await?;
+    exactly_placed(&cluster, 4, &chunks).await?;
     let mut told = Vec::new();
     for node in &cluster.nodes[..3] {
         told.push(Told::by(node).await?);
@@ -114,14 +113,10 @@ async fn a_dead_member_is_forgotten_by_name_and_each_step_of_healing_is_told() -
             .await
             .inspect_err(|_| cluster.print_logs())?;
     }
-    let (healed, copies) = exactly_placed(&cluster, 3, &chunks, Duration::from_secs(60)).await?;
-    ensure!(started.elapsed() < DELAY, "in place after {:?}: the delay may have ended", started.elapsed());
+    let (healed, copies) = exactly_placed(&cluster, 3, &chunks).await?;
     // Nothing brings it back but itself.
-    let until = Instant::now() + Duration::from_secs(3);
-    while Instant::now() < until {
-        ensure!(!roster(&cluster.nodes[2]).await?.contains("node-d"), "it is back, and does not run");
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
+    until_counted(&cluster.nodes[2], PROBES, 15).await?;
+    ensure!(!roster(&cluster.nodes[2]).await?.contains("node-d"), "it is back, and does not run");
     cluster.nodes[3].start()?;
     eventually("it is a newcomer", async || {
         roster(&cluster.nodes[1]).await.is_ok_and(|members| members.contains("node-d"))
@@ -129,8 +124,8 @@ async fn a_dead_member_is_forgotten_by_name_and_each_step_of_healing_is_told() -
     })
     .await
     .inspect_err(|_| cluster.print_logs())?;
-    // What the others replaced it by goes after the grace, and what they promised to keep two minutes later at most.
-    exactly_placed(&cluster, 4, &chunks, Duration::from_secs(200)).await?;
+    // What the others replaced it by goes after the grace, and what they promised to keep once the promise has ended.
+    exactly_placed(&cluster, 4, &chunks).await?;
     for one in &told {
         one.wait("copies are released", |event| matches!(event, Event::Released { .. })).await?;
     }
@@ -146,9 +141,9 @@ async fn a_dead_member_is_forgotten_by_name_and_each_step_of_healing_is_told() -
 async fn a_leave_can_be_called_off_and_somebody_stays_where_all_are_told_to_leave() -> Result<()> {
     let settings = with(&[("REBALANCE_BANDWIDTH_MBPS", "2"), ("REPAIR_DELAY_SECS", "4")]);
     let mut cluster = Cluster::start_with(3, &settings).await?;
-    let files = write(&cluster, "leave", 24, MIB).await?;
+    let files = write(&cluster, "leave", 24, file_size()).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
-    exactly_placed(&cluster, 3, &chunks, Duration::from_secs(60)).await?;
+    exactly_placed(&cluster, 3, &chunks).await?;
     let told = Told::by(&cluster.nodes[0]).await?;
     let node: kepler_protocol::node_id::NodeId = "node-c".parse()?;
 
@@ -167,7 +162,7 @@ async fn a_leave_can_be_called_off_and_somebody_stays_where_all_are_told_to_leav
     }
     eventually("node-c is alive", async || cluster.nodes[0].sees("node-c").await == Some(Status::Alive))
         .await?;
-    exactly_placed(&cluster, 3, &chunks, Duration::from_secs(60)).await?;
+    exactly_placed(&cluster, 3, &chunks).await?;
     cluster.nodes[2].put("after", kepler_tests::cluster::random_bytes(5, MIB)).await?;
 
     // All at once: each sees another that stays.
@@ -177,20 +172,14 @@ async fn a_leave_can_be_called_off_and_somebody_stays_where_all_are_told_to_leav
     let told_to = [a?, b?, c?].iter().filter(|out| out.status.success()).count();
     let started = Instant::now();
     // A node that has just promised to keep a copy stays until the promise expires.
-    let deadline = started + PROMISE + Duration::from_secs(60);
-    let stays = loop {
+    let mut stays: Vec<String> = Vec::new();
+    eventually("the nodes that may leave have left", async || {
         let nodes = cluster.nodes.iter_mut();
-        let running: Vec<String> =
-            nodes.filter_map(|node| node.exited().is_none().then(|| node.id.clone())).collect();
-        if running.len() <= 3 - told_to.min(2) {
-            break running;
-        }
-        if Instant::now() > deadline {
-            cluster.print_logs();
-            anyhow::bail!("{running:?} still run, of which {told_to} were told to leave");
-        }
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    };
+        stays = nodes.filter_map(|node| node.exited().is_none().then(|| node.id.clone())).collect();
+        stays.len() <= 3 - told_to.min(2)
+    })
+    .await
+    .inspect_err(|_| cluster.print_logs())?;
     let took = started.elapsed();
     ensure!(!stays.is_empty(), "nobody stayed");
     for at in 0..3 {

@@ -6,9 +6,8 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api;
 use kepler_tests::cluster::{Cluster, eventually, random_bytes};
+use kepler_tests::programs::{demand_device, demand_root};
 use reqwest::{Method, StatusCode};
-
-use super::PATIENCE;
 
 #[tokio::test]
 async fn an_exceeded_disk_quota_is_a_full_disk() -> Result<()> {
@@ -32,6 +31,8 @@ async fn an_exceeded_disk_quota_is_a_full_disk() -> Result<()> {
 
 #[tokio::test]
 async fn a_file_system_without_permissions_is_refused_at_the_first_start() -> Result<()> {
+    demand_root("loop devices")?;
+    demand_device("/dev/fuse")?;
     let mut cluster = Cluster::start(0).await?;
     let node = cluster.prepare()?;
     let (image, mount_point) = (node.data.with_extension("img"), node.data.clone());

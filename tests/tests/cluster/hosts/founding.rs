@@ -7,8 +7,6 @@ use kepler_protocol::api;
 use kepler_tests::cluster::{Cluster, Node, eventually};
 use reqwest::StatusCode;
 
-use super::PATIENCE;
-
 async fn cluster_id(node: &Node) -> Result<String> {
     let roster = node.json::<api::Cluster>("/v1/cluster").await?.roster;
     Ok(roster.and_then(|roster| roster.cluster_id).context("no cluster id")?.to_string())

@@ -6,8 +6,6 @@ use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{Health, HostFindingKind};
 use kepler_tests::cluster::{API_TOKEN, CLUSTER_KEY, Cluster, Node, eventually};
 
-use super::PATIENCE;
-
 /// Waits until the host findings of `node` are exactly `expected`.
 async fn finds(node: &Node, expected: &[(HostFindingKind, &[&str])]) -> Result<Health> {
     let mut health = Health::default();

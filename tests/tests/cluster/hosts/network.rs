@@ -21,10 +21,7 @@ async fn a_member_rejoins_from_its_peer_table_when_no_seed_resolves() -> Result<
 
 #[tokio::test]
 async fn nodes_bound_to_all_ipv6_addresses_take_ipv4_on_every_port() -> Result<()> {
-    if TcpListener::bind("[::]:0").is_err() {
-        println!("skipped: this machine has no IPv6");
-        return Ok(());
-    }
+    ensure!(TcpListener::bind("[::]:0").is_ok(), "{}", kepler_tests::not_here("IPv6"));
     let settings = [
         ("BIND_ADDR", "::"),
         ("ADVERTISE_ADDR", "127.0.0.1"),

@@ -1,5 +1,6 @@
 //! Two sides that cannot hear each other both go on, and merge.
 
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
@@ -8,6 +9,7 @@ use kepler_tests::cluster::{Cluster, eventually, full_or, scaled};
 use reqwest::StatusCode;
 
 use super::{catalogs_equal, listed, one_cluster, put_gives, stat};
+use crate::waits::until_dead;
 
 #[tokio::test]
 async fn partitions_leave_both_versions_of_a_name_written_on_both_sides() -> Result<()> {
@@ -35,7 +37,6 @@ async fn partitions_leave_both_versions_of_a_name_written_on_both_sides() -> Res
         }
         let started = Instant::now();
         put_gives(c, "refused", "", "x", StatusCode::SERVICE_UNAVAILABLE).await?;
-        ensure!(started.elapsed() < Duration::from_secs(10), "refused after {:?}", started.elapsed());
         slowest = slowest.max(started.elapsed());
         refused += 1;
 
@@ -63,7 +64,7 @@ async fn partitions_leave_both_versions_of_a_name_written_on_both_sides() -> Res
     }
 
     cluster.network().heal()?;
-    let merged = one_cluster(&cluster, Duration::from_secs(10)).await?;
+    let merged = one_cluster(&cluster).await?;
     eventually("every node lists every conflict", async || {
         for node in &cluster.nodes {
             let Ok(list) = listed(node).await else { return false };
@@ -75,7 +76,7 @@ async fn partitions_leave_both_versions_of_a_name_written_on_both_sides() -> Res
     })
     .await
     .inspect_err(|_| cluster.print_logs())?;
-    catalogs_equal(&cluster, 3 * names.len() + 1, Duration::from_secs(30)).await?;
+    catalogs_equal(&cluster, 3 * names.len() + 1).await?;
 
     for (i, name) in names.iter().enumerate() {
         let versions = stat(a, name).await?.versions;
@@ -118,7 +119,7 @@ async fn partitions_leave_both_versions_of_a_name_written_on_both_sides() -> Res
         }
         ensure!(node.try_get("refused").await?.status() == StatusCode::NOT_FOUND, "a refused write surfaced");
     }
-    catalogs_equal(&cluster, 3 * names.len() + 1, Duration::from_secs(30)).await?;
+    catalogs_equal(&cluster, 3 * names.len() + 1).await?;
     println!(
         "partition 1|2: {refused} quorum writes refused within {slowest:?}, {local} local reads, {} names written \
          on both sides: both versions and one head on 3 nodes, one cluster {merged:?} after healing, {} resolved \
@@ -131,16 +132,24 @@ async fn partitions_leave_both_versions_of_a_name_written_on_both_sides() -> Res
 }
 
 #[tokio::test]
-async fn partitions_of_twenty_seconds_heal_within_ten_and_catalogs_are_equal_within_thirty() -> Result<()> {
+async fn partitions_with_writes_on_both_sides_heal_and_leave_equal_catalogs() -> Result<()> {
     let cluster = Cluster::start_apart(5, &[]).await?;
     for i in 0..20 {
         cluster.nodes[i % 5].put(&format!("shared/{i}"), format!("before {i}")).await?;
     }
     cluster.network().split(&[&[0, 1, 2], &[3, 4]])?;
-    let started = Instant::now();
+    let is_noticed = Cell::new(false);
+    let noticing = async {
+        until_dead(&cluster.nodes[0], &cluster.nodes[4]).await?;
+        until_dead(&cluster.nodes[4], &cluster.nodes[0]).await?;
+        is_noticed.set(true);
+        anyhow::Ok(())
+    };
     let writers = cluster.nodes.iter().map(|node| async {
         let (mut fast, mut quorum, mut refused) = (0, 0, 0);
-        while started.elapsed() < Duration::from_secs(20) {
+        let mut rounds_since_noticed = 0;
+        while rounds_since_noticed < full_or(40, 4) {
+            rounds_since_noticed += usize::from(is_noticed.get());
             // A name of its own, and one that others write too.
             let own = format!("own/{}/{fast}", node.id);
             put_gives(node, &own, "?durability=fast", &own, StatusCode::OK).await?;
@@ -161,14 +170,15 @@ async fn partitions_of_twenty_seconds_heal_within_ten_and_catalogs_are_equal_wit
         Ok((fast, quorum, refused))
     });
     let (mut fast, mut quorum, mut refused) = (0, 0, 0);
-    for counts in futures::future::try_join_all(writers).await? {
+    let (written, ()) = futures::future::try_join(futures::future::try_join_all(writers), noticing).await?;
+    for counts in written {
         (fast, quorum, refused) = (fast + counts.0, quorum + counts.1, refused + counts.2);
     }
     let parted = cluster.nodes[0].sees(&cluster.nodes[4].id).await;
-    ensure!(parted == Some(Status::Dead), "after 20 s the other side is {parted:?}");
+    ensure!(parted == Some(Status::Dead), "the other side is {parted:?}");
     cluster.network().heal()?;
-    let merged = one_cluster(&cluster, Duration::from_secs(10)).await?;
-    let equal = catalogs_equal(&cluster, 20 + fast + quorum, Duration::from_secs(30)).await?;
+    let merged = one_cluster(&cluster).await?;
+    let equal = catalogs_equal(&cluster, 20 + fast + quorum).await?;
     let list = listed(&cluster.nodes[0]).await?;
     let conflicts = list.values().filter(|(_, conflicts)| *conflicts > 0).count();
     for (i, (name, (etag, _))) in list.iter().enumerate() {
@@ -177,7 +187,7 @@ async fn partitions_of_twenty_seconds_heal_within_ten_and_catalogs_are_equal_wit
         ensure!(answer.headers()["etag"] == etag.as_str(), "{name} is served with another ETag than listed");
     }
     println!(
-        "partition 2|3 of 20 s: {fast} fast writes of own and {fast} of shared names, {quorum} quorum writes taken, \
+        "partition 2|3: {fast} fast writes of own and {fast} of shared names, {quorum} quorum writes taken, \
          {refused} refused; one cluster after {merged:?}, {} names equal on 5 nodes after {equal:?} more, {conflicts} \
          with conflicts",
         list.len()

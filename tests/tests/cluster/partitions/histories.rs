@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use kepler_protocol::api::Durability;
 use kepler_sim::history::{History, Operation, Phase, checker};
-use kepler_tests::cluster::{Cluster, scaled};
+use kepler_tests::cluster::{Cluster, full_or};
 use kepler_tests::network::Traffic;
 use kepler_tests::observer::{Ask, Observer};
 
@@ -16,19 +16,33 @@ use super::{catalogs_equal, one_cluster};
 const NAMES: usize = 6;
 const CLIENTS: usize = 9;
 
-/// Names are used for so long, so that a name's history stays short enough to judge.
-const EPOCH: Duration = Duration::from_secs(8);
+/// Names are used during this many faults, so that a name's history stays short enough to judge.
+const FAULTS_PER_EPOCH: usize = 12;
 
-/// Cuts and heals links, kills and restarts nodes, until no client is left. How many of each.
+/// How far the faults have come.
+#[derive(Default)]
+struct Progress {
+    epoch: Cell<usize>,
+    is_over: Cell<bool>,
+}
+
+/// Cuts and heals links, kills and restarts nodes, until enough has happened. How many of each.
 async fn torment(
     cluster: &mut Cluster,
     observer: &Observer,
     seed: u64,
-    running: &Cell<usize>,
+    progress: &Progress,
 ) -> Result<[usize; 3]> {
     let mut random = fastrand::Rng::with_seed(seed);
     let [mut cuts, mut heals, mut kills] = [0; 3];
-    while running.get() > 0 {
+    let enough = full_or(450, 30);
+    for faults in 0.. {
+        let [succeeded, ..] = observer.ended();
+        if faults >= enough && succeeded >= 4 * enough && kills > 0 && cuts > 0 {
+            break;
+        }
+        ensure!(faults < 15 * enough, "seed {seed}: {succeeded} operations succeeded during {faults} faults");
+        progress.epoch.set(faults / FAULTS_PER_EPOCH);
         let (from, step) = (random.usize(..3), random.usize(1..3));
         match random.u8(..10) {
             0..3 => {
@@ -62,13 +76,12 @@ async fn torment(
     Ok([cuts, heals, kills])
 }
 
-/// One client: it asks for one thing after the other until the time is over.
-async fn live(observer: &Observer, seed: u64, end: Instant) -> Result<()> {
+/// One client: it asks for one thing after the other until the faults are over.
+async fn live(observer: &Observer, seed: u64, progress: &Progress) -> Result<()> {
     let mut random = fastrand::Rng::with_seed(seed);
-    let begun = Instant::now();
     let mut heads: BTreeMap<String, String> = BTreeMap::new();
-    while Instant::now() < end {
-        let epoch = begun.elapsed().as_secs() / EPOCH.as_secs();
+    while !progress.is_over.get() {
+        let epoch = progress.epoch.get();
         let (node, name) = (random.usize(..3), format!("history/{epoch}/{}", random.usize(..NAMES)));
         let ask = match (random.u8(..12), heads.get(&name)) {
             (0..5, _) => Ask::Get,
@@ -93,28 +106,24 @@ async fn what_clients_see_under_cuts_and_crashes_is_a_right_history() -> Result<
     println!("seed {seed}");
     let mut cluster = Cluster::start_apart(3, &[]).await?;
     let observer = Observer::new(&cluster.nodes);
-    let time = Duration::from_secs(scaled(300) as u64);
-    let end = Instant::now() + time;
-    let running = Cell::new(CLIENTS);
-    let clients = futures::future::join_all((0..CLIENTS as u64).map(|number| {
-        let (observer, running) = (&observer, &running);
-        async move {
-            let outcome = live(observer, seed ^ (number + 1), end).await;
-            running.set(running.get() - 1);
-            outcome
-        }
-    }));
-    let (faults, clients) = futures::join!(torment(&mut cluster, &observer, seed, &running), clients);
+    let progress = Progress::default();
+    let clients = (1..=CLIENTS as u64).map(|number| live(&observer, seed ^ number, &progress));
+    let faults = async {
+        let counts = torment(&mut cluster, &observer, seed, &progress).await;
+        progress.is_over.set(true);
+        counts
+    };
+    let (faults, clients) = futures::join!(faults, futures::future::join_all(clients));
     let [cuts, heals, kills] = faults?;
     for outcome in clients {
         outcome.inspect_err(|_| cluster.print_logs())?;
     }
     cluster.network().heal()?;
     cluster.settle().await?;
-    one_cluster(&cluster, Duration::from_secs(10)).await?;
-    catalogs_equal(&cluster, 1, Duration::from_secs(30)).await?;
+    one_cluster(&cluster).await?;
+    catalogs_equal(&cluster, 1).await?;
     // In the end every name is read through every node.
-    for epoch in 0..=time.as_secs() / EPOCH.as_secs() {
+    for epoch in 0..=progress.epoch.get() {
         for name in 0..NAMES {
             for node in 0..3 {
                 observer.ask(node, &format!("history/{epoch}/{name}"), Ask::Get).await?;
@@ -135,10 +144,6 @@ async fn what_clients_see_under_cuts_and_crashes_is_a_right_history() -> Result<
     println!(
         "history: {ok} operations ok, {failed} refused, {unknown} without an answer, under {cuts} cuts, {heals} \
          heals and {kills} kills; 0 violations, judged in {judged:?}"
-    );
-    ensure!(
-        ok > 20 * time.as_secs() as usize / 10 && kills > 0 && cuts > 0,
-        "seed {seed}: too little happened"
     );
     finds_what_is_wrong(&history)
 }

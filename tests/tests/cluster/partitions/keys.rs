@@ -5,10 +5,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use kepler_protocol::api::{self, Status};
-use kepler_tests::cluster::{Cluster, eventually};
+use kepler_tests::cluster::{Cluster, eventually, full_or};
 use reqwest::StatusCode;
 
 use super::{Witness, listed};
+use crate::healing::metric;
+use crate::waits::{PROBES, REJECTED_DATAGRAMS, try_eventually, until_counted};
 
 const OLD: &str = "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff";
 const THIRD: &str = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
@@ -38,8 +40,9 @@ async fn partitions_from_nodes_without_the_key_are_complete_and_unnoticed() -> R
         .inspect_err(|_| cluster.print_logs())?;
     }
     let mut polls = 0;
-    let started = Instant::now();
-    while started.elapsed() < Duration::from_secs(10) {
+    let rejected = async || metric(&members[0], REJECTED_DATAGRAMS, "").await;
+    let before_polls = rejected().await?;
+    try_eventually("the seed has rejected the strangers repeatedly", async || {
         for (i, member) in members.iter().enumerate() {
             let seen: api::Cluster = member.json("/v1/cluster").await?;
             ensure!(seen.members.len() == 3, "{} sees {:?}", member.id, seen.members);
@@ -58,16 +61,15 @@ async fn partitions_from_nodes_without_the_key_are_complete_and_unnoticed() -> R
             ensure!(stranger.chunk_files().is_empty(), "it holds chunks");
         }
         polls += 1;
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
+        Ok(rejected().await? >= before_polls + 6.0)
+    })
+    .await?;
     let said: Vec<_> = [Status::Joining, Status::Suspect, Status::Dead]
         .into_iter()
         .flat_map(|status| witness.said(status))
         .collect();
     ensure!(said.is_empty(), "the cluster noticed: {said:?}");
-    println!(
-        "strangers with another key and with none: {polls} polls over 10 s, none admitted, 0 events of members"
-    );
+    println!("strangers with another key and with none: {polls} polls, none admitted, 0 events of members");
     Ok(())
 }
 
@@ -109,7 +111,7 @@ async fn partitions_do_not_come_of_replacing_the_key_by_rolling_restarts() -> Re
             ensure!(twice(n + 1, &name, None).await? == name, "{name} is not what was written");
             ensure!(twice(n + 2, "read", None).await? == "again and again");
             reads.set(reads.get() + 2);
-            tokio::time::sleep(Duration::from_millis(20)).await;
+            tokio::time::sleep(Duration::from_millis(full_or(20, 200))).await;
         }
         Ok(())
     };
@@ -146,7 +148,7 @@ async fn partitions_do_not_come_of_replacing_the_key_by_rolling_restarts() -> Re
         cluster.nodes[3].json::<api::NodeStatus>("/v1/status").await.is_ok()
     })
     .await?;
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    until_counted(&cluster.nodes[0], REJECTED_DATAGRAMS, 3).await?;
     ensure!(!cluster.nodes[3].is_ready().await, "the old key still opens");
     println!(
         "key replaced: {restarts} restarts, ended within {ending:?} and back within {coming:?}, {} writes and {} reads, 0 failed, {} tried at a second node",
@@ -213,7 +215,7 @@ async fn partitions_do_not_come_of_replacing_the_key_of_running_nodes() -> Resul
         cluster.nodes[0].log().contains("keeping the current keys and tokens")
     })
     .await?;
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    until_counted(&cluster.nodes[0], PROBES, 6).await?;
     cluster.nodes[0].put("after", "x").await?;
     ensure!(cluster.nodes[2].get("after").await? == "x");
     witness.nobody_died()?;
@@ -226,7 +228,7 @@ async fn partitions_do_not_come_of_replacing_the_key_of_running_nodes() -> Resul
         cluster.nodes[3].json::<api::NodeStatus>("/v1/status").await.is_ok()
     })
     .await?;
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    until_counted(&cluster.nodes[0], REJECTED_DATAGRAMS, 3).await?;
     ensure!(!cluster.nodes[3].is_ready().await, "the old key still opens");
     // And who is left behind with a key that is revoked is cut off, though it was connected all the time.
     for (round, keys) in [(3, format!("{THIRD},{NEW}")), (4, THIRD.to_owned())] {

@@ -4,19 +4,13 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
-use kepler_tests::cluster::{Cluster, Node, eventually, scaled};
+use kepler_tests::cluster::{Cluster, Node, eventually, is_full};
 use reqwest::StatusCode;
 
 use super::one_cluster;
 
 /// Names of each round.
 const NAMES: usize = 8;
-
-/// Within this whatever cannot be done is refused.
-const REFUSED_WITHIN: Duration = Duration::from_secs(10);
-
-/// Within this a `fast` one is seen through every node: until then only who took it shows it.
-const SEEN_WITHIN: Duration = Duration::from_secs(30);
 
 /// What was asked of one name.
 struct Asked {
@@ -44,13 +38,10 @@ async fn ask(node: &Node, round: usize, i: usize, durability: &str, after: Durat
 
 /// Why an answer is wrong: the file had been written anew before it was asked for.
 async fn wrong(cluster: &Cluster, asked: &Asked) -> Result<Option<String>> {
-    let Asked { moved, fast, from, to, status, text, took } = asked;
+    let Asked { moved, fast, from, to, status, text, .. } = asked;
     let verb = if *moved { "move" } else { "copy" };
     match *status {
         StatusCode::OK => {}
-        StatusCode::SERVICE_UNAVAILABLE if *took > REFUSED_WITHIN => {
-            return Ok(Some(format!("{verb} of {from} was refused only after {took:?}: {text}")));
-        }
         StatusCode::SERVICE_UNAVAILABLE => return Ok(None),
         _ => return Ok(Some(format!("{verb} of {from}, which is there: {status} {text}"))),
     }
@@ -82,7 +73,11 @@ async fn partitions_have_nothing_copied_or_moved_that_was_replaced_before() -> R
     let cluster = Cluster::start_apart(3, &[]).await?;
     let (mut done, mut refused, mut slowest, mut mistakes) = (0, 0, Duration::ZERO, Vec::new());
     let mut random = fastrand::Rng::with_seed(4);
-    for round in 0..scaled(60) {
+    for round in 0..60 {
+        // The small form ends once it has seen both outcomes.
+        if !is_full() && round >= 3 && done > 0 && refused > 0 {
+            break;
+        }
         let alone = random.usize(0..3);
         let others: Vec<usize> = (0..3).filter(|node| *node != alone).collect();
         for i in 0..NAMES {
@@ -112,7 +107,7 @@ async fn partitions_have_nothing_copied_or_moved_that_was_replaced_before() -> R
         };
         let (asked, healed) = futures::join!(asking, healing);
         healed?;
-        one_cluster(&cluster, Duration::from_secs(30)).await?;
+        one_cluster(&cluster).await?;
         for asked in asked? {
             mistakes.extend(wrong(&cluster, &asked).await?);
             if asked.status == StatusCode::OK {

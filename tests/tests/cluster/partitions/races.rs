@@ -2,10 +2,10 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use kepler_tests::cluster::{Cluster, eventually, scaled};
+use kepler_tests::cluster::{Cluster, eventually, full_or};
 use kepler_tests::network::Traffic;
 use reqwest::StatusCode;
 
@@ -16,12 +16,12 @@ type Winners = BTreeMap<(String, Option<String>), Vec<String>>;
 
 #[tokio::test]
 async fn partitions_never_let_two_conditional_writers_with_one_token_succeed() -> Result<()> {
-    const NAMES: usize = 20;
+    let names: usize = full_or(20, 6);
     let seed = fastrand::u64(..);
     println!("seed {seed}");
     let cluster = Cluster::start_apart(3, &[]).await?;
-    let end = Instant::now() + Duration::from_secs(scaled(250) as u64);
-    let running = Cell::new(NAMES);
+    let enough_cuts: usize = full_or(600, 40);
+    let running = Cell::new(names);
     let (cuts, heals) = (Cell::new(0), Cell::new(0));
     // Who succeeded from which token of which name.
     let won: RefCell<Winners> = RefCell::default();
@@ -53,9 +53,11 @@ async fn partitions_never_let_two_conditional_writers_with_one_token_succeed() -
         let name = format!("raced/{number}");
         let mut random = fastrand::Rng::with_seed(seed ^ (number as u64 + 1));
         for round in 0.. {
-            if Instant::now() > end {
+            if cuts.get() >= enough_cuts && won.borrow().len() >= names {
                 break;
             }
+            ensure!(cuts.get() < 20 * enough_cuts, "seed {seed}: hardly any writer wins");
+            tokio::time::sleep(Duration::from_millis(random.u64(..full_or(1, 400)))).await;
             let response = cluster.nodes[random.usize(..3)].try_get(&name).await?;
             let base = match response.status() {
                 StatusCode::OK => Some(response.headers()["etag"].to_str()?.to_owned()),
@@ -92,7 +94,7 @@ async fn partitions_never_let_two_conditional_writers_with_one_token_succeed() -
         }
         Ok(())
     };
-    let races = futures::future::join_all((0..NAMES).map(|number| {
+    let races = futures::future::join_all((0..names).map(|number| {
         let race = &race;
         let running = &running;
         async move {
@@ -106,12 +108,12 @@ async fn partitions_never_let_two_conditional_writers_with_one_token_succeed() -
     for outcome in races {
         outcome.inspect_err(|_| cluster.print_logs())?;
     }
-    let merged = one_cluster(&cluster, Duration::from_secs(10)).await?;
-    let equal = catalogs_equal(&cluster, 1, Duration::from_secs(30)).await?;
+    let merged = one_cluster(&cluster).await?;
+    let equal = catalogs_equal(&cluster, 1).await?;
     // After healing each name takes a conditional write again, at the latest when the reservations have
     // expired whose release was cut off: until then 503 tells the client to come again.
     let waited = Cell::new(0);
-    for number in 0..NAMES {
+    for number in 0..names {
         let (node, name) = (&cluster.nodes[number % 3], format!("raced/{number}"));
         eventually(&format!("seed {seed}: {name} takes a write"), async || {
             let Ok(response) = node.try_get(&name).await else { return false };
@@ -137,6 +139,5 @@ async fn partitions_never_let_two_conditional_writers_with_one_token_succeed() -
         statuses.borrow(),
         waited.get()
     );
-    ensure!(winners > 0, "seed {seed}: nobody ever won");
     Ok(())
 }

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use kepler_tests::cluster::{Cluster, eventually, random_bytes};
 use serde_json::{Value, json};
 
-use super::{Operator, PATIENCE, add_disk, await_copy, kill_all};
+use super::{Operator, add_disk, await_copy, kill_all};
 use crate::cli::text;
 use crate::healing::{MIB, with};
 
@@ -22,7 +22,7 @@ impl ReadOnly {
         fs::create_dir(&mount.0)?;
         let mounted =
             Command::new("mount").args(["--bind", "-o", "ro"]).arg(folder).arg(&mount.0).status()?;
-        ensure!(mounted.success(), "{}", kepler_tests::not_here("leave to mount a folder"));
+        ensure!(mounted.success(), "{}", kepler_tests::not_here("permission to mount a folder"));
         Ok(mount)
     }
 
@@ -176,9 +176,10 @@ async fn a_chunk_disk_alone_has_names_and_small_files_and_its_old_copy_revives_n
 fn the_data_directories_of_earlier_releases_are_exported_with_their_conflicts() -> Result<()> {
     let operator = Operator { folder: tempfile::tempdir()?, url: String::new() };
     let vectors = Path::new(env!("CARGO_MANIFEST_DIR")).join("vectors");
-    for number in 1..=3 {
+    for number in 1..=4 {
         let archive = vectors.join(format!("data-{number}.tar.gz"));
-        let unpack = format!("rm -rf data out; mkdir data; tar -xzf '{}' -C data", archive.display());
+        let unpack =
+            format!("rm -rf data out; mkdir data; tar --no-same-owner -xzf '{}' -C data", archive.display());
         let out = operator.run(0, &format!("{unpack}; kepler-node export data --to out --json"))?;
         let files = lines(&out.stdout, "file")?;
         let field = |key: &str| files.iter().filter_map(|file| file[key].as_str()).collect::<Vec<_>>();

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use kepler_protocol::api::Health;
 use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
 
-use super::{Operator, PATIENCE, add_disk, await_copy, kill_all};
+use super::{Operator, add_disk, await_copy, kill_all};
 use crate::healing::{read_all, with, write};
 
 /// The command is refused until the node has noticed that it has no majority.

@@ -1,7 +1,5 @@
 //! Three homes that break in one way at a time. `kepler doctor` names the true cause first, and its fix mends it.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, Result, ensure};
 use kepler_tests::cluster::eventually;
 use kepler_tests::homes::{Homes, Router};
@@ -9,8 +7,6 @@ use serde_json::Value;
 
 use super::machine::Machine;
 use crate::reachability::faked_clock;
-
-const PATIENCE: Duration = Duration::from_secs(180);
 
 const RESTART: &str = "kepler stop; kepler start";
 

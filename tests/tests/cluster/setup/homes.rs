@@ -2,17 +2,14 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use kepler_tests::cluster::{eventually, is_full, random_bytes};
 use kepler_tests::homes::{Homes, Router};
-use kepler_tests::programs::demand;
+use kepler_tests::programs::{demand, demand_device};
 
 use super::machine::Machine;
-
-/// Hole punching is retried after a minute.
-const PATIENCE: Duration = Duration::from_secs(180);
 
 /// Each way in for a third of the files, and the way out for all of them. `aws` signs with the API token.
 const DOORS: [(&str, &str, &str); 3] = [
@@ -56,7 +53,7 @@ fn write_files(folder: &Path, seed: u64) -> Result<usize> {
 
 async fn three_homes(nat: Router, path: &str) -> Result<()> {
     demand("aws")?;
-    ensure!(Path::new("/dev/fuse").exists(), "skipped, not here: /dev/fuse");
+    demand_device("/dev/fuse")?;
     let homes = Homes::new(&[Router::PortForwarding, nat, nat])?;
     let [reachable, writer, reader] = Machine::all(&homes)?;
     // With two replicas, about a third of the chunks are not on the reader, and must come over its links.
@@ -98,6 +95,7 @@ async fn three_homes(nat: Router, path: &str) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "runs with FULL=1; `reachability` sends files through punched holes in every run"]
 async fn files_cross_from_one_nat_to_the_other_by_hole_punching() -> Result<()> {
     three_homes(Router::Nat, "direct").await
 }

@@ -2,16 +2,14 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use kepler_tests::cluster::eventually;
 use kepler_tests::homes::{Homes, Router};
+use kepler_tests::programs::{demand, demand_device};
 
 use super::founded;
 use super::machine::Machine;
-
-const PATIENCE: Duration = Duration::from_secs(120);
 
 async fn writes_to_all(machine: &Machine<'_>) -> Result<()> {
     let put = || machine.shell("head -c 100000 /dev/urandom | kepler put -q --durability all - probe");
@@ -67,6 +65,7 @@ async fn a_machine_that_has_left_stays_off_until_it_joins_again_or_is_reset() ->
 
 #[tokio::test]
 async fn a_reinstalled_machine_is_offered_its_old_place() -> Result<()> {
+    demand("script")?;
     let homes = Homes::new(&[Router::None; 3])?;
     let [first, second, third] = founded(&homes)?;
     second.run(&["join", &first.invite(&[])?, "--name", "second"])?;
@@ -148,7 +147,7 @@ fn start_and_reset_report_a_taken_port_and_a_missing_data_directory() -> Result<
 
 #[test]
 fn a_line_of_fstab_mounts_before_any_node_is_up() -> Result<()> {
-    ensure!(Path::new("/dev/fuse").exists(), "skipped, not here: /dev/fuse");
+    demand_device("/dev/fuse")?;
     let homes = Homes::new(&[Router::None])?;
     let [machine] = founded(&homes)?;
     machine.shell("echo kept | kepler put -q - photos/f; kepler stop; mkdir at")?;

@@ -7,7 +7,7 @@ use kepler_protocol::api::{Health, Problem};
 use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
 use reqwest::StatusCode;
 
-use super::{PATIENCE, large_chunks, owes_nothing};
+use super::{large_chunks, owes_nothing};
 
 /// Delays every sync of a node until it is dropped.
 struct SlowDisk(Child);

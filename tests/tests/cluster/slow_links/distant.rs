@@ -7,7 +7,7 @@ use kepler_protocol::api::{self, Status};
 use kepler_tests::cluster::{Cluster, Node, eventually, is_full, random_bytes};
 use kepler_tests::homes::{Homes, Router};
 
-use super::{MIB, PATIENCE, large_chunks, owes_nothing};
+use super::{MIB, large_chunks, owes_nothing};
 
 /// The writer is behind a router, whose queue it cannot see. The others can reach each other.
 pub const CONNECTED: [Router; 3] = [Router::PortForwarding, Router::None, Router::None];

@@ -98,7 +98,8 @@ async fn traffic(node: &Node) -> Result<u64> {
     lines.map(|line| Ok(line.rsplit(' ').next().unwrap_or_default().parse::<u64>()?)).sum()
 }
 
-/// The restoring node is killed half-way. A single node is started again; of several, the others finish.
+/// The restoring node is killed after a third of the files, which is more than a page of 250.
+/// A single node is started again; of several, the others finish.
 async fn drill(nodes: usize, files: usize) -> Result<()> {
     let mut cluster = Cluster::start_with(nodes, &[("API_TOKEN", API_TOKEN)]).await?;
     let folder = tempfile::tempdir()?;
@@ -125,12 +126,12 @@ async fn drill(nodes: usize, files: usize) -> Result<()> {
 
     let mut restore = admin.command(&["--token", API_TOKEN, "restore", "-r", "vault/album", "--at", &before]);
     let (mut restore, begun) = (restore.stdout(Stdio::piped()).spawn()?, Instant::now());
-    while status(&cluster.nodes[0]).await?.files < files as u64 / 2 {
-        ensure!(restore.try_wait()?.is_none(), "the restore ended before half of the files were back");
+    while status(&cluster.nodes[0]).await?.files < files as u64 / 3 {
+        ensure!(restore.try_wait()?.is_none(), "the restore ended before a third of the files were back");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     cluster.nodes[0].kill();
-    println!("{:.0} names a second until the kill", files as f64 / 2.0 / begun.elapsed().as_secs_f64());
+    println!("{:.0} names a second until the kill", files as f64 / 3.0 / begun.elapsed().as_secs_f64());
     ensure!(restore.try_wait()?.is_none(), "the restore ended before its node was killed");
     if nodes == 1 {
         cluster.nodes[0].start()?;
@@ -159,11 +160,11 @@ async fn drill(nodes: usize, files: usize) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn other_nodes_finish_the_restore_of_an_attacked_folder() -> Result<()> {
-    drill(3, if is_full() { 100_000 } else { 1_500 }).await
+    drill(3, if is_full() { 100_000 } else { 900 }).await
 }
 
 /// On one node, because three would triple the cost of the large folder.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restarted_node_finishes_the_restore_of_an_attacked_folder() -> Result<()> {
-    drill(1, if is_full() { 20_000 } else { 2_500 }).await
+    drill(1, if is_full() { 20_000 } else { 1_500 }).await
 }
