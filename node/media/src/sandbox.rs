@@ -4,7 +4,7 @@
 //! unsafe code between `fork` and `exec`, and no namespaces, which the systemd unit forbids.
 
 use std::ffi::OsString;
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
@@ -20,6 +20,9 @@ const MESSAGE_BYTES: u64 = 1024;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
+/// A child that waits for a CPU is still killed after this many timeouts.
+const MAX_STRETCH: u32 = 10;
+
 /// Where programs are found, and how they are started.
 #[derive(Clone, Debug)]
 pub struct Sandbox {
@@ -27,7 +30,7 @@ pub struct Sandbox {
     pub launcher: PathBuf,
     /// The folders of programs, as in `PATH`.
     pub search_path: OsString,
-    /// When a child is killed.
+    /// When a child is killed. The time that it waits for a CPU does not count, since it runs at a low priority.
     pub timeout: Duration,
 }
 
@@ -77,9 +80,11 @@ impl Sandbox {
             .stdout(output.try_clone()?)
             .stderr(message.try_clone()?)
             .spawn()?;
-        let deadline = Instant::now() + self.timeout;
+        let started = Instant::now();
+        let mut starved = Duration::ZERO;
         while child.try_wait()?.is_none() {
-            if Instant::now() >= deadline {
+            starved = starved.max(time_without_cpu(child.id()));
+            if started.elapsed() >= (self.timeout + starved).min(self.timeout * MAX_STRETCH) {
                 child.kill()?;
             }
             std::thread::sleep(POLL_INTERVAL);
@@ -95,6 +100,16 @@ impl Sandbox {
 /// An empty file in memory. Landlock lets a child reopen such a file through `/proc/self/fd`.
 pub fn memory_file() -> io::Result<File> {
     Ok(memfd_create("thumbnail", MemfdFlags::CLOEXEC)?.into())
+}
+
+/// The longest that a thread of the process has waited for a CPU in all. Zero if the kernel does not report it.
+fn time_without_cpu(process: u32) -> Duration {
+    let threads = fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten();
+    let waits = threads.filter_map(|thread| {
+        let statistics = fs::read_to_string(thread.path().join("schedstat")).ok()?;
+        statistics.split(' ').nth(1)?.parse().ok()
+    });
+    Duration::from_nanos(waits.max().unwrap_or(0))
 }
 
 fn read_start(mut file: File, most: u64) -> io::Result<Vec<u8>> {

@@ -2,6 +2,7 @@
 
 use std::net::TcpListener;
 use std::os::unix::process::ExitStatusExt as _;
+use std::path::Path;
 
 use super::*;
 
@@ -45,4 +46,39 @@ fn time_memory_and_output_are_limited() {
     assert!(run(&sandbox(), &["dd", "bs=1025M"]).message.contains("memory exhausted"));
     assert_eq!(run(&sandbox(), &["yes"]).output.len(), 32 << 20);
     assert_eq!(run(&sandbox(), &["bash", "-c", "printf %2000s >&2"]).message.len(), 1024);
+}
+
+#[test]
+fn waiting_for_a_busy_cpu_extends_the_timeout_up_to_a_limit() {
+    kepler_skip::needs_programs!("taskset");
+    needs_landlock!();
+    if !Path::new("/proc/self/schedstat").exists() {
+        return kepler_skip::skip("a kernel with scheduler statistics");
+    }
+    // Children inherit this thread's one CPU. Only the confined ones inherit its lower priority.
+    let thread = std::fs::read_link("/proc/thread-self").unwrap();
+    let pin = r#"taskset -cp "$(cut -d ' ' -f 39 /proc/self/stat)" "$0""#;
+    assert!(
+        Command::new("sh")
+            .args(["-c", pin])
+            .arg(thread.file_name().unwrap())
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
+    let mut rival = Command::new("bash").args(["-c", "while kill -0 $PPID; do :; done"]).spawn().unwrap();
+    rustix::process::nice(5).unwrap();
+
+    let busy_for_five_seconds = ["bash", "-c", "until ((SECONDS > 5)); do :; done"];
+    let within = |millis| {
+        run(&Sandbox { timeout: Duration::from_millis(millis), ..sandbox() }, &busy_for_five_seconds).status
+    };
+    let extended = within(4_500);
+    rustix::process::nice(14).unwrap();
+    let capped = within(400);
+    rival.kill().unwrap();
+    rival.wait().unwrap();
+    assert!(extended.success(), "{extended}");
+    assert_eq!(capped.signal(), Some(libc::SIGKILL));
 }
