@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::access::{Key, KeyId, User};
+use crate::access::{CallerId, Key, KeyId, User};
 use crate::record::{self, Cbor, Encoded, Encoding, Malformed, Record, Singleton, TooLarge};
 use crate::time::UnixMillis;
 
@@ -63,6 +63,20 @@ impl Record for SignIn {
 }
 
 impl Cbor for SignIn {}
+
+/// The caller that issued the welcome code with this id. The code ends with that caller's admin permission.
+///
+/// It is no field of [`User`], because an earlier release would drop that when it rewrites the user.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct WelcomeIssuer(#[n(0)] pub CallerId);
+
+impl Record for WelcomeIssuer {
+    const PREFIX: &'static str = "access/welcomes/";
+    type Key = KeyId;
+}
+
+impl Cbor for WelcomeIssuer {}
 
 /// Says that a key was revoked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,6 +5,7 @@ use std::time::Duration;
 use kepler_api as api;
 use kepler_base::clock::wall_clock;
 use kepler_types::access::{CallerId, Key, KeyId, KeyKind, Owner, Right, User, UserName};
+use kepler_types::key_records::WelcomeIssuer;
 use kepler_types::level;
 use kepler_types::time::UnixMillis;
 use tracing::{debug, info};
@@ -38,7 +39,6 @@ impl Keys {
             is_removed: false,
             epoch: 0,
             kept: None,
-            welcome_by: None,
         };
         user.check().map_err(WriteError::from)?;
         self.names.requires(level::USERS).await?;
@@ -46,9 +46,9 @@ impl Keys {
     }
 
     pub(crate) async fn add_user(&self, user: User, by: CallerId) -> Result<api::Welcome, AdminError> {
-        let (id, code, expires) = self.welcome_code().await?;
+        let (id, code, expires) = self.welcome_code(by).await?;
         let name = user.name.clone();
-        let user = User { welcome: Some((id, expires)), welcome_by: Some(by), ..user };
+        let user = User { welcome: Some((id, expires)), ..user };
         let add = move |stored: Option<User>| match stored {
             Some(stored) if stored.id == user.id => Some(stored),
             stored => stored.is_none_or(|other| other.is_removed).then(|| user.clone()),
@@ -60,11 +60,9 @@ impl Keys {
 
     /// Issues a welcome code in place of any earlier one. The password stays valid until the code is used.
     pub(crate) async fn welcome(&self, name: &UserName, by: CallerId) -> Result<api::Welcome, AdminError> {
-        let (id, code, expires) = self.welcome_code().await?;
+        let (id, code, expires) = self.welcome_code(by).await?;
         let user = self
-            .update_user(name, move |user| {
-                Some(User { welcome: Some((id.clone(), expires)), welcome_by: Some(by.clone()), ..user })
-            })
+            .update_user(name, move |user| Some(User { welcome: Some((id.clone(), expires)), ..user }))
             .await?;
         Ok(api::Welcome { user: user.ok_or_else(|| unknown(name))?.into(), code, expires })
     }
@@ -160,9 +158,11 @@ impl Keys {
     }
 
     /// The id, the text and the expiry of a new welcome code.
-    async fn welcome_code(&self) -> Result<(KeyId, String, UnixMillis), WriteError> {
+    async fn welcome_code(&self, by: CallerId) -> Result<(KeyId, String, UnixMillis), WriteError> {
         let id = KeyId::new(KeyKind::Key, random::bytes()?);
         let code = self.create_master_secret().await?.code(Purpose::Welcome, &id);
+        // Before the user has the code, since a code without this record counts as that of an earlier release.
+        self.records.put(&id, &WelcomeIssuer(by), api::Durability::Quorum).await?;
         Ok((id, code, UnixMillis(wall_clock().0 + WELCOME_FOR.as_millis() as u64)))
     }
 }

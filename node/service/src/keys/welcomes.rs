@@ -1,11 +1,11 @@
 //! Decides whether a welcome code is still backed by its issuer.
 //!
 //! A code sets a user's password, so it is valid only while the key that issued it could issue another. Earlier releases record
-//! no issuer, and drop it when they rewrite the user. Such a code ends with any event that may have concerned its issuer.
+//! no issuer. Such a code ends with any event that may have concerned its issuer.
 
 use kepler_base::clock::wall_clock;
 use kepler_types::access::{KeyId, KeyKind, User, UserName};
-use kepler_types::key_records::Revocation;
+use kepler_types::key_records::{Revocation, WelcomeIssuer};
 use tracing::info;
 
 use super::Keys;
@@ -28,7 +28,7 @@ impl Keys {
     pub(super) async fn delete_ended_welcomes(&self, is_demotion: bool) -> Result<(), WriteError> {
         for user in self.users().await? {
             let Some((code, _)) = user.welcome.clone() else { continue };
-            let has_ended = match user.welcome_by {
+            let has_ended = match self.records.get::<WelcomeIssuer>(&code).await? {
                 Some(_) => !self.has_valid_issuer(&user).await?,
                 None => is_demotion,
             };
@@ -40,11 +40,12 @@ impl Keys {
         Ok(())
     }
 
+    /// Whether the user has a welcome code that its issuer still backs.
     async fn has_valid_issuer(&self, user: &User) -> Result<bool, ReadError> {
-        if let Some(issuer) = &user.welcome_by {
-            return self.is_still_admin(issuer).await;
+        let Some((code, expires)) = &user.welcome else { return Ok(false) };
+        if let Some(issuer) = self.records.get::<WelcomeIssuer>(code).await? {
+            return self.is_still_admin(&issuer.value.0).await;
         }
-        let Some((_, expires)) = &user.welcome else { return Ok(false) };
         let issued_millis = expires.0.saturating_sub(WELCOME_FOR.as_millis() as u64);
         // Removing a user revokes their keys too.
         let revocations = self.records.scan_prefix::<Revocation>(KeyKind::Key.prefix()).await?.records;

@@ -107,10 +107,6 @@ pub struct User {
     /// The device that did so last, which stays signed in.
     #[n(10)]
     pub kept: Option<KeyId>,
-    /// The caller that issued the last welcome code, which ends with that caller's admin permission. `None` if an earlier
-    /// release has written this record since.
-    #[n(11)]
-    pub welcome_by: Option<CallerId>,
 }
 
 /// The user whom a key belongs to.
@@ -254,7 +250,6 @@ mod tests {
             is_removed: false,
             epoch: 0,
             kept: None,
-            welcome_by: None,
         };
         assert_eq!(user.clone().welcomed(&code, first, UnixMillis(9)), None);
         assert_eq!(user.clone().welcomed(&id, first, UnixMillis(8)), None);
