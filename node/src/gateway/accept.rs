@@ -24,7 +24,7 @@ use kepler_http::error::{Failure, PROBLEM_JSON};
 use kepler_http::guard::Endpoints;
 use kepler_http::tls::{self, Socket};
 use kepler_http::{Config, Shared};
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, Sleep, sleep_until, timeout};
@@ -40,9 +40,11 @@ use super::{Gateway, respond};
 const MAX_HEADERS: usize = 100;
 /// How much a connection reads ahead; also the largest head.
 const READ_BUFFER: usize = kepler_http::body::PIECE;
-/// How long what a client still sends is thrown away after an answer that ends the connection:
-/// closing at once would reset it, and the answer would be lost on the way.
+/// After an answer that ends the connection, the client's bytes are discarded until it pauses for this long.
+/// Closing earlier would reset the connection, and a client that is still uploading would never see the answer.
 const LINGER: Duration = Duration::from_secs(1);
+/// The longest that they are discarded.
+const MAX_LINGER: Duration = Duration::from_secs(30);
 /// How long one connection too many may take to send something.
 const FIRST_BYTE: Duration = Duration::from_secs(1);
 /// Connections too many that are waited for at once; more are refused unheard.
@@ -208,12 +210,14 @@ async fn tell(mut socket: Socket, failure: &Failure) {
 }
 
 /// Ends our side, then throws away what still comes, so that the answer reaches the client.
-async fn linger(mut socket: Socket) {
+async fn linger(mut socket: impl AsyncRead + AsyncWrite + Unpin) {
     let drain = async {
-        socket.shutdown().await?;
-        tokio::io::copy(&mut socket, &mut tokio::io::sink()).await
+        timeout(LINGER, socket.shutdown()).await??;
+        let mut discarded = vec![0; 8 << 10];
+        while timeout(LINGER, socket.read(&mut discarded)).await?? > 0 {}
+        io::Result::Ok(())
     };
-    drop(timeout(LINGER, drain).await);
+    drop(timeout(MAX_LINGER, drain).await);
 }
 
 /// Ends a connection that finds no place. Where TLS is spoken it ends without a word: it would have to shake hands first.
@@ -355,5 +359,25 @@ impl AsyncWrite for Wire {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.socket).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_refused_upload_is_discarded_while_it_goes_on_and_up_to_a_limit() {
+        for (pause, expected) in [(LINGER / 2, MAX_LINGER), (LINGER * 2, LINGER)] {
+            let (mut client, server) = tokio::io::duplex(64);
+            tokio::spawn(async move {
+                while client.write_all(b"more").await.is_ok() {
+                    tokio::time::sleep(pause).await;
+                }
+            });
+            let started = Instant::now();
+            linger(server).await;
+            assert_eq!(started.elapsed().as_secs(), expected.as_secs(), "in virtual time");
+        }
     }
 }
