@@ -308,7 +308,16 @@ fn missed_in(
     bug: Bug,
 ) -> Option<String> {
     let _planted = Bugs::from([bug]).plant();
-    for seed in 0..BUDGET {
+    // The search begins with a seed that is known to find the bug.
+    let known = match bug {
+        Bug::AllLeave => 35,
+        Bug::LeavesUndrained => 15,
+        Bug::LeavesUnshared => 9,
+        Bug::StalePromises => 6,
+        Bug::VouchesUnhashed => 5,
+        _ => 0,
+    };
+    for seed in (known..BUDGET).chain(0..known) {
         let report = run(&Plan::new(options(seed)), setup);
         let hit = report.violations.iter().find(|v| invariants.contains(&v.invariant));
         if let Some(violation) = hit {

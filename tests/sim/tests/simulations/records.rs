@@ -109,7 +109,7 @@ fn a_one_time_secret_is_used_once() {
 
 #[test]
 fn an_invitation_that_admits_two_machines_is_found() {
-    found(Records::Invitations, Bug::CommitsOnce, &["J1"]);
+    found_from(33, Records::Invitations, Bug::CommitsOnce, &["J1"]);
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn a_snapshot_has_a_file_that_is_being_renamed() {
 
 #[test]
 fn a_snapshot_that_misses_a_renamed_file_is_found() {
-    found(Records::Renames, Bug::SnapshotMissesMoves, &["R5"]);
+    found_from(31, Records::Renames, Bug::SnapshotMissesMoves, &["R5"]);
 }
 
 #[test]
@@ -174,7 +174,7 @@ fn history_dropped_while_its_snapshot_is_taken_is_found() {
 
 #[test]
 fn history_purged_in_a_race_with_its_hold_is_found() {
-    found(Records::ObjectLock, Bug::PurgeUnmarked, &["R3"]);
+    found_from(28, Records::ObjectLock, Bug::PurgeUnmarked, &["R3"]);
 }
 
 #[test]
