@@ -527,11 +527,19 @@ pub fn client_with(token: Option<&str>) -> reqwest::Client {
 }
 
 /// Waits until `condition` holds, and fails with its name if it does not within [`PATIENCE`].
+pub async fn eventually(what: &str, condition: impl AsyncFnMut() -> bool) -> Result<()> {
+    eventually_within(what, full_or(FULL_PATIENCE, PATIENCE), condition).await
+}
+
+/// The same with another deadline, for benchmarks.
 ///
 /// Polling costs CPU time that the nodes need, so it takes a fifth of the time at most and slows down during a long wait.
-pub async fn eventually(what: &str, mut condition: impl AsyncFnMut() -> bool) -> Result<()> {
+pub async fn eventually_within(
+    what: &str,
+    deadline: Duration,
+    mut condition: impl AsyncFnMut() -> bool,
+) -> Result<()> {
     let started = Instant::now();
-    let deadline = full_or(FULL_PATIENCE, PATIENCE);
     loop {
         let looked = Instant::now();
         if condition().await {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _};
 use kepler_protocol::api::{Health, HealthStatus, NodeStatus};
-use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, eventually_within, random_bytes};
 
 use crate::meter::{Meter, peak_mib};
 use crate::{CLIENTS, MIB};
@@ -52,7 +52,7 @@ pub async fn measure(small: usize) -> Result<()> {
         }
         node.start()?;
         let started = Instant::now();
-        eventually("the node is ready", async || cluster.nodes[0].is_ready().await).await?;
+        eventually_within("the node is ready", DEADLINE, async || cluster.nodes[0].is_ready().await).await?;
         row(&cluster, what, &format!("{:.2} s", started.elapsed().as_secs_f64()), None)?;
     }
     well(&cluster).await?;
@@ -93,7 +93,7 @@ pub async fn measure(small: usize) -> Result<()> {
     let step = Step::begin(&cluster).await?;
     knows(&cluster.nodes[3], files).await?;
     step.tell(&cluster, "a fourth node: all names listed", files).await?;
-    eventually("every copy is where it belongs", async || {
+    eventually_within("every copy is where it belongs", DEADLINE, async || {
         health(&cluster)
             .await
             .is_some_and(|h| h.status == HealthStatus::Ok && h.surplus == 0 && h.nodes.len() == 4)
@@ -102,13 +102,13 @@ pub async fn measure(small: usize) -> Result<()> {
     step.end(&cluster, "a fourth node: every copy where it belongs", files).await?;
 
     cluster.nodes.remove(0).kill();
-    eventually("copies are lacking", async || {
+    eventually_within("copies are lacking", DEADLINE, async || {
         health(&cluster).await.is_some_and(|health| health.under_replicated > 0)
     })
     .await?;
     let step = Step::begin(&cluster).await?;
     let held = held(&cluster).await;
-    eventually("every chunk has three copies", async || {
+    eventually_within("every chunk has three copies", DEADLINE, async || {
         let compared = |health: &Health| !health.nodes.iter().any(|node| node.answered && node.comparing);
         health(&cluster).await.is_some_and(|health| health.under_replicated == 0 && compared(&health))
     })
@@ -141,7 +141,7 @@ async fn replace(cluster: &mut Cluster) -> Result<()> {
 }
 
 async fn answers(node: &Node) -> Result<()> {
-    eventually("the node answers", async || status(node).await.is_some()).await
+    eventually_within("the node answers", DEADLINE, async || status(node).await.is_some()).await
 }
 
 /// How many files clients write and read a second through the second and third node, until `meanwhile` is over.
@@ -192,21 +192,22 @@ async fn health(cluster: &Cluster) -> Option<Health> {
 }
 
 async fn well(cluster: &Cluster) -> Result<()> {
-    eventually("health says ok", async || {
+    eventually_within("health says ok", DEADLINE, async || {
         health(cluster).await.is_some_and(|health| health.status == HealthStatus::Ok)
     })
     .await
 }
 
 async fn knows(node: &Node, files: usize) -> Result<()> {
-    eventually("all names are listed", async || {
+    eventually_within("all names are listed", DEADLINE, async || {
         status(node).await.is_some_and(|status| status.files >= files as u64)
     })
     .await
 }
 
 async fn holds(node: &Node, chunks: usize) -> Result<()> {
-    eventually("all copies are there", async || self::chunks(node).await >= chunks as u64).await
+    eventually_within("all copies are there", DEADLINE, async || self::chunks(node).await >= chunks as u64)
+        .await
 }
 
 /// Copies on all nodes that run.
