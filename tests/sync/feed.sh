@@ -32,11 +32,11 @@ wait $!
 ok 'a key sees only its names, and none once it is revoked'
 
 cursor=$(now)
-api "/v1/changes?cursor=$cursor&wait=55&limit=[1-256]" --parallel --parallel-immediate --parallel-max 256 --no-progress-meter >polls &
-eventually in_flight 256
-refuses 429 api "/v1/changes?cursor=$cursor&wait=55"
+api "/v1/changes?cursor=$cursor&wait=55&limit=[1-257]" --parallel --parallel-immediate --parallel-max 257 --no-progress-meter \
+  >polls 2>refusals &
+eventually grep 429 refusals
 put shared/wake
-wait $!
+if wait $!; then fail 'no poll was refused'; fi
 [ "$(grep -o '"changes":\[{"name":"shared/wake"' polls | wc -l)" = 256 ]
 ok 'a write wakes all long polls, which have a cap'
 
