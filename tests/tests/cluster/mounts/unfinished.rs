@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use kepler_tests::cluster::{Cluster, binary, eventually};
 use kepler_tests::mount::Mount;
+use kepler_tests::programs::demand_root;
 use kepler_tests::situations::for_member;
 use serde_json::Value;
 
@@ -130,6 +131,7 @@ async fn an_edit_of_a_version_that_has_been_collected_becomes_a_conflict_copy() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_missing_folder_is_reported_and_options_of_fstab_take_effect() -> Result<()> {
+    demand_root("files of another user")?;
     let cluster = Cluster::start(1).await?;
     let (node, mount) = (&cluster.nodes[0], Mount::prepare()?);
     let options = format!("rw,noexec,default_permissions,comment=x,uid=1234,url={}", node.url());
@@ -186,6 +188,7 @@ async fn without_a_majority_calls_in_one_folder_fail_together_and_the_status_ans
 
 #[tokio::test(flavor = "multi_thread")]
 async fn flags_set_the_owner_forbid_execution_and_make_writes_synchronous() -> Result<()> {
+    demand_root("files of another user")?;
     let cluster = for_member(1).await?;
     let node = &cluster.nodes[0];
     let mount = Mount::of_member(
