@@ -7,7 +7,6 @@ use kepler_tests::signed::{self, Key};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::healing::metric;
 use crate::waits::{PROBES, try_eventually, until_counted};
 
 /// How a caller comes in.
@@ -198,7 +197,7 @@ async fn held_back(
     let pieces = futures::stream::iter([Ok(first)]).chain(rest);
     let request = client_with(Some(token)).post(format!("{}{path}", node.url()));
     let request = request.header("Content-Type", "application/json").body(reqwest::Body::wrap_stream(pieces));
-    let received = async || metric(node, "kepler_http_received_bytes_total", "").await;
+    let received = async || node.metric("kepler_http_received_bytes_total", "").await;
     let before = received().await?;
     let answer = tokio::spawn(request.send());
     // The node reads a body only after it has accepted the key.

@@ -204,26 +204,18 @@ pub async fn exactly_placed(
     Ok((started.elapsed(), hash_disks(cluster)?))
 }
 
-/// A sum of the counters of one name on a node, over all label sets that hold `label`.
-pub async fn metric(node: &Node, name: &str, label: &str) -> Result<f64> {
-    let text = node.client().get(format!("{}/metrics", node.url())).send().await?.text().await?;
-    let lines = text.lines().filter(|line| line.starts_with(name) && line.contains(label));
-    Ok(lines.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum())
-}
-
 /// Bytes that the running nodes have sent in the background since they were started.
 pub async fn sent_in_background(cluster: &Cluster) -> Result<f64> {
     let mut sum = 0.0;
     for node in cluster.nodes.iter().filter(|node| node.pid().is_some()) {
-        sum +=
-            metric(node, "kepler_transfer_bytes_total", "direction=\"Out\",purpose=\"Background\"").await?;
+        sum += node.metric("kepler_transfer_bytes_total", "direction=\"Out\",purpose=\"Background\"").await?;
     }
     Ok(sum)
 }
 
 /// The background bytes that one node has sent.
 pub async fn background_bytes(node: &Node) -> Result<f64> {
-    metric(node, "kepler_transfer_bytes_total", "direction=\"Out\",purpose=\"Background\"").await
+    node.metric("kepler_transfer_bytes_total", "direction=\"Out\",purpose=\"Background\"").await
 }
 
 /// `GET /v1/verify?all=1`: the problems, and the totals.

@@ -18,7 +18,6 @@ use kepler_tests::signed;
 use reqwest::{Method, StatusCode};
 use tokio::task::JoinHandle;
 
-use crate::healing::metric;
 use crate::waits::{PROBES, until_counted};
 
 const MIB: usize = 1 << 20;
@@ -49,7 +48,7 @@ async fn await_path(cluster: &Cluster, path: LinkPath) -> Result<()> {
     let is_row = |row: &str| row.starts_with("node-c") && row.contains(word);
     eventually(&format!("the link is {word}"), async || {
         member(node, "node-c").await.is_some_and(|other| other.path == Some(path) && other.relays.len() == 1)
-            && metric(node, "kepler_link_relayed", "node-c").await.is_ok_and(|value| value == gauge)
+            && node.metric("kepler_link_relayed", "node-c").await.is_ok_and(|value| value == gauge)
             && kepler(node, &["cluster", "status"]).is_ok_and(|table| table.lines().any(is_row))
     })
     .await

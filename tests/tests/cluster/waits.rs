@@ -4,8 +4,6 @@ use anyhow::{Context as _, Result};
 use kepler_protocol::api::Status;
 use kepler_tests::cluster::{Node, eventually};
 
-use crate::healing::metric;
-
 /// Counts a node's answered membership probes: at most one in each `SWIM_PERIOD_MS`.
 pub const PROBES: &str = "kepler_gossip_round_trip_seconds_count";
 
@@ -14,9 +12,9 @@ pub const REJECTED_DATAGRAMS: &str = "kepler_gossip_dropped_total";
 
 /// Waits until a counter of the node has grown by `count`.
 pub async fn until_counted(node: &Node, counter: &str, count: u32) -> Result<()> {
-    let enough = metric(node, counter, "").await? + f64::from(count);
+    let enough = node.metric(counter, "").await? + f64::from(count);
     let what = format!("{counter} of {} has grown by {count}", node.id);
-    eventually(&what, async || metric(node, counter, "").await.is_ok_and(|now| now >= enough)).await
+    eventually(&what, async || node.metric(counter, "").await.is_ok_and(|now| now >= enough)).await
 }
 
 /// Waits until `observer` has declared `node` dead.

@@ -18,7 +18,7 @@ use kepler_tests::programs::demand;
 use reqwest::StatusCode;
 
 use super::set_redundancy;
-use crate::healing::{MIB, metric, with};
+use crate::healing::{MIB, with};
 
 /// Two full chunks, and a third whose last data shard is padded. Even at 8+3 its shards are large enough to be files.
 const SIZE: usize = 2 * MIB + 600_001;
@@ -128,7 +128,7 @@ async fn post(node: &Node, route: &str, body: serde_json::Value) -> Result<()> {
 async fn transferred(cluster: &Cluster, counter: &str) -> Result<f64> {
     let mut sum = 0.0;
     for node in cluster.nodes.iter().filter(|node| node.pid().is_some()) {
-        sum += metric(node, &format!("kepler_transfer_{counter}_total"), "purpose=\"Client\"").await?;
+        sum += node.metric(&format!("kepler_transfer_{counter}_total"), "purpose=\"Client\"").await?;
     }
     Ok(sum)
 }

@@ -51,7 +51,7 @@ async fn shards_with_read_errors_count_against_the_margin_and_come_back_with_the
     let health = until_health(&cluster.nodes[0], "health counts the read errors", is_counted).await?;
     let reasons = health.reasons.join("\n");
     ensure!(reasons.contains("cannot read 4 copies or shards") && !reasons.contains("purge"), "{reasons}");
-    let counted = async |name| crate::healing::metric(&cluster.nodes[2], name, "").await;
+    let counted = async |name| cluster.nodes[2].metric(name, "").await;
     ensure!(counted("kepler_disk_unreadable_total").await? >= 4.0);
     ensure!(counted("kepler_disk_quarantined_total").await? == 0.0, "a read error is no corruption");
 

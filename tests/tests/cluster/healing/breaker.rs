@@ -8,7 +8,7 @@ use kepler_protocol::api::{Health, Status};
 use kepler_tests::cluster::{Cluster, eventually, is_full};
 
 use super::{
-    Stored, background_bytes, exactly_placed, file_size, hash_disks, holders, metric, read_all, with, write,
+    Stored, background_bytes, exactly_placed, file_size, hash_disks, holders, read_all, with, write,
 };
 use crate::waits::{PROBES, try_eventually};
 
@@ -67,7 +67,7 @@ async fn a_split_deletes_nothing_and_makes_last_copies_first_and_the_rest_slowly
         }
     }
     ensure!(!deleted.is_empty(), "nothing could be deleted");
-    let watched = metric(&cluster.nodes[2], PROBES, "").await? + WATCHED_PROBES;
+    let watched = cluster.nodes[2].metric(PROBES, "").await? + WATCHED_PROBES;
     let mut done_first = None;
     let mut last_second = (Instant::now(), background_bytes(&cluster.nodes[2]).await?);
     let mut fastest_slow = 0.0_f64;
@@ -92,7 +92,7 @@ async fn a_split_deletes_nothing_and_makes_last_copies_first_and_the_rest_slowly
             last_second = (now, bytes);
         }
         let is_healed = files.iter().all(|file| copies(&disks, file) == 3);
-        Ok(is_healed && metric(&cluster.nodes[2], PROBES, "").await? >= watched)
+        Ok(is_healed && cluster.nodes[2].metric(PROBES, "").await? >= watched)
     })
     .await
     .inspect_err(|_| cluster.print_logs())?;

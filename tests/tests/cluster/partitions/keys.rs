@@ -9,7 +9,6 @@ use kepler_tests::cluster::{Cluster, eventually, full_or};
 use reqwest::StatusCode;
 
 use super::{Witness, listed};
-use crate::healing::metric;
 use crate::waits::{PROBES, REJECTED_DATAGRAMS, try_eventually, until_counted};
 
 const OLD: &str = "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff";
@@ -40,7 +39,7 @@ async fn partitions_from_nodes_without_the_key_are_complete_and_unnoticed() -> R
         .inspect_err(|_| cluster.print_logs())?;
     }
     let mut polls = 0;
-    let rejected = async || metric(&members[0], REJECTED_DATAGRAMS, "").await;
+    let rejected = async || members[0].metric(REJECTED_DATAGRAMS, "").await;
     let before_polls = rejected().await?;
     try_eventually("the seed has rejected the strangers repeatedly", async || {
         for (i, member) in members.iter().enumerate() {

@@ -12,7 +12,6 @@ use kepler_tests::network::Traffic;
 use reqwest::StatusCode;
 
 use super::{Witness, all_up, catalogs_equal, one_cluster, put_gives};
-use crate::healing::metric;
 use crate::waits::{PROBES, try_eventually};
 
 /// Threads that burn all cores until dropped.
@@ -44,7 +43,7 @@ impl Drop for Load {
 
 /// Checks that all members stay alive or suspect, until this many probes of the third node were answered.
 async fn watch(cluster: &Cluster, probes: u32) -> Result<usize> {
-    let answered = async || metric(&cluster.nodes[2], PROBES, "").await;
+    let answered = async || cluster.nodes[2].metric(PROBES, "").await;
     let enough = answered().await? + f64::from(probes);
     let mut polls = 0;
     try_eventually("the probes are answered", async || {
