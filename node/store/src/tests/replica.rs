@@ -211,7 +211,8 @@ async fn each_commit_of_the_catalog_raises_the_mark_that_others_are_told() {
             Output::Announce(announcement) => Some(announcement.mark),
             _ => None,
         };
-        let (mark, _) = tokio::time::timeout(Duration::from_secs(120), said.next(mark)).await.unwrap().unwrap();
+        let (mark, _) =
+            tokio::time::timeout(Duration::from_secs(120), said.next(mark)).await.unwrap().unwrap();
         assert!(mark > last, "{mark} after {last}");
         last = mark;
     }
