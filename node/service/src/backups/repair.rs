@@ -70,55 +70,70 @@ impl Backups {
         let stored = self.reader.chunks_of(version, content.chunks).await.unwrap_or_default();
         let blobs = blobs_of(reading, file, &stored)?;
         let repair = Repair { backups: self, version, content, reading, blobs, last_read: None };
-        repair.run(stored.first().map(|(_, size)| *size)).await
+        repair.run(leaves_of(stored)).await
     }
 }
 
 impl Repair<'_, '_> {
-    /// `chunk_size` is that of the stored file, if its manifest is readable.
-    async fn run(mut self, chunk_size: Option<u64>) -> Result<Outcome> {
+    /// `stored` has the leaves of the stored file, and is empty if its manifest is lost.
+    async fn run(mut self, stored: Vec<Leaf>) -> Result<Outcome> {
         if let Some(nodes) = manifest_of(&self.blobs, self.content.root) {
             return self.put_back(self.blobs.clone(), nodes).await;
         }
-        // The same bytes have another root if they were cut into chunks of another size.
-        let mut sizes = chunk_size.map_or_else(|| possible_chunk_sizes(self.content), |size| vec![size]);
+        // The same bytes have another root if they were cut at other places.
+        if stored.is_empty() {
+            return self.try_chunk_sizes().await;
+        }
+        match manifest_of(&stored, self.content.root) {
+            Some(nodes) if self.has_same_bytes(&stored).await? => self.put_back(stored, nodes).await,
+            _ => Ok(Outcome::Different),
+        }
+    }
+
+    /// Whether a stored file with other leaves than the backup's has the same bytes.
+    async fn has_same_bytes(&mut self, stored: &[Leaf]) -> Result<bool> {
+        if stored.iter().map(|leaf| &leaf.range).eq(self.blobs.iter().map(|blob| &blob.range)) {
+            return Ok(false);
+        }
+        // Reading the stored file saves a download.
+        if let Ok(is_same) = self.hashes_to_blobs().await {
+            return Ok(is_same);
+        }
+        for leaf in stored {
+            if self.read_backup(&leaf.range).await?.id() != leaf.id {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Whether the bytes of the stored file hash to the backup's blobs.
+    async fn hashes_to_blobs(&self) -> std::result::Result<bool, ReadError> {
+        for blob in &self.blobs {
+            let pieces = self.backups.reader.read_range(self.content, self.version.dot, blob.range.clone());
+            let bytes: Vec<u8> = pieces.map_ok(Vec::from).try_concat().await?;
+            if !blob.id.matches(&bytes) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Repairs a file without a manifest, if the backup's content has its root at some other chunk size.
+    async fn try_chunk_sizes(&mut self) -> Result<Outcome> {
+        let mut sizes = possible_chunk_sizes(self.content);
         sizes.retain(|size| *size != self.blobs[0].range.end);
         for size in sizes {
-            // Reading the stored file saves a download.
-            let leaves = match self.stored_leaves_if_same().await {
-                Ok(Some(leaves)) => leaves,
-                Ok(None) => break,
-                Err(_) => self.cut_backup(size).await?,
-            };
+            let mut leaves = Vec::new();
+            for start in (0..self.content.size).step_by(size as usize) {
+                let range = start..self.content.size.min(start + size);
+                leaves.push(Leaf { id: self.read_backup(&range).await?.id(), range });
+            }
             if let Some(nodes) = manifest_of(&leaves, self.content.root) {
                 return self.put_back(leaves, nodes).await;
             }
         }
         Ok(Outcome::Different)
-    }
-
-    /// The leaves of the stored file, if its bytes hash to the backup's blobs.
-    async fn stored_leaves_if_same(&self) -> std::result::Result<Option<Vec<Leaf>>, ReadError> {
-        let reader = &self.backups.reader;
-        let chunks = reader.chunks_of(self.version, self.content.chunks).await?;
-        for blob in &self.blobs {
-            let pieces = reader.read_range(self.content, self.version.dot, blob.range.clone());
-            let bytes: Vec<u8> = pieces.map_ok(Vec::from).try_concat().await?;
-            if !blob.id.matches(&bytes) {
-                return Ok(None);
-            }
-        }
-        Ok(Some(leaves_of(chunks)))
-    }
-
-    /// The leaves that the backup's content has in chunks of `size` bytes.
-    async fn cut_backup(&mut self, size: u64) -> Result<Vec<Leaf>> {
-        let mut leaves = Vec::new();
-        for start in (0..self.content.size).step_by(size as usize) {
-            let range = start..self.content.size.min(start + size);
-            leaves.push(Leaf { id: self.read_backup(&range).await?.id(), range });
-        }
-        Ok(leaves)
     }
 
     /// Reads each chunk of the stored file, and replaces those that are unavailable.
