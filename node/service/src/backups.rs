@@ -6,13 +6,14 @@
 //! | `runner` | starting the tasks that are due here, and holding their leases |
 //! | `source`, `settings` | the cluster's files, keys, quotas and policies as a run reads them |
 //! | `restore` | writing a snapshot into this cluster |
-//! | `repair` | putting back the lost chunks of a file that the cluster still lists |
+//! | `repair`, `sharers` | putting back the lost chunks of a file that the cluster still lists; keeping them for other versions |
 
 mod registry;
 mod repair;
 mod restore;
 mod runner;
 mod settings;
+mod sharers;
 mod source;
 
 use std::path::PathBuf;

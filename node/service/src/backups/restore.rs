@@ -16,6 +16,7 @@ use kepler_backup::io::{Error, Result};
 use kepler_backup::repository::Repository;
 use kepler_backup::restore::{File, Reading};
 use kepler_backup::target::Target;
+use kepler_base::clock::wall_clock;
 use kepler_catalog::command::Precondition;
 use kepler_offsite::{Connection, Options, Progress};
 use kepler_records::history::object_version::Label;
@@ -106,6 +107,7 @@ impl Restoring {
         BackupRestore { secrets, snapshot, .. }: BackupRestore,
     ) -> Result<BackupRestored> {
         let backups = self.backups.clone();
+        let began = wall_clock();
         backups.past.sync_with_majority().await.map_err(failed)?;
         let options = Options {
             backup_dirs: backups.backup_dirs.clone(),
@@ -132,6 +134,7 @@ impl Restoring {
         }
         self.settle(0).await?;
         let settings = Box::pin(backups.import_settings(settings)).await.map_err(failed)?;
+        Box::pin(backups.renew_references(began)).await.map_err(failed)?;
         Ok(BackupRestored { snapshot: reading.id.short(), time: reading.time, settings, ..self.total })
     }
 
