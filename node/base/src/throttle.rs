@@ -221,7 +221,7 @@ mod tests {
         assert!(started.elapsed() >= piece * 4 * (1 + REST), "{:?}", started.elapsed());
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_new_cap_counts_for_whoever_waits_already() {
         let throttle = Throttle::new(MIN_CAP);
         let waiting = tokio::spawn({
@@ -242,7 +242,7 @@ mod tests {
         assert!(used > 0);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_tenth_leaves_the_rest_to_others() {
         let throttle = Throttle::new(4 << 20);
         let slow = tokio::spawn({
