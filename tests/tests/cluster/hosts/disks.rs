@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api;
 use kepler_tests::cluster::{Cluster, eventually, random_bytes};
-use kepler_tests::programs::{demand_device, demand_root};
+use kepler_tests::programs::{demand, demand_device, demand_root};
 use reqwest::{Method, StatusCode};
 
 #[tokio::test]
@@ -33,6 +33,9 @@ async fn an_exceeded_disk_quota_is_a_full_disk() -> Result<()> {
 async fn a_file_system_without_permissions_is_refused_at_the_first_start() -> Result<()> {
     demand_root("loop devices")?;
     demand_device("/dev/fuse")?;
+    demand_device("/dev/loop-control")?;
+    demand("mkfs.exfat")?;
+    demand("mount.exfat-fuse")?;
     let mut cluster = Cluster::start(0).await?;
     let node = cluster.prepare()?;
     let (image, mount_point) = (node.data.with_extension("img"), node.data.clone());
@@ -40,7 +43,7 @@ async fn a_file_system_without_permissions_is_refused_at_the_first_start() -> Re
     fs::File::create(&image)?.set_len(16 << 20)?;
     let script = r#"mkfs.exfat "$1" && mount -t exfat-fuse -o loop "$1" "$2""#;
     let mounted = Command::new("sh").args(["-c", script, "sh"]).args([&image, &mount_point]).output()?;
-    ensure!(mounted.status.success(), "{}: {mounted:?}", kepler_tests::not_here("exfatprogs and exfat-fuse"));
+    ensure!(mounted.status.success(), "{mounted:?}");
     node.start()?;
     let ended = eventually("it ends", async || node.exited().is_some()).await;
     let has_identity = mount_point.join("identity.key").exists();
