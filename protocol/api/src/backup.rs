@@ -245,10 +245,10 @@ pub struct BackupRestored {
 pub struct NewAlert {
     /// Where messages are posted.
     pub url: String,
-    /// Post regularly while health is good, instead of when it is bad.
+    /// Post regularly while the cluster works, instead of when a problem starts or ends.
     #[serde(default)]
     pub heartbeat: bool,
-    /// How long health must be bad; 600 if absent. A heartbeat is sent twice in that time.
+    /// How long a problem must last before it is announced; 600 if absent. A heartbeat is sent twice in that time.
     pub after_secs: Option<u64>,
 }
 
@@ -265,9 +265,24 @@ pub struct AlertInfo {
     /// Whether it is a heartbeat.
     #[n(2)]
     pub heartbeat: bool,
-    /// How long health must be bad.
+    /// How long a problem must last before it is announced.
     #[n(3)]
     pub after_secs: u64,
+}
+
+/// An alert whose receiver keeps refusing a node's messages, or cannot be reached.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct FailingAlert {
+    /// The alert's id.
+    #[n(0)]
+    pub id: String,
+    /// The scheme, host and port of its URL.
+    #[n(1)]
+    pub server: String,
+    /// The last error.
+    #[n(2)]
+    pub error: String,
 }
 
 /// `GET /v1/alerts`

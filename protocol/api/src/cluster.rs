@@ -10,7 +10,7 @@ use minicbor::{Decode, Encode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Bandwidth, HostFinding, HostStatus, Queued, Space, Status};
+use crate::{Bandwidth, HealthProblem, HostFinding, HostStatus, Queued, Space, Status};
 
 /// `GET /v1/cluster`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -213,6 +213,9 @@ pub enum HealthStatus {
 pub struct Health {
     /// One word.
     pub status: HealthStatus,
+    /// Everything that is wrong, the worst first, and then the notes. `status`, `reasons` and `about` follow from it.
+    #[serde(default)]
+    pub problems: Vec<HealthProblem>,
     /// Why, in sentences, the worst first. Where the status is `ok`: what is going on, if anything.
     pub reasons: Vec<String>,
     /// For each reason the member that it is about, where that is one alone.
@@ -261,6 +264,12 @@ pub struct Health {
     /// History apart from live data. Absent while the cluster keeps none, and for a caller that may not read everything.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub history: Option<HistoryStatus>,
+    /// How many alerts and heartbeats the cluster has. Absent if that is unknown, and for a caller that is not an admin.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub alerts: Option<usize>,
+    /// How many backups it has. Absent in the same cases.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub backups: Option<usize>,
 }
 
 /// The history of the whole store.
@@ -435,6 +444,16 @@ pub struct NodeHealth {
     #[n(58)]
     #[serde(skip)]
     pub awaited: Option<Awaited>,
+    /// Its background tasks. Sent between nodes only, from [`level::PROBLEMS`](kepler_types::level::PROBLEMS) on.
+    #[n(90)]
+    #[cbor(default, skip_if = "Vec::is_empty")]
+    #[serde(skip)]
+    pub tasks: Vec<crate::TaskStatus>,
+    /// The alerts that it keeps failing to deliver. Sent between nodes only, from the same level on.
+    #[n(91)]
+    #[cbor(default, skip_if = "Vec::is_empty")]
+    #[serde(skip)]
+    pub failing_alerts: Vec<crate::FailingAlert>,
 }
 
 /// Chunks that lack a copy or shard only because an owner is away, and that repair leaves alone during its delay.
@@ -496,6 +515,8 @@ impl NodeHealth {
             disks: Vec::new(),
             is_at_capacity: None,
             awaited: None,
+            tasks: Vec::new(),
+            failing_alerts: Vec::new(),
         }
     }
 

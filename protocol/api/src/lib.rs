@@ -10,6 +10,7 @@
 //! | `changes` | the change feed |
 //! | `access`, `users`, `invitation` | keys, users, quotas and invitations |
 //! | `cluster`, `redundancy` | members, health and erasure coding |
+//! | `problems`, `tasks` | the problems that make up health; each node's background tasks |
 //! | `backup`, `https` | off-site backups and alerts; automatic https |
 //! | `recovery` | chunks that no file names, and where a node stands in the roster |
 //! | `host`, `disks`, `link` | a node's machine, its disks, and its links to other nodes |
@@ -35,8 +36,10 @@ mod https;
 mod invitation;
 mod link;
 mod operations;
+mod problems;
 mod recovery;
 mod redundancy;
+mod tasks;
 mod users;
 mod writing;
 
@@ -61,10 +64,12 @@ use kepler_types::time::UnixMillis;
 pub use kepler_types::view::State as Status;
 pub use link::*;
 pub use operations::*;
+pub use problems::*;
 pub use recovery::*;
 pub use redundancy::*;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+pub use tasks::*;
 pub use users::*;
 pub use writing::*;
 

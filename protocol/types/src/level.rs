@@ -14,7 +14,7 @@
 pub type Level = u16;
 
 /// What this program understands.
-pub const CURRENT: Level = DATED_TIES;
+pub const CURRENT: Level = PROBLEMS;
 
 /// What every newcomer must understand. A cluster that keeps history or has bound a share link requires level 5, and one
 /// that has ever been coded level 6.
@@ -71,3 +71,10 @@ pub const USERS: Level = 7;
 
 /// A member orders and serves certificates.
 pub const HTTPS: Level = 7;
+
+/// A member reports its background tasks, and announces each problem by itself. An earlier release refuses nothing of this
+/// level, so it may still join.
+pub const PROBLEMS: Level = 8;
+
+/// A member renews a certificate on request, and follows the CA's renewal information.
+pub const RENEWAL: Level = 8;
