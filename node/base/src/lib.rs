@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | [`config`] | settings, from flags and the environment, checked at once |
 //! | [`clock`] | running time, which goes on while the machine sleeps, and the wall clock |
-//! | [`tasks`] | named tasks, and the wait for them at shutdown |
+//! | [`tasks`] | named tasks, the runner of background work, and the wait for both at shutdown |
 //! | [`telemetry`] | logs and metrics |
 //! | [`throttle`] | makes background traffic wait for its share of the bandwidth |
 //! | [`listen`], [`interfaces`], [`machine`] | listening sockets, and this machine's addresses, identity and limits |

@@ -2,17 +2,27 @@
 //!
 //! Most end by themselves soon. Those that the node cannot do without are *vital*: one that fails or
 //! ends before the node stops is a failure of the node, for a node that limps is worse than one that
-//! is gone.
+//! is gone. Work that is repeated, and retried when it fails, is a [`Worker`].
+
+mod attempts;
+mod registry;
+mod worker;
 
 use std::future::Future;
 use std::sync::Arc;
 
 use futures::FutureExt as _;
+use kepler_api::TaskStatus;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::error;
+
+pub use self::attempts::Patience;
+use self::registry::Registry;
+pub use self::registry::Reporter;
+pub use self::worker::{Spec, Step, Worker};
 
 /// Spawns tasks and remembers them; cheap to clone.
 #[derive(Clone, Debug, Default)]
@@ -21,9 +31,32 @@ pub struct Tasks {
     stop: CancellationToken,
     /// Why the first vital task failed.
     failed: Arc<watch::Sender<Option<String>>>,
+    registry: Arc<Registry>,
 }
 
 impl Tasks {
+    /// No tasks yet.
+    pub fn new(patience: Patience) -> Self {
+        Self { registry: Arc::new(Registry::new(patience)), ..Self::default() }
+    }
+
+    /// Runs a worker until [`Tasks::stop`]. If it panics, [`Tasks::failed`] says so.
+    pub fn spawn_worker(&self, worker: impl Worker) {
+        let spec = worker.spec();
+        let running = worker::run(Box::new(worker), self.reporter(spec));
+        self.spawn_vital(spec.name, self.stop.clone().run_until_cancelled_owned(running).map(drop));
+    }
+
+    /// Lists work that an event-driven task retries on a schedule of its own, so that its failures reach health too.
+    pub fn reporter(&self, spec: Spec) -> Reporter {
+        self.registry.register(spec)
+    }
+
+    /// The state of each worker and reporter, by name.
+    pub fn statuses(&self) -> Vec<TaskStatus> {
+        self.registry.statuses()
+    }
+
     /// Spawns a task that ends by itself soon.
     pub fn spawn<F>(&self, task: F) -> JoinHandle<F::Output>
     where
