@@ -26,6 +26,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
 use kepler_base::config::Config;
+use kepler_base::tasks::Tasks;
 use kepler_catalog::roster::council;
 use kepler_catalog::roster::council::Founding;
 use kepler_chunks::replicator::rules::GcGrace;
@@ -46,9 +47,11 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use self::accepted_keys::AcceptedKeys;
 use self::connect::{Connected, connect};
 use self::founding::ForeignClusters;
 use self::listening::Listening;
+use self::secrets::Secrets;
 use self::seeds::Seeds;
 use crate::gateway;
 
@@ -107,7 +110,9 @@ impl Node {
         let founds = founding != Founding::Join;
         let replica = replica_config(&config, &disk, founding)?;
         let (replicator, inbox) = replicator::Handle::new();
-        let connected = connect(&config, disk, seeds.addresses(), advertised, http_port, replicator.clone())?;
+        let tasks = Tasks::new(limits.patience);
+        let connected =
+            connect(&config, disk, seeds.addresses(), advertised, http_port, replicator.clone(), tasks)?;
         let Connected { handles, gossip_events, inbound, transfer_port, .. } = connected;
         let tasks = &handles.tasks;
 
@@ -139,7 +144,7 @@ impl Node {
             queue_grew.clone(),
         );
         let services = Arc::new(services);
-        let Services { keys, cluster, responder, recent, .. } = &*services;
+        let Services { keys, cluster, responder, .. } = &*services;
         keys.set_cluster_keys(config.security.cluster_keys.clone());
         responder.set_api_tokens(&config.security.api_tokens);
         tasks.spawn_awaited("clock", cluster.clone().await_clock());
@@ -148,30 +153,23 @@ impl Node {
         let events =
             membership::events(gossip_events, handles.clone(), cluster.clone(), latest.clone(), foreign);
         tasks.spawn_vital("gossip", events);
-        tasks.spawn_vital("seeds", seeds.follow(handles.clone()));
-        tasks.spawn_vital("news", latest.run(catalog.clone(), handles.store.clone(), tasks.stop().clone()));
+        seeds.follow(&handles);
+        tasks.spawn_vital("news", latest.clone().run(catalog.clone(), tasks.stop().clone()));
+        tasks.spawn_worker(membership::PeerTable { latest, store: handles.store.clone() });
         let answering =
             inbound::answer(inbound, handles.clone(), catalog.clone(), replicator.clone(), responder.clone());
         tasks.spawn_vital("inbound", answering);
         services.invitations.set_secrets(&config.security);
         tasks.spawn_vital("joins", services.invitations.clone().serve(connected.joins, tasks.stop().clone()));
-        tasks.spawn_vital("recent", recent.clone().run());
-        tasks.spawn_vital(
-            "tidy",
-            services.clone().tidy(handles.store.activity().clone(), tasks.stop().clone()),
-        );
-        tasks.spawn_vital("history", services.sweeper.clone().run());
-        tasks.spawn_vital("backups", services.backups.clone().run());
-        tasks.spawn_vital("alerts", services.alerts.clone().run());
+        services.spawn_workers(&handles);
+        tasks.spawn_worker(services.alerts.clone().worker());
         services.https.load().await;
-        tasks.spawn_vital("https", services.https.clone().run());
-        tasks.spawn_vital("health", cluster.clone().watch_health());
-        tasks.spawn_vital("loads", measure::loads(handles.clone(), cluster.clone()));
-        tasks.spawn_vital("addresses", addresses::follow(handles.clone(), config.network.clone()));
-        tasks.spawn_vital("measure", measure::gauges(handles.clone(), catalog.clone()));
-
+        tasks.spawn_worker(services.https.clone().worker());
+        tasks.spawn_worker(measure::Loads::new(&handles, cluster.clone()));
+        tasks.spawn_worker(measure::Gauges::new(&handles, catalog.clone()));
+        tasks.spawn_worker(AcceptedKeys::new(&config, &handles));
+        addresses::follow(&handles, &config.network);
         disks::keep(&handles, &replicator);
-        accepted_keys::keep(&config, &handles);
         database_copies::keep(&handles, config.timing.database_copy_interval);
 
         let sender = Sender::new(&handles, chunks.clone(), catalog.clone(), queue_grew);
@@ -203,8 +201,8 @@ impl Node {
     /// Gives the running node other keys, tokens and another certificate on each `hangup` and whenever one of `files` has changed.
     pub fn follow_secrets(&self, files: Vec<PathBuf>, hangup: Signal) {
         let gateway = self.gateway.clone();
-        let following = secrets::follow(self.handles.clone(), self.services.clone(), gateway, files, hangup);
-        self.handles.tasks.spawn_vital("secrets", following);
+        let secrets = Secrets::new(&self.handles, self.services.clone(), gateway, files, hangup);
+        self.handles.tasks.spawn_worker(secrets);
     }
 
     /// Serves until told to stop, then stops every part in order.

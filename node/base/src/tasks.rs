@@ -5,6 +5,9 @@
 //! is gone. Work that is repeated, and retried when it fails, is a [`Worker`].
 
 mod attempts;
+mod metrics;
+#[cfg(feature = "planted")]
+mod planted;
 mod registry;
 mod worker;
 
@@ -32,6 +35,8 @@ pub struct Tasks {
     /// Why the first vital task failed.
     failed: Arc<watch::Sender<Option<String>>>,
     registry: Arc<Registry>,
+    #[cfg(feature = "planted")]
+    planted: planted::Failures,
 }
 
 impl Tasks {
@@ -43,6 +48,8 @@ impl Tasks {
     /// Runs a worker until [`Tasks::stop`]. If it panics, [`Tasks::failed`] says so.
     pub fn spawn_worker(&self, worker: impl Worker) {
         let spec = worker.spec();
+        #[cfg(feature = "planted")]
+        let worker = self.planted.wrap(worker);
         let running = worker::run(Box::new(worker), self.reporter(spec));
         self.spawn_vital(spec.name, self.stop.clone().run_until_cancelled_owned(running).map(drop));
     }

@@ -4,6 +4,7 @@
 //! bounds their number. Nothing here needs to survive a restart, because unfinished work is found again. Other parts of
 //! the node reach the replicator through its [`Handle`], and never wait for it.
 
+mod deletions;
 mod events;
 mod leaving;
 mod needs;
@@ -15,10 +16,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use anyhow::Context as _;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
 use kepler_api as api;
 use kepler_api::NodeHealth;
+use kepler_base::tasks::{Reporter, Spec};
 use kepler_chunks::replicator;
 use kepler_chunks::replicator::departure::{Departure, Stays};
 use kepler_chunks::replicator::message::Question;
@@ -30,11 +33,12 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
+use self::deletions::Deletions;
 use self::events::Teller;
 use self::work::Worker;
+use crate::Handles;
 use crate::catalog::CatalogHandle;
 use crate::chunks::{Chunks, Report};
-use crate::{Handles, RosterStatus};
 
 /// Commands and questions that wait for the replicator at most; further questions are refused.
 const MAX_COMMANDS: usize = 1_024;
@@ -164,6 +168,10 @@ pub struct Driver {
     operators: Vec<oneshot::Sender<Result<(), Stays>>>,
     catalog: CatalogHandle,
     left: CancellationToken,
+    /// The attempts to forget expired promises.
+    promises: Reporter,
+    /// The attempts to open and close the holds on chunks that no file names.
+    holds: Reporter,
 }
 
 impl Driver {
@@ -199,6 +207,12 @@ impl Driver {
             operators: Vec::new(),
             catalog,
             left,
+            promises: handles
+                .tasks
+                .reporter(Spec::new("chunk-promises", "forgets expired promises to keep chunks")),
+            holds: handles
+                .tasks
+                .reporter(Spec::new("chunk-holds", "keeps chunks whose files may have been lost")),
             handles,
         }
     }
@@ -210,7 +224,7 @@ impl Driver {
             self.departure.resume();
             self.leaves().await;
         }
-        self.handles.tasks.spawn_vital("deletions", retry_deletions(self.handles.clone()));
+        self.handles.tasks.spawn_worker(Deletions::new(&self.handles));
         self.tell_view();
         self.tell_roster().await;
         let mut reports = self.worker.chunks.reports();
@@ -252,7 +266,9 @@ impl Driver {
     async fn tell_roster(&mut self) {
         let roster_status = self.handles.roster_status.borrow_and_update().clone();
         // If this fails, the next recount tries again before it clears any doubt.
-        self.act_on_evidence(&roster_status).await;
+        if let Err(error) = unclaimed::act_on_evidence(&self.handles, &roster_status).await {
+            self.holds.failed(&error.context("hold the chunks that no file names"));
+        }
         let now = self.handles.store.now();
         if let Some(roster) = roster_status.roster()
             && self.told != Some(roster.number)
@@ -274,11 +290,6 @@ impl Driver {
             self.machine.handle(now, Input::Roster(roster.as_ref().clone()));
         }
         self.machine.handle(now, Input::Ready(roster_status.standing().is_ok()));
-    }
-
-    async fn act_on_evidence(&self, roster_status: &RosterStatus) -> bool {
-        let acted = unclaimed::act_on_evidence(&self.handles, roster_status).await;
-        acted.inspect_err(|error| warn!("could not hold the chunks that no file names: {error:#}")).is_ok()
     }
 
     async fn command(&mut self, command: Command) {
@@ -362,58 +373,27 @@ impl Driver {
 
     /// Notes which databases the roster binds, and which it dropped: what nobody has seen of their logs is ended
     /// then. Only once this node has seen all that the others know of them.
-    async fn end_lost_logs(&self) {
+    async fn end_lost_logs(&self) -> anyhow::Result<()> {
         let Handles { store, roster_status, .. } = &self.handles;
         let roster_status = roster_status.borrow().clone();
-        let Some(roster) = roster_status.roster() else { return };
-        if !self.act_on_evidence(&roster_status).await {
-            return;
+        let Some(roster) = roster_status.roster() else { return Ok(()) };
+        let acted = unclaimed::act_on_evidence(&self.handles, &roster_status).await;
+        acted.context("hold the chunks that no file names")?;
+        let noted = store.cluster().noted_databases().await.context("read which databases were bound")?;
+        if let Some(next) = noted.follow(roster, roster_status.standing().is_ok()) {
+            store.cluster().note_databases(next).await.context("record which databases are bound")?;
         }
-        let noted = match store.cluster().noted_databases().await {
-            Ok(noted) => noted,
-            Err(error) => return warn!(%error, "could not read which databases were bound"),
-        };
-        if let Some(next) = noted.follow(roster, roster_status.standing().is_ok())
-            && let Err(error) = store.cluster().note_databases(next).await
-        {
-            warn!(%error, "could not record which databases are bound");
-        }
+        Ok(())
     }
 
     async fn tidy(&mut self) {
         let mut health = self.health().await;
         health.count_awaited();
         self.teller.measure(&health);
-        if let Err(error) = self.handles.store.release().forget_promises().await {
-            debug!(%error, "could not remove expired promises");
-        }
-        self.end_lost_logs().await;
-        if let Err(error) = unclaimed::close_expired_hold(&self.handles).await {
-            debug!("could not close an expired hold: {error:#}");
-        }
-    }
-}
-
-/// Tries deletions again that the disk failed, a few at a time. One that hangs is not asked ever more.
-async fn retry_deletions(handles: Handles) {
-    let mut after = None;
-    loop {
-        let store = handles.store.clone();
-        // In a task of its own: one that panics is no reason to end the node, at each start anew.
-        let retrying = handles.tasks.spawn(async move {
-            let retried = store.release().retry_deletions(after).await;
-            retried.inspect_err(|error| debug!(%error, "could not finish deletions")).unwrap_or_default()
-        });
-        let retried = retrying.await;
-        after = retried.inspect_err(|error| debug!(%error, "could not finish deletions")).unwrap_or_default();
-        if handles
-            .tasks
-            .stop()
-            .run_until_cancelled(handles.store.activity().pause(TIDY_EVERY))
-            .await
-            .is_none()
-        {
-            return;
-        }
+        let forgotten = self.handles.store.release().forget_promises().await;
+        self.promises.report(forgotten.context("remove expired promises"));
+        let ended = self.end_lost_logs().await;
+        let closed = unclaimed::close_expired_hold(&self.handles).await.context("close an expired hold");
+        self.holds.report(ended.and(closed));
     }
 }

@@ -8,9 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use futures::StreamExt as _;
 use kepler_api as api;
 use kepler_api::Durability;
+use kepler_base::tasks::{Reporter, Spec};
 use kepler_catalog::command::Command;
 use kepler_chunks::hint::{Aim, Aims};
 use kepler_chunks::upload::Owed;
@@ -20,7 +22,7 @@ use kepler_store::{DatabaseError, DueRow, Store};
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 use tokio::sync::Notify;
-use tracing::{debug, info, warn};
+use tracing::{debug, info};
 
 use crate::Handles;
 use crate::catalog::CatalogHandle;
@@ -51,12 +53,27 @@ pub struct Sender {
     chunks: Chunks,
     catalog: CatalogHandle,
     grew: Arc<Notify>,
+    /// The attempts to read the queue and to record deliveries. Health reports undelivered copies by itself.
+    deliveries: Reporter,
+    /// The attempts to redirect the copies that are queued for removed nodes.
+    redirections: Reporter,
+    /// The attempts to publish `fast` writes.
+    publications: Reporter,
 }
 
 impl Sender {
     /// A sender that looks at the queue when `grew` says that there is more.
     pub fn new(handles: &Handles, chunks: Chunks, catalog: CatalogHandle, grew: Arc<Notify>) -> Self {
-        Self { handles: handles.clone(), chunks, catalog, grew }
+        let reporter = |name, purpose| handles.tasks.reporter(Spec::new(name, purpose));
+        Self {
+            handles: handles.clone(),
+            chunks,
+            catalog,
+            grew,
+            deliveries: reporter("queue-delivery", "delivers queued copies"),
+            redirections: reporter("queue-redirection", "redirects copies queued for removed nodes"),
+            publications: reporter("fast-writes", "publishes fast writes once they are replicated"),
+        }
     }
 
     /// Runs until the node stops.
@@ -81,11 +98,11 @@ impl Sender {
             if let Some(roster) = roster
                 && (aims.follow(&roster, &view) || re_aimed.is_none_or(|last| at.since(last) >= RE_AIM_EVERY))
             {
-                re_aimed = Some(at);
-                if let Err(error) = self.re_aim_strangers(&aims).await {
-                    warn!(%error, "could not redirect copies queued for removed nodes");
-                }
+                let redirected = self.re_aim_strangers(&aims).await;
+                re_aimed = redirected.is_ok().then_some(at);
+                self.redirections.report(redirected.context("update the replication queue"));
             }
+            let mut read = Ok(());
             // This node too: what it should have and lacks is fetched. And who joins: it can hold chunks already.
             for target in view.members().filter(|m| m.state.is_reachable()).map(|m| &m.id) {
                 if lanes.contains_key(target) {
@@ -99,10 +116,14 @@ impl Sender {
                             self.handles.tasks.spawn(self.lane(*target, rows, aims.clone())),
                         );
                     }
-                    Err(error) => warn!(peer = %target, %error, "could not read the replication queue"),
+                    Err(error) => read = Err(error),
                 }
             }
-            self.settle(&aims).await;
+            // A lane reports its own result.
+            if read.is_err() || lanes.is_empty() {
+                self.deliveries.report(read.context("read the replication queue"));
+            }
+            self.publications.report(self.settle(&aims).await);
             self.report_lagging(&mut lagging).await;
             self.report_round_trip(&alive, &mut round_trip).await;
             // The back-off of a queued copy ends without a change to the database.
@@ -128,17 +149,16 @@ impl Sender {
     async fn re_aim_strangers(&self, aims: &Aims) -> Result<(), DatabaseError> {
         let Handles { store, tasks, .. } = &self.handles;
         let targets = store.queue().status().await?.targets;
+        let mut result = Ok(());
         for target in targets.into_keys().filter(|target| !aims.is_owed(target)) {
             let all = async {
                 while !tasks.stop().is_cancelled() && self.re_aim_some(target, aims).await? {}
                 Ok::<(), DatabaseError>(())
             };
             // The others' may be deleted, which makes room.
-            if let Err(error) = all.await {
-                warn!(peer = %target, %error, "could not redirect copies queued for a removed node");
-            }
+            result = result.and(all.await);
         }
-        Ok(())
+        result
     }
 
     /// The next rows of a node; whether there may be more to re-aim.
@@ -181,14 +201,14 @@ impl Sender {
         let (chunks, grew) = (self.chunks.clone(), self.grew.clone());
         let Handles { store, events, metrics, tasks, .. } = self.handles.clone();
         let aims = Arc::new(aims);
+        let deliveries = self.deliveries.clone();
         let running = async move {
             let (taken, rows) = chunks.deliver_small(target, rows).await;
             let mut delivered = taken.len() as u64;
             metrics.queue.delivered.inc_by(delivered);
-            if delivered > 0
-                && let Err(error) = store.queue().delivered(taken).await
-            {
-                warn!(peer = %target, %error, "could not record deliveries");
+            let mut all_recorded = Ok(());
+            if delivered > 0 {
+                all_recorded = store.queue().delivered(taken).await.map(drop);
             }
             let attempts = futures::stream::iter(rows).map(|row| {
                 let (chunks, store, aims) = (chunks.clone(), store.clone(), aims.clone());
@@ -217,10 +237,9 @@ impl Sender {
                         store.queue().failed(vec![row]).await
                     }
                 };
-                if let Err(error) = recorded {
-                    warn!(peer = %target, %error, "could not record a delivery");
-                }
+                all_recorded = all_recorded.and(recorded);
             }
+            deliveries.report(all_recorded.context("record a delivery"));
             if delivered > 0 {
                 let _ = events.send(api::Event::Delivered { node: target, chunks: delivered });
             }
@@ -251,19 +270,17 @@ impl Sender {
     }
 
     /// Publishes `fast` versions whose every chunk has a majority of its owners.
-    async fn settle(&self, aims: &Aims) {
-        let Some(most_owed) = aims.most_owed() else { return };
+    async fn settle(&self, aims: &Aims) -> anyhow::Result<()> {
+        let Some(most_owed) = aims.most_owed() else { return Ok(()) };
         // Rows for all owners were queued before the version was stored: what is not owed any more
         // was acknowledged.
-        let settled = match self.handles.store.queue().settled(most_owed, SETTLE_BATCH).await {
-            Ok(settled) => settled,
-            Err(error) => return warn!(%error, "could not find versions to publish"),
-        };
-        for dot in settled {
-            if let Err(error) = self.catalog.command(Command::Settle { dot }).await {
-                debug!(version = %dot, %error, "could not publish a fast write; retrying later");
-            }
+        let settled = self.handles.store.queue().settled(most_owed, SETTLE_BATCH).await;
+        let mut result = Ok(());
+        for dot in settled.context("find versions to publish")? {
+            let published = self.catalog.command(Command::Settle { dot }).await;
+            result = result.and(published.map(drop).with_context(|| format!("publish version {dot}")));
         }
+        result
     }
 }
 

@@ -26,14 +26,14 @@ use kepler_types::{level, record};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
-use tracing::{debug, info, warn};
+use tracing::{info, warn};
 
 use crate::admission::Admission;
 use crate::locks::{Locks, Submitted};
 use crate::names::Names;
 use crate::procedures::Procedures;
 use crate::records::Records;
-use crate::{FolderStream, ReadError, WriteError, random};
+use crate::{FolderStream, WriteError, random};
 
 /// How often a node tries to catch up before a job. One attempt may fail because a member is busy.
 const SYNC_ATTEMPTS: usize = 3;
@@ -153,9 +153,10 @@ impl Folders {
     }
 
     /// Resumes the jobs whose node is gone or has restarted.
-    pub async fn resume_jobs(self: &Arc<Self>) -> Result<(), ReadError> {
+    pub async fn resume_jobs(self: &Arc<Self>) -> Result<(), WriteError> {
         let jobs = self.records.scan::<JobRecord>().await?.records;
         let abandoned = self.takeover.lock().abandoned(self.store.now(), jobs, &**self);
+        let mut result = Ok(());
         for abandoned in abandoned {
             let dealt_with = match abandoned {
                 Abandoned::Discard(call) => self.procedures.perform(call, None).await.map(drop),
@@ -163,25 +164,23 @@ impl Folders {
                     .map(|job| self.resume(job))
                     .map_err(Into::into),
             };
-            if let Err(error) = dealt_with {
-                debug!(%error, "deferred an abandoned folder operation");
-            }
+            result = result.and(dealt_with);
         }
-        Ok(())
+        result
     }
 
     /// Forgets partial moves that were never retried.
-    pub async fn sweep(&self) -> Result<(), ReadError> {
+    pub async fn sweep(&self) -> Result<(), WriteError> {
+        let mut result = Ok(());
         for partial in self.records.scan::<PartialMove>().await?.records {
             if partial.age(wall_clock()) > PARTIAL_MOVE_KEPT
                 && record::name_of::<PartialMove>(&partial.key)
                     .is_ok_and(|name| self.names.looks_after(&name))
-                && let Err(error) = self.procedures.delete_if_unchanged(&partial).await
             {
-                debug!(%error, folder = %partial.value.from, "deferred the cleanup of a partial move");
+                result = result.and(self.procedures.delete_if_unchanged(&partial).await.map(drop));
             }
         }
-        Ok(())
+        result
     }
 
     /// Refuses work that cannot succeed, and brings this node up to date so that the job covers every acknowledged file. Returns

@@ -610,7 +610,19 @@ impl Guarded {
             // Their counts reveal as much as those of the status.
             health.nodes.iter_mut().for_each(|node| node.disks.clear());
         }
+        // Errors may name files and outside servers.
+        if !self.caller.may_all(Right::Admin, "") {
+            health.alerts = None;
+            health.backups = None;
+            health.redact();
+        }
         health
+    }
+
+    /// The background tasks of all members. Their errors may name files and outside servers.
+    pub async fn tasks(&self) -> Result<api::Tasks, OperatorError> {
+        self.check_operator().await?;
+        Ok(self.services.members.tasks().await)
     }
 
     /// Measurements and events of at most the last hour, of this node or of `all` members.

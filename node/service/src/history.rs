@@ -30,6 +30,7 @@ mod sweeper;
 pub(crate) mod timeline;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use kepler_api::HistoryStatus;
 use kepler_base::clock::wall_clock;
@@ -49,6 +50,12 @@ use crate::names::Names;
 use crate::procedures::Procedures;
 use crate::records::Records;
 use crate::{Limits, ReadError};
+
+/// How often a node checks whether a pass of the sweep or a count is due.
+const CHECK_EVERY: Duration = Duration::from_secs(2);
+
+/// How long a pass or a count may take. Either can read every version in the store.
+const OVERDUE_AFTER: Duration = Duration::from_secs(12 * 3_600);
 
 /// What the parts of [`History`] are built on; cheap to clone.
 #[derive(Clone)]

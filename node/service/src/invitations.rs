@@ -204,16 +204,15 @@ impl Invitations {
     }
 
     /// Deletes the records of invitations that have expired.
-    pub(crate) async fn sweep(&self) -> Result<(), ReadError> {
+    pub(crate) async fn sweep(&self) -> Result<(), WriteError> {
         let now = wall_clock();
+        let mut result = Ok(());
         for stored in self.entries().await?.iter().filter(|stored| stored.value.expires <= now) {
-            if record::name_of::<Entry>(&stored.key).is_ok_and(|name| self.names.looks_after(&name))
-                && let Err(error) = self.records.delete::<Entry>(&stored.key).await
-            {
-                debug!(%error, "could not delete an expired invitation");
+            if record::name_of::<Entry>(&stored.key).is_ok_and(|name| self.names.looks_after(&name)) {
+                result = result.and(self.records.delete::<Entry>(&stored.key).await);
             }
         }
-        Ok(())
+        result
     }
 
     /// The record under a key, unless the access key that made it has ended or is no admin any more.

@@ -31,7 +31,7 @@ use kepler_types::key_records::{Author, LastUse, RestoredSecret, Revocation, Sea
 use kepler_types::record::{Record, Singleton};
 use kepler_types::time::UnixMillis;
 use kepler_types::{level, record};
-use tracing::{debug, info, warn};
+use tracing::{info, warn};
 
 use self::known::KnownKeys;
 pub use self::passwords::PasswordError;
@@ -254,37 +254,37 @@ impl Keys {
         self.known.forget_all();
         info!(key = %id, by = %by.unwrap_or(CallerId::Root), "revoked a key");
         let (records, id) = (self.records.clone(), id.clone());
-        self.tasks.spawn(async move { delete_key(&records, &id).await });
+        self.tasks.spawn(async move {
+            if let Err(error) = delete_key(&records, &id).await {
+                warn!(%error, key = %id, "could not delete the records of a revoked key");
+            }
+        });
         Ok(())
     }
 
-    /// Binds old links, records which keys were used, and re-encrypts the master secret if the first cluster key has changed.
-    pub(crate) async fn tidy(&self) {
-        if let Err(error) = self.bind_old_links().await {
-            debug!(%error, "could not bind all links to their files; retrying later");
-        }
+    /// Records which keys were used.
+    pub(crate) async fn record_uses(&self) -> Result<(), WriteError> {
+        let mut result = Ok(());
         for id in self.known.unwritten(self.store.now()) {
             if let Err(error) = self.records.put(&id, &LastUse, Durability::Fast).await {
-                debug!(%error, key = %id, "could not record the last use of a key");
+                self.known.write_failed(&id);
+                result = Err(error);
             }
         }
-        if let Err(error) = self.reseal().await {
-            warn!(%error, "could not re-encrypt the master secret with the first CLUSTER_KEY: keep the other keys \
-             until this succeeds");
-        }
+        result
     }
 
     /// Deletes links whose targets are gone, expired sign-in codes, and keys that expired long ago.
-    pub async fn sweep(&self) -> Result<(), ReadError> {
-        self.sweep_links().await?;
-        self.sweep_sign_ins().await?;
+    pub async fn sweep(&self) -> Result<(), WriteError> {
+        let links = self.sweep_links().await;
+        let mut result = links.and(self.sweep_sign_ins().await);
         let long_ago = UnixMillis(wall_clock().0.saturating_sub(LISTED_FOR.as_millis() as u64));
         for stored in self.records.scan::<Key>().await?.records {
             if stored.value.has_ended(long_ago) && self.looks_after::<Key>(&stored.key) {
-                delete_key(&self.records, &stored.key).await;
+                result = result.and(delete_key(&self.records, &stored.key).await);
             }
         }
-        Ok(())
+        result
     }
 
     /// A warning for health, if all keys could stop working.
@@ -425,7 +425,7 @@ impl Keys {
         })
     }
 
-    async fn reseal(&self) -> Result<(), WriteError> {
+    pub(crate) async fn reseal(&self) -> Result<(), WriteError> {
         let Some(sealed) = self.records.get_local::<SealedSecret>(&Singleton).await? else { return Ok(()) };
         let keys = self.known.cluster_keys();
         if let Some((secret, false)) = Secret::open(&sealed.value.0, &keys)
@@ -449,15 +449,10 @@ impl Keys {
 }
 
 /// Deletes a key and its last use. Its revocation and its name stay.
-async fn delete_key(records: &Records, id: &KeyId) {
-    let deleting = async {
-        let name = records.get_local::<Key>(id).await.ok().flatten().map(|key| key.value.author());
-        if let Some(name) = name.filter(|name| !name.is_empty()) {
-            records.put(id, &Author(name), Durability::Quorum).await?;
-        }
-        records.delete::<Key>(id).await.and(records.delete::<LastUse>(id).await)
-    };
-    if let Err(error) = deleting.await {
-        debug!(%error, key = %id, "deferred the cleanup of a key");
+async fn delete_key(records: &Records, id: &KeyId) -> Result<(), WriteError> {
+    let name = records.get_local::<Key>(id).await.ok().flatten().map(|key| key.value.author());
+    if let Some(name) = name.filter(|name| !name.is_empty()) {
+        records.put(id, &Author(name), Durability::Quorum).await?;
     }
+    records.delete::<Key>(id).await.and(records.delete::<LastUse>(id).await)
 }

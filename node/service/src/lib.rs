@@ -17,6 +17,7 @@
 //! | `writer`, `admission` | storing chunks and publishing versions; reserving quota for writes in progress |
 //! | `records`, `procedures` | typed records under system names; the calls of the procedures that use them |
 //! | `members`, `responder`, `recent` | asking members about themselves; answering them; this node's last hour |
+//! | `chores`, `health_watch` | small periodic jobs, such as deleting expired records; events about health |
 //! | `requests`, `error`, `limits` | what gateways pass in and get back, and the caps on it |
 //! | `random` | ids that cannot be guessed |
 //!
@@ -27,11 +28,13 @@ mod alerts;
 mod archives;
 mod backups;
 mod changes;
+mod chores;
 mod cluster;
 mod error;
 mod files;
 mod folders;
 mod guarded;
+mod health_watch;
 mod history;
 mod https;
 mod inspection;
@@ -66,9 +69,6 @@ use kepler_replication::chunks::Chunks;
 use kepler_replication::{Handles, replicator};
 pub use kepler_store::{Changed, HistoryPage, Listed, NameHistory, Page, PastUsage, Select};
 use tokio::sync::{Mutex, Notify, Semaphore};
-use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
-use tracing::warn;
 
 use self::admission::Admission;
 pub use self::alerts::Alerts;
@@ -84,6 +84,7 @@ use self::files::Files;
 pub use self::files::OpenFile;
 use self::folders::Folders;
 pub use self::guarded::Guarded;
+use self::health_watch::HealthWatch;
 use self::history::bucket_cache::LocalBuckets;
 use self::history::chains::Chains;
 pub use self::history::chains::{VersionPage, VersionQuery, VersionRow};
@@ -121,13 +122,7 @@ pub use crate::history::reader::HistoryError;
 use crate::history::reader::HistoryReader;
 use crate::history::restore::Restorer;
 pub use crate::history::restore::{Restore, RestoreStream, Subject};
-pub use crate::recent::RecentActivity;
-
-/// How often abandoned folder jobs are looked for, and keys and quotas refreshed.
-const TIDY_EVERY: Duration = Duration::from_secs(5);
-
-/// How often expired records are removed.
-const SWEEP_EVERY: Duration = Duration::from_secs(600);
+use crate::recent::RecentActivity;
 
 /// The settings that the services need.
 #[derive(Clone, Debug)]
@@ -160,22 +155,20 @@ pub struct Services {
     pub cluster: Arc<Cluster>,
     /// Answers other members' questions about this node.
     pub responder: Arc<Responder>,
-    /// The last hour's measurements and events.
-    pub recent: Arc<RecentActivity>,
     /// Typed records under system names.
     pub records: Records,
     /// Past versions.
     pub past: Arc<Past>,
     /// Multipart uploads.
     pub multipart: Arc<Multipart>,
-    /// Thins and expires history.
-    pub sweeper: Arc<Sweeper>,
-    /// Off-site backups.
-    pub backups: Arc<Backups>,
     /// Messages about health.
     pub alerts: Arc<Alerts>,
     /// Automatic https.
     pub https: Arc<Https>,
+    backups: Arc<Backups>,
+    sweeper: Arc<Sweeper>,
+    recent: Arc<RecentActivity>,
+    members: Arc<Members>,
     history: Arc<History>,
     history_reader: Arc<HistoryReader>,
     restorer: Arc<Restorer>,
@@ -321,6 +314,7 @@ impl Services {
                 records: records.clone(),
                 keys: keys.clone(),
                 cluster: cluster.clone(),
+                responder: responder.clone(),
             }),
             https: Arc::new(Https {
                 served: Served::default(),
@@ -369,7 +363,7 @@ impl Services {
                 chunks,
                 names.clone(),
                 reader.clone(),
-                members,
+                members.clone(),
                 config.limits,
             ),
             invitations: Arc::new(invitations),
@@ -377,6 +371,7 @@ impl Services {
             keys,
             responder,
             recent,
+            members,
             records,
             past,
             names,
@@ -385,42 +380,18 @@ impl Services {
         }
     }
 
-    /// Runs the parts' periodic work while the node is ready, until `stop`.
-    pub async fn tidy(self: Arc<Self>, activity: kepler_store::Activity, stop: CancellationToken) {
-        let mut sweep_at = Instant::now();
-        while stop.run_until_cancelled(activity.pause(TIDY_EVERY)).await.is_some() {
-            if self.cluster.readiness().is_err() {
-                continue;
-            }
-            log_failure("resume folder jobs", self.folders.resume_jobs().await);
-            self.keys.tidy().await;
-            self.quotas.tidy().await;
-            if Instant::now() >= sweep_at && self.sweeper.is_clock_steady().await {
-                sweep_at = Instant::now() + SWEEP_EVERY;
-                log_failure("sweep uploads", self.multipart.sweep().await);
-                log_failure("sweep keys", self.keys.sweep().await);
-                self.thumbnails.sweep().await;
-                log_failure("sweep invitations", self.invitations.sweep().await);
-                log_failure("trim the change feed", self.feed.sweep().await);
-                log_failure("sweep locks", self.locks.sweep().await);
-                log_failure("sweep partial moves", self.folders.sweep().await);
-            }
-        }
+    /// Starts the background work of all parts but [`Alerts`] and [`Https`].
+    pub fn spawn_workers(self: &Arc<Self>, handles: &Handles) {
+        let tasks = &handles.tasks;
+        tasks.spawn_worker(self.recent.clone().worker());
+        tasks.spawn_worker(self.backups.clone().worker());
+        tasks.spawn_worker(HealthWatch::new(handles, self.cluster.clone()));
+        self.sweeper.spawn_workers();
+        chores::spawn(self, handles);
     }
 
     /// Waits until the writes in progress have ended.
     pub async fn finish_writes(&self) {
         self.writer.finish_writes().await;
-    }
-}
-
-/// Logs that periodic work could not read its records. Its next run tries again.
-fn log_failure(work: &str, result: Result<(), ReadError>) {
-    if let Err(error) = result {
-        warn!(
-            work,
-            error = format!("{:#}", anyhow::Error::from(error)),
-            "periodic work failed; retrying later"
-        );
     }
 }

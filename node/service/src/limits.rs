@@ -1,6 +1,8 @@
 //! The caps of the services that no setting changes. They are parameters so that tests can exceed them.
 
-/// Caps on the memory and time that one request takes.
+use kepler_base::tasks::Patience;
+
+/// Caps on the memory and time that one request takes, and on how long background work may fail unreported.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// The most folders in one answer about the space that history takes.
@@ -24,6 +26,8 @@ pub struct Limits {
     pub devices_of_a_user: usize,
     /// The most app keys and links of a user.
     pub keys_of_a_user: usize,
+    /// How soon background tasks are retried and reported.
+    pub patience: Patience,
 }
 
 impl Default for Limits {
@@ -39,6 +43,7 @@ impl Default for Limits {
             chunks_remembered: 100_000,
             devices_of_a_user: 100,
             keys_of_a_user: 1_000,
+            patience: Patience::USUAL,
         }
     }
 }

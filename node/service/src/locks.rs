@@ -17,7 +17,6 @@ use kepler_types::record;
 use kepler_types::time::UnixMillis;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-use tracing::debug;
 
 use crate::keys::Keys;
 use crate::names::Names;
@@ -115,16 +114,16 @@ impl Locks {
     }
 
     /// Deletes the tables whose locks have all expired.
-    pub async fn sweep(&self) -> Result<(), ReadError> {
+    pub async fn sweep(&self) -> Result<(), WriteError> {
+        let mut result = Ok(());
         for table in self.records.scan::<LockTable>().await?.records {
             if table.value.0.iter().all(|lock| lock.ends <= wall_clock())
                 && record::name_of::<LockTable>(&table.key).is_ok_and(|name| self.names.looks_after(&name))
-                && let Err(error) = self.procedures.delete_if_unchanged(&table).await
             {
-                debug!(%error, path = table.key, "deferred the cleanup of expired locks");
+                result = result.and(self.procedures.delete_if_unchanged(&table).await.map(drop));
             }
         }
-        Ok(())
+        result
     }
 
     async fn edit(self: &Arc<Self>, top: String, edit: Edit) -> Result<Edited, WriteError> {

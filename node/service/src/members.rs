@@ -185,6 +185,20 @@ impl Members {
         answers
     }
 
+    /// The background tasks of each member. An unreachable one is listed without being asked.
+    pub async fn tasks(&self) -> api::Tasks {
+        let view = self.view.borrow().clone();
+        let mut answers = self.ask(self.reachable(), &Question::Health).await;
+        for member in view.members().filter(|member| member.state != State::Left) {
+            answers.entry(member.id).or_insert(None);
+        }
+        let nodes = answers.into_iter().map(|(node, answer)| match answer {
+            Some(Answer::Health(health)) => api::NodeTasks { node, answered: true, tasks: health.tasks },
+            _ => api::NodeTasks { node, answered: false, tasks: Vec::new() },
+        });
+        api::Tasks { nodes: nodes.collect() }
+    }
+
     async fn health_of(&self, node: NodeId, member: Option<&Member>) -> NodeHealth {
         let mut health = match self.ask_one(node, &Question::Health, ANSWER_WITHIN).await {
             // The transport has proved which node answered, whatever the answer says.

@@ -208,7 +208,7 @@ impl Multipart {
             let aborted = this.procedures.run(multipart::abort(id), None).await;
             // An abort that is repeated after an unknown outcome finds the upload gone, and its parts still there.
             if matches!(aborted, Ok(()) | Err(WriteError::NotFound(_))) {
-                this.clean_up(id, false).await;
+                this.clean_up(id).await;
             }
             aborted
         };
@@ -216,7 +216,8 @@ impl Multipart {
     }
 
     /// Cleans up after the uploads that have ended or expired. The parts of an undecodable upload stay.
-    pub async fn sweep(&self) -> Result<(), ReadError> {
+    pub async fn sweep(&self) -> Result<(), WriteError> {
+        let mut result = Ok(());
         let (prefix, mut after) = (record::prefix_of::<UploadRecord>(), None);
         loop {
             // Parts can surface after their record is gone, so the folders are listed and not the records.
@@ -230,16 +231,16 @@ impl Multipart {
                 .iter()
                 .filter_map(|folder| record::key_of::<UploadRecord>(&Name::stored(folder).ok()?));
             for id in ids.filter(|id| self.names.looks_after(&id.name())) {
-                self.sweep_upload(id).await?;
+                result = result.and(self.sweep_upload(id).await);
             }
             after = page.next;
             if after.is_none() {
-                return Ok(());
+                return result;
             }
         }
     }
 
-    async fn sweep_upload(&self, id: UploadId) -> Result<(), ReadError> {
+    async fn sweep_upload(&self, id: UploadId) -> Result<(), WriteError> {
         let upload = match self.records.get_local::<UploadRecord>(&id).await {
             Err(ReadError::Undecodable(_)) => return Ok(()),
             upload => upload?,
@@ -247,7 +248,7 @@ impl Multipart {
         let is_expired = upload.is_some_and(|upload| upload.age(wall_clock()) > KEPT_FOR);
         let contents = self.contents(id).await?;
         if is_expired || !contents.is_empty() && contents.iter().all(|head| head.name != id.marker()) {
-            self.clean_up(id, is_expired).await;
+            self.delete_parts(id, is_expired).await?;
         }
         Ok(())
     }
@@ -275,7 +276,7 @@ impl Multipart {
         let Receipt { size, cid, version, created_at, .. } = self.writer.write(request, options).await?;
         // Clients abort while parts are under way. If that cannot be told now, the sweep finds the part.
         if let Ok(false) = self.is_open(&id).await {
-            self.clean_up(id, false).await;
+            self.clean_up(id).await;
             return Err(unknown(id));
         }
         Ok(UploadPart { number, size, cid, version, created_at, sums: None })
@@ -290,7 +291,7 @@ impl Multipart {
         let completed = self.procedures.run(multipart::complete(id, request), by).await;
         let receipt = completed.map_err(name_missing_part)?.receipt;
         let this = self.clone();
-        self.tasks.spawn(async move { this.clean_up(id, false).await });
+        self.tasks.spawn(async move { this.clean_up(id).await });
         Receipt::try_from(receipt).map_err(|error| WriteError::Store(error.into()))
     }
 
@@ -302,17 +303,19 @@ impl Multipart {
         Ok(page.files.into_iter().map(|listed| listed.head).collect())
     }
 
-    /// Deletes the parts of an upload that has ended or `is_expired`.
-    async fn clean_up(&self, id: UploadId, is_expired: bool) {
-        let deleting = async {
-            let parts =
-                stream::iter(self.procedures.run(multipart::clean_up(id, is_expired), None).await?).map(Ok);
-            let delete = |part: Name| async move { self.writer.delete_if_present(&part, None).await };
-            parts.try_for_each_concurrent(DELETE_CONCURRENCY, delete).await
-        };
-        if let Err(error) = deleting.await {
+    /// Deletes the parts of an upload that has ended, or leaves them to the sweep.
+    async fn clean_up(&self, id: UploadId) {
+        if let Err(error) = self.delete_parts(id, false).await {
             warn!(%error, upload = %id, "deferred the cleanup of an upload's parts");
         }
+    }
+
+    /// Deletes the parts of an upload that has ended or `is_expired`.
+    async fn delete_parts(&self, id: UploadId, is_expired: bool) -> Result<(), WriteError> {
+        let parts =
+            stream::iter(self.procedures.run(multipart::clean_up(id, is_expired), None).await?).map(Ok);
+        let delete = |part: Name| async move { self.writer.delete_if_present(&part, None).await };
+        parts.try_for_each_concurrent(DELETE_CONCURRENCY, delete).await
     }
 }
 

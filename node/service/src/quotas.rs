@@ -8,7 +8,7 @@ use kepler_store::Store;
 use kepler_types::name::Name;
 use kepler_types::quota::{Quota, QuotaLimit};
 use kepler_types::record;
-use tracing::debug;
+use tracing::{debug, warn};
 
 use crate::names::Names;
 use crate::procedures::Procedures;
@@ -48,22 +48,17 @@ impl Quotas {
         Ok(())
     }
 
-    /// Applies the quotas that were set through other nodes.
-    pub async fn tidy(&self) {
-        if let Err(error) = self.refresh().await {
-            debug!(%error, "deferred the quota refresh");
-        }
-    }
-
-    /// Refreshes for up to [`COUNTED_WITHIN`], and leaves the rest to [`Quotas::tidy`].
+    /// Refreshes for up to [`COUNTED_WITHIN`], and leaves the rest to the background task.
     async fn refresh_briefly(&self) {
-        if tokio::time::timeout(COUNTED_WITHIN, self.tidy()).await.is_err() {
-            debug!("the usage of a folder with a quota is still being counted");
+        match tokio::time::timeout(COUNTED_WITHIN, self.refresh()).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => warn!(%error, "deferred the quota refresh"),
+            Err(_) => debug!("the usage of a folder with a quota is still being counted"),
         }
     }
 
     /// Hands the limits to the store, which counts the usage of new ones in batches.
-    async fn refresh(&self) -> Result<(), ReadError> {
+    pub async fn refresh(&self) -> Result<(), ReadError> {
         while self.store.quotas().set(self.limits().await?).await? {}
         Ok(())
     }

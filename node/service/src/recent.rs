@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use kepler_api::recent::{Counts, Happened, Recent};
-use kepler_api::wire;
 use kepler_api::wire::{MAX_EVENT_BYTES, Told};
+use kepler_api::{Event, wire};
 use kepler_base::clock::wall_clock;
+use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_replication::{Handles, replicator};
 use kepler_types::time::UnixMillis;
 use parking_lot::Mutex;
-use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::broadcast;
 
 /// The last hour of this node.
 pub struct RecentActivity {
@@ -23,29 +24,14 @@ impl RecentActivity {
         Self { handles: handles.clone(), replicator, recent: Mutex::default() }
     }
 
-    /// Records until the node stops. It subscribes to events at once, before the future is polled.
-    pub fn run(self: Arc<Self>) -> impl Future<Output = ()> + Send {
-        let mut events = self.handles.events.subscribe();
-        async move {
-            loop {
-                let due = self.recent.lock().poll_timeout();
-                tokio::select! {
-                    () = self.handles.tasks.stop().cancelled() => return,
-                    () = tokio::time::sleep(due.since(self.handles.store.now())) => self.measure().await,
-                    event = events.recv() => match event {
-                        Ok(event) => self.recent.lock().handle_event(wall_clock(), event),
-                        // Events that came too fast are missing from the record.
-                        Err(RecvError::Lagged(_)) => {}
-                        Err(RecvError::Closed) => return,
-                    },
-                }
-            }
-        }
+    /// The worker that keeps the record. It subscribes to events at once.
+    pub(crate) fn worker(self: Arc<Self>) -> impl Worker {
+        Recorder { events: self.handles.events.subscribe(), activity: self }
     }
 
     async fn measure(&self) {
-        let Handles { metrics, tasks, store, .. } = &self.handles;
-        let Some(healing) = tasks.stop().run_until_cancelled(self.replicator.health()).await else { return };
+        let Handles { metrics, store, .. } = &self.handles;
+        let healing = self.replicator.health().await;
         let counts = Counts {
             received: metrics.http.bytes_in.get(),
             sent: metrics.http.content_out.get(),
@@ -72,5 +58,37 @@ impl RecentActivity {
         let mut events: Vec<Told> = told.collect();
         events.reverse();
         wire::Recent { samples, events }
+    }
+}
+
+/// Takes a sample in each step, and records events in between.
+struct Recorder {
+    activity: Arc<RecentActivity>,
+    events: broadcast::Receiver<Event>,
+}
+
+impl Worker for Recorder {
+    fn spec(&self) -> Spec {
+        Spec::new("recent", "records the measurements and events of the last hour")
+    }
+
+    async fn step(&mut self) -> anyhow::Result<Step> {
+        self.activity.measure().await;
+        Ok(Step::Idle)
+    }
+
+    async fn wait(&mut self) {
+        let RecentActivity { handles, recent, .. } = &*self.activity;
+        let due = recent.lock().poll_timeout();
+        let mut sample_due = std::pin::pin!(tokio::time::sleep(due.since(handles.store.now())));
+        loop {
+            tokio::select! {
+                () = &mut sample_due => return,
+                // Events that came too fast are missing from the record. `handles` keeps the channel open.
+                event = self.events.recv() => if let Ok(event) = event {
+                    recent.lock().handle_event(wall_clock(), event);
+                },
+            }
+        }
     }
 }

@@ -9,6 +9,7 @@ use kepler_api::wire::{Answer, Checked, Copied, CopyState, MAX_CHUNKS, MAX_DETAI
 use kepler_base::clock::wall_clock;
 use kepler_base::config::ApiTokens;
 use kepler_base::machine;
+use kepler_base::tasks::Tasks;
 use kepler_net::swarm;
 use kepler_replication::{Handles, RosterStatus, replicator};
 use kepler_store::{DatabaseError, ReadError, Store};
@@ -43,6 +44,9 @@ pub struct Responder {
     leases: Arc<Leases>,
     hashing: Semaphore,
     token_fingerprints: Mutex<Vec<u32>>,
+    tasks: Tasks,
+    /// The alerts whose receivers keep failing for this node.
+    pub(crate) failing_alerts: Mutex<Vec<api::FailingAlert>>,
 }
 
 impl Responder {
@@ -52,7 +56,7 @@ impl Responder {
         recent: Arc<RecentActivity>,
         leases: Arc<Leases>,
     ) -> Self {
-        let Handles { me, store, swarm, view, roster_status, .. } = handles.clone();
+        let Handles { me, store, swarm, view, roster_status, tasks, .. } = handles.clone();
         let hashing = Semaphore::new(PAGES_AT_ONCE);
         Self {
             me,
@@ -65,6 +69,8 @@ impl Responder {
             leases,
             hashing,
             token_fingerprints: Mutex::default(),
+            tasks,
+            failing_alerts: Mutex::default(),
         }
     }
 
@@ -165,6 +171,8 @@ impl Responder {
         health.relays =
             view.member(&self.me).into_iter().flat_map(|me| view.relays_of(me)).map(|m| m.id).collect();
         health.lagging = Vec::from_iter(self.swarm.links().lagging());
+        health.tasks = self.tasks.statuses();
+        health.failing_alerts = self.failing_alerts.lock().clone();
         Some(health)
     }
 

@@ -124,13 +124,10 @@ impl Thumbnails {
     }
 
     /// Removes the thumbnails that were not used for long, and all of them if the disk is nearly full.
-    pub async fn sweep(&self) {
+    pub async fn sweep(&self) -> Result<(), ReadError> {
         let (cache, nearly_full) = (self.cache.clone(), self.is_nearly_full().await);
-        if let Err(error) =
-            tokio::task::spawn_blocking(move || cache.sweep(SystemTime::now(), nearly_full)).await
-        {
-            warn!(%error, "could not sweep the thumbnail cache");
-        }
+        let sweeping = tokio::task::spawn_blocking(move || cache.sweep(SystemTime::now(), nearly_full));
+        sweeping.await.map_err(|error| ReadError::Store(error.into()))
     }
 
     async fn find_or_render(&self, file: &OpenFile, size: ThumbnailSize) -> Found {

@@ -27,6 +27,7 @@ mod s3_versions;
 mod search;
 mod security;
 mod signins;
+mod tasks;
 mod thumbnails;
 mod tls;
 mod users;

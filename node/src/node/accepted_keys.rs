@@ -5,11 +5,13 @@
 
 use std::path::PathBuf;
 
+use anyhow::Context as _;
 use kepler_base::config::Config;
-use kepler_replication::Handles;
+use kepler_base::tasks::{Spec, Step, Worker};
+use kepler_replication::{Handles, RosterStatus};
 use kepler_store::replace_file;
 use kepler_types::view::key_tag;
-use tracing::warn;
+use tokio::sync::watch;
 
 /// Has a short hash of each key on a line.
 const FILE: &str = "accepted-keys";
@@ -23,24 +25,52 @@ pub fn warning(config: &Config) -> Option<&'static str> {
 }
 
 /// Records the keys once this node is ready in a cluster of several.
-pub(super) fn keep(config: &Config, handles: &Handles) {
-    let (path, hashes) = (path(config), hashes(config));
-    let (mut status, stop) = (handles.roster_status.clone(), handles.tasks.stop().clone());
-    handles.tasks.spawn(async move {
-        let in_contact = status.wait_for(|status| {
-            status.standing().is_ok() && status.roster().is_some_and(|roster| roster.members.len() > 1)
-        });
-        if stop.run_until_cancelled(in_contact).await.is_none_or(|status| status.is_err()) {
-            return;
-        }
+pub(super) struct AcceptedKeys {
+    path: PathBuf,
+    hashes: String,
+    status: watch::Receiver<RosterStatus>,
+    is_recorded: bool,
+}
+
+impl AcceptedKeys {
+    pub(super) fn new(config: &Config, handles: &Handles) -> Self {
+        let status = handles.roster_status.clone();
+        Self { path: path(config), hashes: hashes(config), status, is_recorded: false }
+    }
+}
+
+impl Worker for AcceptedKeys {
+    fn spec(&self) -> Spec {
+        Spec::new("accepted-keys", "records which cluster keys the members accept")
+    }
+
+    fn is_ready(&self) -> bool {
+        is_in_contact(&self.status.borrow())
+    }
+
+    async fn step(&mut self) -> anyhow::Result<Step> {
+        let path = self.path.clone();
+        let hashes = self.hashes.clone();
         let write = move || match std::fs::read_to_string(&path) {
             Ok(known) if known == hashes => Ok(()),
             _ => replace_file(&path, 0o600, hashes.as_bytes()),
         };
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
-            warn!(%error, "could not write {FILE}");
+        tokio::task::spawn_blocking(write)
+            .await?
+            .with_context(|| format!("write {}", self.path.display()))?;
+        self.is_recorded = true;
+        Ok(Step::Idle)
+    }
+
+    async fn wait(&mut self) {
+        if self.is_recorded || self.status.wait_for(is_in_contact).await.is_err() {
+            std::future::pending::<()>().await;
         }
-    });
+    }
+}
+
+fn is_in_contact(status: &RosterStatus) -> bool {
+    status.standing().is_ok() && status.roster().is_some_and(|roster| roster.members.len() > 1)
 }
 
 fn path(config: &Config) -> PathBuf {

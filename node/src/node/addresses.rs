@@ -4,19 +4,21 @@
 //! have moved too.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use anyhow::Context as _;
 use kepler_base::config::{Host, NetworkConfig};
 use kepler_base::interfaces;
-use kepler_net::gossip::Stopped;
+use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_replication::Handles;
 use kepler_types::node_id::NodeId;
 use kepler_types::view::{Member, Metadata, State, View};
 use tokio::sync::watch;
 use tracing::{debug, info, warn};
 
-use super::upnp;
+use super::upnp::Forwarding;
 
 /// How often addresses are checked.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
@@ -24,59 +26,58 @@ const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// The most host names of members that are resolved in one round.
 const NAMES_AT_ONCE: usize = 16;
 
-/// Runs until the node stops.
-pub(super) async fn follow(handles: Handles, network: NetworkConfig) {
-    let (public, forwarded) = watch::channel(None);
-    let following = async {
-        tokio::select! {
-            () = forward_ports(&handles, &network, public), if network.upnp => {}
-            _ = own_address(&handles, &network, forwarded) => {}
-            _ = members_addresses(&handles) => {}
-            _ = relays(&handles) => {}
-        }
-    };
-    handles.tasks.stop().run_until_cancelled(following).await;
-}
-
-async fn forward_ports(handles: &Handles, network: &NetworkConfig, public: watch::Sender<Option<IpAddr>>) {
-    let mut views = handles.gossip.view();
-    let view = views.wait_for(|view| view.member(&handles.me).is_some()).await.map(|view| view.clone());
-    if let Some(me) = view.as_ref().ok().and_then(|view| view.member(&handles.me)) {
-        upnp::keep_forwarded(network.bind, &me.metadata, public).await;
-    }
-}
-
-/// Announces this node's address again whenever it has changed. `forwarded` is the address of a router that forwards
-/// this node's ports.
-async fn own_address(
-    handles: &Handles,
-    network: &NetworkConfig,
-    mut forwarded: watch::Receiver<Option<IpAddr>>,
-) -> Result<(), Stopped> {
-    let views = handles.gossip.view();
-    let announces_name = views.borrow().member(&handles.me).is_some_and(|me| me.metadata.host.is_some());
+/// Starts the workers.
+pub(super) fn follow(handles: &Handles, network: &NetworkConfig) {
+    let announces_name =
+        handles.gossip.view().borrow().member(&handles.me).is_some_and(|me| me.metadata.host.is_some());
     if matches!(network.advertise, Some(Host::Name(_))) && !announces_name {
         warn!(
             "ADVERTISE_ADDR is too long to be gossiped: other members learn only the address that it resolves to"
         );
     }
-    loop {
-        tokio::select! {
-            () = tokio::time::sleep(CHECK_EVERY) => {}
-            Ok(()) = forwarded.changed() => {}
-        }
-        let public = *forwarded.borrow_and_update();
-        let view = views.borrow().clone();
-        let Some(own) = view.member(&handles.me).map(|me| &me.metadata) else { continue };
-        let (current, peers) =
-            (own.addr, view.members().filter(|m| m.id != handles.me && m.state != State::Left));
+    let (public, forwarded) = watch::channel(None);
+    if network.upnp {
+        handles.tasks.spawn_worker(Forwarding::new(handles, network.bind, public));
+    }
+    handles.tasks.spawn_worker(OwnAddress { handles: handles.clone(), network: network.clone(), forwarded });
+    handles.tasks.spawn_worker(MemberAddresses(handles.clone()));
+    handles.tasks.spawn_vital("relays", relays(handles.clone()));
+}
+
+/// Announces this node's address again whenever it has changed.
+struct OwnAddress {
+    handles: Handles,
+    network: NetworkConfig,
+    /// The address of a router that forwards this node's ports.
+    forwarded: watch::Receiver<Option<IpAddr>>,
+}
+
+impl Worker for OwnAddress {
+    fn spec(&self) -> Spec {
+        Spec::new("own-address", "announces changes of this node's address")
+            .longest_backoff(CHECK_EVERY)
+            .wait_first()
+    }
+
+    async fn step(&mut self) -> anyhow::Result<Step> {
+        let public = *self.forwarded.borrow_and_update();
+        let Self { handles, network, .. } = &*self;
+        let view = handles.gossip.view().borrow().clone();
+        let Some(own) = view.member(&handles.me).map(|me| &me.metadata) else { return Ok(Step::Skipped) };
+        let current = own.addr;
+        let peers = view.members().filter(|m| m.id != handles.me && m.state != State::Left);
         let peers: Vec<SocketAddr> = peers.map(|m| gossip_addr(&m.metadata)).collect();
         // A node that starts without a network announces the loopback address.
         let is_placeholder = current.is_loopback() && network.bind.is_unspecified();
         let outgoing = || interfaces::outgoing(network.bind, peers);
+        let mut result = Ok(Step::Idle);
         let found = match &network.advertise {
             Some(Host::Name(name)) => {
-                resolve(name, current).await.or_else(|| is_placeholder.then(outgoing).flatten())
+                let resolved = resolve(name, current).await.unwrap_or_else(|error| {
+                    result = Err(error).context(format!("ADVERTISE_ADDR: resolve {name}"));
+                    None
+                });
+                resolved.or_else(|| is_placeholder.then(outgoing).flatten())
             }
             Some(Host::Ip(ip)) if *ip != network.bind => None,
             _ if public.is_some() => public,
@@ -93,22 +94,41 @@ async fn own_address(
         if (addr, local) != (current, own.local) {
             handles.gossip.set_addr(addr, local).await?;
         }
+        result
+    }
+
+    async fn wait(&mut self) {
+        tokio::select! {
+            () = tokio::time::sleep(CHECK_EVERY) => {}
+            Ok(()) = self.forwarded.changed() => {}
+        }
     }
 }
 
 /// Tells gossip where else members may be: what the host names of silent ones resolve to, and the other ends of direct
 /// connections. Where TCP has punched a hole, probes from both sides then punch one for UDP.
-async fn members_addresses(handles: &Handles) -> Result<(), Stopped> {
-    let views = handles.gossip.view();
-    loop {
-        let view = views.borrow().clone();
-        let mut found = handles.swarm.paths().direct_addresses();
+struct MemberAddresses(Handles);
+
+impl Worker for MemberAddresses {
+    fn spec(&self) -> Spec {
+        Spec::new("member-addresses", "looks for members that have moved")
+    }
+
+    async fn step(&mut self) -> anyhow::Result<Step> {
+        let Handles { gossip, swarm, .. } = &self.0;
+        let view = gossip.view().borrow().clone();
+        let mut found = swarm.paths().direct_addresses();
         found.extend(resolve_silent(&view).await);
-        handles.gossip.set_resolved(found).await?;
+        gossip.set_resolved(found).await?;
+        Ok(Step::Idle)
+    }
+
+    async fn wait(&mut self) {
         tokio::time::sleep(CHECK_EVERY).await;
     }
 }
 
+/// A name that does not resolve is no failure here, since health reports its member as away.
 async fn resolve_silent(view: &View) -> BTreeMap<NodeId, IpAddr> {
     let silent = view.members().filter(|m| matches!(m.state, State::Suspect | State::Dead));
     let named = silent.filter_map(|m| Some((m, m.metadata.host.as_deref()?)));
@@ -117,25 +137,33 @@ async fn resolve_silent(view: &View) -> BTreeMap<NodeId, IpAddr> {
     named.truncate(NAMES_AT_ONCE);
     let mut lookups = Vec::new();
     for (member, name) in named {
-        lookups.push(async move { Some((member.id, resolve(name, member.metadata.addr).await?)) });
+        lookups.push(async move {
+            let found = resolve(name, member.metadata.addr).await;
+            let found = found.inspect_err(|error| debug!(name, %error, "cannot resolve a host name")).ok()?;
+            Some((member.id, found?))
+        });
     }
     futures::future::join_all(lookups).await.into_iter().flatten().collect()
 }
 
 /// Announces the relays that the swarm has reservations with.
-async fn relays(handles: &Handles) -> Result<(), Stopped> {
+async fn relays(handles: Handles) {
     let mut reserved = handles.swarm.paths().relays();
-    loop {
-        let relays = reserved.borrow_and_update().clone();
-        handles.gossip.set_relays(relays).await?;
-        reserved.changed().await.map_err(|_| Stopped)?;
-    }
+    let announcing = async {
+        loop {
+            let relays = reserved.borrow_and_update().clone();
+            if handles.gossip.set_relays(relays).await.is_err() || reserved.changed().await.is_err() {
+                return;
+            }
+        }
+    };
+    handles.tasks.stop().run_until_cancelled(announcing).await;
 }
 
-async fn resolve(name: &str, known: IpAddr) -> Option<IpAddr> {
-    let found = tokio::time::timeout(CHECK_EVERY, tokio::net::lookup_host((name, 0))).await.ok()?;
-    let found = found.inspect_err(|error| debug!(name, %error, "cannot resolve a host name")).ok()?;
-    choose(found.map(|addr| addr.ip().to_canonical()), known)
+/// `None` if the name has no usable address.
+async fn resolve(name: &str, known: IpAddr) -> io::Result<Option<IpAddr>> {
+    let found = tokio::time::timeout(CHECK_EVERY, tokio::net::lookup_host((name, 0))).await??;
+    Ok(choose(found.map(|addr| addr.ip().to_canonical()), known))
 }
 
 /// Picks one of a name's addresses: the `known` one while it is among them, so that round-robin DNS changes nothing, or

@@ -50,6 +50,7 @@ pub(super) fn connect(
     advertised: IpAddr,
     http_port: u16,
     replicator: replicator::Handle,
+    tasks: Tasks,
 ) -> Result<Connected> {
     let Disk { store, opened, remembered, capacity, .. } = disk;
     let (id, network) = (config.node.id, &config.network);
@@ -126,7 +127,7 @@ pub(super) fn connect(
 
     let (roster_source, roster_status) = watch::channel(RosterStatus::default());
     let (events, _) = broadcast::channel(EVENTS);
-    let tasks = Tasks::default();
+    metrics.register(|registry| registry.register_collector(Box::new(tasks.clone())));
     let handles = Handles { me: id, store, swarm, gossip, view, roster_status, events, metrics, tasks };
     Ok(Connected {
         handles,

@@ -2,28 +2,42 @@
 
 use std::time::Duration;
 
+use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_replication::Handles;
-use tracing::warn;
+use kepler_store::Disks;
 
-/// How often the store is asked whether a copy is due. The first one also waits this long, so that it does not compete
-/// with the work after a start.
+/// How often the store is asked whether a copy is due. It keeps the time of each copy in the database.
 const ASK_EVERY: Duration = Duration::from_secs(600);
 
-/// Starts the task, unless `every` is zero or the node has no chunk disks.
+/// How long the copies of a large database to slow disks may take.
+const OVERDUE_AFTER: Duration = Duration::from_secs(12 * 3_600);
+
+/// Starts the worker, unless `every` is zero or the node has no chunk disks.
 pub(super) fn keep(Handles { store, tasks, .. }: &Handles, every: Duration) {
-    let (stop, disks) = (tasks.stop().clone(), store.disks().clone());
-    if every.is_zero() || !disks.has_several() {
-        return;
+    if !every.is_zero() && store.disks().has_several() {
+        tasks.spawn_worker(DatabaseCopies { disks: store.disks().clone(), every });
     }
-    let renewing = async move {
-        loop {
-            tokio::time::sleep(every.min(ASK_EVERY)).await;
-            if let Err(error) = disks.renew_database_copies(every).await {
-                warn!(%error, "could not renew the copies of the database");
-            }
-        }
-    };
-    tasks.spawn_vital("database copies", async move {
-        let _: Option<()> = stop.run_until_cancelled(renewing).await;
-    });
+}
+
+/// A disk that refuses its copy is reported with that disk, and is no failure of this worker.
+struct DatabaseCopies {
+    disks: Disks,
+    every: Duration,
+}
+
+impl Worker for DatabaseCopies {
+    fn spec(&self) -> Spec {
+        Spec::new("database-copies", "copies the database to the chunk disks")
+            .overdue_after(OVERDUE_AFTER)
+            .wait_first()
+    }
+
+    async fn step(&mut self) -> anyhow::Result<Step> {
+        self.disks.renew_database_copies(self.every).await?;
+        Ok(Step::Idle)
+    }
+
+    async fn wait(&mut self) {
+        tokio::time::sleep(self.every.min(ASK_EVERY)).await;
+    }
 }

@@ -3,70 +3,88 @@
 use std::time::Duration;
 
 use kepler_api::DiskStatus;
+use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_base::telemetry::Metrics;
 use kepler_replication::{Handles, replicator};
 use kepler_store::Disks;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::time::sleep;
-use tracing::warn;
 
 /// How often the disks are checked, and how soon a drain begins.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 
-/// The pause after a failure of the database.
-const RETRY_AFTER: Duration = Duration::from_secs(10);
+/// How long the scan of a large disk may take.
+const SCAN_WITHIN: Duration = Duration::from_secs(24 * 3_600);
 
-/// Starts both tasks. They are separate, so that a long scan does not delay the checks.
+/// Starts the workers. They are separate, so that a long scan does not delay the checks.
 pub(super) fn keep(Handles { store, tasks, .. }: &Handles, replicator: &replicator::Handle) {
-    let (stop, checking) = (tasks.stop().clone(), check(store.disks().clone(), replicator.clone()));
-    tasks.spawn_vital(
-        "disk checks",
-        async move { stop.run_until_cancelled(checking).await.unwrap_or_default() },
-    );
-    let (stop, working) = (tasks.stop().clone(), work(store.disks().clone(), replicator.clone()));
-    tasks
-        .spawn_vital("disk work", async move { stop.run_until_cancelled(working).await.unwrap_or_default() });
+    let disks = store.disks();
+    tasks.spawn_worker(Checks { disks: disks.clone(), replicator: replicator.clone(), has_changed: false });
+    if disks.has_several() {
+        tasks.spawn_worker(Work { disks: disks.clone(), replicator: replicator.clone() });
+    }
 }
 
-async fn check(disks: Disks, replicator: replicator::Handle) {
-    loop {
-        match disks.check().await {
-            Ok(true) => replicator.report_disk_change().await.unwrap_or_default(),
-            Ok(false) if disks.has_several() => {}
+struct Checks {
+    disks: Disks,
+    replicator: replicator::Handle,
+    /// Whether the last check found a change.
+    has_changed: bool,
+}
+
+impl Worker for Checks {
+    fn spec(&self) -> Spec {
+        Spec::new("disk-checks", "notices disks that fail or return")
+    }
+
+    async fn step(&mut self) -> anyhow::Result<Step> {
+        let checked = self.disks.check().await;
+        // A check that failed may have changed something first.
+        self.has_changed = !matches!(checked, Ok(false));
+        if self.has_changed {
+            self.replicator.report_disk_change().await;
+        }
+        checked?;
+        Ok(Step::Idle)
+    }
+
+    async fn wait(&mut self) {
+        if !self.has_changed && !self.disks.has_several() {
             // No disk can appear before the next start.
-            Ok(false) => std::future::pending().await,
-            Err(error) => {
-                warn!(%error, "could not check the disks");
-                replicator.report_disk_change().await;
-                sleep(RETRY_AFTER).await;
-            }
+            std::future::pending::<()>().await;
         }
         sleep(CHECK_EVERY).await;
     }
 }
 
-async fn work(disks: Disks, replicator: replicator::Handle) {
-    while disks.has_several() {
-        match disks.work().await {
-            Ok(worked) => {
-                for id in worked.unreadable {
-                    replicator.report_bad(id).await;
-                }
-                if worked.holdings_changed {
-                    replicator.report_disk_change().await;
-                }
-                if !worked.has_more {
-                    sleep(CHECK_EVERY).await;
-                }
-            }
-            Err(error) => {
-                warn!("could not scan or drain a disk: {error:#}");
-                sleep(RETRY_AFTER).await;
-            }
-        }
+struct Work {
+    disks: Disks,
+    replicator: replicator::Handle,
+}
+
+impl Worker for Work {
+    fn spec(&self) -> Spec {
+        Spec::new("disk-work", "scans, adopts and drains disks").overdue_after(SCAN_WITHIN)
     }
-    std::future::pending().await
+
+    async fn step(&mut self) -> anyhow::Result<Step> {
+        let worked = self.disks.work().await?;
+        for id in worked.unreadable {
+            self.replicator.report_bad(id).await;
+        }
+        if worked.holdings_changed {
+            self.replicator.report_disk_change().await;
+        }
+        Ok(if worked.has_more { Step::Worked } else { Step::Idle })
+    }
+
+    async fn wait(&mut self) {
+        if !self.disks.has_several() {
+            std::future::pending::<()>().await;
+        }
+        sleep(CHECK_EVERY).await;
+    }
 }
 
 type Gauges = Family<[(&'static str, String); 1], Gauge>;

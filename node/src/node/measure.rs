@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use kepler_api::LinkPath;
+use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_base::telemetry::{CipherLabels, PathLabels};
 use kepler_members::swim;
 use kepler_replication::Handles;
@@ -26,28 +28,54 @@ const MEASURE_EVERY: Duration = Duration::from_secs(5);
 
 /// Keeps what people are told of the members current: asks a few at a time, so that the cost does not
 /// grow with the cluster, only the age of what is shown.
-pub(super) async fn loads(handles: Handles, cluster: Arc<Cluster>) {
-    let Handles { me, store, swarm, mut view, tasks, .. } = handles;
-    let mut last = me;
-    loop {
-        cluster.refresh_load(me, LOAD_WITHIN).await;
-        let now = view.borrow().clone();
-        cluster.forget_strangers(&now);
-        swarm.links().retain(|node| now.member(node).is_some());
-        let reachable = now.members().filter(|m| m.state.is_reachable() && m.id != me).map(|m| m.id);
-        let asked = following(reachable.collect(), last, LOADS_AT_ONCE);
-        last = asked.last().copied().unwrap_or(last);
-        futures::future::join_all(asked.into_iter().map(async |node| {
+pub(super) struct Loads {
+    handles: Handles,
+    cluster: Arc<Cluster>,
+    /// The member that was asked last.
+    last: NodeId,
+    /// The members during the last step.
+    view: Arc<View>,
+}
+
+impl Loads {
+    pub(super) fn new(handles: &Handles, cluster: Arc<Cluster>) -> Self {
+        let view = handles.view.borrow().clone();
+        Self { handles: handles.clone(), cluster, last: handles.me, view }
+    }
+}
+
+impl Worker for Loads {
+    fn spec(&self) -> Spec {
+        Spec::new("member-loads", "asks members how much they store")
+    }
+
+    async fn step(&mut self) -> anyhow::Result<Step> {
+        let Handles { me, swarm, view, .. } = &self.handles;
+        let cluster = &self.cluster;
+        let is_measured = cluster.refresh_load(*me, LOAD_WITHIN).await;
+        self.view = view.borrow().clone();
+        cluster.forget_strangers(&self.view);
+        swarm.links().retain(|node| self.view.member(node).is_some());
+        let reachable = self.view.members().filter(|m| m.state.is_reachable() && m.id != *me).map(|m| m.id);
+        let asked = following(reachable.collect(), self.last, LOADS_AT_ONCE);
+        self.last = asked.last().copied().unwrap_or(self.last);
+        futures::future::join_all(asked.into_iter().map(|node| async move {
             if cluster.refresh_load(node, LOAD_WITHIN).await {
                 // Measures the round trip.
                 swarm.ping(node, LOAD_WITHIN).await;
             }
         }))
         .await;
+        // Health reports a member that does not answer.
+        anyhow::ensure!(is_measured, "cannot read how much this node stores");
+        Ok(Step::Idle)
+    }
+
+    async fn wait(&mut self) {
+        let Handles { store, view, .. } = &mut self.handles;
         tokio::select! {
             () = store.activity().pause(MEASURE_EVERY) => {}
-            Ok(_) = view.wait_for(|view| has_newcomer(&now, view)) => {}
-            () = tasks.stop().cancelled() => return,
+            Ok(_) = view.wait_for(|view| has_newcomer(&self.view, view)) => {}
         }
     }
 }
@@ -67,26 +95,43 @@ fn following(mut nodes: Vec<NodeId>, last: NodeId, most: usize) -> Vec<NodeId> {
     nodes
 }
 
-/// Sets the gauges that nobody else sets.
-pub(super) async fn gauges(handles: Handles, catalog: CatalogHandle) {
-    let Handles { store, gossip, swarm, roster_status, metrics, tasks, .. } = handles;
-    // What the gossip thread had dropped when it was last asked.
-    let mut dropped = 0;
-    let links = LinkMetrics::register(&metrics);
-    let disks = DiskMetrics::register(&metrics);
-    loop {
-        if let Ok(status) = store.disks().status().await {
-            disks.set(&status);
-        }
-        if let Ok(usage) = store.space().usage().await {
-            metrics.disk.set(usage.chunks, usage.bytes, usage.free);
-        }
-        if let Ok(queue) = store.queue().status().await {
-            metrics.queue.set(queue.depth, queue.oldest.map(|oldest| oldest.as_secs()));
-        }
+/// Sets the gauges that no other part sets.
+pub(super) struct Gauges {
+    handles: Handles,
+    catalog: CatalogHandle,
+    links: LinkMetrics,
+    disks: DiskMetrics,
+    /// What the gossip thread had dropped when it was last asked.
+    dropped: u64,
+}
+
+impl Gauges {
+    pub(super) fn new(handles: &Handles, catalog: CatalogHandle) -> Self {
+        let links = LinkMetrics::register(&handles.metrics);
+        let disks = DiskMetrics::register(&handles.metrics);
+        Self { handles: handles.clone(), catalog, links, disks, dropped: 0 }
+    }
+}
+
+impl Worker for Gauges {
+    fn spec(&self) -> Spec {
+        Spec::new("gauges", "measures disks, links and the queue for the metrics")
+            .longest_backoff(MEASURE_EVERY)
+    }
+
+    async fn step(&mut self) -> anyhow::Result<Step> {
+        let Handles { store, gossip, swarm, roster_status, metrics, .. } = &self.handles;
+        let disks = store.disks().status().await.map(|status| self.disks.set(&status));
+        let usage = store.space().usage().await;
+        let usage = usage.map(|usage| metrics.disk.set(usage.chunks, usage.bytes, usage.free));
+        let queue = store.queue().status().await;
+        let queue = queue.map(|queue| metrics.queue.set(queue.depth, queue.oldest.map(|age| age.as_secs())));
         {
             let roster_status = roster_status.borrow();
-            metrics.membership.ready.set(i64::from(roster_status.standing().is_ok() && !catalog.is_halted()));
+            metrics
+                .membership
+                .ready
+                .set(i64::from(roster_status.standing().is_ok() && !self.catalog.is_halted()));
             let number = roster_status.roster().map_or(0, |roster| roster.number);
             metrics.membership.roster.set(i64::try_from(number).unwrap_or(i64::MAX));
         }
@@ -94,10 +139,10 @@ pub(super) async fn gauges(handles: Handles, catalog: CatalogHandle) {
             let swim::Counters { unopened, misaddressed, malformed, replayed, foreign, forged, .. } =
                 counters;
             let total = unopened + misaddressed + malformed + replayed + foreign + forged;
-            metrics.membership.datagrams_dropped.inc_by(total.saturating_sub(dropped));
-            dropped = total;
+            metrics.membership.datagrams_dropped.inc_by(total.saturating_sub(self.dropped));
+            self.dropped = total;
         }
-        links.set(swarm.links());
+        self.links.set(swarm.links());
         metrics.transfers.relayed.clear();
         for (peer, path) in swarm.paths().links() {
             let labels = PathLabels { peer: peer.to_string() };
@@ -109,9 +154,14 @@ pub(super) async fn gauges(handles: Handles, catalog: CatalogHandle) {
             metrics.transfers.cipher.clear();
             metrics.transfers.cipher.get_or_create(&CipherLabels { suite }).set(1);
         }
-        if tasks.stop().run_until_cancelled(store.activity().pause(MEASURE_EVERY)).await.is_none() {
-            return;
-        }
+        disks.context("read the state of the disks")?;
+        usage.context("measure the disks")?;
+        queue.context("read the replication queue")?;
+        Ok(Step::Idle)
+    }
+
+    async fn wait(&mut self) {
+        self.handles.store.activity().pause(MEASURE_EVERY).await;
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_api as api;
+use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_members::replica::Input;
 use kepler_members::swim;
 use kepler_members::swim::{Announcement, Record};
@@ -68,7 +69,7 @@ pub(super) async fn events(
         match event {
             Peers(members) => {
                 *latest.peers.lock() = Some(members);
-                latest.come.notify_one();
+                latest.has_peers.notify_one();
             }
             Swim(swim::Event::PushPull { to }) => {
                 let (gossip, swarm) = (gossip.clone(), swarm.clone());
@@ -92,7 +93,7 @@ pub(super) async fn events(
             Swim(swim::Event::Announced { node, announcement }) => {
                 cluster.heard_from(node, None);
                 latest.announced.lock().insert(node, announcement);
-                latest.come.notify_one();
+                latest.has_announcements.notify_one();
             }
             Swim(swim::Event::MemberChanged { node, previous, state }) => {
                 info!(peer = %node, ?previous, ?state, "member changed");
@@ -124,28 +125,48 @@ pub(super) struct Latest {
     /// Of each member, so that there are never more than members.
     announced: Mutex<BTreeMap<NodeId, Announcement>>,
     peers: Mutex<Option<Known>>,
-    come: Notify,
+    has_announcements: Notify,
+    has_peers: Notify,
 }
 
 impl Latest {
-    /// Hands them over as fast as they are taken, until the node stops.
-    pub(super) async fn run(self: Arc<Self>, catalog: CatalogHandle, store: Store, stop: CancellationToken) {
+    /// Hands the announcements over as fast as they are taken, until the node stops.
+    pub(super) async fn run(self: Arc<Self>, catalog: CatalogHandle, stop: CancellationToken) {
         let handing_over = async {
             loop {
-                self.come.notified().await;
+                self.has_announcements.notified().await;
                 loop {
                     let next = self.announced.lock().pop_first();
                     let Some((from, announcement)) = next else { break };
                     let _ = catalog.tell(Input::Announced { from, announcement }).await;
                 }
-                let peers = self.peers.lock().take();
-                if let Some(peers) = peers
-                    && let Err(error) = store.cluster().save_peers(peers).await
-                {
-                    warn!(%error, "could not save the peer table");
-                }
             }
         };
         stop.run_until_cancelled(handing_over).await;
+    }
+}
+
+/// Saves the newest list of members, through which the node finds them after a restart.
+pub(super) struct PeerTable {
+    pub latest: Arc<Latest>,
+    pub store: Store,
+}
+
+impl Worker for PeerTable {
+    fn spec(&self) -> Spec {
+        Spec::new("peer-table", "saves the addresses of the members")
+    }
+
+    async fn step(&mut self) -> anyhow::Result<Step> {
+        let Some(peers) = self.latest.peers.lock().take() else { return Ok(Step::Idle) };
+        if let Err(error) = self.store.cluster().save_peers(peers.clone()).await {
+            self.latest.peers.lock().get_or_insert(peers);
+            return Err(error.into());
+        }
+        Ok(Step::Idle)
+    }
+
+    async fn wait(&mut self) {
+        self.latest.has_peers.notified().await;
     }
 }

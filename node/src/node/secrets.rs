@@ -8,15 +8,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Result, anyhow};
+use anyhow::{Context as _, Result, anyhow};
 use kepler_base::config::{Config, SecurityConfig};
+use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_http as gateway;
 use kepler_http::Access;
 use kepler_members::wire::seal::KeyRing;
 use kepler_replication::Handles;
 use kepler_service::Services;
 use tokio::signal::unix::Signal;
-use tracing::{info, warn};
+use tracing::info;
 
 /// How often the files are looked at. One that changed is read once it has rested for as long.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -32,46 +33,81 @@ pub(super) fn key_ring(keys: &[[u8; 32]]) -> Result<KeyRing> {
 /// What tells one content of a file from another.
 type Stamp = Option<(i64, i64, u64, u64)>;
 
-/// Reads the settings again on each `hangup` and whenever one of `files` has changed, until the node stops.
-pub(super) async fn follow(
+/// Reads the settings again on each `hangup` and whenever one of `files` has changed.
+pub(super) struct Secrets {
     handles: Handles,
     services: Arc<Services>,
     gateway: gateway::Config,
     files: Vec<PathBuf>,
-    mut hangup: Signal,
-) {
-    let mut used = stamps(&files).await;
-    let mut seen = used.clone();
-    loop {
-        let told = tokio::select! {
-            told = hangup.recv() => told.is_some(),
-            () = tokio::time::sleep(LOOK_EVERY), if !files.is_empty() => false,
-            () = handles.tasks.stop().cancelled() => return,
-        };
-        let now = stamps(&files).await;
-        let rested = now == seen;
-        seen.clone_from(&now);
-        if told || (rested && now != used) {
-            used = now;
-            reread(&handles, &services, &gateway).await;
+    hangup: Signal,
+    /// Whether a signal has asked for a reload.
+    is_requested: bool,
+    /// The files at the last step; `None` before the first.
+    seen: Option<Vec<Stamp>>,
+    /// The files whose content is in use; `None` after a reload has failed.
+    used: Option<Vec<Stamp>>,
+}
+
+impl Secrets {
+    pub(super) fn new(
+        handles: &Handles,
+        services: Arc<Services>,
+        gateway: gateway::Config,
+        files: Vec<PathBuf>,
+        hangup: Signal,
+    ) -> Self {
+        Self {
+            handles: handles.clone(),
+            services,
+            gateway,
+            files,
+            hangup,
+            is_requested: false,
+            seen: None,
+            used: None,
         }
     }
 }
 
-async fn reread(handles: &Handles, services: &Services, gateway: &gateway::Config) {
-    let read = tokio::task::spawn_blocking(Config::parse).await;
-    let config = match read {
-        Ok(Ok(config)) => config,
-        Ok(Err(faults)) => return warn!(%faults, "keeping the current keys and tokens"),
-        Err(error) => return warn!(%error, "keeping the current keys and tokens"),
-    };
-    match replace(handles, services, gateway, &config.security).await {
-        Ok(()) => {
-            let (keys, tokens) = (config.security.cluster_keys.len(), config.security.api_tokens.len());
-            info!(keys, tokens, "reloaded keys and tokens");
-        }
-        Err(error) => warn!(error = format!("{error:#}"), "could not apply the new keys and tokens"),
+impl Worker for Secrets {
+    fn spec(&self) -> Spec {
+        Spec::new("secrets", "reloads keys, tokens and the certificate").longest_backoff(LOOK_EVERY)
     }
+
+    async fn step(&mut self) -> Result<Step> {
+        let now = stamps(&self.files).await;
+        let Some(before) = self.seen.replace(now.clone()) else {
+            self.used = Some(now);
+            return Ok(Step::Idle);
+        };
+        if !std::mem::take(&mut self.is_requested) {
+            if self.used.as_ref() == Some(&now) {
+                return Ok(Step::Idle);
+            }
+            if now != before {
+                return Ok(Step::NotDue);
+            }
+        }
+        self.used = None;
+        reload(&self.handles, &self.services, &self.gateway).await?;
+        self.used = Some(now);
+        Ok(Step::Idle)
+    }
+
+    async fn wait(&mut self) {
+        self.is_requested = tokio::select! {
+            signal = self.hangup.recv() => signal.is_some(),
+            () = tokio::time::sleep(LOOK_EVERY), if !self.files.is_empty() => false,
+        };
+    }
+}
+
+async fn reload(handles: &Handles, services: &Services, gateway: &gateway::Config) -> Result<()> {
+    let read = tokio::task::spawn_blocking(Config::parse).await?;
+    let security = read.map_err(|faults| anyhow!("keeping the current keys and tokens: {faults}"))?.security;
+    replace(handles, services, gateway, &security).await.context("apply the new keys and tokens")?;
+    info!(keys = security.cluster_keys.len(), tokens = security.api_tokens.len(), "reloaded keys and tokens");
+    Ok(())
 }
 
 /// Gives every part of the node these from now on. Whoever has none of the keys any more is cut off, and soon dead to gossip.

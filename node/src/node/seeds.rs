@@ -9,7 +9,10 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use kepler_base::config::{Host, Seed};
+use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_replication::Handles;
+use kepler_types::node_id::NodeId;
+use kepler_types::view::View;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
@@ -47,24 +50,49 @@ impl Seeds {
     }
 
     /// Keeps gossip's seed addresses current until the node stops.
-    pub(super) async fn follow(mut self, handles: Handles) {
-        let Handles { me, gossip, mut view, tasks, .. } = handles;
-        let following = async {
-            loop {
-                sleep(AGAIN_WHILE_ALONE).await;
-                let alone =
-                    view.wait_for(|view| !view.members().any(|m| m.id != me && m.state.is_reachable()));
-                let _ = timeout(AGAIN, alone).await;
-                self.refresh().await;
-                let _ = gossip.set_seeds(self.addresses()).await;
-            }
-        };
-        tasks.stop().run_until_cancelled(following).await;
+    pub(super) fn follow(self, handles: &Handles) {
+        if !self.0.is_empty() {
+            handles.tasks.spawn_worker(Lookups { seeds: self, handles: handles.clone() });
+        }
     }
 
     async fn refresh(&mut self) {
         join_all(self.0.iter_mut().map(Entry::refresh)).await;
     }
+}
+
+struct Lookups {
+    seeds: Seeds,
+    handles: Handles,
+}
+
+impl Worker for Lookups {
+    fn spec(&self) -> Spec {
+        Spec::new("seeds", "resolves the names in SEEDS").longest_backoff(AGAIN_WHILE_ALONE).wait_first()
+    }
+
+    async fn step(&mut self) -> anyhow::Result<Step> {
+        self.seeds.refresh().await;
+        self.handles.gossip.set_seeds(self.seeds.addresses()).await?;
+        if self.seeds.0.iter().any(|entry| !entry.is_failing) {
+            return Ok(Step::Idle);
+        }
+        // A node that reaches other members needs no seed.
+        if is_alone(&self.handles.view.borrow(), self.handles.me) {
+            anyhow::bail!("SEEDS: no name resolves, and this node reaches no other");
+        }
+        Ok(Step::Skipped)
+    }
+
+    async fn wait(&mut self) {
+        let me = self.handles.me;
+        sleep(AGAIN_WHILE_ALONE).await;
+        let _ = timeout(AGAIN, self.handles.view.wait_for(|view| is_alone(view, me))).await;
+    }
+}
+
+fn is_alone(view: &View, me: NodeId) -> bool {
+    !view.members().any(|member| member.id != me && member.state.is_reachable())
 }
 
 impl Entry {

@@ -3,14 +3,17 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
+use anyhow::Context as _;
 use igd_next::aio::tokio::{Tokio, search_gateway};
 use igd_next::{AddPortError, PortMappingProtocol, RequestError, SearchError, SearchOptions};
 use kepler_base::interfaces;
+use kepler_base::tasks::{Spec, Step, Worker};
+use kepler_replication::Handles;
 use kepler_types::invitation::is_private;
 use kepler_types::view::Metadata;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use tracing::{info, warn};
+use tracing::info;
 
 type Router = igd_next::aio::Gateway<Tokio>;
 
@@ -19,9 +22,6 @@ const LEASE_SECS: u32 = 3_600;
 
 /// How often the forwarding is renewed, which also finds a new public address.
 const RENEW_EVERY: Duration = Duration::from_secs(60);
-
-/// The pause after a first failure: the router may be starting.
-const RETRY_AFTER: Duration = Duration::from_secs(5);
 
 /// How often a search is sent, and how long each waits. A router may take 3 s to answer.
 const SEARCHES: u32 = 3;
@@ -53,23 +53,44 @@ impl Lease {
     }
 }
 
-/// Keeps the ports of `own` forwarded, and publishes the router's public address while they are. Never returns.
-pub(super) async fn keep_forwarded(bind: IpAddr, own: &Metadata, public: watch::Sender<Option<IpAddr>>) {
-    let (mut router, mut lease, mut last_miss) = (None, Lease::default(), None);
-    loop {
-        let attempt = renew(&mut router, bind, own).await;
-        let address = lease.after(Instant::now(), &attempt);
-        let is_new = public.send_replace(address) != address;
-        if let Some(ip) = address.filter(|_| is_new) {
+/// Keeps this node's ports forwarded, and publishes the router's public address while they are.
+pub(super) struct Forwarding {
+    handles: Handles,
+    bind: IpAddr,
+    public: watch::Sender<Option<IpAddr>>,
+    router: Option<Router>,
+    lease: Lease,
+}
+
+impl Forwarding {
+    pub(super) fn new(handles: &Handles, bind: IpAddr, public: watch::Sender<Option<IpAddr>>) -> Self {
+        Self { handles: handles.clone(), bind, public, router: None, lease: Lease::default() }
+    }
+}
+
+impl Worker for Forwarding {
+    fn spec(&self) -> Spec {
+        Spec::new("upnp", "keeps the router's port forwarding").longest_backoff(RENEW_EVERY)
+    }
+
+    async fn step(&mut self) -> anyhow::Result<Step> {
+        let me = self.handles.me;
+        let mut views = self.handles.gossip.view();
+        let view = views.wait_for(|view| view.member(&me).is_some()).await?.clone();
+        let own = &view.member(&me).expect("was waited for").metadata;
+        let attempt = renew(&mut self.router, self.bind, own).await;
+        let address = self.lease.after(Instant::now(), &attempt);
+        if self.public.send_replace(address) != address
+            && let Some(ip) = address
+        {
             info!(public_address = %ip, "the router forwards this node's ports");
         }
-        let miss = attempt.err().map(|miss| miss.to_string());
-        if let Some(miss) = miss.as_ref().filter(|_| miss != last_miss) {
-            warn!("UPNP: cannot forward this node's ports: {miss}");
-        }
-        let is_first_miss = miss.is_some() && last_miss.is_none();
-        last_miss = miss;
-        tokio::time::sleep(if is_first_miss { RETRY_AFTER } else { RENEW_EVERY }).await;
+        attempt.context("UPNP: cannot forward this node's ports")?;
+        Ok(Step::Idle)
+    }
+
+    async fn wait(&mut self) {
+        tokio::time::sleep(RENEW_EVERY).await;
     }
 }
 

@@ -15,8 +15,11 @@ const FAILURES: u32 = 3;
 /// A task's failures are logged at most this often, apart from the one that makes it failing.
 const LOG_EVERY: Duration = Duration::from_secs(600);
 
-/// The most bytes of an error that are kept. All tasks of a node must fit one answer to another member.
-pub(super) const MAX_ERROR_BYTES: usize = 400;
+/// The same for a failure whose error differs from the one before.
+const LOG_OTHER_EVERY: Duration = Duration::from_secs(60);
+
+/// The most bytes of an error that are kept.
+const MAX_ERROR_BYTES: usize = 400;
 
 /// How soon background tasks are retried and reported. Tests shorten these times.
 #[derive(Clone, Copy, Debug)]
@@ -25,18 +28,12 @@ pub struct Patience {
     pub first_backoff: Duration,
     /// A task is failing once its failures in a row span this time.
     pub failing_after: Duration,
-    /// No attempt may take longer, whatever its [`Spec`] allows.
-    pub overdue_after: Duration,
 }
 
-impl Default for Patience {
-    fn default() -> Self {
-        Self {
-            first_backoff: Duration::from_secs(1),
-            failing_after: Duration::from_secs(120),
-            overdue_after: Duration::MAX,
-        }
-    }
+impl Patience {
+    /// What a node uses.
+    pub const USUAL: Self =
+        Self { first_backoff: Duration::from_secs(1), failing_after: Duration::from_secs(120) };
 }
 
 /// One moment by two clocks.
@@ -101,12 +98,15 @@ impl Attempts {
     pub fn fail(&mut self, now: Moment, error: &str) -> bool {
         let was_failing = self.is_failing();
         self.end_attempt(now);
-        self.last_error = Some((now.wall, one_line(error)));
+        let error = one_line(error);
+        let is_repeated = self.last_error.as_ref().is_some_and(|(_, last)| *last == error);
+        let log_every = if is_repeated { LOG_EVERY } else { LOG_OTHER_EVERY };
+        self.last_error = Some((now.wall, error));
         let streak = self.streak.get_or_insert(Streak { count: 0, first: now.awake, last: now.awake });
         streak.count = streak.count.saturating_add(1);
         streak.last = now.awake;
         let is_logged = self.is_failing() != was_failing
-            || self.logged_at.is_none_or(|at| now.awake.since(at) >= LOG_EVERY);
+            || self.logged_at.is_none_or(|at| now.awake.since(at) >= log_every);
         if is_logged {
             self.logged_at = Some(now.awake);
         }
@@ -149,10 +149,9 @@ impl Attempts {
     }
 
     fn state(&self, now: Instant) -> TaskState {
-        let limit = self.spec.overdue_after.min(self.patience.overdue_after);
         if self.is_failing() {
             TaskState::Failing
-        } else if self.running.is_some_and(|begun| now.since(begun.awake) > limit) {
+        } else if self.running.is_some_and(|begun| now.since(begun.awake) > self.spec.overdue_after) {
             TaskState::Overdue
         } else if self.streak.is_some() {
             TaskState::Retrying
@@ -190,7 +189,7 @@ mod tests {
     }
 
     fn failed_at(times: &[u64]) -> Attempts {
-        let mut attempts = Attempts::new(SPEC, Patience::default());
+        let mut attempts = Attempts::new(SPEC, Patience::USUAL);
         for secs in times {
             attempts.fail(at(*secs), "no room");
         }
@@ -239,7 +238,7 @@ mod tests {
 
     #[test]
     fn only_an_attempt_that_outlasts_its_limit_is_overdue() {
-        let mut attempts = Attempts::new(SPEC.overdue_after(Duration::from_secs(60)), Patience::default());
+        let mut attempts = Attempts::new(SPEC.overdue_after(Duration::from_secs(60)), Patience::USUAL);
         attempts.begin(at(1_000));
         assert_eq!(attempts.state(at(1_060).awake), TaskState::Ok);
         assert_eq!(attempts.state(at(1_061).awake), TaskState::Overdue);
@@ -265,6 +264,10 @@ mod tests {
             flapping.fail(at(*secs), "no room")
         });
         assert_eq!(logged.collect::<Vec<_>>(), [0, 600, 1_200]);
+
+        let mut varying = failed_at(&[]);
+        let logged: Vec<u64> = (0..200).filter(|secs| varying.fail(at(*secs), &secs.to_string())).collect();
+        assert_eq!(logged, [0, 60, 120, 180]);
     }
 
     #[test]

@@ -25,7 +25,7 @@ pub(super) struct Registry {
 
 impl Default for Registry {
     fn default() -> Self {
-        Self::new(Patience::default())
+        Self::new(Patience::USUAL)
     }
 }
 
@@ -58,6 +58,14 @@ pub struct Reporter {
 }
 
 impl Reporter {
+    /// An attempt has ended with this result.
+    pub fn report(&self, result: Result<(), impl Display>) {
+        match result {
+            Ok(()) => self.succeeded(),
+            Err(error) => self.failed(&error),
+        }
+    }
+
     /// An attempt has succeeded.
     pub fn succeeded(&self) {
         let was_failing = self.attempts.lock().succeed(self.now());

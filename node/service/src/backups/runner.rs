@@ -1,28 +1,30 @@
 //! Starts the tasks that are due on this node, and renews their leases while they run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use futures::FutureExt as _;
-use futures::future::BoxFuture;
 use kepler_api::{BackupProgress, BackupSecrets, BackupTask};
 use kepler_backup::repository::Repository;
 use kepler_backup::schedule::{Backup, LEASE, Lease, Outcome, State};
 use kepler_backup::{check, io, prune, run};
 use kepler_base::clock::wall_clock;
+use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_offsite::{Connection, Options, Progress};
 use kepler_types::record;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, info, warn};
+use tracing::{info, warn};
 
 use super::registry::{disk_node, local, snapshot_prefix};
 use super::source::ClusterSource;
 use super::{Backups, failed, on_own_thread};
 use crate::WriteError;
+use crate::chores::{is_no_fault_of_task, step_after};
 
 /// How often the records are read while the node is not idle.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -44,60 +46,109 @@ struct Job {
 }
 
 impl Backups {
-    /// Runs the backups for which this node is responsible, until it stops.
-    pub fn run(self: Arc<Self>) -> BoxFuture<'static, ()> {
-        Box::pin(async move {
-            let (stop, activity) = (self.handles.tasks.stop(), self.handles.store.activity());
-            let mut jobs = BTreeMap::new();
-            while stop.run_until_cancelled(activity.pause(LOOK_EVERY)).await.is_some() {
-                if let Some(Err(error)) = stop.run_until_cancelled(self.start_due(&mut jobs)).await {
-                    debug!(%error, "could not read the backups; retrying later");
-                }
-            }
-        })
+    /// The worker that runs the backups for which this node is responsible.
+    pub(crate) fn worker(self: Arc<Self>) -> impl Worker {
+        Runner { backups: self, jobs: BTreeMap::new(), unrecorded: BTreeSet::new() }
+    }
+}
+
+/// Starts jobs. A job's own failure is part of its backup's state, so the runner fails only if it cannot read or write
+/// that state.
+struct Runner {
+    backups: Arc<Backups>,
+    /// The running job of each backup.
+    jobs: BTreeMap<String, JoinHandle<Result<(), WriteError>>>,
+    /// The backups whose last job could not record its outcome, and is therefore repeated.
+    unrecorded: BTreeSet<String>,
+}
+
+impl Worker for Runner {
+    fn spec(&self) -> Spec {
+        Spec::new("backups", "starts backups and records their outcomes").wait_first()
     }
 
-    async fn start_due(
-        self: &Arc<Self>,
-        jobs: &mut BTreeMap<String, JoinHandle<()>>,
-    ) -> Result<(), WriteError> {
-        jobs.retain(|_, job| !job.is_finished());
-        let me = self.handles.me;
-        for (name, backup, state) in local(&self.records).await? {
-            let home = record::name_of::<Backup>(&name)?;
-            let is_mine = disk_node(&backup).map_or_else(|| self.names.looks_after(&home), |node| node == me);
-            let due =
-                state.due(&backup, wall_clock(), |holder| holder != me && self.names.is_reachable(&holder));
-            if let Some(task) = due.filter(|_| is_mine && !jobs.contains_key(&name)) {
-                let (cancel, token) = (self.handles.tasks.stop().child_token(), fastrand::u64(..));
-                let job = Job {
-                    backups: self.clone(),
-                    name: name.clone(),
-                    backup,
-                    state,
-                    task,
-                    token,
-                    progress: Arc::default(),
-                    cancel,
-                };
-                let leased = Arc::new(job).under_lease().map(|result| {
-                    result.unwrap_or_else(
-                        |error| debug!(%error, "could not record a backup's task; retrying later"),
-                    );
-                });
-                jobs.insert(name, self.handles.tasks.spawn(leased.boxed()));
+    fn is_ready(&self) -> bool {
+        self.backups.handles.roster_status.borrow().standing().is_ok()
+    }
+
+    async fn step(&mut self) -> anyhow::Result<Step> {
+        let collected = self.collect_finished().await;
+        let started = self.start_due().await;
+        self.unrecorded.retain(|name| self.jobs.contains_key(name));
+        collected?;
+        match started {
+            Ok(()) if !self.unrecorded.is_empty() => Ok(Step::NotDue),
+            started => step_after(started).context("start a backup's task"),
+        }
+    }
+
+    async fn wait(&mut self) {
+        self.backups.handles.store.activity().pause(LOOK_EVERY).await;
+    }
+}
+
+impl Runner {
+    async fn collect_finished(&mut self) -> anyhow::Result<()> {
+        let finished: Vec<_> = self.jobs.extract_if(.., |_, job| job.is_finished()).collect();
+        let mut result = Ok(());
+        for (name, job) in finished {
+            match job.await.unwrap_or_else(|panic| Err(WriteError::Store(panic.into()))) {
+                Err(error) if !is_no_fault_of_task(&error) => {
+                    result = Err(error).context(format!("record the outcome of the backup {name}"));
+                    self.unrecorded.insert(name);
+                }
+                _ => {
+                    self.unrecorded.remove(&name);
+                }
             }
         }
-        Ok(())
+        result
+    }
+
+    async fn start_due(&mut self) -> Result<(), WriteError> {
+        let Backups { handles, names, records, .. } = &*self.backups;
+        let me = handles.me;
+        let mut result = Ok(());
+        for (name, backup, state) in local(records).await? {
+            let home = record::name_of::<Backup>(&name)?;
+            let is_mine = disk_node(&backup).map_or_else(|| names.looks_after(&home), |node| node == me);
+            if !is_mine || self.jobs.contains_key(&name) {
+                continue;
+            }
+            let due = state.due(&backup, wall_clock(), |holder| holder != me && names.is_reachable(&holder));
+            let Some(task) = due else { continue };
+            let job = Arc::new(Job {
+                backups: self.backups.clone(),
+                name: name.clone(),
+                backup,
+                state,
+                task,
+                token: fastrand::u64(..),
+                progress: Arc::default(),
+                cancel: handles.tasks.stop().child_token(),
+            });
+            match job.claim().await {
+                Ok(true) => {
+                    self.jobs.insert(name, handles.tasks.spawn(job.under_lease().boxed()));
+                }
+                Ok(false) => {}
+                Err(error) => result = Err(error),
+            }
+        }
+        result
     }
 }
 
 impl Job {
+    /// Takes the lease, and returns whether this job has it.
+    async fn claim(&self) -> Result<bool, WriteError> {
+        let revision = self.state.revision;
+        let lease = self.lease();
+        self.holds_after(Box::new(move |state| state.claim(revision, lease))).await
+    }
+
     async fn under_lease(self: Arc<Self>) -> Result<(), WriteError> {
-        let (revision, lease, begun) = (self.state.revision, self.lease(), Instant::now());
-        if !self.holds_after(Box::new(move |state| state.claim(revision, lease))).await? {
-            return Ok(());
-        }
+        let begun = Instant::now();
         let job = self.clone();
         let mut working = on_own_thread(async move || job.outcome().await);
         let outcome = loop {

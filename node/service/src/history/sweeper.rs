@@ -1,25 +1,26 @@
-//! Runs the sweep in the background, and keeps the figures about history current.
+//! Runs the sweep of history in the background.
 
+use std::mem::discriminant;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_base::clock::wall_clock;
+use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_records::history::home;
 use kepler_records::history::schedule::{Schedule, Situation, Space};
 use kepler_records::history::sweep::{Conditions, Pass, Report, sweep_under};
+use kepler_store::DatabaseError;
 use kepler_types::level;
 use kepler_types::quota::Quota;
 use tracing::{debug, info, warn};
 
 use super::clock_watch::ClockWatch;
-use super::counter::{Counter, count_on_request};
+use super::counter::{Counter, Recounter};
 use super::object_versions::ObjectVersions;
-use super::{Base, History};
+use super::{Base, CHECK_EVERY, History, OVERDUE_AFTER};
 use crate::WriteError;
+use crate::chores::step_after;
 use crate::multipart::Multipart;
-
-/// How often a node checks whether a pass is due.
-const CHECK_EVERY: Duration = Duration::from_secs(2);
 
 /// The background work of history. The first reachable home replica of one fixed name sweeps for the whole cluster, so the
 /// next one takes over as soon as gossip misses it.
@@ -45,57 +46,30 @@ impl Sweeper {
         Self { base, history, multipart, object_versions, frees_after, clock }
     }
 
-    /// Works until the node stops.
-    pub async fn run(self: Arc<Self>) {
-        // A long pass must not delay the figures that quotas depend on.
-        let working =
-            futures::future::join3(self.keep_sweeping(), self.keep_counting(), count_on_request(&self.base));
-        self.base.handles.tasks.stop().run_until_cancelled(working).await;
+    /// Starts the sweep and the counts. They are separate, so that a long pass does not delay the figures for quotas.
+    pub(crate) fn spawn_workers(self: &Arc<Self>) {
+        let tasks = &self.base.handles.tasks;
+        let sweeper = self.clone();
+        // Later readings are compared with the first, so it does not wait for the node to be ready. The sweep reports a
+        // clock that cannot be read.
+        tasks.spawn(async move { sweeper.is_clock_steady().await });
+        let schedule = Schedule::new(self.frees_after);
+        tasks.spawn_worker(Sweep { sweeper: self.clone(), schedule, failed: FailedPasses::default() });
+        tasks.spawn_worker(Counter::new(self.base.clone(), self.history.clone()));
+        tasks.spawn_worker(Recounter::new(self.base.clone()));
     }
 
     /// Whether this node's clock may end what has a date. It may not for a while after it has jumped ahead.
-    pub(crate) async fn is_clock_steady(&self) -> bool {
-        let read = self.clock.read().await.inspect_err(|error| warn!(%error, "cannot check the clock"));
-        read.is_ok_and(|(_, is_ahead)| !is_ahead)
+    pub(crate) async fn is_clock_steady(&self) -> Result<bool, DatabaseError> {
+        let (_, is_ahead) = self.clock.read().await?;
+        Ok(!is_ahead)
     }
 
-    async fn keep_sweeping(&self) {
-        let mut schedule = Schedule::new(self.frees_after);
-        // The first reading is the one that later ones are compared with.
-        self.is_clock_steady().await;
-        loop {
-            self.next_turn().await;
-            if let Err(error) = self.sweep_if_due(&mut schedule).await {
-                debug!(%error, "deferred the sweep of history");
-            }
-        }
-    }
-
-    async fn keep_counting(&self) {
-        let mut counter = Counter::default();
-        loop {
-            self.next_turn().await;
-            let counted = counter.count_if_due(&self.base).await;
-            if let Err(error) = counted.and(self.set_metrics().await) {
-                debug!(%error, "deferred the count of history");
-            }
-        }
-    }
-
-    /// Waits for the next check at which the node is ready and the cluster keeps history.
-    async fn next_turn(&self) {
-        loop {
-            self.base.handles.store.activity().pause(CHECK_EVERY).await;
-            let is_ready = self.base.handles.roster_status.borrow().standing().is_ok();
-            match self.base.past.is_on().await {
-                Ok(true) if is_ready => return,
-                Ok(_) => {}
-                Err(error) => warn!(%error, "cannot tell whether the cluster keeps history"),
-            }
-        }
-    }
-
-    async fn sweep_if_due(&self, schedule: &mut Schedule) -> Result<(), WriteError> {
+    async fn sweep_if_due(
+        &self,
+        schedule: &mut Schedule,
+        failed: &mut FailedPasses,
+    ) -> Result<(), WriteError> {
         let store = &self.base.handles.store;
         let is_sweeper = self.base.names.looks_after(&home());
         let (believed, _) = self.clock.read().await?;
@@ -104,6 +78,7 @@ impl Sweeper {
         let (capacity, has_outage) = (store.space().capacity(), had_outage || store.disks().has_outage());
         let shortage = Space { room: usage.room(), disks: usage.capacity, capacity, has_outage }.shortage();
         if !is_sweeper && shortage == 0 {
+            failed.0.clear();
             return Ok(());
         }
         let seen = store.catalog().seen().await?;
@@ -111,18 +86,25 @@ impl Sweeper {
         let is_over_quota = store.quotas().all().await?.iter().any(Quota::has_history_to_evict);
         let situation =
             Situation { is_sweeper, seen: &seen, versions, shortage, is_over_quota, wall: wall_clock() };
+        failed.forget_unneeded(situation);
         let Some(pass) = schedule.next(store.now(), situation) else { return Ok(()) };
         let has_old_member =
             self.base.names.announced_levels().iter().any(|level| *level < Some(level::FOLDER_EVICTIONS));
         let conditions = Conditions { believed: Some(believed), has_old_member };
         let report = self.base.procedures.run(sweep_under(conditions, pass), None).await;
         schedule.finished(store.now(), pass, situation, report.as_ref().ok());
-        let report = report.inspect_err(|_| _ = self.base.handles.metrics.history.failed_sweeps.inc())?;
-        self.follow_up(pass, report).await;
-        Ok(())
+        let result = match report {
+            Ok(report) => self.follow_up(pass, report).await,
+            Err(error) => {
+                self.base.handles.metrics.history.failed_sweeps.inc();
+                Err(error)
+            }
+        };
+        failed.record(pass, result.is_err());
+        result
     }
 
-    async fn follow_up(&self, pass: Pass, report: Report) {
+    async fn follow_up(&self, pass: Pass, report: Report) -> Result<(), WriteError> {
         let Report {
             examined, ended, bytes, expired_objects, expired_uploads, interrupted, undecodable, ..
         } = report;
@@ -147,27 +129,105 @@ impl Sweeper {
             info!(objects = expired_objects, "lifecycle rules expired objects");
         }
         undecodable.iter().for_each(|record| self.base.records.note(record));
+        let mut result = Ok(());
         for (name, versioning) in interrupted {
-            if let Err(error) = self.object_versions.repair(&name, &versioning, None).await {
-                warn!(%error, %name, "deferred the rest of an interrupted deletion of an S3 version");
-            }
+            result = result.and(self.object_versions.repair(&name, &versioning, None).await.map(drop));
         }
         for upload in expired_uploads {
-            if let Err(error) = self.multipart.abort_upload(&upload).await {
-                warn!(%error, %upload, "deferred the abort of an upload that a lifecycle rule expires");
-            }
+            result = result.and(self.multipart.abort_upload(&upload).await.map(drop));
+        }
+        result
+    }
+}
+
+/// Runs the passes that are due.
+struct Sweep {
+    sweeper: Arc<Sweeper>,
+    schedule: Schedule,
+    failed: FailedPasses,
+}
+
+impl Worker for Sweep {
+    fn spec(&self) -> Spec {
+        Spec::new("history-sweep", "thins, expires and evicts history")
+            .overdue_after(OVERDUE_AFTER)
+            .wait_first()
+    }
+
+    fn is_ready(&self) -> bool {
+        self.sweeper.base.handles.roster_status.borrow().standing().is_ok()
+    }
+
+    async fn step(&mut self) -> anyhow::Result<Step> {
+        if !self.sweeper.base.past.is_on().await? {
+            return Ok(Step::Skipped);
+        }
+        match self.sweeper.sweep_if_due(&mut self.schedule, &mut self.failed).await {
+            Ok(()) if !self.failed.0.is_empty() => Ok(Step::NotDue),
+            result => step_after(result),
         }
     }
 
-    async fn set_metrics(&self) -> Result<(), WriteError> {
-        let metrics = &self.base.handles.metrics.history;
-        if let Some(status) = self.history.status().await? {
-            metrics.set(
-                status.versions,
-                status.bytes,
-                wall_clock().0.saturating_sub(status.reaches_back_to.0) / 1_000,
-            );
+    async fn wait(&mut self) {
+        self.sweeper.base.handles.store.activity().pause(CHECK_EVERY).await;
+    }
+}
+
+/// The last pass of each kind, if it failed. Short passes that succeed must not hide a full one that never does.
+#[derive(Default)]
+struct FailedPasses(Vec<Pass>);
+
+impl FailedPasses {
+    fn record(&mut self, pass: Pass, has_failed: bool) {
+        self.0.retain(|earlier| match (earlier, pass) {
+            (Pass::Since(_), Pass::Full) => false,
+            _ => discriminant(earlier) != discriminant(&pass),
+        });
+        if has_failed {
+            self.0.push(pass);
         }
-        Ok(())
+    }
+
+    /// Forgets the passes that will not be retried.
+    fn forget_unneeded(&mut self, situation: Situation<'_>) {
+        self.0.retain(|pass| match pass {
+            Pass::Evict(_) => situation.shortage > 0,
+            Pass::Trim => situation.is_sweeper && situation.is_over_quota,
+            Pass::Full | Pass::Since(_) => situation.is_sweeper,
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kepler_catalog::seen::Seen;
+    use kepler_types::time::UnixMillis;
+
+    use super::*;
+
+    #[test]
+    fn a_failed_pass_counts_until_its_work_is_done_or_no_longer_needed() {
+        let short = Pass::Since(UnixMillis(0));
+        let mut failed = FailedPasses::default();
+        failed.record(Pass::Full, true);
+        failed.record(short, false);
+        assert_eq!(failed.0, [Pass::Full]);
+        failed.record(short, true);
+        failed.record(Pass::Evict(1), true);
+        failed.record(Pass::Evict(2), true);
+        failed.record(Pass::Full, false);
+        assert_eq!(failed.0, [Pass::Evict(2)]);
+
+        let seen = Seen::default();
+        let wall = UnixMillis(0);
+        failed.forget_unneeded(Situation {
+            is_sweeper: true,
+            seen: &seen,
+            versions: 0,
+            shortage: 0,
+            is_over_quota: false,
+            wall,
+        });
+        assert!(failed.0.is_empty());
     }
 }

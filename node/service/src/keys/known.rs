@@ -146,6 +146,13 @@ impl KnownKeys {
         }
         found
     }
+
+    /// Makes [`KnownKeys::unwritten`] return a key again.
+    pub fn write_failed(&self, id: &KeyId) {
+        if let Some(used) = self.0.lock().used.get_mut(id) {
+            used.written = None;
+        }
+    }
 }
 
 #[cfg(test)]

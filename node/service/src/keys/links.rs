@@ -81,7 +81,7 @@ impl Keys {
     }
 
     /// Binds the links of earlier releases as soon as the cluster is upgraded. It does nothing once it has bound them all.
-    pub(super) async fn bind_old_links(&self) -> Result<(), WriteError> {
+    pub(crate) async fn bind_old_links(&self) -> Result<(), WriteError> {
         if self.has_bound_links.load(Ordering::Relaxed) || !self.can_bind().await? {
             return Ok(());
         }
@@ -94,14 +94,13 @@ impl Keys {
     }
 
     /// Binds the links that this node looks after, and revokes those whose targets are gone.
-    pub(super) async fn sweep_links(&self) -> Result<(), ReadError> {
+    pub(super) async fn sweep_links(&self) -> Result<(), WriteError> {
+        let mut result = Ok(());
         for link in self.own_links().await? {
-            self.bind_stored(&link.id).await;
-            if let Err(error) = self.revoke_if_ended(&link).await {
-                debug!(%error, key = %link.id, "could not check a link; retrying later");
-            }
+            result = result.and(self.try_bind_stored(&link.id).await);
+            result = result.and(self.revoke_if_ended(&link).await);
         }
-        Ok(())
+        result
     }
 
     /// The links that this node looks after.

@@ -12,7 +12,7 @@ use kepler_records::keys::spend_sign_in;
 use kepler_types::access::{Key, KeyId, KeyKind};
 use kepler_types::key_records::SignIn;
 use kepler_types::time::UnixMillis;
-use tracing::{debug, info};
+use tracing::info;
 
 use super::secret::Purpose;
 use super::{Keys, MAX_CREATORS, Maker};
@@ -106,15 +106,13 @@ impl Keys {
     }
 
     /// Deletes the records of expired codes.
-    pub(super) async fn sweep_sign_ins(&self) -> Result<(), ReadError> {
+    pub(super) async fn sweep_sign_ins(&self) -> Result<(), WriteError> {
+        let mut result = Ok(());
         for stored in self.records.scan::<SignIn>().await?.records {
-            if stored.value.expires <= wall_clock()
-                && self.looks_after::<SignIn>(&stored.key)
-                && let Err(error) = self.records.delete::<SignIn>(&stored.key).await
-            {
-                debug!(%error, key = %stored.key, "could not delete an expired sign-in link");
+            if stored.value.expires <= wall_clock() && self.looks_after::<SignIn>(&stored.key) {
+                result = result.and(self.records.delete::<SignIn>(&stored.key).await);
             }
         }
-        Ok(())
+        result
     }
 }

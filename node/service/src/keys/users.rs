@@ -8,7 +8,7 @@ use kepler_types::access::{CallerId, Key, KeyId, KeyKind, Owner, Right, User, Us
 use kepler_types::key_records::WelcomeIssuer;
 use kepler_types::level;
 use kepler_types::time::UnixMillis;
-use tracing::{debug, info};
+use tracing::{info, warn};
 
 use super::Keys;
 use super::secret::Purpose;
@@ -144,7 +144,7 @@ impl Keys {
     pub(super) async fn revoke_useless(&self, user: &User) {
         self.known.forget_all();
         if let Err(error) = self.try_revoke_useless(user).await {
-            debug!(%error, user = %user.name, "could not revoke all keys that have no permission left");
+            warn!(%error, user = %user.name, "could not revoke all keys that have no permission left");
         }
     }
 

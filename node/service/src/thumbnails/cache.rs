@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime};
 use hashlink::LruCache;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use prometheus_client::metrics::gauge::Gauge;
-use tracing::debug;
+use tracing::warn;
 
 /// How long an unused thumbnail stays, so that those of deleted files do not stay for ever.
 const KEPT_FOR: Duration = Duration::from_secs(30 * 86_400);
@@ -72,8 +72,10 @@ impl Cache {
         {
             let Some((key, (bytes, _))) = index.files.remove_lru() else { break };
             index.bytes -= bytes;
-            if let Err(error) = fs::remove_file(self.folder.join(&key)) {
-                debug!(%error, key, "could not remove a cached thumbnail");
+            if let Err(error) = fs::remove_file(self.folder.join(&key))
+                && error.kind() != io::ErrorKind::NotFound
+            {
+                warn!(%error, key, "could not remove a cached thumbnail");
             }
         }
         self.gauge.set(index.bytes as i64);

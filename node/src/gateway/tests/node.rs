@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures::TryStreamExt as _;
 use kepler_base::config::Config;
+use kepler_base::tasks::Patience;
 use kepler_replication::Handles;
 use kepler_service::{Guarded, Limits, ListQuery, Services};
 use kepler_types::chunk::ChunkId;
@@ -29,6 +30,7 @@ const LIMITS: Limits = Limits {
     chunks_remembered: 4,
     devices_of_a_user: 3,
     keys_of_a_user: 5,
+    patience: Patience::USUAL,
 };
 
 pub struct TestNode {
@@ -47,17 +49,22 @@ impl TestNode {
 
     /// The same with further settings.
     pub async fn ready_with(settings: &[(&str, &str)]) -> Self {
-        let node = Self::start(settings).await;
+        Self::ready_with_patience(settings, Patience::USUAL).await
+    }
+
+    /// The same with other times for its background tasks.
+    pub async fn ready_with_patience(settings: &[(&str, &str)], patience: Patience) -> Self {
+        let node = Self::start(settings, Limits { patience, ..LIMITS }).await;
         eventually("the node is ready", || node.root.readiness().is_ok()).await;
         node
     }
 
     /// A node that waits to be contacted by a cluster that does not exist.
     pub async fn not_ready() -> Self {
-        Self::start(&[("CLUSTER_ID", &"ab".repeat(16))]).await
+        Self::start(&[("CLUSTER_ID", &"ab".repeat(16))], LIMITS).await
     }
 
-    async fn start(settings: &[(&str, &str)]) -> Self {
+    async fn start(settings: &[(&str, &str)], limits: Limits) -> Self {
         let data = tempfile::tempdir().unwrap();
         let usual = [
             ("NODE_ID", "node-a"),
@@ -68,7 +75,7 @@ impl TestNode {
             ("MIN_FREE_MB", "1"),
         ];
         let config = Config::parse_from(["kepler-node"], usual.iter().chain(settings).copied()).unwrap();
-        let node = Box::pin(Node::start(config, LIMITS, CancellationToken::new())).await.unwrap();
+        let node = Box::pin(Node::start(config, limits, CancellationToken::new())).await.unwrap();
         let (services, handles) = node.into_parts();
         Self { root: Guarded::unrestricted(services.clone()), services, handles, data }
     }

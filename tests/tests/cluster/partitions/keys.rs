@@ -214,6 +214,13 @@ async fn partitions_do_not_come_of_replacing_the_key_of_running_nodes() -> Resul
         cluster.nodes[0].log().contains("keeping the current keys and tokens")
     })
     .await?;
+    let tasks: api::Tasks = cluster.nodes[1].json("/v1/tasks").await?;
+    let secrets = tasks.nodes[0].tasks.iter().find(|task| task.name == "secrets");
+    let error = secrets.and_then(|task| task.last_error.as_deref()).unwrap_or_default();
+    ensure!(
+        error.contains("CLUSTER_KEY") && !error.contains("not a key"),
+        "another member shows it: {tasks:?}"
+    );
     until_counted(&cluster.nodes[0], PROBES, 6).await?;
     cluster.nodes[0].put("after", "x").await?;
     ensure!(cluster.nodes[2].get("after").await? == "x");

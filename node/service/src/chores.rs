@@ -1,0 +1,139 @@
+//! The small periodic jobs of the services. Each is a worker of its own, so one that fails or hangs holds up no other.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use futures::{FutureExt as _, TryFutureExt as _};
+use kepler_base::tasks::{Spec, Step, Worker};
+use kepler_replication::Handles;
+use kepler_store::Activity;
+
+use crate::{ReadError, Services, WriteError};
+
+/// How often the frequent jobs run, and a sweep checks whether it can begin.
+const TIDY_EVERY: Duration = Duration::from_secs(5);
+
+/// How often expired records are removed. Each sweep also runs after a start, so restarts cannot postpone it.
+const SWEEP_EVERY: Duration = Duration::from_secs(600);
+
+/// The longest pause after a sweep that failed.
+const SWEEP_BACKOFF: Duration = Duration::from_secs(30);
+
+/// How long a job may take. Some read a whole folder or delete many records.
+const OVERDUE_AFTER: Duration = Duration::from_secs(6 * 3_600);
+
+type Job = for<'a> fn(&'a Services) -> BoxFuture<'a, Result<(), WriteError>>;
+
+/// Starts all jobs.
+pub(crate) fn spawn(services: &Arc<Services>, handles: &Handles) {
+    let start = |spec: Spec, is_sweep: bool, job: Job| {
+        handles.tasks.spawn_worker(Chore {
+            services: services.clone(),
+            activity: handles.store.activity().clone(),
+            spec: spec.overdue_after(OVERDUE_AFTER).wait_first(),
+            job,
+            is_sweep,
+            has_swept: false,
+        });
+    };
+    let tidy = |name, purpose, job: Job| start(Spec::new(name, purpose), false, job);
+    tidy("folder-jobs", "resumes abandoned folder operations", |s| s.folders.resume_jobs().boxed());
+    tidy("link-binding", "binds share links of earlier releases", |s| s.keys.bind_old_links().boxed());
+    tidy("key-use", "records when keys were last used", |s| s.keys.record_uses().boxed());
+    tidy("master-secret", "re-encrypts the master secret for a new CLUSTER_KEY", |s| s.keys.reseal().boxed());
+    tidy("quotas", "applies quotas set through other nodes", |s| s.quotas.refresh().err_into().boxed());
+
+    let sweep =
+        |name, purpose, job: Job| start(Spec::new(name, purpose).longest_backoff(SWEEP_BACKOFF), true, job);
+    sweep("upload-sweep", "deletes abandoned multipart uploads", |s| s.multipart.sweep().boxed());
+    sweep("key-sweep", "deletes expired keys, links and sign-in codes", |s| s.keys.sweep().boxed());
+    sweep("thumbnail-sweep", "deletes unused thumbnails", |s| s.thumbnails.sweep().err_into().boxed());
+    sweep("invitation-sweep", "deletes expired invitations", |s| s.invitations.sweep().boxed());
+    sweep("change-sweep", "trims the change feed", |s| s.feed.sweep().err_into().boxed());
+    sweep("lock-sweep", "deletes expired WebDAV locks", |s| s.locks.sweep().boxed());
+    sweep("move-sweep", "forgets partial moves that were never retried", |s| s.folders.sweep().boxed());
+}
+
+/// How a worker's step ends after work with this result.
+pub(crate) fn step_after(result: Result<(), WriteError>) -> anyhow::Result<Step> {
+    match result {
+        Ok(()) => Ok(Step::Idle),
+        Err(error) if is_no_fault_of_task(&error) => Ok(Step::Skipped),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Whether the cause is an upgrade in progress, or a problem that health reports by itself: absent members, full disks,
+/// missing chunks or an undecodable record. Each task that meets it would otherwise repeat that problem.
+pub(crate) const fn is_no_fault_of_task(error: &WriteError) -> bool {
+    matches!(
+        error,
+        WriteError::NotReady(_)
+            | WriteError::NoQuorum { .. }
+            | WriteError::Stalled { .. }
+            | WriteError::Unknown { .. }
+            | WriteError::MemberTooOld(_)
+            | WriteError::DiskFull { .. }
+            | WriteError::AtCapacity { .. }
+            | WriteError::NoRoom
+            | WriteError::Read(
+                ReadError::NotReady(_)
+                    | ReadError::NoQuorum { .. }
+                    | ReadError::ChunkUnavailable(_)
+                    | ReadError::FileUnavailable { .. }
+                    | ReadError::Undecodable(_)
+            )
+    )
+}
+
+struct Chore {
+    services: Arc<Services>,
+    activity: Activity,
+    spec: Spec,
+    job: Job,
+    /// A sweep deletes by date, so it runs seldom and only with a steady clock.
+    is_sweep: bool,
+    /// Whether a sweep has run since the last wait.
+    has_swept: bool,
+}
+
+impl Worker for Chore {
+    fn spec(&self) -> Spec {
+        self.spec
+    }
+
+    fn is_ready(&self) -> bool {
+        self.services.cluster.readiness().is_ok()
+    }
+
+    async fn step(&mut self) -> anyhow::Result<Step> {
+        if self.is_sweep && !self.services.sweeper.is_clock_steady().await? {
+            return Ok(Step::Skipped);
+        }
+        let step = step_after((self.job)(&self.services).await)?;
+        self.has_swept = self.is_sweep;
+        Ok(step)
+    }
+
+    async fn wait(&mut self) {
+        if std::mem::take(&mut self.has_swept) {
+            tokio::time::sleep(SWEEP_EVERY).await;
+        }
+        self.activity.pause(TIDY_EVERY).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_majority_is_not_a_failure_of_a_task_but_a_broken_database_is() {
+        let no_majority = ReadError::NoQuorum { answered: 1, needed: 2 };
+        assert_eq!(step_after(Err(no_majority.into())).ok(), Some(Step::Skipped));
+        let broken = ReadError::Store(anyhow::anyhow!("no such table"));
+        let error = step_after(Err(broken.into())).expect_err("it is a failure");
+        assert_eq!(format!("{error:#}"), "reading failed: no such table");
+    }
+}
