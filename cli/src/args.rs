@@ -395,6 +395,16 @@ In /etc/fstab:
         #[arg(long)]
         watch: bool,
     },
+    /// Show each member's background tasks, with their last success and last error.
+    ///
+    /// ok: the last attempt succeeded, or there was none. retrying: it failed. failing: the task has failed at least three
+    /// times in a row, over two minutes or more. overdue: an attempt is taking far too long.
+    ///
+    /// Exit codes: 0 no task is failing or overdue, 1 one is, 5 no node answers.
+    #[command(after_help = "Examples:
+  kepler tasks
+  kepler tasks --json | jq '.nodes[].tasks[] | select(.last_error)'")]
+    Tasks,
     /// Find the most likely cause of a problem, and show its fix.
     ///
     /// Starts with this machine's node, which need not be running: its settings, ports, data directory and log. Then checks

@@ -34,6 +34,7 @@ mod setup;
 mod status;
 mod sync;
 mod target;
+mod tasks;
 mod user;
 mod verify;
 mod watch;
@@ -173,6 +174,7 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Locate { name, if_down } => locate::run(&client, output, &name, if_down).await,
         Command::Health { watch: false } => health::run(&client, output).await,
         Command::Health { watch: true } => health::watch(&client, output).await,
+        Command::Tasks => tasks::run(&client, output).await,
         Command::Disk(command) => disk::run(&client, output, command).await,
         Command::Backup(command) => backup::run(&client, output, command).await,
         Command::Alert(command) => alert::run(&client, output, command).await,

@@ -104,6 +104,14 @@ groups:
           summary: "fsync on {{ $labels.instance }} takes over a second"
           description: "The disk is overloaded or failing, and writes wait for it."
 
+      - alert: KeplerTaskFailing
+        expr: kepler_task_faulty > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The background task {{ $labels.task }} on {{ $labels.instance }} keeps failing or is overdue"
+          description: "kepler tasks shows its last error."
+
       - alert: KeplerServerErrors
         expr: >-
           sum by (job, instance) (rate(kepler_http_requests_total{status="5xx", route!="/readyz"}[5m]))

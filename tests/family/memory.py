@@ -170,7 +170,7 @@ def pages(_):
 def cluster_state(_):
     for path in ["cluster", "cluster/redundancy", "ring", "status", "recent", "events", "health", "disks", "verify"]:
         admin(f"GET /v1/{path}")
-    for path in ["users", "keys", "history/usage"]:
+    for path in ["users", "keys", "history/usage", "tasks"]:
         admin(f"GET /v1/{path}")
 
 
@@ -210,6 +210,7 @@ def https(_):
     # The test's server speaks no TLS, so an order fails.
     admin("PUT /v1/https", {"name": "home.example.org", "directory": "https://127.0.0.1:8000/dir"})
     admin("GET /v1/https")
+    admin("POST /v1/https")
     admin("DELETE /v1/https")
 
 

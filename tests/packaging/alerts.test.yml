@@ -106,6 +106,13 @@ tests:
       - {series: 'kepler_disk_sync_duration_seconds_bucket{job="kepler", instance="a", le="+Inf"}', values: "0+9x60"}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertstate="firing", alertname="KeplerSlowDisk"})', eval_time: 1h, exp_samples: [{value: 1}]}
+  - name: KeplerTaskFailing
+    interval: 1m
+    input_series:
+      - {series: 'kepler_task_faulty{job="kepler", instance="a", task="backups"}', values: "0x30 1x30"}
+      - {series: 'kepler_task_faulty{job="kepler", instance="a", task="quotas"}', values: "0x60"}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertstate="firing", alertname="KeplerTaskFailing"})', eval_time: 1h, exp_samples: [{value: 1}]}
   - name: KeplerServerErrors
     interval: 1m
     input_series:

@@ -20,8 +20,8 @@ const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Operator commands",
         &[
-            "status", "health", "doctor", "cluster", "disk", "backup", "alert", "verify", "scrub", "repair",
-            "locate", "events",
+            "status", "health", "tasks", "doctor", "cluster", "disk", "backup", "alert", "verify", "scrub",
+            "repair", "locate", "events",
         ],
     ),
 ];

@@ -86,6 +86,12 @@ pub(crate) async fn health(call: Call) -> Result<Response, Failure> {
     json(&call.services.health().await)
 }
 
+/// `GET /v1/tasks`
+pub(crate) async fn tasks(call: Call) -> Result<Response, Failure> {
+    call.query(&[])?;
+    json(&call.services.tasks().await?)
+}
+
 /// `GET /v1/recent`
 pub(crate) async fn recent(call: Call) -> Result<Response, Failure> {
     let query = call.query(&["all", "secs"])?;

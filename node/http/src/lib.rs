@@ -255,6 +255,7 @@ async fn handle(route: Option<Route>, call: Call) -> Result<Response, Failure> {
         Route::Recent => cluster::recent(call).boxed(),
         Route::Events => cluster::events(call).boxed(),
         Route::Health => cluster::health(call).boxed(),
+        Route::Tasks => cluster::tasks(call).boxed(),
         Route::Locate => cluster::locate(call).boxed(),
         Route::Verify => cluster::verify(call).boxed(),
         Route::Scrub => cluster::scrub(call).boxed(),

@@ -322,6 +322,7 @@ fn operations(s: &mut SchemaGenerator) -> Vec<Operation> {
         Operation(Route::Recent, "get", "", &["all", "secs"], Nothing, of::<api::Recent>(s)),
         Operation(Route::Events, "get", "", &[], Nothing, events(s)),
         Operation(Route::Health, "get", "", &[], Nothing, of::<api::Health>(s)),
+        Operation(Route::Tasks, "get", "", &[], Nothing, of::<api::Tasks>(s)),
         Operation(Route::Locate, "get", "", &["if_down"], Nothing, of::<api::Located>(s)),
         Operation(Route::Verify, "get", "", &["all"], Nothing, lines::<api::VerifyLine>(s)),
         Operation(Route::Scrub, "post", "", &[], of::<api::ScrubRequest>(s), of::<api::Accepted>(s)),
@@ -383,6 +384,7 @@ fn operations(s: &mut SchemaGenerator) -> Vec<Operation> {
         Operation(Route::Authors, "get", "", &["ids"], Nothing, of::<api::Authors>(s)),
         Operation(Route::Https, "get", "", &[], Nothing, of::<api::HttpsStatus>(s)),
         Operation(Route::Https, "put", "", &[], of::<api::EnableHttps>(s), of::<api::HttpsStatus>(s)),
+        Operation(Route::Https, "post", "", &[], Nothing, of::<api::HttpsStatus>(s)),
         Operation(Route::Https, "delete", "", &[], Nothing, of::<api::HttpsStatus>(s)),
         Operation(Route::Record, "delete", "", &[], Nothing, Nothing),
     ]

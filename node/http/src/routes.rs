@@ -49,6 +49,7 @@ pub enum Route {
     Recent,
     Events,
     Health,
+    Tasks,
     Locate,
     Verify,
     Scrub,
@@ -153,6 +154,7 @@ static ROUTES: &[(Route, &str, &str, &str)] = &[
     (Route::Recent, "/v1/recent", READ, "measurements and events of the last hour"),
     (Route::Events, "/v1/events", "GET", "live events, as server-sent events"),
     (Route::Health, "/v1/health", READ, "cluster health and its reasons"),
+    (Route::Tasks, "/v1/tasks", READ, "the background tasks of all members"),
     (Route::Locate, "/v1/locate/{name}", READ, "placement and holders of a file's chunks"),
     (Route::Verify, "/v1/verify", "GET", "verify all checksums; progress as JSON lines"),
     (Route::Scrub, "/v1/scrub", "POST", "start, pause or resume the scrub"),
@@ -187,7 +189,12 @@ static ROUTES: &[(Route, &str, &str, &str)] = &[
     (Route::Sessions, "/v1/sessions", "POST", "exchange a user's name and password for a token"),
     (Route::Password, "/v1/password", "POST", "change the caller's password"),
     (Route::Authors, "/v1/authors", READ, "the names behind the key ids in history"),
-    (Route::Https, "/v1/https", "GET, HEAD, PUT, DELETE", "show automatic https; turn it on or off"),
+    (
+        Route::Https,
+        "/v1/https",
+        "GET, HEAD, PUT, POST, DELETE",
+        "show automatic https; turn it on or off; renew",
+    ),
     (Route::Quotas, "/v1/quotas", READ, "quotas and usage"),
     (Route::Quota, "/v1/quotas/{name}", "PUT, DELETE", "set or remove a folder's quota"),
     (Route::Backups, "/v1/backups", "GET, HEAD, POST", "list the off-site backups; add one"),
@@ -259,7 +266,7 @@ impl Route {
     pub const fn tells_of_cluster(self) -> bool {
         use Route::{
             Cluster, Disks, Events, Forget, Health, Leave, Locate, Metrics, Recent, Redundancy, Release,
-            Repair, Ring, Scrub, Status, Verify,
+            Repair, Ring, Scrub, Status, Tasks, Verify,
         };
         matches!(
             self,
@@ -278,6 +285,7 @@ impl Route {
                 | Ring
                 | Scrub
                 | Status
+                | Tasks
                 | Verify
         )
     }

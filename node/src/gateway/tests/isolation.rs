@@ -105,7 +105,9 @@ does DELETE /v1/users/anna
 does POST /v1/welcomes {"user": "anna"}
 does GET /v1/https
 does PUT /v1/https {"name": "a.test", "directory": "https://127.0.0.1:9/"}
+does POST /v1/https
 does DELETE /v1/https
+does GET /v1/tasks
 does GET /v1/verify
 does POST /v1/scrub {"action": "start"}
 does POST /v1/repair {"action": "start"}
