@@ -1,6 +1,7 @@
 //! The problems that make up a cluster's health.
 
 use std::borrow::Cow;
+use std::cmp::Reverse;
 use std::fmt;
 
 use kepler_types::node_id::NodeId;
@@ -8,7 +9,7 @@ use kepler_types::time::UnixMillis;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::HealthStatus;
+use crate::{Health, HealthStatus};
 
 /// Something that is wrong with the cluster. Its `kind` and `subject` identify it for as long as it lasts, while its text
 /// and severity may change.
@@ -28,6 +29,9 @@ pub struct HealthProblem {
     pub text: String,
     /// What to do about it; absent if there is nothing to do, or no single remedy.
     pub remedy: Option<String>,
+    /// The text without its cause, if only admins may read that.
+    #[serde(skip)]
+    public_text: Option<String>,
 }
 
 impl HealthProblem {
@@ -41,6 +45,7 @@ impl HealthProblem {
             since: UnixMillis::default(),
             text: text.into(),
             remedy: None,
+            public_text: None,
         }
     }
 
@@ -68,9 +73,25 @@ impl HealthProblem {
         Self { remedy: Some(remedy.into()), ..self }
     }
 
+    /// Adds an error to the text. Only admins see it, because it may name files and outside servers.
+    #[must_use]
+    pub fn caused_by(self, error: &str) -> Self {
+        Self { text: format!("{} ({error})", self.text), public_text: Some(self.text), ..self }
+    }
+
+    /// The kind and the subject.
+    pub fn id(&self) -> ProblemId {
+        ProblemId { kind: self.kind.clone(), subject: self.subject.clone() }
+    }
+
     /// Whether it is a fault, and not only a note.
     pub fn is_fault(&self) -> bool {
         self.severity > HealthStatus::Ok
+    }
+
+    /// Whether the owner is told of it: it is a fault, or corruption that repair has made up for.
+    pub fn needs_attention(&self) -> bool {
+        self.is_fault() || self.kind == ProblemKind::CORRUPTION
     }
 
     /// The text and the remedy in one line. A remedy that begins with a capital letter is a sentence of its own.
@@ -80,6 +101,41 @@ impl HealthProblem {
             Some(remedy) if remedy.starts_with(char::is_uppercase) => format!("{}. {remedy}", self.text),
             Some(remedy) => format!("{}: {remedy}", self.text),
         }
+    }
+}
+
+/// What identifies a problem.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ProblemId {
+    /// Its kind.
+    pub kind: ProblemKind,
+    /// Its subject.
+    pub subject: String,
+}
+
+impl Health {
+    /// Adds problems, and derives `status`, `reasons` and `about` from the whole list.
+    pub fn add_problems(&mut self, problems: impl IntoIterator<Item = HealthProblem>) {
+        self.problems.extend(problems);
+        // The sort is stable: of equally severe problems, the one that was added first matters more.
+        self.problems.sort_by_key(|problem| Reverse(problem.severity));
+        self.summarize();
+    }
+
+    /// Removes the errors that only admins may read.
+    pub fn redact(&mut self) {
+        for problem in &mut self.problems {
+            if let Some(text) = problem.public_text.take() {
+                problem.text = text;
+            }
+        }
+        self.summarize();
+    }
+
+    fn summarize(&mut self) {
+        self.status = self.problems.first().map_or(HealthStatus::Ok, |worst| worst.severity);
+        self.reasons = self.problems.iter().map(HealthProblem::reason).collect();
+        self.about = self.problems.iter().map(|problem| problem.node).collect();
     }
 }
 
@@ -121,7 +177,9 @@ macro_rules! kinds {
 kinds! {
     /// Chunks have no reachable intact copy.
     CHUNKS_MISSING = "chunks-missing";
-    /// Chunks lack a copy or shard.
+    /// Chunks have no copy or shard to spare.
+    SINGLE_COPY = "single-copy";
+    /// Other chunks lack a copy or shard.
     UNDER_REPLICATED = "under-replicated";
     /// Coded chunks have no shard to spare, or too few.
     MARGIN = "margin";
@@ -146,6 +204,8 @@ kinds! {
 
     /// A member is dead, silent or not ready.
     MEMBER_AWAY = "member-away";
+    /// A dead member stays on the roster.
+    MEMBER_KEPT = "member-kept";
     /// A member is joining or leaving.
     MEMBER_CHANGING = "member-changing";
     /// The answering node is not admitted, or not ready.
@@ -161,8 +221,10 @@ kinds! {
     FULL = "full";
     /// A disk is not in normal use.
     DISK = "disk";
-    /// A member's disk or link is slow.
-    SLOW = "slow";
+    /// A member's disk takes long for each commit.
+    SLOW_DISK = "slow-disk";
+    /// Quorum writes do not wait for a member.
+    LAGGING = "lagging";
     /// A member could not copy its database to a disk.
     DATABASE_COPY = "database-copy";
     /// A member has adopted the disk of a lost one.
@@ -187,8 +249,8 @@ kinds! {
     BACKUP_LATE = "backup-late";
     /// A backup's repository is damaged.
     BACKUP_DAMAGED = "backup-damaged";
-    /// A backup's prunes or checks fail.
-    BACKUP_FAILING = "backup-failing";
+    /// A backup's prunes keep failing.
+    BACKUP_UNPRUNED = "backup-unpruned";
     /// The certificate of automatic https is missing or overdue.
     CERTIFICATE = "certificate";
     /// The receiver of an alert keeps refusing messages, or cannot be reached.
@@ -205,5 +267,21 @@ mod tests {
         assert_eq!(problem.reason(), "a is full");
         assert_eq!(problem.clone().remedy("add a disk").reason(), "a is full: add a disk");
         assert_eq!(problem.remedy("Add a disk").reason(), "a is full. Add a disk");
+    }
+
+    #[test]
+    fn the_worst_problem_comes_first_and_a_cause_can_be_redacted() {
+        let node: NodeId = "a".parse().unwrap();
+        let failing = HealthProblem::new(ProblemKind::TASK, HealthStatus::Degraded, "tidy fails");
+        let mut health = Health::default();
+        health.add_problems([failing.on_part(node, "tidy").caused_by("read anna/diary")]);
+        health.add_problems([HealthProblem::new(ProblemKind::MARGIN, HealthStatus::AtRisk, "no margin")]);
+        assert_eq!(health.status, HealthStatus::AtRisk);
+        assert_eq!(health.reasons, ["no margin", "tidy fails (read anna/diary)"]);
+        assert_eq!(health.about, [None, Some(node)]);
+
+        health.redact();
+        assert_eq!(health.reasons, ["no margin", "tidy fails"]);
+        assert_eq!(health.problems[1].text, "tidy fails");
     }
 }

@@ -2,9 +2,9 @@
 //!
 //! They are counted last. The findings about those members and the margin already say how bad their absence is.
 
-use kepler_api::{Health, NodeHealth};
+use kepler_api::{Health, NodeHealth, ProblemKind};
 
-use super::{Findings, count};
+use super::{Findings, count, note};
 
 /// Adds them to the counts of the cluster and of each node.
 pub(super) fn report(health: &mut Health, nodes: &mut [NodeHealth], findings: &mut Findings) {
@@ -18,8 +18,8 @@ pub(super) fn report(health: &mut Health, nodes: &mut [NodeHealth], findings: &m
     nodes.iter_mut().for_each(NodeHealth::count_awaited);
     if chunks > 0 {
         let chunks_have = count(chunks, "chunk has|chunks have");
-        findings.note(format!(
-            "{chunks_have} an owner that is away: repair waits REPAIR_DELAY_SECS for it to return"
-        ));
+        let text =
+            format!("{chunks_have} an owner that is away: repair waits REPAIR_DELAY_SECS for it to return");
+        findings.push(note(ProblemKind::REBALANCING, text).about("awaited"));
     }
 }

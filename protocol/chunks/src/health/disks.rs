@@ -1,6 +1,6 @@
 //! Findings about the disks of nodes that have `CHUNK_DIRS`.
 
-use kepler_api::{DiskState, HealthStatus, NodeHealth, describe_disk};
+use kepler_api::{DiskState, HealthProblem, HealthStatus, NodeHealth, ProblemKind, describe_disk};
 
 use super::Findings;
 use super::recovery::safeguards;
@@ -22,7 +22,11 @@ pub(super) fn report(nodes: &[NodeHealth], chunks_are_missing: bool, findings: &
             let is_stalled = disk.state == DiskState::Draining && disk.detail.is_some();
             let status =
                 if disk.state.is_fault() || is_stalled { HealthStatus::Degraded } else { HealthStatus::Ok };
-            findings.0.push((status, format!("{problem}: {advice}"), Some(node.node)));
+            findings.push(
+                HealthProblem::new(ProblemKind::DISK, status, problem)
+                    .on_part(node.node, &disk.path)
+                    .remedy(advice),
+            );
         }
     }
 }
@@ -42,7 +46,7 @@ mod tests {
             false,
             &mut findings,
         );
-        findings.0.into_iter().map(|(status, reason, _)| (status, reason)).collect()
+        findings.iter().map(|problem| (problem.severity, problem.reason())).collect()
     }
 
     #[test]

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kepler_api::{HealthStatus, HostFinding, HostFindingKind, HostStatus, NodeHealth};
+use kepler_api::{
+    HealthProblem, HealthStatus, HostFinding, HostFindingKind, HostStatus, NodeHealth, ProblemKind,
+};
 use kepler_types::node_id::NodeId;
 
 use super::{count, listed};
@@ -25,6 +27,19 @@ pub(super) fn judge(nodes: &[NodeHealth], replicas: usize) -> Found {
     }
     found.extend(differing_tokens(&hosts));
     found
+}
+
+/// A finding as a problem of the cluster.
+pub(super) fn problem(severity: HealthStatus, finding: &HostFinding) -> HealthProblem {
+    let problem = |kind| HealthProblem::new(kind, severity, &finding.problem).remedy(&finding.fix);
+    match (finding.kind, &finding.nodes[..]) {
+        (HostFindingKind::Clock, [node]) => problem(ProblemKind::CLOCK).on(*node),
+        (HostFindingKind::Clock, _) => problem(ProblemKind::CLOCK),
+        (HostFindingKind::SharedMachine, nodes) => {
+            problem(ProblemKind::SHARED_MACHINE).about(listed(&nodes.iter().copied().collect()))
+        }
+        (HostFindingKind::ApiTokens, _) => problem(ProblemKind::API_TOKENS),
+    }
 }
 
 /// Whether the node that was asked reaches no other because its clock is unset. No other node with such a clock can answer.

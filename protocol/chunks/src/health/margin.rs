@@ -6,11 +6,12 @@
 use std::collections::BTreeSet;
 
 use bytesize::ByteSize;
-use kepler_api::{Health, MarginReport, NodeHealth};
+use kepler_api::HealthStatus::{AtRisk, Degraded, Unavailable};
+use kepler_api::{Health, HealthProblem, MarginReport, NodeHealth, ProblemKind};
 use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 
-use super::{Facts, Findings, count, listed, silent_members, verb};
+use super::{Facts, Findings, count, listed, note, silent_members, verb};
 
 /// Whether shards exist, or are being made.
 pub(super) fn is_coded(health: &Health) -> bool {
@@ -105,31 +106,38 @@ fn explain(roster: &Roster, health: &Health, members: &Members<'_>, margin: i64,
         n => format!(" while {} {} down", listed(down), verb(n, "is", "are")),
     };
     if margin < 0 && health.missing == 0 {
-        findings.unavailable(format!(
-            "chunks have too few reachable shards{cause}: start the nodes that are down"
-        ));
+        let text = format!("chunks have too few reachable shards{cause}");
+        findings.push(
+            HealthProblem::new(ProblemKind::MARGIN, Unavailable, text)
+                .remedy("start the nodes that are down"),
+        );
     } else if margin == 0 {
-        findings.at_risk(format!("the margin is 0{cause}: one more lost disk may make chunks unreadable"));
+        let text = format!("the margin is 0{cause}: one more lost disk may make chunks unreadable");
+        findings.push(HealthProblem::new(ProblemKind::MARGIN, AtRisk, text));
     }
     if let Some(scheme) = redundancy.scheme() {
-        let (needed, have) = (scheme.width(), roster.members.len());
+        let needed = scheme.width();
+        let have = roster.members.len();
         if have < needed {
-            findings.degraded(format!(
+            let text = format!(
                 "{scheme} needs {needed} members and the cluster has {have}, so lost shards are not rebuilt and new \
-                 files are stored as copies: add nodes, or convert with `kepler cluster redundancy copies`"
-            ));
+                 files are stored as copies"
+            );
+            let problem = HealthProblem::new(ProblemKind::TOO_FEW_MEMBERS, Degraded, text).about("shards");
+            findings.push(problem.remedy("add nodes, or convert with `kepler cluster redundancy copies`"));
         } else if members.up.len() < needed {
-            findings.note(format!(
+            let text = format!(
                 "{scheme} needs {needed} members that are up: until then new files are stored as copies, and \
                  nothing is converted"
-            ));
+            );
+            findings.push(note(ProblemKind::REBALANCING, text).about("coding"));
         }
     }
     let full: BTreeSet<NodeId> =
         members.up.iter().filter(|n| n.room_left.is_some()).map(|n| n.node).collect();
     if let Some(scheme) = redundancy.scheme().filter(|_| !full.is_empty()) {
         let (with_room, full) = (members.up.len() - full.len(), listed(&full));
-        findings.note(if with_room >= scheme.width() {
+        let text = if with_room >= scheme.width() {
             format!(
                 "other members take the shards that belong on {full} until there is room: new chunks with such a shard \
                  are written as copies first, and then converted"
@@ -139,13 +147,15 @@ fn explain(roster: &Roster, health: &Health, members: &Members<'_>, margin: i64,
                 "too few members have room to take all shards that belong on {full}: until there is room, some are not \
                  rebuilt, and new chunks with such a shard stay copies"
             )
-        });
+        };
+        findings.push(note(ProblemKind::REBALANCING, text).about("stand-ins"));
     }
     if health.unconverted > 0 {
         let noun = if redundancy.scheme().is_some() { "copy or shard|copies and shards" } else { "shard" };
         let pieces = count(health.unconverted, noun);
         let (bytes, are) = (ByteSize(health.unconverted_bytes), verb(health.unconverted, "is", "are"));
-        findings.note(format!("{pieces} ({bytes}) {are} still to be converted to {redundancy}"));
+        let text = format!("{pieces} ({bytes}) {are} still to be converted to {redundancy}");
+        findings.push(note(ProblemKind::REBALANCING, text).about("converting"));
     }
 }
 

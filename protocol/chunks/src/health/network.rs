@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use kepler_api::NodeHealth;
+use kepler_api::{NodeHealth, ProblemKind};
 use kepler_types::node_id::NodeId;
 use kepler_types::view::State;
 
-use super::{Facts, Findings, listed};
+use super::{Facts, Findings, listed, note};
 
 pub(super) fn report(
     facts: &Facts<'_>,
@@ -30,14 +30,13 @@ fn single_relay(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings
         let dependants: BTreeSet<NodeId> = nodes.iter().filter(depends).map(|node| node.node).collect();
         let others = roster.members.keys().filter(|id| *id != relay && !dependants.contains(id)).count();
         if !dependants.is_empty() && others <= roster.members.len() / 2 {
-            findings.note_about(
-                *relay,
-                format!(
-                    "{relay} is the only relay for {}: while it is down, writes can stop. Make a second member \
-                     reachable by forwarding its GOSSIP_PORT (UDP) and TRANSFER_PORT (TCP)",
-                    listed(&dependants)
-                ),
+            let text = format!(
+                "{relay} is the only relay for {}: while it is down, writes can stop",
+                listed(&dependants)
             );
+            let remedy =
+                "Make a second member reachable by forwarding its GOSSIP_PORT (UDP) and TRANSFER_PORT (TCP)";
+            findings.push(note(ProblemKind::SINGLE_RELAY, text).on(*relay).remedy(remedy));
         }
     }
 }
@@ -59,12 +58,10 @@ fn kept_member(facts: &Facts<'_>, chunks_are_missing: bool, findings: &mut Findi
                 .to_owned(),
             false => format!("If it is gone for good: kepler cluster forget {node}"),
         };
-        findings.note_about(
-            node,
-            format!(
-                "{node} stays a member while it is away, so that any two of the three are a majority. Until it \
-                 returns, writes with durability=all are refused, and some cleanup and format upgrades wait. {advice}"
-            ),
+        let text = format!(
+            "{node} stays a member while it is away, so that any two of the three are a majority. Until it \
+             returns, writes with durability=all are refused, and some cleanup and format upgrades wait"
         );
+        findings.push(note(ProblemKind::MEMBER_KEPT, text).on(node).remedy(advice));
     }
 }

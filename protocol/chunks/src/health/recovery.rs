@@ -3,24 +3,26 @@
 use std::collections::BTreeSet;
 
 use bytesize::ByteSize;
-use kepler_api::{Adopted, DiskState, DiskStatus, HealthStatus, NodeHealth, Standing};
+use kepler_api::{
+    Adopted, DiskState, DiskStatus, HealthProblem, HealthStatus, NodeHealth, ProblemKind, Standing,
+};
 use kepler_types::node_id::NodeId;
 
-use super::{Facts, Findings, count, listed, verb};
+use super::{Facts, Findings, count, listed, no_majority, note, verb};
 use crate::unclaimed;
 
 pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
-    if let Some(reason) = replaced_majority(facts, nodes) {
-        findings.unavailable(reason);
-    }
+    findings.extend(replaced_majority(facts, nodes));
     unclaimed_chunks(nodes, findings);
     let blocked: BTreeSet<NodeId> = nodes.iter().filter(|n| n.is_recount_blocked).map(|n| n.node).collect();
     if !blocked.is_empty() {
-        findings.degraded(format!(
-            "garbage collection of older chunks waits on {}, because the last check could not read the manifest of a \
-             file: `kepler verify --all` lists the damaged files",
+        let text = format!(
+            "garbage collection of older chunks waits on {}, because the last check could not read the manifest of a file",
             listed(&blocked)
-        ));
+        );
+        let problem =
+            HealthProblem::new(ProblemKind::CLEANUP_WAITING, HealthStatus::Degraded, text).about("manifests");
+        findings.push(problem.remedy("`kepler verify --all` lists the damaged files"));
     }
 }
 
@@ -33,7 +35,7 @@ pub(super) fn cause(node: &NodeHealth) -> String {
 /// The way out if members run without the databases that the roster names, and too few others are left to readmit them.
 ///
 /// It rests on what each of them says of itself in this round of answers, and on the newest roster that any of them holds.
-pub(super) fn replaced_majority(facts: &Facts<'_>, nodes: &[NodeHealth]) -> Option<String> {
+pub(super) fn replaced_majority(facts: &Facts<'_>, nodes: &[NodeHealth]) -> Option<HealthProblem> {
     let standings = || nodes.iter().filter_map(|node| Some((node.node, node.standing.as_ref()?)));
     let newest = standings().map(|(_, standing)| standing.roster).max()?;
     let is_current = |standing: &Standing| standing.is_registered && standing.roster == newest;
@@ -70,39 +72,41 @@ pub(super) fn replaced_majority(facts: &Facts<'_>, nodes: &[NodeHealth]) -> Opti
             verb(silent.len() as u64, "its disk is", "their disks are")
         ),
     };
-    Some(format!(
-        "{} {} a lost or restored database, and no majority is left to readmit {}. {first} run this on {survivor}: \
-         kepler cluster forget --lost {}",
+    let text = format!(
+        "{} {} a lost or restored database, and no majority is left to readmit {}",
         listed(&replaced),
         verb(replaced.len() as u64, "has", "have"),
         verb(replaced.len() as u64, "it", "them"),
-        lost.iter().map(NodeId::as_str).collect::<Vec<_>>().join(" "),
-    ))
+    );
+    let lost = lost.iter().map(NodeId::as_str).collect::<Vec<_>>().join(" ");
+    Some(
+        no_majority(text)
+            .remedy(format!("{first} run this on {survivor}: kepler cluster forget --lost {lost}")),
+    )
 }
 
 /// Reports what a disk keeps for a recovery: a database copy that failed, and the folder `adopted/`.
 pub(super) fn safeguards(node: NodeId, disk: &DiskStatus, chunks_are_missing: bool, findings: &mut Findings) {
-    let mut add = |status, reason| findings.0.push((status, reason, Some(node)));
     let path = disk.path.trim_end_matches('/');
     if let Some(why) = &disk.copy_failure {
         // A full disk is no fault.
         let status = if disk.state == DiskState::Full { HealthStatus::Ok } else { HealthStatus::Degraded };
-        add(
-            status,
-            format!("{node} could not copy its database to {path}, and tries again within an hour: {why}"),
-        );
+        let text =
+            format!("{node} could not copy its database to {path}, and tries again within an hour: {why}");
+        findings.push(HealthProblem::new(ProblemKind::DATABASE_COPY, status, text).on_part(node, path));
     }
-    match &disk.adopted {
-        None => {}
-        Some(Adopted { failure: Some(why), .. }) => add(
-            HealthStatus::Degraded,
-            format!(
+    let adopted = match &disk.adopted {
+        None => return,
+        Some(Adopted { failure: Some(why), .. }) => {
+            let text = format!(
                 "{node} could not take over all chunks of the adopted disk {path}, and keeps trying: {why}"
-            ),
-        ),
-        Some(Adopted { complete: false, .. }) => {
-            add(HealthStatus::Ok, format!("{node} is taking over the chunks of the adopted disk {path}"));
+            );
+            HealthProblem::new(ProblemKind::ADOPTED_DISK, HealthStatus::Degraded, text)
         }
+        Some(Adopted { complete: false, .. }) => note(
+            ProblemKind::ADOPTED_DISK,
+            format!("{node} is taking over the chunks of the adopted disk {path}"),
+        ),
         Some(Adopted { bytes, .. }) => {
             let advice = match chunks_are_missing {
                 true => "keep that folder while chunks are missing",
@@ -110,13 +114,11 @@ pub(super) fn safeguards(node: NodeId, disk: &DiskStatus, chunks_are_missing: bo
                     "delete that folder once `kepler verify --all` finds no problems and no file is missing"
                 }
             };
-            let size = ByteSize(*bytes);
-            add(
-                HealthStatus::Ok,
-                format!("{node} keeps {size} of a lost member in {path}/adopted: {advice}"),
-            );
+            let text = format!("{node} keeps {} of a lost member in {path}/adopted", ByteSize(*bytes));
+            note(ProblemKind::ADOPTED_DISK, text).remedy(advice)
         }
-    }
+    };
+    findings.push(adopted.on_part(node, path));
 }
 
 fn unclaimed_chunks(nodes: &[NodeHealth], findings: &mut Findings) {
@@ -125,16 +127,21 @@ fn unclaimed_chunks(nodes: &[NodeHealth], findings: &mut Findings) {
     let amount =
         format!("{} in {}", ByteSize(plan.bytes), count(plan.chunks, "copy or shard|copies and shards"));
     match plan.refusal {
-        None if plan.chunks > 0 => findings.note(format!(
-            "{amount} that no file names are kept, because they may be all that is left of files that were lost with \
-             a database. Once you no longer need them, free the space with: kepler cluster release"
-        )),
+        None if plan.chunks > 0 => {
+            let text = format!(
+                "{amount} that no file names are kept, because they may be all that is left of files that were lost with \
+                 a database"
+            );
+            let remedy = "Once you no longer need them, free the space with: kepler cluster release";
+            findings.push(note(ProblemKind::UNCLAIMED_CHUNKS, text).remedy(remedy));
+        }
         Some(why) if plan.chunks > 0 || is_counting => {
             let so_far = if plan.chunks > 0 { format!(" ({amount} so far)") } else { String::new() };
-            findings.note(format!(
+            let text = format!(
                 "chunks that no file names are kept{so_far}, because files may have been lost with a database. They \
                  cannot be released while {why}"
-            ));
+            );
+            findings.push(note(ProblemKind::UNCLAIMED_CHUNKS, text));
         }
         _ => {}
     }
@@ -163,8 +170,8 @@ mod tests {
         ] {
             let mut findings = Findings::default();
             safeguards("a".parse().unwrap(), &disk, chunks_are_missing, &mut findings);
-            let [(found, reason, _)] = &findings.0[..] else { panic!("{disk:?}") };
-            assert!(*found == status && reason.contains(text), "{reason}");
+            let [found] = &findings[..] else { panic!("{disk:?}") };
+            assert!(found.severity == status && found.reason().contains(text), "{found:?}");
         }
     }
 }

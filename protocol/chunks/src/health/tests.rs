@@ -1,4 +1,5 @@
 mod margin;
+mod problems;
 mod recovery;
 
 use kepler_catalog::roster::{Constants, Entry};
@@ -543,13 +544,12 @@ fn a_member_whose_absence_stops_the_sweep_of_history_is_reported() {
 #[test]
 fn a_catalog_that_cannot_be_read_is_reported_and_hides_nothing_worse() {
     let node: NodeId = "a".parse().unwrap();
-    let health = with_unreadable_catalog(Health::default(), node, "disk I/O error");
+    let mut health = Health::default();
+    health.add_problems([unreadable_catalog(node, "disk I/O error")]);
     assert_eq!((health.status, &health.about[..]), (HealthStatus::Degraded, &[Some(node)][..]));
     assert!(health.reasons[0].starts_with("a cannot read its catalog (disk I/O error)"), "{health:?}");
 
-    let (reasons, about) = (vec!["worse".to_owned()], vec![None]);
-    let worse = Health { status: HealthStatus::AtRisk, reasons, about, ..Health::default() };
-    let health = with_unreadable_catalog(worse, node, "disk I/O error");
+    health.add_problems([HealthProblem::new(ProblemKind::MARGIN, HealthStatus::AtRisk, "worse")]);
     assert_eq!((health.status, health.reasons[0].as_str()), (HealthStatus::AtRisk, "worse"));
     assert_eq!(health.about, [None, Some(node)]);
 }

@@ -1,0 +1,146 @@
+//! Problems with a node's work on its chunks: the queue, comparisons, pauses, room and the scrub.
+
+use std::collections::BTreeSet;
+
+use bytesize::ByteSize;
+use kepler_api::HealthStatus::Degraded;
+use kepler_api::{Health, HealthProblem, HealthStatus, NodeHealth, ProblemKind};
+use kepler_types::node_id::NodeId;
+
+use super::{Findings, count, listed, note, verb};
+
+/// Copies that are owed for less than this are on their way, as after each write: that is no fault.
+const OWED_FOR_LONG_SECS: u64 = 60;
+
+pub(super) fn report(nodes: &[NodeHealth], health: &Health, findings: &mut Findings) {
+    findings.extend(queue(health));
+    findings.extend(comparing(nodes));
+    findings.extend(breaker(nodes));
+    // Each member has problems of its own here, so that the first full disk does not hide the second.
+    for check in [paused_repair, full, paused_scrub, slow_disk] {
+        findings.extend(nodes.iter().filter_map(check));
+    }
+    findings.extend(lagging(nodes));
+    findings.extend(moving(health));
+    findings.extend(nodes.iter().filter_map(corruption));
+}
+
+fn those(nodes: &[NodeHealth], which: impl Fn(&NodeHealth) -> bool) -> BTreeSet<NodeId> {
+    nodes.iter().filter(|node| which(node)).map(|node| node.node).collect()
+}
+
+fn queue(health: &Health) -> Option<HealthProblem> {
+    if health.queue_depth == 0 {
+        return None;
+    }
+    let copies_are = count(health.queue_depth, "copy is|copies are");
+    let oldest = health.queue_oldest_secs.unwrap_or(0);
+    let severity = if oldest >= OWED_FOR_LONG_SECS { Degraded } else { HealthStatus::Ok };
+    let text = format!("{copies_are} queued for other nodes, the oldest for {oldest} s");
+    Some(HealthProblem::new(ProblemKind::COPIES_QUEUED, severity, text))
+}
+
+fn comparing(nodes: &[NodeHealth]) -> Option<HealthProblem> {
+    let comparing = those(nodes, |node| node.comparing);
+    if comparing.is_empty() {
+        return None;
+    }
+    let longest = nodes.iter().filter_map(|node| node.comparing_secs).max();
+    let text = format!(
+        "{} {} not compared all chunks with the other members {}: the count of missing copies may be too low",
+        listed(&comparing),
+        verb(comparing.len() as u64, "has", "have"),
+        longest.map_or_else(|| "yet".to_owned(), |secs| format!("for {secs} s")),
+    );
+    Some(HealthProblem::new(ProblemKind::COMPARING, Degraded, text))
+}
+
+fn breaker(nodes: &[NodeHealth]) -> Option<HealthProblem> {
+    let suspended = those(nodes, |node| node.breaker);
+    if suspended.is_empty() {
+        return None;
+    }
+    let text =
+        format!("garbage collection is suspended on {} while too many members are dead", listed(&suspended));
+    let problem = HealthProblem::new(ProblemKind::CLEANUP_WAITING, Degraded, text).about("chunks");
+    Some(problem.remedy("it resumes once they are back or forgotten"))
+}
+
+fn paused_repair(node: &NodeHealth) -> Option<HealthProblem> {
+    node.paused.then(|| {
+        let text = format!("repair is paused on {}", node.node);
+        HealthProblem::new(ProblemKind::REPAIR_PAUSED, Degraded, text)
+            .on(node.node)
+            .remedy("kepler repair --resume --all")
+    })
+}
+
+fn paused_scrub(node: &NodeHealth) -> Option<HealthProblem> {
+    node.scrub.paused.then(|| {
+        let text = format!("scrubbing is paused on {}", node.node);
+        HealthProblem::new(ProblemKind::SCRUB_PAUSED, Degraded, text)
+            .on(node.node)
+            .remedy("kepler scrub --resume --all")
+    })
+}
+
+fn full(node: &NodeHealth) -> Option<HealthProblem> {
+    let id = node.node;
+    let (state, make_room) = if node.is_at_capacity == Some(true) {
+        (format!("the CAPACITY of {id} is used up"), "Raise CAPACITY, add a node")
+    } else if node.room_left.is_some() {
+        (format!("the disk of {id} is full"), "Add a disk or a node")
+    } else {
+        return None;
+    };
+    let text =
+        format!("{state}: a chunk that does not fit there is written only if enough other members have room");
+    let remedy = format!(
+        "{make_room}, or delete files with `kepler rm --purge`, which frees their space after GC_GRACE_SECS"
+    );
+    Some(HealthProblem::new(ProblemKind::FULL, Degraded, text).on(id).remedy(remedy))
+}
+
+fn slow_disk(node: &NodeHealth) -> Option<HealthProblem> {
+    let text = format!("the disk of {} is slow: a commit takes {} ms", node.node, node.slow_commit_ms?);
+    let problem = HealthProblem::new(ProblemKind::SLOW_DISK, Degraded, text).on(node.node);
+    Some(problem.remedy("Check the disk and what else uses it"))
+}
+
+fn lagging(nodes: &[NodeHealth]) -> impl Iterator<Item = HealthProblem> {
+    let late: BTreeSet<NodeId> = nodes.iter().flat_map(|node| &node.lagging).copied().collect();
+    late.into_iter().map(move |late| {
+        let writers = listed(&those(nodes, |node| node.lagging.contains(&late)));
+        let text = format!(
+            "{late} is slow to store its copies, so quorum writes through {writers} do not wait for it"
+        );
+        note(ProblemKind::LAGGING, text).on(late).remedy("Check its link and disk")
+    })
+}
+
+fn moving(health: &Health) -> Option<HealthProblem> {
+    if health.moving == 0 {
+        return None;
+    }
+    let chunks = count(health.moving, "chunk");
+    let are = verb(health.moving, "is", "are");
+    // The size of a shard that is being made is not known.
+    let bytes =
+        if health.moving_bytes > 0 { format!(" ({})", ByteSize(health.moving_bytes)) } else { String::new() };
+    Some(
+        note(ProblemKind::REBALANCING, format!("{chunks}{bytes} {are} moving to new owners")).about("moving"),
+    )
+}
+
+/// A note, because repair replaces the chunks, and a chunk that it cannot replace is a problem of its own.
+fn corruption(node: &NodeHealth) -> Option<HealthProblem> {
+    if node.scrub.bad == 0 {
+        return None;
+    }
+    let text = format!("the last scrub of {} found {} corrupt", node.node, count(node.scrub.bad, "chunk"));
+    Some(
+        note(ProblemKind::CORRUPTION, text)
+            .on(node.node)
+            .remedy("they are refetched from other nodes; check that disk"),
+    )
+}
