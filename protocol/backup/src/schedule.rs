@@ -5,7 +5,10 @@
 
 use std::time::Duration;
 
-use kepler_api::{BackupAttempt, BackupInfo, BackupProgress, BackupSnapshot, BackupTask, DAY};
+use kepler_api::{
+    BackupAttempt, BackupInfo, BackupProgress, BackupSnapshot, BackupTask, DAY, HealthProblem, HealthStatus,
+    ProblemKind,
+};
 use kepler_types::node_id::NodeId;
 use kepler_types::record::{Cbor, Record};
 use kepler_types::time::UnixMillis;
@@ -20,6 +23,9 @@ pub const LEASE: Duration = Duration::from_secs(120);
 
 /// The longest wait after a run has failed.
 const RETRY_AFTER: Duration = Duration::from_secs(15 * 60);
+
+/// So many failed prunes in a row are a problem. A single one may have met another program's lock.
+const FAILED_PRUNES: u32 = 2;
 
 /// The settings of the backup whose name is the key. They never change, so no late write brings a removed backup back.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -83,6 +89,14 @@ pub struct State {
     /// The packs that are known to be bad.
     #[n(8)]
     pub damage: Damage,
+    /// The prunes that have failed since the last one that worked.
+    #[n(9)]
+    #[cbor(default, skip_if = "is_zero")]
+    pub failed_prunes: u32,
+}
+
+fn is_zero(count: &u32) -> bool {
+    *count == 0
 }
 
 impl Record for State {
@@ -118,6 +132,14 @@ pub struct Outcome {
     pub damage: Damage,
     /// Why it failed.
     pub error: Option<String>,
+}
+
+/// Something that is wrong with a backup.
+struct Fault<'a> {
+    kind: ProblemKind,
+    /// The end of a sentence about the backup.
+    text: String,
+    error: Option<&'a str>,
 }
 
 impl State {
@@ -184,6 +206,9 @@ impl State {
         Outcome { repository, snapshot, damage, error }: Outcome,
     ) -> Option<Self> {
         let (mut state, task) = (self.renew(lease)?, lease.progress.task);
+        if task == BackupTask::Prune {
+            state.failed_prunes = if error.is_some() { state.failed_prunes.saturating_add(1) } else { 0 };
+        }
         state.attempts.retain(|attempt| attempt.task != task);
         state.attempts.push(BackupAttempt { task, ended_at: lease.renewed_at, error });
         // The newest snapshot may rely on a pack that was just found corrupt. A run does not call for itself, since a failing
@@ -199,16 +224,51 @@ impl State {
         Some(Self { lease: None, repository, last, complete_at, damage, ..state })
     }
 
-    /// What health says of the backup: that it is late or damaged.
+    /// The problems of the backup `name`, for health.
+    pub fn problems(&self, name: &str, backup: &Backup, now: UnixMillis) -> Vec<HealthProblem> {
+        let problems = self.faults(backup, now).into_iter().map(|fault| {
+            let text = format!("the backup {name} {}", fault.text);
+            let problem = HealthProblem::new(fault.kind, HealthStatus::Degraded, text)
+                .about(name)
+                .remedy("see `kepler backup status`");
+            match fault.error {
+                Some(error) => problem.caused_by(error),
+                None => problem,
+            }
+        });
+        problems.collect()
+    }
+
+    /// The worst problem, as the end of a sentence about the backup.
     pub fn problem(&self, backup: &Backup, now: UnixMillis) -> Option<String> {
+        self.faults(backup, now).into_iter().next().map(|fault| fault.text)
+    }
+
+    fn faults(&self, backup: &Backup, now: UnixMillis) -> Vec<Fault<'_>> {
+        let error_of = |task| self.failure(task).and_then(|attempt| attempt.error.as_deref());
+        let mut faults = Vec::new();
         let since = self.complete_at.unwrap_or(backup.added_at);
         if age(since, now) > backup.every.saturating_mul(2) {
-            return Some(format!("is late, with no complete run since {}", since.to_seconds_string()));
+            let text = format!("is late, with no complete run since {}", since.to_seconds_string());
+            let error = error_of(BackupTask::Run).or(error_of(BackupTask::Open));
+            faults.push(Fault { kind: ProblemKind::BACKUP_LATE, text, error });
         }
-        if self.damage.is_broken {
-            return Some("counts as damaged until a check passes".to_owned());
+        if self.damage.is_broken || self.damage.packs > 0 {
+            let text = if self.damage.is_broken {
+                "counts as damaged until a check passes"
+            } else {
+                "has damaged packs"
+            };
+            faults.push(Fault { kind: ProblemKind::BACKUP_DAMAGED, text: text.to_owned(), error: None });
         }
-        (self.damage.packs > 0).then(|| "has damaged packs".to_owned())
+        if self.failed_prunes >= FAILED_PRUNES {
+            faults.push(Fault {
+                kind: ProblemKind::BACKUP_UNPRUNED,
+                text: format!("frees no space, because its last {} prunes failed", self.failed_prunes),
+                error: error_of(BackupTask::Prune),
+            });
+        }
+        faults
     }
 
     /// The backup as the API shows it. `waiting_for` is the member that has its disk, if that is down.
@@ -306,6 +366,28 @@ mod tests {
         let is_late =
             |now, skipped| play(&backup(true), now, 0, skipped).0.problem(&backup(true), at(now)).is_some();
         assert_eq!([is_late(2880, 1), is_late(2881, 1), is_late(2881, 0)], [false, true, false]);
+    }
+
+    #[test]
+    fn prunes_that_keep_failing_are_a_problem_beside_a_late_run() {
+        let prune = |state: State, error: Option<&str>| {
+            let lease = lease(1, Prune, 0);
+            let outcome = Outcome { error: error.map(str::to_owned), ..Outcome::default() };
+            let revision = state.revision;
+            state.claim(revision, lease).unwrap().finish(lease, outcome).unwrap()
+        };
+        let kinds = |state: &State, now| -> Vec<ProblemKind> {
+            state.problems("usb", &backup(false), at(now)).into_iter().map(|problem| problem.kind).collect()
+        };
+        let once = prune(State::default(), Some("locked"));
+        assert_eq!(kinds(&once, 0), []);
+        let twice = prune(once, Some("locked"));
+        assert_eq!(kinds(&twice, 3_000), [ProblemKind::BACKUP_LATE, ProblemKind::BACKUP_UNPRUNED]);
+        assert_eq!(
+            twice.problems("usb", &backup(false), at(0))[0].text,
+            "the backup usb frees no space, because its last 2 prunes failed (locked)"
+        );
+        assert_eq!(kinds(&prune(twice, None), 0), []);
     }
 
     #[test]

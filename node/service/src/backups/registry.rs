@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use kepler_api::{BackupInfo, BackupSecrets, BackupTask, DAY, Durability, NewBackup};
+use kepler_api::{
+    BackupInfo, BackupSecrets, BackupTask, DAY, Durability, HealthProblem, HealthStatus, NewBackup,
+    ProblemKind,
+};
 use kepler_backup::schedule::{Backup, State};
 use kepler_backup::target::Target;
 use kepler_base::clock::wall_clock;
@@ -129,21 +132,20 @@ impl Backups {
     }
 }
 
-/// What health says of the backups.
-pub async fn problems(records: &Records) -> Vec<String> {
+/// How many backups there are, if that is known, and their problems.
+pub async fn problems(records: &Records) -> (Option<usize>, Vec<HealthProblem>) {
     match local(records).await {
-        Ok(all) => all
-            .iter()
-            .filter_map(|(name, backup, state)| {
-                Some(format!(
-                    "the backup {name} {}: see `kepler backup status`",
-                    state.problem(backup, wall_clock())?
-                ))
-            })
-            .collect(),
+        Ok(all) => {
+            let problems =
+                all.iter().flat_map(|(name, backup, state)| state.problems(name, backup, wall_clock()));
+            (Some(all.len()), problems.collect())
+        }
         // Health reports an unreadable catalog by itself.
-        Err(ReadError::Store(_)) => Vec::new(),
-        Err(error) => vec![format!("the state of the backups is unknown: {error}")],
+        Err(ReadError::Store(_)) => (None, Vec::new()),
+        Err(error) => {
+            let text = format!("the state of the backups is unknown: {error}");
+            (None, vec![HealthProblem::new(ProblemKind::BACKUP_LATE, HealthStatus::Degraded, text)])
+        }
     }
 }
 
