@@ -1,0 +1,31 @@
+//! Alerts: when a problem is announced, by which node, and in which words.
+//!
+//! Each problem of health is announced once it has lasted, again if it gets worse, and when it has ended. Up to
+//! [`WATCHERS`] members check health, which needs no majority. The first sends a message and records it. The others wait
+//! longer, and send it only if they find no such record. When in doubt they repeat a message, and never drop it.
+//!
+//! | module | owns |
+//! | --- | --- |
+//! | `watcher` | one node's work for one alert: its turn, heartbeats, and the machine's interface |
+//! | `announcer` | which starts, ends and reminders are due |
+//! | `episode` | how long one problem has lasted, or has been gone |
+//! | `evidence` | whether the absence of a problem proves its end |
+//! | `ledger`, [`records`] | what has been announced, by any node; its stored form |
+//! | `message` | the text |
+//! | `delivery` | the backoff after a receiver's failure |
+//!
+//! This crate is internal to KeplerFS: any release may change it.
+
+mod announcer;
+mod delivery;
+mod episode;
+mod evidence;
+mod ledger;
+mod message;
+pub mod records;
+#[cfg(test)]
+mod tests;
+mod watcher;
+
+pub use self::message::{MAX_TEXT, Message, Occasion};
+pub use self::watcher::{Check, WATCHERS, Watcher, check_period};

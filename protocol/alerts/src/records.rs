@@ -1,0 +1,165 @@
+//! The records of alerts.
+
+use kepler_api::{AlertInfo, HealthStatus, ProblemId};
+use kepler_types::node_id::NodeId;
+use kepler_types::record::{Cbor, Record};
+use kepler_types::time::UnixMillis;
+use minicbor::{Decode, Encode};
+
+/// An alert, under its id.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct Alert {
+    /// Its settings.
+    #[n(0)]
+    pub info: AlertInfo,
+    /// Its URL, encrypted with the cluster's master secret.
+    #[cbor(n(1), with = "minicbor::bytes")]
+    pub sealed: Vec<u8>,
+}
+
+impl Record for Alert {
+    const PREFIX: &'static str = "alerts/targets/";
+    type Key = String;
+}
+
+impl Cbor for Alert {}
+
+/// What a receiver was told about one problem, under the key [`Notice::key`].
+///
+/// A notice never changes, so it can be written without a majority. A later one supersedes it by naming it. A problem is
+/// open while an open notice of it is not superseded, so the end that one side of a partition announced does not cancel
+/// the start that the other side announced.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct Notice {
+    /// Unique among the notices of its alert.
+    #[n(0)]
+    pub id: u64,
+    #[n(1)]
+    pub(crate) supersedes: Vec<u64>,
+    #[n(2)]
+    pub(crate) kind: String,
+    #[n(3)]
+    pub(crate) subject: String,
+    /// The problem's text, for the message about its end.
+    #[n(4)]
+    pub(crate) text: String,
+    /// `None` if the notice is of the problem's end.
+    #[n(5)]
+    pub(crate) severity: Option<Severity>,
+    /// How often in a row the problem came back soon after its end.
+    #[n(6)]
+    pub(crate) returns: u32,
+    #[n(7)]
+    pub(crate) by: NodeId,
+    /// By the clock of `by`.
+    #[n(8)]
+    pub(crate) at: UnixMillis,
+}
+
+impl Notice {
+    /// What the keys of an alert's notices begin with.
+    pub fn key_prefix(alert: &str) -> String {
+        format!("{alert}-")
+    }
+
+    /// The key of an alert's notice.
+    pub fn key(alert: &str, id: u64) -> String {
+        format!("{}{id:016x}", Self::key_prefix(alert))
+    }
+
+    pub(crate) fn problem(&self) -> ProblemId {
+        ProblemId { kind: self.kind.clone().into(), subject: self.subject.clone() }
+    }
+
+    pub(crate) const fn is_open(&self) -> bool {
+        self.severity.is_some()
+    }
+}
+
+impl Record for Notice {
+    const PREFIX: &'static str = "alerts/notices/";
+    type Key = String;
+}
+
+impl Cbor for Notice {}
+
+/// How bad an announced problem is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
+pub(crate) enum Severity {
+    /// A note that is announced although health is `ok`.
+    #[n(0)]
+    Noteworthy,
+    #[n(1)]
+    Degraded,
+    #[n(2)]
+    AtRisk,
+    #[n(3)]
+    Unavailable,
+}
+
+impl Severity {
+    pub const ALL: [Self; 4] = [Self::Noteworthy, Self::Degraded, Self::AtRisk, Self::Unavailable];
+
+    pub const fn of(status: HealthStatus) -> Self {
+        match status {
+            HealthStatus::Ok => Self::Noteworthy,
+            HealthStatus::Degraded => Self::Degraded,
+            HealthStatus::AtRisk => Self::AtRisk,
+            HealthStatus::Unavailable => Self::Unavailable,
+        }
+    }
+
+    /// The status for a receiver, to which no open problem may look like a recovery.
+    pub const fn status(self) -> HealthStatus {
+        match self {
+            Self::Noteworthy | Self::Degraded => HealthStatus::Degraded,
+            Self::AtRisk => HealthStatus::AtRisk,
+            Self::Unavailable => HealthStatus::Unavailable,
+        }
+    }
+}
+
+/// The last message of a member below [`level::PROBLEMS`](kepler_types::level::PROBLEMS), which announces only the status.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct AnnouncedStatus {
+    #[n(0)]
+    at: UnixMillis,
+    /// 0 for `ok`.
+    #[n(1)]
+    severity: usize,
+}
+
+impl AnnouncedStatus {
+    /// Whether the receiver still waits for the recovery.
+    pub const fn is_open(&self) -> bool {
+        self.severity > 0
+    }
+}
+
+impl Record for AnnouncedStatus {
+    const PREFIX: &'static str = "alerts/announced/";
+    type Key = String;
+}
+
+impl Cbor for AnnouncedStatus {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_notice_keeps_its_encoding() {
+        let stored = b"\xa9\x00\x02\x01\x81\x01\x02\x64full\x03\x61b\x04\x69b is full\x05\x01\x06\x00\x07\x61a\x08\x09";
+        let notice: Notice = minicbor::decode(stored).unwrap();
+        assert_eq!((notice.severity, &*notice.text), (Some(Severity::Degraded), "b is full"));
+        assert_eq!(minicbor::to_vec(&notice).unwrap(), stored);
+        assert_eq!(
+            Notice::PREFIX.to_owned() + &Notice::key("1a", notice.id),
+            "alerts/notices/1a-0000000000000002"
+        );
+    }
+}

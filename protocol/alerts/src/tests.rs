@@ -1,0 +1,305 @@
+//! The rules on one node, with a check every 30 seconds and a delay of ten minutes. `tests/simulations` has clusters.
+
+use std::time::Duration;
+
+use kepler_api::HealthStatus::{AtRisk, Degraded};
+use kepler_api::{AlertInfo, Health, HealthProblem, HealthStatus, NodeHealth, ProblemKind};
+use kepler_types::node_id::NodeId;
+use kepler_types::time::{Instant, UnixMillis};
+
+use crate::announcer::MAX_PROBLEMS;
+use crate::ledger::MAX_UNSAVED;
+use crate::records::Notice;
+use crate::{Check, MAX_TEXT, Watcher};
+
+const WEEK: u64 = 7 * 24 * 60;
+
+fn node(name: &str) -> NodeId {
+    name.parse().unwrap()
+}
+
+fn late(backup: &str) -> HealthProblem {
+    HealthProblem::new(ProblemKind::BACKUP_LATE, Degraded, format!("{backup} is late")).about(backup)
+}
+
+fn one_machine() -> HealthProblem {
+    HealthProblem::new(ProblemKind::TOO_FEW_MEMBERS, AtRisk, "one member")
+}
+
+/// The watcher `a`, its catalog and its receiver.
+struct Rig {
+    alert: AlertInfo,
+    watcher: Watcher,
+    seconds: u64,
+    nodes: Vec<NodeHealth>,
+    stored: Vec<Notice>,
+    is_disk_full: bool,
+    is_status_open: bool,
+    /// The receiver's `Retry-After`, while it refuses.
+    refusal: Option<Option<Duration>>,
+    attempts: usize,
+    /// The minute and the text of each accepted message.
+    received: Vec<(u64, String)>,
+}
+
+impl Rig {
+    fn new(heartbeat: bool) -> Self {
+        let alert =
+            AlertInfo { id: "1".to_owned(), server: "https://x.test".to_owned(), heartbeat, after_secs: 600 };
+        Self {
+            watcher: Watcher::new(node("a"), alert.clone(), Instant::ZERO, 0),
+            alert,
+            seconds: 0,
+            nodes: vec![NodeHealth::idle(node("a")), NodeHealth::idle(node("b"))],
+            stored: Vec::new(),
+            is_disk_full: false,
+            is_status_open: false,
+            refusal: None,
+            attempts: 0,
+            received: Vec::new(),
+        }
+    }
+
+    fn now(&self) -> Instant {
+        Instant::ZERO + Duration::from_secs(self.seconds)
+    }
+
+    fn restart(&mut self) {
+        self.watcher = Watcher::new(node("a"), self.alert.clone(), self.now(), self.seconds << 20);
+    }
+
+    fn run(&mut self, minutes: u64, problems: &[HealthProblem]) {
+        let mut health = Health { nodes: self.nodes.clone(), ..Health::default() };
+        health.add_problems(problems.to_vec());
+        for _ in 0..minutes * 2 {
+            let now = self.now();
+            let wall = UnixMillis(self.seconds * 1_000);
+            self.watcher.handle_records(self.stored.clone(), self.is_status_open);
+            if let Some(message) =
+                self.watcher.handle_check(Check { now, wall, health: &health, watchers: &[node("a")] })
+            {
+                self.attempts += 1;
+                if let Some(retry_after) = self.refusal {
+                    self.watcher.handle_undelivered(now, "503".to_owned(), retry_after);
+                } else {
+                    self.received.push((self.seconds / 60, message.text.clone()));
+                    self.watcher.handle_delivered(now, message);
+                }
+            }
+            if !self.is_disk_full {
+                self.stored.extend_from_slice(self.watcher.unsaved());
+                let garbage = self.watcher.garbage(wall);
+                self.stored.retain(|notice| !garbage.contains(&notice.id));
+            }
+            self.seconds += 30;
+        }
+    }
+
+    fn minutes(&self) -> Vec<u64> {
+        self.received.iter().map(|(minute, _)| *minute).collect()
+    }
+
+    fn text(&self, index: usize) -> &str {
+        &self.received[index].1
+    }
+}
+
+#[test]
+fn a_problem_is_announced_with_its_end_beside_a_worse_one() {
+    let mut rig = Rig::new(false);
+    rig.run(60, &[one_machine()]);
+    rig.run(60, &[one_machine(), late("usb").remedy("plug it in")]);
+    rig.run(60, &[one_machine()]);
+    rig.run(180, &[]);
+    assert_eq!(rig.minutes(), [10, 70, 121, 181]);
+    let at_risk = "KeplerFS is at risk: one more failure may lose data (reported by a).";
+    let rest = "Still open:\n- one member\nRun `kepler doctor` for the cause and its fix.";
+    assert_eq!(rig.text(1), format!("{at_risk}\n- usb is late: plug it in\n{rest}"));
+    assert_eq!(rig.text(2), format!("{at_risk}\nResolved:\n- usb is late\n{rest}"));
+    assert_eq!(rig.text(3), "KeplerFS is healthy again (reported by a).\nResolved:\n- one member");
+    assert_eq!(rig.stored, [], "old notices are deleted");
+}
+
+#[test]
+fn short_problems_and_notes_are_not_announced() {
+    let mut rig = Rig::new(false);
+    let note = HealthProblem::new(ProblemKind::REBALANCING, HealthStatus::Ok, "moving");
+    for _ in 0..50 {
+        rig.run(9, &[late("usb"), note.clone()]);
+        rig.run(21, std::slice::from_ref(&note));
+    }
+    assert_eq!(rig.received, []);
+}
+
+#[test]
+fn problems_that_start_together_share_a_message() {
+    let mut rig = Rig::new(false);
+    rig.run(2, &[late("usb")]);
+    rig.run(60, &[late("usb"), late("s3")]);
+    assert_eq!(rig.minutes(), [10]);
+    assert!(rig.text(0).contains("\n- s3 is late\n- usb is late\n"), "{}", rig.text(0));
+}
+
+#[test]
+fn a_flapping_problem_is_announced_once() {
+    let mut rig = Rig::new(false);
+    for _ in 0..100 {
+        rig.run(5, &[late("usb")]);
+        rig.run(5, &[]);
+    }
+    rig.run(120, &[]);
+    assert_eq!(rig.received.len(), 2, "{:?}", rig.received);
+    assert!(rig.text(0).contains("keeps coming back: usb is late") && rig.text(1).contains("healthy again"));
+}
+
+#[test]
+fn a_problem_that_returns_after_its_end_is_announced_once_more() {
+    let mut rig = Rig::new(false);
+    for _ in 0..100 {
+        rig.run(20, &[late("usb")]);
+        rig.run(20, &[]);
+    }
+    rig.run(120, &[]);
+    assert_eq!(rig.minutes(), [10, 21, 50, 4_040]);
+}
+
+#[test]
+fn a_problem_that_gets_worse_is_announced_again_and_then_weekly() {
+    let mut rig = Rig::new(false);
+    let margin = |severity| HealthProblem::new(ProblemKind::MARGIN, severity, "margin");
+    rig.run(60, &[margin(AtRisk)]);
+    rig.run(60, &[margin(HealthStatus::Unavailable)]);
+    rig.run(2 * WEEK, &[margin(AtRisk), late("usb")]);
+    assert_eq!(rig.minutes(), [10, 70, 130, 70 + WEEK, 70 + 2 * WEEK]);
+    assert!(rig.text(1).contains("\n- worse: margin"), "{}", rig.text(1));
+    assert!(rig.text(3).contains("Still open:\n- margin\n- usb is late"), "{}", rig.text(3));
+}
+
+#[test]
+fn a_silent_member_has_not_fixed_its_disk() {
+    let mut rig = Rig::new(false);
+    rig.run(20, &[HealthProblem::new(ProblemKind::DISK, Degraded, "failed").on_part(node("b"), "/mnt/x")]);
+    rig.nodes[1] = NodeHealth::silent(node("b"));
+    rig.run(60, &[]);
+    rig.nodes[1] = NodeHealth::idle(node("b"));
+    rig.run(60, &[]);
+    assert_eq!(rig.minutes(), [10, 80]);
+}
+
+#[test]
+fn corruption_is_announced_at_once_and_ends_with_a_clean_scrub() {
+    let mut rig = Rig::new(false);
+    rig.run(1, &[HealthProblem::new(ProblemKind::CORRUPTION, HealthStatus::Ok, "corrupt").on(node("b"))]);
+    rig.nodes[1].scrub.running = true;
+    rig.run(59, &[]);
+    rig.nodes[1].scrub.running = false;
+    rig.run(60, &[]);
+    assert_eq!(rig.minutes(), [0, 60]);
+    assert!(rig.text(0).starts_with("KeplerFS needs attention"), "{}", rig.text(0));
+}
+
+#[test]
+fn a_restart_repeats_nothing_and_still_announces_the_end() {
+    let mut rig = Rig::new(false);
+    rig.run(20, &[late("usb")]);
+    rig.restart();
+    rig.run(5, &[]);
+    rig.run(20, &[late("usb")]);
+    rig.restart();
+    rig.run(20, &[]);
+    assert_eq!(rig.minutes(), [10, 55]);
+    assert!(rig.text(1).ends_with("Resolved:\n- usb is late"), "{}", rig.text(1));
+}
+
+#[test]
+fn a_problem_that_ended_while_the_receiver_was_down_is_still_reported() {
+    let mut rig = Rig::new(false);
+    rig.refusal = Some(None);
+    rig.run(15, &[late("usb")]);
+    assert_eq!(rig.watcher.failure(rig.now()), None);
+    rig.run(105, &[]);
+    assert_eq!(rig.watcher.failure(rig.now()).unwrap().error, "503");
+    assert!(rig.attempts < 30, "{} attempts", rig.attempts);
+
+    rig.refusal = None;
+    rig.run(60, &[]);
+    assert_eq!(rig.received.len(), 1);
+    assert!(
+        rig.text(0).ends_with("Started and ended since the last message:\n- usb is late"),
+        "{}",
+        rig.text(0)
+    );
+    assert_eq!(rig.watcher.failure(rig.now()), None);
+}
+
+#[test]
+fn retry_after_is_obeyed_for_up_to_a_day() {
+    for (asked, expected) in [(60, 70), (WEEK, 10 + 24 * 60)] {
+        let mut rig = Rig::new(false);
+        rig.refusal = Some(Some(Duration::from_secs(asked * 60)));
+        rig.run(11, &[late("usb")]);
+        rig.refusal = None;
+        rig.run(25 * 60, &[late("usb")]);
+        assert_eq!((rig.attempts, rig.minutes()), (2, vec![expected]));
+    }
+}
+
+#[test]
+fn more_problems_than_fit_get_further_messages() {
+    let mut rig = Rig::new(false);
+    let problem = |n: usize| {
+        HealthProblem::new(ProblemKind::BACKUP_LATE, Degraded, format!("<{n}>\n{}", "é".repeat(400)))
+            .about(n.to_string())
+    };
+    let problems: Vec<HealthProblem> = (0..=MAX_PROBLEMS).map(problem).collect();
+    let was_named =
+        |rig: &Rig, n: usize| rig.received.iter().any(|(_, text)| text.contains(&format!("\n- <{n}> é")));
+    rig.run(80, &problems);
+    assert!((0..MAX_PROBLEMS).all(|n| was_named(&rig, n)) && !was_named(&rig, MAX_PROBLEMS));
+    rig.run(40, &problems[1..]);
+    assert!(was_named(&rig, MAX_PROBLEMS));
+    assert!(rig.received.iter().all(|(_, text)| text.len() <= MAX_TEXT && text.ends_with("its fix.")));
+}
+
+#[test]
+fn a_full_disk_causes_no_repeated_message() {
+    let mut rig = Rig::new(false);
+    rig.is_disk_full = true;
+    let rounds = MAX_UNSAVED / 64 + 1;
+    for round in 0..rounds {
+        rig.run(12, &(0..32).map(|n| late(&format!("{round}-{n}"))).collect::<Vec<_>>());
+        rig.run(2, &[]);
+    }
+    assert_eq!(rig.received.len(), 2 * rounds);
+    assert_eq!(rig.watcher.unsaved().len(), MAX_UNSAVED);
+}
+
+#[test]
+fn a_fault_that_an_earlier_release_announced_gets_its_recovery() {
+    let mut rig = Rig::new(false);
+    rig.is_status_open = true;
+    rig.run(60, &[]);
+    assert_eq!(rig.received, [(10, "KeplerFS is healthy again (reported by a).".to_owned())]);
+}
+
+#[test]
+fn only_too_few_machines_do_not_stop_the_heartbeat() {
+    let mut rig = Rig::new(true);
+    rig.run(11, &[one_machine()]);
+    rig.run(19, &[one_machine(), late("usb")]);
+    rig.run(1, &[]);
+    assert_eq!(rig.minutes(), [0, 5, 10, 30]);
+}
+
+#[test]
+fn two_failing_heartbeats_do_not_wait_for_each_other() {
+    let failing = |id: &str| HealthProblem::new(ProblemKind::ALERT_FAILING, Degraded, "failing").about(id);
+    let mut rig = Rig::new(true);
+    rig.refusal = Some(None);
+    rig.run(20, &[]);
+    rig.refusal = None;
+    rig.run(6, &[failing("1"), failing("2")]);
+    assert_eq!(rig.received.len(), 1);
+    rig.run(60, &[failing("2")]);
+    assert_eq!(rig.received.len(), 1, "the monitor must notice that the other alert fails");
+}
