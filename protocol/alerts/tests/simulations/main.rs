@@ -1,0 +1,120 @@
+//! Random problems overlap on one, two and three nodes, with restarts, partitions, full disks and a receiver that some nodes
+//! cannot reach. The judge reads only the messages, as the owner does.
+//!
+//! `SEEDS` sets the number of seeds for each size, and `SEED` the first.
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod owner;
+mod world;
+
+use std::ops::Range;
+
+use self::owner::Owner;
+use self::world::{AFTER, Faults, Flaw, TICK, World};
+
+const HOUR: u64 = 3_600;
+
+/// Faults begin within this time.
+const STORM: u64 = 12 * HOUR;
+
+/// Long enough for the last fault, and for a flapping problem to settle.
+const RUN: u64 = STORM + 16 * HOUR;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    Down,
+    CutOff,
+    Offline,
+    Full,
+    FailedDisk,
+    LateBackup,
+}
+
+#[derive(Clone, Debug)]
+struct Fault {
+    kind: Kind,
+    subject: usize,
+    during: Range<u64>,
+}
+
+fn plan(seed: u64, size: usize) -> Vec<Fault> {
+    use Kind::{CutOff, Down, FailedDisk, Full, LateBackup, Offline};
+    let mut rng = fastrand::Rng::with_seed(seed);
+    let fault = |_| {
+        let kind =
+            rng.choice([Down, Down, CutOff, Offline, Full, FailedDisk, FailedDisk, LateBackup]).unwrap();
+        let begin = rng.u64(..STORM);
+        // A restart, something near the delay, or an outage.
+        let longest = rng.choice([120, 2 * AFTER, 4 * HOUR, 4 * HOUR]).unwrap();
+        Fault { kind, subject: rng.usize(..size), during: begin..begin + rng.u64(TICK..longest) }
+    };
+    (0..2 + seed % 15).map(fault).collect()
+}
+
+fn faults_at(plan: &[Fault], seconds: u64) -> Faults {
+    let those = |kind| {
+        let active = plan.iter().filter(|fault| fault.kind == kind && fault.during.contains(&seconds));
+        active.map(|fault| fault.subject).collect()
+    };
+    Faults {
+        down: those(Kind::Down),
+        cut_off: those(Kind::CutOff),
+        offline: those(Kind::Offline),
+        full: those(Kind::Full),
+        failed_disks: those(Kind::FailedDisk),
+        late_backups: those(Kind::LateBackup),
+    }
+}
+
+/// Runs one seed, and returns the first promise that was broken.
+fn run(seed: u64, size: usize, flaw: Option<Flaw>) -> Result<(), String> {
+    let plan = plan(seed, size);
+    let mut world = World::new(seed, size, flaw);
+    let mut owner = Owner::new(size);
+    for seconds in (0..RUN).step_by(TICK as usize) {
+        let faults = faults_at(&plan, seconds);
+        let unread = world.received.len();
+        world.tick(&faults);
+        owner.judge_tick(seconds, &faults, &world.received[unread..])?;
+    }
+    owner.judge_end()?;
+    // Both sides of a partition announce a start, and both may announce an end.
+    if world.received.len() > 1 + 4 * plan.len() {
+        return Err(format!("too many: {} messages for {} faults", world.received.len(), plan.len()));
+    }
+    // Only the lack of members is left, which each node may have announced.
+    let open = if size < 3 { size } else { 0 };
+    if world.stored_notices() > open {
+        return Err(format!("litter: {} notices are left", world.stored_notices()));
+    }
+    Ok(())
+}
+
+fn variable(name: &str, default: u64) -> u64 {
+    std::env::var(name).ok().and_then(|value| value.parse().ok()).unwrap_or(default)
+}
+
+#[test]
+fn every_lasting_problem_is_announced_with_its_end() {
+    let first = variable("SEED", 0);
+    for seed in first..first + variable("SEEDS", 30) {
+        for size in 1..=3 {
+            if let Err(broken) = run(seed, size, None) {
+                panic!("seed {seed} on {size} nodes: {broken}\n{:?}", plan(seed, size));
+            }
+        }
+    }
+}
+
+#[test]
+fn planted_flaws_are_found() {
+    for (flaw, verdict) in [
+        (Flaw::OnlyTheWorst, "not announced"),
+        (Flaw::NoRecords, "no end"),
+        (Flaw::NoRecords, "too many"),
+        (Flaw::SilentMembersVanish, "a false end"),
+    ] {
+        let is_found = |seed| run(seed, 3, Some(flaw)).is_err_and(|broken| broken.starts_with(verdict));
+        assert!((0..200).any(is_found), "{flaw:?} never gave the verdict {verdict:?}");
+    }
+}
