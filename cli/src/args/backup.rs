@@ -89,18 +89,18 @@ pub struct AddBackup {
 
 #[derive(Subcommand, Debug)]
 pub enum Alert {
-    /// Post to a URL when health has been bad for a while, and when it is good again.
+    /// Post to a URL when a problem has lasted for a while, and when it has ended.
     #[command(after_help = "Examples:
   kepler alert add https://ntfy.example.org/my-topic
   kepler alert add --heartbeat https://monitor.example.org/ping/1234")]
     Add {
-        /// An ntfy topic, or a webhook in the style of Slack or Discord.
+        /// An ntfy topic, a Gotify message URL, a Slack or Discord webhook, or a healthchecks or Uptime Kuma URL.
         #[arg(value_name = "URL")]
         address: String,
-        /// Post regularly while health is good instead, so that a monitor notices a dead cluster.
+        /// Post regularly while there is no problem instead, so that a monitor notices a dead cluster.
         #[arg(long)]
         heartbeat: bool,
-        /// How long health must be bad. A heartbeat is sent twice in that time [default: 10min].
+        /// How long a problem must last. A heartbeat is sent twice in that time [default: 10min].
         #[arg(long, value_name = "TIME", value_parser = typed::duration)]
         after: Option<Duration>,
     },

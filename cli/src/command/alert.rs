@@ -66,7 +66,10 @@ async fn test(client: &Client, output: &Output, id: &str) -> Result<()> {
 
 fn when(alert: &AlertInfo) -> String {
     match alert.heartbeat {
-        true => format!("every {} while health is good", period(alert.after_secs.div_ceil(2))),
-        false => format!("when health has been bad for {}", period(alert.after_secs)),
+        true => format!(
+            "every {} while the cluster has no problem other than too few machines",
+            period(alert.after_secs.div_ceil(2))
+        ),
+        false => format!("when a problem has lasted for {}, and when it ends", period(alert.after_secs)),
     }
 }

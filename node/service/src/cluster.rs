@@ -8,11 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream;
+use kepler_alerts::records::Alert;
 use kepler_api as api;
 use kepler_api::wire::{Answer, Question, Told};
 use kepler_api::{recent, wire};
 use kepler_base::clock::wall_clock;
-use kepler_chunks::health::Facts;
+use kepler_chunks::health::{Facts, Onsets};
 use kepler_chunks::{health, space};
 use kepler_members::replica::{Operator, OperatorRefused};
 use kepler_net::swarm::Service;
@@ -36,13 +37,6 @@ use crate::{EventStream, OperatorError, ReadError, backups, https};
 
 /// How long a health check waits for members that are still comparing their inventories.
 const COMPARISON: Duration = Duration::from_secs(3);
-
-/// How often health is checked while a client follows events. It is longer in large clusters, so that the rate of
-/// questions does not grow with the number of members.
-const WATCH_EVERY: Duration = Duration::from_secs(5);
-
-/// Subscribers to events that are not clients: the recent.
-const RECORDERS: usize = 1;
 
 /// How long gossip has to report when it last heard each member.
 const HEARD_WITHIN: Duration = Duration::from_millis(500);
@@ -99,6 +93,7 @@ pub struct Cluster {
     heard: Mutex<BTreeMap<NodeId, Heard>>,
     /// When a member last said that this node's id is taken.
     id_refused_at: Mutex<Option<Instant>>,
+    onsets: Mutex<Onsets>,
 }
 
 impl Cluster {
@@ -123,6 +118,7 @@ impl Cluster {
             started,
             heard,
             id_refused_at: Mutex::default(),
+            onsets: Mutex::default(),
         }
     }
 
@@ -401,10 +397,12 @@ impl Cluster {
         let mut asked = health::members(roster, &states);
         asked.insert(self.handles.me);
         let nodes = self.members.health(asked, &view).await;
-        let (keys_at_risk, undecodable) = (self.keys.at_risk().await, self.records.undecodable().await);
+        let keys_at_risk = self.keys.at_risk().await;
+        let undecodable = self.records.undecodable().await;
         let keeps_history = self.handles.store.catalog().keeps_history().await;
-        let mut problems = Box::pin(backups::problems(&self.records)).await;
-        problems.extend(Box::pin(https::warning(&self.records)).await);
+        let (backups, backup_problems) = Box::pin(backups::problems(&self.records)).await;
+        let certificate = Box::pin(https::warning(&self.records)).await;
+        let alerts = Box::pin(self.records.scan::<Alert>()).await.ok().map(|scan| scan.records.len());
         // A halted node's own roster means nothing: it is judged as a node outside any cluster.
         let is_id_in_use = self.id_refused_at.lock().is_some_and(|at| at.elapsed() < REFUSAL_COUNTS_FOR);
         let (roster, standing) = match self.catalog.why_halted() {
@@ -422,37 +420,17 @@ impl Cluster {
             undecodable: &undecodable,
             keeps_history: matches!(keeps_history, Ok(true)),
         };
-        let health = problems.into_iter().fold(health::judge(facts, nodes), health::with_problem);
-        match keeps_history {
-            Ok(_) => health,
-            Err(error) => health::with_unreadable_catalog(
-                health,
-                self.handles.me,
-                &format!("{:#}", anyhow::Error::new(error)),
-            ),
+        let mut health = api::Health { alerts, backups, ..health::judge(facts, nodes) };
+        if let Err(error) = keeps_history {
+            let error = format!("{:#}", anyhow::Error::new(error));
+            health.add_problems([health::unreadable_catalog(self.handles.me, &error)]);
         }
-    }
-
-    /// Sends an event whenever the health status changes, until the node stops. Members are asked only while a client
-    /// follows events.
-    pub async fn watch_health(self: Arc<Self>) {
-        let stop = self.handles.tasks.stop();
-        let mut last = None;
-        loop {
-            let members = self.view().members().count();
-            let pause = WATCH_EVERY.max(Duration::from_millis(100 * members as u64));
-            if stop.run_until_cancelled(tokio::time::sleep(pause)).await.is_none() {
-                return;
-            }
-            if self.handles.events.receiver_count() <= RECORDERS {
-                last = None;
-                continue;
-            }
-            let Some(health) = stop.run_until_cancelled(self.health()).await else { return };
-            if last.replace(health.status).is_some_and(|last| last != health.status) {
-                let _ = self.handles.events.send(api::Event::Health { status: health.status });
-            }
-        }
+        health.add_problems(backup_problems);
+        health.add_problems(certificate.map(|text| {
+            api::HealthProblem::new(api::ProblemKind::CERTIFICATE, api::HealthStatus::Degraded, text)
+        }));
+        self.onsets.lock().date(&mut health.problems, wall_clock());
+        health
     }
 
     /// If the clock is not set, logs it, waits until it is set, and then tells the members.

@@ -1,4 +1,4 @@
-//! Off-site backups in restic's repository format, and the decision to send an alert.
+//! Off-site backups in restic's repository format.
 //!
 //! A restic blob is named by the SHA-256 of its plaintext, as a leaf is. So a run reads only the chunks that the repository
 //! lacks. The procedures reach the world only through [`io::Io`] and [`run::Source`], which the node and the simulation provide.
@@ -12,11 +12,9 @@
 //! | [`run`], [`check`], [`prune`], [`restore`] | the four procedures |
 //! | `retention` | which snapshots are kept |
 //! | [`target`], [`schedule`] | where a backup goes; its records, and which task runs when |
-//! | [`alert`] | when an alert is sent, by which node, and its text |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
-pub mod alert;
 pub mod check;
 pub mod entry;
 pub mod format;

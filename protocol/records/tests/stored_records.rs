@@ -4,7 +4,7 @@
 
 use std::fmt::Debug;
 
-use kepler_backup::alert::Alert;
+use kepler_alerts::records::Alert;
 use kepler_backup::schedule::{Backup, State};
 use kepler_catalog::storage::Survivor;
 use kepler_records::folder::{Existing, FolderWork, JobRecord};

@@ -1,0 +1,203 @@
+//! The worker that checks health, and sends what [`kepler_alerts`] finds due.
+//!
+//! It keeps each alert's URL and notices in memory, so that it can still announce that the catalog has become unreadable.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use futures::future::join_all;
+use kepler_alerts::records::{Alert, AnnouncedStatus, Notice};
+use kepler_alerts::{Check, Occasion, WATCHERS, Watcher, check_period};
+use kepler_api::{AlertInfo, Durability, ProblemKind};
+use kepler_base::clock::wall_clock;
+use kepler_base::tasks::{Spec, Step, Worker};
+use kepler_offsite::webhook;
+use kepler_types::level;
+use kepler_types::node_id::NodeId;
+use tracing::{info, warn};
+
+use super::Alerts;
+use crate::random;
+
+/// How often a node that does not watch looks for a reason to begin.
+const LOOK_EVERY: Duration = Duration::from_secs(5);
+
+/// The alerts that this node watches for, by id.
+struct Watch {
+    alerts: Arc<Alerts>,
+    watched: BTreeMap<String, Watched>,
+}
+
+struct Watched {
+    info: AlertInfo,
+    url: String,
+    watcher: Watcher,
+    /// Whether an earlier release's record of the status exists.
+    has_status: bool,
+}
+
+impl Alerts {
+    /// The worker that sends alerts and heartbeats.
+    pub fn worker(self: Arc<Self>) -> impl Worker {
+        Watch { alerts: self, watched: BTreeMap::new() }
+    }
+
+    /// The members that watch health. Members of an earlier release take turns among themselves.
+    fn watchers(&self) -> Vec<NodeId> {
+        let view = self.handles.view.borrow().clone();
+        let can_watch = |node: &NodeId| {
+            *node == self.handles.me
+                || view
+                    .member(node)
+                    .is_some_and(|it| it.state.is_reachable() && it.metadata.level >= level::PROBLEMS)
+        };
+        self.names.voters().into_iter().filter(can_watch).take(WATCHERS).collect()
+    }
+}
+
+impl Worker for Watch {
+    fn spec(&self) -> Spec {
+        Spec::new("alerts", "announces problems and sends heartbeats")
+    }
+
+    async fn step(&mut self) -> Result<Step> {
+        let watchers = self.alerts.watchers();
+        if !watchers.contains(&self.alerts.handles.me) {
+            self.watched.clear();
+            self.report_failures();
+            return Ok(Step::Skipped);
+        }
+        let read = self.read().await.context("read the alerts");
+        let served = self.serve(&watchers).await;
+        self.report_failures();
+        read.and(served).map(|()| Step::Idle)
+    }
+
+    async fn wait(&mut self) {
+        match self.watched.values().map(|watched| check_period(&watched.info)).min() {
+            Some(period) => tokio::time::sleep(period).await,
+            None => self.alerts.handles.store.activity().pause(LOOK_EVERY).await,
+        }
+    }
+}
+
+impl Watch {
+    /// Follows the records in this node's catalog.
+    async fn read(&mut self) -> Result<()> {
+        let Self { alerts, watched } = self;
+        let stored = alerts.local().await?;
+        watched.retain(|id, _| stored.iter().any(|alert| alert.info.id == *id));
+        // One alert that cannot be read does not keep the others from being sent.
+        let mut result = Ok(());
+        for alert in stored {
+            let id = &alert.info.id;
+            let read = async {
+                let notices = alerts.notices(id).await?;
+                let status = alerts.records.get_local::<AnnouncedStatus>(id).await?;
+                let watched = match watched.entry(id.clone()) {
+                    Entry::Occupied(entry) => entry.into_mut(),
+                    Entry::Vacant(entry) => entry.insert(Watched::new(alerts, &alert).await?),
+                };
+                watched.has_status = status.is_some();
+                watched.watcher.handle_records(notices, status.is_some_and(|status| status.value.is_open()));
+                anyhow::Ok(())
+            };
+            result = result.and(read.await);
+        }
+        result
+    }
+
+    async fn serve(&mut self, watchers: &[NodeId]) -> Result<()> {
+        if self.watched.is_empty() {
+            return Ok(());
+        }
+        let alerts = &*self.alerts;
+        let health = alerts.cluster.health().await;
+        let check = Check { now: alerts.handles.store.now(), wall: wall_clock(), health: &health, watchers };
+        join_all(self.watched.values_mut().map(|watched| watched.send(alerts, check))).await;
+
+        let has = |kind: ProblemKind| health.problems.iter().any(|problem| problem.kind == kind);
+        // A deletion needs a majority, and one node is enough for it.
+        let tidies = !has(ProblemKind::NO_MAJORITY) && watchers.first() == Some(&alerts.handles.me);
+        let mut recorded = Ok(());
+        for watched in self.watched.values() {
+            recorded = recorded.and(watched.record(alerts, tidies).await);
+        }
+        // Health names these causes already, and the notices wait in memory.
+        if has(ProblemKind::FULL) || has(ProblemKind::NOT_READY) || has(ProblemKind::NO_MAJORITY) {
+            return Ok(());
+        }
+        recorded.context("record what was announced")
+    }
+
+    /// Makes a failing receiver a problem in this node's health.
+    fn report_failures(&self) {
+        let now = self.alerts.handles.store.now();
+        let failing = self.watched.values().filter_map(|watched| watched.watcher.failure(now));
+        *self.alerts.responder.failing_alerts.lock() = failing.collect();
+    }
+}
+
+impl Watched {
+    async fn new(alerts: &Alerts, alert: &Alert) -> Result<Self> {
+        let seed = u64::from_le_bytes(random::bytes()?);
+        Ok(Self {
+            info: alert.info.clone(),
+            url: alerts.url(alert).await?,
+            watcher: Watcher::new(alerts.handles.me, alert.info.clone(), alerts.handles.store.now(), seed),
+            has_status: false,
+        })
+    }
+
+    async fn send(&mut self, alerts: &Alerts, check: Check<'_>) {
+        let Some(message) = self.watcher.handle_check(check) else { return };
+        let occasion = match message.occasion {
+            Occasion::Heartbeat => webhook::Occasion::Heartbeat,
+            Occasion::News(status) => webhook::Occasion::News(status),
+        };
+        let sent = webhook::post(&self.url, webhook::Message { text: &message.text, occasion }).await;
+        let now = alerts.handles.store.now();
+        match sent {
+            Ok(()) => {
+                if let Occasion::News(status) = message.occasion {
+                    info!(alert = self.info.id, ?status, "sent an alert");
+                }
+                self.watcher.handle_delivered(now, message);
+            }
+            Err(failure) => {
+                warn!(
+                    alert = self.info.id,
+                    server = self.info.server,
+                    error = failure.reason,
+                    "could not send an alert"
+                );
+                self.watcher.handle_undelivered(now, failure.reason, failure.retry_after);
+            }
+        }
+    }
+
+    async fn record(&self, alerts: &Alerts, tidies: bool) -> Result<()> {
+        let id = &self.info.id;
+        for notice in self.watcher.unsaved() {
+            // This needs no majority.
+            alerts.records.put(&Notice::key(id, notice.id), notice, Durability::Fast).await?;
+        }
+        if !tidies {
+            return Ok(());
+        }
+        for notice in self.watcher.garbage(wall_clock()) {
+            alerts.records.delete::<Notice>(&Notice::key(id, notice)).await?;
+        }
+        // A member of an earlier release would repeat its message if the record were gone.
+        if self.has_status
+            && self.watcher.has_delivered()
+            && alerts.names.requires(level::PROBLEMS).await.is_ok()
+        {
+            alerts.records.delete::<AnnouncedStatus>(id).await?;
+        }
+        Ok(())
+    }
+}
