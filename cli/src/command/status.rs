@@ -36,8 +36,23 @@ fn text(Report { health, cluster, status }: &Report) -> String {
             history.map(|it| format!("; past versions have {}", size(it.bytes))).unwrap_or_default();
         lines.push(format!("space   {} used, {} free{history}", size(space.used), size(space.free)));
     }
+    lines.extend(missing_safeguards(health));
     lines.push(format!("\n{}", member_table(cluster, status.id)));
     lines.join("\n")
+}
+
+/// Only an admin learns the counts.
+fn missing_safeguards(health: &Health) -> Vec<String> {
+    let mut lines = Vec::new();
+    if health.backups == Some(0) {
+        lines.push("backup  none: add one with `kepler backup add`".to_owned());
+    }
+    if health.alerts == Some(0) {
+        lines.push(
+            "alerts  none, so nobody is told of a problem: add one with `kepler alert add URL`".to_owned(),
+        );
+    }
+    lines
 }
 
 fn reasons(all: &[String]) -> Vec<String> {

@@ -33,9 +33,17 @@ pub fn run(survey: &Survey, machine: Option<&Machine>) -> Vec<Check> {
         ("tokens", tokens(survey)),
         ("versions", versions(survey)),
         ("zones", zones(survey)),
-        ("health", health(survey)),
     ];
-    checks.into_iter().map(|(name, findings)| Check::new(name, findings)).collect()
+    let mut checks: Vec<Check> =
+        checks.into_iter().map(|(name, findings)| Check::new(name, findings)).collect();
+    let is_new = |found: &Finding| {
+        checks.iter().flat_map(|check| &check.findings).all(|other| other.problem != found.problem)
+    };
+    // The worst problem always stays, because it gives the check its status.
+    let mut problems = health(survey).into_iter();
+    let problems = problems.next().into_iter().chain(problems.filter(is_new)).collect();
+    checks.push(Check::new("health", problems));
+    checks
 }
 
 /// The members that answer the node that was asked.
@@ -318,13 +326,24 @@ fn zones(survey: &Survey) -> Vec<Finding> {
 }
 
 fn health(survey: &Survey) -> Vec<Finding> {
-    let severity = match survey.health.status {
-        HealthStatus::Ok => return Vec::new(),
+    const SEE_HEALTH: &str = "run `kepler health` for all reasons";
+    let severity = |status| match status {
+        HealthStatus::Ok => Severity::Note,
         HealthStatus::Degraded => Severity::Warning,
         HealthStatus::AtRisk | HealthStatus::Unavailable => Severity::Problem,
     };
-    let problem = survey.health.reasons.first().cloned().unwrap_or_default();
-    vec![finding(severity, &[], problem, "run `kepler health` for all reasons")]
+    let health = &survey.health;
+    // A node of an earlier release lists no problems.
+    if health.problems.is_empty() && health.status != HealthStatus::Ok {
+        let reason = health.reasons.first().cloned().unwrap_or_default();
+        return vec![finding(severity(health.status), &[], reason, SEE_HEALTH)];
+    }
+    let shown = health.problems.iter().filter(|problem| problem.needs_attention());
+    let findings = shown.map(|problem| {
+        let fix = problem.remedy.as_deref().unwrap_or(SEE_HEALTH);
+        finding(severity(problem.severity), problem.node.as_slice(), problem.text.clone(), fix)
+    });
+    findings.collect()
 }
 
 #[cfg(test)]
