@@ -343,7 +343,7 @@ fn read_page(db: &Connection, after: Option<ChunkId>, now: i64, live: &Seen) -> 
             unnamed.push(Unnamed { chunk, size, disk, is_in_doubt: recovered, holds });
         }
         holding.kept |= !kept.is_empty();
-        holding.live |= live;
+        holding.live = live;
         (holding.lost, holding.references) = (lost, digest_of(&kept));
     }
     // References without a row: the chunk was lost here, and is not back yet. One that is being deleted
@@ -404,7 +404,7 @@ fn holding(row: &Row<'_>, now: i64) -> Result<Holding, DatabaseError> {
         kept: recovered,
         recovered,
         lost: false,
-        live: recovered,
+        live: false,
         age: elapsed(wall_millis(), row.get(7)?),
         references: 0,
         unreferenced_for: since(4)?,

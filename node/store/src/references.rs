@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use kepler_catalog::hold;
 use kepler_catalog::seen::Seen;
+use kepler_chunks::replicator::holding::Need;
 use kepler_chunks::replicator::rules;
 use kepler_chunks::replicator::rules::{Dropped, Reference};
 use kepler_types::chunk::ChunkId;
@@ -167,6 +168,23 @@ impl References {
                 pieces.iter().try_fold(false, |found, piece| Ok(found || is_needed(db, piece)?))
             })
             .await
+    }
+
+    /// What needs a chunk, by the references of its copy and its shards, whether or not they are still here.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn need(&self, id: ChunkId) -> Result<Need, DatabaseError> {
+        let examine = move |db: &Connection| -> Result<Need, DatabaseError> {
+            let mut judge = Judge::new(db);
+            for piece in Pieces::Known.of(db, &id)? {
+                if judge.references(&piece)?.values().any(|worth| *worth == Reference::Live) {
+                    return Ok(Need::Version);
+                }
+            }
+            Ok(if Pieces::InDoubt.of(db, &id)?.is_empty() { Need::Nothing } else { Need::InDoubt })
+        };
+        self.db.query(move |db| in_snapshot(db, examine)).await
     }
 
     /// Whether a chunk or a shard of it is here for a version that survives, is not known yet, or ended after `time`.

@@ -26,10 +26,11 @@
 //! | [`Action::Promise`] | [`Done::Promised`] | hashes the file, unless it was just hashed and is unchanged. Then, in one transaction, checks [`rules::promise`], adopts the references, and records a promise that lasts [`message::Vouch::period`] from the commit |
 //! | [`Action::References`] | [`Done::References`] | reads the references that have not ended |
 //! | [`Action::Send`] | [`Done::Sent`] for each | pushes chunks with their references, or only the references if the receiver has the chunk. Throttled |
-//! | [`Action::Fetch`] | [`Done::Fetched`], [`Done::NoRoom`] | fetches a chunk from one of the given nodes, or else from any node. Throttled |
+//! | [`Action::Fetch`] | [`Done::Fetched`], [`Done::NoRoom`], [`Done::NotNeeded`] | fetches a chunk from one of the given nodes, or else from any node. Throttled. If that fails, it looks up whether a version needs the chunk |
 //! | [`Action::Release`] | [`Done::Released`] | checks [`rules::release`] and marks the chunk gone in one transaction. Then unlinks the file, fsyncs the folder and deletes the row |
 //! | [`Action::Collect`] | [`Done::Collected`] | does the same for each chunk, checking [`rules::collect`] |
-//! | [`Action::Recount`] | [`Done::Recounted`] | walks all surviving versions, and records their references to chunks whose references were in doubt |
+//! | [`Action::Refer`] | [`Done::Referred`] | walks all surviving versions, and records their references to chunks whose references are in doubt |
+//! | [`Action::Recount`] | [`Done::Recounted`] | does the same, and then clears the doubts |
 //! | [`Action::Search`] | [`Done::Searched`] | walks all surviving versions for chunks that belong here, are unknown here and are on no node. Notes that they are needed, reports [`Input::Lost`] for each, and stores for which members it has searched |
 //! | [`Action::SetAside`] | [`Input::Lost`], or nothing | quarantines a piece if it is still unreadable |
 //! | [`Action::Recheck`] | [`Done::Rechecked`] | reads some of the unreadable pieces again, and of the quarantined ones that are needed and missing. Intact ones count again |
@@ -46,6 +47,7 @@
 //! | [`survey`] | which owners lack a local chunk, and which holder sends it first |
 //! | [`plan`] | what is sent next |
 //! | [`fetches`] | which missing chunks are fetched, and which are reported as lost |
+//! | [`doubts`] | when the versions are walked to learn whether an unreadable chunk in doubt is needed |
 //! | [`deletion`] | whose promises are needed to release a surplus copy; garbage collection of unreferenced chunks |
 //! | [`stripes`] | which coded chunks a round surveys, and their margin |
 //! | [`mending`] | how a stripe is converted, repaired and handed off |
@@ -64,6 +66,7 @@
 //! - A copy or shard is deleted only if all its references have ended, or if enough other nodes have promised to keep
 //!   theirs: all N owners of copies, or k+m holders of distinct shards.
 //! - A piece that fails a read is kept until it is replaced.
+//! - A chunk is reported as lost only if a version that this node knows refers to it.
 //! - Nothing is deleted while too many members are dead.
 //! - Every queue is bounded. A later pass finds the work that did not fit.
 
@@ -71,6 +74,7 @@ mod action;
 mod calls;
 mod deletion;
 pub mod departure;
+mod doubts;
 mod fetches;
 pub mod health;
 pub mod holding;
@@ -97,6 +101,7 @@ use std::time::Duration;
 pub use action::{Action, ActionId, Config, Done, Event, Input, Rechecked, Scrubbed, Sent, Unreachable};
 use calls::{Call, Calls};
 use deletion::{Collection, Releases};
+use doubts::Doubts;
 use fetches::Fetches;
 use health::Rate;
 use kepler_api as api;
@@ -141,6 +146,7 @@ pub struct Replicator {
     fetches: Fetches,
     scrub: Scrub,
     search: Search,
+    doubts: Doubts,
     rechecks: Rechecks,
     ready: bool,
     paused: bool,
@@ -173,6 +179,7 @@ impl Replicator {
             fetches: Fetches::new(config.limits),
             scrub: Scrub::new(now, config.scrub_interval),
             search: Search::new(now),
+            doubts: Doubts::default(),
             rechecks: Rechecks::default(),
             ready: false,
             paused: false,
@@ -200,10 +207,16 @@ impl Replicator {
             }
             Input::Roster(roster) => {
                 self.search.members = rules::databases(&roster);
+                self.doubts.outdate();
                 let change = self.rings.handle_roster(now, roster);
                 self.rings_changed(now, change);
             }
-            Input::Ready(ready) => self.ready = ready,
+            Input::Ready(ready) => {
+                if ready != self.ready {
+                    self.doubts.outdate();
+                }
+                self.ready = ready;
+            }
             Input::Question { from, token, question } => self.question(now, from, token, question),
             Input::Answer { id, result } => self.answer(now, id, result.ok()),
             Input::Done { id, done } => self.done(now, id, done),
@@ -215,6 +228,7 @@ impl Replicator {
                 // A disk that is back may have what was looked for in vain. The next pass finds the rest again.
                 self.fetches = Fetches::new(self.config.limits);
                 self.pass.outdate();
+                self.doubts.outdate();
                 self.resume = Resume::default();
                 self.rounds.restart(now);
                 self.rounds.unsure(now);
@@ -248,9 +262,10 @@ impl Replicator {
         let plan = self.plan.poll_timeout().filter(|_| !self.waits_for_peers());
         let work = [plan, self.fetches.poll_timeout(), self.mending.poll_timeout()].into_iter().flatten();
         let work = work.filter(|_| !self.paused);
-        let search = self.search.poll_timeout().filter(|_| self.ready);
+        let walks = [self.search.poll_timeout(), self.doubts.poll_timeout()];
+        let walk = if self.ready { walks.into_iter().flatten().min() } else { None };
         let rounds = self.rounds.poll_timeout().filter(|_| self.stripes.is_idle() || !self.rounds.is_idle());
-        let rest = [self.rings.poll_timeout(), rounds, self.scrub.poll_timeout(), search];
+        let rest = [self.rings.poll_timeout(), rounds, self.scrub.poll_timeout(), walk];
         let losses = [self.rechecks.poll_timeout(), self.stripes.poll_timeout()];
         work.chain(rest.into_iter().chain(losses).flatten()).min()
     }
@@ -301,6 +316,7 @@ impl Replicator {
         self.rounds.restart(now);
         self.resume = Resume::default();
         self.releases.void();
+        self.doubts.outdate();
         let rings = &self.rings;
         self.rounds.filled.retain(|node| rings.is_reachable(node));
         self.plan.retain(|chunk, to| rings.is_reachable(to) && rings.owners(chunk).contains(to));
@@ -359,6 +375,7 @@ impl Replicator {
         {
             self.act(Call::Search, |id| Action::Search { id, members });
         }
+        self.refer(now);
         if let Some((restart, limit)) = self.scrub.next(now) {
             self.act(Call::Scrub, |id| Action::Scrub { id, restart, limit });
         }

@@ -76,6 +76,14 @@ impl<'a> Needs<'a> {
         Ok(found)
     }
 
+    /// Ends the walk. Fails if a member holds a manifest that could not be read, because its chunks are still to be looked at.
+    async fn finish(self) -> Result<(), ReadError> {
+        match self.unreadable {
+            Some((_, manifest)) if self.worker.is_held(manifest).await? => Err(ReadError::Missing(manifest)),
+            _ => Ok(()),
+        }
+    }
+
     /// Reads the next page of versions; `false` at the end.
     async fn read_page(&mut self) -> Result<bool, DatabaseError> {
         let (catalog, throttle) = (self.worker.handles.store.catalog(), self.worker.handles.swarm.throttle());
@@ -142,11 +150,7 @@ impl Worker {
         loop {
             let mut some = needs.next().await?;
             if some.is_empty() {
-                return match needs.unreadable {
-                    // What it lists is still to be looked for.
-                    Some((_, manifest)) if self.is_held(manifest).await? => Err(ReadError::Missing(manifest)),
-                    _ => Ok(count),
-                };
+                return needs.finish().await.map(|()| count);
             }
             {
                 let roster_status = self.handles.roster_status.borrow();
@@ -174,6 +178,28 @@ impl Worker {
     async fn is_held(&self, id: ChunkId) -> Result<bool, ReadError> {
         let holders = self.chunks.holders(&[id], HOLDERS_WITHIN).await?;
         Ok(holders.iter().any(|holders| !holders.is_empty()))
+    }
+
+    /// Gives the chunks in doubt the references of all known versions, and leaves them in doubt. Returns whether all files
+    /// could be looked at. A manifest that no member has is a loss of its own, and does not count against that.
+    pub(super) async fn refer(&self) -> bool {
+        let walk = async {
+            let mut needs = Needs::new(self);
+            loop {
+                let some = needs.next().await?;
+                if some.is_empty() {
+                    return needs.finish().await;
+                }
+                let referring = self.handles.store.references().refer(some);
+                self.handles.swarm.throttle().beside_clients(referring).await?;
+            }
+        };
+        let walked: Result<(), ReadError> = walk.await;
+        walked
+            .inspect_err(
+                |error| warn!(%error, "could not check whether files need unreadable chunks; retrying later"),
+            )
+            .is_ok()
     }
 
     /// Counts the references of all chunks here that are in doubt. What it does not come to the next pass finds again.

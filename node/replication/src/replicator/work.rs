@@ -7,6 +7,7 @@ use std::sync::atomic::AtomicBool;
 use futures::future::{BoxFuture, Shared};
 use futures::{StreamExt as _, stream};
 use kepler_chunks::replicator;
+use kepler_chunks::replicator::holding::Need;
 use kepler_chunks::replicator::message::{Answer, Inspected, Vouch};
 use kepler_chunks::replicator::rules::{GcGrace, Kept};
 use kepler_chunks::replicator::{
@@ -15,6 +16,7 @@ use kepler_chunks::replicator::{
 use kepler_net::swarm;
 use kepler_store::{Looked, ReadError, Unreadable};
 use kepler_types::chunk::ChunkId;
+use kepler_types::node_id::NodeId;
 use kepler_types::wire::Message;
 use tokio::sync::mpsc;
 use tracing::warn;
@@ -109,7 +111,7 @@ impl Worker {
                 });
             }
             Action::Fetch { id, chunk, from } => {
-                self.start(id, async move { worker.chunks.restore(chunk, &from).await })
+                self.start(id, async move { worker.fetch(chunk, &from).await })
             }
             Action::Release { id, claim } => self.start(id, async move {
                 let store = worker.handles.store.clone();
@@ -126,6 +128,7 @@ impl Worker {
                 let (chunks, bytes) = or_warn(collected.await, "could not collect chunks", (0, 0));
                 Done::Collected { chunks, bytes }
             }),
+            Action::Refer { id } => self.start(id, async move { Done::Referred(worker.refer().await) }),
             Action::Recount { id } => self.start(id, async move {
                 worker.recount().await;
                 Done::Recounted
@@ -168,6 +171,17 @@ impl Worker {
     pub(super) fn look_again(&self, id: ChunkId) {
         let worker = self.clone();
         self.spawn(async move { worker.set_aside(id, Unreadable::Stays).await });
+    }
+
+    /// Fetches a chunk that should be here. After a failure the answer says whether a version needs it.
+    async fn fetch(&self, chunk: ChunkId, from: &[NodeId]) -> Done {
+        match self.chunks.restore(chunk, from).await {
+            Done::Fetched(None) => {
+                let need = self.handles.store.references().need(chunk).await;
+                Done::not_fetched(or_warn(need, "could not look up the references of a chunk", Need::Version))
+            }
+            done => done,
+        }
     }
 
     /// Quarantines a piece that is corrupt or gone, marks one that is unreadable, and tells the machine.

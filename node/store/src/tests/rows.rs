@@ -170,6 +170,9 @@ impl Both {
         let kept: Vec<_> = kept.into_iter().map(|kept| kept.map(|kept| kept.dots)).collect();
         let expected: Vec<_> = ids.iter().map(|id| self.rows.references(&worth, id)).collect();
         assert_eq!(kept, expected);
+        for id in &ids {
+            assert_eq!(self.store.references().need(*id).await.unwrap(), self.rows.need(&worth, id));
+        }
         for dots in [vec![], vec![dot(LIVE)], vec![dot(LIVE), dot(DOTS)]] {
             let references = digest_of(&dots);
             let items: Vec<Item> = ids.iter().map(|id| Item { chunk: *id, references }).collect();

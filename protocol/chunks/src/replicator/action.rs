@@ -11,7 +11,7 @@ use kepler_types::version::Dot;
 use kepler_types::view::View;
 pub use kepler_types::wire::Unreachable;
 
-use super::holding::{Note, Page};
+use super::holding::{Need, Note, Page};
 use super::limits::Limits;
 use super::message::{Answer, Holds, Inspected, Item, Question, Vouch};
 use super::rules::{Claim, Databases, GcGrace, Kept, PROMISE};
@@ -210,6 +210,11 @@ pub enum Action {
         /// The chunks.
         chunks: Vec<ChunkId>,
     },
+    /// Record the references that known versions have to chunks in doubt. The chunks stay in doubt.
+    Refer {
+        /// The action.
+        id: ActionId,
+    },
     /// Find the references again that were lost with a database: record those that surviving versions have to chunks
     /// here; then the references of each chunk are known again.
     Recount {
@@ -274,6 +279,11 @@ pub enum Done {
     Fetched(Option<u64>),
     /// Of [`Action::Fetch`]: a peer has the chunk, but this node has no room for it.
     NoRoom,
+    /// Of [`Action::Fetch`]: the chunk is not here, and no known version has a reference to it.
+    NotNeeded {
+        /// Whether such a reference may have been lost with a database.
+        in_doubt: bool,
+    },
     /// Of [`Action::Release`]: the bytes freed, or why it stays.
     Released(Result<u64, Kept>),
     /// Of [`Action::Collect`]: what was freed.
@@ -283,6 +293,8 @@ pub enum Done {
         /// Bytes.
         bytes: u64,
     },
+    /// Of [`Action::Refer`]: whether all files could be looked at.
+    Referred(bool),
     /// Of [`Action::Recount`], whether it succeeded or not.
     Recounted,
     /// Of [`Action::Search`]: whether all files could be looked at.
@@ -291,6 +303,17 @@ pub enum Done {
     Rechecked(Rechecked),
     /// Of [`Action::Scrub`].
     Scrubbed(Scrubbed),
+}
+
+impl Done {
+    /// The result of an [`Action::Fetch`] that failed.
+    pub const fn not_fetched(need: Need) -> Self {
+        match need {
+            Need::Version => Self::Fetched(None),
+            Need::InDoubt => Self::NotNeeded { in_doubt: true },
+            Need::Nothing => Self::NotNeeded { in_doubt: false },
+        }
+    }
 }
 
 /// What came of a sending.

@@ -45,6 +45,7 @@ pub(super) enum Call {
     Release(ChunkId),
     Known(Vec<ChunkId>),
     Collect(Vec<ChunkId>),
+    Refer,
     Recount,
     Search,
     Recheck,
@@ -166,6 +167,12 @@ impl Replicator {
             (Call::Send(chunk, to), Done::Sent(sent)) => self.sent(now, chunk, to, sent),
             (Call::Fetch(chunk), Done::Fetched(size)) => self.fetches.fetched(now, chunk, size.is_some()),
             (Call::Fetch(chunk), Done::NoRoom) => self.fetches.postpone(now, chunk),
+            (Call::Fetch(chunk), Done::NotNeeded { in_doubt }) => {
+                self.fetches.not_needed(now, chunk);
+                if in_doubt {
+                    self.doubts.suspect(now, self.config.inventory_interval);
+                }
+            }
             (Call::Release(chunk), Done::Released(result)) => self.released(now, chunk, result),
             (Call::Collect(decided), Done::Collected { chunks, bytes }) => {
                 self.collected(&decided, chunks, bytes);
@@ -182,6 +189,7 @@ impl Replicator {
             (Call::Job(job), Done::References(mut dots)) => self.job_read(now, job, dots.pop().flatten()),
             (Call::Job(job), Done::Promised(given)) => self.job_vouched(now, job, given == [true]),
             (Call::Job(job), Done::Released(result)) => self.job_released(now, job, result),
+            (Call::Refer, Done::Referred(is_complete)) => self.referred(now, is_complete),
             // What it could not do is found by the next pass.
             (Call::Recount, Done::Recounted) => self.recounting = false,
             (Call::Search, Done::Searched(whole)) => self.search.ended(now, whole),

@@ -2,6 +2,8 @@
 //!
 //! Invariant: at most [`Limits::fetches`] are remembered. A chunk that was tried in vain gives its place to one that was not
 //! tried yet. It is still counted, and each pass over the disk finds it again.
+//!
+//! A chunk that no version needs is fetched like any other, but it counts as neither lacking nor lost once an attempt has failed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -38,6 +40,8 @@ pub(super) struct Fetches {
     pub(super) wanted: BTreeMap<ChunkId, Fetch>,
     /// Those of them that were tried in vain.
     in_vain: BTreeSet<ChunkId>,
+    /// Those that no version needed when their last attempt failed. None of them is in `in_vain`.
+    unneeded: BTreeSet<ChunkId>,
     /// How many are to be fetched and there was no room for.
     pub(super) left_out: Counted,
     /// How many nobody seems to have and gave their place to others.
@@ -107,8 +111,12 @@ impl Fetches {
         room
     }
 
-    /// Forgets one that was tried in vain.
+    /// Forgets one that no version needs, or else one that was tried in vain.
     fn make_room(&mut self) -> bool {
+        if let Some(chunk) = self.unneeded.pop_first() {
+            self.wanted.remove(&chunk);
+            return true;
+        }
         let Some(chunk) = self.in_vain.pop_first() else { return false };
         // One that this pass has not found yet is counted when it does.
         self.given_up.now += u64::from(self.wanted.remove(&chunk).is_some_and(|fetch| fetch.found));
@@ -117,7 +125,7 @@ impl Fetches {
 
     /// Whether there is room for more than a few that may be had.
     pub fn has_room(&self) -> bool {
-        self.wanted.len() - self.in_vain.len() <= self.limits.fetches / 2
+        self.wanted.len() - self.in_vain.len() - self.unneeded.len() <= self.limits.fetches / 2
     }
 
     /// All that was left out has been looked for again.
@@ -141,6 +149,7 @@ impl Fetches {
             fetch.under_way || fetch.tries < IN_VAIN || fetch.passes <= 2
         });
         self.in_vain.retain(|chunk| self.wanted.contains_key(chunk));
+        self.unneeded.retain(|chunk| self.wanted.contains_key(chunk));
     }
 
     fn busy(&self) -> usize {
@@ -164,6 +173,7 @@ impl Fetches {
         let Some(fetch) = self.wanted.get_mut(&chunk) else { return };
         fetch.tries = (fetch.tries + 1).min(MAX_TRIES);
         (fetch.under_way, fetch.due) = (false, now + Duration::from_secs(1 << fetch.tries));
+        self.unneeded.remove(&chunk);
         if done {
             self.wanted.remove(&chunk);
             self.in_vain.remove(&chunk);
@@ -172,11 +182,30 @@ impl Fetches {
         }
     }
 
+    /// It could not be had, and no version needs it.
+    pub fn not_needed(&mut self, now: Instant, chunk: ChunkId) {
+        self.fetched(now, chunk, false);
+        if self.wanted.contains_key(&chunk) {
+            self.in_vain.remove(&chunk);
+            self.unneeded.insert(chunk);
+        }
+    }
+
+    /// References were recorded, so the chunks that no version needed are tried again at once.
+    pub fn retry_unneeded(&mut self, now: Instant) {
+        for chunk in &self.unneeded {
+            if let Some(fetch) = self.wanted.get_mut(chunk) {
+                fetch.due = now;
+            }
+        }
+    }
+
     /// It can be had, but there is no room for it: it is lacking, not lost.
     pub fn postpone(&mut self, now: Instant, chunk: ChunkId) {
         let Some(fetch) = self.wanted.get_mut(&chunk) else { return };
         (fetch.tries, fetch.under_way, fetch.due) = (0, false, now + Duration::from_secs(1 << MAX_TRIES));
         self.in_vain.remove(&chunk);
+        self.unneeded.remove(&chunk);
     }
 
     /// When [`Fetches::next`] has something.
@@ -187,9 +216,10 @@ impl Fetches {
         self.wanted.values().filter(|fetch| !fetch.under_way).map(|fetch| fetch.due).min()
     }
 
-    /// Which were tried in vain, so that nobody who answers seems to have them; or the others.
+    /// Which were tried in vain, so that nobody who answers seems to have them; or the others that may be needed.
     pub fn which(&self, in_vain: bool) -> BTreeSet<ChunkId> {
-        self.wanted.keys().filter(|chunk| self.in_vain.contains(chunk) == in_vain).copied().collect()
+        let needed = self.wanted.keys().filter(|chunk| !self.unneeded.contains(chunk));
+        needed.filter(|chunk| self.in_vain.contains(chunk) == in_vain).copied().collect()
     }
 }
 

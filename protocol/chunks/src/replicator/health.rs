@@ -18,7 +18,8 @@ pub struct Health {
     /// For how long this node has not compared what it holds with every peer, since it started or the rings changed:
     /// until it has, the counts say less than the truth.
     pub comparing: Option<Duration>,
-    /// Whether it has yet to look what was lost with the disks of former members, which no comparison shows.
+    /// Whether it has yet to look what was lost with the disks of former members, or whether a file needs an unreadable
+    /// chunk whose references are in doubt. No comparison shows either.
     pub searching: bool,
     /// Chunks that an owner lacks and for which this node is the first that can send them.
     pub under_replicated: u64,
@@ -32,7 +33,7 @@ pub struct Health {
     pub copies_per_second: u64,
     /// Their bytes on the wire.
     pub bytes_per_second: u64,
-    /// Chunks that should be here and whose file is gone or rotten, and that nobody was found to have
+    /// Chunks that a version needs and that should be here, whose file is gone or rotten, and that no node was found to have
     /// in at least two attempts.
     pub missing: BTreeSet<ChunkId>,
     /// How many more of them there are.
@@ -130,7 +131,7 @@ impl Replicator {
             absent,
             replaced,
             comparing: self.rounds.incomplete.map(|since| now.since(since)),
-            searching: self.ready && !self.search.is_over(),
+            searching: (self.ready && !self.search.is_over()) || self.doubts.may_hide_loss(),
             copies_per_second,
             bytes_per_second,
             missing: self.fetches.which(true),

@@ -41,7 +41,7 @@ pub struct Holding {
     pub recovered: bool,
     /// Whether one of its references is [lost](super::rules::Reference::Lost).
     pub lost: bool,
-    /// Whether a version that this node knows refers to it, or may have in a lost database.
+    /// Whether a version that this node knows has a reference to it. Only then is its absence a loss.
     pub live: bool,
     /// How long ago it was stored. A wall clock may tell, so no deletion rests on it.
     pub age: Duration,
@@ -51,6 +51,17 @@ pub struct Holding {
     pub unreferenced_for: Option<Duration>,
     /// Whether it is noted as [`Note::surplus`].
     pub surplus: Option<Surplus>,
+}
+
+/// What needs a chunk, as far as the references on this node show.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Need {
+    /// A surviving or past version.
+    Version,
+    /// No known version, but references may have been lost with a database.
+    InDoubt,
+    /// No known version. An unfinished upload or a hold may still keep its bytes.
+    Nothing,
 }
 
 /// A copy noted as surplus.

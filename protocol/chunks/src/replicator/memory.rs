@@ -13,7 +13,7 @@ use kepler_types::time::Instant;
 use kepler_types::version::Dot;
 
 use super::Scrubbed;
-use super::holding::{Holding, Note, PAGE, Page, Surplus, digest_of};
+use super::holding::{Holding, Need, Note, PAGE, Page, Surplus, digest_of};
 use super::message::{Holds, Item};
 use super::rules::{self, Claim, Facts, GcGrace, Kept, PROMISE, Reference};
 use crate::coding::stripe::Piece;
@@ -232,8 +232,7 @@ impl ChunkRows {
                     kept: row.recovered || !alive.is_empty(),
                     recovered: here && row.recovered,
                     lost: here && row.dots.iter().any(|dot| (judge.worth)(dot) == Reference::Lost),
-                    live: (here && row.recovered)
-                        || alive.iter().any(|dot| (judge.worth)(dot) == Reference::Live),
+                    live: alive.iter().any(|dot| (judge.worth)(dot) == Reference::Live),
                     age: running.saturating_sub(row.entered),
                     references: digest_of(alive),
                     unreferenced_for: unreferenced
@@ -376,17 +375,36 @@ impl ChunkRows {
         marked
     }
 
-    /// Carries out [`Action::Recount`](super::Action::Recount): `needs` are the surviving versions that refer to a
-    /// chunk.
-    pub fn recount(&mut self, needs: impl Fn(&ChunkId) -> Vec<Dot>) {
+    /// What needs a chunk, by the references of its copy and its shards.
+    pub fn need(&self, worth: &dyn Fn(&Dot) -> Reference, chunk: &ChunkId) -> Need {
+        let pieces = self.rows.range(chunk.whole()..).take_while(|(id, _)| id.whole() == chunk.whole());
+        let mut need = Need::Nothing;
+        for (_, row) in pieces {
+            if row.dots.iter().any(|dot| worth(dot) == Reference::Live) {
+                return Need::Version;
+            }
+            if row.recovered && !row.gone {
+                need = Need::InDoubt;
+            }
+        }
+        need
+    }
+
+    /// Carries out [`Action::Refer`](super::Action::Refer): `needs` are the surviving versions that refer to a chunk.
+    pub fn refer(&mut self, needs: impl Fn(&ChunkId) -> Vec<Dot>) {
         for (chunk, row) in self.rows.iter_mut().filter(|(_, row)| row.recovered) {
             let needs = if Bug::RecountsNothing.is_planted() { Vec::new() } else { needs(&chunk.whole()) };
             if !needs.is_empty() {
                 row.unreferenced = None;
             }
             row.dots.extend(needs);
-            row.recovered = false;
         }
+    }
+
+    /// Carries out [`Action::Recount`](super::Action::Recount), with `needs` as for [`ChunkRows::refer`].
+    pub fn recount(&mut self, needs: impl Fn(&ChunkId) -> Vec<Dot>) {
+        self.refer(needs);
+        self.rows.values_mut().for_each(|row| row.recovered = false);
     }
 
     /// Carries out [`Action::Scrub`](super::Action::Scrub); `whole` hashes a file. What is bad is to be

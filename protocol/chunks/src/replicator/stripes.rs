@@ -44,6 +44,8 @@ pub(super) struct Subject {
     size: u64,
     /// Whether a version needs the chunk. Its upload is then complete, so missing pieces are really missing.
     live: bool,
+    /// Whether the references of a piece here may have been lost with a database.
+    in_doubt: bool,
     /// Whether no upload is still storing the other pieces.
     is_settled: bool,
     /// Whether a shard here belongs to other nodes and its handoff grace is over.
@@ -62,6 +64,7 @@ impl Subject {
             stripe: Stripe::new(piece),
             size: 0,
             live: false,
+            in_doubt: false,
             is_settled: false,
             handed_off: false,
             form,
@@ -73,6 +76,7 @@ impl Subject {
     pub(super) fn merge(&mut self, other: &Self) {
         self.size = self.size.max(other.size);
         self.live |= other.live;
+        self.in_doubt |= other.in_doubt;
         self.is_settled |= other.is_settled;
         self.handed_off |= other.handed_off;
         self.form = self.form.max(other.form);
@@ -214,7 +218,7 @@ impl Replicator {
 
     /// The pass meets a shard, or a copy that is to be coded.
     pub(super) fn piece(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
-        let Holding { chunk, size, file, kept, live, age, references, .. } = *holding;
+        let Holding { chunk, size, file, kept, live, recovered: in_doubt, age, references, .. } = *holding;
         let is_converted = Redundancy::of(chunk.shard()) == self.rings.redundancy();
         // The row of a lost piece can stay for good, and must not make the piece after it look like a second one.
         let is_second = file && self.pass.last_stripe.replace(chunk.whole()) == Some(chunk.whole());
@@ -235,13 +239,14 @@ impl Replicator {
         let is_suspect = is_surplus || !file || is_new || (round.surveys_all && self.rings.leads(&chunk));
         // The pass that lists differences leaves out what the pass that counted has surveyed.
         let is_due = if self.rounds.is_counting() { is_suspect } else { is_listed && !is_suspect };
-        let is_settled = live || age >= SETTLING;
+        let is_settled = live || in_doubt || age >= SETTLING;
         let is_uploading = kept && !is_settled && !self.rings.is_leaving();
         if !is_due || is_uploading {
             return;
         }
         let unreadable = holding.unreadable.then_some(chunk);
-        let subject = Subject { size, live, is_settled, handed_off, unreadable, ..Subject::of(chunk) };
+        let subject =
+            Subject { size, live, in_doubt, is_settled, handed_off, unreadable, ..Subject::of(chunk) };
         if let Some(last) = self.stripes.sheet.last_mut().filter(|last| last.stripe.chunk() == chunk.whole())
         {
             return last.merge(&subject);
@@ -386,8 +391,12 @@ impl Replicator {
         let Some(Round { tally, .. }) = &mut self.stripes.round else { return };
         let is_needed = stripe.pieces().any(|(_, piece)| piece.kept);
         tally.troubled |= has_work || (is_needed && verdict.complete.is_empty());
-        if !subject.live {
+        if !subject.live && !subject.in_doubt {
             return;
+        }
+        // A readable stripe in doubt is repaired, and counted until then. An unreadable one is a loss only if a version needs it.
+        if !subject.live && margin < 0 {
+            return self.doubts.suspect(now, self.config.inventory_interval);
         }
         tally.margin = Some(tally.margin.map_or(margin, |least| least.min(margin)));
         if margin < 0 && tally.unreadable.len() < self.config.limits.listed_unreadable {

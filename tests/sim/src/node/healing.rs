@@ -180,8 +180,13 @@ impl Node {
         chunk: ChunkId,
         found: bool,
     ) {
-        let size = (found && room.take(chunk, &[], false).0).then_some(CHUNK_BYTES);
-        self.healing.machine.handle(now, Told::Done { id, done: Done::Fetched(size) });
+        let done = if found && room.take(chunk, &[], false).0 {
+            Done::Fetched(Some(CHUNK_BYTES))
+        } else {
+            let seen = self.replica.catalog().seen();
+            Done::not_fetched(room.rows.need(&|dot| room.worth(seen, dot), &chunk))
+        };
+        self.healing.machine.handle(now, Told::Done { id, done });
     }
 
     /// Does what is due.

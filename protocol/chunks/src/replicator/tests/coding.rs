@@ -283,6 +283,35 @@ fn from_the_moment_that_shards_are_found_lost_health_never_says_that_all_is_well
 }
 
 #[test]
+fn a_lone_shard_in_doubt_is_kept_and_is_a_loss_only_if_a_version_needs_it() {
+    for is_needed in [false, true] {
+        let mut world = World::coded(6, 3, 5, TWO);
+        let held = world.held(&chunk(0));
+        held[1..].iter().for_each(|(at, piece)| world.remove(*at, piece));
+        if !is_needed {
+            world.end(world.first_dot());
+        }
+        let (at, shard) = held[0];
+        world.lose_references(at);
+        for _ in 0..600 {
+            let health = world.health(at);
+            let is_unsure = health.comparing.is_some() || health.searching;
+            if is_needed {
+                assert!(is_unsure || health.all_missing() == 1, "{health:?}");
+            } else {
+                assert!(health.all_missing() == 0 && health.margin.is_none_or(|it| it >= 0), "{health:?}");
+            }
+            world.run(SECOND / 10);
+        }
+        let health = world.health(at);
+        assert_eq!((health.comparing, health.searching), (None, false));
+        assert_eq!(health.missing.contains(&chunk(0)), is_needed);
+        assert_eq!(health.margin, Some(if is_needed { -1 } else { 1 }));
+        assert!(world.nodes[at].rows.row(&shard).is_some_and(|row| row.recovered && row.is_here()));
+    }
+}
+
+#[test]
 fn the_row_of_a_lost_shard_does_not_keep_the_other_owners_surveying() {
     let mut world = World::coded(7, 3, 5, TWO);
     let (held, dot) = (world.held(&chunk(0)), world.first_dot());

@@ -5,7 +5,7 @@ use kepler_types::identity::{ClusterId, DatabaseId};
 use kepler_types::time::Instant;
 use kepler_types::version::Origin;
 
-use super::world::chunk;
+use super::world::{LIMITS, chunk};
 use super::{SECOND, filled};
 use crate::replicator::Input;
 use crate::replicator::fetches::Fetches;
@@ -118,4 +118,46 @@ fn a_disk_that_returns_ends_the_report_of_its_chunks_as_lost_at_once() {
     assert!(!world.health(0).missing.contains(&returns));
     world.run(30 * SECOND);
     assert_eq!(world.health(0).missing, [stays_lost].into());
+}
+
+/// A restored database has rows of files that were deleted since, here more than there is room to fetch.
+#[test]
+fn of_the_copies_in_doubt_that_no_node_has_only_those_of_a_version_are_lost() {
+    let needed = chunk(0);
+    let mut world = filled(1, 3, 2 * LIMITS.fetches as u64);
+    let deleted = world.chunks.iter().filter(|(_, chunks)| !chunks.contains(&needed));
+    let deleted: Vec<_> = deleted.map(|(dot, _)| *dot).collect();
+    deleted.into_iter().for_each(|dot| world.end(dot));
+    for at in 0..3 {
+        world.lose_references(at);
+        world.nodes[at].files.clear();
+        world.input(at, Input::DiskChanged);
+    }
+    // The recount is due after a minute.
+    for _ in 0..50 {
+        world.run(SECOND);
+        assert!(world.health(0).missing.iter().all(|chunk| *chunk == needed));
+    }
+    let health = world.health(0);
+    assert_eq!((health.all_missing(), health.fetching.len(), health.to_fetch), (1, 0, 0));
+    assert!(world.nodes[0].rows.iter().all(|(_, row)| row.recovered), "no doubt is cleared early");
+}
+
+#[test]
+fn the_last_copy_of_an_upload_is_a_loss_only_while_its_version_exists() {
+    let mut world = filled(1, 3, 0);
+    let dot = world.upload(0, 0, &[chunk(0)]);
+    world.nodes.iter_mut().for_each(|node| node.files.clear());
+    world.input(0, Input::Lost(chunk(0)));
+    world.run(10 * SECOND);
+    let health = world.health(0);
+    assert_eq!((health.all_missing(), health.fetching.len()), (0, 0));
+
+    world.publish(dot);
+    world.run(70 * SECOND);
+    assert_eq!(world.health(0).missing, [chunk(0)].into());
+
+    world.end(dot);
+    world.run(70 * SECOND);
+    assert_eq!(world.health(0).all_missing(), 0);
 }

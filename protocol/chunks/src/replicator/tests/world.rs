@@ -263,6 +263,13 @@ impl World {
         }
     }
 
+    /// Restarts a node with an index that was rebuilt from its files, so that all its references are lost.
+    pub fn lose_references(&mut self, at: usize) {
+        let node = &mut self.nodes[at];
+        node.rows.rebuild(node.files.iter().map(|piece| (*piece, self.size)));
+        self.restart(at);
+    }
+
     /// What a running node says of itself.
     pub fn health(&self, at: usize) -> Health {
         self.nodes[at].machine.as_ref().expect("it runs").health(self.clock(at))
@@ -424,6 +431,12 @@ impl World {
         self.fates[dot].ended.is_none()
     }
 
+    /// The files and uploads that have a chunk.
+    fn needs(&self, chunk: &ChunkId) -> Vec<Dot> {
+        let needing = self.chunks.iter().filter(|(dot, chunks)| self.is_live(dot) && chunks.contains(chunk));
+        needing.map(|(dot, _)| *dot).collect()
+    }
+
     fn drain(&mut self, at: usize) {
         loop {
             let node = &mut self.nodes[at];
@@ -530,7 +543,8 @@ impl World {
                     node.files.insert(chunk);
                     node.rotten.remove(&chunk);
                 }
-                (id, Done::Fetched(found.then_some(SIZE)), 100)
+                let need = node.rows.need(&worth, &chunk);
+                (id, if found { Done::Fetched(Some(SIZE)) } else { Done::not_fetched(need) }, 100)
             }
             Action::Release { id, claim } => match node.rows.release(&judge, &claim) {
                 Ok(bytes) => {
@@ -559,14 +573,15 @@ impl World {
                 let (count, bytes) = (marked.len() as u64, marked.iter().map(|(_, size)| size).sum());
                 (id, Done::Collected { chunks: count, bytes }, 80)
             }
-            Action::Recount { id } => {
-                let live = self.chunks.iter().filter(|(dot, _)| self.is_live(dot));
-                let live: Vec<_> = live.collect();
-                let needs = |chunk: &ChunkId| {
-                    live.iter().filter(|(_, chunks)| chunks.contains(chunk)).map(|(dot, _)| **dot).collect()
-                };
+            Action::Refer { id } => {
                 let mut rows = self.nodes[at].rows.clone();
-                rows.recount(needs);
+                rows.refer(|chunk| self.needs(chunk));
+                self.nodes[at].rows = rows;
+                (id, Done::Referred(true), 50)
+            }
+            Action::Recount { id } => {
+                let mut rows = self.nodes[at].rows.clone();
+                rows.recount(|chunk| self.needs(chunk));
                 self.nodes[at].rows = rows;
                 (id, Done::Recounted, 50)
             }

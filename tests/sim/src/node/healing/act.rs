@@ -123,15 +123,14 @@ impl Node {
                 }
                 (id, Done::Collected { chunks: count, bytes: count * CHUNK_BYTES })
             }
+            Action::Refer { id } => {
+                let roots = roots(room);
+                room.rows.refer(|chunk| needing(&roots, chunk));
+                (id, Done::Referred(true))
+            }
             Action::Recount { id } => {
-                let survivors = room.db.all_survivors().map(|survivor| &survivor.version);
-                let live: Vec<_> =
-                    survivors.chain(room.db.all_past().map(|record| &record.version)).cloned().collect();
-                let needs = |chunk: &ChunkId| -> Vec<Dot> {
-                    let of = |root: ChunkId| root == *chunk || shared_of(&root) == *chunk;
-                    let needs = live.iter().filter(|v| v.content.as_ref().is_some_and(|c| of(c.root)));
-                    needs.map(|version| version.dot).collect()
-                };
+                let roots = roots(room);
+                let needs = |chunk: &ChunkId| needing(&roots, chunk);
                 let doubted: Vec<ChunkId> =
                     room.rows.iter().filter(|(_, row)| row.recovered).map(|(chunk, _)| *chunk).collect();
                 room.rows.recount(needs);
@@ -216,4 +215,17 @@ impl Node {
             gc_grace: self.healing.config.gc_grace,
         }
     }
+}
+
+/// The root of every surviving and past version that has content.
+fn roots(room: &Room) -> Vec<(Dot, ChunkId)> {
+    let survivors = room.db.all_survivors().map(|survivor| &survivor.version);
+    let versions = survivors.chain(room.db.all_past().map(|record| &record.version));
+    versions.filter_map(|version| Some((version.dot, version.content.as_ref()?.root))).collect()
+}
+
+/// The versions among `roots` that need a chunk.
+fn needing(roots: &[(Dot, ChunkId)], chunk: &ChunkId) -> Vec<Dot> {
+    let needing = roots.iter().filter(|(_, root)| root == chunk || shared_of(root) == *chunk);
+    needing.map(|(dot, _)| *dot).collect()
 }
