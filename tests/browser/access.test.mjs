@@ -70,7 +70,7 @@ test('whoever signs in with a key sees what it opens, and is offered nothing tha
 	await row(page, 'photos/').getByRole('button', { name: /^Actions/ }).click();
 	assert.deepEqual(await page.getByRole('menuitem').allTextContents().then((all) => all.map((text) => text.trim())), ['Open', 'Download']);
 	await page.keyboard.press('Escape');
-	for (const place of ['/', '/cluster', '/activity', '/settings', '/file/photos/cover.png']) {
+	for (const place of ['/', '/cluster', '/cluster/tasks', '/activity', '/settings', '/file/photos/cover.png']) {
 		await page.goto(node.url + place);
 		await page.getByRole('heading', { level: 1 }).first().waitFor();
 		await screens.getByText('via node-a').waitFor();

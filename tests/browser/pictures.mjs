@@ -81,6 +81,7 @@ test('pictures of every screen', async () => {
 		file: ['/file/photos/2026/transit.png', (page) => page.getByRole('button', { name: 'Restore' }).first().waitFor()],
 		large: ['/file/backups/2026-03-01.tar.zst', (page) => showDetails(page).then(() => page.getByTestId('chunk-summary').waitFor())],
 		node: ['/nodes/node-a', (page) => page.getByRole('heading', { name: 'Storage' }).waitFor()],
+		tasks: ['/cluster/tasks', (page) => page.locator('[data-task]:visible').first().waitFor()],
 		activity: ['/activity', (page) => page.getByTestId('log').waitFor()],
 		connect: ['/connect', (page) => page.getByRole('heading', { name: 'curl' }).waitFor()],
 		settings: ['/settings', (page) => page.getByText('Theme').waitFor()]

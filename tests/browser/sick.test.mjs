@@ -25,7 +25,8 @@ test('what the word for the cluster is, and its reasons, are those of the node, 
 		['unavailable', 'Unavailable', ['2 chunks are on nobody who answers'], '2 chunks are on nobody who answers']
 	];
 	for (const [status, title, reasons, text] of cases) {
-		said = { status, reasons, single_copy: status === 'at-risk' ? 7 : 0, missing: status === 'unavailable' ? 2 : 0 };
+		// An older node lists no problems.
+		said = { status, problems: undefined, reasons, single_copy: status === 'at-risk' ? 7 : 0, missing: status === 'unavailable' ? 2 : 0 };
 		await word(page, title);
 		const region = page.getByRole('region', { name: 'Health' });
 		await region.getByText(text).waitFor();

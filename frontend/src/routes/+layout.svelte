@@ -6,7 +6,7 @@
 	import { afterNavigate, goto, replaceState } from '$app/navigation';
 	import { page } from '$app/state';
 	import Connection from '$lib/components/Connection.svelte';
-	import Icon, { type IconName } from '$lib/components/Icon.svelte';
+	import Icon from '$lib/components/Icon.svelte';
 	import Logo from '$lib/components/Logo.svelte';
 	import SignIn from '$lib/components/signin/SignIn.svelte';
 	import SignInLink from '$lib/components/signin/SignInLink.svelte';
@@ -24,7 +24,7 @@
 	import { settings } from '$lib/state/settings.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
 	import { uploads } from '$lib/state/uploads.svelte';
-	import { GLYPHS, TITLES } from '$lib/state/verdict';
+	import { GLYPHS, TITLES, TONES } from '$lib/state/verdict';
 
 	const { children }: { children: Snippet } = $props();
 
@@ -35,7 +35,6 @@
 	const welcome = $derived(readWelcome(page.url.hash));
 	/** The holder of a link sees what was shared, without this app around it. */
 	const friend = $derived(page.route.id === '/share');
-	const TONES = { ok: 'good', degraded: 'warn', 'at-risk': 'bad', unavailable: 'bad' } as const;
 
 	const identity = $derived(friend || welcome || signInCode !== null ? undefined : session.me?.id);
 	$effect(() => {
@@ -130,7 +129,7 @@
 					<span class="badge tone-bad"><Icon name="cross" size={14} />not connected</span>
 				{:else if live.verdict}
 					<a class="badge tone-{TONES[live.verdict.word]}" href="/">
-						<Icon name={GLYPHS[live.verdict.word] as IconName} size={14} />{TITLES[live.verdict.word]}
+						<Icon name={GLYPHS[live.verdict.word]} size={14} />{TITLES[live.verdict.word]}
 					</a>
 				{:else}
 					<span class="badge tone-plain"><Icon name="wait" size={14} />connecting</span>

@@ -1,6 +1,8 @@
 <script lang="ts">
 	import Backups from '$lib/components/Backups.svelte';
 	import Chart from '$lib/components/Chart.svelte';
+	import ProblemList from '$lib/components/health/ProblemList.svelte';
+	import Safeguards from '$lib/components/health/Safeguards.svelte';
 	import Icon, { type IconName } from '$lib/components/Icon.svelte';
 	import LogLine from '$lib/components/LogLine.svelte';
 	import Ring from '$lib/components/Ring.svelte';
@@ -10,11 +12,11 @@
 	import { activity } from '$lib/state/activity.svelte';
 	import { live } from '$lib/state/live.svelte';
 	import { room } from '$lib/state/room';
+	import { TASKS_HREF } from '$lib/state/screens';
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
-	import { GLYPHS, inCalm, MEANINGS, onlyAway, TITLES } from '$lib/state/verdict';
+	import { GLYPHS, inCalm, MEANINGS, onlyAway, TITLES, TONES } from '$lib/state/verdict';
 
-	const TONES = { ok: 'good', degraded: 'warn', 'at-risk': 'bad', unavailable: 'bad' } as const;
 	const unit = $derived(settings.units);
 	const present = $derived(live.members.filter((m) => m.status === 'alive' || m.status === 'suspect' || m.status === 'leaving'));
 	const capacity = $derived(room(present, live.status));
@@ -83,29 +85,36 @@
 
 	{#if live.verdict}
 		{@const v = live.verdict}
+		{@const faults = v.problems.filter(({ severity }) => severity !== 'ok').length}
 		<section class="card verdict tone-{TONES[v.word]}" aria-label="Health">
-			<span class="sign"><Icon name={GLYPHS[v.word] as IconName} size={26} /></span>
+			<span class="sign"><Icon name={GLYPHS[v.word]} size={26} /></span>
 			<div class="words">
 				<p class="word" data-testid="health-word">{TITLES[v.word]}</p>
 				{#if away && live.cluster}
 					<ul data-testid="calm">
 						{#each inCalm(away, live.cluster, live.now) as sentence, i (i)}<li>{sentence}</li>{/each}
-						{#each v.reasons.filter((_, i) => !away.some((m) => m.id === live.health?.about?.[i])).slice(0, 3) as reason (reason)}<li class="break">{inUnits(reason, unit)}</li>{/each}
 					</ul>
 					<p class="row wrap away">
 						{#each away.slice(0, 3) as member (member.id)}<a class="button small" href="/nodes/{encodeURIComponent(member.id)}">Forget {member.id} now</a>{/each}
 					</p>
-				{:else if v.reasons.length}
-					<ul>
-						{#each v.reasons.slice(0, 4) as reason, i (i)}<li class="break">{inUnits(reason, unit)}</li>{/each}
-					</ul>
-				{:else}
+				{:else if faults > 0}
+					<p class="muted">{plural(faults, 'problem')}</p>
+				{:else if !v.problems.length && !v.reasons.length}
 					<p class="muted">{MEANINGS[v.word]}</p>
 				{/if}
 				{#if coded}<p class="muted" data-testid="coding">Erasure coding {live.health?.redundancy}. Margin: {marginText(live.health?.margin)}.</p>{/if}
 			</div>
 			<a class="ring" href="/cluster"><Ring members={live.members} small /></a>
+			{#if v.problems.length}
+				<div class="why"><ProblemList problems={v.problems} /></div>
+			{:else if v.reasons.length}
+				<ul class="why">
+					{#each v.reasons as reason, i (i)}<li class="break">{inUnits(reason, unit)}</li>{/each}
+				</ul>
+			{/if}
 		</section>
+
+		{#if live.health}<Safeguards health={live.health} />{/if}
 
 		<dl class="tiles">
 			<div class="card tile">
@@ -143,7 +152,7 @@
 
 		<div class="grid two">
 			<section class="card">
-				<header><h2>Background work</h2></header>
+				<header><h2>Background work</h2>{#if session.operates}<a href={TASKS_HREF}>All tasks</a>{/if}</header>
 				<div class="body">
 					{#if doing.length}
 						<ul class="doing">
@@ -192,8 +201,9 @@
 <style>
 	.verdict {
 		display: flex;
+		flex-wrap: wrap;
 		align-items: center;
-		gap: 20px;
+		gap: 14px 20px;
 		padding: 18px 24px 18px 22px;
 		border-left: 4px solid var(--tone);
 	}
@@ -220,6 +230,11 @@
 	.away {
 		gap: 8px;
 		margin-top: 10px;
+	}
+	.why {
+		width: 100%;
+		padding-top: 14px;
+		border-top: 1px solid var(--line);
 	}
 	.ring {
 		flex: none;

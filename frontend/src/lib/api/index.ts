@@ -1,4 +1,5 @@
 import * as access from './access';
+import * as alerts from './alerts';
 import * as backups from './backups';
 import * as browse from './browse';
 import * as client from './client';
@@ -7,9 +8,10 @@ import * as handover from './handover';
 import * as history from './history';
 import * as quotas from './quotas';
 import * as restore from './restore';
+import * as tasks from './tasks';
 import * as users from './users';
 
-export const api = { ...client, access, backups, browse, folders, handover, history, quotas, restore, users };
+export const api = { ...client, access, alerts, backups, browse, folders, handover, history, quotas, restore, tasks, users };
 export { ApiError, Unreachable } from './http';
 export type { Picture } from './browse';
 export type { Head } from './client';

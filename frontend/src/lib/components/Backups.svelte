@@ -11,11 +11,7 @@
 	const REFRESH_MS = 30_000;
 
 	const backups = new Remote(api.backups.list);
-	onMount(() => backups.start());
-	onMount(() => {
-		const timer = setInterval(() => void backups.load(), REFRESH_MS);
-		return () => clearInterval(timer);
-	});
+	onMount(() => backups.poll(REFRESH_MS));
 
 	function summary({ name, last, running }: BackupInfo): string {
 		const state = last ? `${ago(last.time, live.now)}, ${plural(last.files, 'file')}, ${bytes(last.bytes, settings.units)}` : 'no run has finished yet';
@@ -28,15 +24,13 @@
 	}
 </script>
 
-{#if backups.value}
+{#if backups.value?.length}
 	<section class="card" data-testid="backups">
 		<header><h2>Last backup</h2></header>
 		<div class="body">
 			{#each backups.value as backup (backup.name)}
 				{@const wrong = faults(backup)}
 				<p class="row"><Icon name={wrong.length ? 'warn' : backup.last ? 'check' : 'wait'} size={16} /><span class="break">{[summary(backup), ...wrong].join(' ')}</span></p>
-			{:else}
-				<p class="muted">There is no off-site backup. Add one with <code>kepler backup add</code>.</p>
 			{/each}
 		</div>
 	</section>

@@ -35,4 +35,16 @@ export class Remote<T> {
 		void this.load();
 		return () => this.stop();
 	}
+
+	/** Like `start`, and reads the value again at this interval while the page is visible. A slow read is left to finish. */
+	poll(everyMs: number): () => void {
+		const stop = this.start();
+		const timer = setInterval(() => {
+			if (!this.loading && !document.hidden) void this.load();
+		}, everyMs);
+		return () => {
+			clearInterval(timer);
+			stop();
+		};
+	}
 }

@@ -31,6 +31,9 @@ const SCREENS = {
 } as const;
 type Screen = keyof typeof SCREENS;
 
+/** A page of the cluster screen that only an admin gets. */
+export const TASKS_HREF = '/cluster/tasks';
+
 const OPERATOR_TABS: Screen[] = ['', 'files', 'people', 'cluster', 'activity', 'access', 'connect', 'settings'];
 const MEMBER_TABS: Screen[] = ['files', 'links', 'trash', 'account'];
 const KEY_TABS: Screen[] = ['files', '', 'access', 'connect', 'settings'];
@@ -45,7 +48,10 @@ export function tabsFor(caller: Caller, url: URL): Tab[] {
 }
 
 /** Whether the page at `url` is known to be one for this caller. The node enforces permissions by itself. */
-export const mayOpen = (caller: Caller, url: URL): boolean => isOffered(caller, screenOf(url));
+export function mayOpen(caller: Caller, url: URL): boolean {
+	if (url.pathname === TASKS_HREF && !caller.operates) return false;
+	return isOffered(caller, screenOf(url));
+}
 
 function screenOf({ pathname }: URL): string {
 	const first = pathname.split('/')[1] ?? '';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Cluster, MemberStatus, NodeHealth, NodeStatus } from '$lib/api';
+import type { Cluster, HealthProblem, MemberStatus, NodeHealth, NodeStatus } from '$lib/api';
 import { copiesWanted, inCalm, onlyAway, verdict, writeMajority } from './verdict';
 
 const ROSTER = { number: 1, replication_factor: 3, forget_after_secs: 3600, level: 3 };
@@ -22,14 +22,22 @@ const status = (depth: number): NodeStatus => ({
 });
 
 describe('the verdict', () => {
-	it('is what the node says, where it says something', () => {
+	it('has every problem that the node lists, and does not repeat them as reasons', () => {
+		const problems = Array.from({ length: 9 }, (_, i): HealthProblem => ({
+			kind: 'disk', subject: `n${i}`, severity: i < 8 ? 'degraded' : 'ok', since: '2026-03-01T12:00:00.000Z', text: `disk ${i}`
+		}));
+		const health = { status: 'degraded' as const, problems, reasons: problems.map(({ text }) => text), nodes: [], ...SOUND };
+		expect(verdict(cluster('alive'), null, health)).toEqual({ word: 'degraded', problems, reasons: [] });
+	});
+
+	it('has the reasons of an older node, which lists no problems', () => {
 		const health = { status: 'at-risk' as const, reasons: ['because'], nodes: [], ...SOUND };
-		expect(verdict(cluster('alive'), null, health)).toEqual({ word: 'at-risk', reasons: ['because'] });
+		expect(verdict(cluster('alive'), null, health)).toEqual({ word: 'at-risk', problems: [], reasons: ['because'] });
 	});
 
 	it('follows the members where the node says none', () => {
 		expect(verdict(null, null, null)).toBeNull();
-		expect(verdict(cluster('alive', 'alive', 'alive'), status(0), null)).toEqual({ word: 'ok', reasons: [] });
+		expect(verdict(cluster('alive', 'alive', 'alive'), status(0), null)).toEqual({ word: 'ok', problems: [], reasons: [] });
 		expect(verdict(cluster('alive', 'alive', 'alive'), status(2), null)?.word).toBe('degraded');
 		expect(verdict(cluster('alive', 'alive', 'dead'), null, null)?.word).toBe('at-risk');
 		expect(verdict(cluster('alive', 'dead', 'suspect'), null, null)?.word).toBe('unavailable');

@@ -1,10 +1,13 @@
 /** One word for the cluster and why: the node's own where it says one, else what its members show. */
-import type { Cluster, Health, HealthWord, Member, NodeStatus } from '$lib/api';
+import type { Cluster, Health, HealthProblem, HealthWord, Member, NodeStatus } from '$lib/api';
 import { duration, plural } from '$lib/format/format';
 import { schemeOf } from '$lib/format/shards';
 
 export interface Verdict {
 	word: HealthWord;
+	/** The faults, the worst first, and then the notes. */
+	problems: HealthProblem[];
+	/** Plain sentences instead, if the node lists no problems. */
 	reasons: string[];
 }
 
@@ -22,7 +25,9 @@ export const MEANINGS: Record<HealthWord, string> = {
 	unavailable: 'Some data cannot be read, or some names cannot be written now.'
 };
 
-export const GLYPHS: Record<HealthWord, string> = { ok: 'check', degraded: 'wait', 'at-risk': 'warn', unavailable: 'cross' };
+export const GLYPHS = { ok: 'check', degraded: 'wait', 'at-risk': 'warn', unavailable: 'cross' } as const;
+
+export const TONES = { ok: 'good', degraded: 'warn', 'at-risk': 'bad', unavailable: 'bad' } as const;
 
 const copies = (roster: NonNullable<Cluster['roster']>, members: number) => Math.min(roster.replication_factor || 3, members);
 
@@ -81,7 +86,8 @@ export function removedAfterSecs(roster: Cluster['roster'] | undefined): number 
 }
 
 export function verdict(cluster: Cluster | null, status: NodeStatus | null, health: Health | null): Verdict | null {
-	if (health) return { word: health.status, reasons: health.reasons };
+	if (health?.problems?.length) return { word: health.status, problems: health.problems, reasons: [] };
+	if (health) return { word: health.status, problems: [], reasons: health.reasons };
 	if (!cluster) return null;
 	const roster = cluster.roster?.members ?? [];
 	const reasons: string[] = [];
@@ -113,5 +119,5 @@ export function verdict(cluster: Cluster | null, status: NodeStatus | null, heal
 	if (status && status.queue.depth > 0) {
 		worse('degraded', `${plural(status.queue.depth, 'copy is', 'copies are')} waiting to be delivered.`);
 	}
-	return { word, reasons };
+	return { word, problems: [], reasons };
 }

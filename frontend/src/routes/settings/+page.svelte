@@ -1,5 +1,7 @@
 <script lang="ts">
+	import { page } from '$app/state';
 	import { api, ApiError } from '$lib/api';
+	import Alerts from '$lib/components/alerts/Alerts.svelte';
 	import Appearance from '$lib/components/Appearance.svelte';
 	import Icon from '$lib/components/Icon.svelte';
 	import SignOutButton from '$lib/components/signin/SignOutButton.svelte';
@@ -45,6 +47,8 @@
 
 <div class="page narrow">
 	<header class="top"><h1>Settings</h1></header>
+
+	{#if session.me && session.operates}<Alerts adding={page.url.searchParams.has('add-alert')} />{/if}
 
 	<section class="card">
 		<header><h2>This browser</h2></header>

@@ -1,0 +1,20 @@
+/** Alerts and heartbeats. All calls need admin permission on the whole store. */
+import { post } from './client';
+import { json, request } from './http';
+import type { AlertInfo, Alerts, NewAlert } from './types';
+
+const path = (id: string): string => `/v1/alerts/${encodeURIComponent(id)}`;
+
+export const list = async (signal?: AbortSignal): Promise<AlertInfo[]> => (await json<Alerts>('/v1/alerts', { signal })).alerts;
+
+/** @throws {ApiError} with status 409 if another alert has the URL, or there are too many. */
+export const add = (alert: NewAlert): Promise<AlertInfo> => post('/v1/alerts', alert);
+
+/** Sends a test message. @throws {ApiError} with the receiver's answer, if it refuses the message. */
+export async function test(id: string): Promise<void> {
+	await request(path(id), { method: 'POST' });
+}
+
+export async function remove(id: string): Promise<void> {
+	await request(path(id), { method: 'DELETE' });
+}

@@ -1,0 +1,58 @@
+<!-- Every problem, with its severity, its start and its remedy. One of severity `ok` is a note. -->
+<script lang="ts">
+	import type { HealthProblem } from '$lib/api';
+	import { ago, dateTime, inUnits } from '$lib/format/format';
+	import { live } from '$lib/state/live.svelte';
+	import { settings } from '$lib/state/settings.svelte';
+	import { GLYPHS, TITLES, TONES } from '$lib/state/verdict';
+	import Icon from '../Icon.svelte';
+
+	const { problems }: { problems: HealthProblem[] } = $props();
+</script>
+
+<!-- Nodes put commands between backticks. -->
+{#snippet sentence(text: string)}
+	{#each inUnits(text, settings.units).split(/`([^`]+)`/) as part, i (i)}{#if i % 2}<code>{part}</code>{:else}{part}{/if}{/each}
+{/snippet}
+
+<ul aria-label="Problems">
+	{#each problems as { kind, severity, since, text, remedy }, i (i)}
+		<li data-problem={kind}>
+			{#if severity === 'ok'}
+				<span class="badge tone-plain"><Icon name="info" size={14} />Note</span>
+			{:else}
+				<span class="badge tone-{TONES[severity]}"><Icon name={GLYPHS[severity]} size={14} />{TITLES[severity]}</span>
+			{/if}
+			<div class="break">
+				<p>{@render sentence(text)}</p>
+				{#if remedy}<p><strong>What to do:</strong> {@render sentence(remedy)}</p>{/if}
+				{#if severity !== 'ok'}<p class="hint">Since <time datetime={since}>{dateTime(since)}</time> ({ago(since, live.now)})</p>{/if}
+			</div>
+		</li>
+	{/each}
+</ul>
+
+<style>
+	ul {
+		display: grid;
+		grid-template-columns: max-content minmax(0, 1fr);
+		gap: 12px;
+		max-width: 1000px;
+	}
+	li {
+		display: grid;
+		grid-column: 1 / -1;
+		grid-template-columns: subgrid;
+		align-items: start;
+		justify-items: start;
+		row-gap: 4px;
+	}
+	strong {
+		font-weight: 560;
+	}
+	@media (max-width: 760px) {
+		ul {
+			grid-template-columns: minmax(0, 1fr);
+		}
+	}
+</style>
