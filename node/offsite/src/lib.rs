@@ -6,8 +6,9 @@
 //! | `connection` | a target as the procedures of [`kepler_backup`] use it |
 //! | `storage` | what the two kinds of target share: their operations, the bandwidth limit and the stall timeout |
 //! | `disk`, `s3` | a folder below `BACKUP_DIRS`; a bucket |
-//! | `http`, [`webhook`] | the HTTP client; posting an alert |
-//! | [`acme`] | ordering a certificate |
+//! | `http`, [`webhook`] | the HTTP client; delivering an alert to ntfy, Gotify, Slack, Discord, healthchecks or Uptime Kuma |
+//! | [`acme`] | ordering a certificate, and asking when to renew it |
+//! | `quote` | the words of an outside service in an error |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
@@ -15,6 +16,7 @@ pub mod acme;
 mod connection;
 mod disk;
 mod http;
+mod quote;
 mod s3;
 mod storage;
 pub mod webhook;

@@ -1,5 +1,7 @@
 //! A repository in an S3 bucket. A request that is throttled or interrupted is repeated with backoff.
 
+mod answer;
+
 use std::convert::Infallible;
 use std::ops::Range;
 use std::time::Duration;
@@ -17,6 +19,7 @@ use reqwest::{Body, RequestBuilder, StatusCode, Url};
 use rusty_s3::actions::ListObjectsV2;
 use rusty_s3::{Bucket, Credentials, S3Action as _, UrlStyle};
 
+use self::answer::Answer;
 use crate::http;
 use crate::storage::{Meter, STALL, Storage};
 
@@ -40,42 +43,6 @@ pub struct S3 {
     credentials: Credentials,
     may_create: bool,
     meter: Meter,
-}
-
-struct Answer {
-    status: StatusCode,
-    body: Bytes,
-}
-
-impl Answer {
-    /// S3's error code. The rest of an error may repeat the credentials, so it is never shown.
-    fn code(&self) -> &str {
-        let text =
-            str::from_utf8(if self.status.is_success() { &[] } else { &self.body }).unwrap_or_default();
-        let code = text.split_once("<Code>").and_then(|(_, rest)| Some(rest.split_once("</Code>")?.0));
-        code.filter(|code| code.len() <= 64 && code.bytes().all(|byte| byte.is_ascii_alphanumeric()))
-            .unwrap_or_default()
-    }
-
-    fn is_passing(&self) -> bool {
-        matches!(self.status.as_u16(), 408 | 429 | 500 | 502..=504) || self.code() == "RequestTimeout"
-    }
-
-    fn into_body(self) -> Result<Bytes> {
-        let advice = match (self.status.as_u16(), self.code()) {
-            (200..=299, _) => return Ok(self.body),
-            (status, code) if status == 507 || code.contains("Quota") || code.contains("Full") => {
-                "the target is full"
-            }
-            (300..=399, _) => "redirects are not followed, so give the address of the bucket's region",
-            (401 | 403, _) => {
-                "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, their permissions, and the node's clock"
-            }
-            _ if self.is_passing() => "the server keeps failing or throttling",
-            _ => "check the target's address and AWS_DEFAULT_REGION",
-        };
-        bail!("the S3 server answered {}: {advice}", format!("{} {}", self.status, self.code()).trim_end())
-    }
 }
 
 impl S3 {
@@ -114,7 +81,7 @@ impl S3 {
                         self.client.put(self.bucket.create_bucket(&self.credentials).sign(VALID_FOR));
                     self.exchange(create.header(CONTENT_LENGTH, 0))
                         .await?
-                        .into_body()
+                        .into_body(&self.credentials)
                         .context("create the missing bucket")?;
                 }
                 Ok(answer) if !answer.is_passing() => return Ok(answer),
@@ -156,10 +123,12 @@ impl Storage for S3 {
             (self.bucket.list_objects_v2(Some(&self.credentials)), Vec::new(), None);
         action.with_prefix(self.key(folder.as_str()) + "/");
         loop {
-            let body = self.send(&|| self.client.get(action.sign(VALID_FOR))).await?.into_body()?;
-            let page = ListObjectsV2::parse_response(&String::from_utf8_lossy(&body))
-                .ok()
-                .context("the target's listing is not S3's")?;
+            let answer = self.send(&|| self.client.get(action.sign(VALID_FOR))).await?;
+            let body = answer.clone().into_body(&self.credentials)?;
+            let page =
+                ListObjectsV2::parse_response(&String::from_utf8_lossy(&body)).ok().with_context(|| {
+                    format!("the target's listing is not S3's ({})", answer.quote(&self.credentials))
+                })?;
             files.extend(page.contents.into_iter().filter_map(|object| {
                 let (id, written_at) = (
                     object.key.rsplit('/').next()?.parse().ok()?,
@@ -191,7 +160,7 @@ impl Storage for S3 {
             StatusCode::OK if range.is_some_and(|range| range.start > 0) => {
                 bail!("the S3 server ignores ranges")
             }
-            _ => answer.into_body().map(Some),
+            _ => answer.into_body(&self.credentials).map(Some),
         }
     }
 
@@ -212,7 +181,11 @@ impl Storage for S3 {
             let request = self.client.put(action.sign(VALID_FOR)).header("content-md5", &md5);
             request.header(CONTENT_LENGTH, bytes.len()).body(Body::wrap_stream(pieces))
         };
-        self.send(&request).await?.into_body().map(drop).with_context(|| format!("write {path}"))
+        self.send(&request)
+            .await?
+            .into_body(&self.credentials)
+            .map(drop)
+            .with_context(|| format!("write {path}"))
     }
 
     async fn delete(&self, path: &str) -> Result<()> {
@@ -220,7 +193,7 @@ impl Storage for S3 {
         let action = self.bucket.delete_object(Some(&self.credentials), &key);
         match self.send(&|| self.client.delete(action.sign(VALID_FOR))).await? {
             answer if answer.code() == "NoSuchKey" => Ok(()),
-            answer => answer.into_body().map(drop).with_context(|| format!("delete {path}")),
+            answer => answer.into_body(&self.credentials).map(drop).with_context(|| format!("delete {path}")),
         }
     }
 }
@@ -269,7 +242,7 @@ mod tests {
         };
         tokio::spawn(throttle);
         let error = s3.get("config", None).await.unwrap_err().to_string();
-        assert!(error.ends_with("429 Too Many Requests: the server keeps failing or throttling"), "{error}");
+        assert!(error.ends_with("429 Too Many Requests; the server keeps failing or throttling"), "{error}");
     }
 
     #[tokio::test]
