@@ -20,6 +20,11 @@ pub enum Https {
     },
     /// Show the certificate and its renewal; exits with 1 if the last order failed.
     Status,
+    /// Get a new certificate with a new private key now.
+    ///
+    /// Renewal is automatic, so you need this only if the key may have leaked or the certificate was revoked. It works three
+    /// times a week, to stay within the CA's limits. The old certificate is not revoked.
+    Renew,
     /// Stop serving and renewing the certificate.
     Disable,
 }

@@ -27,6 +27,7 @@ pub async fn run(client: &Client, output: &Output, command: Https) -> Result<()>
     match command {
         Https::Enable { name, authority } => enable(client, output, &request(name, authority)?).await,
         Https::Status => report(output, &client.json(PATH).await?),
+        Https::Renew => wait(client, output, client.fetch(client.request(Method::POST, PATH)).await?).await,
         Https::Disable => report(output, &client.fetch(client.request(Method::DELETE, PATH)).await?),
     }
 }
@@ -51,7 +52,11 @@ pub fn request(name: String, Authority { email, directory, directory_ca }: Autho
 /// # Errors
 /// As [`Client::send`]; or the order failed.
 pub async fn enable(client: &Client, output: &Output, request: &EnableHttps) -> Result<()> {
-    let mut status: HttpsStatus = client.fetch(client.request(Method::PUT, PATH).json(request)).await?;
+    wait(client, output, client.fetch(client.request(Method::PUT, PATH).json(request)).await?).await
+}
+
+/// Waits until no order is under way, and reports the result.
+async fn wait(client: &Client, output: &Output, mut status: HttpsStatus) -> Result<()> {
     if status.is_ordering {
         output.note("ordering the certificate, which usually takes under a minute");
     }
@@ -86,7 +91,7 @@ fn describe(status: &HttpsStatus) -> String {
             None => "An order is under way.".to_owned(),
             Some(next) if status.problem.is_none() => format!("It is renewed at {next}."),
             Some(next) => format!(
-                "The next attempt is at {next}. `kepler https enable` tries sooner, up to four times an hour."
+                "The next attempt is at {next}. `kepler https renew` tries sooner, up to four times an hour."
             ),
         },
     );

@@ -1,30 +1,33 @@
-//! Automatic https: orders the cluster's certificate, and keeps it at hand for the gateway. [`kepler_records::https`] decides
-//! when an order is due.
+//! Automatic https: the admin's requests, and the certificate that the gateway serves. The worker in `orders` obtains it.
+
+mod orders;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use kepler_api::{EnableHttps, HttpsStatus};
 use kepler_base::clock::wall_clock;
 use kepler_base::config::{Certificate, Host, PublicUrl};
-use kepler_offsite::acme::{self, Authority, Obtained, Step};
-use kepler_records::https::{Issued, ORDER_WITHIN, Renewal, Site};
+use kepler_base::tasks::Worker;
+use kepler_offsite::acme::{self, Authority};
+use kepler_records::https::{Issued, Renewal, Site};
 use kepler_replication::Handles;
 use kepler_types::invitation::is_private_host;
 use kepler_types::level;
 use kepler_types::record::Singleton;
 use parking_lot::RwLock;
 use tokio::sync::Mutex;
-use tracing::{debug, info, warn};
+use tracing::debug;
 
+use self::orders::Orders;
 use crate::keys::Keys;
 use crate::names::Names;
 use crate::procedures::Procedures;
 use crate::records::Records;
-use crate::{AdminError, ReadError, random};
+use crate::{AdminError, ReadError};
 
 /// How often a node looks for new settings and certificates.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -85,6 +88,20 @@ impl Https {
         self.status().await
     }
 
+    pub(crate) async fn renew(&self) -> Result<HttpsStatus, AdminError> {
+        self.names.requires(level::RENEWAL).await?;
+        let issued = self.records.get::<Issued>(&Singleton).await?.map(|stored| stored.value);
+        let renew =
+            move |stored: Option<Renewal>| stored.unwrap_or_default().renew(issued.as_ref(), wall_clock());
+        let stored = self.records.get::<Renewal>(&Singleton).await?.map(|stored| stored.value);
+        renew(stored).map_err(|refusal| AdminError::Conflict(refusal.to_string()))?;
+        let changed = self.procedures.change(Singleton, move |stored| renew(stored).ok()).await?;
+        changed.ok_or_else(|| {
+            AdminError::Conflict("https was changed meanwhile: repeat the request".to_owned())
+        })?;
+        self.status().await
+    }
+
     pub(crate) async fn disable(&self) -> Result<HttpsStatus, AdminError> {
         let disable = |stored: Option<Renewal>| {
             let mut renewal = stored?;
@@ -124,107 +141,9 @@ impl Https {
         }
     }
 
-    /// Follows the records and orders certificates, until the node stops.
-    pub fn run(self: Arc<Self>) -> BoxFuture<'static, ()> {
-        Box::pin(async move {
-            let rounds = async {
-                loop {
-                    if let Err(error) = self.round().await {
-                        debug!(
-                            error = format!("{error:#}"),
-                            "could not read or write the state of https; retrying later"
-                        );
-                    }
-                    self.handles.store.activity().pause(LOOK_EVERY).await;
-                }
-            };
-            self.handles.tasks.stop().run_until_cancelled(rounds).await;
-        })
-    }
-
-    async fn round(&self) -> Result<()> {
-        let (renewal, issued) = self.refresh().await?;
-        if !renewal.is_due(issued.as_ref(), wall_clock()) {
-            return Ok(());
-        }
-        let id = u64::from_be_bytes(random::bytes()?);
-        let issued = self.records.get::<Issued>(&Singleton).await?.map(|stored| stored.value);
-        let begin = move |stored: Option<Renewal>| stored?.begin(id, issued.as_ref(), wall_clock());
-        let Some(renewal) = self.procedures.change(Singleton, begin).await? else { return Ok(()) };
-        let (name, authority) = (&renewal.site.name, Authority::new(&renewal.site)?);
-        let ordered = tokio::time::timeout(ORDER_WITHIN, self.order(id, &renewal, &authority).boxed()).await;
-        match ordered
-            .unwrap_or_else(|_| Err(anyhow!("the CA did not finish within {} s", ORDER_WITHIN.as_secs())))
-        {
-            Ok(issued) => {
-                info!(name, expires = %issued.until, "obtained a certificate");
-                self.refresh().await?;
-                self.change_order(id, move |renewal| renewal.succeed(&issued, wall_clock())).await
-            }
-            Err(error) => {
-                let error = format!("{error:#}");
-                warn!(name, error, "could not obtain a certificate");
-                self.change_order(id, move |renewal| renewal.fail(&error, authority.retry_at(), wall_clock()))
-                    .await
-            }
-        }
-    }
-
-    /// Obtains a certificate, and stores it.
-    async fn order(&self, id: u64, renewal: &Renewal, authority: &Authority) -> Result<Issued> {
-        let account = match &renewal.account {
-            Some(sealed) => Some(self.keys.unseal(sealed).await?),
-            None => None,
-        };
-        let Obtained { pem, from, until } =
-            authority.order(&renewal.site, account, |step| self.store(id, step).boxed()).await?;
-        let Site { name, directory, .. } = renewal.site.clone();
-        let is_usable =
-            Certificate::from_pem(pem.as_bytes(), Certificate::HTTP)?.is_for(&Host::Name(name.clone()));
-        ensure!(is_usable, "the CA sent a certificate for another name");
-        let issued = Issued {
-            name,
-            directory,
-            sealed: self.keys.seal(pem.as_bytes()).await?,
-            from,
-            until,
-            by: self.handles.me,
-        };
-        // An admin may have changed the name meanwhile.
-        self.change_order(id, |renewal| renewal).await?;
-        self.procedures
-            .change(Singleton, move |_| Some(issued.clone()))
-            .await?
-            .context("store the certificate")
-    }
-
-    async fn store(&self, id: u64, mut step: Step) -> Result<()> {
-        if let Step::Account(Some(account)) = &mut step {
-            *account = self.keys.seal(account).await?;
-        }
-        let change = move |mut renewal: Renewal| {
-            match &step {
-                Step::Account(sealed) => renewal.account.clone_from(sealed),
-                Step::Challenge(digest) => renewal.challenge = Some(*digest),
-            }
-            renewal
-        };
-        self.change_order(id, change).await
-    }
-
-    /// Changes the record if the order `id` is still the one under way.
-    async fn change_order(
-        &self,
-        id: u64,
-        change: impl Fn(Renewal) -> Renewal + Send + 'static,
-    ) -> Result<()> {
-        let change =
-            move |stored: Option<Renewal>| stored.filter(|renewal| renewal.order == Some(id)).map(&change);
-        self.procedures
-            .change(Singleton, change)
-            .await?
-            .map(drop)
-            .context("another order has replaced this one")
+    /// The worker that follows the records and orders certificates.
+    pub fn worker(self: Arc<Self>) -> impl Worker {
+        Orders::new(self)
     }
 
     /// Serves what this node's catalog has, and returns that.

@@ -2,6 +2,10 @@
 //!
 //! An order counts as failed from its start until it succeeds. The pause after a failure is therefore also the lease of the node
 //! that orders, and a node that crashes in a loop stays within the rate limits of the certificate authority (CA).
+//!
+//! An earlier release drops the optional fields when it changes a record. No rate limit of its own depends on them.
+
+mod window;
 
 use std::time::Duration;
 
@@ -11,8 +15,12 @@ use kepler_types::record::{Cbor, Record, Singleton};
 use kepler_types::time::UnixMillis;
 use minicbor::{Decode, Encode};
 
+pub use self::window::{Polling, Window};
+
 const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;
+const DAY: u64 = 24 * HOUR;
+const WEEK: u64 = 7 * DAY;
 
 /// How long an order may take.
 pub const ORDER_WITHIN: Duration = Duration::from_secs(180);
@@ -29,8 +37,19 @@ const FAILURES_PER_HOUR: usize = 4;
 /// The pause after a success, in case a wrong clock takes the new certificate for old. Let's Encrypt issues five a week.
 const AFTER_SUCCESS: u64 = 48 * HOUR;
 
+/// Renewals ahead of the schedule. This leaves two of Let's Encrypt's five for the schedule.
+const EARLY_PER_WEEK: usize = 3;
+
 /// A pause that ends later than this was set by a wrong clock.
-const LONGEST_PAUSE: u64 = 8 * 24 * HOUR;
+const LONGEST_PAUSE: u64 = 8 * DAY;
+
+/// How long a finalized order is resumed before a new one takes its place.
+const RESUME_FOR: u64 = DAY;
+
+/// How many nodes with a failed order are remembered.
+const MAX_FAILED_NODES: usize = 16;
+
+const MAX_PROBLEM_CHARS: usize = 900;
 
 /// What is ordered, and where.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -72,6 +91,12 @@ pub struct Issued {
     /// The node that ordered it.
     #[n(5)]
     pub by: NodeId,
+    /// The URL of its order.
+    #[n(6)]
+    pub order_url: Option<String>,
+    /// When it is renewed, if the CA's [`Window`] excludes the usual time.
+    #[n(7)]
+    pub rescheduled: Option<UnixMillis>,
 }
 
 impl Record for Issued {
@@ -86,9 +111,57 @@ impl Issued {
         self.until.0.saturating_sub(self.from.0)
     }
 
-    const fn renew_at(&self) -> UnixMillis {
-        UnixMillis(self.until.0 - self.lifetime() / 3)
+    fn renew_at(&self) -> UnixMillis {
+        self.rescheduled.unwrap_or(UnixMillis(self.until.0 - self.lifetime() / 3))
     }
+
+    fn pause_after_success(&self) -> u64 {
+        (self.lifetime() / 3).min(AFTER_SUCCESS)
+    }
+
+    /// Whether the CA wants it replaced while it is new, as before a revocation. No node's clock affects the answer.
+    fn is_recalled(&self) -> bool {
+        self.renew_at().0 < self.from.0 + self.pause_after_success()
+    }
+}
+
+/// An order whose certificate the CA may have issued. Any node can resume it.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct Finalized {
+    /// The URL of the order.
+    #[n(0)]
+    pub url: String,
+    /// The private key in PEM, encrypted with the master secret.
+    #[cbor(n(1), with = "minicbor::bytes")]
+    pub sealed_key: Vec<u8>,
+    /// When the certificate was requested.
+    #[n(2)]
+    pub at: UnixMillis,
+}
+
+/// A node that considers an order.
+#[derive(Clone, Debug)]
+pub struct Candidate {
+    /// That node.
+    pub node: NodeId,
+    /// The members that it sees alive.
+    pub alive: Vec<NodeId>,
+}
+
+/// Why a renewal on request was refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RenewError {
+    /// Automatic https is off.
+    #[error("automatic https is off: turn it on with `kepler https enable NAME`")]
+    Disabled,
+    /// The weekly limit of early renewals holds until this time.
+    #[error(
+        "the certificate was renewed early {EARLY_PER_WEEK} times within a week, and a CA limits how often it issues one: \
+         try again after {}",
+        .0.to_seconds_string()
+    )]
+    TooOften(UnixMillis),
 }
 
 /// The settings of automatic https, and the state of its orders. It stays when https is turned off, and so do the pauses.
@@ -121,6 +194,18 @@ pub struct Renewal {
     /// The CA's `Retry-After`.
     #[n(8)]
     refused_until: UnixMillis,
+    /// The nodes whose last order failed, the latest first.
+    #[n(9)]
+    failed_nodes: Option<Vec<NodeId>>,
+    /// The order that the next attempt resumes.
+    #[n(10)]
+    pub finalized: Option<Finalized>,
+    /// Since when the certificate is to be replaced ahead of the schedule.
+    #[n(11)]
+    requested_at: Option<UnixMillis>,
+    /// When such renewals succeeded, the latest first.
+    #[n(12)]
+    early_renewals: Option<Vec<UnixMillis>>,
 }
 
 impl Record for Renewal {
@@ -135,24 +220,62 @@ impl Renewal {
     pub fn enable(mut self, site: Site, now: UnixMillis) -> Self {
         if (&self.site.directory, &self.site.email) != (&site.directory, &site.email) {
             self.account = None;
+            self.finalized = None;
         }
         if (&self.site.directory, &self.site.name) != (&site.directory, &site.name) {
             self = Self { account: self.account, ..Self::default() };
         }
-        if !self.is_running(now) {
-            self.paused_until = UnixMillis(now.0 + SETTLE);
+        if !self.is_enabled {
+            self.requested_at = None;
         }
+        self.shorten_pause(now);
         Self { is_enabled: true, site, ..self }
     }
 
+    /// Asks for a new certificate with a new key. The request stands until an order succeeds or https is turned off.
+    ///
+    /// # Errors
+    /// Https is off, or the request would risk the CA's weekly limit.
+    pub fn renew(mut self, issued: Option<&Issued>, now: UnixMillis) -> Result<Self, RenewError> {
+        if !self.is_enabled {
+            return Err(RenewError::Disabled);
+        }
+        if let Some(issued) = self.matching(issued) {
+            if let Some(until) = self.weekly_limit_until(now) {
+                return Err(RenewError::TooOften(until));
+            }
+            // A node stored this certificate and crashed. Resuming its order would keep the key.
+            self.finalized.take_if(|order| issued.order_url.as_ref() == Some(&order.url));
+            self.requested_at.get_or_insert(now);
+        }
+        self.shorten_pause(now);
+        Ok(self)
+    }
+
     /// Begins the order `id`, if one is due. Beginning the same order again changes nothing.
-    pub fn begin(mut self, id: u64, issued: Option<&Issued>, now: UnixMillis) -> Option<Self> {
+    pub fn begin(
+        mut self,
+        id: u64,
+        candidate: &Candidate,
+        issued: Option<&Issued>,
+        now: UnixMillis,
+    ) -> Option<Self> {
         if self.order == Some(id) {
             return Some(self);
         }
-        if !self.is_due(issued, now) {
+        if !self.is_due(candidate, issued, now) {
             return None;
         }
+        if self.matching(issued).is_some_and(Issued::is_recalled) {
+            self.requested_at.get_or_insert(now);
+        }
+        if !self.is_resumable(now) {
+            self.finalized = None;
+        }
+        let failed_nodes = self.failed_nodes.get_or_insert_default();
+        failed_nodes.retain(|node| *node != candidate.node);
+        failed_nodes.insert(0, candidate.node);
+        failed_nodes.truncate(MAX_FAILED_NODES);
         // Enough to reach the longest pause.
         self.failures.truncate(6);
         let pause = (RETRY_AFTER.0 << self.failures.len()).min(RETRY_AFTER.1);
@@ -161,9 +284,25 @@ impl Renewal {
     }
 
     /// Ends the order with a certificate.
-    pub fn succeed(self, issued: &Issued, now: UnixMillis) -> Self {
-        let paused_until = UnixMillis(now.0 + (issued.lifetime() / 3).min(AFTER_SUCCESS));
-        Self { order: None, challenge: None, failures: Vec::new(), problem: None, paused_until, ..self }
+    pub fn succeed(mut self, issued: &Issued, now: UnixMillis) -> Self {
+        if self.requested_at.take().is_some() {
+            let early_renewals = self.early_renewals.get_or_insert_default();
+            early_renewals.insert(0, now);
+            early_renewals.truncate(EARLY_PER_WEEK);
+        }
+        if let Some(failed_nodes) = &mut self.failed_nodes {
+            failed_nodes.retain(|node| *node != issued.by);
+        }
+        let paused_until = UnixMillis(now.0 + issued.pause_after_success());
+        Self {
+            order: None,
+            challenge: None,
+            finalized: None,
+            failures: Vec::new(),
+            problem: None,
+            paused_until,
+            ..self
+        }
     }
 
     /// Ends the order without one. `retry_at` is the time that the CA has named.
@@ -172,15 +311,15 @@ impl Renewal {
         Self {
             order: None,
             challenge: None,
-            problem: Some(problem.chars().take(600).collect()),
+            problem: Some(problem.chars().take(MAX_PROBLEM_CHARS).collect()),
             refused_until,
             ..self
         }
     }
 
-    /// Whether an order should begin.
-    pub fn is_due(&self, issued: Option<&Issued>, now: UnixMillis) -> bool {
-        self.is_enabled && self.next_order(issued, now) <= now
+    /// Whether this node should begin an order.
+    pub fn is_due(&self, candidate: &Candidate, issued: Option<&Issued>, now: UnixMillis) -> bool {
+        self.is_enabled && self.due_at(issued, now).0.saturating_add(self.delay_of(candidate)) <= now.0
     }
 
     /// What an admin is shown.
@@ -188,7 +327,8 @@ impl Renewal {
         if !self.is_enabled {
             return HttpsStatus::default();
         }
-        let (issued, next) = (self.matching(issued), self.next_order(issued, now));
+        let issued = self.matching(issued);
+        let next = self.due_at(issued, now).max(now);
         HttpsStatus {
             name: Some(self.site.name.clone()),
             expires: issued.map(|issued| issued.until),
@@ -212,21 +352,65 @@ impl Renewal {
                     issued.until.to_seconds_string()
                 )
             }
+            Some(_) if self.requested_at.is_some() && problem.is_some() => {
+                format!("the certificate for {name} was not replaced")
+            }
             _ => return None,
         };
         let cause = problem.map(|problem| format!(": {problem}")).unwrap_or_default();
         Some(format!("{state}{cause}; see `kepler https status`"))
     }
 
-    fn matching<'a>(&self, issued: Option<&'a Issued>) -> Option<&'a Issued> {
+    /// The certificate, if it is for the current name and from the current CA.
+    pub fn matching<'a>(&self, issued: Option<&'a Issued>) -> Option<&'a Issued> {
         issued.filter(|issued| issued.name == self.site.name && issued.directory == self.site.directory)
     }
 
-    fn next_order(&self, issued: Option<&Issued>, now: UnixMillis) -> UnixMillis {
-        let hourly = self.failures.get(FAILURES_PER_HOUR - 1).map(|began| UnixMillis(began.0 + HOUR));
-        let pauses = [self.paused_until, self.refused_until].into_iter().chain(hourly);
-        let pauses = pauses.filter(|end| end.0 <= now.0 + LONGEST_PAUSE);
-        pauses.chain(self.matching(issued).map(Issued::renew_at)).fold(now, Ord::max)
+    fn shorten_pause(&mut self, now: UnixMillis) {
+        if !self.is_running(now) {
+            self.paused_until = UnixMillis(now.0 + SETTLE);
+        }
+    }
+
+    /// When the next order is due for the node that goes first. This may be in the past.
+    fn due_at(&self, issued: Option<&Issued>, now: UnixMillis) -> UnixMillis {
+        let issued = self.matching(issued);
+        let mut pauses = vec![self.refused_until];
+        pauses.extend(self.failures.get(FAILURES_PER_HOUR - 1).map(|began| UnixMillis(began.0 + HOUR)));
+        let skips_pause_after_success = self.failures.is_empty()
+            && issued.is_some_and(Issued::is_recalled)
+            && self.weekly_limit_until(now).is_none();
+        if !skips_pause_after_success {
+            pauses.push(self.paused_until);
+        }
+        let scheduled = match issued {
+            Some(issued) if self.requested_at.is_none() && !self.is_resumable(now) => issued.renew_at(),
+            _ => UnixMillis(0),
+        };
+        pauses.into_iter().filter(|end| end.0 <= now.0 + LONGEST_PAUSE).fold(scheduled, Ord::max)
+    }
+
+    /// How long a node leaves a due order to the others. Nodes without a failure go first, and the latest to fail goes last.
+    ///
+    /// A node with a fast clock sees every order due first, so the delay doubles with each failure, up to 16 hours a place.
+    fn delay_of(&self, candidate: &Candidate) -> u64 {
+        let failed = self.failed_nodes.as_deref().unwrap_or_default();
+        let Some(position) = failed.iter().position(|node| *node == candidate.node) else { return 0 };
+        let failed_earlier =
+            failed[position + 1..].iter().filter(|node| candidate.alive.contains(node)).count();
+        let has_untried = candidate.alive.iter().any(|node| !failed.contains(node));
+        let place = failed_earlier as u64 + u64::from(has_untried);
+        place * (RETRY_AFTER.0 << self.failures.len().saturating_sub(1).min(6))
+    }
+
+    fn weekly_limit_until(&self, now: UnixMillis) -> Option<UnixMillis> {
+        let oldest = self.early_renewals.as_ref()?.get(EARLY_PER_WEEK - 1)?;
+        let until = oldest.0 + WEEK;
+        (now.0 < until && until <= now.0 + LONGEST_PAUSE).then_some(UnixMillis(until))
+    }
+
+    fn is_resumable(&self, now: UnixMillis) -> bool {
+        self.finalized.as_ref().is_some_and(|order| now.0.abs_diff(order.at.0) < RESUME_FOR)
     }
 
     fn is_running(&self, now: UnixMillis) -> bool {
@@ -242,78 +426,4 @@ impl Renewal {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const DAY: u64 = 24 * HOUR;
-
-    fn enabled() -> Renewal {
-        Renewal::default().enable(Site::default(), UnixMillis(0))
-    }
-
-    fn issued() -> Issued {
-        let Site { name, directory, .. } = Site::default();
-        Issued {
-            name,
-            directory,
-            sealed: Vec::new(),
-            from: UnixMillis(0),
-            until: UnixMillis(90 * DAY),
-            by: "a".parse().unwrap(),
-        }
-    }
-
-    /// The minutes at which orders begin, if each ends as `end` says.
-    fn orders(
-        minutes: std::ops::Range<u64>,
-        issued: Option<&Issued>,
-        end: impl Fn(Renewal, UnixMillis) -> Renewal,
-    ) -> Vec<u64> {
-        let (mut renewal, mut began) = (enabled(), Vec::new());
-        for minute in minutes {
-            let now = UnixMillis(minute * MINUTE);
-            if let Some(running) = renewal.clone().begin(minute, issued, now) {
-                renewal = end(running, now);
-                began.push(minute);
-            }
-        }
-        began
-    }
-
-    #[test]
-    fn crashes_impatient_admins_and_wrong_clocks_stay_within_the_rate_limits() {
-        assert_eq!(
-            orders(0..2_400, None, |crashed, _| crashed),
-            [1, 16, 46, 106, 226, 466, 946, 1_666, 2_386]
-        );
-        let retried = |retry_at| {
-            move |order: Renewal, now| order.fail("no", retry_at, now).enable(Site::default(), now)
-        };
-        assert_eq!(orders(0..62, None, retried(None)), [1, 2, 3, 4, 61]);
-        assert_eq!(orders(0..181, None, retried(Some(UnixMillis(3 * HOUR)))), [1, 180]);
-        let a_week_next_year = 365 * 1_440..372 * 1_440;
-        assert_eq!(
-            orders(a_week_next_year, Some(&issued()), |order, now| order.succeed(&issued(), now)).len(),
-            4
-        );
-    }
-
-    #[test]
-    fn one_node_orders_at_a_time_and_a_wrong_clock_blocks_no_other() {
-        let now = UnixMillis(MINUTE);
-        let running = enabled().begin(1, None, now).unwrap();
-        assert_eq!(running.clone().begin(1, None, now).as_ref(), Some(&running));
-        assert_eq!(running.enable(Site::default(), now).begin(2, None, UnixMillis(2 * MINUTE)), None);
-        assert!(enabled().begin(1, None, UnixMillis(365 * DAY)).unwrap().is_due(None, now));
-    }
-
-    #[test]
-    fn renewal_begins_a_month_before_the_expiry_and_health_warns_a_day_later() {
-        let (issued, day) = (issued(), |day| UnixMillis(day * DAY));
-        assert!(!enabled().is_due(Some(&issued), day(59)));
-        let failed = enabled().begin(1, Some(&issued), day(60)).unwrap().fail("port closed", None, day(60));
-        assert_eq!(failed.warning(Some(&issued), day(61)), None);
-        assert!(failed.warning(Some(&issued), day(62)).unwrap().contains("not renewed: port closed"));
-        assert_eq!(Renewal { is_enabled: false, ..failed }.warning(Some(&issued), day(62)), None);
-    }
-}
+mod tests;

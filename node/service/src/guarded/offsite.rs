@@ -56,6 +56,12 @@ impl Guarded {
         self.services.https.enable(request).boxed().await
     }
 
+    /// Asks for a new certificate with a new key. The order begins within seconds, unless a rate limit delays it.
+    pub async fn renew_https(&self) -> Result<api::HttpsStatus, AdminError> {
+        self.check_operator().await?;
+        self.services.https.renew().boxed().await
+    }
+
     /// Turns automatic https off.
     pub async fn disable_https(&self) -> Result<api::HttpsStatus, AdminError> {
         self.check_operator().await?;
