@@ -112,7 +112,13 @@ test('an admin sees the tasks of each node, the failing ones first', async () =>
 	assert.equal(await page.locator('[data-task]').count(), real.tasks.length);
 
 	const failing = { name: 'prune', purpose: 'deletes expired data', state: 'failing', last_error: '<b>disk full</b>', last_error_at: SINCE, failures: 7 };
-	const nodes = [real, { ...real, node: 'node-b' }, { node: 'node-c', answered: false, tasks: [] }, { ...real, node: 'node-d', tasks: [real.tasks[0], failing] }];
+	const working = { name: 'history', purpose: 'expires old versions', state: 'ok', last_success: SINCE, failures: 0 };
+	const nodes = [
+		{ node: 'node-a', answered: true, tasks: [working] },
+		{ node: 'node-b', answered: true, tasks: [working] },
+		{ node: 'node-c', answered: false, tasks: [] },
+		{ node: 'node-d', answered: true, tasks: [working, failing] }
+	];
 	await page.route('**/v1/tasks', (route) => route.fulfill({ json: { nodes } }));
 	await page.clock.install();
 	await page.reload();

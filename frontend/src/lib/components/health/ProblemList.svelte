@@ -1,13 +1,15 @@
 <!-- Every problem, with its severity, its start and its remedy. One of severity `ok` is a note. -->
 <script lang="ts">
 	import type { HealthProblem } from '$lib/api';
-	import { ago, dateTime, inUnits } from '$lib/format/format';
+	import { dateTime, duration, inUnits } from '$lib/format/format';
 	import { live } from '$lib/state/live.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import { GLYPHS, TITLES, TONES } from '$lib/state/verdict';
 	import Icon from '../Icon.svelte';
 
 	const { problems }: { problems: HealthProblem[] } = $props();
+
+	const age = (since: string) => duration(Math.max(0, live.now - Date.parse(since)) / 1000);
 </script>
 
 <!-- Nodes put commands between backticks. -->
@@ -26,7 +28,7 @@
 			<div class="break">
 				<p>{@render sentence(text)}</p>
 				{#if remedy}<p><strong>What to do:</strong> {@render sentence(remedy)}</p>{/if}
-				{#if severity !== 'ok'}<p class="hint">Since <time datetime={since}>{dateTime(since)}</time> ({ago(since, live.now)})</p>{/if}
+				{#if severity !== 'ok'}<p class="hint">Since <time datetime={since}>{dateTime(since)}</time> ({age(since)})</p>{/if}
 			</div>
 		</li>
 	{/each}
