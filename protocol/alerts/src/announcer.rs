@@ -208,7 +208,7 @@ impl Case<'_> {
         let announced = self.standing.undisputed_severity();
         let nearly = self.episode.severity_for(after - after / 4);
         let (urgency, severity) = if self.is_owed() {
-            (Urgency::Due, nearly.unwrap_or(Severity::of(problem.severity).min(Severity::Degraded)))
+            (Urgency::Due, nearly.unwrap_or(Severity::of(problem.severity)))
         } else if nearly > announced {
             (Urgency::Soon, nearly?)
         } else {

@@ -40,14 +40,14 @@ impl Episode {
     /// Notes a check that found the problem, `elapsed` after the one before. Time beyond `enough` is not counted.
     pub fn seen(&mut self, problem: &HealthProblem, elapsed: Duration, enough: Duration) {
         let severity = Severity::of(problem.severity);
-        // The first sighting says nothing about the time before it.
-        let elapsed = if self.problem.is_some() { elapsed } else { Duration::ZERO };
+        // The first sighting at a severity says nothing about the time before it.
+        let before = self.problem.as_ref().map(|before| Severity::of(before.severity));
         for (lasted, level) in self.lasted.iter_mut().zip(Severity::ALL) {
-            *lasted = if level <= severity {
-                (*lasted + elapsed).min(enough)
-            } else {
-                lasted.saturating_sub(elapsed / 2)
-            };
+            if level > severity {
+                *lasted = lasted.saturating_sub(elapsed / 2);
+            } else if Some(level) <= before {
+                *lasted = (*lasted + elapsed).min(enough);
+            }
         }
         self.problem = Some(problem.clone());
         self.gone_since = None;

@@ -233,6 +233,18 @@ fn a_problem_that_ended_while_the_receiver_was_down_is_still_reported() {
 }
 
 #[test]
+fn a_message_that_is_delivered_late_has_the_severity_of_its_problem() {
+    let mut rig = Rig::new(false);
+    rig.refusal = Some(Some(Duration::from_secs(20 * 60)));
+    rig.run(11, &[one_machine()]);
+    rig.refusal = None;
+    rig.run(18, &[]);
+    rig.run(60, &[one_machine()]);
+    assert_eq!(rig.minutes(), [30]);
+    assert!(rig.text(0).starts_with("KeplerFS is at risk"), "{}", rig.text(0));
+}
+
+#[test]
 fn retry_after_is_obeyed_for_up_to_a_day() {
     for (asked, expected) in [(60, 70), (WEEK, 10 + 24 * 60)] {
         let mut rig = Rig::new(false);

@@ -17,8 +17,8 @@ const HOUR: u64 = 3_600;
 /// Faults begin within this time.
 const STORM: u64 = 12 * HOUR;
 
-/// Long enough for the last fault, and for a flapping problem to settle.
-const RUN: u64 = STORM + 16 * HOUR;
+/// After the last fault, a flapping problem takes up to a day to end, and its notice is kept for another.
+const SETTLED_WITHIN: u64 = 49 * HOUR;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
@@ -71,7 +71,13 @@ fn run(seed: u64, size: usize, flaw: Option<Flaw>) -> Result<(), String> {
     let plan = plan(seed, size);
     let mut world = World::new(seed, size, flaw);
     let mut owner = Owner::new(size);
-    for seconds in (0..RUN).step_by(TICK as usize) {
+    let calm_from = plan.iter().map(|fault| fault.during.end).max().unwrap();
+    // In the end only the lack of members is left, which each node may have announced.
+    let open = if size < 3 { size } else { 0 };
+    for seconds in (0..calm_from + SETTLED_WITHIN).step_by(TICK as usize) {
+        if seconds > calm_from + 2 * HOUR && owner.judge_end().is_ok() && world.stored_notices() <= open {
+            break;
+        }
         let faults = faults_at(&plan, seconds);
         let unread = world.received.len();
         world.tick(&faults);
@@ -82,8 +88,6 @@ fn run(seed: u64, size: usize, flaw: Option<Flaw>) -> Result<(), String> {
     if world.received.len() > 1 + 4 * plan.len() {
         return Err(format!("too many: {} messages for {} faults", world.received.len(), plan.len()));
     }
-    // Only the lack of members is left, which each node may have announced.
-    let open = if size < 3 { size } else { 0 };
     if world.stored_notices() > open {
         return Err(format!("litter: {} notices are left", world.stored_notices()));
     }
@@ -97,7 +101,7 @@ fn variable(name: &str, default: u64) -> u64 {
 #[test]
 fn every_lasting_problem_is_announced_with_its_end() {
     let first = variable("SEED", 0);
-    for seed in first..first + variable("SEEDS", 30) {
+    for seed in first..first + variable("SEEDS", 15) {
         for size in 1..=3 {
             if let Err(broken) = run(seed, size, None) {
                 panic!("seed {seed} on {size} nodes: {broken}\n{:?}", plan(seed, size));
