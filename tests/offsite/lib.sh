@@ -77,6 +77,14 @@ backup_has() { { kepler backup status --json || true; } | jq --exit-status ".bac
 # health_says WORDS
 health_says() { grep -qF "$1" <(kepler health); }
 
+# announced started|resolved FILE PATTERN: prints the messages in which such a problem starts or ends.
+announced() {
+  case $1 in
+    started) sed -E 's/ (Resolved|Still open):.*//' "$2" ;;
+    resolved) sed -E 's/ Still open:.*//' "$2" | grep -o 'Resolved:.*' ;;
+  esac | grep -E -- "- (keeps coming back: )?$3"
+}
+
 # describe FOLDER: the name, type, mode, time, link target and content of everything in it.
 describe() { (cd "$1" && find . -mindepth 1 -printf '%p %y %m %T@ %l\n' -type f -exec cksum {} + | sort); }
 

@@ -15,12 +15,18 @@ class Handler(BaseHTTPRequestHandler):
         kind, body = self.path.split("/")[1], self.rfile.read(int(self.headers.get("Content-Length", 0)))
         status, answer = (307, b"") if kind == "moved" else self.forward(body) if kind == "bucket" else self.note(kind, body)
         self.send_response(status)
+        if status == 429:
+            self.send_header("Retry-After", "86400")
         self.send_header("Location", "/ntfy/elsewhere")
         self.send_header("Content-Length", str(len(answer)))
         self.end_headers()
         self.wfile.write(answer)
 
     def note(self, kind, body):
+        if kind == "busy":
+            with open(kind, "a") as requests:
+                print(self.command, file=requests)
+            return 429, b"too many messages"
         try:
             text = json.loads(body)["text"] if kind == "slack" else body.decode()
         except ValueError:
