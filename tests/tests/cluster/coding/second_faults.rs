@@ -4,13 +4,13 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_protocol::api::{Health, HealthStatus};
-use kepler_protocol::chunk::{Chunk, ChunkId};
-use kepler_protocol::shard;
+use kepler_protocol::api::{Health, HealthStatus, NodeHealth};
+use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
+use kepler_protocol::shard::{self, Scheme};
 use kepler_tests::cluster::{Cluster, Node, eventually};
 
 use super::repair::coded;
-use crate::healing::{Stored, read_all};
+use crate::healing::{self, Stored, read_all};
 
 /// No periodic comparison comes in time, and a dead node keeps its place.
 const QUIET: [(&str, &str); 2] = [("INVENTORY_INTERVAL_SECS", "86400"), ("REPAIR_DELAY_SECS", "86400")];
@@ -97,6 +97,44 @@ async fn an_upload_replaces_the_rotten_shards_that_it_matches_and_health_withdra
     until_health(node, "health reports the other file", |health| health.missing == 1).await?;
     node.put(&files[1].name, files[1].bytes()).await?;
     until_health(node, "health is ok", |health| health.status == HealthStatus::Ok).await.map(drop)
+}
+
+#[tokio::test]
+async fn after_a_lost_database_a_lone_shard_is_a_loss_only_if_a_file_needs_it() -> Result<()> {
+    let (mut cluster, files) = coded(3, 1, &QUIET).await?;
+    let (file, holder) = (&files[0], 2);
+    cluster.nodes[holder].kill();
+    for name in ["kepler.db", "kepler.db-wal", "kepler.db-shm"] {
+        let _ = fs::remove_file(cluster.nodes[holder].data.join(name));
+    }
+    for node in &cluster.nodes[..holder] {
+        fs::remove_file(shard_of(node, file)?.1)?;
+    }
+    // All that a crash left of an upload that was never acknowledged.
+    let first = Scheme::TwoPlusOne.shard(0).context("no first shard")?;
+    let orphan = Chunk::seal(ChunkId::of(Codec::Raw, b"interrupted"), 1 << 19, first, vec![7; 1 << 18]);
+    let [a, b, ..] = *orphan.id().digest();
+    let folder = cluster.nodes[holder].data.join(format!("chunks/{:02x}/{b:02x}", a >> 4));
+    let path = folder.join(orphan.id().to_string());
+    fs::create_dir_all(folder)?;
+    fs::write(&path, orphan.bytes())?;
+    cluster.nodes[holder].start()?;
+    cluster.settle().await?;
+
+    // No other node has a shard of the file, so none can bring the holder its reference.
+    let node = &cluster.nodes[holder];
+    let reports_loss = |it: &NodeHealth| it.node.as_str() == node.id && it.missing > 0;
+    let health =
+        until_health(node, "the holder reports the loss", |it| it.nodes.iter().any(reports_loss)).await?;
+    ensure!(health.missing == 1, "{health:?}");
+    ensure!(healing::verify(node).await?.1.missing == 1);
+
+    node.put(&file.name, file.bytes()).await?;
+    until_health(node, "health is ok", |health| health.status == HealthStatus::Ok).await?;
+    let (lines, total) = healing::verify(node).await?;
+    ensure!(total.ok, "{lines:?}");
+    ensure!(path.exists(), "a shard in doubt was deleted");
+    Ok(())
 }
 
 #[tokio::test]
