@@ -137,7 +137,11 @@ impl Announcer {
         let changed: BTreeSet<ProblemId> = changes.iter().map(|change| change.notice.problem()).collect();
         let unchanged =
             standings.iter().filter(|(id, _)| !changed.contains(id)).filter_map(|(id, standing)| {
-                Some(Unchanged { severity: standing.severity()?, summary: self.summary(id, standing)? })
+                Some(Unchanged {
+                    kind: id.kind.clone(),
+                    severity: standing.severity()?,
+                    summary: self.summary(id, standing)?,
+                })
             });
         Some(message::compose(self.me, changes, unchanged.collect()))
     }

@@ -1,6 +1,6 @@
 //! The text of a message.
 
-use kepler_api::HealthStatus;
+use kepler_api::{HealthStatus, ProblemKind};
 use kepler_types::node_id::NodeId;
 
 use crate::records::{Notice, Severity};
@@ -33,7 +33,8 @@ pub struct Message {
 pub enum Occasion {
     /// The periodic sign of life.
     Heartbeat,
-    /// Problems started, ended or are still open. It has the worst that is open, or `Ok`.
+    /// Problems started, ended or are still open. It has the worst that is open, or `Ok`. Too few machines do not count,
+    /// because a monitor would then never see a small cluster recover.
     News(HealthStatus),
 }
 
@@ -65,6 +66,7 @@ pub struct Change {
 /// A problem that stays open, and that a message has no news of.
 #[derive(Debug)]
 pub struct Unchanged {
+    pub kind: ProblemKind,
     pub severity: Severity,
     pub summary: String,
 }
@@ -101,8 +103,13 @@ pub fn fit(changes: &mut Vec<Change>) {
 
 /// A message from `node` with these changes, which must [`fit`].
 pub fn compose(node: NodeId, changes: Vec<Change>, mut unchanged: Vec<Unchanged>) -> Message {
-    let severities = changes.iter().filter_map(|change| change.notice.severity);
-    let worst = severities.chain(unchanged.iter().map(|problem| problem.severity)).max();
+    let changed =
+        changes.iter().filter_map(|change| Some((change.notice.problem().kind, change.notice.severity?)));
+    let open: Vec<_> =
+        changed.chain(unchanged.iter().map(|problem| (problem.kind.clone(), problem.severity))).collect();
+    let worst = open.iter().map(|(_, severity)| *severity).max();
+    let breakages = open.iter().filter(|(kind, _)| *kind != ProblemKind::TOO_FEW_MEMBERS);
+    let status = breakages.map(|(_, severity)| severity.status()).max().unwrap_or(HealthStatus::Ok);
     let mut text = format!("KeplerFS {} (reported by {node}).", state(worst));
     for (section, heading) in [
         (Section::Started, ""),
@@ -128,7 +135,7 @@ pub fn compose(node: NodeId, changes: Vec<Change>, mut unchanged: Vec<Unchanged>
     debug_assert!(text.len() <= MAX_TEXT, "{text}");
     Message {
         text,
-        occasion: Occasion::News(worst.map_or(HealthStatus::Ok, Severity::status)),
+        occasion: Occasion::News(status),
         notices: changes.into_iter().map(|change| change.notice).collect(),
     }
 }

@@ -10,7 +10,7 @@ use kepler_types::time::{Instant, UnixMillis};
 use crate::announcer::MAX_PROBLEMS;
 use crate::ledger::MAX_UNSAVED;
 use crate::records::Notice;
-use crate::{Check, MAX_TEXT, Watcher};
+use crate::{Check, MAX_TEXT, Occasion, Watcher};
 
 const WEEK: u64 = 7 * 24 * 60;
 
@@ -40,6 +40,7 @@ struct Rig {
     attempts: usize,
     /// The minute and the text of each accepted message.
     received: Vec<(u64, String)>,
+    occasions: Vec<Occasion>,
 }
 
 impl Rig {
@@ -57,6 +58,7 @@ impl Rig {
             refusal: None,
             attempts: 0,
             received: Vec::new(),
+            occasions: Vec::new(),
         }
     }
 
@@ -83,6 +85,7 @@ impl Rig {
                     self.watcher.handle_undelivered(now, "503".to_owned(), retry_after);
                 } else {
                     self.received.push((self.seconds / 60, message.text.clone()));
+                    self.occasions.push(message.occasion);
                     self.watcher.handle_delivered(now, message);
                 }
             }
@@ -117,6 +120,12 @@ fn a_problem_is_announced_with_its_end_beside_a_worse_one() {
     assert_eq!(rig.text(1), format!("{at_risk}\n- usb is late: plug it in\n{rest}"));
     assert_eq!(rig.text(2), format!("{at_risk}\nResolved:\n- usb is late\n{rest}"));
     assert_eq!(rig.text(3), "KeplerFS is healthy again (reported by a).\nResolved:\n- one member");
+    let ok = HealthStatus::Ok;
+    assert_eq!(
+        rig.occasions,
+        [ok, Degraded, ok, ok].map(Occasion::News),
+        "a monitor sees one machine recover"
+    );
     assert_eq!(rig.stored, [], "old notices are deleted");
 }
 
