@@ -288,7 +288,12 @@ fn certificates(survey: &Survey) -> Vec<Finding> {
     });
     let failed = survey.https.problem.as_ref().map(|problem| {
         let problem = format!("the last order of a certificate failed: {problem}");
-        finding(Severity::Warning, &[], problem, "remove the cause, and run `kepler https enable` again")
+        finding(
+            Severity::Warning,
+            &[],
+            problem,
+            "remove the cause, and run `kepler https enable` again, or `kepler https renew`",
+        )
     });
     expiring.chain(failed).collect()
 }
