@@ -52,7 +52,7 @@ pub enum Backup {
         #[arg(value_parser = word)]
         name: String,
     },
-    /// Bring files, keys, quotas and policies back into a new cluster.
+    /// Bring files, keys, quotas and policies back into a new cluster, or repair lost files in this one.
     ///
     /// It replaces and deletes nothing. If it is interrupted, run it again. For a disk, run it on the machine that has the disk.
     #[command(after_help = "Example:

@@ -95,6 +95,7 @@ fn chunks_on_a_missing_disk_are_not_given_up() {
 fn a_loss_that_may_be_repaired_by_now_gets_no_destructive_advice() {
     let said = reasons(&health(3, &[], |n, node| node.missing = if n == 0 { 2 } else { 0 }));
     assert!(said.contains("no intact copy left") && !said.contains("purge"), "{said}");
+    assert!(said.contains("kepler backup restore"), "{said}");
 }
 
 #[test]
