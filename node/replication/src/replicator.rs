@@ -197,6 +197,11 @@ impl Driver {
                 gc_grace: config.gc_grace,
                 inputs: sender,
                 is_recount_blocked: Arc::default(),
+                inventory: handles.tasks.reporter(Spec::new(
+                    "inventory",
+                    "lists the local chunks for repair and garbage collection",
+                )),
+                scrubs: handles.tasks.reporter(Spec::new("scrub", "checks the local chunks for corruption")),
             },
             told: None,
             replies: BTreeMap::new(),

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicBool;
 
 use futures::future::{BoxFuture, Shared};
 use futures::{StreamExt as _, stream};
+use kepler_base::tasks::Reporter;
 use kepler_chunks::replicator;
 use kepler_chunks::replicator::holding::Need;
 use kepler_chunks::replicator::message::{Answer, Inspected, Vouch};
@@ -36,6 +37,10 @@ pub(super) struct Worker {
     pub(super) inputs: mpsc::UnboundedSender<Input>,
     /// Whether the last recount met a manifest that it could not read.
     pub(super) is_recount_blocked: Arc<AtomicBool>,
+    /// The attempts to list the local chunks, on which repair and garbage collection depend.
+    pub(super) inventory: Reporter,
+    /// The steps of the scrub.
+    pub(super) scrubs: Reporter,
 }
 
 impl Worker {
@@ -61,7 +66,8 @@ impl Worker {
                 .throttle()
                 .beside_clients(worker.handles.store.holdings().page(after))
                 .await;
-            Done::Page(or_warn(page.map(Some), "could not list the local chunks", None))
+            worker.inventory.report(page.as_ref().map(drop));
+            Done::Page(page.ok())
         });
     }
 
@@ -231,6 +237,7 @@ impl Worker {
                     self.chunks.note_quarantined(*id);
                 }
                 step.unreadable.into_iter().for_each(|id| self.report_unreadable(id));
+                self.scrubs.succeeded();
                 Scrubbed {
                     checked: step.checked,
                     bad: step.bad,
@@ -239,7 +246,7 @@ impl Worker {
                 }
             }
             Err(error) => {
-                warn!(%error, "could not scrub chunks");
+                self.scrubs.failed(&error);
                 Scrubbed::default()
             }
         }

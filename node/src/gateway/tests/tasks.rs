@@ -27,9 +27,11 @@ const NEED_DATABASE: &[&str] = &[
     "gauges",
     "history-count",
     "history-sweep",
+    "inventory",
     "member-loads",
     "queue-delivery",
     "queue-redirection",
+    "scrub",
 ];
 
 /// The tables that the test hides. Without `files`, which has the records, the node would stop.
@@ -52,7 +54,12 @@ const REFUSE_ROSTER: &str = "
 #[tokio::test]
 async fn every_task_that_keeps_failing_is_a_problem_until_it_works_again() {
     let disk = tempfile::tempdir().unwrap();
-    let settings = [("CHUNK_DIRS", disk.path().to_str().unwrap()), ("PROMISE_SECS", "2")];
+    let settings = [
+        ("CHUNK_DIRS", disk.path().to_str().unwrap()),
+        ("PROMISE_SECS", "2"),
+        ("INVENTORY_INTERVAL_SECS", "1"),
+        ("SCRUB_INTERVAL_SECS", "1"),
+    ];
     let node = TestNode::ready_with_patience(&settings, IMPATIENT).await;
     let gateway = Gateway::on(node, Config::default()).await;
     let node = &gateway.node;
