@@ -465,7 +465,7 @@ In /etc/fstab:
     /// Back the cluster up to S3 or a disk, and restore it from there.
     #[command(subcommand)]
     Backup(Backup),
-    /// Get a message when health turns bad.
+    /// Get a message when a problem starts or ends.
     #[command(subcommand)]
     Alert(Alert),
     /// Print a node's events until interrupted.
