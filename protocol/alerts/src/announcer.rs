@@ -137,11 +137,12 @@ impl Announcer {
         let changed: BTreeSet<ProblemId> = changes.iter().map(|change| change.notice.problem()).collect();
         let unchanged =
             standings.iter().filter(|(id, _)| !changed.contains(id)).filter_map(|(id, standing)| {
-                Some(Unchanged {
-                    kind: id.kind.clone(),
-                    severity: standing.severity()?,
-                    summary: self.summary(id, standing)?,
-                })
+                let mut summary = self.summary(id, standing)?;
+                let gone_for = self.episodes.get(id).and_then(|episode| episode.gone_for(round.now));
+                if gone_for.is_some_and(|gone| !gone.is_zero()) {
+                    summary.push_str(" (seems to have ended)");
+                }
+                Some(Unchanged { kind: id.kind.clone(), severity: standing.severity()?, summary })
             });
         Some(message::compose(self.me, changes, unchanged.collect()))
     }

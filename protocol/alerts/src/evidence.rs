@@ -28,6 +28,10 @@ pub fn would_show(health: &Health, problem: &ProblemId) -> bool {
     if health.nodes.iter().any(|node| node.answered && node.clock_unset) || has(Kind::NOT_READY) {
         return false;
     }
+    // A chunk that could not be replaced is no longer there for the next scrub to find.
+    if *kind == Kind::CORRUPTION && has(Kind::CHUNKS_MISSING) {
+        return false;
+    }
     if SELF_REPORTED.contains(kind) {
         let (member, part) = problem.subject.split_once(':').unwrap_or((&problem.subject, ""));
         // A member that is no longer listed has left, and its problems with it.
@@ -39,6 +43,11 @@ pub fn would_show(health: &Health, problem: &ProblemId) -> bool {
     }
     // The answering node's records may be outdated.
     if has(Kind::NO_MAJORITY) || has(Kind::CATALOG_UNREADABLE) {
+        return false;
+    }
+    // One silent member may be the only one that knows of these.
+    let is_summed = [Kind::CHUNKS_MISSING, Kind::COPIES_QUEUED, Kind::ALERT_FAILING].contains(kind);
+    if is_summed && health.nodes.iter().any(|node| !node.answered) {
         return false;
     }
     // The counts of chunks are too low while members compare, and a chunk that got worse is counted elsewhere.

@@ -28,4 +28,4 @@ mod tests;
 mod watcher;
 
 pub use self::message::{MAX_TEXT, Message, Occasion};
-pub use self::watcher::{Check, WATCHERS, Watcher, check_period};
+pub use self::watcher::{Check, WATCHERS, Watcher, announced_status, check_period};

@@ -93,7 +93,11 @@ fn one_line(text: &str, most: usize) -> String {
 
 /// Keeps the most urgent changes that fit one message. The others stay due, and get the next.
 pub fn fit(changes: &mut Vec<Change>) {
-    changes.sort_by_key(|change| (change.section, std::cmp::Reverse(change.notice.severity)));
+    changes.sort_by_key(|change| {
+        // An absent member is the cause of most other problems, and says which machine to look at.
+        let is_consequence = change.notice.problem().kind != ProblemKind::MEMBER_AWAY;
+        (change.section, is_consequence, std::cmp::Reverse(change.notice.severity))
+    });
     let mut length = 0;
     changes.retain(|change| {
         length += item(&change.line).len();
@@ -108,8 +112,7 @@ pub fn compose(node: NodeId, changes: Vec<Change>, mut unchanged: Vec<Unchanged>
     let open: Vec<_> =
         changed.chain(unchanged.iter().map(|problem| (problem.kind.clone(), problem.severity))).collect();
     let worst = open.iter().map(|(_, severity)| *severity).max();
-    let breakages = open.iter().filter(|(kind, _)| *kind != ProblemKind::TOO_FEW_MEMBERS);
-    let status = breakages.map(|(_, severity)| severity.status()).max().unwrap_or(HealthStatus::Ok);
+    let status = monitor_status(open);
     let mut text = format!("KeplerFS {} (reported by {node}).", state(worst));
     for (section, heading) in [
         (Section::Started, ""),
@@ -138,6 +141,12 @@ pub fn compose(node: NodeId, changes: Vec<Change>, mut unchanged: Vec<Unchanged>
         occasion: Occasion::News(status),
         notices: changes.into_iter().map(|change| change.notice).collect(),
     }
+}
+
+/// The status in [`Occasion::News`], by the kinds and severities of the open problems.
+pub fn monitor_status(open: impl IntoIterator<Item = (ProblemKind, Severity)>) -> HealthStatus {
+    let breakages = open.into_iter().filter(|(kind, _)| *kind != ProblemKind::TOO_FEW_MEMBERS);
+    breakages.map(|(_, severity)| severity.status()).max().unwrap_or(HealthStatus::Ok)
 }
 
 fn list_while_they_fit(text: &mut String, problems: &[Unchanged]) {

@@ -10,7 +10,7 @@ use kepler_types::time::{Instant, UnixMillis};
 use crate::announcer::MAX_PROBLEMS;
 use crate::ledger::MAX_UNSAVED;
 use crate::records::Notice;
-use crate::{Check, MAX_TEXT, Occasion, Watcher};
+use crate::{Check, MAX_TEXT, Occasion, Watcher, announced_status};
 
 const WEEK: u64 = 7 * 24 * 60;
 
@@ -193,6 +193,41 @@ fn a_silent_member_has_not_fixed_its_disk() {
     rig.nodes[1] = NodeHealth::idle(node("b"));
     rig.run(60, &[]);
     assert_eq!(rig.minutes(), [10, 80]);
+}
+
+#[test]
+fn a_silent_member_has_not_delivered_its_queue() {
+    let mut rig = Rig::new(false);
+    rig.run(20, &[HealthProblem::new(ProblemKind::COPIES_QUEUED, Degraded, "queued")]);
+    rig.nodes[1] = NodeHealth::silent(node("b"));
+    rig.run(60, &[]);
+    assert_eq!(rig.minutes(), [10]);
+    assert_eq!(announced_status(rig.stored.clone()), Degraded);
+
+    rig.nodes[1] = NodeHealth::idle(node("b"));
+    rig.run(2, &[]);
+    assert_eq!(announced_status(rig.stored.clone()), HealthStatus::Ok);
+}
+
+#[test]
+fn an_absent_member_is_named_before_its_consequences() {
+    let mut rig = Rig::new(false);
+    let no_majority = HealthProblem::new(ProblemKind::NO_MAJORITY, HealthStatus::Unavailable, "no majority");
+    rig.run(
+        20,
+        &[no_majority, HealthProblem::new(ProblemKind::MEMBER_AWAY, Degraded, "b is dead").on(node("b"))],
+    );
+    assert!(rig.text(0).contains("\n- b is dead\n- no majority\n"), "{}", rig.text(0));
+}
+
+#[test]
+fn a_problem_whose_end_is_not_due_yet_is_not_listed_as_present() {
+    let mut rig = Rig::new(false);
+    rig.run(20, &[late("usb")]);
+    rig.restart();
+    rig.run(2, &[]);
+    rig.run(1, &[HealthProblem::new(ProblemKind::CORRUPTION, HealthStatus::Ok, "corrupt").on(node("b"))]);
+    assert!(rig.text(1).contains("\n- usb is late (seems to have ended)\n"), "{}", rig.text(1));
 }
 
 #[test]

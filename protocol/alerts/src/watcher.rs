@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use kepler_api::{AlertInfo, FailingAlert, Health, HealthProblem, ProblemKind};
+use kepler_api::{AlertInfo, FailingAlert, Health, HealthProblem, HealthStatus, ProblemKind};
 use kepler_types::node_id::NodeId;
 use kepler_types::time::{Instant, UnixMillis};
 
 use crate::announcer::{Announcer, Round};
 use crate::delivery::Outage;
-use crate::message::Message;
+use crate::ledger::Ledger;
+use crate::message::{Message, monitor_status};
 use crate::records::Notice;
 
 /// How many members watch health: the first that are reachable, in the order of their names.
@@ -21,6 +22,15 @@ const LONGEST_PERIOD: Duration = Duration::from_secs(30);
 /// The time between two checks of health for an alert.
 pub fn check_period(alert: &AlertInfo) -> Duration {
     (Duration::from_secs(alert.after_secs) / 20).clamp(SHORTEST_PERIOD, LONGEST_PERIOD)
+}
+
+/// The status that the last message with these stored notices has reported. A test message must not change it.
+pub fn announced_status(notices: Vec<Notice>) -> HealthStatus {
+    let mut ledger = Ledger::default();
+    ledger.set_stored(notices);
+    monitor_status(
+        ledger.standings().into_iter().filter_map(|(id, standing)| Some((id.kind, standing.severity()?))),
+    )
 }
 
 /// One check of health.
