@@ -21,6 +21,7 @@ use std::fmt;
 use std::time::Duration;
 
 use kepler_api::HealthStatus;
+use kepler_types::typed;
 use reqwest::{Client, RequestBuilder, Url};
 
 use self::monitor::Check;
@@ -84,8 +85,16 @@ impl fmt::Display for Undelivered {
 
 impl std::error::Error for Undelivered {}
 
-/// The part of a URL that is no secret: its scheme, host and port. `None` unless it is an http or https URL.
+/// A URL without the blanks, quotes and angle brackets that copying from a mail or a chat leaves around it.
+pub fn as_pasted(text: &str) -> &str {
+    typed::value(text).trim_matches(['<', '>', '"'])
+}
+
+/// The part of a URL that is no secret: its scheme, host and port. `None` unless it is an http or https URL on one line.
 pub fn server(url: &str) -> Option<String> {
+    if url.trim().contains(char::is_control) {
+        return None;
+    }
     Some(parse(url)?.origin().ascii_serialization())
 }
 

@@ -4,8 +4,9 @@ mod watch;
 
 use std::sync::Arc;
 
+use kepler_alerts::announced_status;
 use kepler_alerts::records::{Alert, AnnouncedStatus, Notice};
-use kepler_api::{AlertInfo, DAY, Durability, NewAlert};
+use kepler_api::{AlertInfo, DAY, Durability, HealthStatus, NewAlert};
 use kepler_offsite::webhook;
 use kepler_offsite::webhook::{Message, Occasion};
 use kepler_replication::Handles;
@@ -39,14 +40,15 @@ impl Alerts {
         NewAlert { url, heartbeat, after_secs }: NewAlert,
     ) -> Result<AlertInfo, AdminError> {
         let invalid = |why: &str| AdminError::Invalid(why.to_owned());
-        let server = webhook::server(&url)
-            .ok_or_else(|| invalid("expected an http or https URL of up to 2,048 bytes"))?;
+        let url = webhook::as_pasted(&url);
+        let server = webhook::server(url)
+            .ok_or_else(|| invalid("expected an http or https URL on one line, of up to 2,048 bytes"))?;
         let after_secs = after_secs.unwrap_or(DEFAULT_AFTER_SECS);
         if !(1..=30 * DAY.as_secs()).contains(&after_secs) {
             return Err(invalid("the delay of an alert must be from a second to 30 days"));
         }
         self.names.requires(level::BACKUPS).await?;
-        let url = url.trim().as_bytes();
+        let url = url.as_bytes();
         let others = self.list().await?;
         for other in &others {
             if self.keys.unseal(&other.sealed).await? == url {
@@ -78,18 +80,24 @@ impl Alerts {
 
     pub(crate) async fn remove(&self, id: &String) -> Result<(), AdminError> {
         self.find(id).await?;
+        // The alert goes first: a watcher that still had it without its notices would announce everything again.
+        self.records.delete::<Alert>(id).await?;
         for notice in self.notices(id).await? {
             self.records.delete::<Notice>(&Notice::key(id, notice.id)).await?;
         }
-        self.records.delete::<AnnouncedStatus>(id).await?;
-        Ok(self.records.delete::<Alert>(id).await?)
+        Ok(self.records.delete::<AnnouncedStatus>(id).await?)
     }
 
     /// Sends a test message from this node.
     pub(crate) async fn test(&self, id: &String) -> Result<(), AdminError> {
         let alert = self.find(id).await?;
         let text = format!("This is a test of KeplerFS's alerts (sent by {}).", self.handles.me);
-        webhook::post(&self.url(&alert).await?, Message { text: &text, occasion: Occasion::Test })
+        // A monitor takes a test for a success, which would clear a real alarm.
+        let occasion = match announced_status(self.notices(id).await?) {
+            HealthStatus::Ok => Occasion::Test,
+            status => Occasion::News(status),
+        };
+        webhook::post(&self.url(&alert).await?, Message { text: &text, occasion })
             .await
             .map_err(|error| AdminError::Target(format!("post to {}: {error}", alert.info.server)))
     }

@@ -80,6 +80,10 @@ impl Reply {
                 format!("the server answered {status}, and redirects are not followed: give the final URL");
             return Err(Undelivered::new(reason));
         }
+        if status.is_success() && self.is_sign_in_page() {
+            let reason = "the server answered with a sign-in page: let a proxy in front of it pass this URL";
+            return Err(Undelivered::new(reason.to_owned()));
+        }
         let is_dropped = self.says_not_ok() || [UNKNOWN_CHECK, RATE_LIMITED].contains(&&*self.body);
         if status.is_success() && !is_dropped {
             return Ok(());
@@ -94,6 +98,11 @@ impl Reply {
             reason = format!("{reason}: {quoted}");
         }
         Err(Undelivered { reason, retry_after: self.wait() })
+    }
+
+    fn is_sign_in_page(&self) -> bool {
+        self.body.starts_with('<')
+            && self.body.to_lowercase().replace(['"', '\''], "").contains("type=password")
     }
 
     fn says_not_ok(&self) -> bool {

@@ -276,3 +276,20 @@ async fn an_error_is_short_and_has_no_secret_whatever_the_server_echoes() {
     assert!(moved.refused("/hunter2").await.reason.contains("redirects are not followed"));
     assert_eq!(moved.requests().len(), 1);
 }
+
+#[test]
+fn a_pasted_url_loses_what_surrounds_it() {
+    let url = "https://ntfy.test/topic";
+    for pasted in
+        [format!("<{url}>"), format!("'{url}'"), format!("\u{a0}“{url}”\r\n"), format!("{url}\"\u{200b}")]
+    {
+        assert_eq!(as_pasted(&pasted), url);
+    }
+    assert_eq!(server("https://ntfy.test/to\npic"), None);
+}
+
+#[tokio::test]
+async fn a_sign_in_page_is_no_delivery() {
+    let server = Mock::start(|_| Response::new(200, r#"<html><input type="password"></html>"#)).await;
+    assert!(server.refused("/topic").await.reason.contains("sign-in page"));
+}
