@@ -139,7 +139,7 @@ impl Store {
             open::directory(config, &meters)?;
         let references = References::new(database.clone());
         let chunks = StoredChunks::new(database.clone(), blobs.clone(), space.clone(), references.clone());
-        let scrubber = Scrubber::new(database.clone(), blobs.clone(), chunks.clone());
+        let scrubber = Scrubber::new(database.clone(), blobs.clone(), chunks.clone(), references.clone());
         let disks = Disks {
             db: database.clone(),
             blobs: blobs.clone(),

@@ -19,6 +19,8 @@ use crate::chunks::{StoredChunks, UNREADABLE, forget_lost, insert_row};
 use crate::columns::{meta, set_meta};
 use crate::database::Database;
 use crate::error::{DatabaseError, ReadError, WriteError};
+use crate::references::References;
+use crate::unclaimed::has_open_hold;
 
 /// What to do with a chunk that has a read error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,11 +74,17 @@ pub struct Scrubber {
     db: Database,
     blobs: Arc<Blobs>,
     chunks: StoredChunks,
+    references: References,
 }
 
 impl Scrubber {
-    pub(crate) const fn new(db: Database, blobs: Arc<Blobs>, chunks: StoredChunks) -> Self {
-        Self { db, blobs, chunks }
+    pub(crate) const fn new(
+        db: Database,
+        blobs: Arc<Blobs>,
+        chunks: StoredChunks,
+        references: References,
+    ) -> Self {
+        Self { db, blobs, chunks, references }
     }
 
     /// Sets the bytes of a chunk aside as evidence and forgets the chunk, but not its references: they hold
@@ -217,8 +225,17 @@ impl Scrubber {
             if !self.blobs.recover_file(id, size) {
                 continue;
             }
-            adopted +=
-                u64::from(self.db.execute_now(move |db| Ok(insert_row(db, &id, size, None, false, &[])?))?);
+            let references = self.references.clone();
+            let inserted = self.db.execute_now(move |db| {
+                let is_new = insert_row(db, &id, size, None, false, &[])?;
+                // This search runs beside the start. If the database turned out to be an old one, the file may be the
+                // only copy of a newer upload, and the other chunks were put in doubt before it had a row.
+                if is_new && (references.doubts() > 0 || has_open_hold(db)?) {
+                    references.doubt(db, &id)?;
+                }
+                Ok(is_new)
+            });
+            adopted += u64::from(inserted?);
         }
         if adopted > 0 {
             info!(chunks = adopted, "indexed chunk files that a crash left without a database row");

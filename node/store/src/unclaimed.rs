@@ -223,6 +223,11 @@ impl Unclaimed {
     }
 }
 
+/// Whether a hold still takes chunks.
+pub(crate) fn has_open_hold(db: &Connection) -> Result<bool, DatabaseError> {
+    Ok(open(db)?.is_some())
+}
+
 /// The open hold and the end of its time, unless it was released.
 fn open(db: &Connection) -> Result<Option<(Dot, i64)>, DatabaseError> {
     match one(db, "SELECT value FROM meta WHERE key = ?1", [OPEN], |row| decode::<(Dot, i64)>(row, 0))? {

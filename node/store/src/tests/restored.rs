@@ -79,6 +79,18 @@ async fn a_hold_keeps_and_counts_only_the_chunks_that_no_file_named_when_it_was_
 }
 
 #[tokio::test]
+async fn a_chunk_file_that_is_found_after_the_hold_was_opened_is_in_doubt_too() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path());
+    store.chunks().put(large("newer than the database"), &[]).await.unwrap();
+    store.database().execute(|db| Ok(db.execute("DELETE FROM chunks", [])?)).await.unwrap();
+    store.unclaimed().open_hold().await.unwrap();
+    let handle = store.clone();
+    tokio::task::spawn_blocking(move || handle.scrubber().adopt_strays()).await.unwrap().unwrap();
+    assert_eq!(store.unclaimed().orphans().await.unwrap(), Orphans::Some);
+}
+
+#[tokio::test]
 async fn the_inventory_does_not_look_at_a_disk_that_rests() {
     let dir = tempfile::tempdir().unwrap();
     let disk = dir.path().join("disk");
