@@ -39,7 +39,7 @@ const MAX_FILE_DELAY: Duration = Duration::from_secs(300);
 
 /// Runs until the key is refused or the program is stopped.
 pub async fn run(client: &Client, output: &Output, local: &Path, config: &Config) -> Result<()> {
-    let mut watch = Watch { output, config, warnings: BTreeSet::new() };
+    let mut watch = Watch { output, config, warnings: BTreeSet::new(), was_unauthorized: false };
     loop {
         let Err(error) = async { watch.follow(Session::open(client, local, config)?).await }.await;
         if !error.is::<Missing>() {
@@ -55,6 +55,8 @@ struct Watch<'a> {
     config: &'a Config,
     /// Those of the last pass, which are not repeated.
     warnings: BTreeSet<String>,
+    /// Whether the last pass was refused with 401.
+    was_unauthorized: bool,
 }
 
 impl Watch<'_> {
@@ -114,8 +116,12 @@ impl Watch<'_> {
         report.bar.finish_and_clear();
         let problems = session.failures().chain(session.skipped());
         let mut warnings: BTreeSet<_> = problems.map(|(path, why)| format!("{path}: {why}")).collect();
+        // A valid key also gets 401 if its permissions change during a request, so only a second one ends the sync.
+        let is_unauthorized = passed.as_ref().is_err_and(|error| status(error) == Some(401));
+        let was_unauthorized = std::mem::replace(&mut self.was_unauthorized, is_unauthorized);
+        let may_recover = is_unauthorized && !was_unauthorized;
         warnings.extend(match &passed {
-            Err(error) if is_final(error) => return passed.map(Some),
+            Err(error) if is_final(error) && !may_recover => return passed.map(Some),
             Err(error) => Some(format!("{error:#}; retrying")),
             Ok(Condition::Paused(why)) => Some(format!("paused: {why}")),
             Ok(_) => None,
