@@ -249,7 +249,7 @@ async fn verbs_reach_all_members_and_the_cap_changes_on_running_nodes() -> Resul
         ensure!(out.status.success(), "{out:?}");
         let paused = becomes(&cluster.nodes[2], HealthStatus::Degraded).await?;
         let told = paused.reasons.join("\n");
-        ensure!(told.contains("paused") && told.contains("node-a, node-b, node-c"), "{told}");
+        ensure!(cluster.nodes.iter().all(|node| told.contains(&format!("paused on {}", node.id))), "{told}");
         let out = kepler(&cluster.nodes[2], &[verb, "--resume", "--all"]).await?;
         ensure!(out.status.success(), "{out:?}");
         becomes(&cluster.nodes[1], HealthStatus::Ok).await?;
