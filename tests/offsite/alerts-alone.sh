@@ -5,9 +5,9 @@ start_server
 cluster 1
 server=http://127.0.0.1:8000
 
-kepler status >status
-grep '^alerts  none' status
-grep '^backup  none' status
+kepler status >screen
+grep '^alerts  none' screen
+grep '^backup  none' screen
 kepler alert add $server/ntfy/topic --after 2s
 kepler alert add $server/heartbeat/topic --heartbeat --after 2s
 eventually announced started ntfy 'the cluster has one member'
