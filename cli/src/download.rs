@@ -16,6 +16,9 @@ use anyhow::{Context as _, Result};
 use futures::StreamExt as _;
 use futures::stream::FuturesOrdered;
 use indicatif::ProgressBar;
+use kepler_local::item::Time;
+use kepler_local::platform::flush;
+use kepler_local::platform::folder::Folder;
 use kepler_protocol::api::Inexact;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::holes::Holes;
@@ -31,10 +34,7 @@ use self::salvage::{lacks_chunk, salvage};
 use self::sparse::Sparse;
 use crate::client::Client;
 use crate::exit::Failure;
-use crate::item::Time;
 use crate::output::size;
-use crate::platform::flush;
-use crate::platform::folder::Folder;
 
 /// Chunks on their way at the same time.
 const IN_FLIGHT: usize = 4;

@@ -9,12 +9,12 @@ use std::io::Read;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
+use kepler_local::glob::Glob;
 use kepler_protocol::typed;
 use unicode_normalization::UnicodeNormalization as _;
 
 use crate::args::RuleArg;
 use crate::exit::Failure;
-use crate::glob::Glob;
 use crate::output::{complain, visible};
 
 /// The most rules of one sync.

@@ -7,12 +7,12 @@ use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
+use kepler_local::platform::{files, native_folder};
 use kepler_protocol::typed;
 use serde::{Deserialize, Serialize};
 
 use crate::address;
 use crate::exit::Failure;
-use crate::platform::{files, native_folder};
 
 /// Whom to ask where nothing is said: a node on this machine.
 const DEFAULT_URL: &str = "http://127.0.0.1:3000";

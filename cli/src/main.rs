@@ -10,20 +10,12 @@
 //! | [`upload`] | a file's way to a node |
 //! | [`download`] | its way back, each chunk verified |
 //! | [`leaves`] | which chunks a local file shares with a stored one |
-//! | [`paths`] | relative paths, and the names of conflict copies |
 //! | [`bandwidth`] | `--bwlimit` |
-//! | [`boundary`] | the mount points at which recursive commands stop |
-//! | [`restore`] | modes and times of fetched files |
 //! | [`warnings`] | conflicts, and metadata that was not copied |
-//! | [`platform`] | the calls that are specific to an operating system, except those of the mount |
 //! | [`given`] | names as people type them |
 //! | [`exclude`] | what a sync leaves alone |
-//! | [`glob`] | patterns for names |
-//! | [`item`] | files, links and folders, here and in the store |
 //! | [`login`] | which cluster is asked, and what lets us in |
-//! | [`links`] | links that others planted where a file is to be written |
 //! | `mount` | the FUSE file system, behind the feature `mount` |
-//! | [`places`] | where names of the store go on a disk |
 //! | [`setup`] | this machine's own node: its settings, its process, and joining a cluster |
 //! | [`report`] | what is said of many files |
 //! | [`output`] | tables, JSON, progress bars |
@@ -37,7 +29,6 @@
 mod address;
 mod args;
 mod bandwidth;
-mod boundary;
 mod client;
 mod command;
 mod confirm;
@@ -45,19 +36,12 @@ mod download;
 mod exclude;
 mod exit;
 mod given;
-mod glob;
-mod item;
 mod leaves;
-mod links;
 mod login;
 #[cfg(all(feature = "mount", target_os = "linux"))]
 mod mount;
 mod output;
-mod paths;
-mod places;
-mod platform;
 mod report;
-mod restore;
 #[cfg(target_os = "linux")]
 mod setup;
 mod upload;
@@ -68,7 +52,7 @@ use std::process::ExitCode;
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     #[cfg(windows)]
-    platform::terminal::enable_escape_codes();
+    kepler_local::platform::terminal::enable_escape_codes();
     let args = match args::parse(args::from_fstab(std::env::args_os().collect())) {
         Ok(args) => args,
         Err(error) => return usage(&error),

@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::fs::File;
 
 use anyhow::Result;
+use kepler_local::platform::files;
 use serde::Serialize;
 use serde_json::json;
 
 use crate::output::Output;
-use crate::platform::files;
 
 /// The most names of one kind that are kept for `--json`.
 const KEPT: usize = 1000;

@@ -6,11 +6,11 @@ use std::time::SystemTime;
 
 use bytesize::ByteSize;
 use clap::{Args as ClapArgs, ValueEnum};
+use kepler_local::glob::Glob;
 use kepler_protocol::{api, typed};
 
 use super::prefix;
 use super::transfer::Transfer;
-use crate::glob::Glob;
 
 #[derive(ClapArgs, Debug)]
 pub struct Put {

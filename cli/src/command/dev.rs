@@ -10,16 +10,16 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
+use kepler_local::links::{make_folder, refuse_foreign};
+use kepler_local::platform::process::{self, Interrupts};
 use kepler_protocol::api::{Cluster, Status};
 use serde_json::json;
 
 use crate::args::Dev;
 use crate::client::Client;
 use crate::exit::Failure;
-use crate::links::{make_folder, refuse_foreign};
 use crate::login::Login;
 use crate::output::Output;
-use crate::platform::process::{self, Interrupts};
 use crate::setup::service::{log_tail, node_program};
 
 /// How long a cluster on one machine may take to start, and to stop.

@@ -4,6 +4,7 @@ use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
 use std::time::SystemTime;
 
 use anyhow::{Context as _, Result};
+use kepler_local::platform::terminal::without_echo;
 use kepler_protocol::access::{Grant, KeyId, KeyKind, Right};
 use kepler_protocol::api::{CreatedKey, KeyInfo, Keys, NewKey};
 use kepler_protocol::time::UnixMillis;
@@ -19,7 +20,6 @@ use crate::client::Client;
 use crate::exit::{Cause, Failure};
 use crate::given::{as_folder, no_such, parse};
 use crate::output::{Output, table, visible};
-use crate::platform::terminal::without_echo;
 
 /// The most bytes that are read as a password. The node refuses far fewer.
 const MAX_PASSWORD_BYTES: u64 = 4096;

@@ -3,6 +3,8 @@
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
 
 use anyhow::{Context as _, Result};
+use kepler_local::platform::host_name;
+use kepler_local::platform::terminal::without_echo;
 use kepler_protocol::api::{Me, NewSession, Token};
 use kepler_protocol::typed;
 use reqwest::Method;
@@ -13,8 +15,6 @@ use crate::address;
 use crate::client::Client;
 use crate::login::{self, Given, Login};
 use crate::output::{Output, visible};
-use crate::platform::host_name;
-use crate::platform::terminal::without_echo;
 
 /// The longest key that is read, in bytes.
 const MAX_KEY: u64 = 4096;

@@ -20,6 +20,11 @@ use std::pin::pin;
 
 use anyhow::{Context as _, Result};
 use futures::{Stream, StreamExt as _};
+use kepler_local::boundary::Boundary;
+use kepler_local::item::{Item, Kind};
+use kepler_local::links::make_folder;
+use kepler_local::platform::flush;
+use kepler_local::platform::folder::Folder;
 use kepler_protocol::chunk::SMALL_BYTES;
 use serde::Serialize;
 use tokio::sync::Semaphore;
@@ -32,16 +37,11 @@ use self::trees::Trees;
 pub use self::two_way::control;
 use super::TRANSFERS;
 use crate::args::{Sync, in_store};
-use crate::boundary::Boundary;
 use crate::client::Client;
 use crate::exclude::Filter;
 use crate::exit::Failure;
 use crate::given::{in_folder, no_such};
-use crate::item::{Item, Kind};
-use crate::links::make_folder;
 use crate::output::{Output, size};
-use crate::platform::flush;
-use crate::platform::folder::Folder;
 use crate::report::{Report, ends_all};
 use crate::warnings::{Warning, Warnings};
 

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{self, Write};
 
-use crate::platform::files;
+use kepler_local::platform::files;
 
 /// The block size of common file systems, in bytes.
 const BLOCK: usize = 4096;

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use fuser::{Errno, FileAttr, INodeNo};
 use hashlink::LruCache;
+use kepler_local::paths::{LONGEST_PART, join};
 use parking_lot::Mutex;
 
 use super::deadline::Deadlines;
@@ -18,7 +19,6 @@ use super::scans::{Answer, Page, Scans};
 use super::store::{Found, Store};
 use super::tree::{STATUS, Tree};
 use super::unfinished::Unfinished;
-use crate::paths::{LONGEST_PART, join};
 
 /// Bytes that programs are advised to read and write at a time: each write is a question of the kernel.
 const BLOCK: u32 = 128 << 10;

@@ -5,12 +5,12 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Result;
 use fuser::{Errno, FileType};
+use kepler_local::item::{Item, Kind, Time};
 use kepler_protocol::attributes::Attributes;
 
 use super::ranges::Ranges;
 use super::spool::Spool;
 use super::store::{Entry, Found};
-use crate::item::{Item, Kind, Time};
 
 /// How long the kernel relies on what it was told: others' changes are seen after this.
 pub const FRESH: Duration = Duration::from_secs(1);

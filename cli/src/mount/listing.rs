@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use fuser::{Errno, FileAttr, FileType};
+use kepler_local::paths::{join, split};
 
 use super::drive::Drive;
 use super::inode::{FRESH, Stat};
 use super::store::Found;
 use super::tree::{STATUS_NAME, TOP, Tree};
-use crate::paths::{join, split};
 
 /// A folder that is being listed.
 #[derive(Default)]

@@ -6,10 +6,9 @@
 use std::collections::BTreeMap;
 
 use fuser::Errno;
+use kepler_local::paths::is_within;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-
-use crate::paths::is_within;
 
 /// Whether others may use a path meanwhile.
 #[derive(Clone, Copy, PartialEq, Eq)]

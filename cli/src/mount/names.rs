@@ -1,6 +1,7 @@
 //! What programs do with names: make, move and delete them. It is in the store before it is answered, but for a new file.
 
 use fuser::{Errno, FileAttr, FileType};
+use kepler_local::paths::split;
 
 use super::drive::Drive;
 use super::inode::Stat;
@@ -10,7 +11,6 @@ use super::publish::When;
 use super::retry::errno;
 use super::store::{Entry, Found};
 use super::tree::{STATUS_NAME, TOP};
-use crate::paths::split;
 
 impl Drive {
     /// Makes a file and opens it for writing. Where it must not be there yet it is in the store at once, for whoever else tries.

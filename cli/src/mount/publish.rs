@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, anyhow, ensure};
 use fuser::Errno;
 use indicatif::ProgressBar;
+use kepler_local::paths::conflict_path;
 use kepler_protocol::api::{Durability, Receipt};
 use kepler_protocol::name::Name;
 use reqwest::{Body, Method};
@@ -25,7 +26,6 @@ use super::spool::{self, Spool};
 use super::state::random_id;
 use super::store::{Entry, Found, Write};
 use crate::client::{Client, SILENCE};
-use crate::paths::conflict_path;
 use crate::upload::{self, Source, Upload};
 
 /// Places that a node writes in one request.

@@ -4,10 +4,10 @@ use std::ffi::OsStr;
 use std::time::Duration;
 
 use fuser::{Errno, FileAttr, Generation, ReplyAttr, ReplyData, ReplyEmpty, ReplyEntry, ReplyStatfs};
+use kepler_local::paths::LONGEST_PART;
 
 use super::inode::FRESH;
 use super::tree::STATUS;
-use crate::paths::LONGEST_PART;
 
 /// How long the kernel relies on the name of the status. A lookup would wait for whoever is stuck in the same folder, just when
 /// somebody wants to know why.

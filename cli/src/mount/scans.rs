@@ -10,9 +10,9 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use hashlink::LruCache;
+use kepler_local::paths::split;
 
 use super::inode::FRESH;
-use crate::paths::split;
 
 /// Lookups in ascending order that make a scan, and that lie between two pages at least. Random order rarely has so many.
 const RUN: u16 = 8;

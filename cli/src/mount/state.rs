@@ -8,11 +8,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use kepler_local::links::make_folder;
 use kepler_protocol::chunk::{ChunkId, Codec};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-
-use crate::links::make_folder;
 
 /// How long the mount that was here before may take to end.
 const PATIENCE: Duration = Duration::from_secs(20);

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use fuser::Errno;
+use kepler_local::paths::split;
 use kepler_protocol::api::{Cluster, FileEntry, Listing, Quotas, Stat, VersionInfo};
 use kepler_protocol::name::Name;
 use parking_lot::Mutex;
@@ -21,7 +22,6 @@ use super::deadline;
 use super::retry::{Retry, errno, status};
 use crate::client::Client;
 use crate::exit::Failure;
-use crate::paths::split;
 
 /// The most bytes of a name.
 const LONGEST_NAME: usize = 1024;

@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use fuser::{Errno, FileType};
+use kepler_local::paths::is_within;
 
 use super::inode::{Inode, Stat};
 use super::numbers::Numbers;
 use super::store::{Entry, Found, has_same_bytes};
-use crate::paths::is_within;
 
 /// The number of the top.
 pub const TOP: u64 = 1;

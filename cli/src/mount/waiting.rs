@@ -7,6 +7,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use fuser::FileType;
 use futures::StreamExt as _;
+use kepler_local::item::Time;
 
 use super::drive::Drive;
 use super::inode::{Inode, Stat};
@@ -14,7 +15,6 @@ use super::spool::{Record, Spool};
 use super::status::{Status, Waiting};
 use super::store::Found;
 use super::unfinished::{Cause, Unfinished};
-use crate::item::Time;
 
 /// Files that are tried again at a time.
 const AT_ONCE: usize = 8;

@@ -4,6 +4,7 @@ use std::net::{IpAddr, ToSocketAddrs as _, UdpSocket};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
+use kepler_local::platform::host_name;
 use kepler_protocol::invitation::is_private;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::typed;
@@ -12,7 +13,6 @@ use super::service::{Review, Service};
 use super::settings::{Port, Settings};
 use crate::args::Setup;
 use crate::exit::Failure;
-use crate::platform::host_name;
 
 /// Settings that come from the cluster, never from a flag.
 const FROM_CLUSTER: [&str; 6] =

@@ -11,13 +11,13 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use kepler_local::platform::users::{self, User};
+use kepler_local::platform::{files, process};
 use kepler_protocol::api::LEFT_FILE;
 
 use super::settings::{Port, Settings};
 use crate::exit::Failure;
 use crate::login::user_folder;
-use crate::platform::users::{self, User};
-use crate::platform::{files, process};
 
 const UNIT: &str = "kepler-node.service";
 

@@ -6,9 +6,8 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use kepler_local::platform::files;
 use tokio::task::spawn_blocking;
-
-use crate::platform::files;
 
 /// For this many seconds after a change, a file can change again without getting a new timestamp: within one clock tick,
 /// by a long `write` that is still running, or through mapped pages, which Linux leaves dirty for up to 35 s.

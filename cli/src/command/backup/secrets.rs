@@ -5,6 +5,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
+use kepler_local::platform::terminal::without_echo;
 use kepler_protocol::api::S3Credentials;
 use kepler_protocol::typed;
 use serde_json::json;
@@ -12,7 +13,6 @@ use serde_json::json;
 use crate::confirm::ask;
 use crate::exit::Failure;
 use crate::output::{Output, complain};
-use crate::platform::terminal::without_echo;
 
 /// Without the letters that look like digits.
 const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";

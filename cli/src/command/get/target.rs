@@ -10,13 +10,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
+use kepler_local::boundary::{Boundary, Stop};
+use kepler_local::item::Time;
+use kepler_local::links::make_folder;
+use kepler_local::platform::folder::Folder;
+use kepler_local::platform::names::{self, NameTaken};
+use kepler_local::restore::restore;
 
-use crate::boundary::{Boundary, Stop};
-use crate::item::Time;
-use crate::links::make_folder;
-use crate::platform::folder::Folder;
-use crate::platform::names::{self, NameTaken};
-use crate::restore::restore;
 use crate::warnings::{Warning, Warnings};
 
 /// Creates the folders for paths that arrive in sorted order.

@@ -4,6 +4,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use kepler_local::platform::host_name;
+use kepler_local::platform::users::User;
 use kepler_protocol::api::{Cluster, MemberInfo, NodeStatus, Status};
 use kepler_protocol::identity::ClusterId;
 use kepler_protocol::invitation::{host_and_port, is_private};
@@ -14,8 +16,6 @@ use crate::client::Client;
 use crate::exit::{Cause, Failure};
 use crate::login::{self, Given, Login};
 use crate::output::Output;
-use crate::platform::host_name;
-use crate::platform::users::User;
 use crate::setup::draft::{Draft, own_address};
 use crate::setup::service::gateway;
 use crate::setup::settings::Settings;

@@ -4,14 +4,14 @@ use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use kepler_local::boundary::Boundary;
+use kepler_local::item::{Item, Kind, Skipped};
+use kepler_local::platform::{HAS_LINKS, names};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
 use super::focus::Focus;
-use crate::boundary::Boundary;
 use crate::download::is_partial;
 use crate::exclude::Filter;
-use crate::item::{Item, Kind, Skipped};
-use crate::platform::{HAS_LINKS, names};
 
 /// How many items the walk may be ahead of the comparison.
 const AHEAD: usize = 1024;

@@ -7,11 +7,10 @@ use std::cmp::Ordering;
 use std::collections::VecDeque;
 use std::fmt;
 
+use kepler_local::boundary::Stop;
+use kepler_local::item::{Item, Kind, Skipped};
+use kepler_local::platform::HAS_LINKS;
 use kepler_protocol::name::Name;
-
-use crate::boundary::Stop;
-use crate::item::{Item, Kind, Skipped};
-use crate::platform::HAS_LINKS;
 
 /// Something to do at the target.
 #[derive(Clone, Debug, PartialEq, Eq)]

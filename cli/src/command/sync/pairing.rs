@@ -10,13 +10,13 @@ use std::io::{self, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
+use kepler_local::platform::flush;
 use kepler_protocol::chunk::{ChunkId, Codec};
 use serde_json::Value;
 
 use crate::client::Client;
 use crate::exit::Failure;
 use crate::login::user_folder;
-use crate::platform::flush;
 
 /// The cluster that a sync started with.
 pub struct Pairing<'a> {

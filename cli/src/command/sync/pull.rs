@@ -15,17 +15,17 @@ use std::rc::Rc;
 
 use anyhow::{Context as _, Result};
 use indicatif::ProgressBar;
+use kepler_local::item::{Item, Kind};
+use kepler_local::platform::HAS_LINKS;
+use kepler_local::platform::folder::Folder;
+use kepler_local::platform::names::{self, NameTaken};
+use kepler_local::restore::{partial_mode, restore};
 use kepler_protocol::chunk::ChunkId;
 
 use super::Change;
 use super::merge::{Action, Reason};
 use crate::client::Client;
 use crate::download::{Remote, fetch, is_partial, is_same, sweep};
-use crate::item::{Item, Kind};
-use crate::platform::HAS_LINKS;
-use crate::platform::folder::Folder;
-use crate::platform::names::{self, NameTaken};
-use crate::restore::{partial_mode, restore};
 use crate::warnings::{Warning, Warnings};
 
 /// Updates a local folder from one of the store.

@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 use indicatif::ProgressBar;
+use kepler_local::item::{Item, Kind};
+use kepler_local::platform::{HAS_LINKS, files, flush, names};
 use kepler_protocol::api::{self, ComposePiece, ComposeRequest};
 use kepler_protocol::name::Name;
 use reqwest::Method;
@@ -14,8 +16,6 @@ use super::merge::Action;
 use crate::client::Client;
 use crate::download::{Remote, is_same};
 use crate::exit::Cause;
-use crate::item::{Item, Kind};
-use crate::platform::{HAS_LINKS, files, flush, names};
 use crate::upload::{Condition, Source, Upload, content_type, store_stable};
 use crate::warnings::{Warning, Warnings};
 

@@ -2,11 +2,11 @@
 
 use anyhow::Result;
 use futures::{Stream, TryStreamExt as _};
+use kepler_local::item::{Item, Skipped};
 use kepler_protocol::api::{FileEntry, Listing};
 
 use crate::exclude::Filter;
 use crate::exit::Failure;
-use crate::item::{Item, Skipped};
 use crate::warnings::{Warning, Warnings};
 
 /// The items below `prefix`, in byte order. Names with conflicts are added to `warnings`.

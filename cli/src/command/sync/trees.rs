@@ -9,15 +9,15 @@ use anyhow::Result;
 use futures::stream::LocalBoxStream;
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use indicatif::ProgressBar;
+use kepler_local::boundary::Boundary;
+use kepler_local::item::{Item, Kind};
 
 use super::merge::{Action, Merge, Options, Taken};
 use super::pairing::Pairing;
 use super::{local, remote};
-use crate::boundary::Boundary;
 use crate::client::Client;
 use crate::exclude::Filter;
 use crate::given::no_such;
-use crate::item::{Item, Kind};
 use crate::warnings::{Warning, Warnings};
 
 type Items<'a> = LocalBoxStream<'a, Result<Item>>;

@@ -32,6 +32,8 @@ mod watch;
 use std::path::Path;
 
 use anyhow::{Result, anyhow};
+use kepler_local::paths::{conflict_path, split};
+use kepler_local::platform::names;
 use kepler_protocol::api::Durability;
 use kepler_protocol::name::{MAX_NAME_BYTES, Name};
 use kepler_protocol::time::UnixMillis;
@@ -50,8 +52,6 @@ use crate::exit::{Cause, Failure};
 use crate::given::parse;
 use crate::login::user_folder;
 use crate::output::Output;
-use crate::paths::{conflict_path, split};
-use crate::platform::names;
 use crate::report::Report;
 
 /// What a folder is synchronized with, and how.

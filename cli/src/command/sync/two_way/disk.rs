@@ -12,6 +12,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use kepler_local::paths::split;
+use kepler_local::platform::folder::Folder;
+use kepler_local::platform::names::{self, NameTaken};
+use kepler_local::platform::open_files;
 use kepler_sync::Entry;
 use unicode_normalization::UnicodeNormalization as _;
 
@@ -21,10 +25,6 @@ use super::stamp;
 use super::state::State;
 use super::unflushed::Unflushed;
 use crate::command::sync::focus::lineage;
-use crate::paths::split;
-use crate::platform::folder::Folder;
-use crate::platform::names::{self, NameTaken};
-use crate::platform::open_files;
 
 /// How long the list of open files is reused.
 const OPEN_FILES_FOR: Duration = Duration::from_secs(1);

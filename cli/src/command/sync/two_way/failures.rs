@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::mem::discriminant;
 use std::time::{Duration, Instant};
 
+use kepler_local::platform::names::NameTaken;
 use kepler_sync::{Action, Entry, Step};
 
 use crate::exit::Cause;
-use crate::platform::names::NameTaken;
 
 /// How long a deleted file may still seem to exist under another spelling. FUSE caches names for a second.
 const NAME_CACHED_FOR: Duration = Duration::from_millis(1_500);

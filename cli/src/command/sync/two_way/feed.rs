@@ -7,6 +7,7 @@ use std::pin::pin;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::TryStreamExt as _;
+use kepler_local::item::{Item, Kind};
 use kepler_protocol::access::{Caller, Right};
 use kepler_protocol::api::{Changes, FileEntry, Me};
 use kepler_protocol::name::Name;
@@ -17,7 +18,6 @@ use crate::client::{Client, files};
 use crate::command::target::status;
 use crate::download::look_up;
 use crate::exit::Failure;
-use crate::item::{Item, Kind};
 
 const CURSOR: &str = "cursor";
 const CHUNK_BYTES: &str = "chunk_bytes";

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kepler_local::platform::names;
 use notify::{Event, EventKindMask, RecommendedWatcher, RecursiveMode, Watcher as _};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -11,7 +12,6 @@ use tokio::time::Instant;
 
 use super::Config;
 use crate::command::sync::focus::Focus;
-use crate::platform::names;
 
 /// How long events must pause before a scan, so that a save of several steps is seen as one.
 const QUIET: Duration = Duration::from_millis(300);

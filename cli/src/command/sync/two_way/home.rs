@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use kepler_local::boundary::Boundary;
+use kepler_local::links::make_folder;
+use kepler_local::platform::files;
 use kepler_protocol::chunk::{ChunkId, Codec};
 use same_file::Handle;
 
-use crate::boundary::Boundary;
-use crate::links::make_folder;
 use crate::login::user_folder;
-use crate::platform::files;
 
 /// The name of the folder. It is never synchronized, at any depth.
 pub const FOLDER: &str = ".kepler";

@@ -3,6 +3,8 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
+use kepler_local::links::make_folder;
+use kepler_local::platform::autostart;
 use kepler_protocol::api::Durability;
 use serde_json::json;
 
@@ -14,10 +16,8 @@ use super::status::check_folder;
 use crate::args::{RuleArg, Sync};
 use crate::client::Client;
 use crate::exit::Failure;
-use crate::links::make_folder;
 use crate::login::{self, Given, Login};
 use crate::output::Output;
-use crate::platform::autostart;
 
 pub async fn install(
     client: &Client,

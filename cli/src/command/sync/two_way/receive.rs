@@ -9,6 +9,9 @@ use std::time::SystemTime;
 
 use anyhow::{Context as _, Result, ensure};
 use indicatif::ProgressBar;
+use kepler_local::item::Time;
+use kepler_local::platform::{files, host_name};
+use kepler_local::restore::{partial_mode, restore};
 use kepler_protocol::chunk::{ChunkId, Codec, MAX_CHUNK_BYTES};
 use kepler_sync::{Content, Entry, Outcome, Remote};
 use tokio::task::spawn_blocking;
@@ -21,10 +24,7 @@ use crate::client::Client;
 use crate::download::patch::assemble;
 use crate::download::{self, fetch, look_up, sweep};
 use crate::exit::{Cause, Failure};
-use crate::item::Time;
 use crate::leaves::{self, Leaf};
-use crate::platform::{files, host_name};
-use crate::restore::{partial_mode, restore};
 
 /// The folder of unfinished downloads, in `DIR/.kepler/`.
 pub const INCOMING: &str = "incoming";

@@ -13,18 +13,18 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
+use kepler_local::boundary::Boundary;
+use kepler_local::item::{Item, Kind, Skipped};
+use kepler_local::paths::split;
+use kepler_local::platform::{files, names};
 use kepler_sync::{Content, Entry, Local};
 
 use super::state::State;
 use super::unflushed::Unflushed;
 use super::{Config, stamp};
-use crate::boundary::Boundary;
 use crate::command::sync::focus::{Focus, lineage};
 use crate::command::sync::local::walk_within;
-use crate::item::{Item, Kind, Skipped};
 use crate::leaves;
-use crate::paths::split;
-use crate::platform::{files, names};
 
 /// How much hashing an interruption may waste.
 const COMMIT_EVERY: Duration = Duration::from_secs(10);

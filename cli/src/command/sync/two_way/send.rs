@@ -4,6 +4,7 @@ use std::time::SystemTime;
 
 use anyhow::{Context as _, Result, ensure};
 use indicatif::ProgressBar;
+use kepler_local::item::Item;
 use kepler_protocol::api::{CopyRequest, Earlier, Receipt, VersionInfo, Versions};
 use kepler_protocol::name::Name;
 use kepler_sync::{Content, Entry, Expect, Outcome, Remote, Save};
@@ -15,7 +16,6 @@ use crate::client::Client;
 use crate::command::target::status;
 use crate::download::look_up;
 use crate::exit::{Cause, Failure};
-use crate::item::Item;
 use crate::leaves;
 use crate::upload::patch::store_changes;
 use crate::upload::{Condition, LARGE, Source, Upload, store_stable};

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use kepler_local::paths::LONGEST_PART;
+use kepler_local::platform::{HAS_LINKS, host_name, names};
 use kepler_sync::{Action, Content, Entry, Folder, Phase, Plan, Step, plan};
 
 use super::batch::{self, Batch};
@@ -22,8 +24,6 @@ use super::trash::Trash;
 use super::{Config, members};
 use crate::client::Client;
 use crate::exit::Cause;
-use crate::paths::LONGEST_PART;
-use crate::platform::{HAS_LINKS, host_name, names};
 use crate::report::Report;
 
 /// The most rounds of a pass. A conflict after a new listing takes five.

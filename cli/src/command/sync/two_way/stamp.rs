@@ -4,10 +4,10 @@ use std::fs::Metadata;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, ensure};
+use kepler_local::item::{Item, Time};
+use kepler_local::platform::files;
 use kepler_sync::{Content, Local};
 
-use crate::item::{Item, Time};
-use crate::platform::files;
 use crate::upload::snapshot::RECENT_SECS;
 
 /// Size and modification time, then a slash and what a rename or `chmod` changes.

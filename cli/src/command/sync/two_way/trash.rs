@@ -3,6 +3,8 @@
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result, bail};
+use kepler_local::paths::conflict_path;
+use kepler_local::platform::{files, names};
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::time::UnixMillis;
 use kepler_sync::{Content, Local};
@@ -11,8 +13,6 @@ use super::disk::Place;
 use super::home::Home;
 use super::stamp;
 use super::state::State;
-use crate::paths::conflict_path;
-use crate::platform::{files, names};
 
 const KEPT: Duration = Duration::from_secs(7 * 86_400);
 

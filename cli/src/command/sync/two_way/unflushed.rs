@@ -7,8 +7,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
-
-use crate::platform::flush;
+use kepler_local::platform::flush;
 
 /// Up to this many paths are flushed one by one, so that a save does not wait for other programs' writes.
 const FEW_PATHS: usize = 32;

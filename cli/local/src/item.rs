@@ -32,8 +32,13 @@ pub struct Item {
 /// What an item is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Bytes, and the root CID where it is in the store.
-    File { size: u64, cid: Option<ChunkId> },
+    /// A regular file.
+    File {
+        /// Its length in bytes.
+        size: u64,
+        /// Its root CID, if it is in the store.
+        cid: Option<ChunkId>,
+    },
     /// A symbolic link, and where it leads.
     Link(Vec<u8>),
     /// A folder.
@@ -183,7 +188,7 @@ mod tests {
                 attributes: item.attributes().expect("they fit"),
             };
             let json = serde_json::to_vec(&entry).expect("JSON");
-            let back = Item::remote("f", &crate::client::read_json(&json).expect("an entry"));
+            let back = Item::remote("f", &serde_json::from_slice(&json).expect("an entry"));
             assert!(item.is_dressed_as(&back) && back.is_dressed_as(&item), "{item:?} {back:?}");
             match item.kind {
                 Kind::File { size, .. } => assert_eq!(back.kind, Kind::File { size, cid: Some(cid) }),
