@@ -31,7 +31,6 @@ pub use self::groups::parse;
 pub use self::history::{History, Log, Purge, Restore, Snapshot};
 pub use self::https::{Authority, Https};
 pub use self::mount::{Mount, from_fstab};
-pub use self::prefix::in_store;
 #[cfg(target_os = "linux")]
 pub use self::setup::Setup;
 pub use self::setup::{Init, Invite, Join, Reset, Scope};

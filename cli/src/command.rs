@@ -44,12 +44,12 @@ use std::io::Write as _;
 
 use anyhow::{Context as _, Result};
 use clap::CommandFactory as _;
+use kepler_requests::Client;
+use kepler_requests::login::{Given, Login, path};
 use serde_json::json;
 
 use crate::args::{self, Args, Command};
-use crate::client::Client;
 use crate::confirm::is_interactive;
-use crate::login::{Given, Login, path};
 use crate::output::Output;
 
 /// Files on their way at the same time, where there are many.
@@ -96,7 +96,7 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Version => return cluster::version(client.await.ok().as_ref(), output).await,
         _ => {}
     }
-    let client = client.await?.warning_on(*output);
+    let client = client.await?.warning_on(output.listener());
     match args.command {
         Command::Put(put) => put::run(&client, output, put).await,
         Command::Get(get) => {

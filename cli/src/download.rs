@@ -24,6 +24,7 @@ use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::holes::Holes;
 use kepler_protocol::manifest::Walk;
 use kepler_protocol::name::Name;
+use kepler_requests::{Client, Failure};
 use percent_encoding::percent_decode_str;
 use reqwest::Method;
 use tokio::sync::{Mutex, MutexGuard};
@@ -32,8 +33,6 @@ use unicode_normalization::UnicodeNormalization as _;
 use self::named::{Leaves, Named, NoManifest};
 use self::salvage::{lacks_chunk, salvage};
 use self::sparse::Sparse;
-use crate::client::Client;
-use crate::exit::Failure;
 use crate::output::size;
 
 /// Chunks on their way at the same time.
@@ -158,8 +157,8 @@ pub async fn look_up(client: &Client, name: &Name, version: Option<&str>) -> Res
         Err(other) => other,
     })?;
     let header = |name: &str| response.headers().get(name).and_then(|v| v.to_str().ok());
-    if let Some((past, problem)) = client.as_of.as_ref().zip(header("kepler-inexact")) {
-        past.warn(&Inexact { name: name.clone(), problem: problem.to_owned() });
+    if let Some(problem) = header("kepler-inexact") {
+        client.warn_inexact(&Inexact { name: name.clone(), problem: problem.to_owned() });
     }
     let missing = |what: &str| Failure::Untrusted(format!("its response has no valid {what}"));
     let date = |name: &str| header(name).and_then(|date| httpdate::parse_http_date(date).ok());

@@ -11,10 +11,10 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 use kepler_local::glob::Glob;
 use kepler_protocol::typed;
+use kepler_requests::Failure;
 use unicode_normalization::UnicodeNormalization as _;
 
 use crate::args::RuleArg;
-use crate::exit::Failure;
 use crate::output::{complain, visible};
 
 /// The most rules of one sync.

@@ -9,9 +9,7 @@ use kepler_protocol::api::Stat;
 use kepler_protocol::chunk::{ChunkId, Codec, MAX_CHUNK_BYTES};
 use kepler_protocol::manifest::Builder;
 use kepler_protocol::name::Name;
-
-use crate::client::Client;
-use crate::exit::Cause;
+use kepler_requests::{Cause, Client};
 
 /// The chunks that are hashed at once, each in a thread.
 const AT_ONCE: usize = 4;

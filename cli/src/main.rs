@@ -2,19 +2,14 @@
 //!
 //! | module | owns |
 //! | --- | --- |
-//! | [`address`] | node addresses as people paste them |
 //! | [`args`] | flags and help texts |
-//! | [`client`] | requests to a node |
 //! | [`command`] | one file a verb |
 //! | [`confirm`] | whether what is there is replaced |
 //! | [`upload`] | a file's way to a node |
 //! | [`download`] | its way back, each chunk verified |
 //! | [`leaves`] | which chunks a local file shares with a stored one |
-//! | [`bandwidth`] | `--bwlimit` |
 //! | [`warnings`] | conflicts, and metadata that was not copied |
-//! | [`given`] | names as people type them |
 //! | [`exclude`] | what a sync leaves alone |
-//! | [`login`] | which cluster is asked, and what lets us in |
 //! | `mount` | the FUSE file system, behind the feature `mount` |
 //! | [`setup`] | this machine's own node: its settings, its process, and joining a cluster |
 //! | [`report`] | what is said of many files |
@@ -26,18 +21,13 @@
     expect(dead_code, reason = "some requests are made only by the mount")
 )]
 
-mod address;
 mod args;
-mod bandwidth;
-mod client;
 mod command;
 mod confirm;
 mod download;
 mod exclude;
 mod exit;
-mod given;
 mod leaves;
-mod login;
 #[cfg(all(feature = "mount", target_os = "linux"))]
 mod mount;
 mod output;
@@ -74,7 +64,7 @@ async fn main() -> ExitCode {
 fn usage(error: &clap::Error) -> ExitCode {
     if error.use_stderr() && std::env::args_os().any(|arg| arg == "--json") {
         let text = error.render().to_string();
-        let failure = exit::Failure::Usage(text.trim().trim_start_matches("error: ").to_owned());
+        let failure = kepler_requests::Failure::Usage(text.trim().trim_start_matches("error: ").to_owned());
         output::Output::new(true).error(&failure.into());
     } else {
         // There is nowhere left to report a failure to print.

@@ -46,6 +46,7 @@ use anyhow::{Context as _, Result, ensure};
 use fuser::{Config, MountOption, Session, SessionACL};
 use kepler_protocol::access::{Caller, Right};
 use kepler_protocol::api::Me;
+use kepler_requests::Client;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -61,7 +62,6 @@ pub use self::status::{Status, Waiting};
 use self::store::Store;
 pub use self::tree::STATUS_NAME;
 pub use self::waiting::left_in;
-use crate::client::Client;
 
 /// Between two attempts to publish what could not be published, and two looks for strays.
 const AGAIN: Duration = Duration::from_secs(5);

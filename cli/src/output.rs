@@ -4,13 +4,16 @@
 //! shows others in another order, so all of these are escaped here, on the way out.
 
 use std::io::{IsTerminal as _, Write as _};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
 use comfy_table::{ContentArrangement, Table, presets};
 use indicatif::{ProgressBar, ProgressStyle};
 use kepler_protocol::node_id::NodeId;
+use kepler_requests::Listener;
 use serde::Serialize;
+use serde_json::json;
 
 use crate::exit;
 
@@ -75,6 +78,11 @@ impl Output {
         } else {
             self.note(&format!("warning: {text}"))
         }
+    }
+
+    /// Prints a client's notices as warnings.
+    pub fn listener(self) -> Listener {
+        Arc::new(move |notice| self.warn(&json!(notice), &notice.to_string()))
     }
 
     /// A bar over `total` bytes, or a counter where the total is unknown; silent off a terminal.

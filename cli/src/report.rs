@@ -8,10 +8,11 @@ use std::time::Instant;
 
 use anyhow::Result;
 use indicatif::ProgressBar;
+use kepler_requests::Failure;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::exit::{self, Failure};
+use crate::exit;
 use crate::output::{Output, count, size};
 
 /// The most files that have a line of their own on a terminal.

@@ -25,6 +25,8 @@ use indicatif::ProgressBar;
 use kepler_protocol::api::{self, Receipt};
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::name::Name;
+use kepler_requests::bandwidth::Limiter;
+use kepler_requests::{Cause, Client, Failure, SILENCE};
 use parking_lot::Mutex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use reqwest::{Body, Method};
@@ -34,10 +36,7 @@ use tokio_util::io::ReaderStream;
 use self::again::{Found, again};
 pub use self::parts::LARGE;
 use self::snapshot::{Changed, Snapshot};
-use crate::bandwidth::Limiter;
-use crate::client::{Client, SILENCE};
 use crate::download::{is_same, look_up};
-use crate::exit::{Cause, Failure};
 
 /// What is stored, and how.
 #[derive(Clone)]

@@ -4,11 +4,7 @@
 //! is written `./kepler:…`.
 
 use kepler_protocol::name::{InvalidName, Name};
-
-/// The name after `kepler:`, if `text` has that prefix. The top of the store is empty.
-pub fn in_store(text: &str) -> Option<&str> {
-    text.strip_prefix("kepler:").map(|name| name.trim_start_matches('/'))
-}
+use kepler_requests::given::in_store;
 
 /// Parses an argument that names a file or folder of the store.
 ///

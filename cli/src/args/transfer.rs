@@ -1,8 +1,7 @@
 //! Flags that `put`, `get` and `sync` share.
 
 use clap::Args;
-
-use crate::bandwidth::Rate;
+use kepler_requests::bandwidth::Rate;
 
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub struct Transfer {

@@ -2,14 +2,13 @@
 
 use anyhow::Result;
 use kepler_protocol::attributes::Attributes;
+use kepler_requests::given::parse;
+use kepler_requests::{Cause, Client, Failure};
 
 use super::put::describe;
 use super::target::is_folder;
 use crate::args::Append;
-use crate::client::Client;
 use crate::download::look_up;
-use crate::exit::{Cause, Failure};
-use crate::given::parse;
 use crate::output::Output;
 use crate::upload::{Condition, Source, Upload, store_stable};
 

@@ -3,9 +3,9 @@
 use anyhow::Result;
 use kepler_protocol::api::{Cluster, LinkPath, MemberInfo, NodeStatus};
 use kepler_protocol::node_id::NodeId;
+use kepler_requests::Client;
 use serde_json::json;
 
-use crate::client::Client;
 use crate::output::{Output, count, list, size, table};
 
 /// One line for each member, and whether this node is ready.

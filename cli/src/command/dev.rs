@@ -13,12 +13,11 @@ use anyhow::{Context as _, Result, bail};
 use kepler_local::links::{make_folder, refuse_foreign};
 use kepler_local::platform::process::{self, Interrupts};
 use kepler_protocol::api::{Cluster, Status};
+use kepler_requests::login::Login;
+use kepler_requests::{Client, Failure};
 use serde_json::json;
 
 use crate::args::Dev;
-use crate::client::Client;
-use crate::exit::Failure;
-use crate::login::Login;
 use crate::output::Output;
 use crate::setup::service::{log_tail, node_program};
 

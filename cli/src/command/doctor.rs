@@ -14,14 +14,13 @@ use std::cmp::Reverse;
 
 use anyhow::Result;
 use kepler_protocol::api::HealthStatus;
+use kepler_requests::login::Given;
+use kepler_requests::{Client, Failure};
 use serde::Serialize;
 
 use self::findings::{Check, Finding, Severity};
 use self::machine::Machine;
 use self::survey::Survey;
-use crate::client::Client;
-use crate::exit::Failure;
-use crate::login::Given;
 use crate::output::Output;
 
 #[derive(Serialize)]

@@ -6,12 +6,12 @@ use std::pin::pin;
 use anyhow::Result;
 use futures::TryStreamExt as _;
 use kepler_protocol::api::FolderUsage;
+use kepler_requests::Client;
+use kepler_requests::given::{in_folder, no_such};
 use serde::Serialize;
 
 use super::history::policy;
 use super::target::status;
-use crate::client::Client;
-use crate::given::{in_folder, no_such};
 use crate::output::{Output, size};
 
 /// What a folder holds, with all folders in it.

@@ -6,10 +6,10 @@ use std::time::SystemTime;
 use anyhow::Result;
 use futures::TryStreamExt as _;
 use kepler_protocol::api::FileEntry;
+use kepler_requests::Client;
+use kepler_requests::given::{in_folder, no_such};
 
 use crate::args::Find;
-use crate::client::Client;
-use crate::given::{in_folder, no_such};
 use crate::output::Output;
 
 /// Prints the names in a folder that are as `find` asks.

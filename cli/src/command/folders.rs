@@ -7,13 +7,12 @@ use futures::TryStreamExt as _;
 use kepler_protocol::api::{FolderLine, FolderRequest, NewFolder, Receipt};
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::name::Name;
+use kepler_requests::given::as_folder;
+use kepler_requests::{Cause, Client, Failure, read_json};
 use reqwest::{Method, RequestBuilder};
 use serde_json::json;
 
 use super::quota;
-use crate::client::{Client, read_json};
-use crate::exit::{Cause, Failure};
-use crate::given::as_folder;
 use crate::output::{Output, count};
 use crate::upload::Condition;
 

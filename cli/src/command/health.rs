@@ -5,9 +5,8 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use indicatif::HumanDuration;
 use kepler_protocol::api::{Health, HealthStatus, NodeHealth};
+use kepler_requests::{Client, Failure};
 
-use crate::client::Client;
-use crate::exit::Failure;
 use crate::output::{Output, size, table, visible};
 
 /// How often the cluster is asked while it is watched.

@@ -23,13 +23,12 @@ use kepler_protocol::api::{AsOf, FolderHistory, Trash};
 use kepler_protocol::name::Name;
 use kepler_protocol::time::UnixMillis;
 use kepler_protocol::typed;
+use kepler_requests::given::{as_folder, in_folder};
+use kepler_requests::{Client, Failure};
 use reqwest::Method;
 use serde_json::json;
 
 use super::target::{explain_folder, explain_missing, status};
-use crate::client::Client;
-use crate::exit::Failure;
-use crate::given::{as_folder, in_folder};
 use crate::output::Output;
 
 /// A client that reads `folder` as it was `at` a time or snapshot; `client` itself without one.
@@ -44,7 +43,7 @@ pub async fn client_at(client: &Client, output: &Output, folder: &str, at: Optio
     if snapshot.is_none() && token != at {
         output.note(&format!("as of {time}"));
     }
-    Ok(client.reading_as_of(token, output))
+    Ok(client.reading_as_of(token))
 }
 
 /// Asks a node what `at` means in `folder`, and warns of subfolders whose history does not reach back that far. Also

@@ -5,11 +5,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{EnableHttps, HttpsStatus};
 use kepler_protocol::typed;
+use kepler_requests::{Client, Failure};
 use reqwest::Method;
 
 use crate::args::{Authority, Https};
-use crate::client::Client;
-use crate::exit::Failure;
 use crate::output::Output;
 
 const PATH: &str = "/v1/https";

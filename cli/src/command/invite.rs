@@ -2,10 +2,10 @@
 
 use anyhow::Result;
 use kepler_protocol::api::{CreatedInvitation, NewInvitation, RevokedInvitations};
+use kepler_requests::Client;
 use reqwest::Method;
 
 use crate::args::Invite;
-use crate::client::Client;
 use crate::output::{Output, complain, visible};
 
 const PATH: &str = "/v1/invitations";

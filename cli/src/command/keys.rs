@@ -8,6 +8,8 @@ use kepler_local::platform::terminal::without_echo;
 use kepler_protocol::access::{Grant, KeyId, KeyKind, Right};
 use kepler_protocol::api::{CreatedKey, KeyInfo, Keys, NewKey};
 use kepler_protocol::time::UnixMillis;
+use kepler_requests::given::{as_folder, no_such, parse};
+use kepler_requests::{Cause, Client, Failure};
 use reqwest::Method;
 use serde::Serialize;
 use serde_json::json;
@@ -16,9 +18,6 @@ use super::cluster::word;
 use super::folders;
 use super::web_links::Base;
 use crate::args::{Create, Share};
-use crate::client::Client;
-use crate::exit::{Cause, Failure};
-use crate::given::{as_folder, no_such, parse};
 use crate::output::{Output, table, visible};
 
 /// The most bytes that are read as a password. The node refuses far fewer.

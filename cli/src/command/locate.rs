@@ -4,9 +4,9 @@ use anyhow::Result;
 use kepler_protocol::api::{ChunkCoding, HeldShard, Located, LocatedChunk};
 use kepler_protocol::name::Name;
 use kepler_protocol::node_id::NodeId;
+use kepler_requests::Client;
 use reqwest::Method;
 
-use crate::client::Client;
 use crate::output::{Output, size};
 
 /// Explains where a file's chunks belong, and shows who holds them.

@@ -7,13 +7,12 @@ use kepler_local::platform::host_name;
 use kepler_local::platform::terminal::without_echo;
 use kepler_protocol::api::{Me, NewSession, Token};
 use kepler_protocol::typed;
+use kepler_requests::login::{self, Given, Login};
+use kepler_requests::{Client, address};
 use reqwest::Method;
 use serde_json::json;
 
 use super::keys::{ask_password, rights};
-use crate::address;
-use crate::client::Client;
-use crate::login::{self, Given, Login};
 use crate::output::{Output, visible};
 
 /// The longest key that is read, in bytes.

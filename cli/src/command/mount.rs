@@ -8,15 +8,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use futures::{StreamExt as _, TryStreamExt as _};
+use kepler_requests::given::{in_folder, parse};
+use kepler_requests::login::user_folder;
+use kepler_requests::{Cause, Client, Failure};
 use rustix::process::{getgid, getuid};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::history::client_at;
 use crate::args::Mount;
-use crate::client::Client;
-use crate::exit::{Cause, Failure};
-use crate::given::{in_folder, parse};
-use crate::login::user_folder;
 use crate::mount::{
     Options, STATUS_NAME, Status, Waiting, ask_status, folder_of, left_in, make_private, serve, unmount,
 };

@@ -6,14 +6,14 @@ use anyhow::{Context as _, Result};
 use futures::TryStreamExt as _;
 use kepler_protocol::api::{self, FileEntry, Stat};
 use kepler_protocol::name::Name;
+use kepler_requests::Client;
+use kepler_requests::given::{as_folder, in_folder, no_such, parse};
 use reqwest::Method;
 use serde_json::json;
 
 use super::folders;
 use super::target::{explain_folder, explain_missing};
 use crate::args::Durability;
-use crate::client::Client;
-use crate::given::{as_folder, in_folder, no_such, parse};
 use crate::output::{Output, count, size, table};
 
 /// Lists names.

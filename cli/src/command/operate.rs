@@ -9,14 +9,13 @@ use kepler_protocol::api::{
 };
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::version::Dot;
+use kepler_requests::{Client, Failure, has_open_gateway};
 use reqwest::{Method, Response};
 use serde::Serialize;
 use serde_json::json;
 
 use crate::args::Steer;
-use crate::client::{Client, has_open_gateway};
 use crate::confirm::{is_interactive, require_yes};
-use crate::exit::Failure;
 use crate::output::{Output, count, size};
 
 /// How often a node that leaves is looked at.

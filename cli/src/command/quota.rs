@@ -3,12 +3,12 @@
 use anyhow::{Context as _, Result};
 use kepler_protocol::api::{NewQuota, Quota, Quotas};
 use kepler_protocol::name::Name;
+use kepler_requests::Client;
+use kepler_requests::given::as_folder;
 use reqwest::Method;
 use serde_json::json;
 
 use crate::args::Most;
-use crate::client::Client;
-use crate::given::as_folder;
 use crate::output::{Output, size, table};
 
 /// Shows quotas, that of one folder, or sets it.

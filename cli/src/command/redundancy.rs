@@ -5,12 +5,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use kepler_protocol::api::{NewRedundancy, RedundancyPlan, RedundancyStatus};
 use kepler_protocol::shard::Redundancy;
+use kepler_requests::{Client, Failure};
 use reqwest::Method;
 
 use crate::args::Recode;
-use crate::client::Client;
 use crate::confirm::{is_interactive, require_yes};
-use crate::exit::Failure;
 use crate::output::{Output, count, size, table};
 
 const PATH: &str = "/v1/cluster/redundancy";

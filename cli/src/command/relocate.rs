@@ -9,6 +9,8 @@ use futures::stream::FuturesUnordered;
 use indicatif::ProgressBar;
 use kepler_protocol::api::{CopyRequest, FileEntry, FolderRequest, Receipt};
 use kepler_protocol::name::Name;
+use kepler_requests::given::{as_folder, in_folder, no_such, parse};
+use kepler_requests::{Cause, Client, Failure};
 use reqwest::Method;
 
 use super::TRANSFERS;
@@ -16,10 +18,7 @@ use super::folders::{self, is_there};
 use super::put::{condition, describe};
 use super::target::{explain_folder, explain_no_clobber, is_folder, last_segment};
 use crate::args::{Copy, Replace};
-use crate::client::Client;
 use crate::confirm::{Confirm, Policy};
-use crate::exit::{Cause, Failure};
-use crate::given::{as_folder, in_folder, no_such, parse};
 use crate::output::Output;
 use crate::upload::Condition;
 

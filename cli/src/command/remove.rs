@@ -4,13 +4,13 @@ use std::pin::pin;
 
 use anyhow::Result;
 use futures::TryStreamExt as _;
+use kepler_requests::Client;
+use kepler_requests::given::{as_folder, parse};
 use serde_json::json;
 
 use super::target::explain_folder;
-use crate::client::Client;
 use crate::confirm::require_yes;
 use crate::download::look_up;
-use crate::given::{as_folder, parse};
 use crate::output::{Output, count, size};
 
 /// Prints what `rm` would delete.

@@ -12,15 +12,14 @@ use kepler_protocol::api::LEFT_FILE;
 use kepler_protocol::invitation::message::{Refusal, Request, Welcome};
 use kepler_protocol::invitation::{Invitation, Malformed, Secret, is_private_host};
 use kepler_protocol::typed;
+use kepler_requests::login::Given;
+use kepler_requests::{Client, Failure};
 use serde_json::json;
 
 pub use self::finish::local_login;
 use self::finish::{Outcome, finish};
 use crate::args::{Init, Join, Scope, Setup};
-use crate::client::Client;
 use crate::confirm::{is_interactive, is_yes};
-use crate::exit::Failure;
-use crate::login::Given;
 use crate::output::{Output, complain, visible};
 use crate::setup::draft::{Draft, holds_node, own_address};
 use crate::setup::redeem::redeem;

@@ -2,11 +2,11 @@
 
 use anyhow::Result;
 use kepler_protocol::api::{Cluster, Health, NodeStatus};
+use kepler_requests::Client;
 use serde::Serialize;
 
 use super::cluster::member_table;
 use super::health::spoken;
-use crate::client::Client;
 use crate::output::{Output, count, size};
 
 /// The most reasons of health that are shown.

@@ -2,12 +2,11 @@
 
 use anyhow::Result;
 use kepler_protocol::name::Name;
+use kepler_requests::given::as_folder;
+use kepler_requests::{Cause, Client, Failure};
 use reqwest::Method;
 
 use super::folders::is_there;
-use crate::client::Client;
-use crate::exit::{Cause, Failure};
-use crate::given::as_folder;
 
 /// Whether `name` is a folder and not also a file. A key that may not list the folder is told that it is none.
 ///

@@ -3,10 +3,9 @@
 use anyhow::Result;
 use kepler_protocol::api::{TaskState, TaskStatus, Tasks};
 use kepler_protocol::time::UnixMillis;
+use kepler_requests::{Client, Failure};
 
 use super::cluster::word;
-use crate::client::Client;
-use crate::exit::Failure;
 use crate::output::{Output, table, visible};
 
 /// Lists the tasks.

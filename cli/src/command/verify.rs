@@ -2,11 +2,10 @@
 
 use anyhow::Result;
 use kepler_protocol::api::{VerifyLine, VerifyTotal};
+use kepler_requests::{Client, Failure, read_json};
 use reqwest::Method;
 use serde_json::Value;
 
-use crate::client::{Client, read_json};
-use crate::exit::Failure;
 use crate::output::{Output, count, list, size};
 
 /// Hashes every copy again, here or everywhere, and says what is wrong.

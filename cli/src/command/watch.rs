@@ -5,13 +5,12 @@ use std::time::Duration;
 
 use anyhow::Result;
 use kepler_protocol::api::{ChangedName, Changes, Event};
+use kepler_requests::given::in_folder;
+use kepler_requests::{Cause, Client};
 use serde_json::{Value, json};
 
 use super::events::{follow, text};
 use super::target::status;
-use crate::client::Client;
-use crate::exit::Cause;
-use crate::given::in_folder;
 use crate::output::Output;
 
 /// Between a failed request and the next.

@@ -10,12 +10,10 @@ use indicatif::ProgressBar;
 use kepler_protocol::chunk::{Chunk, ChunkId, Codec, MAX_CHUNK_BYTES};
 use kepler_protocol::manifest::{Builder, LeafRead, Walk};
 use kepler_protocol::name::Name;
+use kepler_requests::{Client, Failure, Notice};
 use reqwest::{Method, Response};
-use serde_json::json;
 
 use super::{Remote, pace, walk};
-use crate::client::Client;
-use crate::exit::Failure;
 use crate::leaves;
 
 /// The default of `CHUNK_SIZE_MB`, in bytes.
@@ -60,9 +58,10 @@ impl<'a> Named<'a> {
 
     /// Tells the user that the file is read without its manifest.
     pub fn warn_unverified(self) {
-        let line = json!({ "type": "unverified", "name": self.name, "problem": NoManifest.to_string() });
-        let text = format!("{} is not verified against its CID: {NoManifest}", self.name);
-        self.client.output.warn(&line, &text);
+        (self.client.listener)(&Notice::Unverified {
+            name: self.name.clone(),
+            problem: NoManifest.to_string(),
+        });
     }
 
     /// Builds a manifest node from the list of the head's leaves.

@@ -6,11 +6,11 @@ use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
 use anyhow::{Result, ensure};
 use indicatif::ProgressBar;
 use kepler_protocol::name::Name;
+use kepler_requests::Client;
 use reqwest::Method;
 
 use super::pace;
 use super::sparse::Sparse;
-use crate::client::Client;
 use crate::leaves::Leaf;
 
 /// Writes the `leaves` of the head of `name` into the empty file `new`.

@@ -8,10 +8,9 @@ use indicatif::ProgressBar;
 use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
 use kepler_protocol::holes::Holes;
 use kepler_protocol::manifest::{Link, MAX_DEPTH, Node};
+use kepler_requests::{Client, Failure};
 
 use super::{IN_FLIGHT, Remote};
-use crate::client::Client;
-use crate::exit::Failure;
 use crate::output::size;
 
 /// What a file lacks, for people.

@@ -14,6 +14,7 @@ use indicatif::ProgressBar;
 use kepler_local::paths::conflict_path;
 use kepler_protocol::api::{Durability, Receipt};
 use kepler_protocol::name::Name;
+use kepler_requests::{Client, SILENCE};
 use reqwest::{Body, Method};
 use tokio::runtime::Handle;
 
@@ -25,7 +26,6 @@ use super::retry::{errno, is_outdated, status};
 use super::spool::{self, Spool};
 use super::state::random_id;
 use super::store::{Entry, Found, Write};
-use crate::client::{Client, SILENCE};
 use crate::upload::{self, Source, Upload};
 
 /// Places that a node writes in one request.

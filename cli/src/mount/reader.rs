@@ -16,6 +16,7 @@ use hashlink::LruCache;
 use kepler_protocol::api::FileEntry;
 use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
 use kepler_protocol::manifest::Walk;
+use kepler_requests::Client;
 use parking_lot::Mutex;
 use reqwest::Method;
 use tokio::sync::Semaphore;
@@ -24,7 +25,6 @@ use tokio::task::spawn_blocking;
 use super::cache::Cache;
 use super::retry::{Retry, status};
 use super::store::Entry;
-use crate::client::Client;
 use crate::download::named::{Named, NoManifest};
 
 /// Bytes that are kept in memory.
@@ -377,9 +377,9 @@ impl Reader {
 mod tests {
     use kepler_protocol::attributes::Attributes;
     use kepler_protocol::time::UnixMillis;
+    use kepler_requests::login::Login;
 
     use super::*;
-    use crate::login::Login;
 
     #[test]
     fn only_sequential_reads_are_prefetched() {

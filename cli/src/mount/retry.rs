@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result};
 use fuser::Errno;
+use kepler_requests::Failure;
 
 use super::deadline::{self, Expired, PATIENCE};
-use crate::exit::Failure;
 
 /// Between two attempts.
 const PAUSE: Duration = Duration::from_millis(250);

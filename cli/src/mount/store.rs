@@ -13,6 +13,7 @@ use fuser::Errno;
 use kepler_local::paths::split;
 use kepler_protocol::api::{Cluster, FileEntry, Listing, Quotas, Stat, VersionInfo};
 use kepler_protocol::name::Name;
+use kepler_requests::{Client, Failure};
 use parking_lot::Mutex;
 use reqwest::Method;
 
@@ -20,8 +21,6 @@ pub use self::change::{Attempts, Write};
 use self::strays::Strays;
 use super::deadline;
 use super::retry::{Retry, errno, status};
-use crate::client::Client;
-use crate::exit::Failure;
 
 /// The most bytes of a name.
 const LONGEST_NAME: usize = 1024;

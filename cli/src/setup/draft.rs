@@ -8,11 +8,11 @@ use kepler_local::platform::host_name;
 use kepler_protocol::invitation::is_private;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::typed;
+use kepler_requests::Failure;
 
 use super::service::{Review, Service};
 use super::settings::{Port, Settings};
 use crate::args::Setup;
-use crate::exit::Failure;
 
 /// Settings that come from the cluster, never from a flag.
 const FROM_CLUSTER: [&str; 6] =

@@ -10,14 +10,13 @@ use std::time::Duration;
 use anyhow::Result;
 use kepler_protocol::invitation::message::{self, Answer, GREETING, Request, Welcome};
 use kepler_protocol::invitation::{Contact, Invitation};
+use kepler_requests::Failure;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, aws_lc_rs, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::{
     CertificateError, ClientConfig, ClientConnection, DigitallySignedStruct, SignatureScheme, StreamOwned,
 };
-
-use crate::exit::Failure;
 
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 

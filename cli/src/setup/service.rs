@@ -14,10 +14,10 @@ use anyhow::{Context as _, Result, bail, ensure};
 use kepler_local::platform::users::{self, User};
 use kepler_local::platform::{files, process};
 use kepler_protocol::api::LEFT_FILE;
+use kepler_requests::Failure;
+use kepler_requests::login::user_folder;
 
 use super::settings::{Port, Settings};
-use crate::exit::Failure;
-use crate::login::user_folder;
 
 const UNIT: &str = "kepler-node.service";
 

@@ -8,8 +8,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 use kepler_local::platform::files;
 use kepler_protocol::typed;
-
-use crate::exit::Failure;
+use kepler_requests::Failure;
 
 const HEADER: &str = "# Settings of this machine's KeplerFS node, and the cluster's secrets. `kepler-node --help` lists all settings.
 # After a change, run `kepler stop` and `kepler start`.";

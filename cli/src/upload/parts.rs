@@ -17,13 +17,12 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use indicatif::ProgressBar;
 use kepler_protocol::api::{self, CompleteRequest, MAX_PARTS, NewUpload, Receipt, UploadPart};
 use kepler_protocol::chunk::ChunkId;
+use kepler_requests::{Client, Failure, SILENCE};
 use reqwest::Method;
 use tokio::io::AsyncReadExt as _;
 
 use super::snapshot::{Changed, Snapshot};
 use super::{Sending, Upload, pieces};
-use crate::client::{Client, SILENCE};
-use crate::exit::Failure;
 use crate::leaves;
 
 /// A file from this size on, in bytes, is sent in parts.

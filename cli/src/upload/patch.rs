@@ -9,13 +9,13 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use indicatif::ProgressBar;
 use kepler_protocol::api::Receipt;
 use kepler_protocol::chunk::{ChunkId, Codec};
+use kepler_requests::Client;
 use reqwest::Method;
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
 use tokio_util::io::{ReaderStream, StreamReader};
 
 use super::snapshot::Snapshot;
 use super::{LARGE, PIECE, Source, Upload, as_query, pieces, transmit};
-use crate::client::Client;
 use crate::leaves::{Leaf, compare};
 
 /// The most ranges of one request, which have to fit into its URL.

@@ -2,10 +2,9 @@
 
 use anyhow::{Result, anyhow, bail};
 use kepler_protocol::api::{BackupRestore, BackupRestoreLine, BackupRestored};
+use kepler_requests::{Client, Failure, read_json};
 use reqwest::Method;
 
-use crate::client::{Client, read_json};
-use crate::exit::Failure;
 use crate::output::{Output, count};
 
 pub async fn run(client: &Client, output: &Output, request: &BackupRestore) -> Result<()> {

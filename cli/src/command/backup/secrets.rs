@@ -8,10 +8,10 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use kepler_local::platform::terminal::without_echo;
 use kepler_protocol::api::S3Credentials;
 use kepler_protocol::typed;
+use kepler_requests::Failure;
 use serde_json::json;
 
 use crate::confirm::ask;
-use crate::exit::Failure;
 use crate::output::{Output, complain};
 
 /// Without the letters that look like digits.

@@ -2,10 +2,9 @@
 
 use anyhow::Result;
 use kepler_protocol::api::{BackupInfo, BackupProgress, BackupSnapshot, Backups};
+use kepler_requests::{Client, Failure};
 
-use crate::client::Client;
 use crate::command::cluster::word;
-use crate::exit::Failure;
 use crate::output::{Output, count, period, size};
 
 pub async fn run(client: &Client, output: &Output, name: Option<&str>) -> Result<()> {

@@ -2,10 +2,11 @@
 
 use std::net::{IpAddr, UdpSocket};
 
+use kepler_requests::Client;
+use kepler_requests::login::Given;
+
 use super::findings::{Finding, Severity, finding};
-use crate::client::Client;
 use crate::command::setup::local_login;
-use crate::login::Given;
 use crate::setup::draft::{holds_node, own_address, resolve};
 use crate::setup::service::{Review, Service};
 use crate::setup::settings::{Port, Settings};

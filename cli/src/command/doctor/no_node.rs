@@ -2,9 +2,10 @@
 
 use std::net::IpAddr;
 
+use kepler_requests::Client;
+use kepler_requests::login::Given;
+
 use super::findings::Finding;
-use crate::client::Client;
-use crate::login::Given;
 
 /// Never constructed.
 pub struct Machine {

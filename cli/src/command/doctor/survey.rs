@@ -8,12 +8,11 @@ use kepler_protocol::api::{Cluster, Health, HttpsStatus, MemberInfo, NodeStatus,
 use kepler_protocol::invitation::is_private;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::time::UnixMillis;
+use kepler_requests::{Client, Failure};
 use reqwest::tls::TlsInfo;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::client::Client;
-use crate::exit::Failure;
 use crate::output::Output;
 
 /// How long a port may take to accept a connection.

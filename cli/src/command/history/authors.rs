@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kepler_protocol::access::{CallerId, KeyId};
 use kepler_protocol::api;
-
-use crate::client::Client;
+use kepler_requests::Client;
 
 /// Names by key id.
 #[derive(Default)]

@@ -3,14 +3,13 @@
 use anyhow::Result;
 use kepler_protocol::api::{EndReason, HistoryVersion, Versions};
 use kepler_protocol::name::Name;
+use kepler_requests::{Client, Failure};
 use reqwest::Method;
 
 use super::authors::Authors;
 use super::explain_any_folder;
 use crate::args::Log;
-use crate::client::Client;
 use crate::command::target::status;
-use crate::exit::Failure;
 use crate::output::{Output, size, table};
 
 /// The most versions in one request.

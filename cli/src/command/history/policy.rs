@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use anyhow::Result;
 use kepler_protocol::api::{FolderHistory, FolderUsage, HistoryUsages, NewPolicy};
+use kepler_requests::Client;
+use kepler_requests::given::as_folder;
 use reqwest::Method;
 use serde::Serialize;
 
 use super::folder_parameter;
 use crate::args::History;
-use crate::client::Client;
 use crate::command::folders::is_there;
 use crate::confirm::{is_interactive, require_yes};
-use crate::given::as_folder;
 use crate::output::{Output, count, period, size};
 
 /// What the command prints.

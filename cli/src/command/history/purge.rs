@@ -2,16 +2,15 @@
 
 use anyhow::Result;
 use kepler_protocol::api::{FolderLine, PurgeRequest, PurgeScope};
+use kepler_requests::given::{no_such, parse};
+use kepler_requests::{Cause, Client, Failure, read_json};
 use reqwest::Method;
 use serde_json::json;
 
 use super::{explain_any_folder, folder_parameter};
 use crate::args::Purge;
-use crate::client::{Client, read_json};
 use crate::command::target::explain_missing;
 use crate::confirm::{is_interactive, require_yes};
-use crate::exit::{Cause, Failure};
-use crate::given::{no_such, parse};
 use crate::output::{Output, count};
 
 /// What `kepler rm` was given beside the names.

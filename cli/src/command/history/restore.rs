@@ -9,15 +9,14 @@ use anyhow::{Context as _, Result};
 use indicatif::ProgressBar;
 use kepler_protocol::api::{RestoreAction, RestoreCounts, RestoreLine, RestoreRequest};
 use kepler_protocol::time::UnixMillis;
+use kepler_requests::given::{as_folder, in_folder, parse};
+use kepler_requests::{Cause, Client, Failure, read_json};
 use reqwest::Method;
 use serde_json::json;
 
 use super::{explain_any_folder, folder_parameter, in_local_zone, resolve};
 use crate::args::Restore;
-use crate::client::{Client, read_json};
 use crate::command::target::{is_folder, last_segment};
-use crate::exit::{Cause, Failure};
-use crate::given::{as_folder, in_folder, parse};
 use crate::output::{Output, count, size};
 
 /// A restore that has started is given up after this long without progress.

@@ -2,13 +2,13 @@
 
 use anyhow::Result;
 use kepler_protocol::api::{NewSnapshot, SnapshotInfo, Snapshots};
+use kepler_requests::Client;
 use reqwest::Method;
 use serde_json::json;
 
 use super::authors::Authors;
 use super::folder_parameter;
 use crate::args::Snapshot;
-use crate::client::Client;
 use crate::confirm::{is_interactive, require_yes};
 use crate::output::{Output, table};
 

@@ -2,12 +2,11 @@
 
 use anyhow::Result;
 use kepler_protocol::api::Trash;
+use kepler_requests::given::in_folder;
+use kepler_requests::{Client, Failure};
 use reqwest::Method;
 
 use super::authors::Authors;
-use crate::client::Client;
-use crate::exit::Failure;
-use crate::given::in_folder;
 use crate::output::{Output, size, table};
 
 /// Lists the deleted files in a folder, or the deleted file of that name.

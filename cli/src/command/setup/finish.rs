@@ -10,11 +10,10 @@ use kepler_protocol::api::{Cluster, MemberInfo, NodeStatus, Status};
 use kepler_protocol::identity::ClusterId;
 use kepler_protocol::invitation::{host_and_port, is_private};
 use kepler_protocol::typed;
+use kepler_requests::login::{self, Given, Login};
+use kepler_requests::{Cause, Client, Failure};
 use serde::Serialize;
 
-use crate::client::Client;
-use crate::exit::{Cause, Failure};
-use crate::login::{self, Given, Login};
 use crate::output::Output;
 use crate::setup::draft::{Draft, own_address};
 use crate::setup::service::gateway;

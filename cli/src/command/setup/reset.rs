@@ -10,13 +10,13 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 use kepler_protocol::api::LEFT_FILE;
 use kepler_protocol::typed;
+use kepler_requests::Failure;
+use kepler_requests::login::{self, Given, Login};
 use serde::Serialize;
 
 use super::{existing, local_login};
 use crate::args::Reset;
 use crate::confirm::{is_interactive, require_yes};
-use crate::exit::Failure;
-use crate::login::{self, Given, Login};
 use crate::output::Output;
 use crate::setup::draft::holds_node;
 use crate::setup::settings::Settings;

@@ -5,11 +5,10 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use kepler_protocol::api::{Health, Located, LocatedChunk};
 use kepler_protocol::name::Name;
+use kepler_requests::{Client, Failure};
 use reqwest::Method;
 
-use crate::client::Client;
 use crate::download::salvage::lacks_chunk;
-use crate::exit::Failure;
 
 /// A node waits a few seconds for members that are down.
 const HEALTH_WITHIN: Duration = Duration::from_secs(15);

@@ -12,11 +12,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, bail};
 use kepler_local::platform::flush;
 use kepler_protocol::chunk::{ChunkId, Codec};
+use kepler_requests::login::user_folder;
+use kepler_requests::{Client, Failure};
 use serde_json::Value;
-
-use crate::client::Client;
-use crate::exit::Failure;
-use crate::login::user_folder;
 
 /// The cluster that a sync started with.
 pub struct Pairing<'a> {

@@ -21,10 +21,10 @@ use kepler_local::platform::folder::Folder;
 use kepler_local::platform::names::{self, NameTaken};
 use kepler_local::restore::{partial_mode, restore};
 use kepler_protocol::chunk::ChunkId;
+use kepler_requests::Client;
 
 use super::Change;
 use super::merge::{Action, Reason};
-use crate::client::Client;
 use crate::download::{Remote, fetch, is_partial, is_same, sweep};
 use crate::warnings::{Warning, Warnings};
 
@@ -370,9 +370,9 @@ mod tests {
     use std::path::Path;
 
     use kepler_protocol::chunk::Codec;
+    use kepler_requests::login::Login;
 
     use super::*;
-    use crate::login::Login;
 
     fn item(path: &str, mode: Option<u32>) -> Item {
         let kind =

@@ -8,14 +8,13 @@ use kepler_local::item::{Item, Kind};
 use kepler_local::platform::{HAS_LINKS, files, flush, names};
 use kepler_protocol::api::{self, ComposePiece, ComposeRequest};
 use kepler_protocol::name::Name;
+use kepler_requests::{Cause, Client};
 use reqwest::Method;
 
 use super::Change;
 use super::damage::is_damaged;
 use super::merge::Action;
-use crate::client::Client;
 use crate::download::{Remote, is_same};
-use crate::exit::Cause;
 use crate::upload::{Condition, Source, Upload, content_type, store_stable};
 use crate::warnings::{Warning, Warnings};
 

@@ -4,9 +4,9 @@ use anyhow::Result;
 use futures::{Stream, TryStreamExt as _};
 use kepler_local::item::{Item, Skipped};
 use kepler_protocol::api::{FileEntry, Listing};
+use kepler_requests::Failure;
 
 use crate::exclude::Filter;
-use crate::exit::Failure;
 use crate::warnings::{Warning, Warnings};
 
 /// The items below `prefix`, in byte order. Names with conflicts are added to `warnings`.

@@ -11,13 +11,13 @@ use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use indicatif::ProgressBar;
 use kepler_local::boundary::Boundary;
 use kepler_local::item::{Item, Kind};
+use kepler_requests::Client;
+use kepler_requests::given::no_such;
 
 use super::merge::{Action, Merge, Options, Taken};
 use super::pairing::Pairing;
 use super::{local, remote};
-use crate::client::Client;
 use crate::exclude::Filter;
-use crate::given::no_such;
 use crate::warnings::{Warning, Warnings};
 
 type Items<'a> = LocalBoxStream<'a, Result<Item>>;

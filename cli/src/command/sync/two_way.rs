@@ -37,6 +37,10 @@ use kepler_local::platform::names;
 use kepler_protocol::api::Durability;
 use kepler_protocol::name::{MAX_NAME_BYTES, Name};
 use kepler_protocol::time::UnixMillis;
+use kepler_requests::bandwidth::Rate;
+use kepler_requests::given::parse;
+use kepler_requests::login::user_folder;
+use kepler_requests::{Cause, Client, Failure};
 
 use self::home::Home;
 use self::session::Session;
@@ -44,13 +48,8 @@ use self::status::Condition;
 use super::Change;
 use super::focus::lineage;
 use crate::args::Sync;
-use crate::bandwidth::Rate;
-use crate::client::Client;
 use crate::download::is_partial;
 use crate::exclude::Filter;
-use crate::exit::{Cause, Failure};
-use crate::given::parse;
-use crate::login::user_folder;
 use crate::output::Output;
 use crate::report::Report;
 

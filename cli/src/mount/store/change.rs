@@ -10,14 +10,13 @@ use kepler_protocol::api::{FileEntry, FolderLine, FolderRequest, NewFolder, Rece
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::name::Name;
+use kepler_requests::{Client, Failure, read_json};
 use reqwest::{Method, RequestBuilder};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::strays::{ATTEMPT, Attempt, MOST};
 use super::{Entry, LONGEST_NAME, PAGE, Store, has_same_bytes, is_same};
-use crate::client::{Client, read_json};
-use crate::exit::Failure;
 use crate::mount::deadline;
 use crate::mount::retry::{Retry, errno, is_outdated, is_unknown, status};
 use crate::mount::state::random_id;

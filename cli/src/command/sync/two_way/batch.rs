@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use futures::StreamExt as _;
 use kepler_protocol::chunk::SMALL_BYTES;
+use kepler_requests::{Cause, Client};
 use kepler_sync::{Action, Content, Entry, Outcome, Phase, Step};
 use serde_json::json;
 use tokio::sync::Semaphore;
@@ -17,11 +18,9 @@ use super::home::Missing;
 use super::receive::Receiver;
 use super::send::Sender;
 use super::trash::Trash;
-use crate::client::Client;
 use crate::command::TRANSFERS;
 use crate::command::sync::SMALL_TRANSFERS;
 use crate::command::target::status;
-use crate::exit::Cause;
 use crate::report::Report;
 
 /// The most steps of a batch.

@@ -5,9 +5,8 @@ use std::mem::discriminant;
 use std::time::{Duration, Instant};
 
 use kepler_local::platform::names::NameTaken;
+use kepler_requests::Cause;
 use kepler_sync::{Action, Entry, Step};
-
-use crate::exit::Cause;
 
 /// How long a deleted file may still seem to exist under another spelling. FUSE caches names for a second.
 const NAME_CACHED_FOR: Duration = Duration::from_millis(1_500);

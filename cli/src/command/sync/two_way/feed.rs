@@ -11,13 +11,12 @@ use kepler_local::item::{Item, Kind};
 use kepler_protocol::access::{Caller, Right};
 use kepler_protocol::api::{Changes, FileEntry, Me};
 use kepler_protocol::name::Name;
+use kepler_requests::{Client, Failure, files};
 use kepler_sync::{Content, Remote};
 
 use super::state::State;
-use crate::client::{Client, files};
 use crate::command::target::status;
 use crate::download::look_up;
-use crate::exit::Failure;
 
 const CURSOR: &str = "cursor";
 const CHUNK_BYTES: &str = "chunk_bytes";

@@ -12,9 +12,8 @@ use kepler_local::boundary::Boundary;
 use kepler_local::links::make_folder;
 use kepler_local::platform::files;
 use kepler_protocol::chunk::{ChunkId, Codec};
+use kepler_requests::login::user_folder;
 use same_file::Handle;
-
-use crate::login::user_folder;
 
 /// The name of the folder. It is never synchronized, at any depth.
 pub const FOLDER: &str = ".kepler";

@@ -6,6 +6,8 @@ use anyhow::{Context as _, Result, ensure};
 use kepler_local::links::make_folder;
 use kepler_local::platform::autostart;
 use kepler_protocol::api::Durability;
+use kepler_requests::login::{self, Given, Login};
+use kepler_requests::{Client, Failure};
 use serde_json::json;
 
 use super::Config;
@@ -14,9 +16,6 @@ use super::home::Home;
 use super::state::State;
 use super::status::check_folder;
 use crate::args::{RuleArg, Sync};
-use crate::client::Client;
-use crate::exit::Failure;
-use crate::login::{self, Given, Login};
 use crate::output::Output;
 
 pub async fn install(

@@ -5,9 +5,10 @@
 use std::fs;
 use std::path::PathBuf;
 
+use kepler_requests::Client;
+use kepler_requests::login::{Login, user_folder};
+
 use super::home::id_of;
-use crate::client::Client;
-use crate::login::{Login, user_folder};
 
 /// `given` with the members that it last reported.
 pub fn recall(given: &Client) -> Client {

@@ -13,6 +13,7 @@ use kepler_local::item::Time;
 use kepler_local::platform::{files, host_name};
 use kepler_local::restore::{partial_mode, restore};
 use kepler_protocol::chunk::{ChunkId, Codec, MAX_CHUNK_BYTES};
+use kepler_requests::{Cause, Client, Failure};
 use kepler_sync::{Content, Entry, Outcome, Remote};
 use tokio::task::spawn_blocking;
 
@@ -20,10 +21,8 @@ use super::disk::{Disk, Place};
 use super::home::id_of;
 use super::trash::Trash;
 use super::{Config, stamp};
-use crate::client::Client;
 use crate::download::patch::assemble;
 use crate::download::{self, fetch, look_up, sweep};
-use crate::exit::{Cause, Failure};
 use crate::leaves::{self, Leaf};
 
 /// The folder of unfinished downloads, in `DIR/.kepler/`.

@@ -7,15 +7,14 @@ use indicatif::ProgressBar;
 use kepler_local::item::Item;
 use kepler_protocol::api::{CopyRequest, Earlier, Receipt, VersionInfo, Versions};
 use kepler_protocol::name::Name;
+use kepler_requests::{Cause, Client, Failure};
 use kepler_sync::{Content, Entry, Expect, Outcome, Remote, Save};
 use reqwest::{Method, RequestBuilder};
 
 use super::disk::Disk;
 use super::{Config, stamp};
-use crate::client::Client;
 use crate::command::target::status;
 use crate::download::look_up;
-use crate::exit::{Cause, Failure};
 use crate::leaves;
 use crate::upload::patch::store_changes;
 use crate::upload::{Condition, LARGE, Source, Upload, store_stable};

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use kepler_local::paths::LONGEST_PART;
 use kepler_local::platform::{HAS_LINKS, host_name, names};
+use kepler_requests::{Cause, Client};
 use kepler_sync::{Action, Content, Entry, Folder, Phase, Plan, Step, plan};
 
 use super::batch::{self, Batch};
@@ -22,8 +23,6 @@ use super::state::State;
 use super::status::{self, Condition, Sample, Status};
 use super::trash::Trash;
 use super::{Config, members};
-use crate::client::Client;
-use crate::exit::Cause;
 use crate::report::Report;
 
 /// The most rounds of a pass. A conflict after a new listing takes five.
@@ -66,7 +65,7 @@ impl<'a> Session<'a> {
         let (unknown, unfit, failed) = Default::default();
         let session = Self {
             given: client.clone(),
-            client: members::recall(client).warning_on(client.output),
+            client: members::recall(client).warning_on(client.listener.clone()),
             worker: None,
             is_read_only: false,
             config,

@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use kepler_requests::Failure;
 use kepler_sync::{Answer, Pause};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -12,7 +13,6 @@ use serde_json::json;
 use super::home::{Home, Missing};
 use super::state::State;
 use crate::args::Resume;
-use crate::exit::Failure;
 use crate::output::{Output, count};
 
 /// The key of the folder in the store.

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
+use kepler_requests::{Cause, Client};
 use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -13,9 +14,8 @@ use super::Config;
 use super::home::Missing;
 use super::session::Session;
 use super::status::{ANSWER, Condition};
-use crate::client::Client;
 use crate::command::target::status;
-use crate::exit::{self, Cause};
+use crate::exit;
 use crate::output::Output;
 use crate::upload::snapshot::RECENT_SECS;
 

@@ -7,7 +7,7 @@ use kepler_protocol::api::Changes;
 use reqwest::Method;
 
 use super::{Client, MAX_JSON};
-use crate::exit::Failure;
+use crate::failure::Failure;
 
 /// How long a node may hold a request while nothing changes.
 const WAIT: Duration = Duration::from_secs(35);

@@ -12,7 +12,7 @@ use kepler_protocol::typed;
 use serde::{Deserialize, Serialize};
 
 use crate::address;
-use crate::exit::Failure;
+use crate::failure::Failure;
 
 /// Whom to ask where nothing is said: a node on this machine.
 const DEFAULT_URL: &str = "http://127.0.0.1:3000";
@@ -36,8 +36,11 @@ pub struct Login {
 /// What flags and variables say.
 #[derive(Clone, Default)]
 pub struct Given {
+    /// `--url` or `KEPLER_URL`.
     pub url: Option<String>,
+    /// `--token` or `KEPLER_TOKEN`.
     pub token: Option<String>,
+    /// `--ca-file` or `KEPLER_CA_FILE`.
     pub ca_file: Option<PathBuf>,
 }
 

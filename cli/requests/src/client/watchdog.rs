@@ -9,7 +9,7 @@ use kepler_protocol::api::NodeStatus;
 use reqwest::Method;
 
 use super::{Client, SILENCE};
-use crate::exit::Failure;
+use crate::failure::Failure;
 
 /// Between two probes of a node that keeps somebody waiting.
 const BETWEEN: Duration = Duration::from_secs(1);
@@ -33,7 +33,7 @@ impl Client {
             is_watchful: nodes.count() > 1,
             nodes,
             as_of,
-            output: self.output,
+            listener: self.listener.clone(),
             ..Self::new(&self.login)?
         })
     }

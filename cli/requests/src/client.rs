@@ -29,9 +29,9 @@ use self::past::Past;
 use self::watchdog::AnsweredBy;
 use crate::address;
 use crate::bandwidth::{Limiter, Rate};
-use crate::exit::{Cause, Failure};
+use crate::failure::{Cause, Failure};
 use crate::login::{Given, Login};
-use crate::output::Output;
+use crate::notice::Listener;
 
 /// What must not stand in a path segment as it is.
 const SEGMENT: &AsciiSet = &CONTROLS
@@ -87,8 +87,8 @@ pub struct Client {
     pub limiter: Option<Arc<Limiter>>,
     /// See [`Client::reading_as_of`].
     pub as_of: Option<Arc<Past>>,
-    /// Where the warnings of downloads go.
-    pub output: Output,
+    /// See [`Client::warning_on`].
+    pub listener: Listener,
 }
 
 impl Client {
@@ -127,7 +127,7 @@ impl Client {
             is_watchful: false,
             limiter: None,
             as_of: None,
-            output: Output::new(false),
+            listener: Arc::new(|_| {}),
         })
     }
 
@@ -190,7 +190,7 @@ impl Client {
         let urls: Vec<String> = std::iter::once(own.clone()).chain(others).collect();
         match Self::new(&Login { url: urls.join(","), ..self.login.clone() }) {
             Ok(client) => {
-                Self { as_of: self.as_of, output: self.output, unused_login: self.unused_login, ..client }
+                Self { as_of: self.as_of, listener: self.listener, unused_login: self.unused_login, ..client }
             }
             Err(_) => self,
         }
@@ -206,13 +206,13 @@ impl Client {
     }
 
     /// The same client, whose listings and lookups show the store at this time or snapshot, and warn where that is not exact.
-    pub fn reading_as_of(&self, token: String, output: &Output) -> Self {
-        Self { as_of: Some(Arc::new(Past::new(token, Output::new(output.is_json())))), ..self.clone() }
+    pub fn reading_as_of(&self, token: String) -> Self {
+        Self { as_of: Some(Arc::new(Past::new(token))), ..self.clone() }
     }
 
-    /// The same client, whose downloads warn on `output`.
-    pub fn warning_on(self, output: Output) -> Self {
-        Self { output, ..self }
+    /// The same client, which passes its notices to `listener`.
+    pub fn warning_on(self, listener: Listener) -> Self {
+        Self { listener, ..self }
     }
 
     /// The same client, with all its uploads and downloads together limited to `rate`.
@@ -450,9 +450,7 @@ impl Client {
             self.read(self.request(Method::GET, "/v1/files").query(&query), MAX_JSON).await?;
         let is_whole = headers.get("kepler-consistency").is_some_and(|word| word == "majority");
         let page: api::Listing = self.shape(&json)?;
-        if let Some(past) = &self.as_of {
-            page.inexact.iter().for_each(|inexact| past.warn(inexact));
-        }
+        page.inexact.iter().for_each(|inexact| self.warn_inexact(inexact));
         Ok((page, is_whole))
     }
 

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use reqwest::{Request, Url};
 
-use crate::exit::Failure;
+use crate::failure::Failure;
 
 /// Stands for whichever node is asked, in requests that are not directed yet.
 pub const ANY_NODE: &str = "http://node";

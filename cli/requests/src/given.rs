@@ -3,7 +3,7 @@
 use anyhow::Result;
 use kepler_protocol::name::Name;
 
-use crate::exit::Failure;
+use crate::failure::Failure;
 
 /// A name as a person typed it.
 pub fn parse(text: &str) -> Result<Name> {
@@ -24,6 +24,11 @@ pub fn in_folder(folder: &str) -> String {
         "" => String::new(),
         folder => format!("{folder}/"),
     }
+}
+
+/// The name after `kepler:`, if `text` has that prefix. The top of the store is empty.
+pub fn in_store(text: &str) -> Option<&str> {
+    text.strip_prefix("kepler:").map(|name| name.trim_start_matches('/'))
 }
 
 /// There is nothing of this name.

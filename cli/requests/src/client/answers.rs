@@ -6,7 +6,7 @@ use reqwest::Response;
 
 use super::Client;
 use super::watchdog::AnsweredBy;
-use crate::exit::Failure;
+use crate::failure::Failure;
 
 /// The longest line that is read, in bytes.
 const MAX_LINE: usize = 1 << 20;

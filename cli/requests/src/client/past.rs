@@ -5,9 +5,9 @@ use std::sync::{Mutex, PoisonError};
 
 use kepler_protocol::api::Inexact;
 use kepler_protocol::name::Name;
-use serde_json::json;
 
-use crate::output::Output;
+use super::Client;
+use crate::notice::Notice;
 
 /// The most names that are remembered. Further ones may be warned of twice.
 const MAX_WARNED: usize = 10_000;
@@ -16,21 +16,24 @@ const MAX_WARNED: usize = 10_000;
 pub struct Past {
     /// The value of the parameter `as_of`.
     pub token: String,
-    output: Output,
     warned: Mutex<BTreeSet<Name>>,
 }
 
-impl Past {
-    pub const fn new(token: String, output: Output) -> Self {
-        Self { token, output, warned: Mutex::new(BTreeSet::new()) }
-    }
-
-    /// Says once for each name that it is shown with an older version, or may be missing.
-    pub fn warn(&self, Inexact { name, problem }: &Inexact) {
-        if self.is_news(name) {
-            let line = json!({ "type": "inexact", "name": name, "problem": problem });
-            self.output.warn(&line, &format!("{name}: {problem}"));
+impl Client {
+    /// Warns once for each name that it is shown with an older version, or may be missing.
+    pub fn warn_inexact(&self, inexact: &Inexact) {
+        if self.as_of.as_ref().is_some_and(|past| past.is_news(&inexact.name)) {
+            (self.listener)(&Notice::Inexact {
+                name: inexact.name.clone(),
+                problem: inexact.problem.clone(),
+            });
         }
+    }
+}
+
+impl Past {
+    pub const fn new(token: String) -> Self {
+        Self { token, warned: Mutex::new(BTreeSet::new()) }
     }
 
     fn is_news(&self, name: &Name) -> bool {
@@ -45,7 +48,7 @@ mod tests {
 
     #[test]
     fn no_warning_is_lost_beyond_the_names_that_are_remembered() {
-        let past = Past::new(String::new(), Output::new(false));
+        let past = Past::new(String::new());
         let is_news = |number: usize| past.is_news(&number.to_string().parse().unwrap());
         assert!((0..=MAX_WARNED).all(is_news));
         assert_eq!([0, MAX_WARNED].map(is_news), [false, true]);

@@ -10,7 +10,7 @@ use reqwest::{Certificate, ClientBuilder};
 use rustls::CertificateError;
 
 use super::nodes::Nodes;
-use crate::exit::Failure;
+use crate::failure::Failure;
 
 /// The most bytes of a file of authorities that are read.
 const MAX_FILE: u64 = 4 << 20;

@@ -1,0 +1,26 @@
+//! Requests to a cluster's HTTP API: failover, paging, and one error type.
+//!
+//! | module | owns |
+//! | --- | --- |
+//! | `client` | [`Client`]: requests to a node, and to the next one if it fails |
+//! | `failure` | [`Failure`]: what went wrong |
+//! | `notice` | [`Notice`]: the warnings of a read that succeeded |
+//! | [`login`] | which cluster is asked, and with which credentials |
+//! | [`address`], [`given`] | addresses and names as people type them |
+//! | [`bandwidth`] | the limit for file data |
+//!
+//! Nothing here prints.
+//!
+//! This crate is internal to KeplerFS: any release may change it.
+
+pub mod address;
+pub mod bandwidth;
+mod client;
+mod failure;
+pub mod given;
+pub mod login;
+mod notice;
+
+pub use self::client::{Client, SILENCE, files, has_open_gateway, read_json};
+pub use self::failure::{Cause, Failure};
+pub use self::notice::{Listener, Notice};

@@ -1,0 +1,31 @@
+//! Warnings about a read that succeeded.
+
+use std::sync::Arc;
+
+use kepler_protocol::name::Name;
+use serde::Serialize;
+
+/// Receives the notices of a client; see [`Client::warning_on`](crate::Client::warning_on).
+pub type Listener = Arc<dyn Fn(&Notice) + Send + Sync>;
+
+/// Something that the user should know about a result.
+#[derive(Clone, Debug, Serialize, thiserror::Error)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub enum Notice {
+    /// History does not have the file's exact state at the requested time.
+    #[error("{name}: {problem}")]
+    Inexact {
+        /// The file.
+        name: Name,
+        /// What is unknown.
+        problem: String,
+    },
+    /// The file was read without the checksums of its manifest.
+    #[error("{name} is not verified against its CID: {problem}")]
+    Unverified {
+        /// The file.
+        name: Name,
+        /// Why the manifest is not available.
+        problem: String,
+    },
+}
