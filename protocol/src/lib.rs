@@ -9,6 +9,7 @@
 //! | [`chunk`], [`chunker`], [`manifest`] | computing a file's CID, and verifying its chunks |
 //! | [`holes`] | the byte ranges that a damaged file lacks |
 //! | [`version`], [`attributes`], [`sums`], [`time`] | a file's versions, metadata, checksums and times |
+//! | [`file_meta`] | a file's kind, mode and modification time, read from its attributes |
 //! | [`access`], [`quota`], [`invitation`] | permissions, quotas, and the string that lets a machine join |
 //! | [`shard`], [`level`], [`link`], [`view`] | a cluster's redundancy, format level, links and members |
 //! | [`typed`] | durations, dates and settings as people type them |
@@ -26,6 +27,6 @@
 
 pub use kepler_api as api;
 pub use kepler_types::{
-    access, attributes, chunk, chunker, holes, identity, invitation, level, link, manifest, name, node_id,
-    quota, shard, sums, time, typed, version, view,
+    access, attributes, chunk, chunker, file_meta, holes, identity, invitation, level, link, manifest, name,
+    node_id, quota, shard, sums, time, typed, version, view,
 };

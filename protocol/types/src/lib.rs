@@ -9,6 +9,8 @@
 //! | [`chunk`], [`chunker`], [`shard`] | bytes and their CIDs; cutting a file; erasure coding schemes and the format of a shard |
 //! | [`manifest`], [`holes`] | the DAG that lists a file's chunks, and the chunks of a byte range; the ranges that a damaged file lacks |
 //! | [`version`], [`attributes`], [`sums`] | which version supersedes which; a file's metadata and S3 checksums |
+//! | [`file_meta`] | the kind, mode and modification time that attributes store |
+//! | [`preconditions`] | the evaluation of conditional HTTP requests |
 //! | [`crc`] | the checksum of blocks on disk |
 //! | [`durability`] | what a write must have reached before it is answered |
 //! | [`ring`], [`view`], [`explain`] | where chunks belong, which members are present, and why a chunk belongs there |
@@ -28,6 +30,7 @@ pub mod chunker;
 pub mod crc;
 pub mod durability;
 pub mod explain;
+pub mod file_meta;
 pub mod holes;
 pub mod identity;
 pub mod invitation;
@@ -38,6 +41,7 @@ pub mod manifest;
 pub mod name;
 pub mod node_id;
 pub mod planted;
+pub mod preconditions;
 pub mod quota;
 pub mod record;
 pub mod ring;
