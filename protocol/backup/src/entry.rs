@@ -4,8 +4,9 @@
 //! `kepler backup restore` reads it.
 
 use kepler_types::attributes::Attributes;
+use kepler_types::file_meta::{FileMeta, Time};
 use kepler_types::name::Name;
-use kepler_types::time::{UnixMillis, format_rfc3339, parse_rfc3339};
+use kepler_types::time::UnixMillis;
 use kepler_types::version::{Content, Dot};
 use serde::{Deserialize, Serialize};
 
@@ -86,21 +87,12 @@ impl Details {
 impl Entry {
     /// Its node, which has no name yet. A folder's marker gives an empty file, until [`into_folder`] is applied.
     pub(crate) fn into_node(self, leaves: Vec<Id>) -> Node {
+        let meta = FileMeta::of_content(&self.name, &self.content);
         let Content { size, content_type, attributes, .. } = self.content;
-        let text = |key| str::from_utf8(attributes.get(key)?).ok();
-        let stored = text("mtime").and_then(parse_rfc3339).map(|time| format_rfc3339(time, 9));
-        // An offset can move a time before the year 0, which restic cannot parse.
-        let mtime =
-            stored.filter(|time| !time.starts_with('-')).unwrap_or_else(|| self.created_at.to_string());
+        let mtime = meta.mtime.map_or_else(|| self.created_at.to_string(), Time::to_nanos_string);
         let usual = if self.name.is_folder() { 0o755 } else { 0o644 };
-        let mode = text("mode")
-            .and_then(|mode| u32::from_str_radix(mode, 8).ok())
-            .map_or(usual, |mode| mode & 0o777);
-        let mut node = file(mode, mtime, size, leaves);
-        let is_link = |to: &&[u8]| {
-            size == 0 && !self.name.is_folder() && (1..4096).contains(&to.len()) && !to.contains(&0)
-        };
-        if let Some(to) = attributes.get("link").filter(is_link) {
+        let mut node = file(meta.mode.unwrap_or(usual), mtime, size, leaves);
+        if let Some(to) = meta.link().filter(|to| (1..4096).contains(&to.len()) && !to.contains(&0)) {
             node.linktarget = Some(String::from_utf8_lossy(to).into_owned());
             node.linktarget_raw = str::from_utf8(to).is_err().then(|| Base64(to.to_vec()));
             (node.kind, node.mode, node.content) = ("symlink".to_owned(), MODE_LINK | 0o777, None);

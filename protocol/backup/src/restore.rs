@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use kepler_api::SkippedFile;
 use kepler_types::attributes::Attributes;
+use kepler_types::file_meta::{FileMeta, MTIME};
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 
@@ -147,8 +148,10 @@ fn file(path: &str, node: Node, details: Details) -> std::result::Result<File, S
             )
         }
     };
-    // This fails if the file has a time of its own, or no room for one.
-    let _ = attributes.insert("mtime", node.mtime);
+    if FileMeta::of(&attributes).mtime.is_none() {
+        // A file whose attributes are full is restored without the time of its first write.
+        let _ = attributes.insert(MTIME, node.mtime);
+    }
     match name.parse::<Name>() {
         Ok(name) => Ok(File {
             name,
