@@ -11,6 +11,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::{HealthStatus, Status};
 
+/// Sent in place of the events that a client read too slowly to get.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "type")]
+pub enum Lagged {
+    /// Events were dropped.
+    #[serde(rename = "lagged")]
+    By {
+        /// How many events were dropped.
+        missed: u64,
+    },
+}
+
 /// One event of `GET /v1/events`; the server-sent event's name is its `type`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "type", rename_all = "snake_case")]

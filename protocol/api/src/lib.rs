@@ -1,10 +1,11 @@
-//! The JSON shapes of the HTTP API, shared by the gateway and its clients.
+//! The operations and JSON shapes of the HTTP API, shared by the gateway and its clients.
 //!
 //! Times are RFC 3339 strings. Fields may be added; a client ignores what it does not know. This file has the shapes of files
 //! and their chunks, and re-exports those of the private modules.
 //!
 //! | module | owns |
 //! | --- | --- |
+//! | [`endpoint`] | each operation: its method, path, parameters, body and response |
 //! | `writing`, `archive` | recipes, multipart uploads, folder jobs and archives |
 //! | `history` | versions, the trash, restores, policies, snapshots and purges |
 //! | `changes` | the change feed |
@@ -20,6 +21,7 @@
 //!
 //! This crate is internal to KeplerFS: any release may change it. Clients reach it as `kepler_protocol::api`.
 
+pub mod endpoint;
 pub mod recent;
 pub mod wire;
 
@@ -117,6 +119,13 @@ pub struct Queued {
     pub node: NodeId,
     /// How many.
     pub chunks: u64,
+}
+
+/// The answer to a form upload.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Uploaded {
+    /// A receipt for each part, in the order of the form.
+    pub files: Vec<Receipt>,
 }
 
 /// One page of `GET /v1/files`.
@@ -335,6 +344,20 @@ pub struct Holder {
 }
 
 /// `POST /v1/links`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewLink {
+    /// The file's name.
+    pub name: String,
+    /// The version to open. The default is the file's head at the time of the download.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub version: Option<String>,
+    /// Whether the file is sent as an attachment.
+    #[serde(default)]
+    pub download: bool,
+}
+
+/// An address that opens one file without a token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Link {
     /// Path and query that `GET` and `HEAD` take without a token.

@@ -1,0 +1,234 @@
+//! Operations on keys, users, sign-ins and quotas.
+
+use kepler_types::access::{KeyId, UserName};
+use kepler_types::name::Name;
+
+use super::{Audience, Json, Nothing, endpoint};
+use crate as api;
+
+endpoint! {
+    /// Shows the caller's identity and permissions.
+    pub struct GetMe;
+    Get "/v1/me": Nothing => Json<api::Me>,
+    success: "The caller, and the addresses to build links from.",
+}
+
+endpoint! {
+    /// Lists the keys and share links that the caller may revoke.
+    #[derive(Default)]
+    pub struct ListKeys {
+        /// Continues after the key with this id.
+        #[error = "the parameter after is not the id of a key"]
+        pub after: Option<KeyId>,
+    }
+    Get "/v1/keys": Nothing => Json<api::Keys>,
+    success: "One page of keys, without their secrets.",
+}
+
+endpoint! {
+    /// Creates a key, a share link or a public folder.
+    ///
+    /// A key needs the `admin` permission on everything that it grants. For a link, `share` and the granted permission
+    /// are enough.
+    pub struct CreateKey;
+    Post "/v1/keys": Json<api::NewKey> => Json<api::CreatedKey>,
+    example: r#"{"name": "phone", "grants": [{"right": "read", "on": "photos/"}]}"#,
+    success: "The new key, with its secret.",
+}
+
+endpoint! {
+    /// Revokes a key or a share link.
+    ///
+    /// This aborts its running uploads, but not its downloads or folder operations.
+    pub struct RevokeKey {
+        /// The key's id.
+        pub id: KeyId,
+    }
+    Delete "/v1/keys/{id}": Nothing => Nothing,
+    status: 204,
+    success: "The key is revoked.",
+}
+
+endpoint! {
+    /// Exchanges a share link and its password for a token.
+    ///
+    /// Each node allows ten wrong passwords for a link, and then one a minute.
+    pub struct UnlockLink;
+    Post "/v1/unlock": Json<api::Unlock> => Json<api::Token>,
+    audience: Audience::Public,
+    max_json_bytes: 4 << 10,
+    example: r#"{"token": "ID.SECRET", "password": "..."}"#,
+    success: "The token to use in place of the link's own.",
+}
+
+endpoint! {
+    /// Shows the names behind the key ids in history.
+    #[derive(Default)]
+    pub struct ListAuthors {
+        /// Up to 100 key ids. Other values are ignored.
+        pub ids: Vec<String>,
+    }
+    Get "/v1/authors": Nothing => Json<api::Authors>,
+    success: "The names of the keys or their users, including revoked ones.",
+}
+
+endpoint! {
+    /// Creates a one-time code that signs another device in.
+    pub struct CreateSignIn;
+    Post "/v1/signins": Json<api::NewSignIn> => Json<api::CreatedSignIn>,
+    example: r#"{"name": "phone"}"#,
+    success: "A code that is valid once, on any node, for ten minutes.",
+}
+
+endpoint! {
+    /// Exchanges a one-time code for a token.
+    pub struct RedeemSignIn;
+    Post "/v1/signins/redeem": Json<api::RedeemSignIn> => Json<api::Token>,
+    audience: Audience::Public,
+    max_json_bytes: 4 << 10,
+    example: r#"{"code": "..."}"#,
+    success: "The token of a new key.",
+}
+
+endpoint! {
+    /// Cancels an unused one-time code.
+    pub struct CancelSignIn {
+        /// The code's `id`.
+        pub id: KeyId,
+    }
+    Delete "/v1/signins/{id}": Nothing => Nothing,
+    status: 204,
+    success: "The code is no longer valid.",
+}
+
+endpoint! {
+    /// Seals the request's token into a ticket.
+    ///
+    /// The web UI uses the ticket to stay signed in when it moves to another node.
+    pub struct GetHandover;
+    Get "/v1/handover": Nothing => Json<api::Handover>,
+    audience: Audience::Public,
+    answers_head: false,
+    success: "A ticket that any node can redeem.",
+}
+
+endpoint! {
+    /// Exchanges a handover ticket for the token in it.
+    pub struct RedeemHandover;
+    Post "/v1/handover": Json<api::Handover> => Json<api::HandedOver>,
+    audience: Audience::Public,
+    max_json_bytes: 2 << 10,
+    example: r#"{"ticket": "..."}"#,
+    success: "The token that was sealed into the ticket.",
+}
+
+endpoint! {
+    /// Lists the users.
+    ///
+    /// This needs the `admin` permission on `/`.
+    pub struct ListUsers;
+    Get "/v1/users": Nothing => Json<api::Users>,
+    success: "All users.",
+}
+
+endpoint! {
+    /// Adds a user and creates their folders.
+    ///
+    /// This needs the `admin` permission on `/`.
+    pub struct AddUser;
+    Post "/v1/users": Json<api::NewUser> => Json<api::Welcome>,
+    example: r#"{"name": "anna"}"#,
+    success: "The user, and a code with which they choose a password.",
+}
+
+endpoint! {
+    /// Changes a user's permissions.
+    ///
+    /// This needs the `admin` permission on `/`.
+    pub struct ChangeUser {
+        /// The user's name.
+        pub name: UserName,
+    }
+    Patch "/v1/users/{name}": Json<api::UserChange> => Json<api::UserInfo>,
+    example: r#"{"grants": [{"right": "read", "on": "Films/"}]}"#,
+    success: "The user after the change.",
+}
+
+endpoint! {
+    /// Removes a user with their keys and links.
+    ///
+    /// This needs the `admin` permission on `/`.
+    pub struct RemoveUser {
+        /// The user's name.
+        pub name: UserName,
+    }
+    Delete "/v1/users/{name}": Nothing => Nothing,
+    status: 204,
+    success: "The user is removed.",
+}
+
+endpoint! {
+    /// Creates a one-time code with which a user chooses a password.
+    ///
+    /// This needs the `admin` permission on `/`.
+    pub struct CreateWelcome;
+    Post "/v1/welcomes": Json<api::NewWelcome> => Json<api::Welcome>,
+    example: r#"{"user": "anna"}"#,
+    success: "The new code. The previous one is no longer valid.",
+}
+
+endpoint! {
+    /// Exchanges a user's name and password for a token.
+    ///
+    /// With a welcome code, this sets the password.
+    pub struct CreateSession;
+    Post "/v1/sessions": Json<api::NewSession> => Json<api::Token>,
+    audience: Audience::Public,
+    max_json_bytes: 4 << 10,
+    example: r#"{"user": "anna", "password": "...", "device": "phone"}"#,
+    success: "The token of a new device key.",
+}
+
+endpoint! {
+    /// Changes the password of the caller's user.
+    pub struct ChangePassword;
+    Post "/v1/password": Json<api::PasswordChange> => Nothing,
+    example: r#"{"current": "...", "new": "..."}"#,
+    status: 204,
+    success: "The password is changed.",
+}
+
+endpoint! {
+    /// Lists quotas and their usage.
+    pub struct ListQuotas;
+    Get "/v1/quotas": Nothing => Json<api::Quotas>,
+    success: "The quotas that the caller may see.",
+}
+
+endpoint! {
+    /// Sets a folder's quota.
+    ///
+    /// This needs the `admin` permission on the folder.
+    pub struct SetQuota {
+        /// The folder's name, which ends in a slash.
+        pub name: Name,
+    }
+    Put "/v1/quotas/{name}": Json<api::NewQuota> => Nothing,
+    max_json_bytes: 4 << 10,
+    example: r#"{"bytes": 200000000000}"#,
+    status: 204,
+    success: "The quota is set.",
+}
+
+endpoint! {
+    /// Removes a folder's quota.
+    ///
+    /// This needs the `admin` permission on the folder.
+    pub struct RemoveQuota {
+        /// The folder's name, which ends in a slash.
+        pub name: Name,
+    }
+    Delete "/v1/quotas/{name}": Nothing => Nothing,
+    status: 204,
+    success: "The folder has no quota.",
+}

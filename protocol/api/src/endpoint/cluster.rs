@@ -1,0 +1,329 @@
+//! Operations that show and operate the cluster and its nodes.
+
+use kepler_types::name::Name;
+use kepler_types::node_id::NodeId;
+use kepler_types::shard::Redundancy;
+
+use super::{Audience, Events, Json, Lines, Nothing, Raw, Text, endpoint};
+use crate as api;
+
+endpoint! {
+    /// Checks that the process answers.
+    pub struct CheckLiveness;
+    Get "/healthz": Nothing => Text,
+    audience: Audience::Public,
+    ignores_query: true,
+    success: "The node is alive.",
+}
+
+endpoint! {
+    /// Checks that the node is admitted and up to date.
+    ///
+    /// Until then the response is 503.
+    pub struct CheckReadiness;
+    Get "/readyz": Nothing => Text,
+    audience: Audience::Public,
+    ignores_query: true,
+    success: "The node is ready for requests.",
+}
+
+endpoint! {
+    /// Exports the node's metrics for Prometheus.
+    ///
+    /// A caller that may not read every file gets only the metrics of HTTP requests.
+    pub struct GetMetrics;
+    Get "/metrics": Nothing => Text,
+    audience: Audience::Cluster,
+    ignores_query: true,
+    success: "The metrics in the OpenMetrics text format.",
+}
+
+endpoint! {
+    /// Describes this API in OpenAPI 3.1.
+    pub struct GetOpenApi;
+    Get "/v1/openapi.json": Nothing => Raw,
+    media_type: Some("application/json"),
+    success: "The OpenAPI document.",
+}
+
+endpoint! {
+    /// Lists the members.
+    pub struct GetCluster;
+    Get "/v1/cluster": Nothing => Json<api::Cluster>,
+    audience: Audience::Cluster,
+    success: "The members and their states, as this node sees them.",
+}
+
+endpoint! {
+    /// Lists the tokens of the ring.
+    pub struct GetRing;
+    Get "/v1/ring": Nothing => Json<api::RingDump>,
+    audience: Audience::Cluster,
+    success: "Every token with its node.",
+}
+
+endpoint! {
+    /// Shows this node's storage and activity.
+    pub struct GetStatus;
+    Get "/v1/status": Nothing => Json<api::NodeStatus>,
+    audience: Audience::Cluster,
+    success: "The node's status.",
+}
+
+endpoint! {
+    /// Shows the cluster's health and the reasons for it.
+    pub struct GetHealth;
+    Get "/v1/health": Nothing => Json<api::Health>,
+    audience: Audience::Cluster,
+    success: "The health report, whether or not the cluster is healthy.",
+}
+
+endpoint! {
+    /// Lists the background tasks of all members.
+    pub struct ListTasks;
+    Get "/v1/tasks": Nothing => Json<api::Tasks>,
+    audience: Audience::Cluster,
+    success: "Each member's tasks and their states.",
+}
+
+endpoint! {
+    /// Shows the measurements and events of the last hour.
+    #[derive(Default)]
+    pub struct GetRecent {
+        /// Covers all members, and not only this node.
+        pub all: bool,
+        /// How far back to report, from 1 to 3600 seconds. The default is 3600.
+        #[error = "the parameter secs is not a number from 1 to 3600"]
+        pub secs: Option<u64>,
+    }
+    Get "/v1/recent": Nothing => Json<api::Recent>,
+    audience: Audience::Cluster,
+    success: "The samples and events of the requested period.",
+}
+
+endpoint! {
+    /// Streams live events.
+    ///
+    /// A client that reads too slowly loses events, and gets a `lagged` event with their number.
+    pub struct FollowEvents;
+    Get "/v1/events": Nothing => Events,
+    audience: Audience::Cluster,
+    answers_head: false,
+    success: "An endless stream of server-sent events.",
+}
+
+endpoint! {
+    /// Shows the placement and the holders of a file's chunks.
+    pub struct LocateFile {
+        /// The file's name.
+        pub name: Name,
+        /// Also shows the placement if this node were down.
+        #[error = "the parameter if_down is not a node id"]
+        pub if_down: Option<NodeId>,
+    }
+    Get "/v1/locate/{name}": Nothing => Json<api::Located>,
+    audience: Audience::Cluster,
+    success: "The owners and holders of each chunk.",
+}
+
+endpoint! {
+    /// Verifies the checksums of all stored chunks.
+    ///
+    /// A node runs one verification at a time.
+    #[derive(Default)]
+    pub struct VerifyChunks {
+        /// Covers all members, and not only this node.
+        pub all: bool,
+    }
+    Get "/v1/verify": Nothing => Lines<api::VerifyLine>,
+    audience: Audience::Cluster,
+    answers_head: false,
+    success: "Progress and findings, one on each line, and then the `total`.",
+}
+
+endpoint! {
+    /// Starts, pauses or resumes the scrub.
+    pub struct ControlScrub;
+    Post "/v1/scrub": Json<api::ScrubRequest> => Json<api::Accepted>,
+    audience: Audience::Cluster,
+    max_json_bytes: 4 << 10,
+    example: r#"{"action": "start", "all": true}"#,
+    status: 202,
+    success: "The request is accepted, and the work continues in the background.",
+}
+
+endpoint! {
+    /// Starts, pauses or resumes repair, or sets its bandwidth limit.
+    pub struct ControlRepair;
+    Post "/v1/repair": Json<api::RepairRequest> => Json<api::Accepted>,
+    audience: Audience::Cluster,
+    max_json_bytes: 4 << 10,
+    example: r#"{"action": "start", "bandwidth_mbps": 100, "all": true}"#,
+    status: 202,
+    success: "The request is accepted, and the work continues in the background.",
+}
+
+endpoint! {
+    /// Lists this node's disks.
+    pub struct ListDisks;
+    Get "/v1/disks": Nothing => Json<api::NodeDisks>,
+    audience: Audience::Cluster,
+    success: "The disks and their states.",
+}
+
+endpoint! {
+    /// Drains, replaces or gives up one of this node's disks.
+    pub struct ChangeDisk;
+    Post "/v1/disks": Json<api::DiskRequest> => Json<api::NodeDisks>,
+    audience: Audience::Cluster,
+    max_json_bytes: 4 << 10,
+    example: r#"{"action": "drain", "disk": "/mnt/disk2"}"#,
+    success: "The disks after the change.",
+}
+
+endpoint! {
+    /// Decommissions this node.
+    ///
+    /// A leave that is not safe gets 409.
+    #[derive(Default)]
+    pub struct LeaveCluster {
+        /// Cancels a leave that is under way.
+        pub cancel: bool,
+        /// Leaves even if some chunks lose a replica.
+        pub fewer_copies: bool,
+    }
+    Post "/v1/cluster/leave": Nothing => Json<api::Accepted>,
+    audience: Audience::Cluster,
+    status: 202,
+    success: "The request is accepted, and the work continues in the background.",
+}
+
+endpoint! {
+    /// Removes a member that will not return from the roster.
+    ///
+    /// A removal that is not safe gets 409.
+    #[derive(Default)]
+    pub struct ForgetNode {
+        /// The member. With `lost`, up to 64 members.
+        pub node: Vec<NodeId>,
+        /// Accepts the loss of the data that only these members held.
+        pub lost: bool,
+    }
+    Post "/v1/cluster/forget/{node}": Nothing => Json<api::Accepted>,
+    audience: Audience::Cluster,
+    status: 202,
+    success: "The request is accepted, and the work continues in the background.",
+}
+
+endpoint! {
+    /// Shows the chunks that no file names after a lost database.
+    pub struct PlanRelease;
+    Get "/v1/cluster/release": Nothing => Json<api::Release>,
+    audience: Audience::Cluster,
+    success: "What a release would free, and the `plan` that confirms it.",
+}
+
+endpoint! {
+    /// Releases the chunks that no file names after a lost database.
+    #[derive(Default)]
+    pub struct ReleaseChunks {
+        /// The `plan` from the response to `GET`.
+        #[error = "the parameter plan is missing: take it from the answer to GET"]
+        pub plan: String,
+    }
+    Post "/v1/cluster/release": Nothing => Json<api::Release>,
+    audience: Audience::Cluster,
+    success: "What was released.",
+}
+
+endpoint! {
+    /// Shows the erasure coding scheme.
+    #[derive(Default)]
+    pub struct GetRedundancy {
+        /// Also shows what a change to this redundancy would do.
+        pub to: Option<Redundancy>,
+    }
+    Get "/v1/cluster/redundancy": Nothing => Json<api::RedundancyStatus>,
+    audience: Audience::Cluster,
+    success: "The cluster's redundancy.",
+}
+
+endpoint! {
+    /// Changes the erasure coding scheme.
+    ///
+    /// Stored chunks are converted in the background.
+    pub struct SetRedundancy;
+    Put "/v1/cluster/redundancy": Json<api::NewRedundancy> => Json<api::RedundancyStatus>,
+    audience: Audience::Cluster,
+    max_json_bytes: 4 << 10,
+    example: r#"{"redundancy": "4+2"}"#,
+    success: "The cluster's new redundancy.",
+}
+
+endpoint! {
+    /// Invites a machine to join the cluster.
+    ///
+    /// An invitation is valid for up to 7 days.
+    pub struct CreateInvitation;
+    Post "/v1/invitations": Json<api::NewInvitation> => Json<api::CreatedInvitation>,
+    max_json_bytes: 1 << 10,
+    example: r#"{"expires_in_secs": 3600}"#,
+    success: "The invitation, for use on the new machine.",
+}
+
+endpoint! {
+    /// Revokes all open invitations.
+    pub struct RevokeInvitations;
+    Delete "/v1/invitations": Nothing => Json<api::RevokedInvitations>,
+    success: "The number of revoked invitations.",
+}
+
+endpoint! {
+    /// Shows the state of automatic https.
+    ///
+    /// This needs the `admin` permission on `/`.
+    pub struct GetHttps;
+    Get "/v1/https": Nothing => Json<api::HttpsStatus>,
+    success: "The name, the certificate and any problem.",
+}
+
+endpoint! {
+    /// Turns automatic https on.
+    ///
+    /// This needs the `admin` permission on `/`.
+    pub struct EnableHttps;
+    Put "/v1/https": Json<api::EnableHttps> => Json<api::HttpsStatus>,
+    max_json_bytes: 16 << 10,
+    example: r#"{"name": "home.example.org"}"#,
+    success: "Automatic https is on. The certificate is ordered in the background.",
+}
+
+endpoint! {
+    /// Orders a new certificate with a new key.
+    ///
+    /// This needs the `admin` permission on `/`.
+    pub struct RenewHttps;
+    Post "/v1/https": Nothing => Json<api::HttpsStatus>,
+    success: "The order is queued. Poll `GET` until `is_ordering` is false.",
+}
+
+endpoint! {
+    /// Turns automatic https off.
+    ///
+    /// This needs the `admin` permission on `/`.
+    pub struct DisableHttps;
+    Delete "/v1/https": Nothing => Json<api::HttpsStatus>,
+    success: "Automatic https is off.",
+}
+
+endpoint! {
+    /// Deletes an internal record that cannot be decoded.
+    #[derive(Default)]
+    pub struct DiscardRecord {
+        /// The record's version, as the health report gives it.
+        pub version: String,
+    }
+    Delete "/v1/records/{version}": Nothing => Nothing,
+    status: 204,
+    success: "The record is deleted.",
+}

@@ -1,0 +1,98 @@
+//! Operations on off-site backups and alerts.
+
+use super::{Json, Lines, Nothing, endpoint};
+use crate as api;
+
+endpoint! {
+    /// Lists the off-site backups.
+    pub struct ListBackups;
+    Get "/v1/backups": Nothing => Json<api::Backups>,
+    success: "The backups and their states.",
+}
+
+endpoint! {
+    /// Adds an off-site backup.
+    pub struct AddBackup;
+    Post "/v1/backups": Json<api::NewBackup> => Json<api::BackupInfo>,
+    max_json_bytes: 16 << 10,
+    example: r#"{"name": "usb", "target": "nas:/mnt/usb", "secrets": {"password": "..."}}"#,
+    success: "The new backup.",
+}
+
+endpoint! {
+    /// Queues a task of a backup.
+    #[derive(Default)]
+    pub struct QueueBackupTask {
+        /// The backup's name.
+        pub name: String,
+    }
+    Post "/v1/backups/{name}": Json<api::BackupRequest> => Json<api::BackupInfo>,
+    max_json_bytes: 16 << 10,
+    example: r#"{"task": "run"}"#,
+    success: "The backup, with the task queued.",
+}
+
+endpoint! {
+    /// Removes a backup from the cluster.
+    ///
+    /// The data at its target stays.
+    #[derive(Default)]
+    pub struct RemoveBackup {
+        /// The backup's name.
+        pub name: String,
+    }
+    Delete "/v1/backups/{name}": Nothing => Nothing,
+    status: 204,
+    success: "The backup is removed.",
+}
+
+endpoint! {
+    /// Restores files from a backup.
+    pub struct RestoreBackup;
+    Post "/v1/backup-restore": Json<api::BackupRestore> => Lines<api::BackupRestoreLine>,
+    max_json_bytes: 16 << 10,
+    example: r#"{"target": "nas:/mnt/usb", "secrets": {"password": "..."}}"#,
+    success: "Progress and failures, one on each line, and then the result.",
+}
+
+endpoint! {
+    /// Lists the alerts.
+    pub struct ListAlerts;
+    Get "/v1/alerts": Nothing => Json<api::Alerts>,
+    success: "The alerts and their states.",
+}
+
+endpoint! {
+    /// Adds an alert.
+    pub struct AddAlert;
+    Post "/v1/alerts": Json<api::NewAlert> => Json<api::AlertInfo>,
+    max_json_bytes: 16 << 10,
+    example: r#"{"url": "https://ntfy.example.org/topic"}"#,
+    success: "The new alert.",
+}
+
+endpoint! {
+    /// Sends a test message to an alert.
+    ///
+    /// If the alert's server does not accept the message, the response is 424.
+    #[derive(Default)]
+    pub struct TestAlert {
+        /// The alert's `id`.
+        pub id: String,
+    }
+    Post "/v1/alerts/{id}": Nothing => Nothing,
+    status: 204,
+    success: "The server accepted the message.",
+}
+
+endpoint! {
+    /// Removes an alert.
+    #[derive(Default)]
+    pub struct RemoveAlert {
+        /// The alert's `id`.
+        pub id: String,
+    }
+    Delete "/v1/alerts/{id}": Nothing => Nothing,
+    status: 204,
+    success: "The alert is removed.",
+}
