@@ -12,7 +12,6 @@ mod mount;
 mod prefix;
 mod setup;
 mod sync;
-mod transfer;
 mod user;
 
 use std::path::PathBuf;
@@ -26,7 +25,7 @@ pub use self::access::{Create, Key, Share};
 pub use self::backup::{AddBackup, Alert, Backup};
 pub use self::cluster::{Cluster, Dev, Recode, Steer};
 pub use self::disk::Disk;
-pub use self::files::{Append, Copy, Durability, Find, Get, Most, Put, Replace};
+pub use self::files::{Append, Copy, Find, Get, Most, Put};
 pub use self::groups::parse;
 pub use self::history::{History, Log, Purge, Restore, Snapshot};
 pub use self::https::{Authority, Https};
@@ -36,6 +35,7 @@ pub use self::setup::Setup;
 pub use self::setup::{Init, Invite, Join, Reset, Scope};
 pub use self::sync::{Resume, RuleArg, Sync};
 pub use self::user::{Permissions, User};
+pub use kepler_terminal::flags::{Durability, Replace};
 
 /// The command line client of KeplerFS, a leaderless file store for a few unreliable machines.
 #[derive(Parser, Debug)]

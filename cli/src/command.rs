@@ -46,14 +46,11 @@ use anyhow::{Context as _, Result};
 use clap::CommandFactory as _;
 use kepler_requests::Client;
 use kepler_requests::login::{Given, Login, path};
+use kepler_terminal::confirm::is_interactive;
+use kepler_terminal::output::Output;
 use serde_json::json;
 
 use crate::args::{self, Args, Command};
-use crate::confirm::is_interactive;
-use crate::output::Output;
-
-/// Files on their way at the same time, where there are many.
-const TRANSFERS: usize = 16;
 
 /// Does what was asked.
 ///

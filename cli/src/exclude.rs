@@ -12,10 +12,10 @@ use anyhow::{Context as _, Result};
 use kepler_local::glob::Glob;
 use kepler_protocol::typed;
 use kepler_requests::Failure;
+use kepler_terminal::output::{complain, visible};
 use unicode_normalization::UnicodeNormalization as _;
 
 use crate::args::RuleArg;
-use crate::output::{complain, visible};
 
 /// The most rules of one sync.
 const MAX_RULES: usize = 10_000;

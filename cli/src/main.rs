@@ -4,17 +4,9 @@
 //! | --- | --- |
 //! | [`args`] | flags and help texts |
 //! | [`command`] | one file a verb |
-//! | [`confirm`] | whether what is there is replaced |
-//! | [`upload`] | a file's way to a node |
-//! | [`download`] | its way back, each chunk verified |
-//! | [`leaves`] | which chunks a local file shares with a stored one |
-//! | [`warnings`] | conflicts, and metadata that was not copied |
 //! | [`exclude`] | what a sync leaves alone |
 //! | `mount` | the FUSE file system, behind the feature `mount` |
 //! | [`setup`] | this machine's own node: its settings, its process, and joining a cluster |
-//! | [`report`] | what is said of many files |
-//! | [`output`] | tables, JSON, progress bars |
-//! | [`exit`] | what went wrong, as an exit code |
 
 #![cfg_attr(
     not(all(feature = "mount", target_os = "linux")),
@@ -23,21 +15,15 @@
 
 mod args;
 mod command;
-mod confirm;
-mod download;
 mod exclude;
-mod exit;
-mod leaves;
 #[cfg(all(feature = "mount", target_os = "linux"))]
 mod mount;
-mod output;
-mod report;
 #[cfg(target_os = "linux")]
 mod setup;
-mod upload;
-mod warnings;
 
 use std::process::ExitCode;
+
+use kepler_terminal::{exit, output};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {

@@ -5,12 +5,12 @@ use std::str::FromStr;
 use std::time::SystemTime;
 
 use bytesize::ByteSize;
-use clap::{Args as ClapArgs, ValueEnum};
+use clap::Args as ClapArgs;
 use kepler_local::glob::Glob;
-use kepler_protocol::{api, typed};
+use kepler_protocol::typed;
 
 use super::prefix;
-use super::transfer::Transfer;
+use kepler_terminal::flags::{Durability, Replace, Transfer};
 
 #[derive(ClapArgs, Debug)]
 pub struct Put {
@@ -129,39 +129,6 @@ impl FromStr for Most {
         }
         let size: ByteSize = text.parse().map_err(|_| "give a size, such as 200GB, or none".to_owned())?;
         Ok(Self(Some(size.as_u64())))
-    }
-}
-
-/// How to treat an existing target. Without a flag, a terminal user is prompted and a script replaces it.
-#[derive(ClapArgs, Clone, Copy, Debug, Default)]
-pub struct Replace {
-    /// Replace existing files without prompting.
-    #[arg(short, long)]
-    pub force: bool,
-    /// Do not replace existing files.
-    #[arg(long, conflicts_with = "force")]
-    pub no_clobber: bool,
-}
-
-/// Durability level of a write.
-#[derive(Clone, Copy, Debug, Default, ValueEnum)]
-pub enum Durability {
-    /// Durable on the receiving node; replicated in the background.
-    Fast,
-    /// Durable on a majority of the owners.
-    #[default]
-    Quorum,
-    /// Durable on every owner.
-    All,
-}
-
-impl From<Durability> for api::Durability {
-    fn from(durability: Durability) -> Self {
-        match durability {
-            Durability::Fast => Self::Fast,
-            Durability::Quorum => Self::Quorum,
-            Durability::All => Self::All,
-        }
     }
 }
 

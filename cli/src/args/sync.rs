@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, ValueEnum};
+use kepler_terminal::flags::Transfer;
 
 use super::Durability;
-use super::transfer::Transfer;
 
 #[derive(Args, Debug)]
 pub struct Sync {

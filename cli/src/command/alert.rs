@@ -3,11 +3,11 @@
 use anyhow::Result;
 use kepler_protocol::api::{AlertInfo, Alerts, NewAlert};
 use kepler_requests::{Client, Failure};
+use kepler_terminal::output::{Output, period, table};
 use reqwest::Method;
 use serde_json::json;
 
 use crate::args::Alert;
-use crate::output::{Output, period, table};
 
 const NONE: &str = "there are no alerts: add one with `kepler alert add URL`";
 

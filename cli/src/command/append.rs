@@ -4,13 +4,13 @@ use anyhow::Result;
 use kepler_protocol::attributes::Attributes;
 use kepler_requests::given::parse;
 use kepler_requests::{Cause, Client, Failure};
+use kepler_terminal::output::Output;
+use kepler_transfer::download::look_up;
+use kepler_transfer::upload::{Condition, Source, Upload, store_stable};
 
 use super::put::describe;
 use super::target::is_folder;
 use crate::args::Append;
-use crate::download::look_up;
-use crate::output::Output;
-use crate::upload::{Condition, Source, Upload, store_stable};
 
 /// So often somebody else may write in between before it is given up.
 const ATTEMPTS: usize = 100;

@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail};
 use kepler_protocol::api::{BackupInfo, BackupRequest, BackupRestore, BackupSecrets, BackupTask, NewBackup};
 use kepler_requests::{Client, Failure};
+use kepler_terminal::output::{Output, size};
 use reqwest::Method;
 use serde_json::json;
 
 use crate::args::{AddBackup, Backup};
-use crate::output::{Output, size};
 
 const POLL_EVERY: Duration = Duration::from_millis(400);
 

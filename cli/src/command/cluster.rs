@@ -4,9 +4,8 @@ use anyhow::Result;
 use kepler_protocol::api::{Cluster, LinkPath, MemberInfo, NodeStatus};
 use kepler_protocol::node_id::NodeId;
 use kepler_requests::Client;
+use kepler_terminal::output::{Output, count, list, size, table};
 use serde_json::json;
-
-use crate::output::{Output, count, list, size, table};
 
 /// One line for each member, and whether this node is ready.
 pub async fn status(client: &Client, output: &Output) -> Result<()> {

@@ -5,11 +5,11 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use kepler_protocol::api::{DiskAction, DiskRequest, DiskState, DiskStatus, NodeDisks, describe_disk};
 use kepler_requests::{Client, Failure};
+use kepler_terminal::output::{Output, size, table};
 use reqwest::Method;
 
 use super::cluster::word;
 use crate::args::Disk;
-use crate::output::{Output, size, table};
 
 const ROUTE: &str = "/v1/disks";
 

@@ -16,12 +16,12 @@ use anyhow::Result;
 use kepler_protocol::api::HealthStatus;
 use kepler_requests::login::Given;
 use kepler_requests::{Client, Failure};
+use kepler_terminal::output::Output;
 use serde::Serialize;
 
 use self::findings::{Check, Finding, Severity};
 use self::machine::Machine;
 use self::survey::Survey;
-use crate::output::Output;
 
 #[derive(Serialize)]
 struct Report {

@@ -4,11 +4,11 @@ use anyhow::Result;
 use kepler_protocol::access::CallerId;
 use kepler_protocol::api::Event;
 use kepler_requests::{Client, Failure, read_json};
+use kepler_terminal::output::{Output, count, list, size};
 use reqwest::Method;
 use serde_json::Value;
 
 use super::cluster::word;
-use crate::output::{Output, count, list, size};
 
 /// Every type there is, for whoever misspells one.
 const TYPES: [&str; 16] = [

@@ -8,9 +8,9 @@ use futures::TryStreamExt as _;
 use kepler_protocol::api::FileEntry;
 use kepler_requests::Client;
 use kepler_requests::given::{in_folder, no_such};
+use kepler_terminal::output::Output;
 
 use crate::args::Find;
-use crate::output::Output;
 
 /// Prints the names in a folder that are as `find` asks.
 ///

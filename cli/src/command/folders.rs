@@ -9,12 +9,12 @@ use kepler_protocol::attributes::Attributes;
 use kepler_protocol::name::Name;
 use kepler_requests::given::as_folder;
 use kepler_requests::{Cause, Client, Failure, read_json};
+use kepler_terminal::output::{Output, count};
+use kepler_transfer::upload::Condition;
 use reqwest::{Method, RequestBuilder};
 use serde_json::json;
 
 use super::quota;
-use crate::output::{Output, count};
-use crate::upload::Condition;
 
 /// Makes folders, whose files may have `quota` bytes together. With `parents` one that is there is no failure.
 ///

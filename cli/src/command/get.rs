@@ -26,19 +26,19 @@ use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::name::Name;
 use kepler_requests::given::{in_folder, in_store, no_such, parse};
 use kepler_requests::{Client, Failure};
+use kepler_terminal::confirm::Confirm;
+use kepler_terminal::output::{Output, size};
+use kepler_terminal::report::{Report, ends_all};
+use kepler_terminal::warnings::{Warning, Warnings};
+use kepler_transfer::TRANSFERS;
+use kepler_transfer::download::salvage::{describe_holes, salvage};
+use kepler_transfer::download::{Remote, copy_verified, fetch, look_up, sweep};
 use serde::Serialize;
 
 use self::damaged::Incomplete;
 use self::target::{Place, Target, is_listed};
-use super::TRANSFERS;
 use super::target::{explain_folder, last_segment};
 use crate::args::Get;
-use crate::confirm::Confirm;
-use crate::download::salvage::{describe_holes, salvage};
-use crate::download::{Remote, copy_verified, fetch, look_up, sweep};
-use crate::output::{Output, size};
-use crate::report::{Report, ends_all};
-use crate::warnings::{Warning, Warnings};
 
 /// A file that was fetched, for scripts.
 #[derive(Serialize)]

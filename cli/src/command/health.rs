@@ -6,8 +6,7 @@ use anyhow::Result;
 use indicatif::HumanDuration;
 use kepler_protocol::api::{Health, HealthStatus, NodeHealth};
 use kepler_requests::{Client, Failure};
-
-use crate::output::{Output, size, table, visible};
+use kepler_terminal::output::{Output, size, table, visible};
 
 /// How often the cluster is asked while it is watched.
 const WATCH_EVERY: Duration = Duration::from_secs(1);

@@ -25,11 +25,11 @@ use kepler_protocol::time::UnixMillis;
 use kepler_protocol::typed;
 use kepler_requests::given::{as_folder, in_folder};
 use kepler_requests::{Client, Failure};
+use kepler_terminal::output::Output;
 use reqwest::Method;
 use serde_json::json;
 
 use super::target::{explain_folder, explain_missing, status};
-use crate::output::Output;
 
 /// A client that reads `folder` as it was `at` a time or snapshot; `client` itself without one.
 ///

@@ -6,10 +6,10 @@ use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{EnableHttps, HttpsStatus};
 use kepler_protocol::typed;
 use kepler_requests::{Client, Failure};
+use kepler_terminal::output::Output;
 use reqwest::Method;
 
 use crate::args::{Authority, Https};
-use crate::output::Output;
 
 const PATH: &str = "/v1/https";
 

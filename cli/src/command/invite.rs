@@ -3,10 +3,10 @@
 use anyhow::Result;
 use kepler_protocol::api::{CreatedInvitation, NewInvitation, RevokedInvitations};
 use kepler_requests::Client;
+use kepler_terminal::output::{Output, complain, visible};
 use reqwest::Method;
 
 use crate::args::Invite;
-use crate::output::{Output, complain, visible};
 
 const PATH: &str = "/v1/invitations";
 

@@ -10,6 +10,7 @@ use kepler_protocol::api::{CreatedKey, KeyInfo, Keys, NewKey};
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::given::{as_folder, no_such, parse};
 use kepler_requests::{Cause, Client, Failure};
+use kepler_terminal::output::{Output, table, visible};
 use reqwest::Method;
 use serde::Serialize;
 use serde_json::json;
@@ -18,7 +19,6 @@ use super::cluster::word;
 use super::folders;
 use super::web_links::Base;
 use crate::args::{Create, Share};
-use crate::output::{Output, table, visible};
 
 /// The most bytes that are read as a password. The node refuses far fewer.
 const MAX_PASSWORD_BYTES: u64 = 4096;

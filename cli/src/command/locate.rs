@@ -5,9 +5,8 @@ use kepler_protocol::api::{ChunkCoding, HeldShard, Located, LocatedChunk};
 use kepler_protocol::name::Name;
 use kepler_protocol::node_id::NodeId;
 use kepler_requests::Client;
+use kepler_terminal::output::{Output, size};
 use reqwest::Method;
-
-use crate::output::{Output, size};
 
 /// Explains where a file's chunks belong, and shows who holds them.
 pub async fn run(client: &Client, output: &Output, name: &Name, if_down: Option<NodeId>) -> Result<()> {

@@ -9,11 +9,11 @@ use kepler_protocol::api::{Me, NewSession, Token};
 use kepler_protocol::typed;
 use kepler_requests::login::{self, Given, Login};
 use kepler_requests::{Client, address};
+use kepler_terminal::output::{Output, visible};
 use reqwest::Method;
 use serde_json::json;
 
 use super::keys::{ask_password, rights};
-use crate::output::{Output, visible};
 
 /// The longest key that is read, in bytes.
 const MAX_KEY: u64 = 4096;

@@ -11,6 +11,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use kepler_requests::given::{in_folder, parse};
 use kepler_requests::login::user_folder;
 use kepler_requests::{Cause, Client, Failure};
+use kepler_terminal::output::{Output, complain, count, size, table};
 use rustix::process::{getgid, getuid};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -19,7 +20,6 @@ use crate::args::Mount;
 use crate::mount::{
     Options, STATUS_NAME, Status, Waiting, ask_status, folder_of, left_in, make_private, serve, unmount,
 };
-use crate::output::{Output, complain, count, size, table};
 
 /// Set for the process that stays in the background.
 const DETACHED: &str = "KEPLER_MOUNT_DETACHED";

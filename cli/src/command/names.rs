@@ -8,13 +8,13 @@ use kepler_protocol::api::{self, FileEntry, Stat};
 use kepler_protocol::name::Name;
 use kepler_requests::Client;
 use kepler_requests::given::{as_folder, in_folder, no_such, parse};
+use kepler_terminal::output::{Output, count, size, table};
 use reqwest::Method;
 use serde_json::json;
 
 use super::folders;
 use super::target::{explain_folder, explain_missing};
 use crate::args::Durability;
-use crate::output::{Output, count, size, table};
 
 /// Lists names.
 pub async fn ls(client: &Client, output: &Output, folder: &str, recursive: bool, long: bool) -> Result<()> {

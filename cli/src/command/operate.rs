@@ -10,13 +10,13 @@ use kepler_protocol::api::{
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::version::Dot;
 use kepler_requests::{Client, Failure, has_open_gateway};
+use kepler_terminal::confirm::{is_interactive, require_yes};
+use kepler_terminal::output::{Output, count, size};
 use reqwest::{Method, Response};
 use serde::Serialize;
 use serde_json::json;
 
 use crate::args::Steer;
-use crate::confirm::{is_interactive, require_yes};
-use crate::output::{Output, count, size};
 
 /// How often a node that leaves is looked at.
 const LOOK_EVERY: Duration = Duration::from_secs(1);

@@ -13,16 +13,16 @@ use kepler_protocol::attributes::Attributes;
 use kepler_protocol::name::Name;
 use kepler_requests::given::{in_store, parse};
 use kepler_requests::{Cause, Client, Failure};
+use kepler_terminal::confirm::{Confirm, Policy, require_yes};
+use kepler_terminal::output::{Output, count, list, size};
+use kepler_terminal::report::{LINES, Report, ends_all};
+use kepler_transfer::TRANSFERS;
+use kepler_transfer::download::look_up;
+use kepler_transfer::upload::{Condition, Source, Upload, store_stable};
 use walkdir::WalkDir;
 
-use super::TRANSFERS;
 use super::target::{explain_no_clobber, is_folder};
 use crate::args::Put;
-use crate::confirm::{Confirm, Policy, require_yes};
-use crate::download::look_up;
-use crate::output::{Output, count, list, size};
-use crate::report::{LINES, Report, ends_all};
-use crate::upload::{Condition, Source, Upload, store_stable};
 
 /// What is stored, and under which name.
 struct Job {

@@ -5,11 +5,11 @@ use kepler_protocol::api::{NewQuota, Quota, Quotas};
 use kepler_protocol::name::Name;
 use kepler_requests::Client;
 use kepler_requests::given::as_folder;
+use kepler_terminal::output::{Output, size, table};
 use reqwest::Method;
 use serde_json::json;
 
 use crate::args::Most;
-use crate::output::{Output, size, table};
 
 /// Shows quotas, that of one folder, or sets it.
 ///

@@ -6,11 +6,11 @@ use anyhow::{Context as _, Result, bail, ensure};
 use kepler_protocol::api::{NewRedundancy, RedundancyPlan, RedundancyStatus};
 use kepler_protocol::shard::Redundancy;
 use kepler_requests::{Client, Failure};
+use kepler_terminal::confirm::{is_interactive, require_yes};
+use kepler_terminal::output::{Output, count, size, table};
 use reqwest::Method;
 
 use crate::args::Recode;
-use crate::confirm::{is_interactive, require_yes};
-use crate::output::{Output, count, size, table};
 
 const PATH: &str = "/v1/cluster/redundancy";
 

@@ -11,16 +11,16 @@ use kepler_protocol::api::{CopyRequest, FileEntry, FolderRequest, Receipt};
 use kepler_protocol::name::Name;
 use kepler_requests::given::{as_folder, in_folder, no_such, parse};
 use kepler_requests::{Cause, Client, Failure};
+use kepler_terminal::confirm::{Confirm, Policy};
+use kepler_terminal::output::Output;
+use kepler_transfer::TRANSFERS;
+use kepler_transfer::upload::Condition;
 use reqwest::Method;
 
-use super::TRANSFERS;
 use super::folders::{self, is_there};
 use super::put::{condition, describe};
 use super::target::{explain_folder, explain_no_clobber, is_folder, last_segment};
 use crate::args::{Copy, Replace};
-use crate::confirm::{Confirm, Policy};
-use crate::output::Output;
-use crate::upload::Condition;
 
 /// What `kepler cp` says beside from and to.
 #[derive(Default)]

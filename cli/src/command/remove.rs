@@ -6,12 +6,12 @@ use anyhow::Result;
 use futures::TryStreamExt as _;
 use kepler_requests::Client;
 use kepler_requests::given::{as_folder, parse};
+use kepler_terminal::confirm::require_yes;
+use kepler_terminal::output::{Output, count, size};
+use kepler_transfer::download::look_up;
 use serde_json::json;
 
 use super::target::explain_folder;
-use crate::confirm::require_yes;
-use crate::download::look_up;
-use crate::output::{Output, count, size};
 
 /// Prints what `rm` would delete.
 ///

@@ -14,13 +14,13 @@ use kepler_protocol::invitation::{Invitation, Malformed, Secret, is_private_host
 use kepler_protocol::typed;
 use kepler_requests::login::Given;
 use kepler_requests::{Client, Failure};
+use kepler_terminal::confirm::{is_interactive, is_yes};
+use kepler_terminal::output::{Output, complain, visible};
 use serde_json::json;
 
 pub use self::finish::local_login;
 use self::finish::{Outcome, finish};
 use crate::args::{Init, Join, Scope, Setup};
-use crate::confirm::{is_interactive, is_yes};
-use crate::output::{Output, complain, visible};
 use crate::setup::draft::{Draft, holds_node, own_address};
 use crate::setup::redeem::redeem;
 use crate::setup::service::Service;

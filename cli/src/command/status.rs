@@ -3,11 +3,11 @@
 use anyhow::Result;
 use kepler_protocol::api::{Cluster, Health, NodeStatus};
 use kepler_requests::Client;
+use kepler_terminal::output::{Output, count, size};
 use serde::Serialize;
 
 use super::cluster::member_table;
 use super::health::spoken;
-use crate::output::{Output, count, size};
 
 /// The most reasons of health that are shown.
 const REASONS: usize = 3;

@@ -28,6 +28,10 @@ use kepler_local::platform::folder::Folder;
 use kepler_protocol::chunk::SMALL_BYTES;
 use kepler_requests::given::{in_folder, in_store, no_such};
 use kepler_requests::{Client, Failure};
+use kepler_terminal::output::{Output, size};
+use kepler_terminal::report::{Report, ends_all};
+use kepler_terminal::warnings::{Warning, Warnings};
+use kepler_transfer::TRANSFERS;
 use serde::Serialize;
 use tokio::sync::Semaphore;
 
@@ -37,12 +41,8 @@ use self::pull::Pull;
 use self::push::Push;
 use self::trees::Trees;
 pub use self::two_way::control;
-use super::TRANSFERS;
 use crate::args::Sync;
 use crate::exclude::Filter;
-use crate::output::{Output, size};
-use crate::report::{Report, ends_all};
-use crate::warnings::{Warning, Warnings};
 
 /// Small files that are sent at the same time. They wait for round trips, not for bandwidth, so more go at once than large ones.
 const SMALL_TRANSFERS: usize = 64;

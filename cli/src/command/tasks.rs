@@ -4,9 +4,9 @@ use anyhow::Result;
 use kepler_protocol::api::{TaskState, TaskStatus, Tasks};
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::{Client, Failure};
+use kepler_terminal::output::{Output, table, visible};
 
 use super::cluster::word;
-use crate::output::{Output, table, visible};
 
 /// Lists the tasks.
 ///

@@ -5,6 +5,7 @@ use kepler_protocol::access::{Grant, Right, UserName};
 use kepler_protocol::api::{NewUser, NewWelcome, Quotas, UserChange, UserInfo, Users, Welcome};
 use kepler_requests::given::as_folder;
 use kepler_requests::{Client, Failure};
+use kepler_terminal::output::{Output, size, table};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::Method;
 use serde::Serialize;
@@ -14,7 +15,6 @@ use super::keys::rights;
 use super::quota;
 use super::web_links::{Base, show_qr_code};
 use crate::args::{Most, Permissions, User};
-use crate::output::{Output, size, table};
 
 /// Runs a subcommand.
 ///

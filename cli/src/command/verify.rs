@@ -3,10 +3,9 @@
 use anyhow::Result;
 use kepler_protocol::api::{VerifyLine, VerifyTotal};
 use kepler_requests::{Client, Failure, read_json};
+use kepler_terminal::output::{Output, count, list, size};
 use reqwest::Method;
 use serde_json::Value;
-
-use crate::output::{Output, count, list, size};
 
 /// Hashes every copy again, here or everywhere, and says what is wrong.
 pub async fn run(client: &Client, output: &Output, all: bool) -> Result<()> {

@@ -5,12 +5,11 @@ use std::io::{self, IsTerminal as _, Write as _};
 use anyhow::Result;
 use kepler_protocol::api::{CreatedSignIn, Me, NewSignIn};
 use kepler_requests::{Client, address};
+use kepler_terminal::output::Output;
 use qrcode::render::unicode::Dense1x2;
 use qrcode::{EcLevel, QrCode};
 use reqwest::Method;
 use serde_json::json;
-
-use crate::output::Output;
 
 /// The address that links begin with: the one that most people can reach.
 pub struct Base {

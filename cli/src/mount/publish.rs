@@ -15,6 +15,7 @@ use kepler_local::paths::conflict_path;
 use kepler_protocol::api::{Durability, Receipt};
 use kepler_protocol::name::Name;
 use kepler_requests::{Client, SILENCE};
+use kepler_transfer::upload::{self, Source, Upload};
 use reqwest::{Body, Method};
 use tokio::runtime::Handle;
 
@@ -26,7 +27,6 @@ use super::retry::{errno, is_outdated, status};
 use super::spool::{self, Spool};
 use super::state::random_id;
 use super::store::{Entry, Found, Write};
-use crate::upload::{self, Source, Upload};
 
 /// Places that a node writes in one request.
 const MOST_PLACES: usize = 1000;

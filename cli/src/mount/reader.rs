@@ -17,6 +17,7 @@ use kepler_protocol::api::FileEntry;
 use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
 use kepler_protocol::manifest::Walk;
 use kepler_requests::Client;
+use kepler_transfer::download::named::{Named, NoManifest};
 use parking_lot::Mutex;
 use reqwest::Method;
 use tokio::sync::Semaphore;
@@ -25,7 +26,6 @@ use tokio::task::spawn_blocking;
 use super::cache::Cache;
 use super::retry::{Retry, status};
 use super::store::Entry;
-use crate::download::named::{Named, NoManifest};
 
 /// Bytes that are kept in memory.
 const IN_MEMORY: u64 = 192 << 20;

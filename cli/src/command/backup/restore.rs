@@ -3,9 +3,8 @@
 use anyhow::{Result, anyhow, bail};
 use kepler_protocol::api::{BackupRestore, BackupRestoreLine, BackupRestored};
 use kepler_requests::{Client, Failure, read_json};
+use kepler_terminal::output::{Output, count};
 use reqwest::Method;
-
-use crate::output::{Output, count};
 
 pub async fn run(client: &Client, output: &Output, request: &BackupRestore) -> Result<()> {
     let response = client.send(client.request(Method::POST, "/v1/backup-restore").json(request)).await?;

@@ -9,10 +9,9 @@ use kepler_local::platform::terminal::without_echo;
 use kepler_protocol::api::S3Credentials;
 use kepler_protocol::typed;
 use kepler_requests::Failure;
+use kepler_terminal::confirm::ask;
+use kepler_terminal::output::{Output, complain};
 use serde_json::json;
-
-use crate::confirm::ask;
-use crate::output::{Output, complain};
 
 /// Without the letters that look like digits.
 const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";

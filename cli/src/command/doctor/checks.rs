@@ -6,12 +6,12 @@ use kepler_protocol::api::{
     HealthStatus, HostFindingKind, HostStatus, MIN_OPEN_FILES, MemberInfo, Status, describe_disk,
 };
 use kepler_protocol::node_id::NodeId;
+use kepler_terminal::output::{list, size};
 
 use super::findings::{Check, Finding, Severity, finding};
 use super::isolation;
 use super::machine::Machine;
 use super::survey::{Answer, Member, Report, Survey, is_public};
-use crate::output::{list, size};
 
 const DAY_MS: u64 = 86_400_000;
 /// A certificate with fewer days left is reported. Automatic renewal normally happens well before.

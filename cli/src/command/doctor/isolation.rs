@@ -1,11 +1,11 @@
 //! Explains why a node reaches no other member. One fault at its own end is likelier than one at each of the others.
 
 use kepler_protocol::api::MemberInfo;
+use kepler_terminal::output::list;
 
 use super::findings::{Finding, Severity, finding};
 use super::machine::Machine;
 use super::survey::{Member, Reach, Survey, is_public};
-use crate::output::list;
 
 /// The cause, if no other member answers the node that was asked, or none beyond the router that forwards its ports.
 pub fn cause(survey: &Survey, machine: Option<&Machine>) -> Option<Finding> {

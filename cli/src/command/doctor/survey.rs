@@ -9,11 +9,10 @@ use kepler_protocol::invitation::is_private;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::{Client, Failure};
+use kepler_terminal::output::Output;
 use reqwest::tls::TlsInfo;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-
-use crate::output::Output;
 
 /// How long a port may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);

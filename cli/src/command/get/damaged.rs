@@ -10,10 +10,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 use kepler_protocol::holes::Holes;
 use kepler_protocol::name::Name;
+use kepler_transfer::download::Fetched;
+use kepler_transfer::download::salvage::{describe_holes, lacks_chunk};
 use serde::Serialize;
-
-use crate::download::Fetched;
-use crate::download::salvage::{describe_holes, lacks_chunk};
 
 /// The bytes of a file name that leave room for the suffix.
 const MAX_BASE: usize = 235;

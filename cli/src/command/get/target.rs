@@ -16,8 +16,7 @@ use kepler_local::links::make_folder;
 use kepler_local::platform::folder::Folder;
 use kepler_local::platform::names::{self, NameTaken};
 use kepler_local::restore::restore;
-
-use crate::warnings::{Warning, Warnings};
+use kepler_terminal::warnings::{Warning, Warnings};
 
 /// Creates the folders for paths that arrive in sorted order.
 pub struct Target {

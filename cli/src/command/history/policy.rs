@@ -6,14 +6,14 @@ use anyhow::Result;
 use kepler_protocol::api::{FolderHistory, FolderUsage, HistoryUsages, NewPolicy};
 use kepler_requests::Client;
 use kepler_requests::given::as_folder;
+use kepler_terminal::confirm::{is_interactive, require_yes};
+use kepler_terminal::output::{Output, count, period, size};
 use reqwest::Method;
 use serde::Serialize;
 
 use super::folder_parameter;
 use crate::args::History;
 use crate::command::folders::is_there;
-use crate::confirm::{is_interactive, require_yes};
-use crate::output::{Output, count, period, size};
 
 /// What the command prints.
 #[derive(Serialize)]

@@ -4,14 +4,14 @@ use anyhow::Result;
 use kepler_protocol::api::{FolderLine, PurgeRequest, PurgeScope};
 use kepler_requests::given::{no_such, parse};
 use kepler_requests::{Cause, Client, Failure, read_json};
+use kepler_terminal::confirm::{is_interactive, require_yes};
+use kepler_terminal::output::{Output, count};
 use reqwest::Method;
 use serde_json::json;
 
 use super::{explain_any_folder, folder_parameter};
 use crate::args::Purge;
 use crate::command::target::explain_missing;
-use crate::confirm::{is_interactive, require_yes};
-use crate::output::{Output, count};
 
 /// What `kepler rm` was given beside the names.
 pub struct Flags {

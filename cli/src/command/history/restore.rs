@@ -11,13 +11,13 @@ use kepler_protocol::api::{RestoreAction, RestoreCounts, RestoreLine, RestoreReq
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::given::{as_folder, in_folder, parse};
 use kepler_requests::{Cause, Client, Failure, read_json};
+use kepler_terminal::output::{Output, count, size};
 use reqwest::Method;
 use serde_json::json;
 
 use super::{explain_any_folder, folder_parameter, in_local_zone, resolve};
 use crate::args::Restore;
 use crate::command::target::{is_folder, last_segment};
-use crate::output::{Output, count, size};
 
 /// A restore that has started is given up after this long without progress.
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -3,14 +3,14 @@
 use anyhow::Result;
 use kepler_protocol::api::{NewSnapshot, SnapshotInfo, Snapshots};
 use kepler_requests::Client;
+use kepler_terminal::confirm::{is_interactive, require_yes};
+use kepler_terminal::output::{Output, table};
 use reqwest::Method;
 use serde_json::json;
 
 use super::authors::Authors;
 use super::folder_parameter;
 use crate::args::Snapshot;
-use crate::confirm::{is_interactive, require_yes};
-use crate::output::{Output, table};
 
 const PATH: &str = "/v1/snapshots";
 

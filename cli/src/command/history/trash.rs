@@ -4,10 +4,10 @@ use anyhow::Result;
 use kepler_protocol::api::Trash;
 use kepler_requests::given::in_folder;
 use kepler_requests::{Client, Failure};
+use kepler_terminal::output::{Output, size, table};
 use reqwest::Method;
 
 use super::authors::Authors;
-use crate::output::{Output, size, table};
 
 /// Lists the deleted files in a folder, or the deleted file of that name.
 ///

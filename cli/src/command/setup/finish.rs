@@ -12,9 +12,9 @@ use kepler_protocol::invitation::{host_and_port, is_private};
 use kepler_protocol::typed;
 use kepler_requests::login::{self, Given, Login};
 use kepler_requests::{Cause, Client, Failure};
+use kepler_terminal::output::Output;
 use serde::Serialize;
 
-use crate::output::Output;
 use crate::setup::draft::{Draft, own_address};
 use crate::setup::service::gateway;
 use crate::setup::settings::Settings;

@@ -6,9 +6,8 @@ use anyhow::{Context as _, Result};
 use kepler_protocol::api::{Health, Located, LocatedChunk};
 use kepler_protocol::name::Name;
 use kepler_requests::{Client, Failure};
+use kepler_transfer::download::salvage::lacks_chunk;
 use reqwest::Method;
-
-use crate::download::salvage::lacks_chunk;
 
 /// A node waits a few seconds for members that are down.
 const HEALTH_WITHIN: Duration = Duration::from_secs(15);

@@ -4,12 +4,12 @@ use std::path::Path;
 
 use anyhow::{Result, anyhow, bail};
 use kepler_requests::Failure;
+use kepler_terminal::confirm::{is_interactive, require_yes};
+use kepler_terminal::output::{Output, count};
 
 use super::merge::Options;
 use super::trees::{Survey, Trees};
 use crate::args::Sync;
-use crate::confirm::{is_interactive, require_yes};
-use crate::output::{Output, count};
 
 /// Checks that the deletions are intended. If they exceed `--max-delete`, turns them off in `options` and returns the error
 /// to report after the rest of the sync.

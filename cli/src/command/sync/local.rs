@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use kepler_local::boundary::Boundary;
 use kepler_local::item::{Item, Kind, Skipped};
 use kepler_local::platform::{HAS_LINKS, names};
+use kepler_transfer::download::is_partial;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
 use super::focus::Focus;
-use crate::download::is_partial;
 use crate::exclude::Filter;
 
 /// How many items the walk may be ahead of the comparison.

@@ -22,11 +22,11 @@ use kepler_local::platform::names::{self, NameTaken};
 use kepler_local::restore::{partial_mode, restore};
 use kepler_protocol::chunk::ChunkId;
 use kepler_requests::Client;
+use kepler_terminal::warnings::{Warning, Warnings};
+use kepler_transfer::download::{Remote, fetch, is_partial, is_same, sweep};
 
 use super::Change;
 use super::merge::{Action, Reason};
-use crate::download::{Remote, fetch, is_partial, is_same, sweep};
-use crate::warnings::{Warning, Warnings};
 
 /// Updates a local folder from one of the store.
 pub struct Pull<'a> {

@@ -9,14 +9,14 @@ use kepler_local::platform::{HAS_LINKS, files, flush, names};
 use kepler_protocol::api::{self, ComposePiece, ComposeRequest};
 use kepler_protocol::name::Name;
 use kepler_requests::{Cause, Client};
+use kepler_terminal::warnings::{Warning, Warnings};
+use kepler_transfer::download::{Remote, is_same};
+use kepler_transfer::upload::{Condition, Source, Upload, content_type, store_stable};
 use reqwest::Method;
 
 use super::Change;
 use super::damage::is_damaged;
 use super::merge::Action;
-use crate::download::{Remote, is_same};
-use crate::upload::{Condition, Source, Upload, content_type, store_stable};
-use crate::warnings::{Warning, Warnings};
 
 /// Makes a folder of the store as a local one is.
 pub struct Push<'a> {

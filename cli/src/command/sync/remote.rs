@@ -5,9 +5,9 @@ use futures::{Stream, TryStreamExt as _};
 use kepler_local::item::{Item, Skipped};
 use kepler_protocol::api::{FileEntry, Listing};
 use kepler_requests::Failure;
+use kepler_terminal::warnings::{Warning, Warnings};
 
 use crate::exclude::Filter;
-use crate::warnings::{Warning, Warnings};
 
 /// The items below `prefix`, in byte order. Names with conflicts are added to `warnings`.
 pub fn items<'a>(

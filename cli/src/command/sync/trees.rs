@@ -13,12 +13,12 @@ use kepler_local::boundary::Boundary;
 use kepler_local::item::{Item, Kind};
 use kepler_requests::Client;
 use kepler_requests::given::no_such;
+use kepler_terminal::warnings::{Warning, Warnings};
 
 use super::merge::{Action, Merge, Options, Taken};
 use super::pairing::Pairing;
 use super::{local, remote};
 use crate::exclude::Filter;
-use crate::warnings::{Warning, Warnings};
 
 type Items<'a> = LocalBoxStream<'a, Result<Item>>;
 

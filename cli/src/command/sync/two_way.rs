@@ -41,6 +41,9 @@ use kepler_requests::bandwidth::Rate;
 use kepler_requests::given::parse;
 use kepler_requests::login::user_folder;
 use kepler_requests::{Cause, Client, Failure};
+use kepler_terminal::output::Output;
+use kepler_terminal::report::Report;
+use kepler_transfer::download::is_partial;
 
 use self::home::Home;
 use self::session::Session;
@@ -48,10 +51,7 @@ use self::status::Condition;
 use super::Change;
 use super::focus::lineage;
 use crate::args::Sync;
-use crate::download::is_partial;
 use crate::exclude::Filter;
-use crate::output::Output;
-use crate::report::Report;
 
 /// What a folder is synchronized with, and how.
 #[derive(Clone)]

@@ -11,6 +11,7 @@ use kepler_protocol::attributes::Attributes;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::name::Name;
 use kepler_requests::{Client, Failure, read_json};
+use kepler_transfer::upload::{Condition, as_query, content_type};
 use reqwest::{Method, RequestBuilder};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -20,7 +21,6 @@ use super::{Entry, LONGEST_NAME, PAGE, Store, has_same_bytes, is_same};
 use crate::mount::deadline;
 use crate::mount::retry::{Retry, errno, is_outdated, is_unknown, status};
 use crate::mount::state::random_id;
-use crate::upload::{Condition, as_query, content_type};
 
 /// So often somebody else may write a name between a look at it and what is done with it.
 const RACES: usize = 10;

@@ -138,7 +138,7 @@ impl Strays {
     fn save(&self, all: &VecDeque<Stray>) {
         // This mount still knows them, and the write that they belong to has succeeded.
         if let Err(error) = state::save(&self.path, all) {
-            crate::output::complain(&format!("kepler: write {}: {error}", self.path.display()));
+            kepler_terminal::output::complain(&format!("kepler: write {}: {error}", self.path.display()));
         }
     }
 }

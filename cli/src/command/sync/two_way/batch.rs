@@ -8,6 +8,8 @@ use futures::StreamExt as _;
 use kepler_protocol::chunk::SMALL_BYTES;
 use kepler_requests::{Cause, Client};
 use kepler_sync::{Action, Content, Entry, Outcome, Phase, Step};
+use kepler_terminal::report::Report;
+use kepler_transfer::TRANSFERS;
 use serde_json::json;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
@@ -18,10 +20,8 @@ use super::home::Missing;
 use super::receive::Receiver;
 use super::send::Sender;
 use super::trash::Trash;
-use crate::command::TRANSFERS;
 use crate::command::sync::SMALL_TRANSFERS;
 use crate::command::target::status;
-use crate::report::Report;
 
 /// The most steps of a batch.
 const MAX_STEPS: usize = 512;

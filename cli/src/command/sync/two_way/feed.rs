@@ -13,10 +13,10 @@ use kepler_protocol::api::{Changes, FileEntry, Me};
 use kepler_protocol::name::Name;
 use kepler_requests::{Client, Failure, files};
 use kepler_sync::{Content, Remote};
+use kepler_transfer::download::look_up;
 
 use super::state::State;
 use crate::command::target::status;
-use crate::download::look_up;
 
 const CURSOR: &str = "cursor";
 const CHUNK_BYTES: &str = "chunk_bytes";

@@ -8,6 +8,7 @@ use kepler_local::platform::autostart;
 use kepler_protocol::api::Durability;
 use kepler_requests::login::{self, Given, Login};
 use kepler_requests::{Client, Failure};
+use kepler_terminal::output::Output;
 use serde_json::json;
 
 use super::Config;
@@ -16,7 +17,6 @@ use super::home::Home;
 use super::state::State;
 use super::status::check_folder;
 use crate::args::{RuleArg, Sync};
-use crate::output::Output;
 
 pub async fn install(
     client: &Client,

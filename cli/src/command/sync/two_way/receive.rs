@@ -15,15 +15,15 @@ use kepler_local::restore::{partial_mode, restore};
 use kepler_protocol::chunk::{ChunkId, Codec, MAX_CHUNK_BYTES};
 use kepler_requests::{Cause, Client, Failure};
 use kepler_sync::{Content, Entry, Outcome, Remote};
+use kepler_transfer::download::patch::assemble;
+use kepler_transfer::download::{self, fetch, look_up, sweep};
+use kepler_transfer::leaves::{self, Leaf};
 use tokio::task::spawn_blocking;
 
 use super::disk::{Disk, Place};
 use super::home::id_of;
 use super::trash::Trash;
 use super::{Config, stamp};
-use crate::download::patch::assemble;
-use crate::download::{self, fetch, look_up, sweep};
-use crate::leaves::{self, Leaf};
 
 /// The folder of unfinished downloads, in `DIR/.kepler/`.
 pub const INCOMING: &str = "incoming";

@@ -18,13 +18,13 @@ use kepler_local::item::{Item, Kind, Skipped};
 use kepler_local::paths::split;
 use kepler_local::platform::{files, names};
 use kepler_sync::{Content, Entry, Local};
+use kepler_transfer::leaves;
 
 use super::state::State;
 use super::unflushed::Unflushed;
 use super::{Config, stamp};
 use crate::command::sync::focus::{Focus, lineage};
 use crate::command::sync::local::walk_within;
-use crate::leaves;
 
 /// How much hashing an interruption may waste.
 const COMMIT_EVERY: Duration = Duration::from_secs(10);

@@ -9,15 +9,15 @@ use kepler_protocol::api::{CopyRequest, Earlier, Receipt, VersionInfo, Versions}
 use kepler_protocol::name::Name;
 use kepler_requests::{Cause, Client, Failure};
 use kepler_sync::{Content, Entry, Expect, Outcome, Remote, Save};
+use kepler_transfer::download::look_up;
+use kepler_transfer::leaves;
+use kepler_transfer::upload::patch::store_changes;
+use kepler_transfer::upload::{Condition, LARGE, Source, Upload, store_stable};
 use reqwest::{Method, RequestBuilder};
 
 use super::disk::Disk;
 use super::{Config, stamp};
 use crate::command::target::status;
-use crate::download::look_up;
-use crate::leaves;
-use crate::upload::patch::store_changes;
-use crate::upload::{Condition, LARGE, Source, Upload, store_stable};
 
 /// The most pages of a name's history that are searched.
 const MAX_HISTORY_PAGES: usize = 20;

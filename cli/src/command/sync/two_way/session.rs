@@ -10,6 +10,7 @@ use kepler_local::paths::LONGEST_PART;
 use kepler_local::platform::{HAS_LINKS, host_name, names};
 use kepler_requests::{Cause, Client};
 use kepler_sync::{Action, Content, Entry, Folder, Phase, Plan, Step, plan};
+use kepler_terminal::report::Report;
 
 use super::batch::{self, Batch};
 use super::disk::Disk;
@@ -23,7 +24,6 @@ use super::state::State;
 use super::status::{self, Condition, Sample, Status};
 use super::trash::Trash;
 use super::{Config, members};
-use crate::report::Report;
 
 /// The most rounds of a pass. A conflict after a new listing takes five.
 const MAX_ROUNDS: usize = 12;

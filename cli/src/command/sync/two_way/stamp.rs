@@ -7,8 +7,7 @@ use anyhow::{Result, ensure};
 use kepler_local::item::{Item, Time};
 use kepler_local::platform::files;
 use kepler_sync::{Content, Local};
-
-use crate::upload::snapshot::RECENT_SECS;
+use kepler_transfer::upload::snapshot::RECENT_SECS;
 
 /// Size and modification time, then a slash and what a rename or `chmod` changes.
 pub fn of(found: &Metadata) -> String {

@@ -7,13 +7,13 @@ use std::path::Path;
 use anyhow::{Context as _, Result, bail, ensure};
 use kepler_requests::Failure;
 use kepler_sync::{Answer, Pause};
+use kepler_terminal::output::{Output, count};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::home::{Home, Missing};
 use super::state::State;
 use crate::args::Resume;
-use crate::output::{Output, count};
 
 /// The key of the folder in the store.
 pub const FOLDER: &str = "folder";

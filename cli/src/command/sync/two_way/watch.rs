@@ -7,6 +7,9 @@ use std::time::Duration;
 
 use anyhow::Result;
 use kepler_requests::{Cause, Client};
+use kepler_terminal::exit;
+use kepler_terminal::output::Output;
+use kepler_transfer::upload::snapshot::RECENT_SECS;
 use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -15,9 +18,6 @@ use super::home::Missing;
 use super::session::Session;
 use super::status::{ANSWER, Condition};
 use crate::command::target::status;
-use crate::exit;
-use crate::output::Output;
-use crate::upload::snapshot::RECENT_SECS;
 
 /// Between full scans, which find what events missed.
 const RESCAN: Duration = Duration::from_secs(3_600);

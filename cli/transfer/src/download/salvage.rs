@@ -3,6 +3,7 @@
 use std::io::{self, Read as _, Write};
 
 use anyhow::{Context as _, Result};
+use bytesize::ByteSize;
 use futures::StreamExt as _;
 use indicatif::ProgressBar;
 use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
@@ -11,11 +12,10 @@ use kepler_protocol::manifest::{Link, MAX_DEPTH, Node};
 use kepler_requests::{Client, Failure};
 
 use super::{IN_FLIGHT, Remote};
-use crate::output::size;
 
 /// What a file lacks, for people.
 pub fn describe_holes(holes: &Holes) -> String {
-    format!("{} missing, at bytes {}", size(holes.missing), holes.ranges())
+    format!("{} missing, at bytes {}", ByteSize(holes.missing), holes.ranges())
 }
 
 /// Whether the read of a file that exists failed because no reachable node has one of its chunks. A node answers 404 for a

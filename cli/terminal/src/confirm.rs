@@ -8,7 +8,7 @@ use anyhow::Result;
 use indicatif::{ProgressBar, ProgressDrawTarget};
 use tokio::sync::{Mutex, oneshot};
 
-use crate::args::Replace;
+use crate::flags::Replace;
 use crate::output::visible;
 
 /// How one program run decides it, for any number of files.

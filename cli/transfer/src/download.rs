@@ -13,6 +13,7 @@ use std::io::{Read, Write};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use bytesize::ByteSize;
 use futures::StreamExt as _;
 use futures::stream::FuturesOrdered;
 use indicatif::ProgressBar;
@@ -33,7 +34,6 @@ use unicode_normalization::UnicodeNormalization as _;
 use self::named::{Leaves, Named, NoManifest};
 use self::salvage::{lacks_chunk, salvage};
 use self::sparse::Sparse;
-use crate::output::size;
 
 /// Chunks on their way at the same time.
 const IN_FLIGHT: usize = 4;
@@ -233,7 +233,7 @@ pub async fn fetch<'a>(
             let _ = folder.remove(&partial);
             return error;
         }
-        let (have, all) = (size(have), size(remote.size));
+        let (have, all) = (ByteSize(have), ByteSize(remote.size));
         error.context(format!("{have} of {all} are kept: run the same command to resume"))
     })?;
     Ok(Fetched { folder, partial, _turn: turn, file, resumed, holes })

@@ -1,0 +1,19 @@
+//! What `kepler` prints and asks.
+//!
+//! | module | owns |
+//! | --- | --- |
+//! | [`output`] | tables, JSON and progress bars |
+//! | [`report`] | the lines and totals of a command that handles many files |
+//! | [`warnings`] | conflicts, and metadata that was not copied |
+//! | [`confirm`] | questions before something is replaced or deleted |
+//! | [`exit`] | errors as exit codes and as JSON |
+//! | [`flags`] | flags that several commands share |
+//!
+//! This crate is internal to KeplerFS: any release may change it.
+
+pub mod confirm;
+pub mod exit;
+pub mod flags;
+pub mod output;
+pub mod report;
+pub mod warnings;
