@@ -11,15 +11,19 @@ mod https;
 mod mount;
 mod prefix;
 mod setup;
-mod sync;
 mod user;
 
 use std::path::PathBuf;
 
 use bytesize::ByteSize;
 use clap::{Parser, Subcommand};
+use kepler_folder_sync::flags::Sync;
 use kepler_protocol::name::Name;
 use kepler_protocol::node_id::NodeId;
+pub use kepler_setup::flags::Scope;
+#[cfg(target_os = "linux")]
+pub use kepler_setup::flags::Setup;
+pub use kepler_terminal::flags::{Durability, Replace};
 
 pub use self::access::{Create, Key, Share};
 pub use self::backup::{AddBackup, Alert, Backup};
@@ -30,12 +34,8 @@ pub use self::groups::parse;
 pub use self::history::{History, Log, Purge, Restore, Snapshot};
 pub use self::https::{Authority, Https};
 pub use self::mount::{Mount, from_fstab};
-#[cfg(target_os = "linux")]
-pub use self::setup::Setup;
-pub use self::setup::{Init, Invite, Join, Reset, Scope};
-pub use self::sync::{Resume, RuleArg, Sync};
+pub use self::setup::{Init, Invite, Join, Reset};
 pub use self::user::{Permissions, User};
-pub use kepler_terminal::flags::{Durability, Replace};
 
 /// The command line client of KeplerFS, a leaderless file store for a few unreliable machines.
 #[derive(Parser, Debug)]

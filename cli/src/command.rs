@@ -32,7 +32,6 @@ mod remove;
 #[cfg(target_os = "linux")]
 mod setup;
 mod status;
-mod sync;
 mod target;
 mod tasks;
 mod user;
@@ -88,7 +87,7 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Completions { shell } => return completions(shell),
         Command::Manual { folder } => return manual(&folder),
         Command::Login { address, user } => return login::login(output, address, user, given).await,
-        Command::Sync(sync) if sync.target.is_none() => return sync::control(output, &sync),
+        Command::Sync(sync) if sync.target.is_none() => return kepler_folder_sync::control(output, &sync),
         Command::Logout => return login::logout(output),
         Command::Version => return cluster::version(client.await.ok().as_ref(), output).await,
         _ => {}
@@ -126,7 +125,7 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Watch { folder, cursor } => {
             watch::run(client, output, &folder.unwrap_or_default(), cursor).await
         }
-        Command::Sync(sync) => sync::run(&client, output, sync).await,
+        Command::Sync(sync) => kepler_folder_sync::run(&client, output, sync).await,
         Command::Rm { names, recursive, version, force, purge, .. } if purge.purge => {
             let flags = history::purge::Flags { purge, recursive, force, version };
             history::purge::run(&client, output, &names, flags).await

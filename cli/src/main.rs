@@ -3,23 +3,12 @@
 //! | module | owns |
 //! | --- | --- |
 //! | [`args`] | flags and help texts |
-//! | [`command`] | one file a verb |
-//! | [`exclude`] | what a sync leaves alone |
-//! | `mount` | the FUSE file system, behind the feature `mount` |
-//! | [`setup`] | this machine's own node: its settings, its process, and joining a cluster |
-
-#![cfg_attr(
-    not(all(feature = "mount", target_os = "linux")),
-    expect(dead_code, reason = "some requests are made only by the mount")
-)]
+//! | [`command`] | one file for each command |
+//!
+//! The work is done by the crates in the folders beside this one; docs/internals/ARCHITECTURE.md lists them.
 
 mod args;
 mod command;
-mod exclude;
-#[cfg(all(feature = "mount", target_os = "linux"))]
-mod mount;
-#[cfg(target_os = "linux")]
-mod setup;
 
 use std::process::ExitCode;
 

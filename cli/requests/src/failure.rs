@@ -122,3 +122,11 @@ impl Cause {
         }
     }
 }
+
+/// The HTTP status with which a node refused a request.
+pub fn status(error: &anyhow::Error) -> Option<u16> {
+    match error.downcast_ref() {
+        Some(Failure::Problem(problem)) => Some(problem.status),
+        _ => None,
+    }
+}

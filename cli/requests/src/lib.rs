@@ -22,5 +22,5 @@ pub mod login;
 mod notice;
 
 pub use self::client::{Client, SILENCE, files, has_open_gateway, read_json};
-pub use self::failure::{Cause, Failure};
+pub use self::failure::{Cause, Failure, status};
 pub use self::notice::{Listener, Notice};

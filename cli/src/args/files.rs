@@ -8,9 +8,9 @@ use bytesize::ByteSize;
 use clap::Args as ClapArgs;
 use kepler_local::glob::Glob;
 use kepler_protocol::typed;
+use kepler_terminal::flags::{Durability, Replace, Transfer};
 
 use super::prefix;
-use kepler_terminal::flags::{Durability, Replace, Transfer};
 
 #[derive(ClapArgs, Debug)]
 pub struct Put {

@@ -15,11 +15,11 @@ use kepler_local::platform::process::{self, Interrupts};
 use kepler_protocol::api::{Cluster, Status};
 use kepler_requests::login::Login;
 use kepler_requests::{Client, Failure};
+use kepler_setup::service::{log_tail, node_program};
 use kepler_terminal::output::Output;
 use serde_json::json;
 
 use crate::args::Dev;
-use crate::setup::service::{log_tail, node_program};
 
 /// How long a cluster on one machine may take to start, and to stop.
 const PATIENCE: Duration = Duration::from_secs(30);

@@ -6,13 +6,12 @@ use std::pin::pin;
 use anyhow::Result;
 use futures::TryStreamExt as _;
 use kepler_protocol::api::FolderUsage;
-use kepler_requests::Client;
 use kepler_requests::given::{in_folder, no_such};
+use kepler_requests::{Client, status};
 use kepler_terminal::output::{Output, size};
 use serde::Serialize;
 
 use super::history::policy;
-use super::target::status;
 
 /// What a folder holds, with all folders in it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]

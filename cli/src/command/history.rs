@@ -24,12 +24,12 @@ use kepler_protocol::name::Name;
 use kepler_protocol::time::UnixMillis;
 use kepler_protocol::typed;
 use kepler_requests::given::{as_folder, in_folder};
-use kepler_requests::{Client, Failure};
+use kepler_requests::{Client, Failure, status};
 use kepler_terminal::output::Output;
 use reqwest::Method;
 use serde_json::json;
 
-use super::target::{explain_folder, explain_missing, status};
+use super::target::{explain_folder, explain_missing};
 
 /// A client that reads `folder` as it was `at` a time or snapshot; `client` itself without one.
 ///

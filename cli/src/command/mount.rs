@@ -8,6 +8,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use futures::{StreamExt as _, TryStreamExt as _};
+use kepler_mount::{
+    Options, STATUS_NAME, Status, Waiting, ask_status, folder_of, left_in, make_private, serve, unmount,
+};
 use kepler_requests::given::{in_folder, parse};
 use kepler_requests::login::user_folder;
 use kepler_requests::{Cause, Client, Failure};
@@ -17,9 +20,6 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::history::client_at;
 use crate::args::Mount;
-use crate::mount::{
-    Options, STATUS_NAME, Status, Waiting, ask_status, folder_of, left_in, make_private, serve, unmount,
-};
 
 /// Set for the process that stays in the background.
 const DETACHED: &str = "KEPLER_MOUNT_DETACHED";

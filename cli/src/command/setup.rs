@@ -14,6 +14,10 @@ use kepler_protocol::invitation::{Invitation, Malformed, Secret, is_private_host
 use kepler_protocol::typed;
 use kepler_requests::login::Given;
 use kepler_requests::{Client, Failure};
+use kepler_setup::draft::{Draft, holds_node, own_address};
+use kepler_setup::redeem::redeem;
+use kepler_setup::service::Service;
+use kepler_setup::settings::{Settings, replace_private};
 use kepler_terminal::confirm::{is_interactive, is_yes};
 use kepler_terminal::output::{Output, complain, visible};
 use serde_json::json;
@@ -21,10 +25,6 @@ use serde_json::json;
 pub use self::finish::local_login;
 use self::finish::{Outcome, finish};
 use crate::args::{Init, Join, Scope, Setup};
-use crate::setup::draft::{Draft, holds_node, own_address};
-use crate::setup::redeem::redeem;
-use crate::setup::service::Service;
-use crate::setup::settings::{Settings, replace_private};
 
 /// The most bytes of standard input that are read for an invitation.
 const MAX_INPUT: u64 = 16 << 10;

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use kepler_protocol::name::Name;
 use kepler_requests::given::as_folder;
-use kepler_requests::{Cause, Client, Failure};
+use kepler_requests::{Cause, Client, Failure, status};
 use reqwest::Method;
 
 use super::folders::is_there;
@@ -62,12 +62,4 @@ pub fn explain_no_clobber(mut error: anyhow::Error, name: &Name) -> anyhow::Erro
 pub fn last_segment(name: &str) -> &str {
     let name = name.trim_end_matches('/');
     name.rsplit('/').next().unwrap_or(name)
-}
-
-/// The HTTP status with which a node refused a request.
-pub fn status(error: &anyhow::Error) -> Option<u16> {
-    match error.downcast_ref() {
-        Some(Failure::Problem(problem)) => Some(problem.status),
-        _ => None,
-    }
 }

@@ -6,12 +6,11 @@ use std::time::Duration;
 use anyhow::Result;
 use kepler_protocol::api::{ChangedName, Changes, Event};
 use kepler_requests::given::in_folder;
-use kepler_requests::{Cause, Client};
+use kepler_requests::{Cause, Client, status};
 use kepler_terminal::output::Output;
 use serde_json::{Value, json};
 
 use super::events::{follow, text};
-use super::target::status;
 
 /// Between a failed request and the next.
 const PAUSE: Duration = Duration::from_millis(500);

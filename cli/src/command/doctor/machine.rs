@@ -4,12 +4,12 @@ use std::net::{IpAddr, UdpSocket};
 
 use kepler_requests::Client;
 use kepler_requests::login::Given;
+use kepler_setup::draft::{holds_node, own_address, resolve};
+use kepler_setup::service::{Review, Service};
+use kepler_setup::settings::{Port, Settings};
 
 use super::findings::{Finding, Severity, finding};
 use crate::command::setup::local_login;
-use crate::setup::draft::{holds_node, own_address, resolve};
-use crate::setup::service::{Review, Service};
-use crate::setup::settings::{Port, Settings};
 
 /// What is known of this machine's node without asking it.
 #[derive(Default)]

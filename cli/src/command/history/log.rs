@@ -3,14 +3,13 @@
 use anyhow::Result;
 use kepler_protocol::api::{EndReason, HistoryVersion, Versions};
 use kepler_protocol::name::Name;
-use kepler_requests::{Client, Failure};
+use kepler_requests::{Client, Failure, status};
 use kepler_terminal::output::{Output, size, table};
 use reqwest::Method;
 
 use super::authors::Authors;
 use super::explain_any_folder;
 use crate::args::Log;
-use crate::command::target::status;
 
 /// The most versions in one request.
 const PAGE: u32 = 1000;

@@ -12,12 +12,11 @@ use kepler_protocol::invitation::{host_and_port, is_private};
 use kepler_protocol::typed;
 use kepler_requests::login::{self, Given, Login};
 use kepler_requests::{Cause, Client, Failure};
+use kepler_setup::draft::{Draft, own_address};
+use kepler_setup::service::gateway;
+use kepler_setup::settings::Settings;
 use kepler_terminal::output::Output;
 use serde::Serialize;
-
-use crate::setup::draft::{Draft, own_address};
-use crate::setup::service::gateway;
-use crate::setup::settings::Settings;
 
 /// How long the node may go without progress towards being ready.
 const STALL: Duration = Duration::from_secs(60);

@@ -12,14 +12,14 @@ use kepler_protocol::api::LEFT_FILE;
 use kepler_protocol::typed;
 use kepler_requests::Failure;
 use kepler_requests::login::{self, Given, Login};
+use kepler_setup::draft::holds_node;
+use kepler_setup::settings::Settings;
 use kepler_terminal::confirm::{is_interactive, require_yes};
 use kepler_terminal::output::Output;
 use serde::Serialize;
 
 use super::{existing, local_login};
 use crate::args::Reset;
-use crate::setup::draft::holds_node;
-use crate::setup::settings::Settings;
 
 /// The file that shows a folder of `CHUNK_DIRS` to be in use.
 const DISK_MARKER: &str = "kepler-disk.json";

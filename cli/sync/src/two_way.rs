@@ -50,8 +50,8 @@ use self::session::Session;
 use self::status::Condition;
 use super::Change;
 use super::focus::lineage;
-use crate::args::Sync;
 use crate::exclude::Filter;
+use crate::flags::Sync;
 
 /// What a folder is synchronized with, and how.
 #[derive(Clone)]

@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::home::{Home, Missing};
 use super::state::State;
-use crate::args::Resume;
+use crate::flags::Resume;
 
 /// The key of the folder in the store.
 pub const FOLDER: &str = "folder";

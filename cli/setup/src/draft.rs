@@ -12,7 +12,7 @@ use kepler_requests::Failure;
 
 use super::service::{Review, Service};
 use super::settings::{Port, Settings};
-use crate::args::Setup;
+use crate::flags::Setup;
 
 /// Settings that come from the cluster, never from a flag.
 const FROM_CLUSTER: [&str; 6] =

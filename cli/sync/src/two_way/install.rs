@@ -16,7 +16,7 @@ use super::feed::check_access;
 use super::home::Home;
 use super::state::State;
 use super::status::check_folder;
-use crate::args::{RuleArg, Sync};
+use crate::flags::{RuleArg, Sync};
 
 pub async fn install(
     client: &Client,

@@ -10,6 +10,10 @@
 //! | `spool`, `ranges`, `state` | what was written, on this disk |
 //! | `reader`, `cache` | what is read |
 //! | `store`, `retry`, `deadline` | requests to the nodes |
+//!
+//! This crate is internal to KeplerFS: any release may change it.
+
+#![cfg(target_os = "linux")]
 
 mod cache;
 mod deadline;

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
-use kepler_requests::{Cause, Client};
+use kepler_requests::{Cause, Client, status};
 use kepler_terminal::exit;
 use kepler_terminal::output::Output;
 use kepler_transfer::upload::snapshot::RECENT_SECS;
@@ -17,7 +17,6 @@ use super::Config;
 use super::home::Missing;
 use super::session::Session;
 use super::status::{ANSWER, Condition};
-use crate::command::target::status;
 
 /// Between full scans, which find what events missed.
 const RESCAN: Duration = Duration::from_secs(3_600);

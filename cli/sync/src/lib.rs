@@ -2,8 +2,12 @@
 //!
 //! Both sides are read in the same order ([`trees`]) and compared ([`merge`]). What differs is sent ([`push`]) or fetched
 //! ([`pull`]) while the reading goes on. [`two_way`] keeps state between runs, and changes both sides.
+//!
+//! This crate is internal to KeplerFS: any release may change it.
 
 mod damage;
+mod exclude;
+pub mod flags;
 mod focus;
 mod guards;
 mod local;
@@ -41,8 +45,8 @@ use self::pull::Pull;
 use self::push::Push;
 use self::trees::Trees;
 pub use self::two_way::control;
-use crate::args::Sync;
 use crate::exclude::Filter;
+use crate::flags::Sync;
 
 /// Small files that are sent at the same time. They wait for round trips, not for bandwidth, so more go at once than large ones.
 const SMALL_TRANSFERS: usize = 64;
@@ -50,7 +54,7 @@ const SMALL_TRANSFERS: usize = 64;
 /// What was done with one item.
 #[derive(Debug, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
-pub enum Change {
+enum Change {
     /// A file, link or folder was created or changed. The size is 0 if only its time or mode changed.
     Written { name: String, size: u64 },
     /// It was not in the source.

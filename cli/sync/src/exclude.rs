@@ -15,7 +15,7 @@ use kepler_requests::Failure;
 use kepler_terminal::output::{complain, visible};
 use unicode_normalization::UnicodeNormalization as _;
 
-use crate::args::RuleArg;
+use crate::flags::RuleArg;
 
 /// The most rules of one sync.
 const MAX_RULES: usize = 10_000;

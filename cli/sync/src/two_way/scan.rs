@@ -23,8 +23,8 @@ use kepler_transfer::leaves;
 use super::state::State;
 use super::unflushed::Unflushed;
 use super::{Config, stamp};
-use crate::command::sync::focus::{Focus, lineage};
-use crate::command::sync::local::walk_within;
+use crate::focus::{Focus, lineage};
+use crate::local::walk_within;
 
 /// How much hashing an interruption may waste.
 const COMMIT_EVERY: Duration = Duration::from_secs(10);

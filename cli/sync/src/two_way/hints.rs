@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::Config;
-use crate::command::sync::focus::Focus;
+use crate::focus::Focus;
 
 /// How long events must pause before a scan, so that a save of several steps is seen as one.
 const QUIET: Duration = Duration::from_millis(300);

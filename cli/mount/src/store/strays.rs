@@ -15,7 +15,7 @@ use kepler_protocol::name::Name;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::mount::state;
+use crate::state;
 
 /// The attribute that tells attempts apart.
 pub const ATTEMPT: &str = "attempt";

@@ -24,7 +24,7 @@ use super::home::{Home, id_of};
 use super::stamp;
 use super::state::State;
 use super::unflushed::Unflushed;
-use crate::command::sync::focus::lineage;
+use crate::focus::lineage;
 
 /// How long the list of open files is reused.
 const OPEN_FILES_FOR: Duration = Duration::from_secs(1);

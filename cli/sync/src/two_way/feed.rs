@@ -11,12 +11,11 @@ use kepler_local::item::{Item, Kind};
 use kepler_protocol::access::{Caller, Right};
 use kepler_protocol::api::{Changes, FileEntry, Me};
 use kepler_protocol::name::Name;
-use kepler_requests::{Client, Failure, files};
+use kepler_requests::{Client, Failure, files, status};
 use kepler_sync::{Content, Remote};
 use kepler_transfer::download::look_up;
 
 use super::state::State;
-use crate::command::target::status;
 
 const CURSOR: &str = "cursor";
 const CHUNK_BYTES: &str = "chunk_bytes";

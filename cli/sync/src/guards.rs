@@ -9,7 +9,7 @@ use kepler_terminal::output::{Output, count};
 
 use super::merge::Options;
 use super::trees::{Survey, Trees};
-use crate::args::Sync;
+use crate::flags::Sync;
 
 /// Checks that the deletions are intended. If they exceed `--max-delete`, turns them off in `options` and returns the error
 /// to report after the rest of the sync.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use futures::StreamExt as _;
 use kepler_protocol::chunk::SMALL_BYTES;
-use kepler_requests::{Cause, Client};
+use kepler_requests::{Cause, Client, status};
 use kepler_sync::{Action, Content, Entry, Outcome, Phase, Step};
 use kepler_terminal::report::Report;
 use kepler_transfer::TRANSFERS;
@@ -20,8 +20,7 @@ use super::home::Missing;
 use super::receive::Receiver;
 use super::send::Sender;
 use super::trash::Trash;
-use crate::command::sync::SMALL_TRANSFERS;
-use crate::command::target::status;
+use crate::SMALL_TRANSFERS;
 
 /// The most steps of a batch.
 const MAX_STEPS: usize = 512;

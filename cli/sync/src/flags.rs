@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, ValueEnum};
-use kepler_terminal::flags::Transfer;
+use kepler_terminal::flags::{Durability, Transfer};
 
-use super::Durability;
-
+/// The arguments of `kepler sync`.
 #[derive(Args, Debug)]
 pub struct Sync {
     /// The folder to copy from.
@@ -35,6 +34,7 @@ pub struct Sync {
     /// Show what would be done, without changing anything.
     #[arg(short = 'n', long)]
     pub dry_run: bool,
+    /// What is left out.
     #[command(flatten)]
     pub rules: Rules,
     /// Print only errors.
@@ -43,6 +43,7 @@ pub struct Sync {
     /// Durability level of each write.
     #[arg(long, value_enum, default_value_t)]
     pub durability: Durability,
+    /// The limits of the transfers.
     #[command(flatten)]
     pub transfer: Transfer,
     /// Apply the changes and deletes of each side to the other. If both changed a file, keep both.
@@ -88,7 +89,9 @@ pub struct Rules(pub Vec<RuleArg>);
 pub struct RuleArg {
     /// A pattern, or the path of a file of patterns.
     pub value: String,
+    /// Whether matches are included.
     pub include: bool,
+    /// Whether `value` is a path.
     pub is_file: bool,
 }
 

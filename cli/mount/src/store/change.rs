@@ -18,9 +18,9 @@ use serde_json::json;
 
 use super::strays::{ATTEMPT, Attempt, MOST};
 use super::{Entry, LONGEST_NAME, PAGE, Store, has_same_bytes, is_same};
-use crate::mount::deadline;
-use crate::mount::retry::{Retry, errno, is_outdated, is_unknown, status};
-use crate::mount::state::random_id;
+use crate::deadline;
+use crate::retry::{Retry, errno, is_outdated, is_unknown, status};
+use crate::state::random_id;
 
 /// So often somebody else may write a name between a look at it and what is done with it.
 const RACES: usize = 10;

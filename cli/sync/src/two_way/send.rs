@@ -7,7 +7,7 @@ use indicatif::ProgressBar;
 use kepler_local::item::Item;
 use kepler_protocol::api::{CopyRequest, Earlier, Receipt, VersionInfo, Versions};
 use kepler_protocol::name::Name;
-use kepler_requests::{Cause, Client, Failure};
+use kepler_requests::{Cause, Client, Failure, status};
 use kepler_sync::{Content, Entry, Expect, Outcome, Remote, Save};
 use kepler_transfer::download::look_up;
 use kepler_transfer::leaves;
@@ -17,7 +17,6 @@ use reqwest::{Method, RequestBuilder};
 
 use super::disk::Disk;
 use super::{Config, stamp};
-use crate::command::target::status;
 
 /// The most pages of a name's history that are searched.
 const MAX_HISTORY_PAGES: usize = 20;

@@ -2,14 +2,22 @@
 //!
 //! | module | owns |
 //! | --- | --- |
+//! | [`flags`] | the flags that describe a new node; only these exist on systems other than Linux |
 //! | [`settings`] | the environment file |
 //! | [`service`] | where the node's files are, and starting and stopping it, with systemd or without |
 //! | [`draft`] | new settings, checked before anything is written or an invitation is spent |
 //! | [`redeem`] | trading an invitation for the cluster's secrets |
 //!
 //! Invariant: saved secrets and stored data are never replaced or deleted, so any of these commands can be repeated.
+//!
+//! This crate is internal to KeplerFS: any release may change it.
 
+#[cfg(target_os = "linux")]
 pub mod draft;
+pub mod flags;
+#[cfg(target_os = "linux")]
 pub mod redeem;
+#[cfg(target_os = "linux")]
 pub mod service;
+#[cfg(target_os = "linux")]
 pub mod settings;

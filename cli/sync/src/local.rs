@@ -153,7 +153,7 @@ mod tests {
         std::os::unix::fs::symlink("/", root.path().join("a/root")).expect("linked");
         let cid = kepler_protocol::chunk::ChunkId::of(kepler_protocol::chunk::Codec::Raw, b"");
         fs::write(root.path().join(format!(".a.{cid}.part")), "half").expect("written");
-        let rule = crate::args::RuleArg { value: "skipped/".to_owned(), include: false, is_file: false };
+        let rule = crate::flags::RuleArg { value: "skipped/".to_owned(), include: false, is_file: false };
         let filter = Filter::new(&[rule]).expect("a pattern");
         let mut items = walk(root.path().to_owned(), filter, Boundary::new(root.path(), false));
         let names: Vec<_> = std::iter::from_fn(|| items.blocking_recv()).map(|item| item.name()).collect();
