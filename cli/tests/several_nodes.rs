@@ -3,6 +3,7 @@
 mod http;
 
 use std::process::Output;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use assert_cmd::Command;
@@ -27,6 +28,12 @@ fn problem(status: &str, kind: &str) -> Answer {
     Answer { head, body: body.into() }
 }
 
+/// What a reverse proxy answers when its node does not.
+fn proxy_error() -> Answer {
+    let head = "HTTP/1.1 502 Bad Gateway\r\nContent-Type: text/html\r\nContent-Length: 4\r\n\r\n".to_owned();
+    Answer { head, body: "oops".into() }
+}
+
 fn kepler(urls: &[&str], args: &[&str]) -> Output {
     let mut command = Command::cargo_bin("kepler").expect("built");
     command.env_remove("KEPLER_TOKEN").env("KEPLER_URL", urls.join(",")).args(args);
@@ -48,7 +55,8 @@ fn the_next_node_answers_where_one_is_down_dies_or_is_not_ready() {
     });
     let closes = http::start(|_| Answer::default());
     let starting = http::start(|_| problem("503 Service Unavailable", "not-ready"));
-    for bad in [&nobody(), &dies, &closes, &starting] {
+    let proxy = http::start(|_| proxy_error());
+    for bad in [&nobody(), &dies, &closes, &starting, &proxy] {
         let out = kepler(&[bad, &good], &["ls"]);
         assert!(out.status.success(), "{}", stderr(&out));
         assert_eq!(kepler(&[bad, bad], &["ls"]).status.code(), Some(5));
@@ -56,6 +64,25 @@ fn the_next_node_answers_where_one_is_down_dies_or_is_not_ready() {
     // Who leaves must be clear.
     let out = kepler(&[&good, &good], &["cluster", "leave"]);
     assert_eq!(out.status.code(), Some(2), "{}", stderr(&out));
+}
+
+#[test]
+fn a_read_is_repeated_through_a_proxy_and_a_change_is_not() {
+    let requests = Arc::new(AtomicUsize::new(0));
+    let counted = requests.clone();
+    let alternating = http::start(move |_| match counted.fetch_add(1, Ordering::Relaxed) % 2 {
+        0 => proxy_error(),
+        _ => ok("", EMPTY),
+    });
+    let out = kepler(&[&alternating], &["ls"]);
+    assert!(out.status.success(), "{}", stderr(&out));
+
+    requests.store(0, Ordering::Relaxed);
+    let out = kepler(&[&alternating], &["--json", "scrub"]);
+    let error: serde_json::Value = serde_json::from_slice(&out.stderr).expect("an error in JSON");
+    assert_eq!((&error["exit"], &error["status"]), (&5.into(), &502.into()), "{error}");
+    assert!(stderr(&out).contains("may have taken effect"), "{error}");
+    assert_eq!(requests.load(Ordering::Relaxed), 1);
 }
 
 /// Stores a file at a node that takes it and says nothing, beside one that holds `found` for that name. Returns how it ended, and

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result};
 use fuser::Errno;
-use kepler_requests::Failure;
+use kepler_requests::{Effect, ErrorExt as _, Failure};
 
 use super::deadline::{self, Expired, PATIENCE};
 
@@ -29,11 +29,7 @@ impl Retry {
     /// `error`, where waiting does not help against it, or has not.
     pub async fn after(&mut self, error: Error) -> Result<()> {
         self.is_unsure |= is_unknown(&error);
-        let passes = matches!(status(&error), Some(408 | 429 | 502..=504))
-            || matches!(
-                error.downcast_ref(),
-                Some(Failure::Unreachable { .. } | Failure::Interrupted(_) | Failure::Partial)
-            );
+        let passes = matches!(status(&error), Some(408 | 429 | 503)) || error.is_outage();
         if passes { self.pause(error).await } else { Err(error) }
     }
 
@@ -78,11 +74,9 @@ pub fn status(error: &Error) -> Option<u16> {
     }
 }
 
-/// Whether what was asked may have been done. A proxy's 502 and 504 stand for a lost answer.
+/// Whether what was asked may have been done.
 pub fn is_unknown(error: &Error) -> bool {
-    error.downcast_ref().is_some_and(Failure::is_unknown)
-        || matches!(error.downcast_ref(), Some(Expired { was_sent: true }))
-        || matches!(status(error), Some(502 | 504))
+    error.effect() != Effect::NotApplied || matches!(error.downcast_ref(), Some(Expired { was_sent: true }))
 }
 
 /// Whether a name no longer holds what a request expected of it.

@@ -2,6 +2,7 @@
 
 mod answers;
 mod changes;
+mod failover;
 mod json;
 mod nodes;
 mod past;
@@ -19,17 +20,18 @@ use kepler_protocol::chunk::{Chunk, ChunkId};
 use kepler_protocol::invitation::is_private_host;
 use kepler_protocol::name::Name;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
-use reqwest::header::HeaderMap;
-use reqwest::{Method, Request, RequestBuilder, Response};
+use reqwest::header::{CONTENT_TYPE, HeaderMap};
+use reqwest::{Method, Request, RequestBuilder, Response, StatusCode};
 use serde::de::DeserializeOwned;
 
+pub use self::failover::Failover;
 pub use self::json::read_json;
 use self::nodes::{ANY_NODE, Nodes};
 use self::past::Past;
 use self::watchdog::AnsweredBy;
 use crate::address;
 use crate::bandwidth::{Limiter, Rate};
-use crate::failure::{Cause, Failure};
+use crate::failure::{Cause, Effect, Failure};
 use crate::login::{Given, Login};
 use crate::notice::Listener;
 
@@ -262,22 +264,32 @@ impl Client {
     pub async fn send(&self, request: RequestBuilder) -> Result<Response> {
         let (http, request) = request.build_split();
         let request = request.map_err(|error| self.unreachable(&error))?;
+        let mut failover = self.failover();
         let mut no_quorum = None;
-        for _ in 1..self.nodes.count() {
-            let Some(copy) = request.try_clone() else { break };
-            match self.attempt(&http, copy).await {
-                Err(Failure::Problem(problem)) if problem.kind == "no-quorum" => no_quorum = Some(problem),
-                Err(failure) if failure.can_repeat(request.method().is_safe()) => {}
-                answer => return Ok(answer?),
+        loop {
+            let Some(copy) = request.try_clone() else { return Ok(self.attempt(&http, request).await?) };
+            let failure = match self.attempt(&http, copy).await {
+                Ok(response) => return Ok(response),
+                Err(failure) => failure,
+            };
+            let goes_on = failure.can_repeat(request.method().is_safe()) && failover.next(&failure).await;
+            match (failure, no_quorum.take()) {
+                (Failure::Problem(problem), _) if goes_on && problem.kind == "no-quorum" => {
+                    no_quorum = Some(problem)
+                }
+                (_, earlier) if goes_on => no_quorum = earlier,
+                // The answer of a node that is up says more than the silence of one that is down.
+                (Failure::Unreachable { effect: Effect::NotApplied, .. }, Some(problem)) => {
+                    return Err(Failure::Problem(problem).into());
+                }
+                (failure, _) => return Err(failure.into()),
             }
         }
-        match (self.attempt(&http, request).await, no_quorum) {
-            // The answer of a node that is up says more than the silence of one that is down.
-            (Err(Failure::Unreachable { reached: false, .. }), Some(problem)) => {
-                Err(Failure::Problem(problem).into())
-            }
-            (answer, _) => Ok(answer?),
-        }
+    }
+
+    /// The retries that one request has.
+    pub fn failover(&self) -> Failover {
+        Failover::new(self.nodes.count())
     }
 
     /// Sends a request to one node, which is not asked again if it is down.
@@ -288,21 +300,14 @@ impl Client {
         let is_upload = request.body().is_some_and(|body| body.as_bytes().is_none());
         let answer = self.while_alive(node, http.execute(request));
         let answer = if is_upload { answer.await } else { self.unless_silent(node, answer).await };
-        let answer = match answer {
-            Ok(answer) => answer,
-            Err(Failure::Unreachable { url, reason, .. }) if changes => return Err(maybe_done(url, &reason)),
-            Err(failure) => return Err(failure),
-        };
-        let failure = match answer {
+        let noting_doubt = |failure| if changes { with_doubt(failure) } else { failure };
+        let failure = match answer.map_err(noting_doubt)? {
             Ok(mut response) if response.status().is_success() => {
                 response.extensions_mut().insert(AnsweredBy(node));
                 return Ok(response);
             }
-            Ok(response) => self.problem(response).await,
-            Err(error) => match self.unreachable(&error) {
-                Failure::Unreachable { url, reason, reached: true } if changes => maybe_done(url, &reason),
-                failure => failure,
-            },
+            Ok(response) => noting_doubt(self.problem(response).await),
+            Err(error) => noting_doubt(self.unreachable(&error)),
         };
         if failure.can_repeat(true) {
             self.nodes.pass_over(node);
@@ -313,8 +318,13 @@ impl Client {
     /// What an answer that is no success says.
     async fn problem(&self, response: Response) -> Failure {
         let status = response.status();
+        let may_be_proxy = may_be_proxy_outage(&response);
         let text = self.body(response, MAX_PROBLEM).await.unwrap_or_default();
-        let mut problem = read_json(&text).unwrap_or_else(|_| Problem {
+        let document = read_json(&text);
+        if may_be_proxy && document.is_err() {
+            return self.behind_proxy(status);
+        }
+        let mut problem = document.unwrap_or_else(|_| Problem {
             kind: "unknown-answer".to_owned(),
             title: status.to_string(),
             status: status.as_u16(),
@@ -388,12 +398,28 @@ impl Client {
         if let Some((reason, advice)) = tls::refusal(error) {
             return Failure::Insecure { url: self.nodes.address().to_owned(), reason, advice };
         }
-        Failure::Unreachable { url: self.nodes.to_string(), reason, reached: !error.is_connect() }
+        let effect = if error.is_connect() { Effect::NotApplied } else { Effect::Unknown };
+        Failure::Unreachable { url: self.nodes.to_string(), reason, effect, proxy_status: None }
+    }
+
+    /// The failure when a reverse proxy got no answer from the node. The proxy does not say whether it passed the request on.
+    fn behind_proxy(&self, status: StatusCode) -> Failure {
+        Failure::Unreachable {
+            url: self.nodes.to_string(),
+            reason: format!("a proxy answered {status}"),
+            effect: Effect::Unknown,
+            proxy_status: Some(status.as_u16()),
+        }
     }
 
     /// What to say of a node that was asked and did not answer.
     pub fn silent(&self, reason: &str) -> Failure {
-        Failure::Unreachable { url: self.nodes.to_string(), reason: reason.to_owned(), reached: true }
+        Failure::Unreachable {
+            url: self.nodes.to_string(),
+            reason: reason.to_owned(),
+            effect: Effect::Unknown,
+            proxy_status: None,
+        }
     }
 
     /// What to say of a node whose report of a long operation ends without a result.
@@ -497,10 +523,21 @@ pub fn has_open_gateway(member: &api::MemberInfo) -> bool {
     member.http_port != 0 && member.relays.is_empty()
 }
 
-/// The failure of a request that changes something and reached the node.
-fn maybe_done(url: String, reason: &str) -> Failure {
-    let reason = format!("{reason}; the request may have taken effect: check before you retry");
-    Failure::Unreachable { url, reason, reached: true }
+/// Whether a response may be a reverse proxy's report that the node behind it did not answer. A node's own errors are problem
+/// documents, also in the headers of a response to `HEAD`. Cloudflare uses the statuses from 520 on.
+fn may_be_proxy_outage(response: &Response) -> bool {
+    let media_type = response.headers().get(CONTENT_TYPE);
+    let is_from_node =
+        media_type.is_some_and(|kind| kind.as_bytes().starts_with(b"application/problem+json"));
+    matches!(response.status().as_u16(), 502..=504 | 520..=530) && !is_from_node
+}
+
+/// Adds to the failure of a request that changes something that it may have been carried out.
+fn with_doubt(mut failure: Failure) -> Failure {
+    if let Failure::Unreachable { reason, effect: Effect::Unknown, .. } = &mut failure {
+        reason.push_str("; the request may have taken effect: check before you retry");
+    }
+    failure
 }
 
 /// The files of a listing that comes in pages.

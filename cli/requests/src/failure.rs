@@ -17,8 +17,10 @@ pub enum Failure {
         url: String,
         /// What happened.
         reason: String,
-        /// Whether a node may have got the request, and done it.
-        reached: bool,
+        /// What became of the request.
+        effect: Effect,
+        /// The status of a reverse proxy that answered in place of the node, such as 502.
+        proxy_status: Option<u16>,
     },
     /// The node with this address ended its report of a long operation without a result.
     #[error("{0} could not finish the operation, usually because too few nodes are up: see `kepler health`")]
@@ -59,12 +61,33 @@ pub enum Failure {
     Told(u8),
 }
 
+/// What became of a request that failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// It changed nothing, so it can be sent again.
+    NotApplied,
+    /// It was carried out, and only its result was lost.
+    Applied,
+    /// It may have been carried out, or may still be.
+    Unknown,
+}
+
 impl Failure {
-    /// Whether another node may be asked the same. A request that is not `safe`, as it changes something, may only if it was
-    /// certainly not done.
+    /// What became of the request.
+    pub fn effect(&self) -> Effect {
+        match self {
+            Self::Unreachable { effect, .. } => *effect,
+            Self::Interrupted(_) => Effect::Unknown,
+            Self::Problem(problem) if problem.kind == "unknown" => Effect::Unknown,
+            _ => Effect::NotApplied,
+        }
+    }
+
+    /// Whether another node may be asked the same. A request that changes something is not `safe`, and may be repeated only
+    /// if it was not applied.
     pub fn can_repeat(&self, safe: bool) -> bool {
         match self {
-            Self::Unreachable { reached, .. } => safe || !reached,
+            Self::Unreachable { effect, .. } => safe || *effect == Effect::NotApplied,
             Self::Insecure { .. } => true,
             Self::Problem(problem) => {
                 matches!(problem.kind.as_str(), "not-ready" | "stopping" | "overloaded" | "no-quorum")
@@ -72,14 +95,57 @@ impl Failure {
             _ => false,
         }
     }
+}
 
-    /// Whether what was asked may have been done, or not.
-    pub fn is_unknown(&self) -> bool {
-        match self {
-            Self::Unreachable { reached, .. } => *reached,
-            Self::Interrupted(_) => true,
-            Self::Problem(problem) => problem.kind == "unknown",
-            _ => false,
+/// Reads the [`Failure`] of an error, whatever context was added to it.
+pub trait ErrorExt {
+    /// The failure, unless the error is a local one.
+    fn failure(&self) -> Option<&Failure>;
+
+    /// The node's refusal, for a caller that rewords it.
+    fn problem_mut(&mut self) -> Option<&mut Problem>;
+
+    /// The node's refusal.
+    fn problem(&self) -> Option<&Problem> {
+        match self.failure()? {
+            Failure::Problem(problem) => Some(problem),
+            _ => None,
+        }
+    }
+
+    /// The HTTP status with which a node refused the request.
+    fn status(&self) -> Option<u16> {
+        self.problem().map(|problem| problem.status)
+    }
+
+    /// Whether a node refused the request with a problem of this type, such as `no-quorum`.
+    fn is_problem(&self, kind: &str) -> bool {
+        self.problem().is_some_and(|problem| problem.kind == kind)
+    }
+
+    /// What became of the request. A local error, such as an unreadable file, means that it was not applied.
+    fn effect(&self) -> Effect {
+        self.failure().map_or(Effect::NotApplied, Failure::effect)
+    }
+
+    /// Whether no node gave a complete answer, so that other requests would fail too.
+    fn is_outage(&self) -> bool {
+        matches!(
+            self.failure(),
+            Some(Failure::Unreachable { .. } | Failure::Interrupted(_) | Failure::Partial)
+        )
+    }
+}
+
+impl ErrorExt for anyhow::Error {
+    fn failure(&self) -> Option<&Failure> {
+        self.downcast_ref()
+    }
+
+    fn problem_mut(&mut self) -> Option<&mut Problem> {
+        match self.downcast_mut()? {
+            Failure::Problem(problem) => Some(problem),
+            _ => None,
         }
     }
 }
@@ -102,7 +168,7 @@ pub enum Cause {
 impl Cause {
     /// Classifies an error, whatever context was added to it.
     pub fn of(error: &anyhow::Error) -> Self {
-        match error.downcast_ref::<Failure>() {
+        match error.failure() {
             Some(Failure::Problem(problem)) => match problem.status {
                 404 => Self::NotFound,
                 412 => Self::PreconditionFailed,
@@ -120,13 +186,5 @@ impl Cause {
             Some(Failure::Exists(_)) => Self::PreconditionFailed,
             Some(Failure::Told(_) | Failure::Insecure { .. } | Failure::Untrusted(_)) | None => Self::Other,
         }
-    }
-}
-
-/// The HTTP status with which a node refused a request.
-pub fn status(error: &anyhow::Error) -> Option<u16> {
-    match error.downcast_ref() {
-        Some(Failure::Problem(problem)) => Some(problem.status),
-        _ => None,
     }
 }

@@ -21,6 +21,6 @@ pub mod given;
 pub mod login;
 mod notice;
 
-pub use self::client::{Client, SILENCE, files, has_open_gateway, read_json};
-pub use self::failure::{Cause, Failure, status};
+pub use self::client::{Client, Failover, SILENCE, files, has_open_gateway, read_json};
+pub use self::failure::{Cause, Effect, ErrorExt, Failure};
 pub use self::notice::{Listener, Notice};

@@ -7,7 +7,7 @@ use anyhow::Result;
 use futures::TryStreamExt as _;
 use kepler_protocol::api::FolderUsage;
 use kepler_requests::given::{in_folder, no_such};
-use kepler_requests::{Client, status};
+use kepler_requests::{Client, ErrorExt as _};
 use kepler_terminal::output::{Output, size};
 use serde::Serialize;
 
@@ -94,7 +94,7 @@ pub async fn run(
     let folders = match policy::usage(client, &prefix, depth).await {
         Err(error) if !with_history => {
             // The node may predate history, and share links may not see it.
-            if !matches!(status(&error), Some(401 | 403 | 404)) {
+            if !matches!(error.status(), Some(401 | 403 | 404)) {
                 output.note(&format!("history is not shown: {error}"));
             }
             Vec::new()

@@ -24,7 +24,7 @@ use kepler_protocol::name::Name;
 use kepler_protocol::time::UnixMillis;
 use kepler_protocol::typed;
 use kepler_requests::given::{as_folder, in_folder};
-use kepler_requests::{Client, Failure, status};
+use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_terminal::output::Output;
 use reqwest::Method;
 use serde_json::json;
@@ -95,7 +95,7 @@ async fn explain_any_folder(
 ) -> anyhow::Error {
     let query = [("prefix", in_folder(name.as_str())), ("limit", "1".to_owned())];
     let trash = client.request(Method::GET, "/v1/trash").query(&query);
-    if status(&error) == Some(404)
+    if error.status() == Some(404)
         && client.fetch::<Trash>(trash).await.is_ok_and(|trash| !trash.files.is_empty())
     {
         return explain_missing(error, format!("{name} is a folder with deleted files: {advice}"));

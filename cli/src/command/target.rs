@@ -3,7 +3,7 @@
 use anyhow::Result;
 use kepler_protocol::name::Name;
 use kepler_requests::given::as_folder;
-use kepler_requests::{Cause, Client, Failure, status};
+use kepler_requests::{Cause, Client, ErrorExt as _, Failure};
 use reqwest::Method;
 
 use super::folders::is_there;
@@ -16,7 +16,7 @@ pub async fn is_folder(client: &Client, name: &Name) -> Result<bool> {
     let Ok(folder) = as_folder(name.as_str()) else { return Ok(false) };
     match is_there(client, &folder).await {
         Ok(true) => {}
-        Err(error) if !matches!(status(&error), Some(401 | 403 | 404)) => return Err(error),
+        Err(error) if !matches!(error.status(), Some(401 | 403 | 404)) => return Err(error),
         _ => return Ok(false),
     }
     match client.send(client.request(Method::HEAD, &Client::file_path(name))).await {
@@ -32,7 +32,7 @@ pub async fn explain_folder(
     name: &Name,
     advice: &str,
 ) -> anyhow::Error {
-    if status(&error) == Some(404) && is_folder(client, name).await.unwrap_or(false) {
+    if error.status() == Some(404) && is_folder(client, name).await.unwrap_or(false) {
         return explain_missing(error, format!("{name} is a folder: {advice}"));
     }
     error

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use kepler_protocol::api::{ChangedName, Changes, Event};
 use kepler_requests::given::in_folder;
-use kepler_requests::{Cause, Client, status};
+use kepler_requests::{Cause, Client, ErrorExt as _};
 use kepler_terminal::output::Output;
 use serde_json::{Value, json};
 
@@ -33,7 +33,7 @@ pub async fn run(client: Client, output: &Output, folder: &str, cursor: Option<S
     loop {
         let read = if reads_feed { watch.next().await } else { watch.follow_events().await };
         let Err(error) = read else { continue };
-        let may_pass = Cause::of(&error) == Cause::Unavailable || status(&error) == Some(429);
+        let may_pass = Cause::of(&error) == Cause::Unavailable || error.status() == Some(429);
         if !(watch.has_begun.get() && may_pass) {
             return Err(error);
         }
@@ -53,12 +53,12 @@ impl Watch<'_> {
     async fn next(&mut self) -> Result<()> {
         match self.client.changes(&self.prefix, self.cursor.as_deref(), self.has_begun.get()).await {
             Ok((page, _)) => self.print(page),
-            Err(error) if status(&error) == Some(410) && self.cursor.is_some() => {
+            Err(error) if error.status() == Some(410) && self.cursor.is_some() => {
                 self.cursor = None;
                 Ok(())
             }
             // The node is of a release without the change feed.
-            Err(error) if status(&error) == Some(404) => {
+            Err(error) if error.status() == Some(404) => {
                 self.cursor = None;
                 self.follow_events().await
             }

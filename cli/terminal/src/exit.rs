@@ -42,6 +42,10 @@ pub fn to_json(error: &anyhow::Error) -> Value {
             problem.kind.as_str()
         }
         Some(Failure::NotFound(_)) => "not-found",
+        Some(Failure::Unreachable { proxy_status: Some(status), .. }) => {
+            value["status"] = (*status).into();
+            "unreachable"
+        }
         Some(Failure::Unreachable { .. } | Failure::Interrupted(_)) => "unreachable",
         Some(Failure::Partial) => "no-quorum",
         Some(Failure::Unavailable(_)) => "unavailable",
@@ -64,6 +68,7 @@ pub fn exit(error: &anyhow::Error) -> ExitCode {
 mod tests {
     use anyhow::Context as _;
     use kepler_protocol::api::Problem;
+    use kepler_requests::Effect;
 
     use super::*;
 
@@ -94,8 +99,12 @@ mod tests {
     fn a_reader_that_left_is_told_from_a_node_that_broke_off() {
         let broken = io::Error::from(io::ErrorKind::BrokenPipe);
         assert!(reader_left(&anyhow::Error::from(broken).context("write")));
-        let node =
-            Failure::Unreachable { url: String::new(), reason: "Broken pipe".to_owned(), reached: true };
+        let node = Failure::Unreachable {
+            url: String::new(),
+            reason: "Broken pipe".to_owned(),
+            effect: Effect::Unknown,
+            proxy_status: None,
+        };
         assert!(!reader_left(&node.into()));
     }
 

@@ -26,7 +26,7 @@ use kepler_protocol::api::{self, Receipt};
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::name::Name;
 use kepler_requests::bandwidth::Limiter;
-use kepler_requests::{Cause, Client, Failure, SILENCE};
+use kepler_requests::{Cause, Client, Effect, Failure, SILENCE};
 use parking_lot::Mutex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use reqwest::{Body, Method};
@@ -219,7 +219,7 @@ async fn send(
         };
         match error.downcast_ref::<Failure>() {
             Some(failure) if failure.can_repeat(false) => {}
-            Some(failure) if failure.is_unknown() => {
+            Some(failure) if failure.effect() != Effect::NotApplied => {
                 let found = look(client, upload, source).await;
                 match found.ok().and_then(|found| again(&condition, found, began.elapsed())) {
                     Some(next) => condition = next,

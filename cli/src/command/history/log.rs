@@ -3,7 +3,7 @@
 use anyhow::Result;
 use kepler_protocol::api::{EndReason, HistoryVersion, Versions};
 use kepler_protocol::name::Name;
-use kepler_requests::{Client, Failure, status};
+use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_terminal::output::{Output, size, table};
 use reqwest::Method;
 
@@ -28,7 +28,7 @@ pub async fn run(client: &Client, output: &Output, Log { name, limit }: Log) -> 
         let page: Versions = match client.fetch(request.query(&[("after", &after)])).await {
             Ok(page) => page,
             // A node of an earlier release refuses the parameter.
-            Err(error) if status(&error) == Some(400) && follow.take().is_some() => continue,
+            Err(error) if error.status() == Some(400) && follow.take().is_some() => continue,
             Err(error) => {
                 let advice = "`kepler ls --deleted` and `kepler ls --at` show its history";
                 return Err(explain_any_folder(client, error, &name, advice).await);

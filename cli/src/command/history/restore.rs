@@ -10,7 +10,7 @@ use indicatif::ProgressBar;
 use kepler_protocol::api::{RestoreAction, RestoreCounts, RestoreLine, RestoreRequest};
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::given::{as_folder, in_folder, parse};
-use kepler_requests::{Cause, Client, Failure, read_json};
+use kepler_requests::{Cause, Client, Effect, ErrorExt as _, Failure, read_json};
 use kepler_terminal::output::{Output, count, size};
 use reqwest::Method;
 use serde_json::json;
@@ -140,8 +140,7 @@ impl<'a> Run<'a> {
         loop {
             let node = self.client.nodes.current();
             let Err(error) = self.attempt().await else { return Ok(()) };
-            let may_have_begun =
-                self.started_at.is_some() || error.downcast_ref().is_some_and(Failure::is_unknown);
+            let may_have_begun = self.started_at.is_some() || error.effect() != Effect::NotApplied;
             // A repeated dry run would print some names twice.
             if Cause::of(&error) != Cause::Unavailable
                 || !may_have_begun

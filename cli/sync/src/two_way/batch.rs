@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use futures::StreamExt as _;
 use kepler_protocol::chunk::SMALL_BYTES;
-use kepler_requests::{Cause, Client, status};
+use kepler_requests::{Cause, Client, ErrorExt as _};
 use kepler_sync::{Action, Content, Entry, Outcome, Phase, Step};
 use kepler_terminal::report::Report;
 use kepler_transfer::TRANSFERS;
@@ -144,12 +144,12 @@ impl Batch<'_> {
         if Cause::of(error) == Cause::Unavailable {
             return !matches!(self.client.changes(&self.config.prefix, None, false).await, Ok((_, true)));
         }
-        status(error) == Some(401) || error.is::<Missing>() || error.is::<rusqlite::Error>()
+        error.status() == Some(401) || error.is::<Missing>() || error.is::<rusqlite::Error>()
     }
 
     fn record_failure(&self, action: Action, error: &anyhow::Error) -> Result<()> {
         // An upload is retried after a lost answer. So its local error or failed condition may follow an attempt that took effect.
-        let may_have_effect = match status(error) {
+        let may_have_effect = match error.status() {
             Some(status) => status == 412 || status >= 500 && status != 507,
             None => action.step == Step::Upload || Cause::of(error) == Cause::Unavailable,
         };

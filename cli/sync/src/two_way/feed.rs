@@ -11,7 +11,7 @@ use kepler_local::item::{Item, Kind};
 use kepler_protocol::access::{Caller, Right};
 use kepler_protocol::api::{Changes, FileEntry, Me};
 use kepler_protocol::name::Name;
-use kepler_requests::{Client, Failure, files, status};
+use kepler_requests::{Client, ErrorExt as _, Failure, files};
 use kepler_sync::{Content, Remote};
 use kepler_transfer::download::look_up;
 
@@ -69,7 +69,7 @@ impl Feed<'_> {
         let mut cursor = self.state.get(CURSOR)?;
         for _ in 0..=MAX_LISTINGS {
             match self.read_from(cursor.take()).await {
-                Err(error) if status(&error) == Some(410) => {}
+                Err(error) if error.status() == Some(410) => {}
                 read => return read,
             }
         }
@@ -143,7 +143,7 @@ impl Feed<'_> {
                 self.client.nodes.pass_over(self.client.nodes.current());
                 Err(Failure::Partial.into())
             }
-            Err(error) if status(&error) == Some(404) => {
+            Err(error) if error.status() == Some(404) => {
                 Err(error).context("the node has no change feed: upgrade it")
             }
             Err(error) => Err(error),

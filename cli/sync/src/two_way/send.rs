@@ -7,7 +7,7 @@ use indicatif::ProgressBar;
 use kepler_local::item::Item;
 use kepler_protocol::api::{CopyRequest, Earlier, Receipt, VersionInfo, Versions};
 use kepler_protocol::name::Name;
-use kepler_requests::{Cause, Client, Failure, status};
+use kepler_requests::{Cause, Client, ErrorExt as _, Failure};
 use kepler_sync::{Content, Entry, Expect, Outcome, Remote, Save};
 use kepler_transfer::download::look_up;
 use kepler_transfer::leaves;
@@ -120,7 +120,7 @@ impl Sender<'_> {
         for _ in 0..MAX_HISTORY_PAGES {
             let page: Versions = match self.client.fetch(request("versions").query(&[("after", after)])).await
             {
-                Err(error) if matches!(status(&error), Some(403 | 404 | 409)) => break,
+                Err(error) if matches!(error.status(), Some(403 | 404 | 409)) => break,
                 page => page?,
             };
             if let Some(found) = page.versions.iter().find(|found| found.version == base) {

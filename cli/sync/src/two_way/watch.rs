@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
-use kepler_requests::{Cause, Client, status};
+use kepler_requests::{Cause, Client, ErrorExt as _};
 use kepler_terminal::exit;
 use kepler_terminal::output::Output;
 use kepler_transfer::upload::snapshot::RECENT_SECS;
@@ -116,7 +116,7 @@ impl Watch<'_> {
         let problems = session.failures().chain(session.skipped());
         let mut warnings: BTreeSet<_> = problems.map(|(path, why)| format!("{path}: {why}")).collect();
         // A valid key also gets 401 if its permissions change during a request, so only a second one ends the sync.
-        let is_unauthorized = passed.as_ref().is_err_and(|error| status(error) == Some(401));
+        let is_unauthorized = passed.as_ref().is_err_and(|error| error.status() == Some(401));
         let was_unauthorized = std::mem::replace(&mut self.was_unauthorized, is_unauthorized);
         let may_recover = is_unauthorized && !was_unauthorized;
         warnings.extend(match &passed {
@@ -142,7 +142,7 @@ async fn wait(session: &Session<'_>, until: Instant) {
     let store = async {
         // The next pass reports what is wrong.
         if let Err(error) = session.wait_for_store().await {
-            sleep(if status(&error) == Some(429) { MAX_PASS_DELAY } else { TICK }).await;
+            sleep(if error.status() == Some(429) { MAX_PASS_DELAY } else { TICK }).await;
         }
     };
     let home = async {
@@ -161,7 +161,7 @@ async fn wait(session: &Session<'_>, until: Instant) {
 
 fn is_final(error: &anyhow::Error) -> bool {
     error.is::<Missing>()
-        || status(error) == Some(401)
+        || error.status() == Some(401)
         || Cause::of(error) == Cause::Usage
         || exit::reader_left(error)
 }

@@ -17,7 +17,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use indicatif::ProgressBar;
 use kepler_protocol::api::{self, CompleteRequest, MAX_PARTS, NewUpload, Receipt, UploadPart};
 use kepler_protocol::chunk::ChunkId;
-use kepler_requests::{Client, Failure, SILENCE};
+use kepler_requests::{Client, Effect, Failure, SILENCE};
 use reqwest::Method;
 use tokio::io::AsyncReadExt as _;
 
@@ -196,7 +196,9 @@ async fn send<R: tokio::io::AsyncRead + Send + 'static>(
         if let Some(error) = sending.broken() {
             return Err(error).with_context(|| format!("read {}", upload.source));
         }
-        let may_help = error.downcast_ref::<Failure>().is_some_and(|f| f.can_repeat(true) || f.is_unknown());
+        let may_help = error
+            .downcast_ref::<Failure>()
+            .is_some_and(|f| f.can_repeat(true) || f.effect() != Effect::NotApplied);
         if !may_help || began.elapsed() > GIVE_UP_AFTER {
             return Err(error);
         }
@@ -223,7 +225,9 @@ async fn complete(
             Ok(answer) => return client.parse(answer).await,
             Err(error) => error,
         };
-        let may_help = error.downcast_ref::<Failure>().is_some_and(|f| f.can_repeat(true) || f.is_unknown());
+        let may_help = error
+            .downcast_ref::<Failure>()
+            .is_some_and(|f| f.can_repeat(true) || f.effect() != Effect::NotApplied);
         if !may_help || began.elapsed() > SILENCE {
             return Err(error).with_context(|| format!("put {}", upload.name));
         }
