@@ -1,6 +1,7 @@
 //! Requests to a node, and to the next one where it fails.
 
 mod answers;
+mod call;
 mod changes;
 mod failover;
 mod json;
@@ -24,6 +25,7 @@ use reqwest::header::{CONTENT_TYPE, HeaderMap};
 use reqwest::{Method, Request, RequestBuilder, Response, StatusCode};
 use serde::de::DeserializeOwned;
 
+pub use self::call::Call;
 pub use self::failover::Failover;
 pub use self::json::read_json;
 use self::nodes::{ANY_NODE, Nodes};

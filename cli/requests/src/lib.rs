@@ -3,7 +3,8 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `client` | [`Client`]: requests to a node, and to the next one if it fails |
-//! | `failure` | [`Failure`]: what went wrong |
+//! | `condition` | [`Condition`]: the precondition of a write |
+//! | `failure` | [`Failure`]: what went wrong, and what became of the request |
 //! | `notice` | [`Notice`]: the warnings of a read that succeeded |
 //! | [`login`] | which cluster is asked, and with which credentials |
 //! | [`address`], [`given`] | addresses and names as people type them |
@@ -16,11 +17,13 @@
 pub mod address;
 pub mod bandwidth;
 mod client;
+mod condition;
 mod failure;
 pub mod given;
 pub mod login;
 mod notice;
 
-pub use self::client::{Client, Failover, SILENCE, files, has_open_gateway, read_json};
+pub use self::client::{Call, Client, Failover, SILENCE, files, has_open_gateway, read_json};
+pub use self::condition::Condition;
 pub use self::failure::{Cause, Effect, ErrorExt, Failure};
 pub use self::notice::{Listener, Notice};

@@ -25,6 +25,7 @@ use indicatif::ProgressBar;
 use kepler_protocol::api::{self, Receipt};
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::name::Name;
+pub use kepler_requests::Condition;
 use kepler_requests::bandwidth::Limiter;
 use kepler_requests::{Cause, Client, Effect, Failure, SILENCE};
 use parking_lot::Mutex;
@@ -105,28 +106,6 @@ impl fmt::Display for Source {
             Self::Nothing => f.write_str("nothing"),
             Self::Stdin | Self::Piped(..) => f.write_str("standard input"),
             Self::File(path) => path.display().fmt(f),
-        }
-    }
-}
-
-/// What must hold of a name for a write to it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Condition {
-    /// Nothing.
-    None,
-    /// There is no such file.
-    Absent,
-    /// The file is this version.
-    Is(String),
-}
-
-impl Condition {
-    /// Adds the header that says so.
-    pub fn put_on(&self, request: reqwest::RequestBuilder) -> reqwest::RequestBuilder {
-        match self {
-            Self::None => request,
-            Self::Absent => request.header("If-None-Match", "*"),
-            Self::Is(version) => request.header("If-Match", format!("\"{}\"", version.trim_matches('"'))),
         }
     }
 }
