@@ -1,7 +1,8 @@
+import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { cidOf } from './cid';
-import { digest, sha256 } from './sha256';
+import { digest } from './sha256';
 
 interface Vector {
 	size: number;
@@ -18,7 +19,7 @@ const BLOCK = new Uint8Array(MIB);
 for (let i = 0; i < 32_768; i += 1) {
 	const counter = new Uint8Array(8);
 	new DataView(counter.buffer).setUint32(0, i, true);
-	BLOCK.set(sha256(counter), i * 32);
+	BLOCK.set(createHash('sha256').update(counter).digest(), i * 32);
 }
 
 /** The content that the vectors' file describes. */
@@ -33,11 +34,12 @@ function content(size: number): Uint8Array<ArrayBuffer> {
 }
 
 describe('sha-256', () => {
-	it('agrees with the platform about every length around a block', async () => {
-		for (const length of [0, 1, 55, 56, 57, 63, 64, 65, 119, 120, 1000]) {
-			const data = new Uint8Array(length).map((_, i) => i * 7);
-			expect(sha256(data), `length ${length}`).toEqual(await digest(data));
-		}
+	it('is the same on a page that is not a secure context', async () => {
+		const data = content(1000);
+		const secure = await digest(data);
+		vi.stubGlobal('crypto', {});
+		const insecure = await digest(data).finally(() => vi.unstubAllGlobals());
+		expect(insecure).toEqual(secure);
 	});
 });
 
