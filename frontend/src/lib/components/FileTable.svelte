@@ -1,7 +1,7 @@
 <!-- A folder as a table, with headers that sort it. Only the rows in sight exist. -->
 <script lang="ts">
 	import type { Snippet } from 'svelte';
-	import { modified } from '$lib/format/dates';
+	import { modified } from '$lib/format/meta';
 	import { ago, bytes, dateTime, plural } from '$lib/format/format';
 	import { iconOf, kindOf } from '$lib/format/kind';
 	import { visible } from '$lib/format/names';

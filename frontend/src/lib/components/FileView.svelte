@@ -3,7 +3,7 @@
 	import { onMount } from 'svelte';
 	import { goto } from '$app/navigation';
 	import { api, ApiError, type Stat } from '$lib/api';
-	import { modified } from '$lib/format/dates';
+	import { modified } from '$lib/format/meta';
 	import { bytes, dateTime, plural } from '$lib/format/format';
 	import { hasPreview, iconOf, kindOf } from '$lib/format/kind';
 	import { base, fileHref, folder, folderHref, visible } from '$lib/format/names';

@@ -2,7 +2,7 @@
 <script lang="ts">
 	import { onMount } from 'svelte';
 	import { api, type Head } from '$lib/api';
-	import { modified } from '$lib/format/dates';
+	import { modified } from '$lib/format/meta';
 	import { bytes, day } from '$lib/format/format';
 	import { hasPreview, iconOf, kindOf } from '$lib/format/kind';
 	import { shortName } from '$lib/format/names';

@@ -1,7 +1,7 @@
 <!-- Shows files one at a time on the whole screen. Buttons, arrow keys and swipes go to the next and the previous one. -->
 <script lang="ts">
 	import type { FileEntry } from '$lib/api';
-	import { modified } from '$lib/format/dates';
+	import { modified } from '$lib/format/meta';
 	import { bytes, count, day } from '$lib/format/format';
 	import { kindOf } from '$lib/format/kind';
 	import { shortName } from '$lib/format/names';

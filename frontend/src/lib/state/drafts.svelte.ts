@@ -9,7 +9,7 @@ import { api, ApiError, type Head } from '$lib/api';
 import { readSmall, type SmallFile } from '$lib/api/text';
 import { upload } from '$lib/api/upload';
 import { decodeText, encodeText, MAX_EDIT_BYTES, type TextFile } from '$lib/content/text';
-import { dateAttributes } from '$lib/format/dates';
+import { dateAttributes, modeAttributes } from '$lib/format/meta';
 import { bytes } from '$lib/format/format';
 import { typeOf } from '$lib/format/kind';
 import { beside } from '$lib/format/names';
@@ -113,7 +113,7 @@ export class Draft {
 			name,
 			body: new Blob([body]),
 			contentType: contentType || typeOf(name),
-			attributes: { ...(attributes.mode ? { mode: attributes.mode } : {}), ...dateAttributes(Date.now()) },
+			attributes: { ...modeAttributes(attributes), ...dateAttributes(Date.now()) },
 			durability: settings.durability,
 			over,
 			onProgress: () => {},

@@ -1,6 +1,6 @@
 /** One folder's contents, read page by page and sorted here, or the results of a search in it. */
 import { api, type FileEntry } from '$lib/api';
-import { modified } from '$lib/format/dates';
+import { modified } from '$lib/format/meta';
 import { isVisual, kindOf } from '$lib/format/kind';
 import { base, folded, folder as parentOf, isFolder, NAMES } from '$lib/format/names';
 import { Search } from './search.svelte';

@@ -3,7 +3,7 @@
  * read, and a folder that fills more than one is left out.
  */
 import { api, type FileEntry } from '$lib/api';
-import { modified } from '$lib/format/dates';
+import { modified } from '$lib/format/meta';
 import { isFolder } from '$lib/format/names';
 
 export interface Sum {

@@ -7,7 +7,7 @@ import { api, ApiError, type Durability, type FileEntry, type Head, type Receipt
 import { LARGE_BYTES, uploadInParts } from '$lib/api/parts';
 import { upload } from '$lib/api/upload';
 import { cidOf } from '$lib/content/cid';
-import { dateAttributes } from '$lib/format/dates';
+import { dateAttributes } from '$lib/format/meta';
 import { isVisual, kindOf, typeOf } from '$lib/format/kind';
 import { Batch, type Answer } from './batch';
 import { settings } from './settings.svelte';

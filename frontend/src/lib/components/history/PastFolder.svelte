@@ -2,7 +2,7 @@
 <script lang="ts">
 	import { onMount } from 'svelte';
 	import { api, ApiError } from '$lib/api';
-	import { modified } from '$lib/format/dates';
+	import { modified } from '$lib/format/meta';
 	import { bytes, dateTime } from '$lib/format/format';
 	import { historyHref, minute, pastHref } from '$lib/format/history';
 	import { folderHref, shortName, visible } from '$lib/format/names';
