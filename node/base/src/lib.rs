@@ -8,6 +8,7 @@
 //! | [`telemetry`] | logs and metrics |
 //! | [`throttle`] | makes background traffic wait for its share of the bandwidth |
 //! | [`listen`], [`interfaces`], [`machine`] | listening sockets, and this machine's addresses, identity and limits |
+//! | [`staged`] | the atomic replacement of a file |
 //! | [`entry`] | a chunk on its way between the store and the swarm |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
@@ -18,6 +19,7 @@ pub mod entry;
 pub mod interfaces;
 pub mod listen;
 pub mod machine;
+pub mod staged;
 pub mod tasks;
 pub mod telemetry;
 pub mod throttle;

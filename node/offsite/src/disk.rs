@@ -14,6 +14,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use kepler_backup::format::MAX_BYTES;
 use kepler_backup::io::{CONFIG, Folder, Listed};
+use kepler_base::staged::StagedFile;
 
 use crate::storage::{Meter, STALL, Storage};
 
@@ -130,14 +131,9 @@ impl Storage for Disk {
                 if_present(fs::remove_dir_all(&temporary))?;
             }
             create_folder(&temporary).and_then(|()| create_folder(folder))?;
-            let temporary = temporary.join(name);
-            let mut file = File::create(&temporary)?;
-            if let Err(error) = file.write_all(&bytes).and_then(|()| file.sync_all()) {
-                // On a full disk, the lock's renewal and the next prune need this room.
-                let _ = fs::remove_file(&temporary);
-                return Err(error.into());
-            }
-            fs::rename(&temporary, path)?;
+            let staged = StagedFile::create(&temporary.join(name), 0o666)?;
+            staged.file().write_all(&bytes)?;
+            staged.persist(path)?;
             Ok(sync_folder(folder)?)
         })
         .await

@@ -9,6 +9,7 @@ use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
+use kepler_base::staged::StagedFile;
 use kepler_types::chunk::ChunkId;
 
 /// The paths of one data directory. A folder of `CHUNK_DIRS` has only the marker, chunks and database copies.
@@ -174,14 +175,10 @@ pub(crate) fn open_without_atime(path: &Path) -> io::Result<File> {
 pub fn replace_file(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
     let mut temporary = OsString::from(path);
     temporary.push(".tmp");
-    let temporary = PathBuf::from(temporary);
-    // A leftover of an earlier attempt would keep its permissions.
-    if_there(fs::remove_file(&temporary))?;
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary)?;
-    file.set_permissions(Permissions::from_mode(mode))?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(&temporary, path)?;
+    let staged = StagedFile::create(temporary.as_ref(), mode)?;
+    staged.file().set_permissions(Permissions::from_mode(mode))?;
+    staged.file().write_all(bytes)?;
+    staged.persist(path)?;
     sync_folder(path.parent().unwrap_or(Path::new("/")))
 }
 

@@ -3,11 +3,10 @@
 //! The copy is a single file that is a complete `kepler.db`: the chunks of the packs become rows in it. Every small chunk in
 //! it was verified, or is marked as unreadable.
 
-use std::fs::{self, File, OpenOptions};
-use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use kepler_base::staged::StagedFile;
 use kepler_types::chunk::ChunkId;
 use kepler_types::version::Dot;
 use rusqlite::backup::{Backup, StepResult};
@@ -18,7 +17,7 @@ use crate::chunks::{StoredChunks, UNREADABLE, insert_row};
 use crate::columns::{all, chunk_at, one, parse, unsigned_at};
 use crate::disks::gate::Turn;
 use crate::error::{DatabaseError, ReadError};
-use crate::layout::{Layout, if_there, sync_folder};
+use crate::layout::{Layout, sync_folder};
 use crate::{catalog, schema};
 
 /// The pages of 4 KiB, and the small chunks, that one step copies.
@@ -38,7 +37,7 @@ pub(super) fn size(db: &Connection) -> Result<u64, DatabaseError> {
 /// A copy that has no name yet. Dropped, it leaves nothing.
 pub(super) struct Snapshot<'a> {
     db: Connection,
-    file: Temporary,
+    file: StagedFile,
     step: Step<'a>,
 }
 
@@ -50,26 +49,17 @@ enum Gap {
     Missing { dots: Vec<Dot>, in_doubt: bool },
 }
 
-struct Temporary(PathBuf);
-
-impl Drop for Temporary {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.0);
-    }
-}
-
 impl<'a> Snapshot<'a> {
     /// Copies the database of `data_dir`, whose chunks are `live`, to a temporary file on `disk`.
     pub fn take(data_dir: &Layout, live: &StoredChunks, disk: &Layout, step: Step<'a>) -> Result<Self> {
         drop(step()?);
         // After a crash it is swept with the other temporary files.
-        let file = Temporary(disk.chunks().join("database.tmp"));
-        if_there(fs::remove_file(&file.0))?;
-        let created = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&file.0);
-        created.with_context(|| format!("create {}", file.0.display()))?;
-        copy_pages(&data_dir.database(), &mut open(&file.0)?, step)?;
+        let temporary = disk.chunks().join("database.tmp");
+        let file = StagedFile::create(&temporary, 0o600)
+            .with_context(|| format!("create {}", temporary.display()))?;
+        copy_pages(&data_dir.database(), &mut open(file.path())?, step)?;
         // The copied header asks for a write-ahead log, which only a new connection notices and turns off.
-        let snapshot = Self { db: open(&file.0)?, file, step };
+        let snapshot = Self { db: open(file.path())?, file, step };
         let verdict: String = snapshot.db.query_row("PRAGMA quick_check(1)", [], |row| row.get(0))?;
         ensure!(verdict == "ok", "the copy is damaged: {verdict}");
         for table in &catalog::VERSION_TABLES {
@@ -186,12 +176,8 @@ impl<'a> Snapshot<'a> {
     pub fn finish(self, path: &Path) -> Result<()> {
         self.db.execute_batch("COMMIT")?;
         self.db.close().map_err(|(_, error)| error)?;
-        let keep = || {
-            File::open(&self.file.0)?.sync_all()?;
-            fs::rename(&self.file.0, path)?;
-            sync_folder(path.parent().unwrap_or(path))
-        };
-        keep().with_context(|| format!("write {}", path.display()))
+        let kept = self.file.persist(path).and_then(|()| sync_folder(path.parent().unwrap_or(path)));
+        kept.with_context(|| format!("write {}", path.display()))
     }
 }
 

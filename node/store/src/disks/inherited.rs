@@ -10,6 +10,7 @@ use std::io::{self, BufWriter, Write as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
+use kepler_base::staged::StagedFile;
 use kepler_types::chunk::ChunkId;
 
 use crate::layout::{Layout, if_there, sync_folder};
@@ -47,8 +48,8 @@ pub(super) fn list(layout: &Layout) -> io::Result<()> {
     if fs::exists(&path)? {
         return Ok(());
     }
-    let temporary = path.with_extension("tmp");
-    let mut file = BufWriter::new(File::create(&temporary)?);
+    let staged = StagedFile::create(&path.with_extension("tmp"), 0o666)?;
+    let mut file = BufWriter::new(staged.file());
     for outer in subfolders(&layout.chunks())? {
         for folder in subfolders(&outer)? {
             let mut keys = Vec::new();
@@ -59,8 +60,8 @@ pub(super) fn list(layout: &Layout) -> io::Result<()> {
             file.write_all(keys.as_flattened())?;
         }
     }
-    file.into_inner()?.sync_all()?;
-    fs::rename(temporary, path)?;
+    file.into_inner()?;
+    staged.persist(&path)?;
     sync_folder(&layout.adopted())
 }
 
