@@ -1,12 +1,12 @@
 //! Short-lived caches of which buckets exist, so that a request does not look that up each time.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use hashlink::LruCache;
 use kepler_types::name::Name;
 use parking_lot::Mutex;
 
-/// A cache is emptied when it reaches this size.
+/// The most entries of a cache. The least recently used one makes room.
 const MAX_ENTRIES: usize = 1000;
 
 /// How long a bucket is assumed to exist. A write into a bucket that was deleted meanwhile creates it again.
@@ -15,18 +15,18 @@ const BUCKET_LIFETIME: Duration = Duration::from_secs(1);
 /// How long the buckets that a host name could mean are remembered. Finding them takes a listing.
 const HOST_LIFETIME: Duration = Duration::from_secs(10);
 
-#[derive(Default)]
 pub struct Seen {
-    buckets: Mutex<BTreeMap<Name, Instant>>,
-    hosts: Mutex<BTreeMap<String, (Instant, Vec<String>)>>,
+    buckets: Mutex<LruCache<Name, Instant>>,
+    hosts: Mutex<LruCache<String, (Instant, Vec<String>)>>,
 }
 
-fn insert<K: Ord, V>(cache: &Mutex<BTreeMap<K, V>>, key: K, value: V) {
-    let mut cache = cache.lock();
-    if cache.len() >= MAX_ENTRIES {
-        cache.clear();
+impl Default for Seen {
+    fn default() -> Self {
+        Self {
+            buckets: Mutex::new(LruCache::new(MAX_ENTRIES)),
+            hosts: Mutex::new(LruCache::new(MAX_ENTRIES)),
+        }
     }
-    cache.insert(key, value);
 }
 
 impl Seen {
@@ -35,7 +35,7 @@ impl Seen {
     }
 
     pub fn add(&self, folder: Name) {
-        insert(&self.buckets, folder, Instant::now());
+        self.buckets.lock().insert(folder, Instant::now());
     }
 
     /// A bucket was created or deleted through this node.
@@ -46,11 +46,34 @@ impl Seen {
 
     /// The folders of the buckets whose names `host` begins with.
     pub fn buckets_in_host(&self, host: &str) -> Option<Vec<String>> {
-        let hosts = self.hosts.lock();
+        let mut hosts = self.hosts.lock();
         hosts.get(host).filter(|(at, _)| at.elapsed() < HOST_LIFETIME).map(|(_, buckets)| buckets.clone())
     }
 
     pub fn set_buckets_in_host(&self, host: &str, buckets: Vec<String>) {
-        insert(&self.hosts, host.to_owned(), (Instant::now(), buckets));
+        self.hosts.lock().insert(host.to_owned(), (Instant::now(), buckets));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_cache_drops_only_its_least_recently_used_entry() {
+        let seen = Seen::default();
+        let folder = |number: usize| format!("{number}/").parse::<Name>().unwrap();
+        for number in 0..=MAX_ENTRIES {
+            seen.add(folder(number));
+            seen.set_buckets_in_host(&number.to_string(), Vec::new());
+            seen.has(&folder(0));
+            seen.buckets_in_host("0");
+        }
+        let buckets = seen.buckets.lock();
+        assert_eq!(buckets.len(), MAX_ENTRIES);
+        assert!(buckets.contains_key(&folder(0)) && !buckets.contains_key(&folder(1)));
+        let hosts = seen.hosts.lock();
+        assert_eq!(hosts.len(), MAX_ENTRIES);
+        assert!(hosts.contains_key("0") && !hosts.contains_key("1"));
     }
 }

@@ -3,12 +3,12 @@
 //! A reader first guesses that shard i is on the chunk's i-th owner. What a lookup finds after a wrong guess is remembered for
 //! a short time. Neither is trusted: a piece that is not there leads to another lookup.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
+use hashlink::LruCache;
 use kepler_chunks::retrieval;
 use kepler_chunks::retrieval::Holder;
 use kepler_store::{DatabaseError, ReadError};
@@ -31,16 +31,18 @@ const MOST_REMEMBERED: usize = 2_048;
 type Listing = Vec<Vec<Option<Shard>>>;
 
 /// The results of recent lookups, each with its time.
-#[derive(Default)]
-pub(super) struct Located(Mutex<BTreeMap<ChunkId, (Instant, Vec<Holder>)>>);
+pub(super) struct Located(Mutex<LruCache<ChunkId, (Instant, Vec<Holder>)>>);
+
+impl Default for Located {
+    fn default() -> Self {
+        Self(Mutex::new(LruCache::new(MOST_REMEMBERED)))
+    }
+}
 
 impl Located {
-    /// Keeps the holders of the readable chunks among `ids`. At the limit, all earlier results are dropped.
+    /// Keeps the holders of the readable chunks among `ids`. At the limit, the least recently used results make room.
     fn remember(&self, now: Instant, ids: &[ChunkId], found: Vec<Vec<Holder>>) {
         let mut located = self.0.lock();
-        if located.len() + ids.len() > MOST_REMEMBERED {
-            located.clear();
-        }
         for (id, holders) in ids.iter().zip(found).take(MOST_REMEMBERED) {
             match retrieval::is_readable(&holders) {
                 true => located.insert(*id, (now, holders)),
@@ -50,7 +52,7 @@ impl Located {
     }
 
     fn recall(&self, now: Instant, id: ChunkId) -> Option<Vec<Holder>> {
-        let located = self.0.lock();
+        let mut located = self.0.lock();
         located.get(&id).filter(|(at, _)| now.since(*at) < REMEMBERED_FOR).map(|(_, holders)| holders.clone())
     }
 }
@@ -190,6 +192,7 @@ mod tests {
                 assert_eq!(located.recall(NOW, ids[0]), Some(copy()), "the latest lookup is kept");
             }
             assert_eq!(located.recall(NOW, ids[0]), None);
+            assert_eq!(located.0.lock().len(), MOST_REMEMBERED, "the cache stays full");
         }
     }
 

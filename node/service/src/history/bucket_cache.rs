@@ -4,10 +4,10 @@
 //! up its leases, or they have expired. So [`LocalBuckets::recent`] has every acknowledged
 //! change, and still asks a majority only about once a second.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use hashlink::LruCache;
 use kepler_base::clock::wall_clock;
 use kepler_records::history::bucket::Bucket;
 use kepler_records::history::calls::agreed_time;
@@ -23,38 +23,31 @@ use crate::ReadError;
 use crate::members::Members;
 use crate::names::Names;
 
-/// A cache is emptied when it reaches this size.
+/// The most buckets in a cache. The least recently used one makes room.
 const MAX_CACHED: usize = 1_000;
 
 /// How often the members' clocks are read while writes get a default retention.
 const CLOCKS_EVERY: Duration = Duration::from_secs(60);
 
 /// One leased value for each bucket.
-pub struct BucketCache<T> {
-    leases: Arc<Leases>,
-    values: Mutex<BTreeMap<String, (Instant, T)>>,
+pub struct BucketCache<T>(Mutex<LruCache<String, (Instant, T)>>);
+
+impl<T> Default for BucketCache<T> {
+    fn default() -> Self {
+        Self(Mutex::new(LruCache::new(MAX_CACHED)))
+    }
 }
 
 impl<T: Clone> BucketCache<T> {
-    pub fn new(leases: &Arc<Leases>) -> Self {
-        Self { leases: leases.clone(), values: Mutex::default() }
-    }
-
-    pub fn get(&self, bucket: &str) -> Option<T> {
-        let cached = self.values.lock();
-        cached
-            .get(bucket)
-            .filter(|(read_at, _)| self.leases.is_valid(*read_at))
-            .map(|(_, value)| value.clone())
+    /// The value for a bucket, while its lease is valid.
+    pub fn get(&self, bucket: &str, leases: &Leases) -> Option<T> {
+        let mut cached = self.0.lock();
+        cached.get(bucket).filter(|(read_at, _)| leases.is_valid(*read_at)).map(|(_, value)| value.clone())
     }
 
     /// `read_at` is when the read of the value began.
     pub fn insert(&self, bucket: &str, read_at: Instant, value: T) {
-        let mut cached = self.values.lock();
-        if cached.len() >= MAX_CACHED {
-            cached.clear();
-        }
-        cached.insert(bucket.to_owned(), (read_at, value));
+        self.0.lock().insert(bucket.to_owned(), (read_at, value));
     }
 }
 
@@ -62,6 +55,7 @@ impl<T: Clone> BucketCache<T> {
 pub struct LocalBuckets {
     names: Arc<Names>,
     members: Arc<Members>,
+    leases: Arc<Leases>,
     local: BucketCache<Bucket>,
     recent: BucketCache<Bucket>,
     /// The time of the majority, and when it was read.
@@ -70,14 +64,22 @@ pub struct LocalBuckets {
 
 impl LocalBuckets {
     pub fn new(names: Arc<Names>, members: Arc<Members>, leases: &Arc<Leases>) -> Self {
-        let (local, recent) = (BucketCache::new(leases), BucketCache::new(leases));
-        Self { names, members, local, recent, agreed: Mutex::default() }
+        Self {
+            names,
+            members,
+            leases: leases.clone(),
+            local: BucketCache::default(),
+            recent: BucketCache::default(),
+            agreed: Mutex::default(),
+        }
     }
 
     /// The settings without asking other members. They can be outdated on a node that was cut off.
     pub async fn local(&self, name: &Name) -> Result<Bucket, ReadError> {
         let Some(bucket) = bucket_of(name) else { return Ok(Bucket::default()) };
-        if let Some(settings) = self.recent.get(bucket).or_else(|| self.local.get(bucket)) {
+        if let Some(settings) =
+            self.recent.get(bucket, &self.leases).or_else(|| self.local.get(bucket, &self.leases))
+        {
             return Ok(settings);
         }
         let read_at = Instant::now();
@@ -89,7 +91,7 @@ impl LocalBuckets {
     /// The settings with every acknowledged change.
     pub async fn recent(&self, name: &Name) -> Result<Bucket, ReadError> {
         let Some(bucket) = bucket_of(name) else { return Ok(Bucket::default()) };
-        if let Some(settings) = self.recent.get(bucket) {
+        if let Some(settings) = self.recent.get(bucket, &self.leases) {
             return Ok(settings);
         }
         let read_at = Instant::now();
@@ -139,4 +141,20 @@ fn decode(head: Option<Version>) -> Result<Bucket, ReadError> {
     let Some(head) = head else { return Ok(Bucket::default()) };
     // The record is small, so it has no body.
     Ok(Stored::<Bucket>::decode(&head, Vec::new())?.value)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_cache_drops_only_its_oldest_bucket() {
+        let cache = BucketCache::default();
+        for number in 0..=MAX_CACHED {
+            cache.insert(&format!("{number}/"), Instant::now(), number);
+        }
+        let cached = cache.0.lock();
+        assert_eq!(cached.len(), MAX_CACHED);
+        assert!(!cached.contains_key("0/") && cached.contains_key("1/"));
+    }
 }

@@ -24,7 +24,7 @@ pub struct Buckets {
 
 impl Buckets {
     pub(super) fn new(base: Base) -> Self {
-        Self { lifecycles: BucketCache::new(&base.leases), base }
+        Self { lifecycles: BucketCache::default(), base }
     }
 
     /// The settings, read from a majority.
@@ -66,7 +66,7 @@ impl Buckets {
 
     /// The lifecycle rules in this node's catalog, cached.
     pub async fn local_lifecycle(&self, bucket: &Name) -> Result<Arc<Lifecycle>, ReadError> {
-        if let Some(rules) = self.lifecycles.get(bucket.as_str()) {
+        if let Some(rules) = self.lifecycles.get(bucket.as_str(), &self.base.leases) {
             return Ok(rules);
         }
         let read_at = Instant::now();

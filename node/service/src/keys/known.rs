@@ -1,8 +1,8 @@
 //! What a node remembers of keys for a moment, so that a request does not ask the database for them each time.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use hashlink::LruCache;
 use kepler_base::clock::wall_clock;
 use kepler_base::config::ClusterKey;
 use kepler_types::access::{Caller, Grant, KeyId};
@@ -15,21 +15,33 @@ use super::secret::Secret;
 /// How often it is written down that a key was used.
 const WRITTEN_EVERY: Duration = Duration::from_secs(3600);
 
-/// The most keys that are remembered; beyond, all are read anew.
+/// The most keys that are remembered. The least recently used one makes room.
 const MOST: usize = 10_000;
 
 /// What is remembered.
 #[derive(Default)]
 pub struct KnownKeys(Mutex<Known>);
 
-#[derive(Default)]
 struct Known {
     cluster_keys: Vec<ClusterKey>,
     secret: Option<(Instant, Option<Secret>)>,
     public: Option<(Instant, Vec<Grant>)>,
-    callers: BTreeMap<KeyId, (Instant, Option<Caller>)>,
-    key_secrets: BTreeMap<KeyId, (Instant, String)>,
-    used: BTreeMap<KeyId, Used>,
+    callers: LruCache<KeyId, (Instant, Option<Caller>)>,
+    key_secrets: LruCache<KeyId, (Instant, String)>,
+    used: LruCache<KeyId, Used>,
+}
+
+impl Default for Known {
+    fn default() -> Self {
+        Self {
+            cluster_keys: Vec::new(),
+            secret: None,
+            public: None,
+            callers: LruCache::new(MOST),
+            key_secrets: LruCache::new(MOST),
+            used: LruCache::new(MOST),
+        }
+    }
 }
 
 /// When a key was used through this node.
@@ -69,16 +81,12 @@ impl KnownKeys {
     }
 
     pub fn key_secret(&self, id: &KeyId, now: Instant) -> Option<String> {
-        let known = self.0.lock();
+        let mut known = self.0.lock();
         known.key_secrets.get(id).filter(|(at, _)| is_fresh(*at, now)).map(|(_, secret)| secret.clone())
     }
 
     pub fn learn_key_secret(&self, id: &KeyId, secret: String, now: Instant) {
-        let secrets = &mut self.0.lock().key_secrets;
-        if secrets.len() >= MOST {
-            secrets.clear();
-        }
-        secrets.insert(id.clone(), (now, secret));
+        self.0.lock().key_secrets.insert(id.clone(), (now, secret));
     }
 
     pub fn public(&self, now: Instant) -> Option<Vec<Grant>> {
@@ -92,7 +100,7 @@ impl KnownKeys {
 
     /// What a key may do, None within where it is none, and none at all where that has to be read.
     pub fn caller(&self, id: &KeyId, now: Instant) -> Option<Option<Caller>> {
-        let known = self.0.lock();
+        let mut known = self.0.lock();
         known.callers.get(id).filter(|(at, _)| is_fresh(*at, now)).map(|(_, caller)| caller.clone())
     }
 
@@ -100,14 +108,8 @@ impl KnownKeys {
     pub fn learn(&self, id: &KeyId, caller: Option<Caller>, now: Instant) {
         let mut known = self.0.lock();
         if caller.is_some() {
-            if known.used.len() >= MOST {
-                known.used.clear();
-            }
-            let used = known.used.entry(id.clone()).or_insert(Used { last: UnixMillis(0), written: None });
-            used.last = wall_clock();
-        }
-        if known.callers.len() >= MOST {
-            known.callers.clear();
+            let written = known.used.peek(id).and_then(|used| used.written);
+            known.used.insert(id.clone(), Used { last: wall_clock(), written });
         }
         known.callers.insert(id.clone(), (now, caller));
     }
@@ -128,7 +130,7 @@ impl KnownKeys {
     }
 
     pub fn last_used(&self, id: &KeyId) -> Option<UnixMillis> {
-        self.0.lock().used.get(id).map(|used| used.last)
+        self.0.lock().used.peek(id).map(|used| used.last)
     }
 
     /// Keys of which it is to be written down that they were used; each is told once an hour.
@@ -149,7 +151,7 @@ impl KnownKeys {
 
     /// Makes [`KnownKeys::unwritten`] return a key again.
     pub fn write_failed(&self, id: &KeyId) {
-        if let Some(used) = self.0.lock().used.get_mut(id) {
+        if let Some(used) = self.0.lock().used.peek_mut(id) {
             used.written = None;
         }
     }
@@ -162,15 +164,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_caches_are_capped() {
+    fn a_full_cache_drops_only_its_least_recently_used_key() {
         let known = KnownKeys::default();
+        let id = |number: usize| {
+            KeyId::new(KeyKind::Key, std::array::from_fn(|at| (number >> (at % 4 * 4)) as u8 & 15))
+        };
         for number in 0..=MOST {
-            let id = KeyId::new(KeyKind::Key, std::array::from_fn(|at| (number >> (at % 4 * 4)) as u8 & 15));
-            known.learn(&id, None, Instant::ZERO);
-            known.learn_key_secret(&id, String::new(), Instant::ZERO);
+            known.learn(&id(number), Some(Caller::root()), Instant::ZERO);
+            known.learn_key_secret(&id(number), String::new(), Instant::ZERO);
+            assert!(known.caller(&id(0), Instant::ZERO).is_some());
+            assert!(known.key_secret(&id(0), Instant::ZERO).is_some());
         }
+        assert_eq!(known.caller(&id(1), Instant::ZERO), None);
         let known = known.0.lock();
-        assert_eq!((known.callers.len(), known.key_secrets.len()), (1, 1));
+        assert_eq!([known.callers.len(), known.key_secrets.len(), known.used.len()], [MOST; 3]);
     }
 
     #[test]
