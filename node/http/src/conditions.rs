@@ -1,22 +1,20 @@
 //! Conditional requests and ranges (RFC 9110, sections 13 and 14).
 //!
-//! The `headers` crate parses and compares ETags and dates. This module adds what it leaves to the server: the order of
-//! evaluation, and the refusal of malformed ETags.
+//! [`kepler_types::preconditions`] evaluates the conditions. This module reads their headers, refuses malformed ETags, and
+//! turns the conditions of a write into a precondition that the services can enforce.
 
 use std::fmt::Display;
 use std::ops::Range;
 use std::time::SystemTime;
 
-use headers::{
-    ETag, Header, HeaderMapExt as _, IfMatch, IfModifiedSince, IfNoneMatch, IfRange, IfUnmodifiedSince,
-    LastModified,
-};
+use headers::{ETag, Header, HeaderMapExt as _, IfModifiedSince, IfRange, IfUnmodifiedSince, LastModified};
 use kepler_catalog::command::Precondition;
 use kepler_service::{Guarded, ReadError};
 use kepler_types::name::Name;
+use kepler_types::preconditions::{self, Conditions, Tags, Validators};
 use kepler_types::time::UnixMillis;
 use kepler_types::version::Dot;
-use warp::http::header::{self, HeaderMap};
+use warp::http::header::{self, HeaderMap, HeaderName};
 
 use crate::error::Failure;
 
@@ -59,23 +57,15 @@ pub fn of_read(
     modified: UnixMillis,
     unchanged_until: Option<UnixMillis>,
 ) -> Result<Verdict, Failure> {
-    let seconds = modified.0 / 1000;
-    let holds = match tags::<IfMatch>(headers)? {
-        Some(tags) => tags.precondition_passes(etag),
-        None => date::<IfUnmodifiedSince>(headers).is_none_or(|since| seconds <= since),
+    let value = unquoted(etag);
+    let file = Validators {
+        unchanged_until: unchanged_until.map_or(0, |until| until.0 / 1000),
+        ..Validators::new(&value, modified.0 / 1000)
     };
-    if !holds {
-        return Ok(Verdict::Failed);
-    }
-    let is_current = match tags::<IfNoneMatch>(headers)? {
-        Some(tags) => !tags.precondition_passes(etag),
-        None => date::<IfModifiedSince>(headers).is_some_and(|since| {
-            since == seconds
-                || unchanged_until.is_some_and(|until| (seconds..=until.0 / 1000).contains(&since))
-        }),
-    };
-    if is_current {
-        return Ok(Verdict::NotModified);
+    match read(headers)?.evaluate(file) {
+        preconditions::Verdict::Failed => return Ok(Verdict::Failed),
+        preconditions::Verdict::NotModified => return Ok(Verdict::NotModified),
+        preconditions::Verdict::Proceed => {}
     }
     // Two writes can share a second, so a date in `If-Range` never matches.
     let range = headers.typed_try_get::<IfRange>();
@@ -89,14 +79,12 @@ pub fn of_read(
 /// The services can require one version or none. If the headers allow several (`If-Match: *`, a list or a date), they are
 /// evaluated against the head, and the write requires that head.
 pub async fn of_write(services: &Guarded, headers: &HeaderMap, name: &Name) -> Result<Precondition, Failure> {
-    let (if_match, if_none_match) = (tags::<IfMatch>(headers)?, tags::<IfNoneMatch>(headers)?);
-    // `If-Match` takes precedence over the date (RFC 9110, section 13.1.4).
-    let unmodified = date::<IfUnmodifiedSince>(headers).filter(|_| if_match.is_none());
-    let needs_file = if_match.is_some() || unmodified.is_some();
-    match if_none_match {
+    let conditions = Conditions { if_modified_since: None, ..read(headers)? };
+    let needs_file = conditions.if_match.is_some() || conditions.if_unmodified_since.is_some();
+    match &conditions.if_none_match {
         None if needs_file => {}
         None => return Ok(Precondition::None),
-        Some(tags) if tags != IfNoneMatch::any() && if_match.is_none() => {
+        Some(Tags::List(_)) if conditions.if_match.is_none() => {
             return Err(Failure::bad_parameter(
                 "a write accepts If-None-Match: * (create only) or If-Match with an ETag",
             ));
@@ -108,7 +96,7 @@ pub async fn of_write(services: &Guarded, headers: &HeaderMap, name: &Name) -> R
         }
         Some(_) => return Ok(Precondition::Absent),
     }
-    if let Some(dot) = only_version(headers) {
+    if let Some(dot) = conditions.if_match.as_ref().and_then(only_version) {
         return Ok(Precondition::Head(dot));
     }
     let head = match services.head(name).await {
@@ -117,38 +105,46 @@ pub async fn of_write(services: &Guarded, headers: &HeaderMap, name: &Name) -> R
         Err(ReadError::NotFound(_)) => return Err(Failure::precondition_failed(None)),
         Err(error) => return Err(error.into()),
     };
-    let holds = if_match.is_none_or(|tags| tags.precondition_passes(&etag(head.dot)))
-        && unmodified.is_none_or(|since| head.created_at.0 / 1000 <= since);
-    if holds { Ok(Precondition::Head(head.dot)) } else { Err(Failure::precondition_failed(Some(head.dot))) }
+    match conditions.evaluate(Validators::new(&head.dot.to_string(), head.created_at.0 / 1000)) {
+        preconditions::Verdict::Proceed => Ok(Precondition::Head(head.dot)),
+        _ => Err(Failure::precondition_failed(Some(head.dot))),
+    }
 }
 
 /// The version that `If-Match` names, if that is all it has.
-fn only_version(headers: &HeaderMap) -> Option<Dot> {
-    let mut values = headers.get_all(header::IF_MATCH).iter();
-    let only = values.next().filter(|_| values.next().is_none())?;
-    only.to_str().ok()?.strip_prefix('"')?.strip_suffix('"')?.parse().ok()
+fn only_version(if_match: &Tags) -> Option<Dot> {
+    let Tags::List(tags) = if_match else { return None };
+    match &tags[..] {
+        [only] if !only.is_weak => only.value.parse().ok(),
+        _ => None,
+    }
 }
 
-/// Parses `If-Match` or `If-None-Match`. The library skips malformed tags, which would turn a typing error into a 412 or an
-/// ignored condition, so the list is checked first.
-fn tags<H: Header>(headers: &HeaderMap) -> Result<Option<H>, Failure> {
-    let lines: Vec<_> = headers.get_all(H::name()).iter().map(|line| line.to_str().unwrap_or("?")).collect();
+/// The text between the quotes of a strong ETag.
+fn unquoted(etag: &ETag) -> String {
+    let mut lines = Vec::new();
+    etag.encode(&mut lines);
+    lines.iter().filter_map(|line| line.to_str().ok()).map(|line| line.trim_matches('"')).collect()
+}
+
+fn read(headers: &HeaderMap) -> Result<Conditions, Failure> {
+    Ok(Conditions {
+        if_match: tags(headers, &header::IF_MATCH)?,
+        if_none_match: tags(headers, &header::IF_NONE_MATCH)?,
+        if_modified_since: date::<IfModifiedSince>(headers),
+        if_unmodified_since: date::<IfUnmodifiedSince>(headers),
+    })
+}
+
+/// Parses `If-Match` or `If-None-Match`. Skipping a malformed tag would turn a typing error into a 412 or an ignored condition.
+fn tags(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Tags>, Failure> {
+    let lines: Vec<_> = headers.get_all(name).iter().map(|line| line.to_str().unwrap_or("?")).collect();
     if lines.is_empty() {
         return Ok(None);
     }
-    let (text, mut is_quoted) = (lines.join(","), false);
-    let items = text.split(|c| {
-        is_quoted ^= c == '"';
-        c == ',' && !is_quoted
-    });
-    let items: Vec<&str> = items.map(str::trim).filter(|item| !item.is_empty()).collect();
-    if text == "*" || !items.is_empty() && items.iter().all(|item| item.parse::<ETag>().is_ok()) {
-        return Ok(headers.typed_get());
-    }
-    let name = H::name();
-    Err(Failure::bad_parameter(format!(
-        "the header {name} is neither * nor a list of ETags in double quotes"
-    )))
+    Tags::parse(&lines.join(",")).map(Some).ok_or_else(|| {
+        Failure::bad_parameter(format!("the header {name} is neither * nor a list of ETags in double quotes"))
+    })
 }
 
 /// A date header in seconds since the epoch; `None` if it is missing or malformed.

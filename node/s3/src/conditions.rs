@@ -3,6 +3,7 @@
 use kepler_catalog::command::Precondition;
 use kepler_service::ReadError;
 use kepler_types::name::Name;
+use kepler_types::preconditions::{Conditions, Tag, Tags, Validators, Verdict};
 use kepler_types::sums::Sums;
 use kepler_types::time::UnixMillis;
 use s3s::{S3Error, S3Result, s3_error};
@@ -14,35 +15,26 @@ use crate::error::read_error;
 /// The prefix of the conditions on the source of a copy.
 pub const SOURCE: &str = "x-amz-copy-source-";
 
-/// The ETags that a condition lists, without quotes, or `*`.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Tags(Vec<String>);
-
-impl Tags {
-    pub fn one(tag: &str) -> Self {
-        Self(vec![tag.to_owned()])
+/// The condition that lists these ETags, which have no quotes. S3 compares all of them strongly.
+pub fn tags(values: &[&str]) -> Tags {
+    if values.contains(&"*") {
+        return Tags::Any;
     }
+    Tags::List(values.iter().map(|value| Tag { value: (*value).to_owned(), is_weak: false }).collect())
+}
 
-    /// Clients omit the quotes, and proxies that compress add `W/`. Our own ETags have no commas.
-    pub fn read(headers: &HeaderMap, name: &str) -> Option<Self> {
-        let mut tags = Vec::new();
-        for value in headers.get_all(name) {
-            for tag in String::from_utf8_lossy(value.as_bytes())
-                .split(',')
-                .map(str::trim)
-                .filter(|tag| !tag.is_empty())
-            {
-                let tag = tag.strip_prefix("W/").unwrap_or(tag);
-                let unquoted = tag.strip_prefix('"').and_then(|tag| tag.strip_suffix('"'));
-                tags.push(unquoted.unwrap_or(tag).to_owned());
-            }
-        }
-        (!tags.is_empty()).then_some(Self(tags))
-    }
+/// Reads a list of ETags. Clients omit the quotes, and proxies that compress add `W/`. Our own ETags have no commas.
+pub fn read_tags(headers: &HeaderMap, name: &str) -> Option<Tags> {
+    let lines: Vec<_> =
+        headers.get_all(name).iter().map(|line| String::from_utf8_lossy(line.as_bytes())).collect();
+    let items = lines.iter().flat_map(|line| line.split(',')).map(str::trim).filter(|item| !item.is_empty());
+    let values: Vec<&str> = items.map(unquoted).collect();
+    (!values.is_empty()).then(|| tags(&values))
+}
 
-    pub fn matches(&self, etag: &str) -> bool {
-        self.0.iter().any(|tag| tag == "*" || tag == etag)
-    }
+fn unquoted(tag: &str) -> &str {
+    let tag = tag.strip_prefix("W/").unwrap_or(tag);
+    tag.strip_prefix('"').and_then(|tag| tag.strip_suffix('"')).unwrap_or(tag)
 }
 
 pub fn failed() -> S3Error {
@@ -63,24 +55,25 @@ pub fn seconds(date: &str) -> Option<u64> {
 /// # Errors
 /// `If-Match` or `If-Unmodified-Since` does not hold.
 pub fn is_modified(headers: &HeaderMap, prefix: &str, etag: &str, written: UnixMillis) -> S3Result<bool> {
-    let written = written.0 / 1000;
-    let tags = |name| Tags::read(headers, &format!("{prefix}{name}"));
+    let tags = |name| read_tags(headers, &format!("{prefix}{name}"));
     let date = |name| header(headers, &format!("{prefix}{name}"));
-    let holds = match (tags("if-match"), date("if-unmodified-since")) {
-        (Some(tags), _) => tags.matches(etag),
-        (None, Some(date)) => {
-            written
-                <= seconds(date).ok_or_else(|| s3_error!(InvalidArgument, "{date} is not an HTTP date."))?
-        }
-        (None, None) => true,
+    let conditions = Conditions {
+        if_match: tags("if-match"),
+        if_none_match: tags("if-none-match"),
+        if_modified_since: date("if-modified-since").and_then(seconds),
+        if_unmodified_since: date("if-unmodified-since").and_then(seconds),
     };
-    if !holds {
-        return Err(failed());
+    if let Some(date) = date("if-unmodified-since")
+        && conditions.if_unmodified_since.is_none()
+        && conditions.if_match.is_none()
+    {
+        return Err(s3_error!(InvalidArgument, "{date} is not an HTTP date."));
     }
-    Ok(match tags("if-none-match") {
-        Some(tags) => !tags.matches(etag),
-        None => date("if-modified-since").and_then(seconds).is_none_or(|since| written > since),
-    })
+    match conditions.evaluate(Validators::new(etag, written.0 / 1000)) {
+        Verdict::Proceed => Ok(true),
+        Verdict::NotModified => Ok(false),
+        Verdict::Failed => Err(failed()),
+    }
 }
 
 /// Whether `Range` applies. A date in `If-Range` never matches, because two writes can share a second.
@@ -91,7 +84,7 @@ pub fn range_applies(headers: &HeaderMap, etag: &str) -> bool {
 
 /// The precondition of a write, from the request's `If-Match` and `If-None-Match`.
 pub async fn of_write(asker: &Asker, name: &Name) -> S3Result<Precondition> {
-    let tags = |name| Tags::read(&asker.headers, name);
+    let tags = |name| read_tags(&asker.headers, name);
     precondition(asker, name, tags("if-match"), tags("if-none-match")).await
 }
 
@@ -104,7 +97,7 @@ pub async fn precondition(
 ) -> S3Result<Precondition> {
     match (&if_match, &if_none_match) {
         (None, None) => return Ok(Precondition::None),
-        (None, Some(tags)) if *tags == Tags::one("*") => return Ok(Precondition::Absent),
+        (None, Some(Tags::Any)) => return Ok(Precondition::Absent),
         _ => {}
     }
     let head = match asker.services.head(name).await {
@@ -112,7 +105,9 @@ pub async fn precondition(
         found => found.map_err(read_error)?,
     };
     let etag = head.content.as_ref().map(Sums::etag).unwrap_or_default();
-    let holds = if_match.is_none_or(|tags| tags.matches(&etag))
-        && if_none_match.is_none_or(|tags| !tags.matches(&etag));
-    if holds { Ok(Precondition::Head(head.dot)) } else { Err(failed()) }
+    let conditions = Conditions { if_match, if_none_match, ..Conditions::default() };
+    match conditions.evaluate(Validators::new(&etag, head.created_at.0 / 1000)) {
+        Verdict::Proceed => Ok(Precondition::Head(head.dot)),
+        Verdict::NotModified | Verdict::Failed => Err(failed()),
+    }
 }

@@ -8,6 +8,7 @@ use kepler_catalog::command::Consistency;
 use kepler_records::history::object_version::{VersionId, Versioning};
 use kepler_service::{Removal, WriteError};
 use kepler_types::name::Name;
+use kepler_types::preconditions::Tags;
 use kepler_types::sums::Sums;
 use s3s::dto::{
     DeleteObjectInput, DeleteObjectOutput, DeleteObjectsInput, DeleteObjectsOutput, DeletedObject,
@@ -16,7 +17,6 @@ use s3s::dto::{
 use s3s::{S3Error, S3Result, s3_error};
 
 use crate::access::Asker;
-use crate::conditions::Tags;
 use crate::error::write_error;
 use crate::versioning::Wanted;
 use crate::{buckets, conditions, names, object_lock, settings, versioning};
@@ -62,7 +62,7 @@ async fn delete(asker: &Asker, name: Name, wanted: Wanted, if_match: Option<Tags
             if let Some(tags) = if_match {
                 let content =
                     versioning::find(asker, &name, &versioning, id, Consistency::Majority).await?.content;
-                if content.is_none_or(|content| !tags.matches(&Sums::etag(&content))) {
+                if content.is_none_or(|content| !tags.matches_strongly(&Sums::etag(&content))) {
                     return Err(conditions::failed());
                 }
             }
@@ -98,7 +98,7 @@ pub async fn one(asker: &Asker, input: DeleteObjectInput) -> S3Result<DeleteObje
     let bucket = &input.bucket;
     let ((), settings) = futures::try_join!(buckets::demand(asker, bucket), settings::recent(asker, bucket))?;
     let wanted = Wanted::under(settings.versioning, input.version_id.as_deref())?;
-    let if_match = Tags::read(&asker.headers, "if-match");
+    let if_match = conditions::read_tags(&asker.headers, "if-match");
     let Deleted { id, is_marker } =
         delete(asker, names::object(bucket, &input.key)?, wanted, if_match).await?;
     let (version_id, delete_marker) = (id.map(|id| id.to_string()), is_marker.then_some(true));
@@ -121,7 +121,7 @@ async fn delete_key(
     for (at, object) in objects {
         let found = names::object(bucket, &object.key)
             .and_then(|name| Ok((name, Wanted::under(versioning, id_of(&object))?)));
-        match (found, object.e_tag.map(|tag| Tags::one(tag.value()))) {
+        match (found, object.e_tag.map(|tag| conditions::tags(&[tag.value()]))) {
             (Ok((name, Wanted::Version(versioning, id))), None) => {
                 target = Some((name, versioning));
                 together.push((at, id));

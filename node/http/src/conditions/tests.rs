@@ -138,8 +138,8 @@ fn no_bytes_harm_what_reads_headers() {
         let _ = is_media_type(&text);
         if let Ok(value) = HeaderValue::from_bytes(bytes) {
             let headers = HeaderMap::from_iter([(header::IF_MATCH, value)]);
-            if let Ok(Some(found)) = tags::<IfMatch>(&headers) {
-                let _ = (found.precondition_passes(&etag("a")), only_version(&headers));
+            if let Ok(Some(found)) = tags(&headers, &header::IF_MATCH) {
+                let _ = (found.matches_strongly("a"), only_version(&found));
                 lists += 1;
             }
         }
