@@ -48,7 +48,7 @@ pub(crate) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, S
         && let Some(Found::File(version)) = look(tree, &from, head.uri.path()).await?
         && tree.caller.may(Right::Read, &version.name)
     {
-        conditions::check_dates(&mut head.headers, &version)?;
+        conditions::evaluate(&mut head.headers, &version)?;
     }
     // With this header the library would list a whole tree for `Depth: infinity`.
     head.headers.remove("x-litmus");

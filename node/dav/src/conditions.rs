@@ -1,13 +1,14 @@
 //! Conditional headers. The library ignores a condition that it cannot parse and carries the request out, or panics, so they are
 //! checked first.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
+use kepler_types::file_meta;
+use kepler_types::preconditions::{Conditions, Tags, Validators, Verdict};
+use kepler_types::time::UnixMillis;
 use kepler_types::version::Version;
 use warp::http::StatusCode;
 use warp::http::header::{self, HeaderMap, HeaderName, HeaderValue};
 
-use crate::mtime;
+use crate::{entry, mtime};
 
 /// Refuses malformed conditions, and writes `Overwrite` and `If-None-Match` as the library reads them.
 ///
@@ -94,24 +95,35 @@ pub(crate) fn has_date(headers: &HeaderMap) -> bool {
     headers.contains_key(header::IF_MODIFIED_SINCE) || headers.contains_key(header::IF_UNMODIFIED_SINCE)
 }
 
-/// Makes conditions on dates notice a file that was replaced by one with an older modification time, which the library would take
-/// for unmodified.
+/// Evaluates the conditions on a file before the library does, which would take a file that was replaced by one with an older
+/// modification time for unmodified. The library still sends the 304, with the file's headers.
 ///
 /// # Errors
 /// 412.
-pub(crate) fn check_dates(headers: &mut HeaderMap, file: &Version) -> Result<(), StatusCode> {
-    let seconds = |time: SystemTime| time.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
-    let is_outdated = |name: HeaderName| {
-        let date = headers.get(name).and_then(|date| httpdate::parse_http_date(date.to_str().ok()?).ok());
-        date.map(seconds).is_some_and(|date| {
-            date != seconds(mtime::to_http(mtime::of(file))) && date < file.created_at.0 / 1000
-        })
+pub(crate) fn evaluate(headers: &mut HeaderMap, file: &Version) -> Result<(), StatusCode> {
+    let tags = |name: HeaderName| {
+        let lines: Vec<&str> = headers.get_all(name).iter().filter_map(|line| line.to_str().ok()).collect();
+        (!lines.is_empty()).then(|| Tags::parse_lossy(&lines.join(",")))
     };
-    if is_outdated(header::IF_UNMODIFIED_SINCE) && !headers.contains_key(header::IF_MATCH) {
-        return Err(StatusCode::PRECONDITION_FAILED);
-    }
-    if is_outdated(header::IF_MODIFIED_SINCE) {
-        headers.remove(header::IF_MODIFIED_SINCE);
+    let date = |name: HeaderName| {
+        let date = httpdate::parse_http_date(headers.get(name)?.to_str().ok()?).ok()?;
+        Some(UnixMillis::from(date).0 / 1000)
+    };
+    let conditions = Conditions {
+        if_match: tags(header::IF_MATCH),
+        if_none_match: tags(header::IF_NONE_MATCH),
+        if_modified_since: date(header::IF_MODIFIED_SINCE),
+        if_unmodified_since: date(header::IF_UNMODIFIED_SINCE),
+    };
+    let etag = entry::etag(file);
+    let validators = Validators {
+        last_modified: mtime::http_seconds(file_meta::modified(file)),
+        ..Validators::new(&etag, file.created_at.0 / 1000)
+    };
+    match conditions.evaluate(validators) {
+        Verdict::Failed => return Err(StatusCode::PRECONDITION_FAILED),
+        Verdict::Proceed => drop(headers.remove(header::IF_MODIFIED_SINCE)),
+        Verdict::NotModified => {}
     }
     Ok(())
 }

@@ -1,23 +1,19 @@
 //! What is said of files and folders.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dav_server::fs::{DavDirEntry, DavMetaData, DavProp, FsError, FsFuture, FsResult};
 use futures::FutureExt as _;
-use jiff::Timestamp;
 use kepler_service::Description;
 use kepler_types::attributes::Attributes;
+use kepler_types::file_meta::{self, FileMeta, Time};
 use kepler_types::version::Version;
 use serde::{Deserialize, Serialize};
 
 use crate::mtime;
-use crate::mtime::MTIME;
 
 /// The attribute that has what clients note of a file, which means nothing to the store.
 pub(crate) const PROPERTIES: &str = "dav.properties";
-
-/// The attribute with a file's permission bits, which WebDAV can neither show nor set.
-pub(crate) const MODE: &str = "mode";
 
 /// The attribute with the ETag that a file had before its properties were changed, and the CID for which that holds.
 pub(crate) const ETAG: &str = "dav.etag";
@@ -42,7 +38,7 @@ impl Property {
     }
 }
 
-pub(crate) fn attribute<'a>(version: &'a Version, key: &str) -> Option<&'a [u8]> {
+fn attribute<'a>(version: &'a Version, key: &str) -> Option<&'a [u8]> {
     version.content.as_ref()?.attributes.get(key)
 }
 
@@ -51,19 +47,18 @@ pub(crate) fn properties(version: &Version) -> Vec<Property> {
 }
 
 /// The attributes of a version that outlast its bytes when a client saves the file.
-pub(crate) fn kept_on_save(version: &Version) -> Attributes {
+pub(crate) fn kept_on_save(version: &Version) -> FsResult<Attributes> {
     let mut kept = Attributes::default();
-    for key in [PROPERTIES, MODE] {
-        if let Some(value) = attribute(version, key) {
-            // It had room before.
-            let _ = kept.insert(key, value);
-        }
+    if let Some(properties) = attribute(version, PROPERTIES) {
+        set(&mut kept, PROPERTIES, properties)?;
     }
-    kept
+    // WebDAV can neither show nor set a mode.
+    set_meta(&mut kept, &FileMeta { mode: FileMeta::of_version(version).mode, ..FileMeta::default() })?;
+    Ok(kept)
 }
 
 /// The ETag of a file: its version, or the one before its properties were changed, as long as its bytes are the same.
-fn etag(version: &Version) -> String {
+pub(crate) fn etag(version: &Version) -> String {
     let pinned =
         attribute(version, ETAG).and_then(|pinned| std::str::from_utf8(pinned).ok()?.split_once(' '));
     let is_current =
@@ -82,8 +77,8 @@ pub(crate) fn unchanged(version: &Version) -> FsResult<Description> {
     if !version.name.is_folder() {
         set(&mut attributes, ETAG, format!("{} {}", etag(version), content.root))?;
     }
-    if attributes.get(MTIME).is_none() {
-        set(&mut attributes, MTIME, mtime::of(version).to_string())?;
+    if FileMeta::of_version(version).mtime.is_none() {
+        set_mtime(&mut attributes, version.created_at.into())?;
     }
     Ok(Description { content_type: content.content_type.clone(), attributes })
 }
@@ -97,12 +92,28 @@ pub(crate) fn set(attributes: &mut Attributes, key: &str, value: impl Into<Vec<u
     attributes.insert(key, value).map_err(|_| FsError::InsufficientStorage)
 }
 
+/// Adds or replaces the values that `meta` has.
+///
+/// # Errors
+/// There is no room for them.
+pub(crate) fn set_meta(attributes: &mut Attributes, meta: &FileMeta) -> FsResult<()> {
+    meta.write(attributes).map_err(|_| FsError::InsufficientStorage)
+}
+
+/// Adds or replaces the modification time.
+///
+/// # Errors
+/// There is no room for it.
+pub(crate) fn set_mtime(attributes: &mut Attributes, mtime: Time) -> FsResult<()> {
+    set_meta(attributes, &FileMeta { mtime: Some(mtime), ..FileMeta::default() })
+}
+
 /// What is reported of a file or a folder.
 #[derive(Clone, Debug)]
 pub(crate) struct Metadata {
     pub size: u64,
     /// `None` of a folder without a marker.
-    pub modified: Option<Timestamp>,
+    pub modified: Option<Time>,
     pub etag: Option<String>,
     pub is_folder: bool,
 }
@@ -111,14 +122,14 @@ impl Metadata {
     pub fn of(version: &Version) -> Self {
         Self {
             size: version.content.as_ref().map_or(0, |content| content.size),
-            modified: Some(mtime::of(version)),
+            modified: Some(file_meta::modified(version)),
             etag: Some(etag(version)),
             is_folder: false,
         }
     }
 
     pub fn folder(marker: Option<&Version>) -> Self {
-        Self { size: 0, modified: marker.map(mtime::of), etag: None, is_folder: true }
+        Self { size: 0, modified: marker.map(file_meta::modified), etag: None, is_folder: true }
     }
 }
 
@@ -128,7 +139,8 @@ impl DavMetaData for Metadata {
     }
 
     fn modified(&self) -> FsResult<SystemTime> {
-        self.modified.map(mtime::to_http).ok_or(FsError::NotImplemented)
+        let modified = self.modified.ok_or(FsError::NotImplemented)?;
+        Ok(UNIX_EPOCH + Duration::from_secs(mtime::http_seconds(modified)))
     }
 
     fn created(&self) -> FsResult<SystemTime> {

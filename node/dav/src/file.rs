@@ -7,20 +7,20 @@ use bytes::{Buf, Bytes};
 use dav_server::fs::{DavFile, DavMetaData, FsError, FsFuture, FsResult, OpenOptions};
 use futures::{FutureExt as _, StreamExt as _, stream};
 use kepler_api::Durability;
+use kepler_base::clock::wall_clock;
 use kepler_catalog::command::Precondition;
 use kepler_http::places::{Place, pieces};
 use kepler_records::lock::Scope;
 use kepler_service::{
     Body, BodyError, ByteStream, Description, OpenFile, Piece, Receipt, WriteError, WriteRequest,
 };
+use kepler_types::file_meta::{FileMeta, MTIME};
 use kepler_types::name::Name;
 use kepler_types::version::Version;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use crate::entry::{ETAG, Metadata, kept_on_save, set};
-use crate::mtime;
-use crate::mtime::MTIME;
+use crate::entry::{ETAG, Metadata, kept_on_save, set_mtime};
 use crate::tree::Tree;
 
 /// Bytes that are asked for at once: a client may want no more than a few.
@@ -147,12 +147,15 @@ impl Writing {
             self.base.as_ref().and_then(|base| base.content.as_ref()).filter(|_| self.into.is_some());
         let (content_type, mut attributes) = match edited {
             Some(content) => (content.content_type.clone(), content.attributes.clone()),
-            None => (None, self.base.as_ref().map(kept_on_save).unwrap_or_default()),
+            None => (None, self.base.as_ref().map(kept_on_save).transpose()?.unwrap_or_default()),
         };
         attributes.remove(ETAG);
         attributes.remove(MTIME);
         if let Some(mtime) = self.tree.mtime {
-            set(&mut attributes, MTIME, mtime.to_string())?;
+            set_mtime(&mut attributes, mtime)?;
+        } else if FileMeta::of(&attributes).mtime.is_some() {
+            // The time in the metadata of an S3 client is that of the old bytes.
+            set_mtime(&mut attributes, wall_clock().into())?;
         }
         Ok(Description { content_type, attributes })
     }
@@ -199,7 +202,7 @@ impl Writing {
         let receipt = written.map_err(|error| self.tree.trouble.unwritten(error))?;
         self.done = Some(Metadata {
             size: receipt.size,
-            modified: Some(self.tree.mtime.unwrap_or_else(|| mtime::from_millis(receipt.created_at))),
+            modified: Some(self.tree.mtime.unwrap_or_else(|| receipt.created_at.into())),
             etag: Some(receipt.version.to_string()),
             is_folder: false,
         });

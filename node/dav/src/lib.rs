@@ -34,13 +34,13 @@ use futures::future::BoxFuture;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use http_body_util::StreamBody;
 use hyper::body::{Frame, Incoming};
-use jiff::Timestamp;
 use kepler_http::Asked;
 use kepler_http::body::{PIECE, Upload};
 use kepler_http::error::Failure;
 use kepler_http::routes::DRIVE;
 use kepler_service::{Body, Guarded, ReadError, WriteError};
 use kepler_types::access::Caller;
+use kepler_types::file_meta::Time;
 use parking_lot::Mutex;
 use sync_wrapper::SyncWrapper;
 use warp::http::request::Parts;
@@ -120,7 +120,7 @@ async fn answer(
     caller: &Caller,
     head: Parts,
     body: Body,
-    mtime: Option<Timestamp>,
+    mtime: Option<Time>,
 ) -> Response {
     let (trouble, method) = (Trouble::default(), head.method.clone());
     let mut tree = Tree::new(services, caller.clone(), trouble.clone());

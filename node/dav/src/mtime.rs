@@ -1,18 +1,11 @@
-//! Modification times: the attribute that `kepler sync` and the mount use too, and the ways in which WebDAV clients set it.
-
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+//! The ways in which WebDAV clients set and read a modification time.
 
 use dav_server::fs::DavProp;
-use jiff::Timestamp;
 use jiff::fmt::rfc2822::DateTimeParser;
 use kepler_http::error::Failure;
-use kepler_types::time::UnixMillis;
-use kepler_types::version::Version;
+use kepler_types::file_meta::Time;
 use warp::http::HeaderMap;
 use xmltree::{Element, Namespace};
-
-/// The attribute, in the format of RFC 3339.
-pub(crate) const MTIME: &str = "mtime";
 
 /// The header of ownCloud's clients and rclone: seconds since 1970.
 pub(crate) const HEADER: &str = "x-oc-mtime";
@@ -27,37 +20,21 @@ const PROPERTIES: [(&str, &str); 3] = [
 /// The library refuses those properties, or drops them and reports success. In this namespace it passes them on.
 const MASK: &str = "urn:keplerfs:mtime";
 
-/// The second in which the year 0 begins; RFC 3339 has no earlier dates.
-const EARLIEST: i64 = -62_167_219_200;
-
-/// When a file was modified: as its writer said, or else when it was written.
-pub(crate) fn of(version: &Version) -> Timestamp {
-    let stored = version.content.as_ref().and_then(|content| content.attributes.get(MTIME));
-    let stored = stored.and_then(|text| std::str::from_utf8(text).ok()?.parse().ok());
-    stored.unwrap_or_else(|| from_millis(version.created_at))
-}
-
-pub(crate) fn from_millis(time: UnixMillis) -> Timestamp {
-    i64::try_from(time.0)
-        .ok()
-        .and_then(|millis| Timestamp::from_millisecond(millis).ok())
-        .unwrap_or(Timestamp::MAX)
-}
-
-/// A time as HTTP dates can show it: in whole seconds, and not before 1970.
-pub(crate) fn to_http(time: Timestamp) -> SystemTime {
-    UNIX_EPOCH + Duration::from_secs(time.as_second().try_into().unwrap_or(0))
+/// A time as HTTP dates can show it: in whole seconds since 1970, and not before.
+pub(crate) fn http_seconds(time: Time) -> u64 {
+    time.seconds().try_into().unwrap_or(0)
 }
 
 /// Reads seconds since 1970, whose fraction is dropped, or a date as HTTP or RFC 3339 write it.
-fn parse(text: &str) -> Option<Timestamp> {
+fn parse(text: &str) -> Option<Time> {
     let text = text.trim();
-    let is_fraction = |(_, fraction): &(&str, &str)| fraction.bytes().all(|byte| byte.is_ascii_digit());
-    let time = match text.split_once('.').filter(is_fraction).map_or(text, |(whole, _)| whole).parse() {
-        Ok(seconds) => Timestamp::from_second(seconds),
-        Err(_) => DateTimeParser::new().relaxed_weekday(true).parse_timestamp(text).or_else(|_| text.parse()),
-    };
-    time.ok().filter(|time| (EARLIEST..=Timestamp::MAX.as_second()).contains(&time.as_second()))
+    let seconds = Time::parse_seconds(text).map(Time::seconds).or_else(|| {
+        Some(DateTimeParser::new().relaxed_weekday(true).parse_timestamp(text).ok()?.as_second())
+    });
+    match seconds {
+        Some(seconds) => Time::new(seconds, 0),
+        None => Time::parse(text),
+    }
 }
 
 fn malformed(what: &str) -> Failure {
@@ -70,7 +47,7 @@ fn malformed(what: &str) -> Failure {
 ///
 /// # Errors
 /// 400: it is malformed.
-pub(crate) fn of_upload(headers: &HeaderMap) -> Result<Option<Timestamp>, Failure> {
+pub(crate) fn of_upload(headers: &HeaderMap) -> Result<Option<Time>, Failure> {
     let time = headers.get(HEADER).map(|value| value.to_str().ok().and_then(parse));
     time.map(|time| time.ok_or_else(|| malformed("X-OC-Mtime"))).transpose()
 }
@@ -79,7 +56,7 @@ pub(crate) fn of_upload(headers: &HeaderMap) -> Result<Option<Timestamp>, Failur
 ///
 /// # Errors
 /// 400: it is malformed.
-pub(crate) fn mask(property: &mut Element) -> Result<Option<Timestamp>, Failure> {
+pub(crate) fn mask(property: &mut Element) -> Result<Option<Time>, Failure> {
     if !PROPERTIES.contains(&(&property.name, property.namespace.as_deref().unwrap_or_default())) {
         return Ok(None);
     }
@@ -122,7 +99,7 @@ mod tests {
     #[test]
     fn times_are_read_in_every_form_that_clients_send() {
         for form in FORMS {
-            assert_eq!(parse(form).map(Timestamp::as_second), Some(1_293_883_200), "{form}");
+            assert_eq!(parse(form).map(Time::seconds), Some(1_293_883_200), "{form}");
         }
         assert_eq!(parse("-1").map(|time| time.to_string()).as_deref(), Some("1969-12-31T23:59:59Z"));
         for bad in ["", "now", "1.x", "1e9", "99999999999999", "-62167219201", "2011-01-01"] {
@@ -135,7 +112,7 @@ mod tests {
         fuzz::bears_anything(&FORMS.map(|form| form.as_bytes().to_vec()), 64, 3_000, |bytes| {
             if let Some(time) = parse(&String::from_utf8_lossy(bytes)) {
                 let stored = time.to_string();
-                assert_eq!((stored.find('-'), stored.parse().ok()), (Some(4), Some(time)));
+                assert_eq!((stored.find('-'), Time::parse(&stored)), (Some(4), Some(time)));
             }
         });
     }

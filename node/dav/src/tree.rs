@@ -6,7 +6,6 @@ use std::sync::Arc;
 use dav_server::davpath::DavPath;
 use dav_server::fs::{FsError, FsResult};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use jiff::Timestamp;
 use kepler_api::{Durability, FolderLine};
 use kepler_catalog::command::{Consistency, Precondition};
 use kepler_records::folder::{Existing, FolderWork};
@@ -19,14 +18,14 @@ use kepler_service::{
 };
 use kepler_types::access::{Caller, Right};
 use kepler_types::attributes::Attributes;
+use kepler_types::file_meta::{FileMeta, Time};
 use kepler_types::name::Name;
 use kepler_types::version::{Dot, Version};
 use parking_lot::Mutex;
 use warp::http::StatusCode;
 
 use crate::Trouble;
-use crate::entry::{Entry, MODE, Metadata, PROPERTIES, Property, attribute, properties, set, unchanged};
-use crate::mtime::MTIME;
+use crate::entry::{Entry, Metadata, PROPERTIES, Property, properties, set, set_meta, set_mtime, unchanged};
 
 /// Names of a page of a listing.
 const PAGE: usize = 1000;
@@ -88,7 +87,7 @@ pub(crate) struct Tree {
     /// The request uploads a file, so locks are checked again once its bytes have arrived.
     pub uploads: bool,
     /// The modification time that the request sets.
-    pub mtime: Option<Timestamp>,
+    pub mtime: Option<Time>,
     /// The clients' own properties of the last page that was listed. The library asks for them once for each requested property.
     noted: Arc<Mutex<BTreeMap<String, Arc<[Property]>>>>,
 }
@@ -337,7 +336,7 @@ impl Tree {
             set(attributes, PROPERTIES, serde_json::to_vec(kept).map_err(|_| FsError::GeneralFailure)?)?;
         }
         if let Some(mtime) = self.mtime {
-            set(attributes, MTIME, mtime.to_string())?;
+            set_mtime(attributes, mtime)?;
         }
         match found {
             Found::File(version) if *attributes == before && self.caller.may(Right::Write, &version.name) => {
@@ -356,13 +355,14 @@ impl Tree {
 
     /// Gives a file without a mode that of the file which it is about to replace, as editors save by moving a new file over the old.
     pub async fn inherit_mode(&self, new: Version, replaced: &Name) -> FsResult<()> {
-        if attribute(&new, MODE).is_some() || attribute(&new, "link").is_some() || self.keeps {
+        let meta = FileMeta::of_version(&new);
+        if meta.mode.is_some() || meta.link().is_some() || self.keeps {
             return Ok(());
         }
         let old = self.head(replaced).await?;
-        let Some(mode) = old.as_ref().and_then(|old| attribute(old, MODE)) else { return Ok(()) };
+        let Some(mode) = old.as_ref().and_then(|old| FileMeta::of_version(old).mode) else { return Ok(()) };
         let mut description = unchanged(&new)?;
-        set(&mut description.attributes, MODE, mode)?;
+        set_meta(&mut description.attributes, &FileMeta { mode: Some(mode), ..FileMeta::default() })?;
         self.describe(new, description).await
     }
 

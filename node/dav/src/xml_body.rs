@@ -5,9 +5,9 @@
 
 use std::collections::HashSet;
 
-use jiff::Timestamp;
 use kepler_http::error::Failure;
 use kepler_http::routes::DRIVE;
+use kepler_types::file_meta::Time;
 use warp::http::request::Parts;
 use xml::reader::{ParserConfig, XmlEvent};
 use xmltree::{Element, XMLNode};
@@ -36,7 +36,7 @@ const MAX_NAMESPACE_BYTES: usize = 4 << 10;
 ///
 /// # Errors
 /// 400: it is malformed or beyond a limit.
-pub(crate) fn prepare(head: &Parts, body: Vec<u8>) -> Result<(Vec<u8>, Option<Timestamp>), Failure> {
+pub(crate) fn prepare(head: &Parts, body: Vec<u8>) -> Result<(Vec<u8>, Option<Time>), Failure> {
     let method = head.method.as_str();
     // The library parses no other bodies.
     if body.is_empty() || !matches!(method, "PROPFIND" | "PROPPATCH" | "LOCK") {
