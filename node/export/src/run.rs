@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_store::offline::Remains;
+use kepler_types::file_meta::FileMeta;
 use kepler_types::holes::Holes;
 use kepler_types::version::{Content, Version};
 
@@ -91,7 +92,9 @@ impl Writer<'_> {
         if !is_head {
             path = labelled(&path, &format!("conflict {}", version.dot));
         }
-        let holes = if let Some(target) = content.attributes.get("link").filter(|_| content.size == 0) {
+        let holes = if let Some(target) = FileMeta::of(&content.attributes).link()
+            && content.size == 0
+        {
             self.tree.begin_link(target, metadata).context("create the link")?;
             Holes::default()
         } else {

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use kepler_types::chunk::{ChunkId, Codec};
-use kepler_types::time::parse_rfc3339;
+use kepler_types::file_meta::{self, FileMeta, Time};
 use kepler_types::version::Version;
 use rustix::fs::{AtFlags, Mode, OFlags, Timespec, Timestamps, UTIME_OMIT};
 use rustix::io::Errno;
@@ -31,27 +31,21 @@ const FOLDER: OFlags = OFlags::DIRECTORY.union(OFlags::NOFOLLOW).union(OFlags::C
 /// The time and mode of a file, link or folder.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Metadata {
-    /// Nanoseconds since 1970.
-    mtime: Option<i128>,
+    mtime: Option<Time>,
     mode: Option<u32>,
 }
 
 impl Metadata {
     /// As `kepler sync` restores them: without a stored time, that of the upload.
     pub fn of(version: &Version) -> Self {
-        let text = |key| std::str::from_utf8(version.content.as_ref()?.attributes.get(key)?).ok();
-        let stored = text("mtime").and_then(parse_rfc3339).map(|time| time.as_nanos());
-        Self {
-            mtime: stored.or(Some(i128::from(version.created_at.0) * 1_000_000)),
-            mode: text("mode").and_then(|mode| u32::from_str_radix(mode, 8).ok()).map(|mode| mode & 0o777),
-        }
+        Self { mtime: Some(file_meta::modified(version)), mode: FileMeta::of_version(version).mode }
     }
 
     fn times(self) -> Option<Timestamps> {
-        let (seconds, nanos) = (self.mtime?.div_euclid(1_000_000_000), self.mtime?.rem_euclid(1_000_000_000));
+        let mtime = self.mtime?;
         Some(Timestamps {
             last_access: Timespec { tv_sec: 0, tv_nsec: UTIME_OMIT },
-            last_modification: Timespec { tv_sec: seconds.try_into().ok()?, tv_nsec: nanos.try_into().ok()? },
+            last_modification: Timespec { tv_sec: mtime.seconds(), tv_nsec: mtime.nanos() as _ },
         })
     }
 

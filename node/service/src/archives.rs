@@ -18,7 +18,7 @@ use kepler_catalog::command::Consistency;
 use kepler_replication::{Budget, Handles, Share};
 use kepler_store::Store;
 use kepler_types::chunk::ChunkId;
-use kepler_types::time::parse_rfc3339;
+use kepler_types::file_meta::FileMeta;
 use kepler_types::version::{Dot, Version};
 use parking_lot::Mutex;
 
@@ -218,15 +218,13 @@ impl Entry {
     fn new(folder: &str, version: Version) -> Option<Self> {
         let path = version.name.as_str().strip_prefix(folder).filter(|path| !path.is_empty())?;
         let content = version.content.as_ref()?;
-        let attribute = |key| std::str::from_utf8(content.attributes.get(key)?).ok();
-        let modified = attribute("mtime").and_then(parse_rfc3339).map(|time| time.as_secs());
-        let mode = attribute("mode").and_then(|mode| u32::from_str_radix(mode, 8).ok());
+        let meta = FileMeta::of_version(&version);
         let size = if version.name.is_folder() { 0 } else { content.size };
         let member = Member {
             path: paths::portable(path),
             size,
-            modified: modified.unwrap_or((version.created_at.0 / 1000) as i64),
-            is_executable: mode.is_some_and(|mode| mode & 0o100 != 0),
+            modified: meta.mtime.unwrap_or_else(|| version.created_at.into()).seconds(),
+            is_executable: meta.mode.is_some_and(|mode| mode & 0o100 != 0),
         };
         let source = Source { root: content.root, chunks: content.chunks, dot: version.dot };
         Some(Self { member, source: (size > 0).then_some(source) })

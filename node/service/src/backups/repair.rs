@@ -14,6 +14,7 @@ use kepler_backup::restore::{File, Reading};
 use kepler_chunks::upload::Owed;
 use kepler_replication::chunks::{PLACEMENT_DEADLINE, Source};
 use kepler_types::chunk::{Chunk, ChunkId, Codec, MAX_CHUNK_BYTES};
+use kepler_types::file_meta::FileMeta;
 use kepler_types::manifest::Builder;
 use kepler_types::version::{Content, Version};
 
@@ -63,7 +64,9 @@ impl Backups {
         file: &File,
     ) -> Result<Outcome> {
         let Some(content) = &version.content else { return Ok(Outcome::Different) };
-        if content.size != file.size || content.attributes.get("link") != file.attributes.get("link") {
+        if content.size != file.size
+            || FileMeta::of(&content.attributes).kind != FileMeta::of(&file.attributes).kind
+        {
             return Ok(Outcome::Different);
         }
         // Empty if the manifest is lost.
