@@ -3,6 +3,7 @@
 
 use kepler_service::Description;
 use kepler_types::attributes::Attributes;
+use kepler_types::file_meta::{FileMeta, MODE, MTIME};
 use kepler_types::sums;
 use kepler_types::version::{Content, MAX_CONTENT_TYPE_BYTES, is_content_type};
 use s3s::dto::Metadata;
@@ -67,9 +68,43 @@ pub fn headers(content: &Content) -> HeaderMap {
         .collect()
 }
 
-/// The user metadata of a stored file. The attributes that `kepler sync` and mounts write are included.
-pub fn user_metadata(content: &Content) -> Metadata {
-    let shown = content.attributes.iter().filter_map(|(key, value)| {
+/// The user metadata of a stored file. A mode or time that another interface has set is included as rclone and s3fs read it.
+///
+/// It takes the place of a different one from an S3 client, or rclone would not notice an edit that keeps the size.
+pub fn user_metadata(attributes: &Attributes) -> Metadata {
+    let current = FileMeta::of(attributes);
+    let mut others = attributes.clone();
+    if current.mode.is_some() {
+        others.remove(MODE);
+    }
+    if current.mtime.is_some() {
+        others.remove(MTIME);
+    }
+    let from_s3 = FileMeta::of(&others);
+    let mut metadata = as_metadata(&others);
+    let mut show = |name: &str, value: String, is_from_s3: bool| {
+        // A value that is no mode or time means something else to the client that stored it.
+        if is_from_s3 || !metadata.contains_key(name) {
+            metadata.insert(name.to_owned(), value);
+        }
+    };
+    if let Some(mode) = current.mode
+        && current.mode != from_s3.mode
+    {
+        // Without the leading zero, s3fs would read a decimal number.
+        show(MODE, format!("0{mode:o}"), from_s3.mode.is_some());
+    }
+    if let Some(mtime) = current.mtime
+        && current.mtime != from_s3.mtime
+    {
+        show(MTIME, mtime.to_seconds_string(), from_s3.mtime.is_some());
+    }
+    metadata
+}
+
+/// The attributes that are neither standard headers nor the node's own, as far as headers can carry them.
+fn as_metadata(attributes: &Attributes) -> Metadata {
+    let shown = attributes.iter().filter_map(|(key, value)| {
         if STORED.contains(&key) || key == sums::ATTRIBUTE || key.starts_with("kepler.") {
             return None;
         }
@@ -83,4 +118,33 @@ pub fn user_metadata(content: &Content) -> Metadata {
         Some((name.to_owned(), value))
     });
     shown.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DATE: (&str, &str) = ("mtime", "2017-07-14T02:40:00.25Z");
+
+    #[test]
+    fn metadata_of_an_s3_client_changes_only_when_another_interface_changed_the_time_or_mode() {
+        for (stored, shown) in [
+            (&[DATE, ("mode", "644")][..], &[("mtime", "1500000000.250000000"), ("mode", "0644")][..]),
+            (&[("meta.mtime", "1.5"), ("meta.mode", "33188")], &[("mtime", "1.5"), ("mode", "33188")]),
+            (&[("meta.s3cmd-attrs", "mode:33188/mtime:1")], &[("s3cmd-attrs", "mode:33188/mtime:1")]),
+            (&[("meta.mtime", "1500000000.25"), DATE], &[("mtime", "1500000000.25")]),
+            (&[("meta.mtime", "soon"), DATE], &[("mtime", "soon")]),
+            (&[("meta.mtime", "1"), DATE], &[("mtime", "1500000000.250000000")]),
+            (&[("meta.mode", "33188"), ("mode", "600")], &[("mode", "0600")]),
+            (&[("mode", "fast")], &[("mode", "fast")]),
+        ] {
+            let mut attributes = Attributes::default();
+            for (key, value) in stored {
+                attributes.insert(key, *value).unwrap();
+            }
+            let shown: Metadata =
+                shown.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+            assert_eq!(user_metadata(&attributes), shown, "{stored:?}");
+        }
+    }
 }

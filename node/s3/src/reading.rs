@@ -153,7 +153,8 @@ pub async fn get(asker: &Asker, input: GetObjectInput) -> S3Result<S3Response<Ge
             tracing::warn!(%error, "a download failed");
         }
     });
-    let (body, metadata) = (Some(StreamingBlob::wrap(body)), Some(metadata::user_metadata(&content)));
+    let (body, metadata) =
+        (Some(StreamingBlob::wrap(body)), Some(metadata::user_metadata(&content.attributes)));
     let output =
         GetObjectOutput { body, content_length, content_range, metadata, ..GetObjectOutput::default() };
     Ok(S3Response::with_headers(output, headers))
@@ -163,7 +164,7 @@ pub async fn head(asker: &Asker, input: HeadObjectInput) -> S3Result<S3Response<
     let Selection { content, bytes, content_range, headers, .. } =
         select(asker, &input.bucket, &input.key, input.range, input.part_number).await?;
     let (content_length, metadata) =
-        (Some((bytes.end - bytes.start) as i64), Some(metadata::user_metadata(&content)));
+        (Some((bytes.end - bytes.start) as i64), Some(metadata::user_metadata(&content.attributes)));
     let output = HeadObjectOutput { content_length, content_range, metadata, ..HeadObjectOutput::default() };
     Ok(S3Response::with_headers(output, headers))
 }
