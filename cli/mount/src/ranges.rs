@@ -1,35 +1,25 @@
-//! Which bytes of a file.
+//! A set of byte ranges of a file. Unlike the [`RangeSet`] inside, it accepts empty ranges.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
+
+use rangemap::RangeSet;
 
 /// Ranges of bytes in ascending order, none of which touches another.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Ranges(BTreeMap<u64, u64>);
+pub struct Ranges(RangeSet<u64>);
 
 impl Ranges {
-    /// These bytes too.
-    pub fn add(&mut self, Range { mut start, mut end }: Range<u64>) {
-        if start >= end {
-            return;
+    /// Adds these bytes.
+    pub fn add(&mut self, range: Range<u64>) {
+        if !range.is_empty() {
+            self.0.insert(range);
         }
-        while let Some((&before, &until)) = self.0.range(..=end).next_back()
-            && until >= start
-        {
-            self.0.remove(&before);
-            (start, end) = (start.min(before), end.max(until));
-        }
-        self.0.insert(start, end);
     }
 
-    /// These bytes no longer.
-    pub fn remove(&mut self, Range { start, end }: Range<u64>) {
-        while start < end
-            && let Some((&from, &until)) = self.0.range(..end).next_back()
-            && until > start
-        {
-            self.0.remove(&from);
-            self.0.extend([(from, start), (end, until)].into_iter().filter(|(from, until)| from < until));
+    /// Removes these bytes.
+    pub fn remove(&mut self, range: Range<u64>) {
+        if !range.is_empty() {
+            self.0.remove(range);
         }
     }
 
@@ -38,45 +28,32 @@ impl Ranges {
         self.0.is_empty()
     }
 
-    /// None from `end` on.
+    /// Removes all bytes from `end` on.
     pub fn cut(&mut self, end: u64) {
-        self.0.split_off(&end);
-        if let Some(mut last) = self.0.last_entry() {
-            let until = *last.get();
-            last.insert(until.min(end));
-        }
+        self.remove(end..u64::MAX);
     }
 
-    /// The parts of `range` in their order, and whether they are among these.
+    /// The parts of `range` in their order, and whether each is in the set.
     pub fn split(&self, range: Range<u64>) -> Vec<(Range<u64>, bool)> {
-        let (mut parts, mut at) = (Vec::new(), range.start);
-        let first = self.0.range(..=range.start).next_back().map_or(range.start, |(start, _)| *start);
-        for (&start, &end) in self.0.range(first..range.end) {
-            let (start, end) = (start.max(range.start), end.min(range.end));
-            if start >= end {
-                continue;
-            }
-            if start > at {
-                parts.push((at..start, false));
-            }
-            parts.push((start..end, true));
-            at = end;
-        }
-        if at < range.end {
-            parts.push((at..range.end, false));
-        }
+        let inside = self
+            .0
+            .overlapping(&range)
+            .map(|part| (part.start.max(range.start)..part.end.min(range.end), true));
+        let outside = self.0.gaps(&range).map(|gap| (gap, false));
+        let mut parts: Vec<_> = inside.chain(outside).filter(|(part, _)| !part.is_empty()).collect();
+        parts.sort_by_key(|(part, _)| part.start);
         parts
     }
 
-    /// All of them.
-    pub fn iter(&self) -> impl ExactSizeIterator<Item = Range<u64>> {
-        self.0.iter().map(|(start, end)| *start..*end)
+    /// All ranges, in order.
+    pub fn iter(&self) -> impl Iterator<Item = Range<u64>> {
+        self.0.iter().cloned()
     }
 
-    /// What lies between them, the smallest first.
+    /// The gaps between the ranges, the smallest first.
     pub fn gaps(&self) -> Vec<Range<u64>> {
-        let next = self.0.keys().skip(1);
-        let mut gaps: Vec<_> = self.0.values().zip(next).map(|(end, start)| *end..*start).collect();
+        let mut gaps: Vec<_> =
+            self.iter().zip(self.iter().skip(1)).map(|(one, next)| one.end..next.start).collect();
         gaps.sort_by_key(|gap| gap.end - gap.start);
         gaps
     }
@@ -103,12 +80,14 @@ mod tests {
                     ranges.add(a as u64..b as u64);
                     bytes[a..b].fill(true);
                 }
-                let mut seen = Vec::new();
-                for (part, is_in) in ranges.split(0..40) {
-                    assert!(part.start < part.end);
-                    seen.extend(part.map(|_| is_in));
+                for (start, end) in [(0, 40), (a.min(b), a.max(b)), (7, 23)] {
+                    let mut seen = Vec::new();
+                    for (part, is_in) in ranges.split(start as u64..end as u64) {
+                        assert!(part.start < part.end);
+                        seen.extend(part.map(|_| is_in));
+                    }
+                    assert_eq!(seen, bytes[start..end]);
                 }
-                assert_eq!(seen, bytes);
                 let ends: Vec<_> = ranges.iter().collect();
                 assert!(ends.windows(2).all(|two| two[0].end < two[1].start), "{ends:?}");
                 assert_eq!(ranges.gaps().len(), ends.len().saturating_sub(1));
