@@ -1,16 +1,14 @@
 //! What there is here and in the store, in one form: files, links and folders.
 
-mod time;
-
 use std::fs::Metadata;
-use std::time::SystemTime;
 
 use anyhow::{Context as _, Result};
 use kepler_protocol::api::FileEntry;
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::chunk::ChunkId;
+pub use kepler_protocol::file_meta::Time;
+use kepler_protocol::file_meta::{self, FileMeta};
 
-pub use self::time::Time;
 use crate::boundary::Stop;
 use crate::platform::{HAS_MODES, files};
 
@@ -75,22 +73,20 @@ impl Item {
 
     /// What a listing says of a name, which is `path` below the folder that is looked at.
     pub fn remote(path: &str, entry: &FileEntry) -> Self {
-        let text = |key| entry.attributes.get(key).and_then(|value| std::str::from_utf8(value).ok());
-        let kind = match entry.attributes.get("link") {
-            _ if path.is_empty() || path.ends_with('/') => Kind::Folder,
-            Some(target) => Kind::Link(target.to_vec()),
-            None => Kind::File { size: entry.size, cid: Some(entry.cid) },
+        let meta = match path.is_empty() || path.ends_with('/') {
+            true => FileMeta::of_kind(file_meta::Kind::Folder, &entry.attributes),
+            false => FileMeta::of(&entry.attributes),
         };
-        let written = || SystemTime::from(entry.created_at).try_into().ok();
-        let mtime = text("mtime").and_then(Time::parse).or_else(written);
-        // Those of links mean nothing.
-        let mode = text("mode").filter(|_| !matches!(kind, Kind::Link(_)));
-        let mode = mode.and_then(|mode| u32::from_str_radix(mode, 8).ok()).map(|mode| mode & 0o777);
+        let kind = match meta.kind {
+            file_meta::Kind::File => Kind::File { size: entry.size, cid: Some(entry.cid) },
+            file_meta::Kind::Folder => Kind::Folder,
+            file_meta::Kind::Link(target) => Kind::Link(target),
+        };
         Self {
             path: path.as_bytes().to_vec(),
             kind,
-            mtime,
-            mode,
+            mtime: Some(meta.mtime.unwrap_or_else(|| entry.created_at.into())),
+            mode: meta.mode,
             version: Some(entry.etag.trim_matches('"').to_owned()),
         }
     }
@@ -112,7 +108,7 @@ impl Item {
 
     /// Whether both are regular files, and this one was modified earlier.
     pub fn is_older_file_than(&self, other: &Self) -> bool {
-        let is_earlier = |(a, b): (Time, Time)| !a.is_same(b) && SystemTime::from(a) < SystemTime::from(b);
+        let is_earlier = |(a, b): (Time, Time)| !a.is_same(b) && a < b;
         matches!((&self.kind, &other.kind), (Kind::File { .. }, Kind::File { .. }))
             && self.mtime.zip(other.mtime).is_some_and(is_earlier)
     }
@@ -122,17 +118,12 @@ impl Item {
     /// # Errors
     /// Where a link is too long.
     pub fn attributes(&self) -> Result<Attributes> {
-        let mut attributes = Attributes::default();
-        if let Kind::Link(target) = &self.kind {
-            attributes.insert("link", target.as_slice())?;
-        }
-        if let Some(mode) = self.mode {
-            attributes.insert("mode", format!("{mode:o}"))?;
-        }
-        if let Some(mtime) = self.mtime {
-            attributes.insert("mtime", mtime.to_string())?;
-        }
-        Ok(attributes)
+        let kind = match &self.kind {
+            Kind::Link(target) => file_meta::Kind::Link(target.clone()),
+            Kind::Folder => file_meta::Kind::Folder,
+            _ => file_meta::Kind::File,
+        };
+        Ok(FileMeta { kind, mode: self.mode, mtime: self.mtime }.to_attributes()?)
     }
 
     /// Its path for people.
@@ -163,6 +154,8 @@ impl Item {
 
 #[cfg(test)]
 mod tests {
+    use std::time::SystemTime;
+
     use super::*;
 
     #[test]

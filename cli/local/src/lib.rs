@@ -8,6 +8,7 @@
 //! | [`glob`] | patterns for names |
 //! | [`boundary`] | the mount points at which recursive commands stop |
 //! | [`links`] | symbolic links that another user planted where a file is to be written |
+//! | [`replace`] | the atomic replacement of settings and states |
 //! | [`restore`] | modes and times of fetched files |
 //!
 //! Nothing here makes a request or prints.
@@ -21,4 +22,5 @@ pub mod links;
 pub mod paths;
 pub mod places;
 pub mod platform;
+pub mod replace;
 pub mod restore;

@@ -32,9 +32,6 @@ pub const HAS_MODES: bool = cfg!(unix);
 /// Whether symbolic links are stored and created.
 pub const HAS_LINKS: bool = cfg!(unix);
 
-/// The resolution of file times, in nanoseconds.
-pub const TICK_NANOS: u32 = if cfg!(windows) { 100 } else { 1 };
-
 /// The system's own place for the folder that an XDG variable names, if it has one.
 pub fn native_folder(variable: &str) -> Option<std::path::PathBuf> {
     if cfg!(windows) {

@@ -5,8 +5,9 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Result;
 use fuser::{Errno, FileType};
-use kepler_local::item::{Item, Kind, Time};
+use kepler_local::item::{Item, Kind};
 use kepler_protocol::attributes::Attributes;
+use kepler_protocol::file_meta::{FileMeta, Time};
 
 use super::ranges::Ranges;
 use super::spool::Spool;
@@ -66,11 +67,8 @@ impl Stat {
     pub fn attributes(&self, base: Option<&Entry>) -> Result<Attributes> {
         let mut attributes = base.map(|base| base.attributes.clone()).unwrap_or_default();
         let mode = (self.kind != FileType::Symlink).then_some(self.mode);
-        let ours = Item { mode, mtime: Some(Time::nearest(self.mtime)), ..Item::implied("") };
-        for (key, value) in ours.attributes()?.iter() {
-            attributes.remove(key);
-            attributes.insert(key, value)?;
-        }
+        FileMeta { mode, mtime: Some(Time::nearest(self.mtime)), ..FileMeta::default() }
+            .write(&mut attributes)?;
         Ok(attributes)
     }
 }

@@ -2,6 +2,7 @@
 
 use fuser::{Errno, FileAttr, FileType};
 use kepler_local::paths::split;
+use kepler_protocol::file_meta::{FileMeta, Kind};
 
 use super::drive::Drive;
 use super::inode::Stat;
@@ -57,7 +58,8 @@ impl Drive {
         let ([path], _held) = self.hold_child(Access::Exclusive, parent, name).await?;
         let mut attributes = stat.attributes(None).map_err(errno)?;
         if let Some(target) = target {
-            attributes.insert("link", target).map_err(|_| Errno::ENAMETOOLONG)?;
+            let link = FileMeta { kind: Kind::Link(target.to_vec()), ..FileMeta::default() };
+            link.write(&mut attributes).map_err(|_| Errno::ENAMETOOLONG)?;
             stat.size = target.len() as u64;
         }
         let name =
@@ -79,7 +81,7 @@ impl Drive {
     /// It is none.
     pub fn read_link(&self, number: u64) -> Result<Vec<u8>, Errno> {
         let base = self.tree.lock().get(number)?.base.clone();
-        base.and_then(|base| base.attributes.get("link").map(<[u8]>::to_vec)).ok_or(Errno::EINVAL)
+        base.and_then(|base| FileMeta::of(&base.attributes).link().map(<[u8]>::to_vec)).ok_or(Errno::EINVAL)
     }
 
     /// Deletes a file. Who has it open keeps it.

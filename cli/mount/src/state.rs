@@ -1,7 +1,7 @@
 //! What a mount keeps on this disk for the next one at the same place: writes that are not in the store yet, and strays.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write as _};
+use std::io::{self, ErrorKind};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_local::links::make_folder;
+use kepler_local::replace::{Readers, replace};
 use kepler_protocol::chunk::{ChunkId, Codec};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -53,12 +54,7 @@ pub async fn lock(folder: &Path) -> Result<File> {
 /// # Errors
 /// Whatever the disk says.
 pub fn save(path: &Path, value: &impl Serialize) -> io::Result<()> {
-    let partial = path.with_extension("tmp");
-    let mut file = File::create(&partial)?;
-    file.write_all(&serde_json::to_vec(value)?)?;
-    file.sync_all()?;
-    fs::rename(&partial, path)?;
-    sync_folder_of(path)
+    replace(path, &path.with_extension("tmp"), Readers::Umask, &serde_json::to_vec(value)?)
 }
 
 /// Removes a file durably.

@@ -3,11 +3,12 @@
 //! Invariant: a key that is kept goes to no address but those that it is kept with.
 
 use std::fs::File;
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 use kepler_local::platform::{files, native_folder};
+use kepler_local::replace::{Readers, replace};
 use kepler_protocol::typed;
 use serde::{Deserialize, Serialize};
 
@@ -119,11 +120,9 @@ impl Login {
             if let Some(folder) = path.parent() {
                 files::create_private_folder(folder)?;
             }
-            let partial = path.with_extension(format!("{}.tmp", std::process::id()));
-            let mut file = files::create_private(&partial)?;
-            file.write_all(&serde_json::to_vec(self)?)?;
-            file.sync_all()?;
-            std::fs::rename(&partial, path)
+            // Two logins at once must not share the temporary file.
+            let temporary = path.with_extension(format!("{}.tmp", std::process::id()));
+            replace(path, &temporary, Readers::Owner, &serde_json::to_vec(self)?)
         };
         write().with_context(|| format!("write {}", path.display()))
     }

@@ -1,12 +1,12 @@
 //! A node's environment file. Lines that a person wrote, comments included, survive every change.
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs;
+use std::io;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
-use kepler_local::platform::files;
+use kepler_local::replace::{Readers, replace};
 use kepler_protocol::typed;
 use kepler_requests::Failure;
 
@@ -163,17 +163,10 @@ impl Port {
 /// # Errors
 /// The disk fails.
 pub fn replace_private(path: &Path, text: &str) -> Result<()> {
-    let write = || {
-        // A link, as configuration managers make them, stays a link.
-        let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
-        let partial = path.with_extension("tmp");
-        let mut file = files::create_private(&partial)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&partial, &path)?;
-        path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
-    };
-    write().with_context(|| format!("write {}", path.display()))
+    // A link, as configuration managers make them, stays a link.
+    let target = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+    replace(&target, &target.with_extension("tmp"), Readers::Owner, text.as_bytes())
+        .with_context(|| format!("write {}", path.display()))
 }
 
 /// Whether the node's libraries read this variable.

@@ -1,4 +1,4 @@
-use std::time::{Duration, SystemTime};
+use kepler_protocol::file_meta::Time;
 
 use super::*;
 
@@ -21,9 +21,13 @@ fn item(text: &str) -> Item {
         (path, "#") => (path, Kind::Skipped(Skipped::Mount(Stop::OtherFileSystem))),
         _ => (path, Kind::File { size, cid: None }),
     };
-    let time = SystemTime::UNIX_EPOCH + Duration::from_secs(time);
-    let (path, mtime) = (path.as_bytes().to_vec(), time.try_into().ok());
-    Item { path, kind, mtime, mode: Some(0o644), version: None }
+    Item {
+        path: path.as_bytes().to_vec(),
+        kind,
+        mtime: Time::new(time.cast_signed(), 0),
+        mode: Some(0o644),
+        version: None,
+    }
 }
 
 fn merge(options: Options, source: &[&str], target: &[&str]) -> Vec<String> {

@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use kepler_local::replace::{Readers, replace};
 use kepler_requests::Failure;
 use kepler_sync::{Answer, Pause};
 use kepler_terminal::output::{Output, count};
@@ -162,9 +163,9 @@ pub fn resume(output: &Output, local: &Path, resume: Resume) -> Result<()> {
         state => {
             let (_, held) = read(&state?)?;
             ensure!(!held.is_empty(), "the sync of {} is not paused", local.display());
-            let partial = home.path("answer.tmp");
-            fs::write(&partial, serde_json::to_vec(&(answer, held))?).context("write the answer")?;
-            fs::rename(partial, home.path(ANSWER))?;
+            let json = serde_json::to_vec(&(answer, held))?;
+            replace(&home.path(ANSWER), &home.path("answer.tmp"), Readers::Umask, &json)
+                .context("write the answer")?;
         }
     }
     let text = "the answer is recorded: a running sync applies it now, otherwise the next one does";
