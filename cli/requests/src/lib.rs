@@ -23,7 +23,10 @@ pub mod given;
 pub mod login;
 mod notice;
 
-pub use self::client::{Call, Client, Failover, SILENCE, files, has_open_gateway, read_json};
+pub use self::client::{
+    Call, Client, Failover, LineReader, Page, SILENCE, files, has_open_gateway, paged, peer_certificate,
+    read_json,
+};
 pub use self::condition::Condition;
 pub use self::failure::{Cause, Effect, ErrorExt, Failure};
 pub use self::notice::{Listener, Notice};

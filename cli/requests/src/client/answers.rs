@@ -1,21 +1,41 @@
-//! Reading the body of an answer.
+//! Reads the body of a response.
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use bytes::{Bytes, BytesMut};
-use reqwest::Response;
+use kepler_protocol::api::endpoint::GetChunk;
+use kepler_protocol::chunk::{Chunk, ChunkId};
+use reqwest::header::HeaderMap;
+use reqwest::{RequestBuilder, Response};
+use serde::de::DeserializeOwned;
 
-use super::Client;
 use super::watchdog::AnsweredBy;
+use super::{Client, read_json};
 use crate::failure::Failure;
 
-/// The longest line that is read, in bytes.
-const MAX_LINE: usize = 1 << 20;
+/// The largest chunk that is accepted, in bytes.
+const MAX_CHUNK: usize = 64 << 20;
 
-/// Bytes for which room is made on a node's word that they will come.
+/// The most bytes that are allocated for an announced length before they arrive.
 const MAX_ANNOUNCED: u64 = 4 << 20;
 
+/// An extension of a response whose body is stored data, and so counts against the bandwidth limit.
+#[derive(Clone, Copy)]
+struct StoredData;
+
 impl Client {
-    /// The body of an answer, up to `limit` bytes.
+    /// Downloads a chunk, and verifies it against its id.
+    ///
+    /// # Errors
+    /// The request fails, or [`Failure::Untrusted`] if the bytes are not the chunk's.
+    pub async fn chunk(&self, id: ChunkId) -> Result<Chunk> {
+        let (_, bytes) = self.call(GetChunk::new(id)).bytes(MAX_CHUNK).await?;
+        if let Some(limiter) = &self.limiter {
+            limiter.pace(0).await;
+        }
+        Ok(Chunk::verify(id, bytes).map_err(|corrupt| Failure::Untrusted(corrupt.to_string()))?)
+    }
+
+    /// The body of a response, up to `limit` bytes. Stored data is read within the bandwidth limit.
     ///
     /// # Errors
     /// [`Failure::Unreachable`] if it breaks off, [`Failure::Untrusted`] if it is longer.
@@ -25,49 +45,65 @@ impl Client {
         if announced > limit as u64 {
             return Err(too_long());
         }
-        let is_content = response.url().path().contains("/v1/chunks/");
+        let is_paced = response.extensions().get::<StoredData>().is_some();
         let mut body = BytesMut::with_capacity(announced.min(MAX_ANNOUNCED) as usize);
         while let Some(piece) = self.piece(&mut response).await? {
             if body.len() + piece.len() > limit {
                 return Err(too_long());
             }
             body.extend_from_slice(&piece);
-            // Receipts and errors are not file data.
-            if let Some(limiter) = self.limiter.as_ref().filter(|_| is_content) {
+            if is_paced && let Some(limiter) = &self.limiter {
                 limiter.pace_answer(piece.len()).await;
             }
         }
         Ok(body.freeze())
     }
 
-    /// Hands on each line of an answer that may never end, without its line break.
+    /// The next bytes of a response, or `None` at its end. The bandwidth limit is left to the caller.
     ///
     /// # Errors
-    /// The answer broke off, a line is endless, or `each` failed.
-    pub async fn lines(
-        &self,
-        mut response: Response,
-        mut each: impl FnMut(&str) -> Result<()>,
-    ) -> Result<()> {
-        let mut rest = Vec::new();
-        while let Some(piece) = self.piece(&mut response).await? {
-            rest.extend_from_slice(&piece);
-            while let Some(end) = rest.iter().position(|b| *b == b'\n') {
-                let line: Vec<u8> = rest.drain(..=end).collect();
-                each(String::from_utf8_lossy(&line).trim_end())?;
-            }
-            anyhow::ensure!(rest.len() < MAX_LINE, "the node sent a line that exceeds the size limit");
-        }
-        Ok(())
-    }
-
-    /// The next bytes of an answer; `None` at its end.
-    ///
-    /// # Errors
-    /// The answer broke off, or the node fell silent.
+    /// The response broke off, or the node fell silent.
     pub async fn piece(&self, response: &mut Response) -> Result<Option<Bytes>, Failure> {
         let node = response.extensions().get().map_or_else(|| self.nodes.current(), |AnsweredBy(node)| *node);
         let piece = self.unless_silent(node, self.while_alive(node, response.chunk())).await?;
         piece.map_err(|error| self.unreachable(&error))
+    }
+
+    /// Sends a request, and marks its response for [`Client::body`] if the operation serves stored data.
+    pub(super) async fn start(&self, request: RequestBuilder, serves_content: bool) -> Result<Response> {
+        let mut response = self.send(request).await?;
+        if serves_content {
+            response.extensions_mut().insert(StoredData);
+        }
+        Ok(response)
+    }
+
+    /// The headers and the whole body of the response to a request that changes nothing. If the body breaks off, the next
+    /// node is asked.
+    pub(super) async fn read_whole(
+        &self,
+        request: RequestBuilder,
+        serves_content: bool,
+        limit: usize,
+    ) -> Result<(HeaderMap, Bytes)> {
+        for _ in 1..self.nodes.count() {
+            let Some(copy) = request.try_clone() else { break };
+            let node = self.nodes.current();
+            let mut response = self.start(copy, serves_content).await?;
+            let headers = std::mem::take(response.headers_mut());
+            match self.body(response, limit).await {
+                Err(Failure::Unreachable { .. }) => self.nodes.pass_over(node),
+                body => return Ok((headers, body?)),
+            }
+        }
+        let mut response = self.start(request, serves_content).await?;
+        let headers = std::mem::take(response.headers_mut());
+        Ok((headers, self.body(response, limit).await?))
+    }
+
+    pub(super) fn decode<T: DeserializeOwned>(&self, json: &[u8]) -> Result<T> {
+        read_json(json).with_context(|| {
+            format!("read the answer of {}: is it a KeplerFS node of this version?", self.nodes)
+        })
     }
 }

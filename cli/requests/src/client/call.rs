@@ -13,30 +13,35 @@ use std::time::Duration;
 
 use anyhow::Result;
 use bytes::Bytes;
-use kepler_protocol::api::endpoint::{self, Endpoint, Json, Lines, Nothing, Raw};
+use kepler_protocol::api::endpoint::{self, Endpoint, Json, Nothing, Raw};
 use reqwest::header::HeaderMap;
 use reqwest::{Body, Method, RequestBuilder, Response};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Client, MAX_JSON, read_json};
+use super::Client;
 use crate::condition::Condition;
 use crate::failure::{Effect, Failure};
+
+/// The largest JSON response that is read, in bytes. The stat of a file with a million chunks fits.
+pub(super) const MAX_JSON: usize = 1 << 30;
 
 /// A request that is ready to be sent. `R` is the kind of its response.
 #[must_use = "a call does nothing until it is sent"]
 pub struct Call<'a, R> {
-    client: &'a Client,
+    pub(super) client: &'a Client,
     request: RequestBuilder,
     /// Whether it changes nothing, so that a response that breaks off can be requested again.
     is_safe: bool,
+    /// Whether its response counts against the bandwidth limit.
+    serves_content: bool,
     response: PhantomData<fn() -> R>,
 }
 
 impl Client {
     /// A call of an operation that has no body.
     pub fn call<E: Endpoint<Body = Nothing>>(&self, operation: E) -> Call<'_, E::Response> {
-        Call::new(self, &self.http, method_of::<E>(), &operation.target())
+        Call::new(self, &self.http, method_of::<E>(), &operation)
     }
 
     /// A call of an operation with its JSON body.
@@ -45,12 +50,12 @@ impl Client {
         E: Endpoint<Body = Json<T>>,
         T: Serialize,
     {
-        Call::new(self, &self.http, method_of::<E>(), &operation.target()).map(|request| request.json(body))
+        Call::new(self, &self.http, method_of::<E>(), &operation).map(|request| request.json(body))
     }
 
     /// A call with a body of any length. No timeout covers it, so the caller watches its progress.
     pub fn call_streaming<E: Endpoint<Body = Raw>>(&self, operation: E, body: Body) -> Call<'_, E::Response> {
-        Call::new(self, &self.upload, method_of::<E>(), &operation.target()).map(|request| request.body(body))
+        Call::new(self, &self.upload, method_of::<E>(), &operation).map(|request| request.body(body))
     }
 
     /// The headers that a `GET` operation would answer with. The error has a status, but no explanation.
@@ -59,15 +64,16 @@ impl Client {
     /// As [`Call::response`].
     pub async fn head<E: Endpoint<Body = Nothing>>(&self, operation: E) -> Result<HeaderMap> {
         debug_assert_eq!(E::OPERATION.method, endpoint::Method::Get);
-        let call: Call<'_, Nothing> = Call::new(self, &self.http, Method::HEAD, &operation.target());
+        let call: Call<'_, Nothing> = Call::new(self, &self.http, Method::HEAD, &operation);
         Ok(std::mem::take(call.response().await?.headers_mut()))
     }
 }
 
 impl<'a, R> Call<'a, R> {
-    fn new(client: &'a Client, http: &reqwest::Client, method: Method, target: &str) -> Self {
+    fn new<E: Endpoint>(client: &'a Client, http: &reqwest::Client, method: Method, operation: &E) -> Self {
         let is_safe = method.is_safe();
-        Self { client, request: client.with(http, method, target), is_safe, response: PhantomData }
+        let request = client.prepare(http, method, &operation.target());
+        Self { client, request, is_safe, serves_content: E::OPERATION.serves_content, response: PhantomData }
     }
 
     fn map(self, change: impl FnOnce(RequestBuilder) -> RequestBuilder) -> Self {
@@ -96,7 +102,7 @@ impl<'a, R> Call<'a, R> {
     /// # Errors
     /// [`Failure::Problem`] with what the node said, or [`Failure::Unreachable`] if it said nothing.
     pub async fn response(self) -> Result<Response> {
-        self.client.send(self.request).await
+        self.client.start(self.request, self.serves_content).await
     }
 
     /// The headers and the whole body, of at most `limit` bytes.
@@ -105,7 +111,7 @@ impl<'a, R> Call<'a, R> {
     /// As [`Call::response`], or the body breaks off or is too long.
     pub async fn bytes(self, limit: usize) -> Result<(HeaderMap, Bytes)> {
         if self.is_safe {
-            return self.client.read(self.request, limit).await;
+            return self.client.read_whole(self.request, self.serves_content, limit).await;
         }
         let mut response = self.client.send(self.request).await?;
         let headers = std::mem::take(response.headers_mut());
@@ -140,18 +146,7 @@ impl<T: DeserializeOwned> Call<'_, Json<T>> {
     pub async fn send_for_headers(self) -> Result<(HeaderMap, T)> {
         let client = self.client;
         let (headers, json) = self.bytes(MAX_JSON).await?;
-        Ok((headers, client.shape(&json)?))
-    }
-}
-
-impl<T: DeserializeOwned> Call<'_, Lines<T>> {
-    /// Sends the request, and passes each line of the response to `each` as it arrives.
-    ///
-    /// # Errors
-    /// As [`Call::response`]; or the response breaks off, a line is not a `T`, or `each` fails.
-    pub async fn for_each(self, mut each: impl FnMut(T) -> Result<()>) -> Result<()> {
-        let client = self.client;
-        client.lines(self.response().await?, |line| each(read_json(line.as_bytes())?)).await
+        Ok((headers, client.decode(&json)?))
     }
 }
 

@@ -1,9 +1,9 @@
-//! JSON of a gateway, which may say anything.
+//! Parses JSON from a gateway, which is not trusted.
 
 use serde::de::DeserializeOwned;
 
-/// JSON of a gateway. Its texts have one line each: with a line break in one of them a gateway could say what it likes in
-/// the name of this program.
+/// Parses JSON from a gateway, and escapes the line breaks in its strings. With a line break, a gateway could forge a line
+/// of this program's output.
 ///
 /// # Errors
 /// It is not JSON, or not of this shape.
@@ -15,7 +15,7 @@ pub fn read_json<T: DeserializeOwned>(json: &[u8]) -> serde_json::Result<T> {
 fn on_one_line(json: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(json.len());
     let mut rest = json;
-    // A backslash begins an escape wherever it is not in one: outside of texts there is none.
+    // Backslashes occur only in strings, and each one outside an escape begins one.
     while let Some(at) = rest.iter().position(|byte| *byte == b'\\') {
         let (before, escape) = rest.split_at(at);
         out.extend_from_slice(before);

@@ -1,6 +1,6 @@
-//! The nodes that may be asked, and which of them is.
+//! The addresses of a client, and the current one.
 //!
-//! Whatever fails at one goes on at the next, and all that comes later as well: nobody waits twice for one that is down.
+//! After a node fails, all requests go to the next one, so that a client waits only once for a node that is down.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -11,7 +11,7 @@ use reqwest::{Request, Url};
 
 use crate::failure::Failure;
 
-/// Stands for whichever node is asked, in requests that are not directed yet.
+/// The placeholder for the address in a request that is not directed yet.
 pub const ANY_NODE: &str = "http://node";
 
 /// Addresses of nodes of one cluster; at least one.
@@ -25,7 +25,7 @@ impl Nodes {
     /// Reads addresses with commas between them.
     ///
     /// # Errors
-    /// [`Failure::Usage`] where one is no HTTP address.
+    /// [`Failure::Usage`] if one is not an HTTP address.
     pub fn parse(text: &str) -> Result<Self, Failure> {
         let urls: Vec<String> =
             text.split(',').map(|url| url.trim().trim_end_matches('/').to_owned()).collect();
@@ -40,37 +40,37 @@ impl Nodes {
         Ok(Self { urls: urls.into(), current: Arc::default() })
     }
 
-    /// How many there are.
+    /// The number of addresses.
     pub fn count(&self) -> usize {
         self.urls.len()
     }
 
-    /// The number of the one that is asked now.
+    /// The number of the current node.
     pub fn current(&self) -> usize {
         self.current.load(Ordering::Relaxed)
     }
 
-    /// The address of the one that is asked now.
+    /// The address of the current node.
     pub fn address(&self) -> &str {
         self.address_of(self.current())
     }
 
-    /// The address of the one with this number.
+    /// The address of the node with this number.
     pub fn address_of(&self, node: usize) -> &str {
         &self.urls[node]
     }
 
-    /// How it is asked: `http` or `https`.
+    /// The current node's scheme: `http` or `https`.
     pub fn scheme(&self) -> &str {
         self.address().split(':').next().unwrap_or("http")
     }
 
-    /// Whether any is asked by https.
+    /// Whether any address uses https.
     pub fn any_https(&self) -> bool {
         self.urls.iter().any(|url| url.starts_with("https:"))
     }
 
-    /// Whether the address of the one that is asked now works on this machine alone.
+    /// Whether the current node's address works only on this machine.
     pub fn is_local(&self) -> bool {
         let url = Url::parse(self.address()).ok();
         let host = url.as_ref().and_then(Url::host_str).unwrap_or_default();
@@ -80,13 +80,13 @@ impl Nodes {
         }
     }
 
-    /// Goes on to the next, unless somebody else has since `failed` was asked.
+    /// Makes the node after `failed` current, unless another request has already moved on.
     pub fn pass_over(&self, failed: usize) {
         let next = (failed + 1) % self.urls.len();
         let _ = self.current.compare_exchange(failed, next, Ordering::Relaxed, Ordering::Relaxed);
     }
 
-    /// Has a request, made to [`ANY_NODE`], go to this one.
+    /// Replaces [`ANY_NODE`] in a request with the address of the node `to`.
     pub fn direct(&self, request: &mut Request, to: usize) {
         let rest = request.url().as_str().strip_prefix(ANY_NODE).map(str::to_owned);
         let url = rest.and_then(|rest| Url::parse(&format!("{}{rest}", self.urls[to])).ok());
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_fails_is_passed_over_once_however_many_notice() {
+    fn a_failed_node_is_passed_over_once_however_many_requests_fail() {
         let nodes = Nodes::parse("http://a:1, http://b:2/").expect("two addresses");
         assert_eq!(
             (nodes.count(), nodes.current(), nodes.to_string().as_str()),

@@ -1,32 +1,35 @@
-//! https: whom to believe that they are a node, and what to say of who is not.
+//! https: which certificates are trusted, and the advice for one that is not.
 
 use std::error::Error;
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
+use std::time::Duration;
 
+use kepler_protocol::api::endpoint::{CheckLiveness, Endpoint as _};
 use kepler_protocol::typed;
+use reqwest::tls::TlsInfo;
 use reqwest::{Certificate, ClientBuilder};
 use rustls::CertificateError;
 
 use super::nodes::Nodes;
 use crate::failure::Failure;
 
-/// The most bytes of a file of authorities that are read.
+/// The most bytes that are read of a CA file.
 const MAX_FILE: u64 = 4 << 20;
 
-/// Who may say that a certificate is a node's.
+/// The certificate authorities that a client trusts.
 pub enum Trust {
-    /// Nobody is asked: all addresses are plain HTTP.
+    /// None, because all addresses are plain HTTP.
     Nobody,
     /// The authorities that this system trusts.
     System,
-    /// These alone.
+    /// Only these.
     Private(Vec<Certificate>),
 }
 
 impl Trust {
-    /// What addresses need, by the file of authorities if there is one.
+    /// The authorities for these addresses: those of the CA file, if one is given.
     ///
     /// # Errors
     /// [`Failure::Usage`] where the file cannot be read or holds no certificate.
@@ -48,7 +51,7 @@ impl Trust {
         Ok(Self::Private(found))
     }
 
-    /// The beginning of a client that trusts them. Those of the system are only read where they are needed.
+    /// A builder of a client that trusts them. The system's certificates are read only if they are needed.
     pub fn builder(&self) -> ClientBuilder {
         let builder = reqwest::Client::builder();
         match self {
@@ -58,7 +61,7 @@ impl Trust {
         }
     }
 
-    /// What to say where no client can be made.
+    /// The context of the error if no client can be built.
     pub const fn advice(&self) -> &'static str {
         match self {
             Self::Nobody => "set up HTTP",
@@ -71,7 +74,7 @@ impl Trust {
     }
 }
 
-/// What was wrong, if a request ended because a node did not prove who it is, and what to do.
+/// The cause and the advice, if a request failed in the TLS handshake.
 pub fn refusal(error: &reqwest::Error) -> Option<(String, &'static str)> {
     let error = tls_error(error)?;
     let advice = match error {
@@ -93,6 +96,16 @@ pub fn refusal(error: &reqwest::Error) -> Option<(String, &'static str)> {
     Some((error.to_string(), advice))
 }
 
+/// The certificate at an https address in DER, whether or not it is valid; `None` if nothing speaks https there.
+pub async fn peer_certificate(url: &str, timeout: Duration) -> Option<Vec<u8>> {
+    // An expired certificate has to be read too. The request carries no token, and the response is not used.
+    let builder = reqwest::Client::builder().tls_danger_accept_invalid_certs(true).tls_info(true);
+    let http =
+        builder.redirect(reqwest::redirect::Policy::none()).no_proxy().timeout(timeout).build().ok()?;
+    let response = http.head(format!("{url}{}", CheckLiveness.target())).send().await.ok()?;
+    Some(response.extensions().get::<TlsInfo>()?.peer_certificate()?.to_vec())
+}
+
 /// The cause that TLS gave, however deep it is wrapped.
 fn tls_error(error: &reqwest::Error) -> Option<&rustls::Error> {
     let mut next: Option<&(dyn Error + 'static)> = error.source();
@@ -100,7 +113,7 @@ fn tls_error(error: &reqwest::Error) -> Option<&rustls::Error> {
         if let Some(found) = cause.downcast_ref() {
             return Some(found);
         }
-        // What such an error wraps is not its source, but has it.
+        // The `source` of an `io::Error` skips the error that it wraps.
         next = match cause.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
             Some(inner) => Some(inner),
             None => cause.source(),

@@ -1,29 +1,30 @@
 //! Leaving a node that has stopped answering, in seconds and not after a minute of silence.
 //!
-//! A request may rightly take long. So it is not the request that gets a deadline, but a probe beside it.
+//! A request may take long for good reasons, so the timeout applies to a probe that runs beside it.
 
 use std::time::Duration;
 
 use anyhow::Result;
 use kepler_protocol::api::NodeStatus;
+use kepler_protocol::api::endpoint::{CheckLiveness, Endpoint as _, GetStatus};
 use reqwest::Method;
 
 use super::{Client, SILENCE};
 use crate::failure::Failure;
 
-/// Between two probes of a node that keeps somebody waiting.
+/// The pause between two probes of a node while a request waits.
 const BETWEEN: Duration = Duration::from_secs(1);
 
 /// How long a probe may take.
 const PROBE: Duration = Duration::from_secs(5);
 
-/// Which of the nodes gave an answer; among its extensions.
+/// An extension of a response: the number of the node that sent it.
 #[derive(Clone, Copy)]
 pub(super) struct AnsweredBy(pub usize);
 
 impl Client {
-    /// A client of the same nodes, with connections of its own, that leaves one which is frozen or unplugged. For who knows what to do
-    /// about a request that may have been done.
+    /// A client of the same nodes, with its own connections, that leaves a frozen or unplugged node. Its caller must handle
+    /// requests whose effect is unknown.
     ///
     /// # Errors
     /// As [`Client::new`].
@@ -69,7 +70,8 @@ impl Client {
     /// Asked twice, because the first look may fall between two transfers.
     async fn is_transferring(&self, node: usize) -> bool {
         let transfers = async || {
-            let mut request = self.request(Method::GET, "/v1/status").timeout(PROBE).build().ok()?;
+            let mut request =
+                self.prepare(&self.http, Method::GET, &GetStatus.target()).timeout(PROBE).build().ok()?;
             self.nodes.direct(&mut request, node);
             let status: NodeStatus = self.http.execute(request).await.ok()?.json().await.ok()?;
             Some(status.transfers)
@@ -90,8 +92,9 @@ impl Client {
         let silence = async {
             loop {
                 tokio::time::sleep(BETWEEN).await;
-                let probe = self.http.get(format!("{}/healthz", self.nodes.address_of(node))).timeout(PROBE);
-                // One that is stopping takes no connections, and still finishes what it has begun.
+                let url = format!("{}{}", self.nodes.address_of(node), CheckLiveness.target());
+                let probe = self.http.get(url).timeout(PROBE);
+                // A node that is stopping refuses connections, but still finishes its requests.
                 if probe.send().await.is_err_and(|error| !is_refused(&error)) {
                     return;
                 }

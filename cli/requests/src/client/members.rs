@@ -1,0 +1,64 @@
+//! Clients of the other members of a cluster, and which of their addresses may get the token.
+
+use anyhow::Result;
+use kepler_protocol::api::MemberInfo;
+use kepler_protocol::api::endpoint::{GetCluster, GetMe};
+use kepler_protocol::invitation::{host_and_port, is_private_host};
+
+use super::Client;
+use crate::address;
+use crate::failure::Cause;
+use crate::login::Login;
+
+impl Client {
+    /// A client of another node of the same cluster.
+    ///
+    /// # Errors
+    /// As [`Client::new`].
+    pub fn at(&self, addr: &str, http_port: u16) -> Result<Self> {
+        let scheme = self.nodes.scheme();
+        Self::new(&Login {
+            url: format!("{scheme}://{}", host_and_port(addr, http_port)),
+            ..self.login.clone()
+        })
+    }
+
+    /// The same client, which fails over to the other members. If several addresses were given, or one uses https, it keeps
+    /// to those.
+    pub async fn with_members(self) -> Self {
+        if self.nodes.count() > 1 || self.nodes.any_https() {
+            return self;
+        }
+        let cluster = self.call(GetCluster).send().await;
+        let members = cluster.map(|cluster| cluster.members).unwrap_or_default();
+        let url = |member: &MemberInfo| format!("http://{}", host_and_port(&member.addr, member.http_port));
+        let own = self.nodes.address().to_owned();
+        let stays_at_home = address::is_private(&own) && self.may_have_automatic_https().await;
+        let is_usable = |member: &&MemberInfo| {
+            has_open_gateway(member) && (!stays_at_home || is_private_host(&member.addr))
+        };
+        let others = members.iter().filter(is_usable).map(url).filter(|url| *url != own);
+        let urls: Vec<String> = std::iter::once(own.clone()).chain(others).collect();
+        match Self::new(&Login { url: urls.join(","), ..self.login.clone() }) {
+            Ok(client) => {
+                Self { as_of: self.as_of, listener: self.listener, unused_login: self.unused_login, ..client }
+            }
+            Err(_) => self,
+        }
+    }
+
+    /// Whether members may refuse plain HTTP from outside, so that the token must not be sent that way. This is assumed
+    /// unless the node denies it or predates automatic https.
+    pub async fn may_have_automatic_https(&self) -> bool {
+        match self.call(GetMe).send().await {
+            Ok(me) => me.automatic_https,
+            Err(error) => Cause::of(&error) != Cause::NotFound,
+        }
+    }
+}
+
+/// Whether a member's address leads to its gateway. The address of a member behind a NAT may belong to another machine in
+/// this network, which must not get the token.
+pub fn has_open_gateway(member: &MemberInfo) -> bool {
+    member.http_port != 0 && member.relays.is_empty()
+}

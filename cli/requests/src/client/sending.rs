@@ -1,0 +1,182 @@
+//! Sends a request, repeats it on another node where that is safe, and turns an error into a [`Failure`].
+
+use anyhow::Result;
+use kepler_protocol::api::Problem;
+use reqwest::header::CONTENT_TYPE;
+use reqwest::{Method, Request, RequestBuilder, Response, StatusCode};
+
+use super::nodes::ANY_NODE;
+use super::watchdog::AnsweredBy;
+use super::{Client, Failover, read_json, tls};
+use crate::failure::{Effect, Failure};
+
+/// The longest problem document that is read, in bytes.
+const MAX_PROBLEM: usize = 64 << 10;
+
+impl Client {
+    /// A request with the client's version and credentials. It is not directed to a node yet.
+    pub(super) fn prepare(&self, http: &reqwest::Client, method: Method, target: &str) -> RequestBuilder {
+        let request = http
+            .request(method, format!("{ANY_NODE}{target}"))
+            .header("Kepler-Client", concat!("kepler/", env!("CARGO_PKG_VERSION")));
+        match &self.login.token {
+            Some(token) => request.bearer_auth(token),
+            None => request,
+        }
+    }
+
+    /// Sends a request, and returns its response if that is a success.
+    ///
+    /// If a node fails, the next one is asked, provided that the body can be sent twice, and the request changes nothing or
+    /// was not applied.
+    ///
+    /// # Errors
+    /// [`Failure::Problem`] with what the node said, [`Failure::Unreachable`] if it said nothing.
+    pub async fn send(&self, request: RequestBuilder) -> Result<Response> {
+        let (http, request) = request.build_split();
+        let request = request.map_err(|error| self.unreachable(&error))?;
+        let mut failover = self.failover();
+        let mut no_quorum = None;
+        loop {
+            let Some(copy) = request.try_clone() else { return Ok(self.attempt(&http, request).await?) };
+            let failure = match self.attempt(&http, copy).await {
+                Ok(response) => return Ok(response),
+                Err(failure) => failure,
+            };
+            let is_repeated = failure.can_repeat(request.method().is_safe()) && failover.next(&failure).await;
+            match (failure, no_quorum.take()) {
+                (Failure::Problem(problem), _) if is_repeated && problem.kind == "no-quorum" => {
+                    no_quorum = Some(problem)
+                }
+                (_, earlier) if is_repeated => no_quorum = earlier,
+                // The answer of a node that is up says more than the silence of one that is down.
+                (Failure::Unreachable { effect: Effect::NotApplied, .. }, Some(problem)) => {
+                    return Err(Failure::Problem(problem).into());
+                }
+                (failure, _) => return Err(failure.into()),
+            }
+        }
+    }
+
+    /// The retries that one request has.
+    pub fn failover(&self) -> Failover {
+        Failover::new(self.nodes.count())
+    }
+
+    /// Sends a request to the current node. If that node is down, later requests go to the next one.
+    async fn attempt(&self, http: &reqwest::Client, mut request: Request) -> Result<Response, Failure> {
+        let node = self.nodes.current();
+        self.nodes.direct(&mut request, node);
+        let changes = !request.method().is_safe();
+        let is_upload = request.body().is_some_and(|body| body.as_bytes().is_none());
+        let answer = self.while_alive(node, http.execute(request));
+        let answer = if is_upload { answer.await } else { self.unless_silent(node, answer).await };
+        let noting_doubt = |failure| if changes { with_doubt(failure) } else { failure };
+        let failure = match answer.map_err(noting_doubt)? {
+            Ok(mut response) if response.status().is_success() => {
+                response.extensions_mut().insert(AnsweredBy(node));
+                return Ok(response);
+            }
+            Ok(response) => noting_doubt(self.problem(response).await),
+            Err(error) => noting_doubt(self.unreachable(&error)),
+        };
+        if failure.can_repeat(true) {
+            self.nodes.pass_over(node);
+        }
+        Err(failure)
+    }
+
+    /// The failure that an error response stands for.
+    async fn problem(&self, response: Response) -> Failure {
+        let status = response.status();
+        let may_be_proxy = may_be_proxy_outage(&response);
+        let text = self.body(response, MAX_PROBLEM).await.unwrap_or_default();
+        let document = read_json(&text);
+        if may_be_proxy && document.is_err() {
+            return self.behind_proxy(status);
+        }
+        let mut problem = document.unwrap_or_else(|_| Problem {
+            kind: "unknown-answer".to_owned(),
+            title: status.to_string(),
+            status: status.as_u16(),
+            detail: format!(
+                "{} answered {status}: run `kepler version` to check that it is a KeplerFS node",
+                self.nodes
+            ),
+            answered: None,
+            needed: None,
+            quota: None,
+        });
+        if problem.status == 401 && problem.kind != "wrong-password" {
+            problem.detail = match &self.unused_login {
+                Some(saved) => format!(
+                    "{url} needs a key, and your saved login is only for {saved}: use that address in --url or \
+                     KEPLER_URL, or run `kepler login {url}`",
+                    url = self.nodes.address()
+                ),
+                None => format!("{}: set --token or KEPLER_TOKEN, or use `kepler login`", problem.detail),
+            };
+        }
+        Failure::Problem(Box::new(problem))
+    }
+
+    /// The failure when no response arrived, or it broke off.
+    pub fn unreachable(&self, error: &reqwest::Error) -> Failure {
+        let mut reason = error.to_string();
+        let mut source = std::error::Error::source(error);
+        while let Some(cause) = source {
+            reason = cause.to_string();
+            source = cause.source();
+        }
+        if error.is_builder() {
+            return Failure::Usage(format!("invalid request: {reason}"));
+        }
+        if let Some((reason, advice)) = tls::refusal(error) {
+            return Failure::Insecure { url: self.nodes.address().to_owned(), reason, advice };
+        }
+        let effect = if error.is_connect() { Effect::NotApplied } else { Effect::Unknown };
+        Failure::Unreachable { url: self.nodes.to_string(), reason, effect, proxy_status: None }
+    }
+
+    /// The failure when a reverse proxy got no answer from the node. The proxy does not say whether it passed the request on.
+    fn behind_proxy(&self, status: StatusCode) -> Failure {
+        Failure::Unreachable {
+            url: self.nodes.to_string(),
+            reason: format!("a proxy answered {status}"),
+            effect: Effect::Unknown,
+            proxy_status: Some(status.as_u16()),
+        }
+    }
+
+    /// The failure when a node got a request and did not answer.
+    pub fn silent(&self, reason: &str) -> Failure {
+        Failure::Unreachable {
+            url: self.nodes.to_string(),
+            reason: reason.to_owned(),
+            effect: Effect::Unknown,
+            proxy_status: None,
+        }
+    }
+
+    /// The failure when a node's report of a long operation ends without a result.
+    pub fn interrupted(&self) -> Failure {
+        Failure::Interrupted(self.nodes.to_string())
+    }
+}
+
+/// Whether a response may be a reverse proxy's report that the node behind it did not answer. A node's own errors are problem
+/// documents, also in the headers of a response to `HEAD`. Cloudflare uses the statuses from 520 on.
+fn may_be_proxy_outage(response: &Response) -> bool {
+    let media_type = response.headers().get(CONTENT_TYPE);
+    let is_from_node =
+        media_type.is_some_and(|kind| kind.as_bytes().starts_with(b"application/problem+json"));
+    matches!(response.status().as_u16(), 502..=504 | 520..=530) && !is_from_node
+}
+
+/// Adds to the failure of a request that changes something that it may have been carried out.
+fn with_doubt(mut failure: Failure) -> Failure {
+    if let Failure::Unreachable { reason, effect: Effect::Unknown, .. } = &mut failure {
+        reason.push_str("; the request may have taken effect: check before you retry");
+    }
+    failure
+}
