@@ -19,14 +19,14 @@ use std::time::SystemTime;
 
 use anyhow::Result;
 use jiff::tz::TimeZone;
-use kepler_protocol::api::{AsOf, FolderHistory, Trash};
+use kepler_protocol::api::endpoint::{GetHistoryPolicy, ListTrash};
+use kepler_protocol::api::{AsOf, FolderHistory};
 use kepler_protocol::name::Name;
 use kepler_protocol::time::UnixMillis;
 use kepler_protocol::typed;
 use kepler_requests::given::{as_folder, in_folder};
 use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_terminal::output::Output;
-use reqwest::Method;
 use serde_json::json;
 
 use super::target::{explain_folder, explain_missing};
@@ -49,10 +49,11 @@ pub async fn client_at(client: &Client, output: &Output, folder: &str, at: Optio
 /// Asks a node what `at` means in `folder`, and warns of subfolders whose history does not reach back that far. Also
 /// returns whether there are none.
 async fn resolve(client: &Client, output: &Output, folder: &str, at: &str) -> Result<(AsOf, bool)> {
-    let query =
-        [("folder", folder_parameter(folder)?), ("as_of", in_local_zone(client, output, folder, at).await?)];
-    let FolderHistory { as_of, incomplete, may_be_stale, .. } =
-        client.fetch(client.request(Method::GET, "/v1/history").query(&query)).await?;
+    let policy = GetHistoryPolicy {
+        folder: Some(folder_parameter(folder)?),
+        as_of: Some(in_local_zone(client, output, folder, at).await?),
+    };
+    let FolderHistory { as_of, incomplete, may_be_stale, .. } = client.call(policy).send().await?;
     if may_be_stale {
         let text = "files may be missing or outdated: too few nodes are up to confirm them";
         output.warn(&json!({ "type": "stale" }), text);
@@ -93,10 +94,9 @@ async fn explain_any_folder(
     name: &Name,
     advice: &str,
 ) -> anyhow::Error {
-    let query = [("prefix", in_folder(name.as_str())), ("limit", "1".to_owned())];
-    let trash = client.request(Method::GET, "/v1/trash").query(&query);
+    let first = ListTrash { prefix: Some(in_folder(name.as_str())), limit: Some(1), ..ListTrash::default() };
     if error.status() == Some(404)
-        && client.fetch::<Trash>(trash).await.is_ok_and(|trash| !trash.files.is_empty())
+        && client.call(first).send().await.is_ok_and(|trash| !trash.files.is_empty())
     {
         return explain_missing(error, format!("{name} is a folder with deleted files: {advice}"));
     }

@@ -1,21 +1,16 @@
 //! `kepler locate`.
 
 use anyhow::Result;
-use kepler_protocol::api::{ChunkCoding, HeldShard, Located, LocatedChunk};
+use kepler_protocol::api::endpoint::LocateFile;
+use kepler_protocol::api::{ChunkCoding, HeldShard, LocatedChunk};
 use kepler_protocol::name::Name;
 use kepler_protocol::node_id::NodeId;
 use kepler_requests::Client;
 use kepler_terminal::output::{Output, size};
-use reqwest::Method;
 
 /// Explains where a file's chunks belong, and shows who holds them.
 pub async fn run(client: &Client, output: &Output, name: &Name, if_down: Option<NodeId>) -> Result<()> {
-    let path = Client::file_path(name).replacen("/v1/files/", "/v1/locate/", 1);
-    let mut request = client.request(Method::GET, &path);
-    if let Some(node) = if_down {
-        request = request.query(&[("if_down", node.as_str())]);
-    }
-    let located: Located = client.parse(client.send(request).await?).await?;
+    let located = client.call(LocateFile { name: name.clone(), if_down }).send().await?;
     output.print(&located.chunks, |chunks| {
         let mut text = format!("{}  version {}\n", located.name, located.version);
         for chunk in chunks {

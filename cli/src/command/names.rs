@@ -4,12 +4,12 @@ use std::pin::pin;
 
 use anyhow::{Context as _, Result};
 use futures::TryStreamExt as _;
-use kepler_protocol::api::{self, FileEntry, Stat};
+use kepler_protocol::api::endpoint::{DeleteFile, StatFile};
+use kepler_protocol::api::{self, FileEntry};
 use kepler_protocol::name::Name;
 use kepler_requests::Client;
 use kepler_requests::given::{as_folder, in_folder, no_such, parse};
 use kepler_terminal::output::{Output, count, size, table};
-use reqwest::Method;
 use serde_json::json;
 
 use super::folders;
@@ -77,12 +77,8 @@ pub async fn rm(
             continue;
         }
         let name = parse(given)?;
-        let mut request =
-            client.request(Method::DELETE, &Client::file_path(&name)).query(&[("durability", durability)]);
-        if let Some(version) = version {
-            request = request.query(&[("version", version)]);
-        }
-        if let Err(mut error) = client.send(request).await.with_context(|| format!("rm {name}")) {
+        let delete = DeleteFile { name: name.clone(), version: version.map(str::to_owned), durability };
+        if let Err(mut error) = client.call(delete).send().await.with_context(|| format!("rm {name}")) {
             if let Some(version) = version {
                 let detail =
                     format!("{name} has no current version {version}: --purge destroys an earlier one");
@@ -95,13 +91,9 @@ pub async fn rm(
     Ok(())
 }
 
-fn stat_path(name: &Name) -> String {
-    Client::file_path(name).replacen("/v1/files/", "/v1/stat/", 1)
-}
-
 /// Shows everything known of a file.
 pub async fn stat(client: &Client, output: &Output, name: &Name) -> Result<()> {
-    let stat: Stat = client.json(&stat_path(name)).await?;
+    let stat = client.call(StatFile { name: name.clone() }).send().await?;
     output.print(&stat, |stat| {
         let mut lines = vec![format!("{}  ({} consistency)", stat.name, stat.consistency)];
         for version in &stat.versions {

@@ -1,12 +1,12 @@
 //! `kepler quota`: how much folders may hold, and do.
 
 use anyhow::{Context as _, Result};
-use kepler_protocol::api::{NewQuota, Quota, Quotas};
+use kepler_protocol::api::endpoint::{ListQuotas, RemoveQuota, SetQuota};
+use kepler_protocol::api::{NewQuota, Quota};
 use kepler_protocol::name::Name;
 use kepler_requests::Client;
 use kepler_requests::given::as_folder;
 use kepler_terminal::output::{Output, size, table};
-use reqwest::Method;
 use serde_json::json;
 
 use crate::args::Most;
@@ -14,7 +14,7 @@ use crate::args::Most;
 /// Shows quotas, that of one folder, or sets it.
 ///
 /// # Errors
-/// As [`Client::send`].
+/// A request fails.
 pub async fn run(client: &Client, output: &Output, folder: Option<&str>, most: Option<Most>) -> Result<()> {
     let folder = folder.map(as_folder).transpose()?;
     if let (Some(folder), Some(Most(bytes))) = (&folder, most) {
@@ -24,7 +24,7 @@ pub async fn run(client: &Client, output: &Output, folder: Option<&str>, most: O
             None => format!("{folder} has no quota"),
         });
     }
-    let mut known: Quotas = client.json("/v1/quotas").await?;
+    let mut known = client.call(ListQuotas).send().await?;
     if let Some(folder) = &folder {
         known.quotas.retain(|quota| quota.folder == *folder);
     }
@@ -44,13 +44,12 @@ fn row(quota: &Quota) -> [String; 5] {
 /// Sets how many bytes the files in a folder may have together, any number with `None`.
 ///
 /// # Errors
-/// As [`Client::send`].
+/// A request fails.
 pub async fn set(client: &Client, folder: &Name, bytes: Option<u64>) -> Result<()> {
-    let path = Client::file_path(folder).replacen("/v1/files/", "/v1/quotas/", 1);
-    let request = match bytes {
-        Some(bytes) => client.request(Method::PUT, &path).json(&NewQuota { bytes }),
-        None => client.request(Method::DELETE, &path),
+    let name = folder.clone();
+    let call = match bytes {
+        Some(bytes) => client.call_with(SetQuota { name }, &NewQuota { bytes }),
+        None => client.call(RemoveQuota { name }),
     };
-    client.send(request).await.with_context(|| format!("quota {folder}"))?;
-    Ok(())
+    call.send().await.with_context(|| format!("quota {folder}"))
 }

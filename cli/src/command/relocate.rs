@@ -7,15 +7,14 @@ use anyhow::{Context as _, Result};
 use futures::TryStreamExt as _;
 use futures::stream::FuturesUnordered;
 use indicatif::ProgressBar;
+use kepler_protocol::api::endpoint::{CopyFile, Json, MoveFile};
 use kepler_protocol::api::{CopyRequest, FileEntry, FolderRequest, Receipt};
 use kepler_protocol::name::Name;
 use kepler_requests::given::{as_folder, in_folder, no_such, parse};
-use kepler_requests::{Cause, Client, Failure};
+use kepler_requests::{Call, Cause, Client, Condition, ErrorExt as _, Failure};
 use kepler_terminal::confirm::{Confirm, Policy};
 use kepler_terminal::output::Output;
 use kepler_transfer::TRANSFERS;
-use kepler_transfer::upload::Condition;
-use reqwest::Method;
 
 use super::folders::{self, is_there};
 use super::put::{condition, describe};
@@ -63,7 +62,7 @@ pub async fn copy(client: &Client, output: &Output, copy: Copy, of: Of) -> Resul
         to: parse(&target(&copy))?,
         durability: copy.durability.into(),
     };
-    match (file(client, output, "/v1/copy", &request, copy.replace).await, &request.from) {
+    match (file(client, output, &request, true, copy.replace).await, &request.from) {
         (Err(error), Some(from)) => Err(explain_folder(client, error, from, "add -r to copy it").await),
         (copied, _) => copied,
     }
@@ -85,7 +84,7 @@ pub async fn rename(client: &Client, output: &Output, copy: Copy) -> Result<()> 
         to: parse(&target(&into_existing_folder(client, &copy).await?))?,
         durability: copy.durability.into(),
     };
-    match file(client, output, "/v1/move", &request, copy.replace).await {
+    match file(client, output, &request, false, copy.replace).await {
         // No file: perhaps a folder.
         Err(error)
             if Cause::of(&error) == Cause::NotFound && is_there(client, &as_folder(&copy.from)?).await? =>
@@ -118,16 +117,15 @@ async fn into_existing_folder(client: &Client, copy: &Copy) -> Result<Copy> {
 async fn file(
     client: &Client,
     output: &Output,
-    path: &str,
     request: &CopyRequest,
+    copies: bool,
     replace: Replace,
 ) -> Result<()> {
     let confirm = Confirm::new(replace, output.is_json());
     let policy = confirm.policy();
     let mut condition_of_to = if policy == Policy::Replace { Condition::None } else { Condition::Absent };
-    let response = loop {
-        let post = client.request(Method::POST, path).json(request);
-        match client.send(condition_of_to.put_on(post)).await {
+    let receipt = loop {
+        match call(client, request, copies).condition(&condition_of_to).send().await {
             Err(error) if Cause::of(&error) == Cause::PreconditionFailed && policy == Policy::Ask => {
                 match condition(client, &confirm, &request.to, &ProgressBar::hidden()).await? {
                     Some(next) => condition_of_to = next,
@@ -138,7 +136,15 @@ async fn file(
             answer => break answer?,
         }
     };
-    output.print(&client.parse::<Receipt>(response).await?, describe)
+    output.print(&receipt, describe)
+}
+
+/// The call that copies or moves one file. The durability is in its body, where every release reads it.
+fn call<'a>(client: &'a Client, request: &CopyRequest, copies: bool) -> Call<'a, Json<Receipt>> {
+    match copies {
+        true => client.call_with(CopyFile::default(), request),
+        false => client.call_with(MoveFile::default(), request),
+    }
 }
 
 /// Copies or moves a folder. If the target exists, the two are merged and files with the same names replaced, once `replace` or
@@ -159,10 +165,7 @@ async fn folder(client: &Client, output: &Output, copy: &Copy, copies: bool) -> 
     let mut request = FolderRequest { from, to, overwrite: asks || confirm.policy() == Policy::Replace };
     let names = match folders::relocate(client, output, &request, copies, 0).await {
         // An older node refuses the field with 400, and a node beside older members refuses the job with 409.
-        Err(error)
-            if request.overwrite
-                && matches!(error.downcast_ref(), Some(Failure::Problem(p)) if matches!(p.status, 400 | 409)) =>
-        {
+        Err(error) if request.overwrite && matches!(error.status(), Some(400 | 409)) => {
             request.overwrite = false;
             let replaced = replace_files(client, copy, &request.from, &request.to, copies).await?;
             // A copied file is still in the source, and is counted with the others.
@@ -179,7 +182,6 @@ async fn replace_files(client: &Client, copy: &Copy, from: &Name, to: &Name, cop
         // What one file replaced could be another that is yet to go: nodes refuse that, name by name.
         return Ok(0);
     }
-    let path = if copies { "/v1/copy" } else { "/v1/move" };
     let replace = async |from: Name, to: Name| {
         let request = CopyRequest {
             from: Some(from),
@@ -189,7 +191,7 @@ async fn replace_files(client: &Client, copy: &Copy, from: &Name, to: &Name, cop
             to,
             durability: copy.durability.into(),
         };
-        match client.send(client.request(Method::POST, path).json(&request)).await {
+        match call(client, &request, copies).send().await {
             // Somebody deleted it meanwhile.
             Err(error) if Cause::of(&error) == Cause::NotFound => Ok(0),
             sent => sent.map(|_| 1).with_context(|| format!("replace {}", request.to)),

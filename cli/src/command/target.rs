@@ -1,17 +1,17 @@
 //! Tells whether a name that was given for a file is a folder of the store, and explains the refusal of a name.
 
 use anyhow::Result;
+use kepler_protocol::api::endpoint::GetFile;
 use kepler_protocol::name::Name;
 use kepler_requests::given::as_folder;
-use kepler_requests::{Cause, Client, ErrorExt as _, Failure};
-use reqwest::Method;
+use kepler_requests::{Cause, Client, ErrorExt as _};
 
 use super::folders::is_there;
 
 /// Whether `name` is a folder and not also a file. A key that may not list the folder is told that it is none.
 ///
 /// # Errors
-/// As [`Client::send`].
+/// A request fails.
 pub async fn is_folder(client: &Client, name: &Name) -> Result<bool> {
     let Ok(folder) = as_folder(name.as_str()) else { return Ok(false) };
     match is_there(client, &folder).await {
@@ -19,7 +19,7 @@ pub async fn is_folder(client: &Client, name: &Name) -> Result<bool> {
         Err(error) if !matches!(error.status(), Some(401 | 403 | 404)) => return Err(error),
         _ => return Ok(false),
     }
-    match client.send(client.request(Method::HEAD, &Client::file_path(name))).await {
+    match client.head(GetFile::new(name.clone())).await {
         Err(error) if Cause::of(&error) == Cause::NotFound => Ok(true),
         file => file.map(|_| false),
     }
@@ -40,7 +40,7 @@ pub async fn explain_folder(
 
 /// If `error` is a node's answer that something does not exist, makes it say `detail`.
 pub fn explain_missing(mut error: anyhow::Error, detail: String) -> anyhow::Error {
-    if let Some(Failure::Problem(problem)) = error.downcast_mut()
+    if let Some(problem) = error.problem_mut()
         && problem.status == 404
     {
         problem.detail = detail;
@@ -50,7 +50,7 @@ pub fn explain_missing(mut error: anyhow::Error, detail: String) -> anyhow::Erro
 
 /// If `error` refuses a write of `name` under `--no-clobber`, makes it say so in the terms of the command line.
 pub fn explain_no_clobber(mut error: anyhow::Error, name: &Name) -> anyhow::Error {
-    if let Some(Failure::Problem(problem)) = error.downcast_mut()
+    if let Some(problem) = error.problem_mut()
         && problem.status == 412
     {
         problem.detail = format!("{name} already exists, and --no-clobber keeps it");

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kepler_protocol::access::{CallerId, KeyId};
 use kepler_protocol::api;
+use kepler_protocol::api::endpoint::ListAuthors;
 use kepler_requests::Client;
 
 /// Names by key id.
@@ -13,10 +14,10 @@ pub struct Authors(BTreeMap<KeyId, String>);
 impl Authors {
     /// Asks for the names. A node of an earlier release has none, and the ids are shown instead.
     pub async fn of(client: &Client, callers: impl Iterator<Item = &CallerId>) -> Self {
-        let ids: BTreeSet<&str> = callers.filter_map(CallerId::key).map(KeyId::as_str).collect();
+        let ids: BTreeSet<String> = callers.filter_map(CallerId::key).map(KeyId::to_string).collect();
         let mut names = BTreeMap::new();
         for ids in Vec::from_iter(ids).chunks(api::MAX_AUTHORS) {
-            let found = client.json::<api::Authors>(&format!("/v1/authors?ids={}", ids.join(","))).await;
+            let found = client.call(ListAuthors { ids: ids.to_vec() }).send().await;
             names.extend(found.unwrap_or_default().names);
         }
         Self(names)

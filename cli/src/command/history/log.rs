@@ -1,11 +1,11 @@
 //! `kepler log`: the versions of a file.
 
 use anyhow::Result;
-use kepler_protocol::api::{EndReason, HistoryVersion, Versions};
+use kepler_protocol::api::endpoint::ListVersions;
+use kepler_protocol::api::{EndReason, HistoryVersion};
 use kepler_protocol::name::Name;
 use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_terminal::output::{Output, size, table};
-use reqwest::Method;
 
 use super::authors::Authors;
 use super::explain_any_folder;
@@ -19,16 +19,17 @@ const PAGE: u32 = 1000;
 /// # Errors
 /// The name has no versions, or the node fails.
 pub async fn run(client: &Client, output: &Output, Log { name, limit }: Log) -> Result<()> {
-    let path = Client::file_path(&name).replacen("/v1/files/", "/v1/versions/", 1);
-    let (mut left, mut after) = (limit.unwrap_or(u32::MAX), None::<String>);
-    let mut follow = Some("1");
+    let mut left = limit.unwrap_or(u32::MAX);
+    let mut request = ListVersions { name: name.clone(), after: None, limit: None, follow: true };
     while left > 0 {
-        let request = client.request(Method::GET, &path).query(&[("limit", left.min(PAGE))]);
-        let request = request.query(&[("follow", follow)]);
-        let page: Versions = match client.fetch(request.query(&[("after", &after)])).await {
+        request.limit = Some(left.min(PAGE) as usize);
+        let page = match client.call(request.clone()).send().await {
             Ok(page) => page,
             // A node of an earlier release refuses the parameter.
-            Err(error) if error.status() == Some(400) && follow.take().is_some() => continue,
+            Err(error) if error.status() == Some(400) && request.follow => {
+                request.follow = false;
+                continue;
+            }
             Err(error) => {
                 let advice = "`kepler ls --deleted` and `kepler ls --at` show its history";
                 return Err(explain_any_folder(client, error, &name, advice).await);
@@ -48,11 +49,12 @@ pub async fn run(client: &Client, output: &Output, Log { name, limit }: Log) -> 
         }
         match page.next {
             None => break,
-            next if next == after => {
+            next if next == request.after => {
                 return Err(Failure::Untrusted("its listing repeats a page".to_owned()).into());
             }
-            next => (left, after) = (left.saturating_sub(page.versions.len() as u32), next),
+            next => request.after = next,
         }
+        left = left.saturating_sub(page.versions.len() as u32);
     }
     Ok(())
 }

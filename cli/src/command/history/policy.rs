@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use kepler_protocol::api::{FolderHistory, FolderUsage, HistoryUsages, NewPolicy};
+use kepler_protocol::api::endpoint::{
+    GetHistoryPolicy, GetHistoryUsage, RemoveHistoryPolicy, SetHistoryPolicy,
+};
+use kepler_protocol::api::{FolderHistory, FolderUsage, NewPolicy};
 use kepler_requests::Client;
 use kepler_requests::given::as_folder;
 use kepler_terminal::confirm::{is_interactive, require_yes};
 use kepler_terminal::output::{Output, count, period, size};
-use reqwest::Method;
 use serde::Serialize;
 
 use super::folder_parameter;
@@ -27,19 +29,18 @@ struct Shown {
 /// Changes the policy if the flags ask for that, and prints it with the folder's usage.
 ///
 /// # Errors
-/// A shorter policy is not confirmed; or as [`Client::send`].
+/// A shorter policy is not confirmed, or a request fails.
 pub async fn run(client: &Client, output: &Output, flags: History) -> Result<()> {
     let History { folder, keep, min, inherit, force } = flags;
     let folder = folder_parameter(&folder.unwrap_or_default())?;
-    let request = |method| client.request(method, "/v1/history").query(&[("folder", &folder)]);
     if (keep.is_some() || inherit) && !force && is_interactive(output.is_json()) {
         confirm_if_shorter(client, &folder, keep).await?;
     }
     if let Some(keep) = keep {
         let policy = NewPolicy { keep_secs: keep.as_secs(), min_secs: min.map(|min| min.as_secs()) };
-        client.send(request(Method::PUT).json(&policy)).await?;
+        client.call_with(SetHistoryPolicy { folder: Some(folder.clone()) }, &policy).send().await?;
     } else if inherit {
-        client.send(request(Method::DELETE)).await?;
+        client.call(RemoveHistoryPolicy { folder: Some(folder.clone()) }).send().await?;
     }
     let history = policy_of(client, &folder).await?;
     // The policy is set, so a listing that fails or is not permitted must not fail the command.
@@ -55,7 +56,7 @@ pub async fn run(client: &Client, output: &Output, flags: History) -> Result<()>
 }
 
 async fn policy_of(client: &Client, folder: &str) -> Result<FolderHistory> {
-    client.fetch(client.request(Method::GET, "/v1/history").query(&[("folder", folder)])).await
+    client.call(GetHistoryPolicy { folder: Some(folder.to_owned()), as_of: None }).send().await
 }
 
 /// Asks before a folder's history is shortened to `keep`, or with `None` to what the folder inherits.
@@ -88,11 +89,10 @@ async fn confirm_if_shorter(client: &Client, folder: &str, keep: Option<Duration
 /// The history in a folder, and then in its subfolders down to `depth`.
 ///
 /// # Errors
-/// As [`Client::send`].
+/// A request fails.
 pub async fn usage(client: &Client, folder: &str, depth: usize) -> Result<Vec<FolderUsage>> {
-    let query = [("folder", folder_parameter(folder)?), ("depth", depth.to_string())];
-    let request = client.request(Method::GET, "/v1/history/usage").query(&query);
-    Ok(client.fetch::<HistoryUsages>(request).await?.folders)
+    let usage = GetHistoryUsage { folder: Some(folder_parameter(folder)?), depth: Some(depth) };
+    Ok(client.call(usage).send().await?.folders)
 }
 
 fn describe(Shown { history, versions, bytes }: &Shown) -> String {

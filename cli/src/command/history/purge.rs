@@ -1,16 +1,19 @@
 //! `kepler rm --purge`: destroys versions for good.
 
-use anyhow::Result;
-use kepler_protocol::api::{FolderLine, PurgeRequest, PurgeScope};
+use std::collections::BTreeSet;
+
+use anyhow::{Context as _, Result};
+use kepler_protocol::api::endpoint::PurgeVersions;
+use kepler_protocol::api::{PurgeRequest, PurgeScope};
 use kepler_requests::given::{no_such, parse};
-use kepler_requests::{Cause, Client, Failure, read_json};
+use kepler_requests::{Cause, Client, Failure};
 use kepler_terminal::confirm::{is_interactive, require_yes};
 use kepler_terminal::output::{Output, count};
-use reqwest::Method;
 use serde_json::json;
 
 use super::{explain_any_folder, folder_parameter};
 use crate::args::Purge;
+use crate::command::folders::{Total, follow};
 use crate::command::target::explain_missing;
 
 /// What `kepler rm` was given beside the names.
@@ -82,29 +85,13 @@ pub async fn run(client: &Client, output: &Output, names: &[String], flags: Flag
 
 /// Sends one request, and returns the number of names that it purged.
 async fn purge_one(client: &Client, output: &Output, request: &PurgeRequest) -> Result<u64> {
-    let response = client.send(client.request(Method::POST, "/v1/purge").json(request)).await?;
-    let unit = if request.name.ends_with('/') { "names" } else { "versions" };
-    let (bar, mut total) = (output.counter(unit), None);
-    let read = client.lines(response, |line| {
-        match read_json(line.as_bytes())? {
-            FolderLine::Progress { done, total } => {
-                bar.set_length(total);
-                bar.set_position(done);
-            }
-            FolderLine::Failed { name, problem } => {
-                bar.suspend(|| output.error(&anyhow::anyhow!("{name}: {problem}")));
-            }
-            FolderLine::Total { done, failed } => total = Some((done, failed)),
-        }
-        Ok(())
-    });
-    let read = read.await;
-    bar.finish_and_clear();
+    let lines = client.call_with(PurgeVersions, request).open().await?;
     let name = &request.name;
-    let Some((done, failed)) = total else {
-        let error = read.err().unwrap_or_else(|| client.interrupted().into());
-        return Err(error.context(format!("{name} was only partly purged: run the same command again")));
-    };
+    let bar = output.counter(if name.ends_with('/') { "names" } else { "versions" });
+    let total = follow(lines, output, &bar, &mut BTreeSet::new()).await;
+    bar.finish_and_clear();
+    let Total { done, failed } =
+        total.with_context(|| format!("{name} was only partly purged: run the same command again"))?;
     if done + failed > 0 {
         let line = json!({ "purged": name, "done": done, "failed": failed });
         output.print(&line, |_| format!("{name} purged: {}", count(done, "name")))?;

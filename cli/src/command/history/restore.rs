@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use indicatif::ProgressBar;
+use kepler_protocol::api::endpoint::RestoreFiles;
 use kepler_protocol::api::{RestoreAction, RestoreCounts, RestoreLine, RestoreRequest};
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::given::{as_folder, in_folder, parse};
-use kepler_requests::{Cause, Client, Effect, ErrorExt as _, Failure, read_json};
+use kepler_requests::{Cause, Client, Effect, ErrorExt as _, Failure};
 use kepler_terminal::output::{Output, count, size};
-use reqwest::Method;
 use serde_json::json;
 
 use super::{explain_any_folder, folder_parameter, in_local_zone, resolve};
@@ -74,15 +74,14 @@ pub async fn run(client: &Client, output: &Output, flags: Restore) -> Result<()>
 /// same request would mean the version that the first attempt replaced.
 async fn previous_version(client: &Client, request: &RestoreRequest) -> Result<Option<String>> {
     let preview = RestoreRequest { dry_run: true, ..request.clone() };
-    let response = client.send(client.request(Method::POST, "/v1/restore").json(&preview)).await?;
     let mut previous = None;
-    let each = |line: &str| {
-        if let RestoreLine::Change { version, .. } = read_json(line.as_bytes())? {
+    let each = |line| {
+        if let RestoreLine::Change { version, .. } = line {
             previous = Some(version);
         }
         Ok(())
     };
-    client.lines(response, each).await?;
+    client.call_with(RestoreFiles, &preview).for_each(each).await?;
     Ok(previous)
 }
 
@@ -156,11 +155,10 @@ impl<'a> Run<'a> {
 
     /// Sends the request once and reads the answer to its last line.
     async fn attempt(&mut self) -> Result<()> {
-        let client = self.client;
-        let response = client.send(client.request(Method::POST, "/v1/restore").json(&self.request)).await?;
-        let (before, examined, mut is_finished) = (self.counts, self.bar.position(), false);
-        let each = |line: &str| {
-            let line: RestoreLine = read_json(line.as_bytes())?;
+        let lines = self.client.call_with(RestoreFiles, &self.request).open().await?;
+        let before = self.counts;
+        let examined = self.bar.position();
+        let each = |line: RestoreLine| {
             match &line {
                 RestoreLine::Started { at, as_of } => {
                     self.started_at.get_or_insert(*at);
@@ -183,15 +181,12 @@ impl<'a> Run<'a> {
                     self.bar.suspend(|| self.output.error(&anyhow::anyhow!("{name}: {problem}")));
                 }
                 RestoreLine::Stopped { problem } => return Err(Failure::Unavailable(problem.clone()).into()),
-                RestoreLine::Total { counts } => (self.counts, is_finished) = (before + *counts, true),
+                RestoreLine::Total { counts } => return Ok(Some(*counts)),
             }
-            Ok(())
+            Ok(None)
         };
-        let read = client.lines(response, each).await;
-        if is_finished {
-            return Ok(());
-        }
-        Err(read.err().unwrap_or_else(|| client.silent("it stopped before the end").into()))
+        self.counts = before + lines.until_total(each).await?;
+        Ok(())
     }
 }
 

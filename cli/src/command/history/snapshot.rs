@@ -1,35 +1,32 @@
 //! `kepler snapshot`.
 
 use anyhow::Result;
+use kepler_protocol::api::endpoint::{CreateSnapshot, DeleteSnapshot, ListSnapshots};
 use kepler_protocol::api::{NewSnapshot, SnapshotInfo, Snapshots};
 use kepler_requests::Client;
 use kepler_terminal::confirm::{is_interactive, require_yes};
 use kepler_terminal::output::{Output, table};
-use reqwest::Method;
 use serde_json::json;
 
 use super::authors::Authors;
 use super::folder_parameter;
 use crate::args::Snapshot;
 
-const PATH: &str = "/v1/snapshots";
-
 /// Creates, lists or deletes snapshots.
 ///
 /// # Errors
-/// A delete is not confirmed; or as [`Client::send`].
+/// A delete is not confirmed, or a request fails.
 pub async fn run(client: &Client, output: &Output, command: Snapshot) -> Result<()> {
     match command {
         Snapshot::Create { folder, name } => {
             let new = NewSnapshot { folder: folder_parameter(&folder)?, name };
-            let response = client.send(client.request(Method::POST, PATH).json(&new)).await?;
-            let created: SnapshotInfo = client.parse(response).await?;
+            let created = client.call_with(CreateSnapshot, &new).send().await?;
             output
                 .print(&created, |created| format!("created snapshot {} of {}", created.name, created.folder))
         }
         Snapshot::List { folder } => {
-            let query = [("folder", folder_parameter(&folder.unwrap_or_default())?)];
-            let all: Snapshots = client.fetch(client.request(Method::GET, PATH).query(&query)).await?;
+            let folder = Some(folder_parameter(&folder.unwrap_or_default())?);
+            let all = client.call(ListSnapshots { folder }).send().await?;
             let authors =
                 Authors::of(client, all.snapshots.iter().chain(&all.incomplete).flat_map(|it| &it.by)).await;
             output.print(&all, |all| list(all, &authors))
@@ -39,8 +36,7 @@ pub async fn run(client: &Client, output: &Output, command: Snapshot) -> Result<
             if !force && is_interactive(output.is_json()) {
                 require_yes(&format!("delete snapshot {name} of {folder}? This cannot be undone.")).await?;
             }
-            let query = [("folder", &folder), ("name", &name)];
-            client.send(client.request(Method::DELETE, PATH).query(&query)).await?;
+            client.call(DeleteSnapshot { folder: Some(folder.clone()), name: name.clone() }).send().await?;
             let deleted = json!({ "folder": folder, "deleted": name });
             output.print(&deleted, |_| format!("deleted snapshot {name} of {folder}"))
         }
@@ -49,7 +45,7 @@ pub async fn run(client: &Client, output: &Output, command: Snapshot) -> Result<
 
 /// Whether a snapshot with this name covers the file or folder `path`.
 pub(super) async fn exists(client: &Client, path: &str, name: &str) -> Result<bool> {
-    let all: Snapshots = client.fetch(client.request(Method::GET, PATH)).await?;
+    let all = client.call(ListSnapshots::default()).send().await?;
     let path = format!("{}/", path.trim_matches('/'));
     Ok(all.snapshots.iter().any(|it| it.name == name && path.starts_with(it.folder.trim_start_matches('/'))))
 }

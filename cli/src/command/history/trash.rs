@@ -1,11 +1,14 @@
 //! `kepler ls --deleted`: the files that can be undeleted.
 
+use std::pin::pin;
+
 use anyhow::Result;
+use futures::TryStreamExt as _;
 use kepler_protocol::api::Trash;
+use kepler_protocol::api::endpoint::ListTrash;
 use kepler_requests::given::in_folder;
-use kepler_requests::{Client, Failure};
+use kepler_requests::{Client, paged};
 use kepler_terminal::output::{Output, size, table};
-use reqwest::Method;
 
 use super::authors::Authors;
 
@@ -23,21 +26,17 @@ pub async fn ls(client: &Client, output: &Output, folder: &str, recursive: bool,
             Authors::of(client, page.files.iter().filter_map(|file| file.ended.as_ref()?.by.as_ref())).await;
         output.print(page, |page| long_page(page, &authors))
     };
-    let get = |prefix: &str| client.request(Method::GET, "/v1/trash").query(&[("prefix", prefix)]);
-    let (mut found, mut after) = (false, None::<String>);
-    loop {
-        let query = [("delimiter", (!recursive).then_some("/")), ("after", after.as_deref())];
-        let page: Trash = client.fetch(get(&prefix).query(&query)).await?;
+    let list = ListTrash {
+        prefix: Some(prefix.clone()),
+        delimiter: (!recursive).then(|| "/".to_owned()),
+        ..ListTrash::default()
+    };
+    let mut pages = pin!(paged(|after| client.call(ListTrash { after, ..list.clone() }).send()));
+    let mut found = false;
+    while let Some(page) = pages.try_next().await? {
         if !page.files.is_empty() || !page.prefixes.is_empty() {
             found = true;
             print(&page).await?;
-        }
-        match page.next {
-            None => break,
-            next if next <= after => {
-                return Err(Failure::Untrusted("its listing repeats a page".to_owned()).into());
-            }
-            next => after = next,
         }
     }
     if found {
@@ -46,7 +45,8 @@ pub async fn ls(client: &Client, output: &Output, folder: &str, recursive: bool,
     let mut page = Trash::default();
     if !prefix.is_empty() {
         // A file sorts first among the names that begin with its own.
-        page.files = client.fetch::<Trash>(get(folder).query(&[("limit", "1")])).await?.files;
+        let first = ListTrash { prefix: Some(folder.to_owned()), limit: Some(1), ..ListTrash::default() };
+        page.files = client.call(first).send().await?.files;
         page.files.retain(|file| file.name.as_str() == folder);
     }
     if page.files.is_empty() {
