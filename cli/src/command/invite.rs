@@ -1,25 +1,21 @@
 //! `kepler invite`.
 
 use anyhow::Result;
-use kepler_protocol::api::{CreatedInvitation, NewInvitation, RevokedInvitations};
+use kepler_protocol::api::endpoint::{CreateInvitation, RevokeInvitations};
+use kepler_protocol::api::{CreatedInvitation, NewInvitation};
 use kepler_requests::Client;
 use kepler_terminal::output::{Output, complain, visible};
-use reqwest::Method;
 
 use crate::args::Invite;
-
-const PATH: &str = "/v1/invitations";
 
 /// Prints a new invitation, alone on standard output so that it can be piped; or revokes the open ones.
 pub async fn run(client: &Client, output: &Output, flags: Invite) -> Result<()> {
     if flags.revoke {
-        let done: RevokedInvitations =
-            client.parse(client.send(client.request(Method::DELETE, PATH)).await?).await?;
+        let done = client.call(RevokeInvitations).send().await?;
         return output.print(&done, |done| format!("open invitations revoked: {}", done.revoked));
     }
     let new = NewInvitation { expires_in_secs: flags.lifetime.map(|time| time.as_secs()) };
-    let made: CreatedInvitation =
-        client.parse(client.send(client.request(Method::POST, PATH).json(&new)).await?).await?;
+    let made = client.call_with(CreateInvitation, &new).send().await?;
     output.print(&made, |made| made.invitation.clone())?;
     if !output.is_json() {
         complain(&visible(&instructions(&made)));

@@ -4,14 +4,15 @@ use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
 use std::time::SystemTime;
 
 use anyhow::{Context as _, Result};
+use futures::TryStreamExt as _;
 use kepler_local::platform::terminal::without_echo;
 use kepler_protocol::access::{Grant, KeyId, KeyKind, Right};
-use kepler_protocol::api::{CreatedKey, KeyInfo, Keys, NewKey};
+use kepler_protocol::api::endpoint::{CreateKey, GetFile, ListKeys, RevokeKey};
+use kepler_protocol::api::{CreatedKey, KeyInfo, NewKey};
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::given::{as_folder, no_such, parse};
-use kepler_requests::{Cause, Client, Failure};
+use kepler_requests::{Cause, Client, paged};
 use kepler_terminal::output::{Output, table, visible};
-use reqwest::Method;
 use serde::Serialize;
 use serde_json::json;
 
@@ -27,13 +28,9 @@ const MAX_PASSWORD_BYTES: u64 = 4096;
 pub async fn create(client: &Client, output: &Output, create: Create) -> Result<()> {
     let kind = if create.public { KeyKind::Public } else { KeyKind::Key };
     let (grants, expires_in_secs) = (create.grants(), create.expires.map(|time| time.as_secs()));
-    let key =
-        make(client, &NewKey { name: create.name, kind, grants, expires_in_secs, password: None }).await?;
+    let new = NewKey { name: create.name, kind, grants, expires_in_secs, password: None };
+    let key = client.call_with(CreateKey, &new).send().await?;
     output.print(&key, told)
-}
-
-async fn make(client: &Client, new: &NewKey) -> Result<CreatedKey> {
-    client.parse(client.send(client.request(Method::POST, "/v1/keys").json(new)).await?).await
 }
 
 fn told(key: &CreatedKey) -> String {
@@ -55,20 +52,8 @@ fn told(key: &CreatedKey) -> String {
 
 /// Lists the keys that the caller may manage.
 pub async fn list(client: &Client, output: &Output) -> Result<()> {
-    let mut keys: Vec<KeyInfo> = Vec::new();
-    let mut after = None::<KeyId>;
-    loop {
-        let query = after.as_ref().map(|after| format!("?after={after}")).unwrap_or_default();
-        let page: Keys = client.json(&format!("/v1/keys{query}")).await?;
-        keys.extend(page.keys);
-        match page.next {
-            None => break,
-            next if next <= after => {
-                return Err(Failure::Untrusted("its list of keys repeats a page".to_owned()).into());
-            }
-            next => after = next,
-        }
-    }
+    let pages = paged(|after| client.call(ListKeys { after }).send());
+    let keys: Vec<KeyInfo> = pages.map_ok(|page| page.keys).try_concat().await?;
     output.print(&keys, |keys| {
         let now = UnixMillis::from(SystemTime::now());
         table(
@@ -99,8 +84,7 @@ fn row(key: &KeyInfo, now: UnixMillis) -> [String; 7] {
 /// Revokes keys and links, one after another.
 pub async fn revoke(client: &Client, output: &Output, ids: &[KeyId]) -> Result<()> {
     for id in ids {
-        let request = client.request(Method::DELETE, &format!("/v1/keys/{id}"));
-        client.send(request).await.with_context(|| format!("revoke {id}"))?;
+        client.call(RevokeKey { id: id.clone() }).send().await.with_context(|| format!("revoke {id}"))?;
         output.print(&json!({ "revoked": id }), |_| format!("revoked {id}"))?;
     }
     Ok(())
@@ -132,7 +116,7 @@ pub async fn share(client: &Client, output: &Output, share: Share) -> Result<()>
             .context("read the password")?,
     };
     let base = Base::of(client).await?;
-    let key = make(client, &new).await?;
+    let key = client.call_with(CreateKey, &new).send().await?;
     let secret = key.secret.as_deref().context("the node returned a link without a secret")?;
     let url = format!("{}/share#{}.{secret}", base.url, key.id);
     let (may, id) = (rights(&key.grants), key.id.clone());
@@ -162,7 +146,7 @@ pub fn ask_password(subject: &str) -> io::Result<String> {
 async fn find(client: &Client, given: &str) -> Result<String> {
     if !given.ends_with('/') {
         let name = parse(given)?;
-        match client.send(client.request(Method::HEAD, &Client::file_path(&name))).await {
+        match client.head(GetFile::new(name.clone())).await {
             Err(error) if Cause::of(&error) == Cause::NotFound => {}
             answer => return answer.map(|_| name.to_string()),
         }

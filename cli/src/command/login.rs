@@ -5,12 +5,12 @@ use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
 use anyhow::{Context as _, Result};
 use kepler_local::platform::host_name;
 use kepler_local::platform::terminal::without_echo;
-use kepler_protocol::api::{Me, NewSession, Token};
+use kepler_protocol::api::endpoint::{CreateSession, GetMe};
+use kepler_protocol::api::{NewSession, Token};
 use kepler_protocol::typed;
 use kepler_requests::login::{self, Given, Login};
 use kepler_requests::{Client, address};
 use kepler_terminal::output::{Output, visible};
-use reqwest::Method;
 use serde_json::json;
 
 use super::keys::{ask_password, rights};
@@ -40,7 +40,7 @@ pub async fn login(
     let ca_file = login.ca_file.map(std::path::absolute).transpose()?;
     let given = Given { url: Some(login.url), token: login::clean_token(&key), ca_file };
     let client = Client::locate(given, None).await?;
-    let me: Me = client.json("/v1/me").await?;
+    let me = client.call(GetMe).send().await?;
     let login = client.login();
     login.save(&path)?;
     let told = json!({ "url": login.url, "id": me.id, "grants": me.grants, "file": path });
@@ -63,7 +63,7 @@ async fn sign_in(login: &Login, user: String) -> Result<String> {
     let client = Client::locate(given, None).await?;
     let password = ask_password(&user).context("read the password")?;
     let new = NewSession { user, password, device: format!("kepler on {}", host_name()), code: None };
-    let Token { token } = client.fetch(client.request(Method::POST, "/v1/sessions").json(&new)).await?;
+    let Token { token } = client.call_with(CreateSession, &new).send().await?;
     Ok(token)
 }
 

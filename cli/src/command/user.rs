@@ -2,13 +2,15 @@
 
 use anyhow::{Result, ensure};
 use kepler_protocol::access::{Grant, Right, UserName};
+use kepler_protocol::api::endpoint::{
+    AddUser, ChangeUser, CreateWelcome, Json, ListQuotas, ListUsers, RemoveUser,
+};
 use kepler_protocol::api::{NewUser, NewWelcome, Quotas, UserChange, UserInfo, Users, Welcome};
 use kepler_requests::given::as_folder;
-use kepler_requests::{Client, Failure};
+use kepler_requests::{Call, Client, Failure};
 use kepler_terminal::output::{Output, size, table};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use reqwest::Method;
-use serde::Serialize;
+
 use serde_json::json;
 
 use super::keys::rights;
@@ -19,7 +21,7 @@ use crate::args::{Most, Permissions, User};
 /// Runs a subcommand.
 ///
 /// # Errors
-/// As [`Client::send`].
+/// A request fails.
 pub async fn run(client: &Client, output: &Output, command: User) -> Result<()> {
     match command {
         User::Add { name, home, permissions } => {
@@ -30,13 +32,15 @@ pub async fn run(client: &Client, output: &Output, command: User) -> Result<()> 
                 shares_home: Some(!permissions.no_links),
                 quota_bytes: permissions.quota.and_then(|Most(bytes)| bytes),
             };
-            welcome(client, output, "/v1/users", &new).await
+            welcome(client, output, client.call_with(AddUser, &new)).await
         }
-        User::Link { name } => welcome(client, output, "/v1/welcomes", &NewWelcome { user: name }).await,
+        User::Link { name } => {
+            welcome(client, output, client.call_with(CreateWelcome, &NewWelcome { user: name })).await
+        }
         User::List => list(client, output).await,
         User::Set { name, permissions, revoke } => set(client, output, &name, &permissions, &revoke).await,
         User::Remove { name } => {
-            client.send(client.request(Method::DELETE, &format!("/v1/users/{}", encode(&name)))).await?;
+            client.call(RemoveUser { name: name.clone() }).send().await?;
             output.print(&json!({ "removed": name }), |_| {
                 format!("removed {name} with their devices, keys and links; their files stay")
             })
@@ -45,10 +49,9 @@ pub async fn run(client: &Client, output: &Output, command: User) -> Result<()> 
 }
 
 /// Asks for a welcome code, and prints it as a link.
-async fn welcome(client: &Client, output: &Output, path: &str, request: &impl Serialize) -> Result<()> {
+async fn welcome(client: &Client, output: &Output, call: Call<'_, Json<Welcome>>) -> Result<()> {
     let base = Base::of(client).await?;
-    let Welcome { user, code, expires } =
-        client.parse(client.send(client.request(Method::POST, path).json(request)).await?).await?;
+    let Welcome { user, code, expires } = call.send().await?;
     let url = format!("{}/#welcome={code}&user={}", base.url, encode(&user.name));
     show_qr_code(output, &url);
     output.print(&json!({ "url": url, "code": code, "expires": expires, "user": user }), |_| url.clone())?;
@@ -63,7 +66,7 @@ async fn welcome(client: &Client, output: &Output, path: &str, request: &impl Se
 
 async fn list(client: &Client, output: &Output) -> Result<()> {
     let (users, Quotas { quotas }) =
-        futures::try_join!(client.json::<Users>("/v1/users"), client.json("/v1/quotas"))?;
+        futures::try_join!(client.call(ListUsers).send(), client.call(ListQuotas).send())?;
     let row = |user: &UserInfo| {
         let quota = quotas.iter().find(|quota| quota.folder == user.home);
         [
@@ -90,7 +93,7 @@ async fn set(
     flags: &Permissions,
     revoke: &[String],
 ) -> Result<()> {
-    let Users { users } = client.json("/v1/users").await?;
+    let Users { users } = client.call(ListUsers).send().await?;
     let user = users.into_iter().find(|user| user.name.key() == name.key());
     let user = user.ok_or_else(|| Failure::NotFound(format!("there is no user {name}")))?;
     for folder in revoke {
@@ -112,8 +115,7 @@ async fn set(
         grants: (grants != user.grants).then_some(grants),
         shares_home: (shares_home || flags.no_links).then_some(!flags.no_links),
     };
-    let request = client.request(Method::PATCH, &format!("/v1/users/{}", encode(name))).json(&change);
-    let changed: UserInfo = client.parse(client.send(request).await?).await?;
+    let changed = client.call_with(ChangeUser { name: name.clone() }, &change).send().await?;
     output.print(&changed, describe)?;
     if let Some(Most(bytes)) = flags.quota {
         quota::set(client, &user.home, bytes).await?;

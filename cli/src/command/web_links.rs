@@ -3,12 +3,12 @@
 use std::io::{self, IsTerminal as _, Write as _};
 
 use anyhow::Result;
+use kepler_protocol::api::endpoint::{CreateSignIn, GetMe};
 use kepler_protocol::api::{CreatedSignIn, Me, NewSignIn};
 use kepler_requests::{Client, address};
 use kepler_terminal::output::Output;
 use qrcode::render::unicode::Dense1x2;
 use qrcode::{EcLevel, QrCode};
-use reqwest::Method;
 use serde_json::json;
 
 /// The address that links begin with: the one that most people can reach.
@@ -22,9 +22,9 @@ impl Base {
     /// Asks the node.
     ///
     /// # Errors
-    /// As [`Client::send`].
+    /// A request fails.
     pub async fn of(client: &Client) -> Result<Self> {
-        let Me { public_url, home_url, .. } = client.json("/v1/me").await?;
+        let Me { public_url, home_url, .. } = client.call(GetMe).send().await?;
         Ok(match public_url.or(home_url) {
             Some(url) => Self { url, is_local: false },
             None => Self { url: client.nodes.address().to_owned(), is_local: client.nodes.is_local() },
@@ -49,12 +49,11 @@ impl Base {
 /// Prints a one-time link that signs a browser in with the caller's permissions.
 ///
 /// # Errors
-/// As [`Client::send`].
+/// A request fails.
 pub async fn open(client: &Client, output: &Output) -> Result<()> {
-    let (base, new) =
-        (Base::of(client).await?, NewSignIn { name: "browser".to_owned(), ..NewSignIn::default() });
-    let CreatedSignIn { id, code, expires } =
-        client.parse(client.send(client.request(Method::POST, "/v1/signins").json(&new)).await?).await?;
+    let base = Base::of(client).await?;
+    let new = NewSignIn { name: "browser".to_owned(), ..NewSignIn::default() };
+    let CreatedSignIn { id, code, expires } = client.call_with(CreateSignIn, &new).send().await?;
     let url = format!("{}/files/#signin={code}", base.url);
     output.print(&json!({ "url": url, "id": id, "expires": expires }), |_| url.clone())?;
     output.note("this link works once, for ten minutes, and gives all your permissions; for others, use `kepler user add`");
