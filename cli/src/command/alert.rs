@@ -1,10 +1,10 @@
 //! `kepler alert`: messages about the cluster's health.
 
 use anyhow::Result;
+use kepler_protocol::api::endpoint::{AddAlert, ListAlerts, RemoveAlert, TestAlert};
 use kepler_protocol::api::{AlertInfo, Alerts, NewAlert};
 use kepler_requests::{Client, Failure};
 use kepler_terminal::output::{Output, period, table};
-use reqwest::Method;
 use serde_json::json;
 
 use crate::args::Alert;
@@ -14,13 +14,12 @@ const NONE: &str = "there are no alerts: add one with `kepler alert add URL`";
 /// Runs a subcommand.
 ///
 /// # Errors
-/// As [`Client::send`]; or a test message was not accepted.
+/// A request fails, or a test message was not accepted.
 pub async fn run(client: &Client, output: &Output, command: Alert) -> Result<()> {
     match command {
         Alert::Add { address, heartbeat, after } => {
             let new = NewAlert { url: address, heartbeat, after_secs: after.map(|after| after.as_secs()) };
-            let added: AlertInfo =
-                client.fetch(client.request(Method::POST, "/v1/alerts").json(&new)).await?;
+            let added = client.call_with(AddAlert, &new).send().await?;
             output.print(&added, |it| {
                 format!(
                     "added {}: it posts to {} {}. Try it with `kepler alert test`",
@@ -31,7 +30,7 @@ pub async fn run(client: &Client, output: &Output, command: Alert) -> Result<()>
             })
         }
         Alert::List => {
-            output.print(&client.json("/v1/alerts").await?, |Alerts { alerts }| match &alerts[..] {
+            output.print(&client.call(ListAlerts).send().await?, |Alerts { alerts }| match &alerts[..] {
                 [] => NONE.to_owned(),
                 alerts => table(
                     ["ID", "SERVER", "POSTS"],
@@ -41,7 +40,7 @@ pub async fn run(client: &Client, output: &Output, command: Alert) -> Result<()>
         }
         Alert::Test { id: Some(id) } => test(client, output, &id).await,
         Alert::Test { id: None } => {
-            let Alerts { alerts } = client.json("/v1/alerts").await?;
+            let Alerts { alerts } = client.call(ListAlerts).send().await?;
             let mut failure = alerts.is_empty().then(|| Failure::NotFound(NONE.to_owned()));
             for alert in alerts {
                 if let Err(error) = test(client, output, &alert.id).await {
@@ -52,14 +51,14 @@ pub async fn run(client: &Client, output: &Output, command: Alert) -> Result<()>
             failure.map_or(Ok(()), |failure| Err(failure.into()))
         }
         Alert::Remove { id } => {
-            client.send(client.request(Method::DELETE, &format!("/v1/alerts/{id}"))).await?;
+            client.call(RemoveAlert { id: id.clone() }).send().await?;
             output.print(&json!({ "removed": id }), |_| format!("removed {id}"))
         }
     }
 }
 
 async fn test(client: &Client, output: &Output, id: &str) -> Result<()> {
-    client.send(client.request(Method::POST, &format!("/v1/alerts/{id}"))).await?;
+    client.call(TestAlert { id: id.to_owned() }).send().await?;
     output.print(&json!({ "tested": id }), |_| format!("{id}: the server accepted a test message"))
 }
 

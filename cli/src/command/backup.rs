@@ -7,10 +7,10 @@ mod status;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
+use kepler_protocol::api::endpoint::{self, QueueBackupTask, RemoveBackup};
 use kepler_protocol::api::{BackupInfo, BackupRequest, BackupRestore, BackupSecrets, BackupTask, NewBackup};
 use kepler_requests::{Client, Failure};
 use kepler_terminal::output::{Output, size};
-use reqwest::Method;
 use serde_json::json;
 
 use crate::args::{AddBackup, Backup};
@@ -23,7 +23,7 @@ const STALL: Duration = Duration::from_secs(180);
 /// Runs a subcommand.
 ///
 /// # Errors
-/// As [`Client::send`]; or the task has failed.
+/// A request fails, or the task has failed.
 pub async fn run(client: &Client, output: &Output, command: Backup) -> Result<()> {
     let finish =
         async |name: &str, task| wait(client, output, request(client, name, task).await?, task).await;
@@ -79,7 +79,7 @@ async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
     };
     let (secrets, every_secs) = (BackupSecrets { password, s3 }, every.map(|every| every.as_secs()));
     let new = NewBackup { name: name.clone(), target, secrets, every_secs, append_only };
-    let added = client.fetch(client.request(Method::POST, "/v1/backups").json(&new)).await?;
+    let added = client.call_with(endpoint::AddBackup, &new).send().await?;
     match wait(client, output, added, BackupTask::Open).await {
         Ok(backup) => output.print(&backup, |backup| {
             let sheet = password_file.map(|file| {
@@ -103,13 +103,11 @@ async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
 }
 
 async fn request(client: &Client, name: &str, task: BackupTask) -> Result<BackupInfo> {
-    client
-        .fetch(client.request(Method::POST, &format!("/v1/backups/{name}")).json(&BackupRequest { task }))
-        .await
+    client.call_with(QueueBackupTask { name: name.to_owned() }, &BackupRequest { task }).send().await
 }
 
 async fn remove(client: &Client, name: &str) -> Result<()> {
-    client.send(client.request(Method::DELETE, &format!("/v1/backups/{name}"))).await.map(drop)
+    client.call(RemoveBackup { name: name.to_owned() }).send().await
 }
 
 /// Waits until a task that was queued in `backup` has succeeded.

@@ -1,7 +1,8 @@
 //! `kepler cluster` for looking, and `version`.
 
 use anyhow::Result;
-use kepler_protocol::api::{Cluster, LinkPath, MemberInfo, NodeStatus};
+use kepler_protocol::api::endpoint::{GetCluster, GetStatus};
+use kepler_protocol::api::{Cluster, LinkPath, MemberInfo};
 use kepler_protocol::node_id::NodeId;
 use kepler_requests::Client;
 use kepler_terminal::output::{Output, count, list, size, table};
@@ -9,8 +10,8 @@ use serde_json::json;
 
 /// One line for each member, and whether this node is ready.
 pub async fn status(client: &Client, output: &Output) -> Result<()> {
-    let cluster: Cluster = client.json("/v1/cluster").await?;
-    let status: NodeStatus = client.json("/v1/status").await?;
+    let cluster = client.call(GetCluster).send().await?;
+    let status = client.call(GetStatus).send().await?;
     output.print(&json!({ "cluster": cluster, "status": status }), |_| {
         let mut text = format!(
             "{} is {}; {}, {} ({}), {} queued\n",
@@ -67,7 +68,7 @@ pub fn word(status: &impl serde::Serialize) -> String {
 
 /// Every member with its addresses and load.
 pub async fn members(client: &Client, output: &Output) -> Result<()> {
-    let cluster: Cluster = client.json("/v1/cluster").await?;
+    let cluster = client.call(GetCluster).send().await?;
     output.print(&cluster.members, |members| {
         let rows = members.iter().map(|m| {
             [
@@ -91,7 +92,7 @@ pub async fn members(client: &Client, output: &Output) -> Result<()> {
 
 /// Each member's share of the ring.
 pub async fn ring(client: &Client, output: &Output) -> Result<()> {
-    let cluster: Cluster = client.json("/v1/cluster").await?;
+    let cluster = client.call(GetCluster).send().await?;
     output.print(&json!({ "ring": cluster.ring, "roster": cluster.roster }), |_| {
         let mut text = format!("{}  digest {}\n", cluster.ring.version, cluster.ring.digest);
         if let Some(roster) = &cluster.roster {
@@ -107,7 +108,7 @@ pub async fn ring(client: &Client, output: &Output) -> Result<()> {
 pub async fn version(client: Option<&Client>, output: &Output) -> Result<()> {
     let own = kepler_build_info::VERSION;
     let node = match client {
-        Some(client) => client.json::<NodeStatus>("/v1/status").await.ok().map(|status| status.version),
+        Some(client) => client.call(GetStatus).send().await.ok().map(|status| status.version),
         None => None,
     };
     output.print(&json!({ "kepler": own, "node": node }), |_| {

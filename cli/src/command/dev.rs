@@ -12,9 +12,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail};
 use kepler_local::links::{make_folder, refuse_foreign};
 use kepler_local::platform::process::{self, Interrupts};
+use kepler_protocol::api::endpoint::{CheckReadiness, GetCluster};
 use kepler_protocol::api::{Cluster, Status};
 use kepler_requests::login::Login;
-use kepler_requests::{Client, Failure};
+use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_setup::service::{log_tail, node_program};
 use kepler_terminal::output::Output;
 use serde_json::json;
@@ -237,15 +238,13 @@ async fn wait_until_ready(nodes: &mut [Running]) -> Result<()> {
 
 /// Whether a node is ready and sees so many members alive: until then a write would find too few.
 async fn sees_alive(client: &Client, count: usize) -> bool {
-    let ready = client.send(client.request(reqwest::Method::GET, "/readyz")).await.is_ok();
+    let ready = client.call(CheckReadiness).response().await.is_ok();
     let alive = |cluster: Cluster| cluster.members.iter().filter(|m| m.status == Status::Alive).count();
     ready
-        && match client.json::<Cluster>("/v1/cluster").await {
+        && match client.call(GetCluster).send().await {
             Ok(cluster) => alive(cluster) >= count,
             // With an API_TOKEN in the environment it tells strangers only that it is ready.
-            Err(error) => {
-                matches!(error.downcast_ref(), Some(Failure::Problem(problem)) if problem.status == 401)
-            }
+            Err(error) => error.status() == Some(401),
         }
 }
 

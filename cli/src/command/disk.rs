@@ -3,15 +3,13 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
+use kepler_protocol::api::endpoint::{ChangeDisk, ListDisks};
 use kepler_protocol::api::{DiskAction, DiskRequest, DiskState, DiskStatus, NodeDisks, describe_disk};
 use kepler_requests::{Client, Failure};
 use kepler_terminal::output::{Output, size, table};
-use reqwest::Method;
 
 use super::cluster::word;
 use crate::args::Disk;
-
-const ROUTE: &str = "/v1/disks";
 
 /// How often the progress of a drain is fetched.
 const POLL_EVERY: Duration = Duration::from_millis(500);
@@ -19,7 +17,7 @@ const POLL_EVERY: Duration = Duration::from_millis(500);
 /// Runs a subcommand, and prints the node's disks as they are afterwards.
 pub async fn run(client: &Client, output: &Output, command: Disk) -> Result<()> {
     let disks = match command {
-        Disk::List => client.json(ROUTE).await?,
+        Disk::List => client.call(ListDisks).send().await?,
         Disk::Drain { disk, cancel: true, .. } => change(client, DiskAction::Resume, &disk, false).await?,
         Disk::Drain { disk, no_wait, .. } => {
             let begun = change(client, DiskAction::Drain, &disk, false).await?;
@@ -47,7 +45,7 @@ async fn change(client: &Client, action: DiskAction, disk: &str, force: bool) ->
         return Err(Failure::Usage(why.to_owned()).into());
     }
     let request = DiskRequest { action, disk: disk.to_owned(), force };
-    client.parse(client.send(client.request(Method::POST, ROUTE).json(&request)).await?).await
+    client.call_with(ChangeDisk, &request).send().await
 }
 
 async fn await_drain(client: &Client, output: &Output, given: &str, mut now: NodeDisks) -> Result<NodeDisks> {
@@ -71,7 +69,7 @@ async fn await_drain(client: &Client, output: &Output, given: &str, mut now: Nod
             (state, _) => bail!("{path} was not drained: its state is now {}", word(&state)),
         }
         tokio::time::sleep(POLL_EVERY).await;
-        now = client.json(ROUTE).await?;
+        now = client.call(ListDisks).send().await?;
     }
     bar.finish_and_clear();
     Ok(now)

@@ -15,7 +15,7 @@ use std::cmp::Reverse;
 use anyhow::Result;
 use kepler_protocol::api::HealthStatus;
 use kepler_requests::login::Given;
-use kepler_requests::{Client, Failure};
+use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_terminal::output::Output;
 use serde::Serialize;
 
@@ -36,7 +36,7 @@ struct Report {
 /// Runs every check and prints the results.
 ///
 /// # Errors
-/// Exit code 1 if there is a warning or a problem; as [`Client::send`] if the cluster cannot be asked.
+/// Exit code 1 if there is a warning or a problem; the error of the request if the cluster cannot be asked.
 pub async fn run(client: Client, output: &Output, given: Given) -> Result<()> {
     let mut machine = Machine::examine(&client, &given);
     let survey = match (survey::take(&client, output).await, &mut machine) {
@@ -53,7 +53,7 @@ pub async fn run(client: Client, output: &Output, given: Given) -> Result<()> {
     if let Err(error) = survey {
         // Another program may have answered on the port of a stopped node.
         let is_stopped = client.nodes.is_local() && machine.is_some_and(|machine| machine.is_stopped);
-        let is_foreign = is_stopped && !matches!(error.downcast_ref(), Some(Failure::Unreachable { .. }));
+        let is_foreign = is_stopped && !matches!(error.failure(), Some(Failure::Unreachable { .. }));
         return Err(if is_foreign { client.silent("another program has its port").into() } else { error });
     }
     if status >= Severity::Warning { Err(Failure::Told(1).into()) } else { Ok(()) }

@@ -3,9 +3,9 @@
 use anyhow::Result;
 use kepler_protocol::access::CallerId;
 use kepler_protocol::api::Event;
-use kepler_requests::{Client, Failure, read_json};
+use kepler_protocol::api::endpoint::FollowEvents;
+use kepler_requests::{Client, Failure};
 use kepler_terminal::output::{Output, count, list, size};
-use reqwest::Method;
 use serde_json::Value;
 
 use super::cluster::word;
@@ -48,13 +48,11 @@ pub async fn run(client: &Client, output: &Output, types: &[String], about: &[St
 pub async fn follow(
     client: &Client,
     begun: impl FnOnce() -> Result<()>,
-    mut each: impl FnMut(Value) -> Result<()>,
+    each: impl FnMut(Value) -> Result<()>,
 ) -> Result<()> {
-    let response = client.send(client.request(Method::GET, "/v1/events")).await?;
+    let events = client.call(FollowEvents).subscribe().await?;
     begun()?;
-    // Names and heartbeats are for browsers: the data says it all.
-    let event = |line: &str| read_json(line.strip_prefix("data:")?.as_bytes()).ok();
-    client.lines(response, |line| event(line).map_or(Ok(()), &mut each)).await?;
+    events.for_each(each).await?;
     Err(client.silent("the node closed the event stream").into())
 }
 

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use indicatif::HumanDuration;
+use kepler_protocol::api::endpoint::GetHealth;
 use kepler_protocol::api::{Health, HealthStatus, NodeHealth};
 use kepler_requests::{Client, Failure};
 use kepler_terminal::output::{Output, size, table, visible};
@@ -16,7 +17,7 @@ const AWAY: Duration = Duration::from_secs(60);
 
 /// Says in a word how the cluster is, and why.
 pub async fn run(client: &Client, output: &Output) -> Result<()> {
-    let health: Health = client.json("/v1/health").await?;
+    let health = client.call(GetHealth).send().await?;
     output.print(&health, text)?;
     match code(health.status) {
         0 => Ok(()),
@@ -30,7 +31,7 @@ pub async fn watch(client: &Client, output: &Output) -> Result<()> {
     let bar = output.counter("chunks");
     let (mut most, mut answered) = (0, None::<Instant>);
     loop {
-        let health: Health = match client.json("/v1/health").await {
+        let health = match client.call(GetHealth).send().await {
             Err(error) if answered.is_some_and(|at| at.elapsed() < AWAY) => {
                 bar.set_message(visible(&format!("waiting for a response: {error:#}")));
                 tokio::time::sleep(WATCH_EVERY).await;

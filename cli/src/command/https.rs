@@ -3,15 +3,13 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use kepler_protocol::api::endpoint::{self, DisableHttps, GetHttps, RenewHttps};
 use kepler_protocol::api::{EnableHttps, HttpsStatus};
 use kepler_protocol::typed;
 use kepler_requests::{Client, Failure};
 use kepler_terminal::output::Output;
-use reqwest::Method;
 
 use crate::args::{Authority, Https};
-
-const PATH: &str = "/v1/https";
 
 const POLL_EVERY: Duration = Duration::from_millis(500);
 
@@ -21,13 +19,13 @@ const PATIENCE: Duration = Duration::from_secs(300);
 /// Runs a subcommand.
 ///
 /// # Errors
-/// As [`Client::send`]; or the last order failed.
+/// A request fails, or the last order failed.
 pub async fn run(client: &Client, output: &Output, command: Https) -> Result<()> {
     match command {
         Https::Enable { name, authority } => enable(client, output, &request(name, authority)?).await,
-        Https::Status => report(output, &client.json(PATH).await?),
-        Https::Renew => wait(client, output, client.fetch(client.request(Method::POST, PATH)).await?).await,
-        Https::Disable => report(output, &client.fetch(client.request(Method::DELETE, PATH)).await?),
+        Https::Status => report(output, &client.call(GetHttps).send().await?),
+        Https::Renew => wait(client, output, client.call(RenewHttps).send().await?).await,
+        Https::Disable => report(output, &client.call(DisableHttps).send().await?),
     }
 }
 
@@ -49,9 +47,9 @@ pub fn request(name: String, Authority { email, directory, directory_ca }: Autho
 /// Turns https on, and waits for the certificate.
 ///
 /// # Errors
-/// As [`Client::send`]; or the order failed.
+/// A request fails, or the order failed.
 pub async fn enable(client: &Client, output: &Output, request: &EnableHttps) -> Result<()> {
-    wait(client, output, client.fetch(client.request(Method::PUT, PATH).json(request)).await?).await
+    wait(client, output, client.call_with(endpoint::EnableHttps, request).send().await?).await
 }
 
 /// Waits until no order is under way, and reports the result.
@@ -65,7 +63,8 @@ async fn wait(client: &Client, output: &Output, mut status: HttpsStatus) -> Resu
         ensure!(began.elapsed() < PATIENCE, Failure::Unavailable(why.to_owned()));
         tokio::time::sleep(POLL_EVERY).await;
         status = client
-            .json(PATH)
+            .call(GetHttps)
+            .send()
             .await
             .context("the order goes on, and `kepler https status` shows its result")?;
     }

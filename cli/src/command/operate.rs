@@ -3,18 +3,20 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use kepler_protocol::api::endpoint::{
+    ControlRepair, ControlScrub, DiscardRecord, FollowEvents, ForgetNode, GetCluster, GetStatus,
+    LeaveCluster, ListDisks, PlanRelease, ReleaseChunks,
+};
 use kepler_protocol::api::{
-    Accepted, BANDWIDTH_MBPS, Cluster, DiskState, Event, NodeDisks, NodeStatus, Release, RepairRequest,
-    ScrubRequest, Status, describe_disk,
+    Accepted, BANDWIDTH_MBPS, Cluster, DiskState, Event, NodeDisks, RepairRequest, ScrubRequest, Status,
+    describe_disk,
 };
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::version::Dot;
-use kepler_requests::{Client, Failure, has_open_gateway};
+use kepler_requests::{Client, Failure, LineReader, has_open_gateway};
 use kepler_terminal::confirm::{is_interactive, require_yes};
 use kepler_terminal::output::{Output, count, size};
-use reqwest::{Method, Response};
-use serde::Serialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::args::Steer;
 
@@ -33,7 +35,7 @@ pub async fn scrub(client: &Client, output: &Output, steer: Steer) -> Result<()>
     let request = ScrubRequest { action: steer.action(), all: steer.all };
     let what =
         if steer.pause { "scrubbing pauses" } else { "scrub started; `kepler health` shows its progress" };
-    post(client, output, "/v1/scrub", Some(&request), what).await
+    report(output, &client.call_with(ControlScrub, &request).send().await?, what)
 }
 
 /// Hurries or pauses repair, and sets its cap.
@@ -47,27 +49,25 @@ pub async fn repair(client: &Client, output: &Output, steer: Steer, bandwidth: O
     } else {
         "repair started; `kepler health` shows missing replicas"
     };
-    post(client, output, "/v1/repair", Some(&request), what).await
+    report(output, &client.call_with(ControlRepair, &request).send().await?, what)
 }
 
 /// Takes members that will not return from the roster.
 pub async fn forget(client: &Client, output: &Output, nodes: &[NodeId], lost: bool) -> Result<()> {
     if lost {
-        let all = nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(",");
-        let path = format!("/v1/cluster/forget/{all}?lost=1");
-        return post::<()>(client, output, &path, None, "the remaining members now form the cluster").await;
+        let accepted = client.call(ForgetNode { node: nodes.to_vec(), lost }).send().await?;
+        return report(output, &accepted, "the remaining members now form the cluster");
     }
     for node in nodes {
         let what = format!("{node} is being removed; `kepler cluster ring` shows the roster");
-        post::<()>(client, output, &format!("/v1/cluster/forget/{node}"), None, &what).await?;
+        report(output, &client.call(ForgetNode { node: vec![*node], lost }).send().await?, &what)?;
     }
     Ok(())
 }
 
 /// Releases the chunks that no file names. At a terminal it asks first.
 pub async fn release(client: &Client, output: &Output, dry_run: bool, force: bool) -> Result<()> {
-    const PATH: &str = "/v1/cluster/release";
-    let mut release: Release = client.json(PATH).await?;
+    let mut release = client.call(PlanRelease).send().await?;
     if !dry_run {
         if let Some(why) = &release.refusal {
             anyhow::bail!("nothing can be released while {why}");
@@ -79,8 +79,7 @@ pub async fn release(client: &Client, output: &Output, dry_run: bool, force: boo
             ))
             .await?;
         }
-        let request = client.request(Method::POST, PATH).query(&[("plan", &release.plan)]);
-        release = client.parse(client.send(request).await?).await?;
+        release = client.call(ReleaseChunks { plan: release.plan }).send().await?;
     }
     output.print(&release, |release| {
         let amount = format!("{} in {}", size(release.bytes), count(release.chunks, "chunk"));
@@ -95,7 +94,7 @@ pub async fn release(client: &Client, output: &Output, dry_run: bool, force: boo
 
 /// Deletes a record that cannot be decoded.
 pub async fn discard(client: &Client, output: &Output, version: Dot) -> Result<()> {
-    client.send(client.request(Method::DELETE, &format!("/v1/records/{version}"))).await?;
+    client.call(DiscardRecord { version: version.to_string() }).send().await?;
     output.print(&json!({ "discarded": version.to_string() }), |_| format!("record {version} deleted"))
 }
 
@@ -115,14 +114,8 @@ fn one_node(client: &Client) -> Result<()> {
 /// Has the node stay that is leaving.
 pub async fn stay(client: &Client, output: &Output) -> Result<()> {
     one_node(client)?;
-    post::<()>(
-        client,
-        output,
-        "/v1/cluster/leave?cancel=1",
-        None,
-        "leave cancelled: the node owns its share again",
-    )
-    .await
+    let accepted = client.call(LeaveCluster { cancel: true, fewer_copies: false }).send().await?;
+    report(output, &accepted, "leave cancelled: the node owns its share again")
 }
 
 /// Has the node leave, and with `wait` watches until it has. `fewer_copies`: also where there are fewer of everything
@@ -130,12 +123,11 @@ pub async fn stay(client: &Client, output: &Output) -> Result<()> {
 pub async fn leave(client: &Client, output: &Output, wait: bool, fewer_copies: bool) -> Result<()> {
     one_node(client)?;
     // Who it is and who else there is, while it can still say so.
-    let status: NodeStatus = client.json("/v1/status").await?;
-    let cluster: Cluster = client.json("/v1/cluster").await?;
-    let path = if fewer_copies { "/v1/cluster/leave?fewer_copies=1" } else { "/v1/cluster/leave" };
+    let status = client.call(GetStatus).send().await?;
+    let cluster = client.call(GetCluster).send().await?;
     // Before the request, so that the last event is not missed. Without events, the other members are asked.
-    let events = client.send(client.request(Method::GET, "/v1/events")).await.ok();
-    client.send(client.request(Method::POST, path)).await?;
+    let events = client.call(FollowEvents).subscribe().await.ok();
+    client.call(LeaveCluster { cancel: false, fewer_copies }).response().await?;
     let node = status.id;
     if !wait {
         return output.print(&json!({ "node": node, "leaving": true }), |_| {
@@ -145,29 +137,28 @@ pub async fn leave(client: &Client, output: &Output, wait: bool, fewer_copies: b
     output.note(&format!("{node} is leaving; interrupting this command does not stop it"));
     tokio::select! {
         biased;
-        Some(()) = last_word(client, events, node) => farewell(output, node),
+        Some(()) = last_word(events, node) => farewell(output, node),
         ended = watch_leave(client, output, &cluster, node) => ended,
     }
 }
 
 /// Ends with `Some` if the node says itself that it has left. Behind a NAT, no other member can be asked.
-async fn last_word(client: &Client, events: Option<Response>, node: NodeId) -> Option<()> {
-    let (left, mut has_left) = (Event::Member { node, status: Status::Left }, false);
-    let each = |line: &str| {
-        has_left |= line
-            .strip_prefix("data:")
-            .is_some_and(|json| serde_json::from_str(json).is_ok_and(|it: Event| it == left));
+async fn last_word(events: Option<LineReader<'_, Value>>, node: NodeId) -> Option<()> {
+    let left = Event::Member { node, status: Status::Left };
+    let mut has_left = false;
+    let each = |event| {
+        has_left |= serde_json::from_value(event).is_ok_and(|event: Event| event == left);
         Ok(())
     };
     // The stream ends with the node, and may be cut off then.
-    let _ = client.lines(events?, each).await;
+    let _ = events?.for_each(each).await;
     has_left.then_some(())
 }
 
 /// Shows the progress of a leave, and asks the members of `cluster` how it ended.
 async fn watch_leave(client: &Client, output: &Output, cluster: &Cluster, node: NodeId) -> Result<()> {
     let mut told = None;
-    while let Ok(status) = client.json::<NodeStatus>("/v1/status").await {
+    while let Ok(status) = client.call(GetStatus).send().await {
         let left = status.healing.map(|healing| healing.surplus);
         if left.is_some() && told != left {
             told = left;
@@ -216,7 +207,7 @@ async fn watch_leave(client: &Client, output: &Output, cluster: &Cluster, node: 
 async fn disk_fault(client: &Client) -> Option<String> {
     use DiskState::{Failed, Missing, Refused, Unlisted};
     for _ in 0..DISK_LOOKS {
-        let NodeDisks { node, disks } = client.json("/v1/disks").await.ok()?;
+        let NodeDisks { node, disks } = client.call(ListDisks).send().await.ok()?;
         match disks.iter().find(|disk| matches!(disk.state, Failed | Missing | Refused | Unlisted)) {
             Some(disk) => return describe_disk(node, disk).map(|(what, advice)| format!("{what}: {advice}")),
             None if disks.len() > 1 => tokio::time::sleep(LOOK_EVERY).await,
@@ -234,7 +225,7 @@ fn farewell(output: &Output, node: NodeId) -> Result<()> {
 
 /// A member's state in the eyes of another node; `left` where it is on no list any more.
 async fn state(client: &Client, node: NodeId) -> Option<Status> {
-    let cluster: Cluster = client.json("/v1/cluster").await.ok()?;
+    let cluster = client.call(GetCluster).send().await.ok()?;
     let on_roster = cluster.roster.is_none_or(|roster| roster.members.contains(&node));
     match cluster.members.iter().find(|member| member.id == node) {
         Some(member) if on_roster && member.status == Status::Left => Some(Status::Leaving),
@@ -243,20 +234,9 @@ async fn state(client: &Client, node: NodeId) -> Option<Status> {
     }
 }
 
-/// Says a word to the node, and shows who took it. Whoever did not is a failure.
-async fn post<T: Serialize>(
-    client: &Client,
-    output: &Output,
-    path: &str,
-    body: Option<&T>,
-    what: &str,
-) -> Result<()> {
-    let mut request = client.request(Method::POST, path);
-    if let Some(body) = body {
-        request = request.json(body);
-    }
-    let accepted: Accepted = client.parse(client.send(request).await?).await?;
-    output.print(&accepted, |accepted| {
+/// Prints which members accepted a request, and fails if any did not.
+fn report(output: &Output, accepted: &Accepted, what: &str) -> Result<()> {
+    output.print(accepted, |accepted| {
         let lines = accepted.nodes.iter().map(|node| match &node.detail {
             None => format!("{}: {what}", node.node),
             Some(why) => format!("{}: not done: {why}", node.node),

@@ -3,16 +3,14 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use kepler_protocol::api::endpoint::{GetRedundancy, SetRedundancy};
 use kepler_protocol::api::{NewRedundancy, RedundancyPlan, RedundancyStatus};
 use kepler_protocol::shard::Redundancy;
 use kepler_requests::{Client, Failure};
 use kepler_terminal::confirm::{is_interactive, require_yes};
 use kepler_terminal::output::{Output, count, size, table};
-use reqwest::Method;
 
 use crate::args::Recode;
-
-const PATH: &str = "/v1/cluster/redundancy";
 
 /// How often a conversion is looked at.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -32,10 +30,7 @@ const AWAY: Duration = Duration::from_secs(60);
 /// Shows the redundancy, or plans and changes it.
 pub async fn run(client: &Client, output: &Output, flags: Recode) -> Result<()> {
     let scheme = scheme(&flags.scheme)?;
-    let mut status: RedundancyStatus = match scheme {
-        Some(to) => client.fetch(client.request(Method::GET, PATH).query(&[("to", to.to_string())])).await?,
-        None => client.json(PATH).await?,
-    };
+    let mut status = client.call(GetRedundancy { to: scheme }).send().await?;
     let plan = status.plan.clone();
     if let Some(to) = scheme.filter(|to| *to != status.redundancy) {
         let plan = plan.as_ref().context("the node sent no plan")?;
@@ -53,8 +48,7 @@ pub async fn run(client: &Client, output: &Output, flags: Recode) -> Result<()> 
         if !flags.force && is_interactive(output.is_json()) {
             require_yes(&format!("convert the cluster to {to}?")).await?;
         }
-        let request = client.request(Method::PUT, PATH).json(&NewRedundancy { redundancy: to });
-        status = client.parse(client.send(request).await?).await?;
+        status = client.call_with(SetRedundancy, &NewRedundancy { redundancy: to }).send().await?;
         if let Some(note) = majority_note(&status) {
             output.note(&note);
         }
@@ -98,7 +92,7 @@ async fn wait(client: &Client, output: &Output, mut status: RedundancyStatus) ->
             STALLED_AFTER.as_secs() / 60
         );
         tokio::time::sleep(LOOK_EVERY).await;
-        let next: RedundancyStatus = match client.json(PATH).await {
+        let next = match client.call(GetRedundancy::default()).send().await {
             Err(_) if answered.elapsed() < AWAY => continue,
             other => other?,
         };

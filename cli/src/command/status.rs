@@ -1,6 +1,7 @@
 //! `kepler status`: health, space and members on one screen.
 
 use anyhow::Result;
+use kepler_protocol::api::endpoint::{GetCluster, GetHealth, GetStatus};
 use kepler_protocol::api::{Cluster, Health, NodeStatus};
 use kepler_requests::Client;
 use kepler_terminal::output::{Output, count, size};
@@ -21,8 +22,11 @@ struct Report {
 
 /// Prints it. Unlike `kepler health`, it exits with 0 whenever a node answers.
 pub async fn run(client: &Client, output: &Output) -> Result<()> {
-    let (health, cluster, status) =
-        futures::try_join!(client.json("/v1/health"), client.json("/v1/cluster"), client.json("/v1/status"))?;
+    let (health, cluster, status) = futures::try_join!(
+        client.call(GetHealth).send(),
+        client.call(GetCluster).send(),
+        client.call(GetStatus).send()
+    )?;
     output.print(&Report { health, cluster, status }, text)
 }
 

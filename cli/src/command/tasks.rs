@@ -1,6 +1,7 @@
 //! `kepler tasks`: the background tasks of all members.
 
 use anyhow::Result;
+use kepler_protocol::api::endpoint::ListTasks;
 use kepler_protocol::api::{TaskState, TaskStatus, Tasks};
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::{Client, Failure};
@@ -11,9 +12,9 @@ use super::cluster::word;
 /// Lists the tasks.
 ///
 /// # Errors
-/// As [`Client::send`]; or a task is failing or overdue.
+/// A request fails, or a task is failing or overdue.
 pub async fn run(client: &Client, output: &Output) -> Result<()> {
-    let tasks: Tasks = client.json("/v1/tasks").await?;
+    let tasks = client.call(ListTasks).send().await?;
     output.print(&tasks, text)?;
     if has_problem(&tasks) { Err(Failure::Told(1).into()) } else { Ok(()) }
 }

@@ -1,20 +1,18 @@
 //! `kepler verify`.
 
 use anyhow::Result;
+use kepler_protocol::api::endpoint::VerifyChunks;
 use kepler_protocol::api::{VerifyLine, VerifyTotal};
-use kepler_requests::{Client, Failure, read_json};
+use kepler_requests::{Client, Failure};
 use kepler_terminal::output::{Output, count, list, size};
-use reqwest::Method;
 use serde_json::Value;
 
 /// Hashes every copy again, here or everywhere, and says what is wrong.
 pub async fn run(client: &Client, output: &Output, all: bool) -> Result<()> {
-    let path = if all { "/v1/verify?all=1" } else { "/v1/verify" };
-    let response = client.send(client.request(Method::GET, path)).await?;
+    let lines = client.call(VerifyChunks { all }).open_untyped().await?;
     let bar = output.progress("hashing", None);
     let (mut total, mut failure) = (None, None);
-    let told = client.lines(response, |line| {
-        let value: Value = read_json(line.as_bytes())?;
+    let told = lines.for_each(|value| {
         match serde_json::from_value::<VerifyLine>(value.clone()) {
             Ok(VerifyLine::Progress { bytes, .. }) => {
                 bar.set_position(bytes);

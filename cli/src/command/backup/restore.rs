@@ -1,16 +1,16 @@
 //! `kepler backup restore`
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Context as _, Result, anyhow, bail};
+use kepler_protocol::api::endpoint::RestoreBackup;
 use kepler_protocol::api::{BackupRestore, BackupRestoreLine, BackupRestored};
-use kepler_requests::{Client, Failure, read_json};
+use kepler_requests::{Client, Failure};
 use kepler_terminal::output::{Output, count};
-use reqwest::Method;
 
 pub async fn run(client: &Client, output: &Output, request: &BackupRestore) -> Result<()> {
-    let response = client.send(client.request(Method::POST, "/v1/backup-restore").json(request)).await?;
-    let (bar, mut result) = (output.progress("restoring", Some(0)), None);
-    let read = client.lines(response, |line| {
-        match read_json(line.as_bytes())? {
+    let lines = client.call_with(RestoreBackup, request).open().await?;
+    let bar = output.progress("restoring", Some(0));
+    let total = lines.until_total(|line| {
+        match line {
             BackupRestoreLine::Progress { done, total } => {
                 bar.set_length(total);
                 bar.set_position(done);
@@ -19,18 +19,13 @@ pub async fn run(client: &Client, output: &Output, request: &BackupRestore) -> R
                 bar.suspend(|| output.error(&anyhow!("{}: {}", file.name, file.problem)))
             }
             BackupRestoreLine::Stopped { problem } => bail!(problem),
-            BackupRestoreLine::Total(total) => result = Some(total),
+            BackupRestoreLine::Total(total) => return Ok(Some(total)),
         }
-        Ok(())
+        Ok(None)
     });
-    let read = read.await;
+    let total = total.await;
     bar.finish_and_clear();
-    let Some(total) = result else {
-        return Err(read
-            .err()
-            .unwrap_or_else(|| client.interrupted().into())
-            .context("the restore stopped, and can be repeated"));
-    };
+    let total = total.context("the restore stopped, and can be repeated")?;
     output.print(&total, |BackupRestored { snapshot, time, restored, unchanged, settings, failed }| {
         let (time, files, settings) = (time.to_seconds_string(), count(*restored, "file"), count(*settings, "setting"));
         format!("snapshot {snapshot} of {time}: {files} and {settings} restored, {unchanged} already there, {failed} failed")

@@ -1,6 +1,7 @@
 //! `kepler backup status`
 
 use anyhow::Result;
+use kepler_protocol::api::endpoint::ListBackups;
 use kepler_protocol::api::{BackupInfo, BackupProgress, BackupSnapshot, Backups};
 use kepler_requests::{Client, Failure};
 use kepler_terminal::output::{Output, count, period, size};
@@ -22,7 +23,7 @@ pub async fn run(client: &Client, output: &Output, name: Option<&str>) -> Result
 
 /// All backups, or the one that must have this name.
 pub async fn find(client: &Client, name: Option<&str>) -> Result<Vec<BackupInfo>> {
-    let Backups { mut backups } = client.json("/v1/backups").await?;
+    let Backups { mut backups } = client.call(ListBackups).send().await?;
     backups.retain(|backup| name.is_none_or(|name| name == backup.name));
     match name.filter(|_| backups.is_empty()) {
         Some(name) => Err(Failure::NotFound(format!("there is no backup {name:?}")).into()),

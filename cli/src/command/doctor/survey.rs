@@ -4,13 +4,14 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
 use futures::StreamExt as _;
+use kepler_protocol::api::endpoint::{GetCluster, GetHealth, GetHttps, GetStatus};
 use kepler_protocol::api::{Cluster, Health, HttpsStatus, MemberInfo, NodeStatus, Status};
 use kepler_protocol::invitation::is_private;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::time::UnixMillis;
-use kepler_requests::{Client, Failure};
+use kepler_requests::{Client, ErrorExt as _, Failure, peer_certificate};
 use kepler_terminal::output::Output;
-use reqwest::tls::TlsInfo;
+
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -76,11 +77,11 @@ pub struct Report {
 /// Asks the cluster, then each member.
 ///
 /// # Errors
-/// As [`Client::send`], for the node that is asked first.
+/// The node that is asked first fails.
 pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
     let Report { cluster, health, status } = report(client).await?;
     let now = SystemTime::now().into();
-    let https: HttpsStatus = client.json("/v1/https").await.unwrap_or_default();
+    let https = client.call(GetHttps).send().await.unwrap_or_default();
     let has_https = client.may_have_automatic_https().await;
     // Gossip goes on listing a forgotten member as dead, while health no longer asks it.
     let is_asked = |member: &MemberInfo| health.nodes.iter().any(|node| node.node == member.id);
@@ -113,8 +114,11 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
 }
 
 async fn report(client: &Client) -> Result<Report> {
-    let (status, cluster, health) =
-        futures::try_join!(client.json("/v1/status"), client.json("/v1/cluster"), client.json("/v1/health"))?;
+    let (status, cluster, health) = futures::try_join!(
+        client.call(GetStatus).send(),
+        client.call(GetCluster).send(),
+        client.call(GetHealth).send()
+    )?;
     Ok(Report { status, cluster, health })
 }
 
@@ -155,8 +159,8 @@ async fn probe(client: &Client, has_https: bool, asked: NodeId, info: MemberInfo
     let answer = match timeout(REPORT_TIMEOUT, ask).await {
         Ok(Ok(report)) if report.status.id == info.id => Answer::Report(Box::new(report)),
         Ok(Ok(report)) => Answer::None(format!("{} answers at its address", report.status.id)),
-        Ok(Err(error)) => match error.downcast_ref() {
-            Some(Failure::Problem(problem)) if problem.status == 401 => Answer::Unauthorized,
+        Ok(Err(error)) if error.status() == Some(401) => Answer::Unauthorized,
+        Ok(Err(error)) => match error.failure() {
             Some(Failure::Unreachable { reason, .. } | Failure::Insecure { reason, .. }) => {
                 Answer::None(reason.clone())
             }
@@ -193,16 +197,7 @@ fn https_url(MemberInfo { addr, http_port, .. }: &MemberInfo) -> String {
 
 /// When the certificate at `url` expires; `None` if nothing speaks https there.
 async fn certificate_expiry(url: &str) -> Option<UnixMillis> {
-    // An expired certificate has to be read too. The request carries no token, and only the date is used.
-    let builder = reqwest::Client::builder().tls_danger_accept_invalid_certs(true).tls_info(true);
-    let http = builder
-        .redirect(reqwest::redirect::Policy::none())
-        .no_proxy()
-        .timeout(CONNECT_TIMEOUT)
-        .build()
-        .ok()?;
-    let response = http.head(format!("{url}/healthz")).send().await.ok()?;
-    let der = response.extensions().get::<TlsInfo>()?.peer_certificate()?;
-    let (_, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
+    let der = peer_certificate(url, CONNECT_TIMEOUT).await?;
+    let (_, certificate) = x509_parser::parse_x509_certificate(&der).ok()?;
     Some(UnixMillis(u64::try_from(certificate.validity().not_after.timestamp()).unwrap_or(0) * 1000))
 }

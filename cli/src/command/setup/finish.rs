@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use kepler_local::platform::host_name;
 use kepler_local::platform::users::User;
-use kepler_protocol::api::{Cluster, MemberInfo, NodeStatus, Status};
+use kepler_protocol::api::endpoint::{GetCluster, GetStatus};
+use kepler_protocol::api::{Cluster, MemberInfo, Status};
 use kepler_protocol::identity::ClusterId;
 use kepler_protocol::invitation::{host_and_port, is_private};
 use kepler_protocol::typed;
@@ -142,10 +143,7 @@ async fn wait_until_ready(output: &Output, client: &Client, draft: &Draft) -> Re
     let (mut last, mut since) = (None, Instant::now());
     let mut is_announced = false;
     loop {
-        let asked = futures::try_join!(
-            client.json::<NodeStatus>("/v1/status"),
-            client.json::<Cluster>("/v1/cluster")
-        );
+        let asked = futures::try_join!(client.call(GetStatus).send(), client.call(GetCluster).send());
         let (waiting_for, names) = match asked {
             Ok((status, cluster)) => {
                 let me = cluster
