@@ -11,10 +11,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
 use kepler_local::platform::flush;
+use kepler_protocol::api::endpoint::GetCluster;
 use kepler_protocol::chunk::{ChunkId, Codec};
 use kepler_requests::login::user_folder;
-use kepler_requests::{Client, Failure};
-use serde_json::Value;
+use kepler_requests::{Client, ErrorExt as _};
 
 /// The cluster that a sync started with.
 pub struct Pairing<'a> {
@@ -31,7 +31,7 @@ impl<'a> Pairing<'a> {
     /// Asks which cluster `client` talks to.
     ///
     /// # Errors
-    /// As [`Client::send`].
+    /// A request fails.
     pub async fn new(client: &'a Client, local: &'a Path, prefix: &'a str) -> Result<Self> {
         let cluster = cluster_id(client).await?;
         Ok(Self { client, local, prefix, cluster, node: Cell::new(client.nodes.current()) })
@@ -111,9 +111,8 @@ impl<'a> Pairing<'a> {
 }
 
 async fn cluster_id(client: &Client) -> Result<Option<String>> {
-    let is_refused = |error: &anyhow::Error| matches!(error.downcast_ref(), Some(Failure::Problem(problem)) if matches!(problem.status, 401 | 403 | 404));
-    match client.json::<Value>("/v1/cluster").await {
-        Err(error) if is_refused(&error) => Ok(None),
-        cluster => Ok(cluster?["roster"]["cluster_id"].as_str().map(str::to_owned)),
+    match client.call(GetCluster).send().await {
+        Err(error) if matches!(error.status(), Some(401 | 403 | 404)) => Ok(None),
+        cluster => Ok(cluster?.roster.and_then(|roster| roster.cluster_id).map(|id| id.to_string())),
     }
 }

@@ -3,12 +3,12 @@
 use std::io;
 use std::process::ExitCode;
 
-use kepler_requests::{Cause, Failure};
+use kepler_requests::{Cause, ErrorExt as _, Failure};
 use serde_json::{Value, json};
 
 /// The exit code for an error.
 pub fn code(error: &anyhow::Error) -> u8 {
-    if let Some(Failure::Told(code)) = error.downcast_ref() {
+    if let Some(Failure::Told(code)) = error.failure() {
         return *code;
     }
     match Cause::of(error) {
@@ -30,13 +30,13 @@ pub fn reader_left(error: &anyhow::Error) -> bool {
 
 /// Whether the command has already printed its result.
 pub fn is_told(error: &anyhow::Error) -> bool {
-    matches!(error.downcast_ref(), Some(Failure::Told(_)))
+    matches!(error.failure(), Some(Failure::Told(_)))
 }
 
 /// The error for scripts: `error` and `exit` always, `type` and `status` where a node gave them.
 pub fn to_json(error: &anyhow::Error) -> Value {
     let mut value = json!({ "error": format!("{error:#}"), "exit": code(error) });
-    let kind = match error.downcast_ref::<Failure>() {
+    let kind = match error.failure() {
         Some(Failure::Problem(problem)) => {
             value["status"] = problem.status.into();
             problem.kind.as_str()

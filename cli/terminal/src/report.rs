@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use anyhow::Result;
 use indicatif::ProgressBar;
-use kepler_requests::Failure;
+use kepler_requests::ErrorExt as _;
 use serde::Serialize;
 use serde_json::json;
 
@@ -191,9 +191,7 @@ pub fn ends_all(error: &anyhow::Error) -> bool {
     let full = |cause: &std::io::Error| {
         matches!(cause.kind(), std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded)
     };
-    matches!(
-        error.downcast_ref(),
-        Some(Failure::Unreachable { .. } | Failure::Interrupted(_) | Failure::Partial)
-    ) || exit::reader_left(error)
+    error.is_outage()
+        || exit::reader_left(error)
         || error.chain().filter_map(|cause| cause.downcast_ref()).any(full)
 }

@@ -9,6 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use futures::TryStreamExt as _;
 use kepler_local::item::{Item, Kind};
 use kepler_protocol::access::{Caller, Right};
+use kepler_protocol::api::endpoint::GetMe;
 use kepler_protocol::api::{Changes, FileEntry, Me};
 use kepler_protocol::name::Name;
 use kepler_requests::{Client, ErrorExt as _, Failure, files};
@@ -34,7 +35,7 @@ pub struct Feed<'a> {
 
 /// Fails unless the key may list the whole folder, and returns whether it may also write anywhere in it.
 pub async fn check_access(client: &Client, prefix: &str) -> Result<bool> {
-    let Me { grants, .. } = client.json("/v1/me").await?;
+    let Me { grants, .. } = client.call(GetMe).send().await?;
     let writes_below = grants
         .iter()
         .any(|grant| matches!(grant.right, Right::Write | Right::Admin) && grant.on.starts_with(prefix));
