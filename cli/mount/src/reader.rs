@@ -16,15 +16,15 @@ use hashlink::LruCache;
 use kepler_protocol::api::FileEntry;
 use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
 use kepler_protocol::manifest::Walk;
-use kepler_requests::Client;
-use kepler_transfer::download::named::{Named, NoManifest};
+use kepler_requests::{Client, ErrorExt as _, Failure};
+use kepler_transfer::Remote;
+use kepler_transfer::download::{Leaf, NoManifest, Replaced, Route, Source};
 use parking_lot::Mutex;
-use reqwest::Method;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 use super::cache::Cache;
-use super::retry::{Retry, status};
+use super::retry::Retry;
 use super::store::Entry;
 
 /// Bytes that are kept in memory.
@@ -150,8 +150,8 @@ impl Memory {
 pub struct Reader {
     client: Client,
     cache: Cache,
-    /// The key may ask for chunks by their CIDs.
-    names_chunks: bool,
+    /// [`Route::Cid`] if the key may ask for chunks by their CIDs.
+    route: Route,
     memory: Mutex<Memory>,
     /// The entity tags of versions whose chunks are not waited for.
     collected: Mutex<LruCache<String, ()>>,
@@ -172,7 +172,8 @@ impl Reader {
         let collected = Mutex::new(LruCache::new(MOST_COLLECTED));
         let last_read = Mutex::new(LruCache::new(MOST_FILES));
         let suspect = Mutex::new(LruCache::new(MOST_FILES));
-        Self { client, cache, names_chunks, memory, collected, last_read, suspect, fetching, caching }
+        let route = if names_chunks { Route::Cid } else { Route::Name };
+        Self { client, cache, route, memory, collected, last_read, suspect, fetching, caching }
     }
 
     /// The store no longer has this version: a chunk of it that cannot be fetched at once will not come back.
@@ -215,8 +216,8 @@ impl Reader {
                 || self.suspect.lock().get(&file.cid).is_some()
                 || self.memory.lock().held.contains_key(&key)
                 || place.start == 0 && matches!(key, Key::Chunk(id) if self.cache.has(id));
-            // A version that was replaced may be forgotten while its chunks are still there.
-            if !is_whole && let Ok(bytes) = self.by_name(file, wanted.clone()).await {
+            // If this fails, the whole chunk may still be available by its CID.
+            if !is_whole && let Ok(bytes) = self.unverified(file, wanted.clone()).await {
                 pieces.push(bytes);
                 continue;
             }
@@ -321,55 +322,45 @@ impl Reader {
         Ok(fetched)
     }
 
-    /// By its CID a node hashes a chunk; by its file it asks a majority for the name. So that is for the large ones.
+    /// A large leaf is requested by its file's name even if the key may name chunks. For a CID the node hashes the chunk,
+    /// which costs more than asking a majority for the name.
     async fn download(&self, file: &FileEntry, key: Key, place: Range<u64>) -> Result<Fetched> {
-        if let Key::Chunk(id) = key
-            && id.codec() == Codec::DagPb
-            && !self.names_chunks
-        {
-            return self.manifest_node_by_name(file, id, place.start).await;
-        }
-        let by_name = if place.end - place.start > SMALL || !self.names_chunks {
-            Some(self.by_name(file, place).await)
-        } else {
-            None
+        let remote = Remote::listed(file);
+        let source = |route| Source::by(route, &self.client, &remote);
+        let id = match key {
+            Key::Chunk(id) => id,
+            Key::Window(..) => return self.unverified(file, place).await.map(Fetched::Window),
         };
-        match (key, by_name) {
-            (Key::Chunk(id), Some(Ok(bytes))) => {
-                // Hashing takes milliseconds, in which the runtime's threads receive the next chunks and answer the kernel.
-                let verified = spawn_blocking(move || Chunk::verify(id, bytes)).await?;
-                if verified.is_err() {
-                    self.suspect.lock().insert(file.cid, ());
+        if id.codec() == Codec::DagPb {
+            let source = source(self.route);
+            return match source.manifest_node(id, place.start).await {
+                Err(error) if error.is::<NoManifest>() => {
+                    source.warn_unverified();
+                    Ok(Fetched::Withheld)
                 }
-                Ok(Fetched::Chunk(verified?))
-            }
-            (Key::Chunk(_), Some(Err(error))) if !self.names_chunks || status(&error).is_none() => Err(error),
-            (Key::Chunk(id), _) => self.client.chunk(id).await.map(Fetched::Chunk),
-            (Key::Window(..), bytes) => Ok(Fetched::Window(bytes.transpose()?.unwrap_or_default())),
+                node => node.map(Fetched::Chunk),
+            };
         }
+        let leaf = Leaf { id, range: place };
+        let first_route = if leaf.length() > SMALL { Route::Name } else { self.route };
+        let mut chunk = source(first_route).leaf(&leaf, leaf.range.end).await;
+        // A version that was replaced may be forgotten while its chunks are still there.
+        let is_refused =
+            chunk.as_ref().is_err_and(|error| error.is::<Replaced>() || error.status().is_some());
+        if is_refused && first_route != self.route {
+            chunk = source(self.route).leaf(&leaf, leaf.range.end).await;
+        }
+        if chunk.as_ref().is_err_and(|error| matches!(error.failure(), Some(Failure::Untrusted(_)))) {
+            self.suspect.lock().insert(file.cid, ());
+        }
+        chunk.map(Fetched::Chunk)
     }
 
-    async fn manifest_node_by_name(&self, file: &FileEntry, id: ChunkId, offset: u64) -> Result<Fetched> {
-        let version = Some(file.etag.trim_matches('"'));
-        let named = Named { client: &self.client, name: &file.name, version, root: file.cid };
-        match named.manifest_node(id, offset).await {
-            Err(error) if error.is::<NoManifest>() => {
-                named.warn_unverified();
-                Ok(Fetched::Withheld)
-            }
-            node => node.map(Fetched::Chunk),
-        }
-    }
-
-    /// Bytes of a version, by its name.
-    async fn by_name(&self, file: &FileEntry, range: Range<u64>) -> Result<Bytes> {
-        let get = self.client.request(Method::GET, &Client::file_path(&file.name));
-        let get = get.query(&[("version", file.etag.trim_matches('"'))]);
-        let get = get.header("Range", format!("bytes={}-{}", range.start, range.end - 1));
-        let length = usize::try_from(range.end - range.start)?;
-        let (_, bytes) = self.client.read(get, length).await?;
-        ensure!(bytes.len() == length, "the node sent {} of {length} bytes", bytes.len());
-        Ok(bytes)
+    /// Bytes of a version that only the node has checked.
+    async fn unverified(&self, file: &FileEntry, range: Range<u64>) -> Result<Bytes> {
+        let remote = Remote::listed(file);
+        let end = range.end;
+        Source::by(Route::Name, &self.client, &remote).unverified(range, end).await
     }
 }
 

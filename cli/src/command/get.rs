@@ -6,23 +6,24 @@ mod target;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
+use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
+use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use futures::StreamExt as _;
 use indicatif::ProgressBar;
 use kepler_local::boundary::Stop;
-use kepler_local::item::Item;
 use kepler_local::links::{make_folder, refuse_foreign};
 use kepler_local::places::Places;
 use kepler_local::platform::folder::Folder;
 use kepler_local::platform::names::{self, NameTaken};
 use kepler_local::platform::{files, flush};
-use kepler_local::restore::{partial_mode, restore};
 use kepler_protocol::api::FileEntry;
 use kepler_protocol::chunk::ChunkId;
+use kepler_protocol::file_meta::{FileMeta, Kind};
 use kepler_protocol::name::Name;
 use kepler_requests::given::{in_folder, in_store, no_such, parse};
 use kepler_requests::{Client, Failure};
@@ -30,12 +31,12 @@ use kepler_terminal::confirm::Confirm;
 use kepler_terminal::output::{Output, size};
 use kepler_terminal::report::{Report, ends_all};
 use kepler_terminal::warnings::{Warning, Warnings};
-use kepler_transfer::TRANSFERS;
-use kepler_transfer::download::salvage::{describe_holes, salvage};
-use kepler_transfer::download::{Remote, copy_verified, fetch, look_up, sweep};
+use kepler_transfer::compare::is_same;
+use kepler_transfer::download::{self, Download, Options, Source, stage, sweep};
+use kepler_transfer::{REUSED_ABOVE, Remote, TRANSFERS, look_up};
 use serde::Serialize;
 
-use self::damaged::Incomplete;
+use self::damaged::{Incomplete, describe_holes};
 use self::target::{Place, Target, is_listed};
 use super::target::{explain_folder, last_segment};
 use crate::args::Get;
@@ -69,14 +70,11 @@ pub async fn run(client: &Client, output: &Output, get: Get) -> Result<()> {
     if name.is_folder() {
         return Err(Failure::Usage(format!("{name} is a folder: add -r to download its contents")).into());
     }
-    let mut remote = look_up_file(client, &name, get.version.as_deref()).await?;
-    remote.may_have_holes = get.salvage;
-    if let Some(expected) = get.cid {
-        if expected != remote.root {
-            return Err(Failure::Untrusted(format!("{name} has CID {}, not {expected}", remote.root)).into());
-        }
-        // Then no byte counts that its CID does not prove.
-        remote.needs_proof = true;
+    let remote = look_up_file(client, &name, get.version.as_deref()).await?;
+    if let Some(expected) = get.cid
+        && expected != remote.root
+    {
+        return Err(Failure::Untrusted(format!("{name} has CID {}, not {expected}", remote.root)).into());
     }
     let base = || names::local(last_segment(name.as_str()).as_bytes());
     let target = match &get.file {
@@ -93,14 +91,15 @@ pub async fn run(client: &Client, output: &Output, get: Get) -> Result<()> {
     let client = &client.limited(get.transfer.bwlimit);
     let bar = output.progress(name.as_str(), Some(remote.size));
     let Some(target) = target else {
-        let copied = stream(client, &remote, &mut std::io::stdout().lock(), &bar).await;
+        let copied = stream(client, &remote, options(&get), &mut std::io::stdout().lock(), &bar).await;
         bar.finish_and_clear();
         return copied.with_context(|| format!("get {name}"));
     };
     let confirm = Confirm::new(get.replace, output.is_json());
     let warnings = Warnings::default();
-    let fetcher = Fetcher { client, confirm: &confirm, bar: &bar, warnings: &warnings, salvage: get.salvage };
-    let fetched = fetcher.to_disk(&name, &remote, target.clone(), Part::Single).await;
+    let fetcher =
+        Fetcher { client, confirm: &confirm, bar: &bar, warnings: &warnings, options: options(&get) };
+    let fetched = fetcher.to_disk(&remote, target.clone(), Part::Single).await;
     bar.finish_and_clear();
     if !get.quiet {
         warnings.note(output);
@@ -115,12 +114,20 @@ pub async fn run(client: &Client, output: &Output, get: Get) -> Result<()> {
     }
 }
 
-/// Writes a file to standard output, a pipe or a device. Holes can only be told as an error there.
-async fn stream(client: &Client, remote: &Remote, target: &mut impl Write, bar: &ProgressBar) -> Result<()> {
-    if !remote.may_have_holes {
-        return copy_verified(client, remote, 0, target, bar).await.map_err(damaged::advise);
-    }
-    let holes = salvage(client, remote, 0, target, bar).await?;
+fn options(get: &Get) -> Options {
+    Options { similar: None, needs_proof: get.cid.is_some(), salvage: get.salvage }
+}
+
+/// Writes a file to standard output, a pipe or a device. Holes can only be reported as an error there.
+async fn stream(
+    client: &Client,
+    remote: &Remote,
+    options: Options,
+    target: &mut impl Write,
+    bar: &ProgressBar,
+) -> Result<()> {
+    let source = Source::new(client, remote);
+    let holes = Download::new(&source, 0, options)?.copy_to(target, bar).await.map_err(damaged::advise)?;
     anyhow::ensure!(holes.missing == 0, "it is incomplete: {}", describe_holes(&holes));
     Ok(())
 }
@@ -134,7 +141,7 @@ async fn look_up_file(client: &Client, name: &Name, version: Option<&str>) -> Re
         }
         Ok(remote) => remote,
     };
-    if let Some(to) = &remote.link {
+    if let Some(to) = remote.meta().link().map(String::from_utf8_lossy) {
         let what = format!("{name} is a symbolic link to {to} and has no content");
         return Err(Failure::Usage(format!(
             "{what}: download its target, or use `kepler sync`, which creates links"
@@ -161,8 +168,13 @@ async fn folder(client: &Client, output: &Output, get: &Get) -> Result<()> {
     let (bar, mut places, warnings) = (report.bar.clone(), Places::default(), Warnings::default());
     let confirm = Confirm::new(get.replace, output.is_json());
     let client = client.limited(get.transfer.bwlimit);
-    let fetcher =
-        &Fetcher { client: &client, confirm: &confirm, bar: &bar, warnings: &warnings, salvage: get.salvage };
+    let fetcher = &Fetcher {
+        client: &client,
+        confirm: &confirm,
+        bar: &bar,
+        warnings: &warnings,
+        options: options(get),
+    };
     let note = |text: &str| {
         if !get.quiet {
             bar.suspend(|| output.note(text));
@@ -234,7 +246,7 @@ fn plan(
     target: &mut Target,
     note: impl Fn(&str),
 ) -> Result<Option<(PathBuf, Part)>> {
-    if let Some(to) = file.attributes.get("link").map(String::from_utf8_lossy) {
+    if let Some(to) = FileMeta::of(&file.attributes).link().map(String::from_utf8_lossy) {
         note(&format!("left out {}: a link to {to}; `kepler sync` creates links", file.name));
         return Ok(None);
     }
@@ -244,12 +256,8 @@ fn plan(
         }
         Place::Beyond(stop) => note(&format!("left out {}: its folder is on {stop}", file.name)),
         Place::Path { path, .. } if file.name.is_folder() => {
-            let item = Item::remote(place, file);
-            target.restore_later(
-                path,
-                item.mode,
-                item.mtime.filter(|_| file.attributes.get("mtime").is_some()),
-            );
+            let meta = FileMeta::of_kind(Kind::Folder, &file.attributes);
+            target.restore_later(path, meta.mode, meta.mtime);
         }
         Place::Path { path, is_new } => {
             return Ok(Some((path, if is_new { Part::New } else { Part::Listed })));
@@ -286,21 +294,21 @@ struct Fetcher<'a> {
     confirm: &'a Confirm,
     bar: &'a ProgressBar,
     warnings: &'a Warnings,
-    salvage: bool,
+    options: Options,
 }
 
 impl Fetcher<'_> {
     async fn one_of_many(&self, file: &FileEntry, target: PathBuf, part: Part) -> Result<Got> {
         // A listing of the past has found the version already; a current file may have changed since.
-        let (name, version) = (&file.name, self.client.as_of.is_some().then(|| file.etag.trim_matches('"')));
-        let remote =
-            Remote { may_have_holes: self.salvage, ..look_up_file(self.client, name, version).await? };
-        self.to_disk(name, &remote, target, part).await
+        let version = self.client.as_of.is_some().then(|| file.etag.trim_matches('"'));
+        let remote = look_up_file(self.client, &file.name, version).await?;
+        self.to_disk(&remote, target, part).await
     }
 
     /// Fetches into a partial file beside the target, then renames it.
-    async fn to_disk(&self, name: &Name, remote: &Remote, file: PathBuf, part: Part) -> Result<Got> {
+    async fn to_disk(&self, remote: &Remote, file: PathBuf, part: Part) -> Result<Got> {
         let Self { client, confirm, bar, warnings, .. } = *self;
+        let name = &remote.name;
         let target = file.as_path();
         let done = |resumed| {
             Got::File(Done {
@@ -323,7 +331,7 @@ impl Fetcher<'_> {
         if old.as_ref().is_some_and(|found| !found.is_file()) {
             let file = std::fs::File::options().write(true).open(target);
             let mut file = file.with_context(|| format!("open {}", target.display()))?;
-            return stream(client, remote, &mut file, bar).await.map(|()| done(0));
+            return stream(client, remote, self.options.clone(), &mut file, bar).await.map(|()| done(0));
         }
         let what = target.display().to_string();
         if old.is_some() && !confirm.replace(&what, bar).await? {
@@ -337,17 +345,19 @@ impl Fetcher<'_> {
             target.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let folder = Folder::open(parent).with_context(|| format!("open {}", parent.display()))?;
         // Without a stored mode, a private file that is replaced stays private.
-        let mode = remote.mode.or(old.as_ref().and_then(files::mode).map(|mode| mode & 0o777));
-        let fetched =
-            fetch(client, remote, &folder, base, partial_mode(mode), bar).await.map_err(damaged::advise)?;
-        if !restore(&fetched.file, mode, remote.mtime)? {
+        let FileMeta { mode, mtime, .. } = remote.meta();
+        let mode = mode.or(old.as_ref().and_then(files::mode).map(|mode| mode & 0o777));
+        let similar = if old.is_some() { self.earlier_version(remote, &folder, base).await } else { None };
+        let options = Options { similar, ..self.options.clone() };
+        let staging = download::Target { folder: &folder, base, mode, mtime };
+        let fetched = stage(client, remote, staging, options, bar).await.map_err(damaged::advise)?;
+        if !fetched.has_mode {
             warnings.add(Warning::ModeNotSet, &what);
         }
         if part == Part::Single {
             // Partial files of earlier contents of this file.
             sweep(&folder, |of, root| OsStr::new(of) != base || root == remote.root);
         }
-        fetched.flush().await.with_context(|| format!("write {what}"))?;
         if fetched.holes.missing > 0 {
             let file = damaged::publish(&fetched, &target)?;
             return Ok(Got::Incomplete(Incomplete {
@@ -378,6 +388,17 @@ impl Fetcher<'_> {
         }
         Ok(done(fetched.resumed))
     }
+
+    /// The local file that is replaced, if its unchanged chunks should be reused. An identical one is not reused, because
+    /// people repeat a download to check that the cluster can still serve the file.
+    async fn earlier_version(&self, remote: &Remote, folder: &Folder, base: &OsStr) -> Option<Arc<File>> {
+        if remote.size <= REUSED_ABOVE {
+            return None;
+        }
+        let local = folder.read(base).ok()?;
+        let is_identical = is_same(self.client, remote, local.metadata().ok()?.len(), &local).await.ok()?;
+        (!is_identical).then(|| Arc::new(local))
+    }
 }
 
 fn describe(done: &Done) -> String {
@@ -393,7 +414,7 @@ fn describe(done: &Done) -> String {
 pub async fn cat(client: &Client, names: &[Name]) -> Result<()> {
     for name in names {
         let remote = look_up_file(client, name, None).await?;
-        stream(client, &remote, &mut std::io::stdout().lock(), &ProgressBar::hidden())
+        stream(client, &remote, Options::default(), &mut std::io::stdout().lock(), &ProgressBar::hidden())
             .await
             .with_context(|| format!("cat {name}"))?;
     }

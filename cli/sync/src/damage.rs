@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use kepler_protocol::api::{Health, Located, LocatedChunk};
+use kepler_protocol::api::LocatedChunk;
+use kepler_protocol::api::endpoint::{GetHealth, LocateFile};
 use kepler_protocol::name::Name;
-use kepler_requests::{Client, Failure};
-use kepler_transfer::download::salvage::lacks_chunk;
-use reqwest::Method;
+use kepler_requests::{Client, ErrorExt as _};
+use kepler_transfer::download::lacks_chunk;
 
 /// A node waits a few seconds for members that are down.
 const HEALTH_WITHIN: Duration = Duration::from_secs(15);
@@ -18,12 +18,10 @@ const HEALTH_WITHIN: Duration = Duration::from_secs(15);
 /// # Errors
 /// The node did not answer.
 pub async fn is_suspected(client: &Client) -> Result<bool> {
-    let health = tokio::time::timeout(HEALTH_WITHIN, client.json::<Health>("/v1/health")).await;
+    let health = tokio::time::timeout(HEALTH_WITHIN, client.call(GetHealth).send()).await;
     match health.context("the node did not report its health in time")? {
         Ok(health) => Ok(health.may_have_damage),
-        Err(error) if matches!(error.downcast_ref(), Some(Failure::Problem(it)) if it.status < 500) => {
-            Ok(false)
-        }
+        Err(error) if error.status().is_some_and(|status| status < 500) => Ok(false),
         Err(error) => Err(error),
     }
 }
@@ -33,8 +31,7 @@ pub async fn is_suspected(client: &Client) -> Result<bool> {
 /// # Errors
 /// The node cannot tell, as for a file with too many chunks to list.
 pub async fn is_damaged(client: &Client, name: &Name) -> Result<bool> {
-    let path = Client::file_path(name).replacen("/v1/files/", "/v1/locate/", 1);
-    match client.fetch::<Located>(client.request(Method::GET, &path)).await {
+    match client.call(LocateFile { name: name.clone(), if_down: None }).send().await {
         Ok(located) => Ok(located.chunks.iter().any(is_unreadable)),
         // Its manifest is lost.
         Err(error) if lacks_chunk(&error) => Ok(true),

@@ -12,6 +12,7 @@ use std::ffi::OsString;
 use std::fs::File;
 use std::io::ErrorKind;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use indicatif::ProgressBar;
@@ -19,11 +20,13 @@ use kepler_local::item::{Item, Kind};
 use kepler_local::platform::HAS_LINKS;
 use kepler_local::platform::folder::Folder;
 use kepler_local::platform::names::{self, NameTaken};
-use kepler_local::restore::{partial_mode, restore};
+use kepler_local::restore::restore;
 use kepler_protocol::chunk::ChunkId;
 use kepler_requests::Client;
 use kepler_terminal::warnings::{Warning, Warnings};
-use kepler_transfer::download::{Remote, fetch, is_partial, is_same, sweep};
+use kepler_transfer::Remote;
+use kepler_transfer::compare::is_same;
+use kepler_transfer::download::{Options, Target, is_partial, stage, sweep};
 
 use super::Change;
 use super::merge::{Action, Reason};
@@ -244,9 +247,8 @@ impl<'a> Pull<'a> {
         differs: bool,
     ) -> Result<Option<Change>> {
         let Kind::File { size, cid: Some(root) } = item.kind else { anyhow::bail!("it has no CID") };
-        let path = std::str::from_utf8(&item.path).ok();
-        let name = path.and_then(|path| format!("{}{path}", self.prefix).parse().ok());
-        let remote = Remote { name, ..Remote::listed(root, size) };
+        let name = format!("{}{}", self.prefix, item.text()?).parse()?;
+        let remote = Remote::new(name, item.version.clone(), root, size);
         let base = &names::local(split(item).1)?;
         if !differs && is_same(self.client, &remote, size, folder.read(base)?).await? {
             if over.is_some_and(|over| item.is_dressed_as(over)) {
@@ -261,13 +263,13 @@ impl<'a> Pull<'a> {
             // Without a stored mode, a private file that is replaced stays private.
             let replaced = over.filter(|over| matches!(over.kind, Kind::File { .. }));
             let mode = item.mode.or(replaced.and_then(|replaced| replaced.mode));
-            let fetched = fetch(self.client, &remote, folder, base, partial_mode(mode), &self.bar).await;
+            let similar = replaced.and_then(|_| folder.read(base).ok()).map(Arc::new);
+            let options = Options { similar: similar.clone(), ..Options::default() };
+            let target = Target { folder, base, mode, mtime: item.mtime };
+            let fetched = stage(self.client, &remote, target, options, &self.bar).await;
             let fetched = fetched.inspect_err(|_| self.broken.borrow_mut().extend([root]))?;
-            let has_mode = restore(&fetched.file, mode, item.mtime)?;
-            fetched.flush().await?;
-            if replaced.is_some()
-                && let Ok(old) = folder.read(base)
-            {
+            // Windows replaces no file that is open, so it is closed here.
+            if let Some(old) = similar {
                 self.warnings.add_unstored_metadata(&old, &item.name());
             }
             match fetched.publish(base, over.is_some()) {
@@ -277,7 +279,7 @@ impl<'a> Pull<'a> {
                 }
                 published => published.context("create it on this disk")?,
             }
-            if !has_mode {
+            if !fetched.has_mode {
                 self.warnings.add(Warning::ModeNotSet, &item.name());
             }
         }

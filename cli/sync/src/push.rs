@@ -10,7 +10,8 @@ use kepler_protocol::api::{self, ComposePiece, ComposeRequest};
 use kepler_protocol::name::Name;
 use kepler_requests::{Cause, Client};
 use kepler_terminal::warnings::{Warning, Warnings};
-use kepler_transfer::download::{Remote, is_same};
+use kepler_transfer::Remote;
+use kepler_transfer::compare::is_same;
 use kepler_transfer::upload::{Condition, Source, Upload, content_type, store_stable};
 use reqwest::Method;
 
@@ -97,7 +98,7 @@ impl Push<'_> {
         }
         if let Some(over) = over.filter(|_| !differs)
             && let Kind::File { size, cid: Some(root) } = over.kind
-            && let stored = (Remote { name: Some(name.clone()), ..Remote::listed(root, size) })
+            && let stored = Remote::new(name.clone(), over.version.clone(), root, size)
             && is_same(self.client, &stored, size, open(&place)?).await?
         {
             return self.dress(item, over, name).await;

@@ -4,13 +4,20 @@
 //! | --- | --- |
 //! | [`upload`] | a file's way to a node |
 //! | [`download`] | its way back, each chunk verified |
-//! | [`leaves`] | which chunks a local file shares with a stored one |
+//! | `remote` | [`Remote`]: a version of a stored file, and its lookup |
+//! | [`compare`] | which chunks a local file shares with a stored one |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
+pub mod compare;
 pub mod download;
-pub mod leaves;
+mod remote;
 pub mod upload;
+
+pub use self::remote::{Remote, head_of, look_up};
 
 /// How many files a command transfers at the same time.
 pub const TRANSFERS: usize = 16;
+
+/// `put` and `get` compare a file with its previous version only above this size, in bytes.
+pub const REUSED_ABOVE: u64 = 8 << 20;

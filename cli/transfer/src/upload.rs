@@ -37,7 +37,8 @@ use tokio_util::io::ReaderStream;
 use self::again::{Found, again};
 pub use self::parts::LARGE;
 use self::snapshot::{Changed, Snapshot};
-use crate::download::{is_same, look_up};
+use crate::compare::is_same;
+use crate::remote::look_up;
 
 /// What is stored, and how.
 #[derive(Clone)]

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 use kepler_protocol::holes::Holes;
 use kepler_protocol::name::Name;
-use kepler_transfer::download::Fetched;
-use kepler_transfer::download::salvage::{describe_holes, lacks_chunk};
+use kepler_terminal::output::size;
+use kepler_transfer::download::{Staged, lacks_chunk};
 use serde::Serialize;
 
 /// The bytes of a file name that leave room for the suffix.
@@ -42,6 +42,11 @@ impl Incomplete {
     }
 }
 
+/// What a file lacks, for people.
+pub fn describe_holes(holes: &Holes) -> String {
+    format!("{} missing, at bytes {}", size(holes.missing), holes.ranges())
+}
+
 /// Names the option in the error of a damaged file.
 pub fn advise(error: anyhow::Error) -> anyhow::Error {
     match lacks_chunk(&error) {
@@ -52,7 +57,7 @@ pub fn advise(error: anyhow::Error) -> anyhow::Error {
 }
 
 /// Gives a file with holes the first free name of `TARGET.incomplete`, `TARGET.2.incomplete` and so on.
-pub fn publish(fetched: &Fetched<'_>, target: &Path) -> Result<PathBuf> {
+pub fn publish(fetched: &Staged<'_>, target: &Path) -> Result<PathBuf> {
     let base = target.file_name().unwrap_or_default().to_string_lossy();
     let base = &base[..base.floor_char_boundary(MAX_BASE)];
     for number in 1..=MAX_RESULTS {

@@ -5,20 +5,20 @@
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use anyhow::{Context as _, Result, ensure};
 use indicatif::ProgressBar;
 use kepler_local::item::Time;
-use kepler_local::platform::{files, host_name};
-use kepler_local::restore::{partial_mode, restore};
-use kepler_protocol::chunk::{ChunkId, Codec, MAX_CHUNK_BYTES};
+use kepler_local::platform::{files, flush, host_name};
+use kepler_local::restore::restore;
+use kepler_protocol::chunk::ChunkId;
 use kepler_requests::{Cause, Client, Failure};
 use kepler_sync::{Content, Entry, Outcome, Remote};
-use kepler_transfer::download::patch::assemble;
-use kepler_transfer::download::{self, fetch, look_up, sweep};
-use kepler_transfer::leaves::{self, Leaf};
-use tokio::task::spawn_blocking;
+use kepler_transfer::compare::is_same;
+use kepler_transfer::download::{Options, Target, stage, sweep};
+use kepler_transfer::look_up;
 
 use super::disk::{Disk, Place};
 use super::home::id_of;
@@ -81,10 +81,9 @@ impl Receiver<'_> {
     /// Gives the local file a conflict name, unless only its chunking differs from the stored one.
     pub async fn keep_both(&self, entry: &Entry) -> Result<Outcome> {
         self.confirm(entry).await?;
-        if let (Some(Content::File { size: ours, .. }), Some(Content::File { cid, size })) =
-            (entry.local_content(), entry.remote_content())
-            && ours == size
-            && self.has_bytes_of(entry, *cid).await?
+        if let Some(Content::File { size, .. }) = entry.local_content()
+            && let Some(stored) = self.stored_file(entry)?
+            && is_same(self.client, &stored, *size, self.open(&entry.path)?).await?
         {
             return self.disk.unchanged(entry).map(|_| Outcome::SameBytes);
         }
@@ -111,75 +110,53 @@ impl Receiver<'_> {
         let staged = Place::private(self.disk.home.path(INCOMING).join(id_of(entry.path.as_ref())))?;
         // An earlier attempt may have left one.
         let _ = staged.folder.remove(&staged.name);
-        let (cid, size) = match &remote.content {
-            Content::File { cid, size } => (*cid, *size),
-            Content::Link(target) => {
-                return Ok(staged.folder.link(target, &staged.name, false).map(|()| staged)?);
-            }
-            Content::Folder => anyhow::bail!("a folder has no content"),
-        };
+        if let Content::Link(target) = &remote.content {
+            return Ok(staged.folder.link(target, &staged.name, false).map(|()| staged)?);
+        }
+        let stored = self.stored_file(entry)?.context("a folder has no content")?;
         // Without a stored mode, a private file that is replaced stays private.
         let mode = remote.mode.or(entry.local.as_ref().and_then(|local| local.mode));
         let mtime = remote.mtime.as_deref().and_then(Time::parse);
-        if let Some(trashed) = self.trash.find(cid)? {
+        if let Some(trashed) = self.trash.find(stored.root)? {
             restore(&trashed.folder.read(&trashed.name)?, mode, mtime)?;
             self.disk.note_metadata_change(&entry.path)?;
             return Ok(trashed);
         }
-        let file = self.write(entry, cid, size, &staged, partial_mode(mode)).await.inspect_err(|error| {
-            // Only an outage leaves a part to resume from. On a full disk it would block smaller files.
-            let _ = staged.folder.remove(&staged.name);
-            sweep(&staged.folder, |of, _| staged.name != of || Cause::of(error) == Cause::Unavailable);
-        })?;
-        restore(&file, mode, mtime)?;
-        spawn_blocking(move || file.sync_all()).await??;
+        let target = Target { folder: &staged.folder, base: &staged.name, mode, mtime };
+        let options =
+            Options { similar: self.similar_file(entry, stored.root)?.map(Arc::new), ..Options::default() };
+        match stage(self.client, &stored, target, options, self.bar).await {
+            Ok(fetched) => fetched.publish(&staged.name, true)?,
+            Err(error) => {
+                // Only an outage leaves a part to resume from. On a full disk it would block smaller files.
+                sweep(&staged.folder, |of, _| staged.name != of || Cause::of(&error) == Cause::Unavailable);
+                return Err(error.downcast::<io::Error>().map_or_else(|other| other, Into::into));
+            }
+        }
+        flush::drive_cache(&self.disk.home.path(INCOMING))?;
         Ok(staged)
     }
 
-    /// Takes the bytes from an equal local file, or else from the old version and the store.
-    async fn write(&self, entry: &Entry, cid: ChunkId, size: u64, staged: &Place, mode: u32) -> Result<File> {
+    /// The stored version of an entry, if it is a regular file.
+    fn stored_file(&self, entry: &Entry) -> Result<Option<kepler_transfer::Remote>> {
+        let Some(Remote { content: Content::File { cid, size }, version, .. }) = &entry.remote else {
+            return Ok(None);
+        };
         let name = self.config.name(&entry.path)?;
-        if let Some((mut source, stamp)) = self.equal_file(cid)? {
-            let mut file = staged.folder.own_file(&staged.name, mode)?;
-            let copy = move || {
-                io::copy(&mut source, &mut file)?;
-                stamp::check(&source.metadata()?, &stamp).map(|()| file)
-            };
-            return spawn_blocking(copy).await?;
-        }
-        if let Some(all) = self.compare(entry, cid).await?.filter(|all| all.iter().any(|leaf| leaf.is_shared))
+        Ok(Some(kepler_transfer::Remote::new(name, Some(version.clone()), *cid, *size)))
+    }
+
+    /// A local file that may have chunks of the content `cid`: one that had this very content, or else the old version.
+    fn similar_file(&self, entry: &Entry, cid: ChunkId) -> Result<Option<File>> {
+        if let Some(equal) = self.disk.state.settled_file_with(cid)?
+            && let Ok(file) = self.open(&equal)
         {
-            let file = staged.folder.own_file(&staged.name, mode)?;
-            assemble(self.client, &name, &all, &self.open(&entry.path)?, &file, self.bar).await?;
-            return Ok(file);
+            return Ok(Some(file));
         }
-        let remote = download::Remote { name: Some(name), ..download::Remote::listed(cid, size) };
-        let fetched = fetch(self.client, &remote, &staged.folder, &staged.name, mode, self.bar).await;
-        let fetched =
-            fetched.map_err(|error| error.downcast::<io::Error>().map_or_else(|other| other, Into::into))?;
-        fetched.publish(&staged.name, true)?;
-        Ok(fetched.file)
-    }
-
-    /// An unchanged local file with this content, and its stamp.
-    fn equal_file(&self, cid: ChunkId) -> Result<Option<(File, String)>> {
-        let Some(path) = self.disk.state.settled_file_with(cid)? else { return Ok(None) };
-        let trusted = self.disk.state.entry(&path)?.local.filter(|local| local.recent_cid.is_none());
-        let found = self.open(&path).ok().zip(trusted.map(|local| local.stamp));
-        Ok(found.filter(|(file, stamp)| file.metadata().is_ok_and(|now| stamp::of(&now) == *stamp)))
-    }
-
-    /// Whether the local file has the bytes of a stored one of its size.
-    async fn has_bytes_of(&self, entry: &Entry, root: ChunkId) -> Result<bool> {
-        if root.codec() == Codec::Raw {
-            return Ok(leaves::root_of(self.open(&entry.path)?, MAX_CHUNK_BYTES as u64, || Ok(()))? == root);
+        match entry.local_content() {
+            Some(Content::File { .. }) => Ok(self.open(&entry.path).ok()),
+            _ => Ok(None),
         }
-        Ok(self.compare(entry, root).await?.is_some_and(|all| all.iter().all(|leaf| leaf.is_shared)))
-    }
-
-    async fn compare(&self, entry: &Entry, root: ChunkId) -> Result<Option<Vec<Leaf>>> {
-        let Some(Content::File { .. }) = entry.local_content() else { return Ok(None) };
-        leaves::compare(self.client, &self.config.name(&entry.path)?, root, self.open(&entry.path)?).await
     }
 
     fn open(&self, path: &str) -> io::Result<File> {

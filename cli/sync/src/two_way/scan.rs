@@ -18,7 +18,7 @@ use kepler_local::item::{Item, Kind, Skipped};
 use kepler_local::paths::split;
 use kepler_local::platform::{files, names};
 use kepler_sync::{Content, Entry, Local};
-use kepler_transfer::leaves;
+use kepler_transfer::compare::root_of;
 
 use super::state::State;
 use super::unflushed::Unflushed;
@@ -153,7 +153,7 @@ impl Scan<'_> {
         std::thread::sleep(stamp::uncertain_for(found));
         let (file, stamp, is_recent) =
             (files::open_without_blocking(place)?, stamp::of(found), stamp::is_recent(found));
-        let cid = leaves::root_of(&file, self.chunk_bytes, || stamp::check(&file.metadata()?, &stamp))?;
+        let cid = root_of(&file, self.chunk_bytes, || stamp::check(&file.metadata()?, &stamp))?;
         // The store may have cut the same bytes into other chunks, and its CID then stays.
         let known = self.state.entry(path)?.local.filter(|known| known.recent_cid == Some(cid));
         let content = known.map_or(Content::File { cid, size: found.len() }, |known| known.content);

@@ -5,12 +5,12 @@ use std::time::SystemTime;
 use anyhow::{Context as _, Result, ensure};
 use indicatif::ProgressBar;
 use kepler_local::item::Item;
+use kepler_protocol::api::endpoint::StatFile;
 use kepler_protocol::api::{CopyRequest, Earlier, Receipt, VersionInfo, Versions};
 use kepler_protocol::name::Name;
 use kepler_requests::{Cause, Client, ErrorExt as _, Failure};
 use kepler_sync::{Content, Entry, Expect, Outcome, Remote, Save};
 use kepler_transfer::download::look_up;
-use kepler_transfer::leaves;
 use kepler_transfer::upload::patch::store_changes;
 use kepler_transfer::upload::{Condition, LARGE, Source, Upload, store_stable};
 use reqwest::{Method, RequestBuilder};
@@ -61,7 +61,10 @@ impl Sender<'_> {
             self.check_no_conflict(&upload.name).await?;
         }
         let patched = match entry.remote_content() {
-            Some(Content::File { cid, .. }) => store_changes(client, &upload, *cid, check, bar).await?,
+            Some(Content::File { cid, size }) => {
+                let base = kepler_transfer::Remote::new(upload.name.clone(), None, *cid, *size);
+                store_changes(client, &upload, &base, check, bar).await?
+            }
             _ => None,
         };
         let Receipt { cid, size, version, .. } = match patched {
@@ -98,7 +101,7 @@ impl Sender<'_> {
     /// Deletes each concurrent version. One that is not redundant is first copied to a name that every client derives alike.
     pub async fn split_conflicts(&self, entry: &Entry) -> Result<Outcome> {
         let name = self.config.name(&entry.path)?;
-        let stat = leaves::stat(self.client, &name).await?;
+        let stat = self.client.call(StatFile { name: name.clone() }).send().await?;
         ensure!(stat.consistency == "majority", Failure::Partial);
         let (head, others) = stat.versions.split_first().context("the node returned no version")?;
         let mut has_copies = false;

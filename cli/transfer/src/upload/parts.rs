@@ -23,7 +23,7 @@ use tokio::io::AsyncReadExt as _;
 
 use super::snapshot::{Changed, Snapshot};
 use super::{Sending, Upload, pieces};
-use crate::leaves;
+use crate::compare::root_of;
 
 /// A file from this size on, in bytes, is sent in parts.
 pub const LARGE: u64 = 256 << 20;
@@ -255,7 +255,7 @@ async fn refuse_foreign_parts(client: &Client, id: &str, sent: &BTreeMap<u32, Ch
 fn cid_of(path: &Path, at: u64, length: u64, chunk_size: usize) -> Result<ChunkId> {
     let mut file = File::open(path).with_context(|| format!("open {}", path.display()))?;
     file.seek(SeekFrom::Start(at))?;
-    leaves::root_of(file.take(length), chunk_size as u64, || Ok(()))
+    root_of(file.take(length), chunk_size as u64, || Ok(()))
 }
 
 #[cfg(test)]

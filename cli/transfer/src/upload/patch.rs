@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result};
 use futures::{StreamExt as _, TryStreamExt as _};
 use indicatif::ProgressBar;
 use kepler_protocol::api::Receipt;
-use kepler_protocol::chunk::{ChunkId, Codec};
+use kepler_protocol::chunk::Codec;
 use kepler_requests::Client;
 use reqwest::Method;
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
@@ -16,12 +16,14 @@ use tokio_util::io::{ReaderStream, StreamReader};
 
 use super::snapshot::Snapshot;
 use super::{LARGE, PIECE, Source, Upload, as_query, pieces, transmit};
-use crate::leaves::{Leaf, compare};
+use crate::compare::{Compared, Comparison};
+use crate::download::{self, NoManifest};
+use crate::remote::Remote;
 
 /// The most ranges of one request, which have to fit into its URL.
 const MAX_RANGES: usize = 128;
 
-/// Patches the version of the upload's condition, whose CID is `root`. `check` sees the state of the file that is sent.
+/// Patches the version of the upload's condition, which is `base`. `check` sees the state of the file that is sent.
 /// Returns `None` if the file is better sent whole.
 ///
 /// # Errors
@@ -29,14 +31,24 @@ const MAX_RANGES: usize = 128;
 pub async fn store_changes(
     client: &Client,
     upload: &Upload,
-    root: ChunkId,
+    base: &Remote,
     check: impl Fn(&Metadata) -> Result<()>,
     bar: &ProgressBar,
 ) -> Result<Option<Receipt>> {
-    let (Source::File(path), Codec::DagPb) = (&upload.source, root.codec()) else { return Ok(None) };
+    let (Source::File(path), Codec::DagPb) = (&upload.source, base.root.codec()) else { return Ok(None) };
     let snapshot = Snapshot::take(path).await?.context("it is no longer a regular file")?;
     check(&snapshot.metadata)?;
-    let Some(leaves) = compare(client, &upload.name, root, File::open(path)?).await? else { return Ok(None) };
+    let source = download::Source::new(client, base);
+    let mut comparison = Comparison::new(&source, File::open(path)?)?;
+    let mut leaves = Vec::new();
+    loop {
+        match comparison.next_leaves().await {
+            Ok(next) if next.is_empty() => break,
+            Ok(next) => leaves.extend(next),
+            Err(error) if error.is::<NoManifest>() || download::lacks_chunk(&error) => return Ok(None),
+            Err(error) => return Err(error),
+        }
+    }
     let size = snapshot.metadata.len();
     let ranges = changed_ranges(&leaves, size);
     let length: u64 = ranges.iter().map(|range| range.end - range.start).sum();
@@ -69,10 +81,12 @@ pub async fn store_changes(
 }
 
 /// The ranges to send of a file of `size` bytes. Beyond [`MAX_RANGES`], the shortest gaps are sent too.
-fn changed_ranges(leaves: &[Leaf], size: u64) -> Vec<Range<u64>> {
-    let appended = leaves.last().map_or(0, |leaf| leaf.range.end)..size;
-    let changed =
-        leaves.iter().filter(|leaf| !leaf.is_shared).map(|leaf| leaf.range.start..leaf.range.end.min(size));
+fn changed_ranges(leaves: &[Compared], size: u64) -> Vec<Range<u64>> {
+    let appended = leaves.last().map_or(0, |last| last.leaf.range.end)..size;
+    let changed = leaves
+        .iter()
+        .filter(|one| !one.is_shared)
+        .map(|one| one.leaf.range.start..one.leaf.range.end.min(size));
     let mut ranges: Vec<_> = changed.chain([appended]).filter(|range| !range.is_empty()).collect();
     let mut gaps: Vec<_> =
         ranges.windows(2).map(|pair| (pair[1].start - pair[0].end, pair[1].start)).collect();
@@ -96,7 +110,13 @@ mod tests {
     fn ranges_cover_every_change_and_are_capped() {
         let leaves = |count: u64| -> Vec<_> {
             (0..count)
-                .map(|n| Leaf { id: ChunkId::LEAST, range: n * 10..n * 10 + 10, is_shared: n % 2 == 1 })
+                .map(|n| Compared {
+                    leaf: download::Leaf {
+                        id: kepler_protocol::chunk::ChunkId::LEAST,
+                        range: n * 10..n * 10 + 10,
+                    },
+                    is_shared: n % 2 == 1,
+                })
                 .collect()
         };
         assert_eq!(changed_ranges(&leaves(3), 35), [0..10, 20..35]);

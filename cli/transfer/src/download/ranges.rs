@@ -1,0 +1,143 @@
+//! Reads byte ranges of a version by its name.
+//!
+//! Consecutive ranges share one response. If that breaks off, the read goes on at the same byte, through the next node.
+//! A proxy may ignore `Range` and send the whole file: then the bytes before the range are skipped.
+
+use std::ops::Range;
+
+use anyhow::{Result, ensure};
+use bytes::{Bytes, BytesMut};
+use kepler_protocol::api::endpoint::GetFile;
+use kepler_protocol::chunk::ChunkId;
+use kepler_requests::{Client, ErrorExt as _, Failure};
+use reqwest::{Response, StatusCode};
+use tokio::sync::{Mutex, SemaphorePermit};
+
+use super::{Replaced, lacks_chunk, untrusted};
+use crate::remote::Remote;
+
+/// The ranged requests for one version.
+pub struct Ranges<'a> {
+    client: &'a Client,
+    file: &'a Remote,
+    /// The response that has further bytes. Reads get the lock in the order in which they asked for it.
+    open: Mutex<Option<Body<'a>>>,
+}
+
+impl<'a> Ranges<'a> {
+    pub fn new(client: &'a Client, file: &'a Remote) -> Self {
+        Self { client, file, open: Mutex::new(None) }
+    }
+
+    /// Reads `range`, which has at most the size of a chunk. A new request asks for the bytes up to `run_end`.
+    pub async fn read(&self, range: Range<u64>, mut run_end: u64) -> Result<Bytes> {
+        let mut open = self.open.lock().await;
+        let mut failover = self.client.failover();
+        loop {
+            let is_run = run_end > range.end;
+            let mut body = match open.take().filter(|body| body.covers(&range)) {
+                Some(body) => body,
+                None => match self.request(range.start..run_end).await {
+                    // The chunk that is lost may be a later one.
+                    Err(error) if is_run && lacks_chunk(&error) => {
+                        run_end = range.end;
+                        continue;
+                    }
+                    body => body?,
+                },
+            };
+            let error = match body.read(&range).await {
+                Ok(bytes) => {
+                    *open = (!body.left.is_empty()).then_some(body);
+                    return Ok(bytes);
+                }
+                Err(error) => error,
+            };
+            let Some(failure @ Failure::Unreachable { .. }) = error.failure() else { return Err(error) };
+            self.client.nodes.pass_over(body.node);
+            // A node also ends a response when it gets to a lost chunk. Asked for that chunk alone, it says so.
+            if !is_run && !failover.next(failure).await {
+                return Err(error);
+            }
+            run_end = range.end;
+        }
+    }
+
+    async fn request(&self, range: Range<u64>) -> Result<Body<'a>> {
+        let Self { client, file, .. } = *self;
+        let admitted = client.admit(Some(range.end - range.start)).await;
+        let mut call =
+            client.call(GetFile { version: file.version.clone(), ..GetFile::new(file.name.clone()) });
+        if range != (0..file.size) {
+            call = call.header("Range", format!("bytes={}-{}", range.start, range.end - 1));
+        }
+        let response = call.response().await.map_err(|error| Replaced::explain(file, error))?;
+        let header = |name: &str| response.headers().get(name).and_then(|value| value.to_str().ok());
+        let root: Option<ChunkId> = header("kepler-cid").and_then(|cid| cid.parse().ok());
+        ensure!(root == Some(file.root), Replaced(file.name.clone()));
+        let left = match response.status() {
+            StatusCode::PARTIAL_CONTENT => header("content-range").and_then(parse_content_range),
+            _ => Some(0..file.size),
+        };
+        let left = left.ok_or_else(|| untrusted("it has no valid Content-Range"))?;
+        let node = client.nodes.current();
+        Ok(Body { client, node, response, left, unread: Bytes::new(), _admitted: admitted })
+    }
+}
+
+/// Parses `bytes FIRST-LAST/SIZE`.
+fn parse_content_range(header: &str) -> Option<Range<u64>> {
+    let (range, _size) = header.strip_prefix("bytes ")?.split_once('/')?;
+    let (first, last) = range.split_once('-')?;
+    Some(first.parse().ok()?..last.parse::<u64>().ok()?.checked_add(1)?)
+}
+
+/// A response that is read one range at a time.
+struct Body<'a> {
+    client: &'a Client,
+    /// The number of the node that sends it.
+    node: usize,
+    response: Response,
+    /// The bytes of the file that it has yet to deliver.
+    left: Range<u64>,
+    /// The rest of the last piece that arrived.
+    unread: Bytes,
+    _admitted: Option<SemaphorePermit<'a>>,
+}
+
+impl Body<'_> {
+    fn covers(&self, range: &Range<u64>) -> bool {
+        self.left.start <= range.start && range.end <= self.left.end
+    }
+
+    async fn read(&mut self, range: &Range<u64>) -> Result<Bytes> {
+        ensure!(self.covers(range), untrusted("it has another range than was requested"));
+        while self.left.start < range.start {
+            self.take_up_to(range.start).await?;
+        }
+        let mut bytes = BytesMut::with_capacity(usize::try_from(range.end - range.start)?);
+        while self.left.start < range.end {
+            bytes.extend_from_slice(&self.take_up_to(range.end).await?);
+        }
+        if self.left.is_empty() {
+            // Reading the end of the response also lets its connection be reused.
+            let surplus = self.client.piece(&mut self.response).await?.unwrap_or_default();
+            ensure!(self.unread.is_empty() && surplus.is_empty(), untrusted("it is longer than the file"));
+        }
+        Ok(bytes.freeze())
+    }
+
+    /// The next bytes that arrive, but none from the offset `end` on.
+    async fn take_up_to(&mut self, end: u64) -> Result<Bytes> {
+        if self.unread.is_empty() {
+            let piece = self.client.piece(&mut self.response).await?;
+            self.unread = piece.ok_or_else(|| untrusted("it is shorter than the file"))?;
+            if let Some(limiter) = &self.client.limiter {
+                limiter.pace(self.unread.len()).await;
+            }
+        }
+        let length = (self.unread.len() as u64).min(end - self.left.start);
+        self.left.start += length;
+        Ok(self.unread.split_to(length as usize))
+    }
+}

@@ -1,0 +1,171 @@
+//! The one source of a stored file's chunks. Every chunk that it returns is verified against its CID.
+//!
+//! A key that may read the whole store asks for chunks by their CIDs. Any other key asks by the file's name: for manifest
+//! nodes with the parameter `file`, and for leaves with `Range`.
+
+use std::ops::Range;
+use std::sync::{Arc, OnceLock};
+
+use anyhow::Result;
+use bytes::Bytes;
+use kepler_protocol::api::endpoint::{GetChunk, StatFile};
+use kepler_protocol::chunk::{Chunk, ChunkId, Codec, MAX_CHUNK_BYTES};
+use kepler_protocol::manifest::Builder;
+use kepler_requests::{Client, ErrorExt as _, Notice};
+use tokio::task::spawn_blocking;
+
+use super::manifest::Leaf;
+use super::ranges::Ranges;
+use super::{Replaced, untrusted};
+use crate::remote::Remote;
+
+/// A chunk up to this size, in bytes, is hashed on the runtime's own thread.
+const HASHED_IN_PLACE: usize = 256 << 10;
+
+/// An older node gives a key for one folder only the chunks of a head, and only up to a limit.
+#[derive(Debug, thiserror::Error)]
+#[error("the node is too old to give this key the checksums of this version: upgrade the node")]
+pub struct NoManifest;
+
+/// How chunks are requested.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Route {
+    /// By their CIDs, which takes the permission to read everything.
+    Cid,
+    /// By the name of their file.
+    Name,
+}
+
+/// Fetches the chunks of one version of a file. Clones share their open response.
+#[derive(Clone)]
+pub struct Source<'a> {
+    /// The cluster.
+    pub client: &'a Client,
+    /// The file.
+    pub file: &'a Remote,
+    /// Decided by the answer to the first request, which is for the root.
+    route: Arc<OnceLock<Route>>,
+    ranges: Arc<Ranges<'a>>,
+}
+
+impl<'a> Source<'a> {
+    /// A source that finds out by itself what the key may request.
+    pub fn new(client: &'a Client, file: &'a Remote) -> Self {
+        Self { client, file, route: Arc::default(), ranges: Arc::new(Ranges::new(client, file)) }
+    }
+
+    /// A source that uses one route.
+    pub fn by(route: Route, client: &'a Client, file: &'a Remote) -> Self {
+        Self { route: Arc::new(route.into()), ..Self::new(client, file) }
+    }
+
+    /// The manifest node `id`, which covers the byte at `offset`.
+    ///
+    /// # Errors
+    /// The request fails, the chunk is damaged, the version is [`Replaced`], or the node has [`NoManifest`].
+    pub async fn manifest_node(&self, id: ChunkId, offset: u64) -> Result<Chunk> {
+        if let Some(node) = self.by_cid(id).await? {
+            return Ok(node);
+        }
+        let file = Some(self.file.name.clone());
+        let request = GetChunk { cid: id, file, version: self.file.version.clone(), offset: Some(offset) };
+        match self.client.call(request).bytes(MAX_CHUNK_BYTES).await {
+            Ok((_, bytes)) => verify(id, bytes).await,
+            // An older node does not know these parameters.
+            Err(error) if error.status() == Some(400) => self.rebuild_manifest_node(id).await,
+            Err(error) => Err(Replaced::explain(self.file, error)),
+        }
+    }
+
+    /// A leaf of the file. The caller will also want the leaves up to the byte `run_end`, in order, so one response may serve
+    /// them all.
+    ///
+    /// # Errors
+    /// The request fails, the chunk is damaged, or the version is [`Replaced`].
+    pub async fn leaf(&self, leaf: &Leaf, run_end: u64) -> Result<Chunk> {
+        let by_cid = if self.route.get() == Some(&Route::Name) {
+            None
+        } else {
+            let _admitted = self.client.admit(Some(leaf.length())).await;
+            self.by_cid(leaf.id).await?
+        };
+        let chunk = match by_cid {
+            Some(chunk) => chunk,
+            None => verify(leaf.id, self.ranges.read(leaf.range.clone(), run_end).await?).await?,
+        };
+        if chunk.bytes().len() as u64 != leaf.length() {
+            return Err(untrusted(format!("chunk {} does not fit the file's manifest", leaf.id)));
+        }
+        Ok(chunk)
+    }
+
+    /// Bytes that only the node has checked, for a read of less than a chunk or of a file that has [`NoManifest`].
+    /// `run_end` is as for [`Source::leaf`].
+    ///
+    /// # Errors
+    /// The request fails, or the version is [`Replaced`].
+    pub async fn unverified(&self, range: Range<u64>, run_end: u64) -> Result<Bytes> {
+        self.ranges.read(range, run_end).await
+    }
+
+    /// Tells the user that the file is read without its manifest.
+    pub fn warn_unverified(&self) {
+        let notice = Notice::Unverified { name: self.file.name.clone(), problem: NoManifest.to_string() };
+        (self.client.listener)(&notice);
+    }
+
+    /// Requests a chunk by its CID. Returns `None` if the key has to ask by name.
+    async fn by_cid(&self, id: ChunkId) -> Result<Option<Chunk>> {
+        if self.route.get() == Some(&Route::Name) {
+            return Ok(None);
+        }
+        match self.client.chunk(id).await {
+            Ok(chunk) => {
+                self.route.get_or_init(|| Route::Cid);
+                Ok(Some(chunk))
+            }
+            // Once the root has arrived by its CID, a 404 means that the chunk is lost.
+            Err(error) if is_refusal(&error) && *self.route.get_or_init(|| Route::Name) == Route::Name => {
+                Ok(None)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Builds a manifest node from the list of the head's leaves.
+    async fn rebuild_manifest_node(&self, id: ChunkId) -> Result<Chunk> {
+        let stat = match self.client.call(StatFile { name: self.file.name.clone() }).send().await {
+            // The name is deleted, or has too many chunks.
+            Err(error) if matches!(error.status(), Some(404 | 413)) => return Err(NoManifest.into()),
+            stat => stat?,
+        };
+        let mut builder = Builder::default();
+        let mut nodes = Vec::new();
+        for leaf in stat.chunks.iter().filter(|chunk| chunk.cid.codec() == Codec::Raw) {
+            let size = usize::try_from(leaf.size.unwrap_or(0))?;
+            nodes.extend(builder.push(leaf.cid, size).map_err(untrusted)?);
+        }
+        nodes.extend(builder.finish().nodes);
+        let is_head = stat.versions.first().is_some_and(|head| head.cid == self.file.root);
+        match nodes.into_iter().find(|node| node.id() == id) {
+            Some(node) => Ok(node),
+            None if is_head => Err(untrusted("its list of chunks does not match the file's CID")),
+            None => Err(NoManifest.into()),
+        }
+    }
+}
+
+/// A node hides a chunk that the key may not name behind 404.
+fn is_refusal(error: &anyhow::Error) -> bool {
+    matches!(error.status(), Some(401 | 403 | 404))
+}
+
+/// Hashing takes milliseconds, in which the runtime can receive the next chunks.
+async fn verify(id: ChunkId, bytes: Bytes) -> Result<Chunk> {
+    let verified = if bytes.len() <= HASHED_IN_PLACE {
+        Chunk::verify(id, bytes)
+    } else {
+        spawn_blocking(move || Chunk::verify(id, bytes)).await?
+    };
+    verified.map_err(untrusted)
+}
