@@ -25,10 +25,10 @@ metadata() { s3_request HEAD "photos/$1" --head | tr -d '\r' | sed -n 's/^x-amz-
 mkdir album
 local_file whole 640 1500000000.25
 local_file parts 600 1500000002
-local_file touched 644 1
+local_file touched 640 1
 rclone -q copy --metadata --exclude parts album s3:photos
 rclone -q copy --metadata --s3-upload-cutoff 0 album/parts s3:photos
-# rclone sets a time by copying the object onto itself with new metadata.
+# rclone sets a time by copying the object onto itself with new metadata. Another upload would lose the mode.
 touch -d @1500000004 album/touched
 rclone -q copy album s3:photos
 local_file s3fs 755 1500000006.000000025
