@@ -50,6 +50,7 @@ use anyhow::{Context as _, Result, ensure};
 use fuser::{Config, MountOption, Session, SessionACL};
 use kepler_protocol::access::{Caller, Right};
 use kepler_protocol::api::Me;
+use kepler_protocol::api::endpoint::GetMe;
 use kepler_requests::Client;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::runtime::Handle;
@@ -166,7 +167,7 @@ async fn may_name_chunks(client: &Client, options: &Options) -> Result<bool> {
     if options.is_offline {
         return Ok(state::load(&noted)?.unwrap_or(false));
     }
-    let Me { id, grants, knows_cluster, .. } = client.json("/v1/me").await?;
+    let Me { id, grants, knows_cluster, .. } = client.call(GetMe).send().await?;
     let may = Caller { id, grants, knows_cluster }.may_all(Right::Read, "");
     state::save(&noted, &may).with_context(|| format!("write {}", noted.display()))?;
     Ok(may)

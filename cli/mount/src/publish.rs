@@ -3,42 +3,29 @@
 //! A file is published in one step, whatever was changed in it, and only in place of the version that was opened. Where somebody
 //! else has written it meanwhile, it is kept beside theirs. A file with a failed write is not published at all.
 
-use std::fs::File;
 use std::ops::Range;
-use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Result, anyhow, ensure};
 use fuser::Errno;
-use indicatif::ProgressBar;
 use kepler_local::paths::conflict_path;
-use kepler_protocol::api::{Durability, Receipt};
 use kepler_protocol::name::Name;
-use kepler_requests::{Client, SILENCE};
-use kepler_transfer::upload::{self, Source, Upload};
-use reqwest::{Body, Method};
-use tokio::runtime::Handle;
+use kepler_requests::ErrorExt as _;
 
 use super::deadline;
 use super::drive::Drive;
 use super::inode::Stat;
 use super::reader::Pattern;
-use super::retry::{errno, is_outdated, status};
-use super::spool::{self, Spool};
+use super::retry::{errno, is_outdated};
+use super::spool::Spool;
 use super::state::random_id;
-use super::store::{Entry, Found, Write};
+use super::store::{Content, Draft, Entry, Found};
 
 /// Places that a node writes in one request.
 const MOST_PLACES: usize = 1000;
 
 /// Bytes of a base that are fetched at a time.
 const FILLED: u64 = 4 << 20;
-
-/// Bytes a second that a node takes at least, or is given up.
-const SLOWEST: u64 = 32 << 10;
-
-/// Bytes of a request's body that are read at a time.
-const PIECE: u64 = 256 << 10;
 
 /// When a file is published.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -150,7 +137,7 @@ impl Drive {
             match self.store.copy(&base, self.name(&beside)?).await {
                 Ok(entry) => copy = Some(entry),
                 // The key may not name chunks, or some are gone.
-                Err(error) => lost = self.fill(spool, &base, unchanged, status(&error) == Some(404)).await?,
+                Err(error) => lost = self.fill(spool, &base, unchanged, error.status() == Some(404)).await?,
             }
         }
         let is_whole = lost.is_empty();
@@ -176,35 +163,10 @@ impl Drive {
             ensure!(self.fill(spool, base, gaps, false).await?.is_empty(), BaseCollected);
         }
         let (name, attributes) = (self.name(&path)?, stat.attributes(base.as_ref())?);
-        let (file, places) = (spool.path().to_owned(), spool.changed().iter().collect::<Vec<_>>());
-        let write = Write { name, base, size: spool.size(), attributes };
-        self.store.write(write, &mut spool.attempts, |write| self.request(write, &file, &places)).await
-    }
-
-    /// Sends these places of a spool's file, once.
-    async fn request(&self, write: Write, file: &Path, places: &[Range<u64>]) -> Result<Receipt> {
-        let (client, path) = (&self.store.client, Client::file_path(&write.name));
-        let length: u64 = places.iter().map(|place| place.end - place.start).sum();
-        let request = if length < write.size {
-            let at: Vec<_> =
-                places.iter().map(|place| format!("{}:{}", place.start, place.end - place.start)).collect();
-            let mut query = format!("size={}", write.size);
-            query.extend((!at.is_empty()).then(|| format!("&at={}", at.join(","))));
-            client.upload(Method::PATCH, &format!("{path}?{query}"))
-        } else if length < upload::LARGE {
-            client.upload(Method::PUT, &path)
-        } else {
-            return in_parts(client.clone(), write, file).await;
-        };
-        let request =
-            write.put_on(request).header("Content-Length", length).body(body(File::open(file)?, places));
-        let (node, transfer) = (client.nodes.current(), Duration::from_secs(length / SLOWEST));
-        tokio::time::timeout(SILENCE + transfer, self.store.upload(request, transfer)).await.unwrap_or_else(
-            |_| {
-                client.nodes.pass_over(node);
-                Err(client.silent("the store did not accept the write").into())
-            },
-        )
+        let file = spool.path().to_owned();
+        let content = Content::Changed(&file, spool.changed().iter().collect());
+        let draft = Draft { name, base, size: spool.size(), attributes, content };
+        self.store.write(draft, &mut spool.attempts).await
     }
 
     /// Copies parts of the base into the spool. Returns those that cannot be read because the base has been collected.
@@ -233,29 +195,6 @@ impl Drive {
         deadline::extend(begun.elapsed());
         Ok(lost)
     }
-}
-
-/// Stores a large file as `kepler put` does: a node that dies costs a part of it.
-async fn in_parts(client: Client, write: Write, file: &Path) -> Result<Receipt> {
-    let upload = Upload {
-        source: Source::File(file.to_owned()),
-        append: false,
-        content_type: write.content_type(),
-        durability: Durability::Quorum,
-        condition: write.condition(),
-        name: write.name,
-        attributes: write.attributes,
-    };
-    // That future stays on the thread that it begins on, as the command line has but one.
-    let store = move || Handle::current().block_on(upload::store(&client, &upload, &ProgressBar::hidden()));
-    tokio::task::spawn_blocking(store).await?
-}
-
-/// Places of a file, one behind another.
-fn body(file: File, places: &[Range<u64>]) -> Body {
-    Body::wrap_stream(futures::stream::iter(
-        cut(places.to_vec(), PIECE).map(move |piece| spool::read(&file, piece)),
-    ))
 }
 
 /// Ranges in pieces of `most` bytes at most.

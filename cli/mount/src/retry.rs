@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Error, Result};
 use fuser::Errno;
 use kepler_requests::{Effect, ErrorExt as _, Failure};
+pub use kepler_transfer::attempts::is_outdated;
 
 use super::deadline::{self, Expired, PATIENCE};
 
@@ -28,8 +29,8 @@ impl Retry {
     /// # Errors
     /// `error`, where waiting does not help against it, or has not.
     pub async fn after(&mut self, error: Error) -> Result<()> {
-        self.is_unsure |= is_unknown(&error);
-        let passes = matches!(status(&error), Some(408 | 429 | 503)) || error.is_outage();
+        self.is_unsure |= effect(&error) != Effect::NotApplied;
+        let passes = matches!(error.status(), Some(408 | 429 | 503)) || error.is_outage();
         if passes { self.pause(error).await } else { Err(error) }
     }
 
@@ -66,27 +67,17 @@ impl Retry {
     }
 }
 
-/// The HTTP status by which a node refused something.
-pub fn status(error: &Error) -> Option<u16> {
+/// What became of a request that failed, or whose system call ran out of time.
+pub fn effect(error: &Error) -> Effect {
     match error.downcast_ref() {
-        Some(Failure::Problem(problem)) => Some(problem.status),
-        _ => None,
+        Some(Expired { was_sent: true }) => Effect::Unknown,
+        _ => error.effect(),
     }
-}
-
-/// Whether what was asked may have been done.
-pub fn is_unknown(error: &Error) -> bool {
-    error.effect() != Effect::NotApplied || matches!(error.downcast_ref(), Some(Expired { was_sent: true }))
-}
-
-/// Whether a name no longer holds what a request expected of it.
-pub fn is_outdated(error: &Error) -> bool {
-    matches!(status(error), Some(404 | 412))
 }
 
 /// What an error is to a program that works on files.
 pub fn errno(error: Error) -> Errno {
-    match error.downcast_ref::<Failure>() {
+    match error.failure() {
         Some(Failure::Problem(problem)) => match (problem.status, problem.kind.as_str()) {
             (404, _) => Errno::ENOENT,
             (401 | 403, _) => Errno::EACCES,

@@ -1,7 +1,9 @@
-//! The store as a mount sees it: paths below one folder. This file reads; `change` writes.
+//! The store as a mount sees it: paths below one folder. This file reads, `write` stores versions, and `change`
+//! deletes and renames.
 
 mod change;
 mod strays;
+mod write;
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -11,16 +13,18 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use fuser::Errno;
 use kepler_local::paths::split;
-use kepler_protocol::api::{Cluster, FileEntry, Listing, Quotas, Stat, VersionInfo};
+use kepler_protocol::api::endpoint::{DeleteFile, GetCluster, GetFile, ListQuotas, StatFile};
+use kepler_protocol::api::{Cluster, Durability, FileEntry, Listing, VersionInfo};
+use kepler_protocol::file_meta::FileMeta;
 use kepler_protocol::name::Name;
-use kepler_requests::{Client, Failure};
+use kepler_requests::{Client, ErrorExt as _, Failure};
+pub use kepler_transfer::attempts::Attempts;
 use parking_lot::Mutex;
-use reqwest::Method;
 
-pub use self::change::{Attempts, Write};
 use self::strays::Strays;
+pub use self::write::{Content, Draft};
 use super::deadline;
-use super::retry::{Retry, errno, status};
+use super::retry::{Retry, errno};
 
 /// The most bytes of a name.
 const LONGEST_NAME: usize = 1024;
@@ -53,7 +57,7 @@ pub fn is_same(one: &FileEntry, other: &FileEntry) -> bool {
 
 /// Whether they differ at most in mode and time.
 pub fn has_same_bytes(one: &FileEntry, other: &FileEntry) -> bool {
-    one.cid == other.cid && one.attributes.get("link") == other.attributes.get("link")
+    one.cid == other.cid && FileMeta::of(&one.attributes).kind == FileMeta::of(&other.attributes).kind
 }
 
 /// One folder of a store. Every call waits for nodes as [`Retry`] does.
@@ -131,12 +135,12 @@ impl Store {
         if self.client.as_of.is_some() {
             return true;
         }
-        let head = self.client.request(Method::HEAD, &Client::file_path(&entry.name));
-        deadline::limit(Duration::ZERO, self.client.send(head)).await.is_ok_and(|answer| {
-            let says = |header, text: &str| answer.headers().get(header).is_some_and(|said| said == text);
+        let head = self.client.head(GetFile::new(entry.name.clone()));
+        deadline::limit(Duration::ZERO, head).await.is_ok_and(|headers| {
+            let says = |header, text: &str| headers.get(header).is_some_and(|said| said == text);
             says("etag", &entry.etag)
                 && says("kepler-consistency", "majority")
-                && !answer.headers().contains_key("kepler-conflicts")
+                && !headers.contains_key("kepler-conflicts")
         })
     }
 
@@ -162,12 +166,11 @@ impl Store {
     /// # Errors
     /// No node answers.
     pub async fn has_version(&self, entry: &FileEntry) -> Result<bool> {
-        let ask = || {
-            let head = self.client.request(Method::HEAD, &Client::file_path(&entry.name));
-            self.client.send(head.query(&[("version", entry.etag.trim_matches('"'))]))
-        };
+        let version = Some(entry.etag.trim_matches('"').to_owned());
+        let request = GetFile { version, ..GetFile::new(entry.name.clone()) };
+        let ask = || self.client.head(request.clone());
         match Retry::default().ask(ask).await {
-            Err(error) if status(&error) == Some(404) => Ok(false),
+            Err(error) if error.status() == Some(404) => Ok(false),
             answer => answer.map(|_| true),
         }
     }
@@ -245,17 +248,16 @@ impl Store {
     async fn has_majority(&self, name: &str) -> Result<bool> {
         // The top of the store has no name: any other shows whether the node is cut off.
         let name: Name = if name.is_empty() { "top" } else { name }.parse()?;
-        Ok(match self.client.send(self.client.request(Method::HEAD, &Client::file_path(&name))).await {
-            Ok(answer) => answer.headers().get("kepler-consistency").is_some_and(|said| said == "majority"),
-            Err(error) => status(&error) == Some(404),
+        Ok(match self.client.head(GetFile::new(name)).await {
+            Ok(headers) => headers.get("kepler-consistency").is_some_and(|said| said == "majority"),
+            Err(error) => error.status() == Some(404),
         })
     }
 
     /// The live versions of a name, the head first.
     async fn versions(&self, name: &Name) -> Result<Vec<VersionInfo>> {
-        let path = Client::file_path(name).replacen("/v1/files/", "/v1/stat/", 1);
-        match self.client.json::<Stat>(&path).await {
-            Err(error) if status(&error) == Some(404) => Ok(Vec::new()),
+        match self.client.call(StatFile { name: name.clone() }).send().await {
+            Err(error) if error.status() == Some(404) => Ok(Vec::new()),
             stat => Ok(stat?.versions),
         }
     }
@@ -281,9 +283,13 @@ impl Store {
     }
 
     async fn delete_version(&self, name: &Name, version: &str) -> Result<()> {
-        let delete = self.client.request(Method::DELETE, &Client::file_path(name));
-        match self.client.send(delete.query(&[("version", version)])).await {
-            Err(error) if status(&error) != Some(404) => Err(error),
+        let delete = DeleteFile {
+            name: name.clone(),
+            version: Some(version.to_owned()),
+            durability: Durability::default(),
+        };
+        match self.client.call(delete).send().await {
+            Err(error) if error.status() != Some(404) => Err(error),
             _ => Ok(()),
         }
     }
@@ -306,10 +312,8 @@ impl Store {
     /// Bytes that there is room for, and those that are free: on the nodes, or in the tightest quota around the top.
     /// `None` where the nodes do not say.
     pub async fn room(&self) -> Option<(u64, u64)> {
-        let (cluster, quotas) = tokio::join!(
-            self.client.json::<Cluster>("/v1/cluster"),
-            self.client.json::<Quotas>("/v1/quotas")
-        );
+        let (cluster, quotas) =
+            tokio::join!(self.client.call(GetCluster).send(), self.client.call(ListQuotas).send());
         let disks = cluster.ok().and_then(|Cluster { members, roster, space, .. }| {
             if let Some(space) = space {
                 return Some((space.used.saturating_add(space.free), space.free));

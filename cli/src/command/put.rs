@@ -9,16 +9,14 @@ use indicatif::ProgressBar;
 use kepler_local::boundary::Boundary;
 use kepler_local::platform::{HAS_LINKS, names, wildcards};
 use kepler_protocol::api::{Receipt, Replicas};
-use kepler_protocol::attributes::Attributes;
 use kepler_protocol::name::Name;
 use kepler_requests::given::{in_store, parse};
 use kepler_requests::{Cause, Client, Failure};
 use kepler_terminal::confirm::{Confirm, Policy, require_yes};
 use kepler_terminal::output::{Output, count, list, size};
 use kepler_terminal::report::{LINES, Report, ends_all};
-use kepler_transfer::TRANSFERS;
-use kepler_transfer::download::look_up;
-use kepler_transfer::upload::{Condition, Source, Upload, store_stable};
+use kepler_transfer::upload::{self, Condition, Reuse, Source, Upload};
+use kepler_transfer::{TRANSFERS, head_of};
 use walkdir::WalkDir;
 
 use super::target::{explain_no_clobber, is_folder};
@@ -51,7 +49,7 @@ pub async fn run(client: &Client, output: &Output, mut put: Put) -> Result<()> {
         let Some(job) = jobs.pop() else { return bad.pop().map_or(Ok(()), Err) };
         let length = match &job.source {
             Source::File(path) => std::fs::metadata(path).ok().map(|file| file.len()).filter(|len| *len > 0),
-            Source::Nothing | Source::Stdin | Source::Piped(..) => None,
+            Source::Bytes(_) | Source::Stdin | Source::Piped(_) => None,
         };
         let bar = output.progress(job.name.as_str(), length);
         let stored = store_or_leave(client, &confirm, upload(&put, job), &bar).await;
@@ -140,8 +138,7 @@ async fn store_or_leave(
     mut upload: Upload,
     bar: &ProgressBar,
 ) -> Result<Option<Receipt>> {
-    let store =
-        async |upload: &Upload| store_stable(client, upload, |_| Ok(Attributes::default()), bar).await;
+    let store = async |upload: &Upload| upload::store(client, upload, bar).await;
     if upload.condition == Condition::Absent {
         return store(&upload).await.map(Some).map_err(|error| explain_no_clobber(error, &upload.name));
     }
@@ -172,10 +169,7 @@ pub async fn condition(
     name: &Name,
     bar: &ProgressBar,
 ) -> Result<Option<Condition>> {
-    let there = match look_up(client, name, None).await {
-        Err(error) if Cause::of(&error) == Cause::NotFound => return Ok(Some(Condition::Absent)),
-        there => there?,
-    };
+    let Some(there) = head_of(client, name).await? else { return Ok(Some(Condition::Absent)) };
     let version = there.version.context("the node returned no version")?;
     let replace = confirm.replace(&format!("{name} ({})", size(there.size)), bar).await?;
     Ok(replace.then_some(Condition::Is(version)))
@@ -187,16 +181,12 @@ fn upload(put: &Put, job: Job) -> Upload {
         None if put.replace.no_clobber => Condition::Absent,
         None => Condition::None,
     };
-    let (content_type, durability) = (put.content_type.clone(), put.durability.into());
-    let attributes = Attributes::default();
     Upload {
-        source: job.source,
-        name: job.name,
-        append: false,
-        content_type,
-        durability,
+        content_type: put.content_type.clone(),
+        durability: put.durability.into(),
         condition,
-        attributes,
+        reuse: Reuse::Invisibly,
+        ..Upload::new(job.source, job.name)
     }
 }
 

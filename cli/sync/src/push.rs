@@ -6,20 +6,20 @@ use anyhow::{Context as _, Result};
 use indicatif::ProgressBar;
 use kepler_local::item::{Item, Kind};
 use kepler_local::platform::{HAS_LINKS, files, flush, names};
+use kepler_protocol::api::endpoint::{ComposeFile, DeleteFile};
 use kepler_protocol::api::{self, ComposePiece, ComposeRequest};
 use kepler_protocol::name::Name;
 use kepler_requests::{Cause, Client};
 use kepler_terminal::warnings::{Warning, Warnings};
 use kepler_transfer::Remote;
 use kepler_transfer::compare::is_same;
-use kepler_transfer::upload::{Condition, Source, Upload, content_type, store_stable};
-use reqwest::Method;
+use kepler_transfer::upload::{Condition, Reuse, Source, Upload, content_type, store_described};
 
 use super::Change;
 use super::damage::is_damaged;
 use super::merge::Action;
 
-/// Makes a folder of the store as a local one is.
+/// Updates a folder of the store from a local one.
 pub struct Push<'a> {
     pub client: &'a Client,
     /// The local folder.
@@ -75,7 +75,7 @@ impl Push<'_> {
         let item = &with_mode(item.clone());
         let (source, size) = match &item.kind {
             Kind::File { size, .. } => (Source::File(place.clone()), *size),
-            _ => (Source::Nothing, 0),
+            _ => (Source::NOTHING, 0),
         };
         let differs = differs || (size > 0 && self.is_damaged(item, &name).await);
         if !differs
@@ -106,18 +106,18 @@ impl Push<'_> {
         let size = if self.dry_run {
             size
         } else {
+            // A whole upload also replaces the chunks that the cluster has lost.
+            let reuse =
+                if over.is_some() && !self.may_have_damage { Reuse::Unchanged } else { Reuse::Nothing };
             let upload = Upload {
-                source,
-                name,
-                append: false,
-                content_type: None,
                 durability: self.durability,
-                condition: Condition::None,
                 attributes: item.attributes()?,
+                reuse,
+                ..Upload::new(source, name)
             };
             // The file may have changed since the walk saw it.
             let attributes = |now: &_| with_mode(Item::local(Vec::new(), now, None)).attributes();
-            store_stable(self.client, &upload, attributes, &self.bar).await?.size
+            store_described(self.client, &upload, attributes, &self.bar).await?.size
         };
         if over.is_some_and(|over| item.is_older_file_than(over)) {
             self.warnings.add(Warning::ReplacedNewer, &item.name());
@@ -149,9 +149,9 @@ impl Push<'_> {
                 attributes: item.attributes()?,
                 durability: self.durability,
             };
-            let request = self.client.request(Method::POST, "/v1/compose").json(&request);
             let condition = over.version.clone().map_or(Condition::None, Condition::Is);
-            self.client.send(condition.put_on(request)).await.with_context(|| format!("put {name}"))?;
+            let call = self.client.call_with(ComposeFile, &request).condition(&condition);
+            call.send().await.with_context(|| format!("put {name}"))?;
         }
         Ok(Some(Change::Written { name: item.name(), size: 0 }))
     }
@@ -171,12 +171,11 @@ impl Push<'_> {
             );
         }
         if !self.dry_run {
-            let request = self.client.request(Method::DELETE, &Client::file_path(&name));
-            let request = request.query(&[("durability", self.durability)]);
-            match self.client.send(Condition::Is(version.clone()).put_on(request)).await {
+            let delete = DeleteFile { name: name.clone(), version: None, durability: self.durability };
+            match self.client.call(delete).condition(&Condition::Is(version.clone())).send().await {
                 Err(error) if Cause::of(&error) == Cause::NotFound => return Ok(None),
                 sent => sent.with_context(|| format!("delete {name}"))?,
-            };
+            }
         }
         Ok(Some(Change::Deleted { name: item.name() }))
     }

@@ -3,12 +3,14 @@
 //! | module | owns |
 //! | --- | --- |
 //! | [`upload`] | a file's way to a node |
-//! | [`download`] | its way back, each chunk verified |
+//! | [`attempts`] | whether a write happened, after its answer was lost |
+//! | [`download`] | a file's way back, each chunk verified |
 //! | `remote` | [`Remote`]: a version of a stored file, and its lookup |
 //! | [`compare`] | which chunks a local file shares with a stored one |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
+pub mod attempts;
 pub mod compare;
 pub mod download;
 mod remote;

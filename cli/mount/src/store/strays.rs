@@ -12,16 +12,14 @@ use anyhow::Result;
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::name::Name;
+use kepler_transfer::attempts::{ATTEMPT, Attempt};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::state;
 
-/// The attribute that tells attempts apart.
-pub const ATTEMPT: &str = "attempt";
-
-/// Writes that are remembered, the latest, and attempts at each. A node that dies leaves one for each that was under way.
-pub const MOST: usize = 256;
+/// How many of the latest writes are remembered. A node that dies leaves one for each write that was under way.
+const MOST: usize = 256;
 
 /// For so long the mount looks for a stray by itself; later it only knows one when it meets it.
 const AWAITED: Duration = Duration::from_secs(30 * 86_400);
@@ -29,16 +27,6 @@ const AWAITED: Duration = Duration::from_secs(30 * 86_400);
 /// A stray that is alone, and may have been there for longer than this, stays unless its file is known to have ended: somebody
 /// may have seen the conflict, and chosen it.
 const UNNOTICED: Duration = Duration::from_secs(120);
-
-/// One that may have been done. Whoever changes part of a file keeps its attributes, so a version with its id and other bytes has
-/// something of somebody else, and stays.
-#[derive(Serialize, Deserialize)]
-pub struct Attempt {
-    pub id: String,
-    pub size: u64,
-    /// Known where the attempt that counted had the same bytes.
-    pub root: Option<ChunkId>,
-}
 
 #[derive(Serialize, Deserialize)]
 struct Stray {
@@ -116,7 +104,8 @@ impl Strays {
         self.all.lock().iter().any(|stray| stray.name == *name)
     }
 
-    /// Whether a version is to be deleted. `is_alone`: no other of its name lives.
+    /// Whether a version is to be deleted. `is_alone`: no other of its name lives. A client that changes part of a file keeps
+    /// its attributes, so a version with our id and other bytes stays.
     pub fn is_one(
         &self,
         name: &Name,

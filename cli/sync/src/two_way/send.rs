@@ -5,15 +5,16 @@ use std::time::SystemTime;
 use anyhow::{Context as _, Result, ensure};
 use indicatif::ProgressBar;
 use kepler_local::item::Item;
-use kepler_protocol::api::endpoint::StatFile;
-use kepler_protocol::api::{CopyRequest, Earlier, Receipt, VersionInfo, Versions};
+use kepler_protocol::api::endpoint::{
+    CopyFile, DeleteFile, ListEarlierVersions, ListVersions, MoveFile, StatFile,
+};
+use kepler_protocol::api::{CopyRequest, Receipt, VersionInfo};
+use kepler_protocol::file_meta::FileMeta;
 use kepler_protocol::name::Name;
 use kepler_requests::{Cause, Client, ErrorExt as _, Failure};
 use kepler_sync::{Content, Entry, Expect, Outcome, Remote, Save};
-use kepler_transfer::download::look_up;
-use kepler_transfer::upload::patch::store_changes;
-use kepler_transfer::upload::{Condition, LARGE, Source, Upload, store_stable};
-use reqwest::{Method, RequestBuilder};
+use kepler_transfer::look_up;
+use kepler_transfer::upload::{Condition, LARGE, Reuse, Source, Upload, store_described};
 
 use super::disk::Disk;
 use super::{Config, stamp};
@@ -39,18 +40,16 @@ impl Sender<'_> {
         check(&found)?;
         let (source, target) = match &local.content {
             Content::File { .. } => (Source::File(path), None),
-            Content::Link(target) => (Source::Nothing, Some(target.clone())),
-            Content::Folder => (Source::Nothing, None),
+            Content::Link(target) => (Source::NOTHING, Some(target.clone())),
+            Content::Folder => (Source::NOTHING, None),
         };
         let mode = entry.mode_to_store();
         let mut upload = Upload {
-            source,
-            name: config.name(&entry.path)?,
-            append: false,
-            content_type: None,
             durability: config.durability,
             condition: condition(entry),
             attributes: Item { mode, ..Item::local(Vec::new(), &found, target) }.attributes()?,
+            reuse: Reuse::Unchanged,
+            ..Upload::new(source, config.name(&entry.path)?)
         };
         // A multipart upload resumes only with the same attributes, so it gets no mark.
         if let Content::File { cid, size: ..LARGE } = local.content {
@@ -60,20 +59,8 @@ impl Sender<'_> {
         if entry.remote.is_some() && !entry.is_folder() {
             self.check_no_conflict(&upload.name).await?;
         }
-        let patched = match entry.remote_content() {
-            Some(Content::File { cid, size }) => {
-                let base = kepler_transfer::Remote::new(upload.name.clone(), None, *cid, *size);
-                store_changes(client, &upload, &base, check, bar).await?
-            }
-            _ => None,
-        };
-        let Receipt { cid, size, version, .. } = match patched {
-            Some(receipt) => receipt,
-            None => {
-                store_stable(client, &upload, |now| check(now).map(|()| upload.attributes.clone()), bar)
-                    .await?
-            }
-        };
+        let describe = |now: &_| check(now).map(|()| upload.attributes.clone());
+        let Receipt { cid, size, version, .. } = store_described(client, &upload, describe, bar).await?;
         let content = match &local.content {
             Content::File { .. } => Content::File { cid, size },
             other => other.clone(),
@@ -84,7 +71,9 @@ impl Sender<'_> {
     pub async fn rename(&self, from: &Entry, to: &Entry) -> Result<Outcome> {
         self.disk.check_absent(&from.path)?;
         let version = from.base_version().context("it has no stored version")?;
-        let receipt = self.relocate("/v1/move", &from.path, version, &to.path).await?;
+        let request = self.relocation(&from.path, version, &to.path)?;
+        let receipt =
+            self.client.call_with(MoveFile::default(), &request).condition(&Condition::Absent).send().await?;
         Ok(Outcome::Moved { version: receipt.version, from: Box::new(from.clone()) })
     }
 
@@ -92,9 +81,8 @@ impl Sender<'_> {
         self.disk.check_absent(&entry.path)?;
         // With the version, a concurrent one that has just surfaced survives.
         let version = entry.base_version().filter(|_| !entry.is_folder());
-        self.client
-            .send(condition(entry).put_on(self.deletion(&self.config.name(&entry.path)?, version)))
-            .await?;
+        let deletion = self.deletion(&self.config.name(&entry.path)?, version);
+        self.client.call(deletion).condition(&condition(entry)).send().await?;
         Ok(Outcome::Gone)
     }
 
@@ -110,19 +98,18 @@ impl Sender<'_> {
                 self.copy_conflict(&entry.path, other).await?;
                 has_copies = true;
             }
-            self.client.send(self.deletion(&name, Some(&other.version))).await?;
+            self.client.call(self.deletion(&name, Some(&other.version))).send().await?;
         }
         Ok(Outcome::Split { has_copies })
     }
 
     pub async fn check_history(&self, entry: &Entry) -> Result<Outcome> {
         let base = entry.base_version().context("it has no stored version")?;
-        let path = Client::file_path(&self.config.name(&entry.path)?);
-        let request = |route| self.client.request(Method::GET, &path.replacen("files", route, 1));
-        let mut after = None::<String>;
+        let name = self.config.name(&entry.path)?;
+        let mut after = None;
         for _ in 0..MAX_HISTORY_PAGES {
-            let page: Versions = match self.client.fetch(request("versions").query(&[("after", after)])).await
-            {
+            let request = ListVersions { name: name.clone(), after, limit: None, follow: false };
+            let page = match self.client.call(request).send().await {
                 Err(error) if matches!(error.status(), Some(403 | 404 | 409)) => break,
                 page => page?,
             };
@@ -136,15 +123,14 @@ impl Sender<'_> {
             }
         }
         // Nodes remember the latest replaced versions even without history.
-        let earlier: Earlier = self.client.fetch(request("earlier")).await?;
+        let earlier = self.client.call(ListEarlierVersions { name }).send().await?;
         Ok(Outcome::Ended(earlier.versions.iter().any(|found| found.version == base)))
     }
 
     /// A write's condition names only the head, and would replace a concurrent version that has surfaced since the feed was read.
     async fn check_no_conflict(&self, name: &Name) -> Result<()> {
-        let answer = self.client.send(self.client.request(Method::HEAD, &Client::file_path(name))).await?;
-        let is_alone = answer.headers().get("kepler-conflicts").is_none_or(|count| count == "0");
-        ensure!(is_alone, "it changed in the store during the sync");
+        let head = look_up(self.client, name, None).await?;
+        ensure!(head.conflicts == 0, "it changed in the store during the sync");
         Ok(())
     }
 
@@ -152,7 +138,9 @@ impl Sender<'_> {
         let parts: Vec<_> = other.version.rsplitn(3, '.').collect();
         let [sequence, _, node] = parts[..] else { anyhow::bail!("invalid version {}", other.version) };
         let copy = self.config.conflict_path(path, &format!("{node}-{sequence}"), other.created_at);
-        match self.relocate("/v1/copy", path, &other.version, &copy).await {
+        let request = self.relocation(path, &other.version, &copy)?;
+        match self.client.call_with(CopyFile::default(), &request).condition(&Condition::Absent).send().await
+        {
             Err(error) if Cause::of(&error) == Cause::PreconditionFailed => {
                 let found = look_up(self.client, &self.config.name(&copy)?, None).await?;
                 ensure!(found.root == other.cid, "{copy} is in the way of a conflict copy: rename it");
@@ -162,28 +150,31 @@ impl Sender<'_> {
         }
     }
 
-    async fn relocate(&self, route: &str, from: &str, version: &str, to: &str) -> Result<Receipt> {
-        let request = self.client.request(Method::POST, route).json(&CopyRequest {
+    fn relocation(&self, from: &str, version: &str, to: &str) -> Result<CopyRequest> {
+        Ok(CopyRequest {
             from: Some(self.config.name(from)?),
             version: Some(version.to_owned()),
             cid: None,
             content_type: None,
             to: self.config.name(to)?,
             durability: self.config.durability,
-        });
-        self.client.parse(self.client.send(Condition::Absent.put_on(request)).await?).await
+        })
     }
 
-    fn deletion(&self, name: &Name, version: Option<&str>) -> RequestBuilder {
-        let request = self.client.request(Method::DELETE, &Client::file_path(name));
-        request.query(&[("durability", self.config.durability)]).query(&[("version", version)])
+    fn deletion(&self, name: &Name, version: Option<&str>) -> DeleteFile {
+        DeleteFile {
+            name: name.clone(),
+            version: version.map(str::to_owned),
+            durability: self.config.durability,
+        }
     }
 }
 
 /// Whether a concurrent version equals the head, or is an earlier save of the head's writer.
 fn is_redundant(name: &Name, other: &VersionInfo, head: &VersionInfo) -> bool {
     let [earlier, later] = [other, head].map(|it| Save::of(&it.attributes, name.as_str(), it.cid));
-    (other.cid, other.attributes.get("link")) == (head.cid, head.attributes.get("link"))
+    let kind = |version: &VersionInfo| FileMeta::of(&version.attributes).kind;
+    (other.cid == head.cid && kind(other) == kind(head))
         || earlier.zip(later).is_some_and(|(earlier, later)| earlier.is_replaced_by(later))
 }
 

@@ -1,28 +1,32 @@
-//! A large file, or a pipe: sent in parts, several at a time, each to whichever node answers.
+//! Multipart uploads, for a large file or a pipe. Several parts go at a time, each to whichever node answers.
 //!
-//! A part that was acknowledged is never sent again. What broke off, by a dead node or here, stays for a week: whoever
-//! stores the same file under the same name goes on with it. A pipe is read a part at a time, and no request is open while
-//! it is silent.
+//! An acknowledged part is never sent again. An interrupted upload stays for a week, and storing the same file under the same
+//! name resumes it. A pipe is read a part at a time, so no request is open while it is silent.
 
-use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, Cursor, Read, Seek as _, SeekFrom};
+use std::io::{self, Cursor, Read as _, Seek as _, SeekFrom};
+use std::ops::Range;
 use std::path::Path;
+use std::pin::Pin;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Error, Result, bail, ensure};
 use bytes::Bytes;
-use futures::{StreamExt as _, TryStreamExt as _};
-use indicatif::ProgressBar;
-use kepler_protocol::api::{self, CompleteRequest, MAX_PARTS, NewUpload, Receipt, UploadPart};
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use kepler_protocol::api::endpoint::{
+    AbortUpload, CompleteUpload, CreateUpload, GetUpload, ListUploads, UploadPart,
+};
+use kepler_protocol::api::{self, CompleteRequest, MAX_PARTS, NewUpload, Receipt};
 use kepler_protocol::chunk::ChunkId;
-use kepler_requests::{Client, Effect, Failure, SILENCE};
-use reqwest::Method;
-use tokio::io::AsyncReadExt as _;
+use kepler_requests::{Client, Effect, ErrorExt as _, SILENCE};
+use tokio::io::{AsyncRead, AsyncReadExt as _};
+use tokio::task::spawn_blocking;
 
+use super::body::{Sending, pieces, read_ranges};
 use super::snapshot::{Changed, Snapshot};
-use super::{Sending, Upload, pieces};
+use super::{Request, Source};
 use crate::compare::root_of;
 
 /// A file from this size on, in bytes, is sent in parts.
@@ -34,96 +38,25 @@ pub const PART: u64 = 32 << 20;
 /// Parts on their way at a time.
 const AT_ONCE: usize = 4;
 
-/// For so long a part is offered again and again, to one node after another, before it is given up.
+/// How long a part is offered to one node after another.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(600);
 
-/// Between two such offers.
+/// The pause between two attempts.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Stores a file of `length` bytes.
-///
-/// # Errors
-/// As [`store`](super::store). What was sent is kept.
-pub async fn store_file(
-    client: &Client,
-    upload: &Upload,
-    path: &Path,
-    length: u64,
-    snapshot: Option<&Snapshot>,
-    bar: &ProgressBar,
-) -> Result<Receipt> {
-    let begun = begin(client, upload, length).await?;
-    let part = part_length(length, begun.part_bytes);
-    let there: BTreeMap<u32, UploadPart> =
-        begun.parts.iter().map(|part| (part.number, part.clone())).collect();
-    if !there.is_empty() {
-        bar.set_message(format!("{} (resumed)", upload.name));
-    }
-    let numbers = 1..=u32::try_from(length.div_ceil(part)).context("too many parts")?;
-    let counted = &Cell::new(0);
-    let sending = numbers.map(|number| {
-        let (at, there, id) = (u64::from(number - 1) * part, there.get(&number).cloned(), &begun.id);
-        let length = part.min(length - at);
-        async move {
-            snapshot.map(Snapshot::check_metadata).transpose()?;
-            if let Some(there) = there.filter(|there| there.size == length) {
-                let (path, chunk) = (path.to_owned(), begun.part_bytes as usize);
-                let ours = tokio::task::spawn_blocking(move || cid_of(&path, at, length, chunk)).await??;
-                if ours == there.cid {
-                    bar.inc(length);
-                    counted.set(counted.get() + length);
-                    return anyhow::Ok((number, ours));
-                }
-            }
-            let open = async || {
-                let mut file = tokio::fs::File::open(path).await?;
-                tokio::io::AsyncSeekExt::seek(&mut file, SeekFrom::Start(at)).await?;
-                io::Result::Ok(file)
-            };
-            let cid = send(client, upload, id, number, length, open, bar).await?;
-            counted.set(counted.get() + length);
-            Ok((number, cid))
-        }
-    });
-    let sent = futures::stream::iter(sending).buffer_unordered(AT_ONCE).try_collect().await;
-    // Also after a failure: a file that was cut short is a changed file.
-    if let Some(snapshot) = snapshot
-        && let Err(error) = snapshot.verify().await
-    {
-        let error = anyhow::Error::new(error).context(format!("read {}: nothing was stored", path.display()));
-        if Changed::caused(&error) {
-            bar.dec(counted.get());
-            // If this fails, the parts expire after a week.
-            let _ = client.send(client.request(Method::DELETE, &format!("/v1/uploads/{}", begun.id))).await;
-        }
-        return Err(error);
-    }
-    let sent = sent.with_context(|| format!("put {}: run the same command again to resume", upload.name))?;
-    complete(client, upload, &begun.id, &sent).await
-}
+/// The CIDs of the parts that the cluster has, by their numbers.
+type Sent = BTreeMap<u32, ChunkId>;
 
-/// Stores what a pipe brings after `first`, which is a whole part.
-///
-/// # Errors
-/// As [`store`](super::store).
-pub async fn store_pipe(
-    client: &Client,
-    upload: &Upload,
-    first: Bytes,
-    mut pipe: impl tokio::io::AsyncRead + Unpin,
-    bar: &ProgressBar,
-) -> Result<Receipt> {
-    let begun = begin_anew(client, upload, None).await?;
-    let (mut number, mut bytes, mut sent) = (0, first, BTreeMap::new());
-    while !bytes.is_empty() {
-        number += 1;
-        anyhow::ensure!(number <= MAX_PARTS, "the input exceeds {MAX_PARTS} parts of {PART} bytes");
-        let length = bytes.len() as u64;
-        let open = async || Ok(Cursor::new(bytes.clone()));
-        sent.insert(number, send(client, upload, &begun.id, number, length, open, bar).await?);
-        bytes = read_part(&mut pipe).await.with_context(|| format!("read {}", upload.source))?;
-    }
-    complete(client, upload, &begun.id, &sent).await
+/// Stores a file of `length` bytes, or standard input. What was sent of a file is kept if this fails.
+pub async fn store(request: Request<'_>, length: Option<u64>) -> Result<Receipt> {
+    let upload = begin(request, length).await?;
+    let multipart = Multipart { request, upload };
+    let sent = match (&request.upload.source, length) {
+        (Source::File(path), Some(length)) => multipart.send_file(path, length).await?,
+        (Source::Piped(first), _) => multipart.send_stdin(first.clone()).await?,
+        (source, _) => bail!("{source} cannot be sent in parts"),
+    };
+    multipart.complete(&sent).await.with_context(|| format!("put {}", request.upload.name))
 }
 
 /// The next part of a pipe; less at its end.
@@ -136,126 +69,218 @@ pub async fn read_part(pipe: &mut (impl tokio::io::AsyncRead + Unpin)) -> io::Re
     Ok(bytes.into())
 }
 
-/// Bytes of a part: a multiple of `unit`, so that the file's CID is that of one put, and so many that the parts suffice.
+/// Bytes of a part: a multiple of `unit`, so that the CID is that of a single upload, and enough for [`MAX_PARTS`].
 fn part_length(length: u64, unit: u64) -> u64 {
     let unit = unit.max(1);
     PART.max(length.div_ceil(u64::from(MAX_PARTS))).next_multiple_of(unit)
 }
 
-/// An upload of this name that broke off, or a new one.
-async fn begin(client: &Client, upload: &Upload, length: u64) -> Result<api::Upload> {
-    let known: api::Uploads = client.json("/v1/uploads").await?;
-    let is_same = |known: &api::Upload| {
-        known.name == upload.name
-            && known.content_type == upload.mime_type()
-            && known.attributes == upload.attributes
-    };
-    match known.uploads.into_iter().find(is_same) {
-        Some(known) => client.json(&format!("/v1/uploads/{}", known.id)).await,
-        None => begin_anew(client, upload, Some(length)).await,
-    }
-}
-
-async fn begin_anew(client: &Client, upload: &Upload, size: Option<u64>) -> Result<api::Upload> {
+/// Finds an interrupted upload of this file, or creates one.
+async fn begin(Request { client, upload, .. }: Request<'_>, size: Option<u64>) -> Result<api::Upload> {
     let new = NewUpload {
         name: upload.name.clone(),
-        content_type: upload.mime_type(),
+        content_type: upload.media_type(),
         attributes: upload.attributes.clone(),
         size,
     };
-    client.parse(client.send(client.request(Method::POST, "/v1/uploads").json(&new)).await?).await
+    let is_same = |known: &api::Upload| {
+        known.name == new.name && known.content_type == new.content_type && known.attributes == new.attributes
+    };
+    let mut failover = client.failover();
+    loop {
+        // A pipe cannot be compared with the parts that are there.
+        if size.is_some()
+            && let Some(known) = client.call(ListUploads).send().await?.uploads.into_iter().find(is_same)
+        {
+            return client.call(GetUpload { id: known.id }).send().await;
+        }
+        let error = match client.call_with(CreateUpload, &new).send().await {
+            Err(error) if error.effect() != Effect::NotApplied => error,
+            created => return created,
+        };
+        // An upload that was created in vain has no parts, and expires.
+        match error.failure() {
+            Some(failure) if failover.next(failure).await => {}
+            _ => return Err(error),
+        }
+    }
 }
 
-/// Sends one part, again and again where that may help: to store it twice does no harm.
-async fn send<R: tokio::io::AsyncRead + Send + 'static>(
-    client: &Client,
-    upload: &Upload,
-    id: &str,
-    number: u32,
-    length: u64,
-    open: impl AsyncFn() -> io::Result<R>,
-    bar: &ProgressBar,
-) -> Result<ChunkId> {
-    let _admitted = client.admit(Some(length)).await;
-    let began = Instant::now();
-    loop {
-        let source = open().await.with_context(|| format!("read {}", upload.source))?;
-        let (sending, body) = Sending::new(pieces(source, Some(length), None, client.limiter.clone()), bar);
-        let path = format!("/v1/uploads/{id}/{number}");
-        let request = client.upload(Method::PUT, &path).header("Content-Length", length).body(body);
-        let node = client.nodes.current();
-        let sent = tokio::select! {
-            sent = async { client.parse::<UploadPart>(client.send(request).await?).await } => sent,
-            () = client.idle_after(node, || sending.stalled(SILENCE)) => Err(client.silent(&format!("it made no progress for {SILENCE:?}")).into()),
-        };
-        let error = match sent {
-            Ok(part) => return Ok(part.cid),
-            Err(error) => error,
-        };
-        bar.dec(sending.sent());
-        if let Some(error) = sending.broken() {
-            return Err(error).with_context(|| format!("read {}", upload.source));
+/// A multipart upload that has begun.
+struct Multipart<'a> {
+    request: Request<'a>,
+    upload: api::Upload,
+}
+
+/// The content of one part.
+enum Part<'a> {
+    File(&'a Path, Range<u64>),
+    Bytes(Bytes),
+}
+
+impl Part<'_> {
+    fn length(&self) -> u64 {
+        match self {
+            Self::File(_, range) => range.end - range.start,
+            Self::Bytes(bytes) => bytes.len() as u64,
         }
-        let may_help = error
-            .downcast_ref::<Failure>()
-            .is_some_and(|f| f.can_repeat(true) || f.effect() != Effect::NotApplied);
-        if !may_help || began.elapsed() > GIVE_UP_AFTER {
+    }
+
+    fn open(&self) -> io::Result<Pin<Box<dyn AsyncRead + Send>>> {
+        Ok(match self {
+            Self::File(path, range) => Box::pin(read_ranges(File::open(path)?, vec![range.clone()])),
+            Self::Bytes(bytes) => Box::pin(Cursor::new(bytes.clone())),
+        })
+    }
+}
+
+impl Multipart<'_> {
+    async fn send_file(&self, path: &Path, length: u64) -> Result<Sent> {
+        let Request { client, upload, snapshot, bar, .. } = self.request;
+        if !self.upload.parts.is_empty() {
+            bar.set_message(format!("{} (resumed)", upload.name));
+        }
+        let part_length = part_length(length, self.upload.part_bytes);
+        let range_of = |number: u32| {
+            let start = u64::from(number - 1) * part_length;
+            start..length.min(start + part_length)
+        };
+        let mut numbers = 1..=u32::try_from(length.div_ceil(part_length)).context("too many parts")?;
+        let mut running = FuturesUnordered::new();
+        let mut sent = Sent::new();
+        let outcome = loop {
+            for number in numbers.by_ref().take(AT_ONCE - running.len()) {
+                running.push(self.send_unless_there(number, path, range_of(number)));
+            }
+            match running.next().await {
+                Some(Ok((number, cid))) => drop(sent.insert(number, cid)),
+                Some(Err(error)) => break Err(error),
+                None => break Ok(()),
+            }
+        };
+        drop(running);
+        // Also after a failure: a file that was cut short is a changed file.
+        if let Some(snapshot) = snapshot
+            && let Err(error) = snapshot.verify().await
+        {
+            let error = Error::new(error).context(format!("read {}: nothing was stored", path.display()));
+            if Changed::caused(&error) {
+                bar.dec(
+                    sent.keys().map(|number| range_of(*number)).map(|range| range.end - range.start).sum(),
+                );
+                // If this fails, the parts expire after a week.
+                let _ = client.call(AbortUpload { id: self.upload.id.clone() }).send().await;
+            }
             return Err(error);
         }
-        client.nodes.pass_over(node);
-        tokio::time::sleep(PAUSE).await;
+        outcome.with_context(|| format!("put {}: run the same command again to resume", upload.name))?;
+        Ok(sent)
     }
-}
 
-/// Makes the file; asked again it answers the same.
-async fn complete(
-    client: &Client,
-    upload: &Upload,
-    id: &str,
-    sent: &BTreeMap<u32, ChunkId>,
-) -> Result<Receipt> {
-    refuse_foreign_parts(client, id, sent).await.with_context(|| format!("put {}", upload.name))?;
-    let (parts, condition) = (u32::try_from(sent.len())?, &upload.condition);
-    let began = Instant::now();
-    loop {
-        let request = client.request(Method::POST, &format!("/v1/uploads/{id}/complete"));
-        let request = request.query(&[("durability", upload.durability)]).json(&CompleteRequest { parts });
-        let node = client.nodes.current();
-        let error = match client.send(condition.put_on(request)).await {
-            Ok(answer) => return client.parse(answer).await,
-            Err(error) => error,
-        };
-        let may_help = error
-            .downcast_ref::<Failure>()
-            .is_some_and(|f| f.can_repeat(true) || f.effect() != Effect::NotApplied);
-        if !may_help || began.elapsed() > SILENCE {
-            return Err(error).with_context(|| format!("put {}", upload.name));
+    /// Sends `first`, which is a whole part, and what follows it on standard input.
+    async fn send_stdin(&self, first: Bytes) -> Result<Sent> {
+        let mut stdin = tokio::io::stdin();
+        let mut sent = Sent::new();
+        let mut bytes = first;
+        while !bytes.is_empty() {
+            let number = sent.len() as u32 + 1;
+            ensure!(number <= MAX_PARTS, "the input exceeds {MAX_PARTS} parts of {PART} bytes");
+            sent.insert(number, self.send(number, Part::Bytes(bytes)).await?);
+            bytes = read_part(&mut stdin).await.context("read standard input")?;
         }
-        client.nodes.pass_over(node);
-        tokio::time::sleep(PAUSE).await;
+        Ok(sent)
+    }
+
+    /// Sends a part of a file, unless an earlier run has stored the same bytes. Returns its number and its CID.
+    async fn send_unless_there(&self, number: u32, path: &Path, range: Range<u64>) -> Result<(u32, ChunkId)> {
+        self.request.snapshot.map(Snapshot::check_metadata).transpose()?;
+        let length = range.end - range.start;
+        if let Some(there) =
+            self.upload.parts.iter().find(|part| part.number == number && part.size == length)
+        {
+            let file = path.to_owned();
+            let chunk_bytes = self.upload.part_bytes;
+            if there.cid == spawn_blocking(move || cid_of(&file, range.start, length, chunk_bytes)).await?? {
+                self.request.bar.inc(length);
+                return Ok((number, there.cid));
+            }
+        }
+        Ok((number, self.send(number, Part::File(path, range)).await?))
+    }
+
+    /// Sends one part until a node has taken it. Storing it twice does no harm.
+    async fn send(&self, number: u32, part: Part<'_>) -> Result<ChunkId> {
+        let Request { client, upload, bar, .. } = self.request;
+        let reading = || format!("read {}", upload.source);
+        let length = part.length();
+        let _admitted = client.admit(Some(length)).await;
+        let deadline = Instant::now() + GIVE_UP_AFTER;
+        loop {
+            let content = part.open().with_context(reading)?;
+            let (sending, body) =
+                Sending::new(pieces(content, Some(length), None, client.limiter.clone()), bar);
+            let call = client.call_streaming(UploadPart { id: self.upload.id.clone(), part: number }, body);
+            let node = client.nodes.current();
+            let error = match sending.watch(client, call.header("Content-Length", length).send()).await {
+                Ok(stored) => return Ok(stored.cid),
+                Err(error) => error,
+            };
+            if let Some(error) = sending.broken() {
+                return Err(error).with_context(reading);
+            }
+            pause(client, node, error, deadline).await?;
+        }
+    }
+
+    /// Makes the file. A node answers a repeated request with the same receipt.
+    async fn complete(&self, sent: &Sent) -> Result<Receipt> {
+        let Request { client, upload, .. } = self.request;
+        self.refuse_foreign_parts(sent).await?;
+        let body = CompleteRequest { parts: u32::try_from(sent.len())? };
+        let deadline = Instant::now() + SILENCE;
+        loop {
+            let complete = CompleteUpload { id: self.upload.id.clone(), durability: upload.durability };
+            let node = client.nodes.current();
+            match client.call_with(complete, &body).condition(&upload.condition).send().await {
+                Ok(receipt) => return Ok(receipt),
+                Err(error) => pause(client, node, error, deadline).await?,
+            }
+        }
+    }
+
+    /// Another command that stores the same name resumes this upload as its own, and may have replaced parts of it.
+    async fn refuse_foreign_parts(&self, sent: &Sent) -> Result<()> {
+        let upload = match self.request.client.call(GetUpload { id: self.upload.id.clone() }).send().await {
+            // Completing has retries of its own for a cluster that is briefly unavailable.
+            Err(error) if error.failure().is_some_and(|failure| failure.can_repeat(true)) => return Ok(()),
+            upload => upload?,
+        };
+        let is_foreign = |part: &api::UploadPart| sent.get(&part.number).is_some_and(|cid| *cid != part.cid);
+        ensure!(
+            !upload.complete && !upload.parts.iter().any(is_foreign),
+            "another upload to the same name interfered, and this file was not stored: try again when it has ended"
+        );
+        Ok(())
     }
 }
 
-/// Another command that stores the same name resumes this upload as its own, and may have replaced parts of it.
-async fn refuse_foreign_parts(client: &Client, id: &str, sent: &BTreeMap<u32, ChunkId>) -> Result<()> {
-    let upload: api::Upload = match client.json(&format!("/v1/uploads/{id}")).await {
-        // Completing has retries of its own for a cluster that is briefly unavailable.
-        Err(error) if error.downcast_ref::<Failure>().is_some_and(|f| f.can_repeat(true)) => return Ok(()),
-        upload => upload?,
-    };
-    let is_foreign = |part: &UploadPart| sent.get(&part.number).is_some_and(|cid| *cid != part.cid);
-    anyhow::ensure!(
-        !upload.complete && !upload.parts.iter().any(is_foreign),
-        "another upload to the same name interfered, and this file was not stored: try again when it has ended"
-    );
+/// Waits before an idempotent request that failed at `node` goes to the next one. Returns the error if that cannot help.
+async fn pause(client: &Client, node: usize, error: Error, deadline: Instant) -> Result<()> {
+    let may_help = error.effect() != Effect::NotApplied
+        || error.failure().is_some_and(|failure| failure.can_repeat(true));
+    if !may_help || Instant::now() > deadline {
+        return Err(error);
+    }
+    client.nodes.pass_over(node);
+    tokio::time::sleep(PAUSE).await;
     Ok(())
 }
 
 /// The CID of a part of a file, as the nodes compute it.
-fn cid_of(path: &Path, at: u64, length: u64, chunk_size: usize) -> Result<ChunkId> {
+fn cid_of(path: &Path, at: u64, length: u64, chunk_bytes: u64) -> Result<ChunkId> {
     let mut file = File::open(path).with_context(|| format!("open {}", path.display()))?;
     file.seek(SeekFrom::Start(at))?;
-    root_of(file.take(length), chunk_size as u64, || Ok(()))
+    root_of(file.take(length), chunk_bytes, || Ok(()))
 }
 
 #[cfg(test)]

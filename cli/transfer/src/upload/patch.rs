@@ -1,128 +1,205 @@
-//! Replaces a stored file by sending only the chunks that differ.
+//! Finds the ranges in which a local file differs from the stored version that it replaces.
 
-use std::fs::{File, Metadata};
-use std::io::{self, SeekFrom};
+use std::fs::File;
 use std::ops::Range;
 
-use anyhow::{Context as _, Result};
-use futures::{StreamExt as _, TryStreamExt as _};
-use indicatif::ProgressBar;
-use kepler_protocol::api::Receipt;
+use anyhow::Result;
 use kepler_protocol::chunk::Codec;
-use kepler_requests::Client;
-use reqwest::Method;
-use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
-use tokio_util::io::{ReaderStream, StreamReader};
+use kepler_requests::{Condition, Effect, ErrorExt as _};
 
-use super::snapshot::Snapshot;
-use super::{LARGE, PIECE, Source, Upload, as_query, pieces, transmit};
+use super::{Change, LARGE, Request, Source, Upload};
+use crate::REUSED_ABOVE;
 use crate::compare::{Compared, Comparison};
-use crate::download::{self, NoManifest};
-use crate::remote::Remote;
+use crate::download::{self, NoManifest, Replaced, lacks_chunk};
+use crate::remote::{Remote, head_of};
 
 /// The most ranges of one request, which have to fit into its URL.
 const MAX_RANGES: usize = 128;
 
-/// Patches the version of the upload's condition, which is `base`. `check` sees the state of the file that is sent.
-/// Returns `None` if the file is better sent whole.
-///
-/// # Errors
-/// As [`store`](super::store), or the file changed meanwhile.
-pub async fn store_changes(
-    client: &Client,
-    upload: &Upload,
-    base: &Remote,
-    check: impl Fn(&Metadata) -> Result<()>,
-    bar: &ProgressBar,
-) -> Result<Option<Receipt>> {
-    let (Source::File(path), Codec::DagPb) = (&upload.source, base.root.codec()) else { return Ok(None) };
-    let snapshot = Snapshot::take(path).await?.context("it is no longer a regular file")?;
-    check(&snapshot.metadata)?;
-    let source = download::Source::new(client, base);
-    let mut comparison = Comparison::new(&source, File::open(path)?)?;
-    let mut leaves = Vec::new();
-    loop {
-        match comparison.next_leaves().await {
-            Ok(next) if next.is_empty() => break,
-            Ok(next) => leaves.extend(next),
-            Err(error) if error.is::<NoManifest>() || download::lacks_chunk(&error) => return Ok(None),
-            Err(error) => return Err(error),
-        }
-    }
-    let size = snapshot.metadata.len();
-    let ranges = changed_ranges(&leaves, size);
-    let length: u64 = ranges.iter().map(|range| range.end - range.start).sum();
-    // Unlike a patch, a multipart upload can be resumed.
-    if length == size || length >= LARGE.max(size / 2) {
-        return Ok(None);
-    }
-    if length == 0 {
-        // An empty body is never polled.
-        snapshot.verify().await?;
-    }
-    let at: Vec<_> =
-        ranges.iter().map(|range| format!("{}:{}", range.start, range.end - range.start)).collect();
-    let request = client
-        .upload(Method::PATCH, &Client::file_path(&upload.name))
-        .query(&[("at", (length > 0).then(|| at.join(","))), ("size", Some(size.to_string()))])
-        .query(&[("durability", upload.durability)])
-        .header("Kepler-Attributes", as_query(&upload.attributes))
-        .header("Content-Length", length);
-    let parts =
-        futures::stream::iter(std::iter::repeat(path.clone()).zip(ranges)).then(|(path, range)| async move {
-            let mut file = tokio::fs::File::open(path).await?;
-            file.seek(SeekFrom::Start(range.start)).await?;
-            io::Result::Ok(ReaderStream::with_capacity(file.take(range.end - range.start), PIECE))
-        });
-    let body =
-        pieces(StreamReader::new(parts.try_flatten()), Some(length), Some(snapshot), client.limiter.clone());
-    let _admitted = client.admit(Some(length)).await;
-    transmit(client, upload, upload.condition.put_on(request), body, bar).await.map(Some)
+/// The lowest chunk size that a node can have, in bytes. A file up to this size has no chunk to spare.
+const SMALLEST_CHUNK: u64 = 1 << 20;
+
+/// Whether an upload leaves out the chunks that the stored version has at the same offsets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reuse {
+    /// Everything is sent.
+    Nothing,
+    /// Unchanged chunks are not sent. The new version keeps the chunk boundaries of the old one.
+    Unchanged,
+    /// The same, but only if the result is that of a whole upload, with the same CID. An identical file is sent whole,
+    /// because that is how a damaged one is repaired.
+    Invisibly,
 }
 
-/// The ranges to send of a file of `size` bytes. Beyond [`MAX_RANGES`], the shortest gaps are sent too.
-fn changed_ranges(leaves: &[Compared], size: u64) -> Vec<Range<u64>> {
-    let appended = leaves.last().map_or(0, |last| last.leaf.range.end)..size;
-    let changed = leaves
-        .iter()
-        .filter(|one| !one.is_shared)
-        .map(|one| one.leaf.range.start..one.leaf.range.end.min(size));
-    let mut ranges: Vec<_> = changed.chain([appended]).filter(|range| !range.is_empty()).collect();
-    let mut gaps: Vec<_> =
-        ranges.windows(2).map(|pair| (pair[1].start - pair[0].end, pair[1].start)).collect();
-    gaps.sort_unstable();
-    let longest_sent = gaps.iter().rev().nth(MAX_RANGES - 1).copied();
-    ranges.dedup_by(|next, kept| {
-        let joins = next.start == kept.end || Some((next.start - kept.end, next.start)) <= longest_sent;
-        if joins {
-            kept.end = next.end;
+/// A replacement that sends only some ranges.
+pub struct Patch {
+    /// The version that it is based on.
+    pub condition: Condition,
+    pub change: Change,
+    /// The bytes that are not sent.
+    pub reused_bytes: u64,
+}
+
+/// Compares the source with the stored file. Returns `None` if it is better sent whole.
+pub async fn plan(request: Request<'_>) -> Result<Option<Patch>> {
+    let Request { client, upload, snapshot, .. } = request;
+    let (Source::File(path), Some(snapshot)) = (&upload.source, snapshot) else { return Ok(None) };
+    let size = snapshot.metadata.len();
+    let Some(base) = base(request, size).await? else { return Ok(None) };
+    let chunk_bytes = match upload.reuse {
+        Reuse::Invisibly => match client.changes(base.name.as_str(), None, false).await {
+            Ok((feed, _)) => Some(feed.chunk_bytes),
+            // An older node does not tell its chunk size.
+            Err(_) => return Ok(None),
+        },
+        Reuse::Nothing | Reuse::Unchanged => None,
+    };
+    let mut comparison = Comparison::new(&download::Source::new(client, &base), File::open(path)?)?;
+    let mut changed = Changed::new(base.size, size);
+    loop {
+        let leaves = match comparison.next_leaves().await {
+            Err(error) if error.is::<NoManifest>() || error.is::<Replaced>() || lacks_chunk(&error) => {
+                return Ok(None);
+            }
+            leaves => leaves?,
+        };
+        if leaves.is_empty() {
+            break;
         }
-        joins
-    });
-    ranges
+        for one in &leaves {
+            let is_last = one.leaf.range.end == base.size;
+            if chunk_bytes
+                .is_some_and(|even| one.leaf.length() > even || one.leaf.length() < even && !is_last)
+            {
+                return Ok(None);
+            }
+            changed.add(one);
+        }
+        if !is_worthwhile(changed.bytes, size) {
+            return Ok(None);
+        }
+    }
+    let ranges = changed.finish();
+    let length: u64 = ranges.iter().map(|range| range.end - range.start).sum();
+    let is_identical = length == 0 && size == base.size;
+    if !is_worthwhile(length, size) || is_identical && upload.reuse == Reuse::Invisibly {
+        return Ok(None);
+    }
+    let change = Change::Ranges { ranges, size };
+    Ok(base.version.clone().map(|version| Patch {
+        condition: Condition::Is(version),
+        change,
+        reused_bytes: size - length,
+    }))
+}
+
+/// Whether a patch failed for a reason that would not stop the whole `upload`.
+pub fn is_refused(error: &anyhow::Error, upload: &Upload) -> bool {
+    let is_overtaken = error.status() == Some(412) && upload.condition == Condition::None;
+    // An older node or a proxy may not know PATCH.
+    let is_unsupported = matches!(error.status(), Some(400 | 403 | 405 | 501));
+    error.effect() == Effect::NotApplied && (is_overtaken || is_unsupported || lacks_chunk(error))
+}
+
+/// The stored version, if it can be patched.
+async fn base(request: Request<'_>, size: u64) -> Result<Option<Remote>> {
+    let upload = request.upload;
+    let smallest = match upload.reuse {
+        Reuse::Nothing => return Ok(None),
+        Reuse::Unchanged => SMALLEST_CHUNK,
+        Reuse::Invisibly => REUSED_ABOVE,
+    };
+    if size <= smallest || upload.condition == Condition::Absent {
+        return Ok(None);
+    }
+    let head = match head_of(request.client, &upload.name).await {
+        Ok(Some(head)) => head,
+        Err(error) if error.is_outage() => return Err(error),
+        // The write reports a refusal itself, and may need no lookup.
+        Ok(None) | Err(_) => return Ok(None),
+    };
+    let is_meant = match &upload.condition {
+        Condition::Is(version) => head.version.as_deref() == Some(version.trim_matches('"')),
+        // Only an unconditional write resolves conflicts, or works without a majority.
+        _ => head.conflicts == 0 && head.is_confirmed,
+    };
+    // A patch cannot remove a media type.
+    let keeps_type =
+        upload.media_type().is_none() && head.content_type.as_deref() != Some("application/octet-stream");
+    let would_show = keeps_type && upload.reuse == Reuse::Invisibly;
+    Ok((is_meant && !would_show && head.root.codec() == Codec::DagPb).then_some(head))
+}
+
+/// Whether to send `length` changed bytes of a file as a patch. Unlike a multipart upload, that cannot be resumed.
+fn is_worthwhile(length: u64, size: u64) -> bool {
+    length < size && length < LARGE.max(size / 2)
+}
+
+/// Collects the ranges to send.
+struct Changed {
+    stored_size: u64,
+    size: u64,
+    ranges: Vec<Range<u64>>,
+    bytes: u64,
+}
+
+impl Changed {
+    const fn new(stored_size: u64, size: u64) -> Self {
+        Self { stored_size, size, ranges: Vec::new(), bytes: 0 }
+    }
+
+    fn add(&mut self, Compared { leaf, is_shared }: &Compared) {
+        // The last leaf of a file that grows is sent again, so that the chunks stay even.
+        let is_extended = leaf.range.end == self.stored_size && self.size > self.stored_size;
+        let end = if is_extended { self.size } else { leaf.range.end.min(self.size) };
+        if (is_extended || !is_shared) && leaf.range.start < end {
+            self.ranges.push(leaf.range.start..end);
+            self.bytes += end - leaf.range.start;
+        }
+    }
+
+    /// Joins adjacent ranges. Beyond [`MAX_RANGES`], the shortest gaps are sent too.
+    fn finish(self) -> Vec<Range<u64>> {
+        let mut ranges = self.ranges;
+        let mut gaps: Vec<_> =
+            ranges.windows(2).map(|pair| (pair[1].start - pair[0].end, pair[1].start)).collect();
+        gaps.sort_unstable();
+        let longest_sent = gaps.iter().rev().nth(MAX_RANGES - 1).copied();
+        ranges.dedup_by(|next, kept| {
+            let joins = next.start == kept.end || Some((next.start - kept.end, next.start)) <= longest_sent;
+            if joins {
+                kept.end = next.end;
+            }
+            joins
+        });
+        ranges
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use kepler_protocol::chunk::ChunkId;
+
     use super::*;
+    use crate::download::Leaf;
+
+    /// The ranges of a file of `size` bytes. The stored one has `count` leaves of ten bytes, and every second is shared.
+    fn ranges(count: u64, size: u64) -> Vec<Range<u64>> {
+        let mut changed = Changed::new(count * 10, size);
+        for number in 0..count {
+            let leaf = Leaf { id: ChunkId::LEAST, range: number * 10..number * 10 + 10 };
+            changed.add(&Compared { leaf, is_shared: number % 2 == 1 });
+        }
+        changed.finish()
+    }
 
     #[test]
     fn ranges_cover_every_change_and_are_capped() {
-        let leaves = |count: u64| -> Vec<_> {
-            (0..count)
-                .map(|n| Compared {
-                    leaf: download::Leaf {
-                        id: kepler_protocol::chunk::ChunkId::LEAST,
-                        range: n * 10..n * 10 + 10,
-                    },
-                    is_shared: n % 2 == 1,
-                })
-                .collect()
-        };
-        assert_eq!(changed_ranges(&leaves(3), 35), [0..10, 20..35]);
-        assert_eq!(changed_ranges(&leaves(5), 25), [0..10, 20..25]);
-        let ranges = changed_ranges(&leaves(1_000), 10_000);
-        assert_eq!(ranges.len(), MAX_RANGES);
-        assert!((0..500).all(|n| ranges.iter().any(|range| range.contains(&(n * 20)))));
+        assert_eq!(ranges(3, 35), [0..10, 20..35]);
+        assert_eq!(ranges(4, 45), [0..10, 20..45]);
+        assert_eq!(ranges(5, 25), [0..10, 20..25]);
+        let many = ranges(1_000, 10_000);
+        assert_eq!(many.len(), MAX_RANGES);
+        assert!((0..500).all(|number| many.iter().any(|range| range.contains(&(number * 20)))));
     }
 }

@@ -1,0 +1,218 @@
+//! Writes one version through the transfer engine, with the patience of a mount.
+//!
+//! Every attempt is marked, so that it can be told from another machine's write, and deleted if it surfaces late.
+
+use std::ops::Range;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Error, Result, anyhow};
+use indicatif::ProgressBar;
+use kepler_protocol::api::endpoint::CreateFolder;
+use kepler_protocol::api::{FileEntry, NewFolder, Receipt, VersionInfo};
+use kepler_protocol::attributes::Attributes;
+use kepler_protocol::chunk::ChunkId;
+use kepler_protocol::name::Name;
+use kepler_requests::{Effect, ErrorExt as _};
+use kepler_transfer::Remote;
+use kepler_transfer::attempts::{Attempts, Base, Channel, Settled, Write, is_outdated};
+use kepler_transfer::upload::{Change, LARGE, Request, Source, Upload, content_type};
+
+use super::{Entry, Store};
+use crate::deadline;
+use crate::retry::{self, Retry};
+
+/// The lowest rate, in bytes per second, at which sending a body does not count as waiting.
+const SLOWEST: u64 = 32 << 10;
+
+/// A version that is to be written.
+pub struct Draft<'a> {
+    pub name: Name,
+    /// The head that it replaces, or `None` if there must be none.
+    pub base: Option<Entry>,
+    /// Its length in bytes.
+    pub size: u64,
+    pub attributes: Attributes,
+    pub content: Content<'a>,
+}
+
+/// Where the bytes of a [`Draft`] come from.
+pub enum Content<'a> {
+    /// It has none: an empty file, a link or a folder's marker.
+    Empty,
+    /// These ranges are in a local file, and the rest in the base.
+    Changed(&'a Path, Vec<Range<u64>>),
+    /// The store has them under this root CID.
+    Stored(ChunkId),
+}
+
+impl Store {
+    /// Writes a version, as often as it takes. A caller that drops this or tries again later keeps `attempts`.
+    ///
+    /// # Errors
+    /// One that [`is_outdated`] if another client has written the name; or the store refuses it, or no node answers.
+    pub async fn write(&self, draft: Draft<'_>, attempts: &mut Attempts) -> Result<Entry> {
+        let base = Base::Content(draft.base.as_ref().map(|base| Box::new(Remote::listed(base))));
+        let mut write = Write { base, attributes: draft.attributes.clone(), marked_size: Some(draft.size) };
+        let mut writer = Writer { store: self, draft: &draft, retry: Retry::default() };
+        let Settled { receipt, strays } = attempts.settle(&mut write, &mut writer).await?;
+        self.strays.add(&draft.name, strays, false);
+        Ok(Arc::new(FileEntry {
+            content_type: media_type(&write, &draft.name),
+            conflicts: base_of(&write).map_or(0, |base| base.conflicts),
+            attributes: write.attributes,
+            ..entry_of(receipt)
+        }))
+    }
+
+    /// Writes an empty file, a link or a folder's marker in place of `base`.
+    ///
+    /// # Errors
+    /// As [`Store::write`].
+    pub async fn write_empty(
+        &self,
+        name: Name,
+        base: Option<Entry>,
+        attributes: Attributes,
+    ) -> Result<Entry> {
+        let is_new = base.is_none();
+        let mut attempts = Attempts::default();
+        let draft = Draft { name: name.clone(), base, size: 0, attributes, content: Content::Empty };
+        let written = self.write(draft, &mut attempts).await;
+        if is_new {
+            // A program that is told that it has not got a lock file would never delete it.
+            self.abandon(&name, &mut attempts);
+        }
+        written
+    }
+
+    /// Stores the content of a version under a new name.
+    ///
+    /// # Errors
+    /// No node answers, its chunks are gone, or this key may not name chunks.
+    pub async fn copy(&self, from: &FileEntry, name: Name) -> Result<Entry> {
+        let attributes = from.attributes.clone();
+        let draft =
+            Draft { name, base: None, size: from.size, attributes, content: Content::Stored(from.cid) };
+        self.write(draft, &mut Attempts::default()).await
+    }
+
+    /// Marks whatever these attempts may have written under a name for deletion.
+    pub fn abandon(&self, name: &Name, attempts: &mut Attempts) {
+        self.strays.add(name, attempts.abandon(), true);
+    }
+}
+
+/// The entry of a new version, without what a receipt does not tell.
+pub(super) fn entry_of(Receipt { name, cid, size, created_at, version, .. }: Receipt) -> FileEntry {
+    let etag = format!("\"{version}\"");
+    FileEntry {
+        name,
+        cid,
+        size,
+        created_at,
+        etag,
+        content_type: None,
+        conflicts: 0,
+        attributes: Attributes::default(),
+    }
+}
+
+struct Writer<'a> {
+    store: &'a Store,
+    draft: &'a Draft<'a>,
+    retry: Retry,
+}
+
+impl Writer<'_> {
+    async fn upload(&self, write: &Write, source: Source, change: Change) -> Result<Receipt> {
+        let name = &self.draft.name;
+        let upload = Upload {
+            content_type: media_type(write, name),
+            condition: write.condition(),
+            attributes: write.attributes.clone(),
+            ..Upload::new(source, name.clone())
+        };
+        let bar = ProgressBar::hidden();
+        Request { client: &self.store.client, upload: &upload, change: &change, snapshot: None, bar: &bar }
+            .send()
+            .await
+    }
+
+    async fn upload_ranges(&self, write: &Write, file: &Path, ranges: &[Range<u64>]) -> Result<Receipt> {
+        let size = self.draft.size;
+        let length: u64 = ranges.iter().map(|range| range.end - range.start).sum();
+        let upload = self.upload(
+            write,
+            Source::File(file.to_owned()),
+            Change::Ranges { ranges: ranges.to_vec(), size },
+        );
+        if length == size && size >= LARGE {
+            // It goes in parts, and each has its own patience.
+            return upload.await;
+        }
+        deadline::limit(Duration::from_secs(length / SLOWEST), upload).await
+    }
+
+    async fn copy(&self, write: &Write, root: ChunkId) -> Result<Receipt> {
+        let client = &self.store.client;
+        let copy = serde_json::json!({ "cid": root, "to": self.draft.name, "attributes": write.attributes });
+        let post = write.condition().put_on(client.request(reqwest::Method::POST, "/v1/copy").json(&copy));
+        match async { client.parse(client.send(post).await?).await }.await {
+            // Not retried: the chunks may have been collected.
+            Err(error) if error.is_problem("chunk-unavailable") => Err(anyhow!("{error:#}")),
+            receipt => receipt,
+        }
+    }
+}
+
+impl Channel for Writer<'_> {
+    async fn send(&self, write: &Write) -> Result<Receipt> {
+        let name = &self.draft.name;
+        let sent = match &self.draft.content {
+            Content::Empty if name.is_folder() => {
+                let folder = NewFolder { name: name.clone(), attributes: write.attributes.clone() };
+                let call = self.store.client.call_with(CreateFolder, &folder).condition(&write.condition());
+                deadline::limit(Duration::ZERO, call.send()).await
+            }
+            Content::Empty => {
+                deadline::limit(Duration::ZERO, self.upload(write, Source::NOTHING, Change::Whole)).await
+            }
+            Content::Changed(file, ranges) => self.upload_ranges(write, file, ranges).await,
+            Content::Stored(root) => deadline::limit(Duration::ZERO, self.copy(write, *root)).await,
+        };
+        if sent.as_ref().err().is_none_or(is_outdated) {
+            deadline::note_answer();
+        }
+        sent
+    }
+
+    async fn wait(&mut self, error: Error) -> Result<()> {
+        self.retry.after(error).await
+    }
+
+    async fn head(&self) -> Result<Option<Remote>> {
+        Ok(self.store.entry(&self.draft.name).await?.map(|entry| Remote::listed(&entry)))
+    }
+
+    async fn versions(&self) -> Result<Vec<VersionInfo>> {
+        Retry::default().ask(|| self.store.versions(&self.draft.name)).await
+    }
+
+    fn effect(error: &Error) -> Effect {
+        retry::effect(error)
+    }
+}
+
+fn base_of(write: &Write) -> Option<&Remote> {
+    match &write.base {
+        Base::Content(base) => base.as_deref(),
+        Base::Condition(_) => None,
+    }
+}
+
+/// The media type that the file had, or that its name suggests.
+fn media_type(write: &Write, name: &Name) -> Option<String> {
+    base_of(write).and_then(|base| base.content_type.clone()).or_else(|| content_type(name))
+}

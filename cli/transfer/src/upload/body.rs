@@ -1,0 +1,208 @@
+//! The body of an upload, and its progress.
+//!
+//! An upload may take hours, and its source may be a pipe that pauses, so no deadline covers the whole. What is bounded is
+//! the node's silence: from one piece to the request for the next, and from the last piece to the answer.
+
+use std::fs::File;
+use std::io::{self, Read as _, Seek as _, SeekFrom};
+use std::ops::Range;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use bytes::Bytes;
+use futures::{Stream, StreamExt as _, TryStreamExt as _};
+use indicatif::ProgressBar;
+use kepler_requests::bandwidth::Limiter;
+use kepler_requests::{Client, SILENCE};
+use parking_lot::Mutex;
+use reqwest::Body;
+use tokio::io::{AsyncRead, AsyncReadExt as _};
+use tokio::task::spawn_blocking;
+use tokio_util::io::{ReaderStream, StreamReader};
+
+use super::snapshot::Snapshot;
+
+/// Bytes read from a file or a pipe at a time.
+const PIECE: usize = 256 << 10;
+
+/// Reads `length` bytes of `source`, or all that it has, at the pace of `limiter`.
+///
+/// The end is held back until `snapshot` is verified: a node publishes nothing of an incomplete request.
+pub fn pieces(
+    source: impl AsyncRead + Send + 'static,
+    length: Option<u64>,
+    snapshot: Option<Snapshot>,
+    limiter: Option<Arc<Limiter>>,
+) -> impl Stream<Item = io::Result<Bytes>> + Send + 'static {
+    let size = limiter.as_ref().map_or(PIECE, |limiter| limiter.piece().min(PIECE));
+    let reader = Box::pin(ReaderStream::with_capacity(source.take(length.unwrap_or(u64::MAX)), size));
+    futures::stream::try_unfold(
+        (reader, 0, snapshot, limiter),
+        move |(mut reader, read, mut snapshot, limiter)| async move {
+            let piece = reader.try_next().await?;
+            let read = read + piece.as_ref().map_or(0, |piece| piece.len() as u64);
+            if let Some(snapshot) = snapshot.take_if(|_| piece.is_none() || Some(read) == length) {
+                snapshot.verify().await?;
+            }
+            let Some(piece) = piece else {
+                return match length.filter(|length| read < *length) {
+                    Some(length) => {
+                        Err(io::Error::other(format!("the file shrank from {length} to {read} bytes")))
+                    }
+                    None => Ok(None),
+                };
+            };
+            if let Some(limiter) = &limiter {
+                limiter.pace(piece.len()).await;
+            }
+            Ok(Some((piece, (reader, read, snapshot, limiter))))
+        },
+    )
+}
+
+/// Reads ranges of a file, one after another.
+pub fn read_ranges(file: File, ranges: Vec<Range<u64>>) -> impl AsyncRead + Send + 'static {
+    let file = Arc::new(file);
+    let pieces = ranges.into_iter().flat_map(|Range { start, end }| {
+        (start..end).step_by(PIECE).map(move |start| start..end.min(start + PIECE as u64))
+    });
+    StreamReader::new(futures::stream::iter(pieces).then(move |piece| {
+        let file = Arc::clone(&file);
+        async move { spawn_blocking(move || read_range(&file, piece)).await? }
+    }))
+}
+
+/// Returns fewer bytes if the file ends early.
+fn read_range(mut file: &File, range: Range<u64>) -> io::Result<Bytes> {
+    let length = range.end - range.start;
+    let mut bytes = Vec::with_capacity(length as usize);
+    file.seek(SeekFrom::Start(range.start))?;
+    file.take(length).read_to_end(&mut bytes)?;
+    Ok(bytes.into())
+}
+
+#[derive(Clone, Copy)]
+enum Waiting {
+    /// For the file or pipe.
+    Source,
+    /// For the node, since then.
+    Node(Instant),
+}
+
+struct State {
+    waiting: Waiting,
+    /// Bytes.
+    sent: u64,
+    broken: Option<io::Error>,
+}
+
+/// What is known of an upload under way.
+pub struct Sending {
+    state: Arc<Mutex<State>>,
+    bar: ProgressBar,
+}
+
+impl Sending {
+    /// An upload of `pieces`, and the request body that sends them.
+    pub fn new(
+        pieces: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
+        bar: &ProgressBar,
+    ) -> (Self, Body) {
+        let state = State { waiting: Waiting::Node(Instant::now()), sent: 0, broken: None };
+        let state = Arc::new(Mutex::new(state));
+        let sending = Self { state: Arc::clone(&state), bar: bar.clone() };
+        let bar = bar.clone();
+        let mut pieces = Box::pin(pieces);
+        let stream = futures::stream::poll_fn(move |context| {
+            let polled = pieces.as_mut().poll_next(context);
+            let mut state = state.lock();
+            state.waiting = if polled.is_pending() { Waiting::Source } else { Waiting::Node(Instant::now()) };
+            match polled {
+                Poll::Ready(Some(Ok(piece))) => {
+                    state.sent += piece.len() as u64;
+                    bar.inc(piece.len() as u64);
+                    Poll::Ready(Some(Ok(piece)))
+                }
+                Poll::Ready(Some(Err(error))) => {
+                    let copy = io::Error::new(error.kind(), error.to_string());
+                    state.broken = Some(error);
+                    Poll::Ready(Some(Err(copy)))
+                }
+                other => other,
+            }
+        });
+        (sending, Body::wrap_stream(stream))
+    }
+
+    /// Waits for the answer to the request with this body, unless the node stalls. A failure takes its bytes off the bar.
+    pub async fn watch<T>(&self, client: &Client, answer: impl Future<Output = Result<T>>) -> Result<T> {
+        let node = client.nodes.current();
+        let answer = tokio::select! {
+            answer = answer => answer,
+            () = client.idle_after(node, || self.stalled(SILENCE)) => {
+                client.nodes.pass_over(node);
+                Err(client.silent(&format!("it made no progress for {SILENCE:?}")).into())
+            }
+        };
+        if answer.is_err() {
+            self.bar.dec(self.state.lock().sent);
+        }
+        answer
+    }
+
+    /// What was wrong with the source, if that is why the upload failed.
+    pub fn broken(&self) -> Option<io::Error> {
+        self.state.lock().broken.take()
+    }
+
+    /// Ends when the node has done nothing for `patience`.
+    async fn stalled(&self, patience: Duration) {
+        loop {
+            let waiting = self.state.lock().waiting;
+            let left = match waiting {
+                Waiting::Source => patience,
+                Waiting::Node(since) => patience.saturating_sub(since.elapsed()),
+            };
+            if left.is_zero() {
+                return;
+            }
+            tokio::time::sleep(left).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_file_that_shrinks_is_told_from_a_node_that_fails() {
+        let (upload, body) =
+            Sending::new(pieces(&b"short"[..], Some(10), None, None), &ProgressBar::hidden());
+        // Nobody listens there: the request fails as soon as it is sent, or when the body does.
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let url = format!("http://{}", listener.local_addr().expect("bound"));
+        let sent = reqwest::Client::new().put(url).header("Content-Length", 10).body(body).send();
+        assert!(sent.await.is_err());
+        let broken = upload.broken().expect("the source is to blame");
+        assert!(broken.to_string().contains("shrank from 10 to 5"), "{broken}");
+    }
+
+    #[tokio::test]
+    async fn a_node_that_asks_for_nothing_is_given_up() {
+        let (upload, _body) = Sending::new(pieces(&b"bytes"[..], None, None, None), &ProgressBar::hidden());
+        let stalled = upload.stalled(Duration::from_millis(20));
+        tokio::time::timeout(Duration::from_secs(10), stalled).await.expect("it ends");
+        assert!(upload.broken().is_none());
+    }
+
+    #[tokio::test]
+    async fn a_pipe_that_pauses_is_waited_for() {
+        let (upload, _body) = Sending::new(pieces(&b""[..], None, None, None), &ProgressBar::hidden());
+        upload.state.lock().waiting = Waiting::Source;
+        let stalled = upload.stalled(Duration::from_millis(5));
+        assert!(tokio::time::timeout(Duration::from_millis(100), stalled).await.is_err());
+    }
+}

@@ -1,0 +1,168 @@
+//! One attempt at an upload.
+
+use std::fs::File;
+use std::io::Cursor;
+use std::ops::Range;
+use std::pin::Pin;
+
+use anyhow::{Context as _, Result, bail};
+use indicatif::ProgressBar;
+use kepler_protocol::api::Receipt;
+use kepler_protocol::api::endpoint::{PatchFile, PutFile};
+use kepler_protocol::attributes::Attributes;
+use kepler_requests::Client;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
+use tokio::io::{AsyncRead, AsyncReadExt as _};
+
+use super::body::{Sending, pieces, read_ranges};
+use super::snapshot::Snapshot;
+use super::{LARGE, Source, Upload, parts};
+
+/// The bytes that are percent-encoded in `Kepler-Attributes`.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
+
+/// How the source relates to the stored file.
+#[derive(Clone, Debug)]
+pub enum Change {
+    /// The source is the new file.
+    Whole,
+    /// The source goes behind the stored bytes.
+    Append {
+        /// The stored file's size.
+        offset: u64,
+    },
+    /// Some ranges of a local file replace the same ranges of the stored one. If they cover it all, there need be no stored one.
+    Ranges {
+        /// In ascending order.
+        ranges: Vec<Range<u64>>,
+        /// The size of the new file.
+        size: u64,
+    },
+}
+
+/// An upload as it is sent once.
+#[derive(Clone, Copy)]
+pub struct Request<'a> {
+    /// The cluster.
+    pub client: &'a Client,
+    /// What is stored.
+    pub upload: &'a Upload,
+    /// Which bytes are sent.
+    pub change: &'a Change,
+    /// The state that a source file must keep until its last byte is sent.
+    pub snapshot: Option<&'a Snapshot>,
+    /// Counts the bytes.
+    pub bar: &'a ProgressBar,
+}
+
+impl Request<'_> {
+    /// Sends it to one node. A large source goes in parts, each to whichever node answers.
+    ///
+    /// # Errors
+    /// The request fails or stalls; or the source cannot be read, and nothing was stored.
+    pub async fn send(self) -> Result<Receipt> {
+        let Self { client, upload, change, snapshot, bar } = self;
+        let length = self.length()?;
+        if self.is_multipart()? {
+            return Box::pin(parts::store(self, length)).await;
+        }
+        if length == Some(0)
+            && let Some(snapshot) = snapshot
+        {
+            // An empty body is never polled.
+            snapshot.verify().await?;
+        }
+        let _admitted = client.admit(length).await;
+        let pieces = pieces(self.open().await?, length, snapshot.cloned(), client.limiter.clone());
+        let (sending, body) = Sending::new(pieces, bar);
+        let name = upload.name.clone();
+        let durability = upload.durability;
+        let mut call = match change {
+            Change::Ranges { ranges, size } if length != Some(*size) => {
+                let at = (!ranges.is_empty()).then(|| describe_ranges(ranges));
+                client.call_streaming(PatchFile { name, at, size: Some(*size), durability }, body)
+            }
+            Change::Whole | Change::Ranges { .. } => {
+                client.call_streaming(PutFile { name, durability }, body)
+            }
+            // With an offset, sending it again over its own earlier attempt adds nothing.
+            Change::Append { offset } => {
+                let at = length.map(|_| offset.to_string());
+                client.call_streaming(PatchFile { name, at, size: None, durability }, body)
+            }
+        };
+        call = call.condition(&upload.condition).header("Kepler-Attributes", as_query(&upload.attributes));
+        if let Some(length) = length {
+            call = call.header("Content-Length", length);
+        }
+        if let Some(media_type) = upload.media_type()
+            && !matches!(change, Change::Append { .. })
+        {
+            call = call.header("Content-Type", media_type);
+        }
+        let receipt = sending.watch(client, call.send()).await;
+        match sending.broken() {
+            // The node was not to blame.
+            Some(error) => Err(error).with_context(|| format!("read {}: nothing was stored", upload.source)),
+            None => receipt.with_context(|| format!("put {}", upload.name)),
+        }
+    }
+
+    /// The number of bytes to send, if that is known.
+    pub(super) fn length(self) -> Result<Option<u64>> {
+        if let Change::Ranges { ranges, .. } = self.change {
+            return Ok(Some(ranges.iter().map(|range| range.end - range.start).sum()));
+        }
+        match &self.upload.source {
+            Source::Bytes(bytes) => Ok(Some(bytes.len() as u64)),
+            Source::Stdin | Source::Piped(_) => Ok(None),
+            Source::File(path) => {
+                let metadata = match self.snapshot {
+                    Some(snapshot) => snapshot.metadata.clone(),
+                    None => path.metadata().with_context(|| format!("open {}", path.display()))?,
+                };
+                // A named pipe or device has no length, and the files of /proc report 0 although they are not empty.
+                Ok((metadata.is_file() && metadata.len() > 0).then_some(metadata.len()))
+            }
+        }
+    }
+
+    /// Whether it is sent in parts, which have retries of their own.
+    pub(super) fn is_multipart(self) -> Result<bool> {
+        Ok(match (self.change, &self.upload.source) {
+            (Change::Whole, Source::Piped(_)) => true,
+            (Change::Whole, Source::File(_)) => self.length()? >= Some(LARGE),
+            (Change::Ranges { size, .. }, _) => *size >= LARGE && self.length()? == Some(*size),
+            _ => false,
+        })
+    }
+
+    async fn open(self) -> Result<Pin<Box<dyn AsyncRead + Send>>> {
+        let source = &self.upload.source;
+        let opening = || format!("open {source}");
+        Ok(match (source, self.change) {
+            (Source::File(path), Change::Ranges { ranges, .. }) => {
+                Box::pin(read_ranges(File::open(path).with_context(opening)?, ranges.clone()))
+            }
+            (_, Change::Ranges { .. }) => bail!("only a file can be sent in ranges"),
+            (Source::File(path), _) => Box::pin(tokio::fs::File::open(path).await.with_context(opening)?),
+            (Source::Bytes(bytes), _) => Box::pin(Cursor::new(bytes.clone())),
+            (Source::Stdin, _) => Box::pin(tokio::io::stdin()),
+            (Source::Piped(first), _) => Box::pin(Cursor::new(first.clone()).chain(tokio::io::stdin())),
+        })
+    }
+}
+
+/// The parameter `at` of a patch.
+fn describe_ranges(ranges: &[Range<u64>]) -> String {
+    let places = ranges.iter().map(|range| format!("{}:{}", range.start, range.end - range.start));
+    places.collect::<Vec<_>>().join(",")
+}
+
+/// The header `Kepler-Attributes`, which is encoded like a query string.
+fn as_query(attributes: &Attributes) -> String {
+    let pairs = attributes.iter().map(|(key, value)| {
+        format!("{}={}", percent_encode(key.as_bytes(), ESCAPED), percent_encode(value, ESCAPED))
+    });
+    pairs.collect::<Vec<_>>().join("&")
+}
