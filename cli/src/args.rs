@@ -30,7 +30,7 @@ pub use self::backup::{AddBackup, Alert, Backup};
 pub use self::cluster::{Cluster, Dev, Recode, Steer};
 pub use self::disk::Disk;
 pub use self::files::{Append, Copy, Find, Get, Most, Put};
-pub use self::groups::parse;
+pub use self::groups::{command, parse};
 pub use self::history::{History, Log, Purge, Restore, Snapshot};
 pub use self::https::{Authority, Https};
 pub use self::mount::{Mount, from_fstab};
@@ -43,25 +43,28 @@ pub use self::user::{Permissions, User};
 pub struct Args {
     /// Address of a node, or several separated by commas for failover [default: the address saved by `kepler
     /// login`, else http://127.0.0.1:3000].
-    #[arg(long, alias = "node", env = "KEPLER_URL", global = true)]
+    #[arg(long, alias = "node", env = "KEPLER_URL", global = true, display_order = GLOBAL_FLAGS)]
     pub url: Option<String>,
 
     /// Access key (ID.SECRET) or API token, if the node requires one.
-    #[arg(long, env = "KEPLER_TOKEN", hide_env_values = true, global = true)]
+    #[arg(long, env = "KEPLER_TOKEN", hide_env_values = true, global = true, display_order = GLOBAL_FLAGS + 1)]
     pub token: Option<String>,
 
     /// Trust the CA certificates in this PEM file instead of the system's.
-    #[arg(long, value_name = "FILE", env = "KEPLER_CA_FILE", global = true)]
+    #[arg(long, value_name = "FILE", env = "KEPLER_CA_FILE", global = true, display_order = GLOBAL_FLAGS + 2)]
     pub ca_file: Option<PathBuf>,
 
     /// Print JSON for scripts: one document per line, including errors.
-    #[arg(long, global = true)]
+    #[arg(long, global = true, display_order = GLOBAL_FLAGS + 3)]
     pub json: bool,
 
     /// The command to run.
     #[command(subcommand)]
     pub command: Command,
 }
+
+/// The position of the global flags in help: after those of any command, and before `--help`, which clap puts at 999.
+const GLOBAL_FLAGS: usize = 900;
 
 const EXAMPLES: &str = "Examples:
   kepler init                              found a cluster on this machine

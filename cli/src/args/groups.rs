@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use std::fmt::Write as _;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{Command, CommandFactory as _, FromArgMatches as _};
+use clap::{Arg, Command, CommandFactory as _, FromArgMatches as _};
 
 use super::Args;
 
@@ -27,12 +27,26 @@ const GROUPS: [(&str, &[&str]); 6] = [
 ];
 const OTHER: &str = "Other commands";
 
+/// The definition of the command line, for help and manual pages.
+///
+/// clap lists the flags without a heading first. So in a command that has headings, the global flags get a last one.
+pub fn command() -> Command {
+    let command = Args::command();
+    let global_flags = command.get_arguments().filter(|flag| flag.is_global_set());
+    let global_flags: Vec<Arg> =
+        global_flags.map(|flag| flag.clone().help_heading("Global options")).collect();
+    command.mut_subcommands(|verb| {
+        let has_headings = verb.get_arguments().any(|flag| flag.get_help_heading().is_some());
+        if has_headings { verb.args(&global_flags) } else { verb }
+    })
+}
+
 /// Parses the program's arguments.
 ///
 /// # Errors
 /// The arguments are invalid, or they ask for help or the version.
 pub fn parse(arguments: Vec<OsString>) -> Result<Args, clap::Error> {
-    let command = Args::command();
+    let command = command();
     let template = template(&command);
     let matches = command.help_template(template).try_get_matches_from(&arguments);
     Args::from_arg_matches(&matches.map_err(|error| suggest_parent(error, &arguments))?)
@@ -106,6 +120,54 @@ mod tests {
             assert!(refusal(line).contains(tip), "{line}: {}", refusal(line));
         }
         assert!(!refusal("kepler cluster list").contains("kepler key list"));
+    }
+
+    /// Checks a command and its subcommands, and returns how many of them have flags of their own.
+    fn check_order_of_flags(command: &mut Command) -> usize {
+        let long_flags = |is_global| -> Vec<String> {
+            let flags = command
+                .get_arguments()
+                .filter(|flag| flag.is_global_set() == is_global && !flag.is_hide_set());
+            flags
+                .filter(|flag| flag.get_id() != "help")
+                .filter_map(|flag| Some(format!("--{}", flag.get_long()?)))
+                .collect()
+        };
+        let own = long_flags(false);
+        let global = long_flags(true);
+        let mut manual = Vec::new();
+        clap_mangen::Man::new(command.clone()).render_options_section(&mut manual).expect("a page");
+        let manual =
+            String::from_utf8_lossy(&manual).replace(r"\fB", "").replace(r"\fR", " ").replace(r"\-", "-");
+        for text in [command.render_help().to_string(), command.render_long_help().to_string(), manual] {
+            let defines = |line: &str, flag: &str| {
+                line.split([' ', ',']).find(|word| word.len() > 2).is_some_and(|word| word == flag)
+                    && !line.starts_with("       ")
+            };
+            let line_of = |flag: &String| {
+                text.lines()
+                    .position(|line| defines(line, flag))
+                    .unwrap_or_else(|| panic!("no {flag} in {text}"))
+            };
+            let first_global = global.iter().map(line_of).min().unwrap_or(usize::MAX);
+            assert!(own.iter().all(|flag| line_of(flag) < first_global), "{text}");
+        }
+        usize::from(!own.is_empty()) + command.get_subcommands_mut().map(check_order_of_flags).sum::<usize>()
+    }
+
+    #[test]
+    fn a_commands_own_flags_come_before_the_global_ones() {
+        let mut command = command();
+        command.build();
+        assert!(command.get_subcommands_mut().map(check_order_of_flags).sum::<usize>() > 30);
+    }
+
+    #[test]
+    fn global_flags_work_on_both_sides_of_a_command_with_headings() {
+        for line in ["kepler --json --url u sync a b", "kepler sync a b --json --node u"] {
+            let args = parse(line.split(' ').map(OsString::from).collect()).expect(line);
+            assert!(args.json && args.url.as_deref() == Some("u"), "{line}");
+        }
     }
 
     #[test]
