@@ -3,6 +3,7 @@
 mod alert;
 mod append;
 mod backup;
+mod caller;
 mod cluster;
 #[cfg(target_os = "linux")]
 mod dev;
@@ -93,7 +94,15 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         _ => {}
     }
     let client = client.await?.warning_on(output.listener());
-    match args.command {
+    match run_on(client.clone(), output, args.command).await {
+        Err(error) => Err(caller::explain_denial(&client, error).await),
+        done => done,
+    }
+}
+
+/// Runs a command that needs a cluster.
+async fn run_on(client: Client, output: &Output, command: Command) -> Result<()> {
+    match command {
         Command::Put(put) => put::run(&client, output, put).await,
         Command::Get(get) => {
             let client = history::client_at(&client, output, &get.name, get.at.as_deref()).await?;
@@ -200,7 +209,7 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         | Command::Logout
         | Command::Completions { .. }
         | Command::Manual { .. }
-        | Command::Version => unreachable!("done above"),
+        | Command::Version => unreachable!("`run` handles these"),
     }
 }
 
@@ -218,7 +227,7 @@ fn key(output: &Output) -> Result<()> {
 }
 
 fn manual(folder: &std::path::Path) -> Result<()> {
-    clap_mangen::generate_to(Args::command(), folder)
+    clap_mangen::generate_to(args::command(), folder)
         .with_context(|| format!("write manual pages to {}", folder.display()))
 }
 

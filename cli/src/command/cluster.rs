@@ -8,29 +8,39 @@ use kepler_requests::Client;
 use kepler_terminal::output::{Output, count, list, size, table};
 use serde_json::json;
 
+use super::caller::reads_everything;
+
+/// Stands in for the counts and sizes that a node hides from a key.
+pub const USAGE_HIDDEN: &str = "usage is shown only to a key that may read everything";
+
 /// One line for each member, and whether this node is ready.
 pub async fn status(client: &Client, output: &Output) -> Result<()> {
     let cluster = client.call(GetCluster).send().await?;
     let status = client.call(GetStatus).send().await?;
-    output.print(&json!({ "cluster": cluster, "status": status }), |_| {
-        let mut text = format!(
-            "{} is {}; {}, {} ({}), {} queued\n",
-            status.id,
-            status.waiting_for.as_ref().map_or_else(|| "ready".to_owned(), |why| format!("not ready: {why}")),
-            count(status.files, "file"),
-            count(status.storage.chunks, "chunk"),
-            size(status.storage.bytes),
-            count(status.queue.depth, "copy"),
-        );
+    let shows_usage = reads_everything(client).await;
+    output.print(&json!({ "cluster": cluster, "status": status, "shows_usage": shows_usage }), |_| {
+        let state =
+            status.waiting_for.as_ref().map_or_else(|| "ready".to_owned(), |why| format!("not ready: {why}"));
+        let usage = match shows_usage {
+            true => format!(
+                "{}, {} ({}), {} queued",
+                count(status.files, "file"),
+                count(status.storage.chunks, "chunk"),
+                size(status.storage.bytes),
+                count(status.queue.depth, "copy"),
+            ),
+            false => USAGE_HIDDEN.to_owned(),
+        };
+        let mut text = format!("{} is {state}; {usage}\n", status.id);
         if let Some(id) = cluster.roster.as_ref().and_then(|roster| roster.cluster_id) {
             text.push_str(&format!("cluster id {id}\n"));
         }
-        text + &member_table(&cluster, status.id)
+        text + &member_table(&cluster, status.id, shows_usage)
     })
 }
 
 /// One line for each member, with its link from the node that was `asked`.
-pub fn member_table(cluster: &Cluster, asked: NodeId) -> String {
+pub fn member_table(cluster: &Cluster, asked: NodeId, shows_usage: bool) -> String {
     let rows = cluster.members.iter().map(|m| {
         let share = format!("{:.1} %", m.share * 100.0);
         // The API says 0 for a member that has not answered since this node started.
@@ -40,7 +50,7 @@ pub fn member_table(cluster: &Cluster, asked: NodeId) -> String {
             m.id.to_string(),
             word(&m.status),
             share,
-            if is_unknown { "-".to_owned() } else { size(m.used) },
+            if is_unknown || !shows_usage { "-".to_owned() } else { size(m.used) },
             m.version.clone(),
             path(m),
             round_trip,

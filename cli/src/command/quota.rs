@@ -1,6 +1,7 @@
 //! `kepler quota`: how much folders may hold, and do.
 
 use anyhow::{Context as _, Result};
+use kepler_protocol::access::Right;
 use kepler_protocol::api::endpoint::{ListQuotas, RemoveQuota, SetQuota};
 use kepler_protocol::api::{NewQuota, Quota};
 use kepler_protocol::name::Name;
@@ -9,6 +10,7 @@ use kepler_requests::given::as_folder;
 use kepler_terminal::output::{Output, size, table};
 use serde_json::json;
 
+use super::caller;
 use crate::args::Most;
 
 /// Shows quotas, that of one folder, or sets it.
@@ -28,7 +30,13 @@ pub async fn run(client: &Client, output: &Output, folder: Option<&str>, most: O
     if let Some(folder) = &folder {
         known.quotas.retain(|quota| quota.folder == *folder);
     }
+    let prefix = folder.as_ref().map_or("", Name::as_str);
+    let may_be_hidden = known.quotas.is_empty() && !caller::of(client).await.may_all(Right::Read, prefix);
     output.print(&known, |known| match (&folder, &*known.quotas) {
+        (None, []) if may_be_hidden => "no folder that this key may read has a quota".to_owned(),
+        (Some(folder), []) if may_be_hidden => {
+            format!("this key may not read {folder}, so its quota is not shown")
+        }
         (None, []) => "no quotas are set: add one with `kepler quota FOLDER SIZE`".to_owned(),
         (Some(folder), []) => format!("{folder} has no quota"),
         (_, quotas) => table(["USED", "OF", "", "HISTORY", "FOLDER"], quotas.iter().map(row)),

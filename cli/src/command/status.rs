@@ -1,13 +1,14 @@
 //! `kepler status`: health, space and members on one screen.
 
 use anyhow::Result;
-use kepler_protocol::api::endpoint::{GetCluster, GetHealth, GetStatus};
-use kepler_protocol::api::{Cluster, Health, NodeStatus};
+use kepler_protocol::api::endpoint::{GetCluster, GetHealth, GetStatus, ListQuotas};
+use kepler_protocol::api::{Cluster, Health, NodeStatus, Quota};
 use kepler_requests::Client;
 use kepler_terminal::output::{Output, count, size};
 use serde::Serialize;
 
-use super::cluster::member_table;
+use super::caller::reads_everything;
+use super::cluster::{USAGE_HIDDEN, member_table};
 use super::health::spoken;
 
 /// The most reasons of health that are shown.
@@ -18,6 +19,11 @@ struct Report {
     health: Health,
     cluster: Cluster,
     status: NodeStatus,
+    /// Whether the counts and sizes in `cluster` and `status` are real. Otherwise the node has set them to zero.
+    shows_usage: bool,
+    /// The quotas of a key that does not see the usage of the cluster.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    quotas: Vec<Quota>,
 }
 
 /// Prints it. Unlike `kepler health`, it exits with 0 whenever a node answers.
@@ -27,13 +33,27 @@ pub async fn run(client: &Client, output: &Output) -> Result<()> {
         client.call(GetCluster).send(),
         client.call(GetStatus).send()
     )?;
-    output.print(&Report { health, cluster, status }, text)
+    let shows_usage = reads_everything(client).await;
+    let mut quotas = Vec::new();
+    if !shows_usage {
+        match client.call(ListQuotas).send().await {
+            Ok(listed) => quotas = listed.quotas,
+            Err(error) => output.note(&format!("quotas are not shown: {error}")),
+        }
+    }
+    output.print(&Report { health, cluster, status, shows_usage, quotas }, text)
 }
 
-fn text(Report { health, cluster, status }: &Report) -> String {
+fn text(Report { health, cluster, status, shows_usage, quotas }: &Report) -> String {
     let mut lines = vec![format!("health  {}", spoken(health.status))];
     lines.extend(reasons(&health.reasons).into_iter().map(|reason| format!("        {reason}")));
-    lines.push(format!("files   {}, stored as {}", count(status.files, "file"), health.redundancy));
+    lines.push(match shows_usage {
+        true => format!("files   {}, stored as {}", count(status.files, "file"), health.redundancy),
+        false => format!("files   stored as {}; {USAGE_HIDDEN}", health.redundancy),
+    });
+    for quota in quotas {
+        lines.push(format!("quota   {} of {} used in {}", size(quota.used), size(quota.bytes), quota.folder));
+    }
     if let Some(space) = cluster.space {
         let history = health.history.filter(|history| history.bytes > 0);
         let history =
@@ -41,7 +61,7 @@ fn text(Report { health, cluster, status }: &Report) -> String {
         lines.push(format!("space   {} used, {} free{history}", size(space.used), size(space.free)));
     }
     lines.extend(missing_safeguards(health));
-    lines.push(format!("\n{}", member_table(cluster, status.id)));
+    lines.push(format!("\n{}", member_table(cluster, status.id, *shows_usage)));
     lines.join("\n")
 }
 

@@ -4,12 +4,14 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use anyhow::Result;
+use kepler_protocol::access::Right;
 use kepler_protocol::api::{ChangedName, Changes, Event};
 use kepler_requests::given::in_folder;
 use kepler_requests::{Cause, Client, ErrorExt as _};
 use kepler_terminal::output::Output;
 use serde_json::{Value, json};
 
+use super::caller;
 use super::events::{follow, text};
 
 /// Between a failed request and the next.
@@ -30,6 +32,7 @@ pub async fn run(client: Client, output: &Output, folder: &str, cursor: Option<S
     let client = client.with_members().await.watchful()?;
     let (reads_feed, cursor) = (cursor.is_some(), cursor.filter(|cursor| cursor != NOW));
     let mut watch = Watch { client, output, prefix: in_folder(folder), cursor, has_begun: Cell::new(false) };
+    warn_if_unreadable(&watch.client, output, &watch.prefix).await;
     loop {
         let read = if reads_feed { watch.next().await } else { watch.follow_events().await };
         let Err(error) = read else { continue };
@@ -38,6 +41,15 @@ pub async fn run(client: Client, output: &Output, folder: &str, cursor: Option<S
             return Err(error);
         }
         tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// The watch still runs, because a user can be given the permission later.
+async fn warn_if_unreadable(client: &Client, output: &Output, prefix: &str) {
+    let caller = caller::of(client).await;
+    if !caller.may_all(Right::Read, prefix) && caller.reads_below(prefix).is_empty() {
+        let text = format!("this key may not list anything in /{prefix}, so no changes are shown");
+        output.warn(&json!({ "type": "unreadable", "folder": prefix }), &text);
     }
 }
 

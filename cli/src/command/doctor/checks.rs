@@ -222,8 +222,15 @@ fn file_systems(survey: &Survey) -> Vec<Finding> {
     unsupported.chain(unreported(survey, "file system")).collect()
 }
 
+/// The note of a check whose facts a node hides from the key.
+fn hidden(survey: &Survey, subject: &str) -> Option<Finding> {
+    let problem = format!("{subject} was not checked, because this key may not read everything");
+    let fix = "run `kepler doctor` with the API token, or with an admin's key";
+    (!survey.shows_usage).then(|| finding(Severity::Note, &[], problem, fix))
+}
+
 fn disks(survey: &Survey) -> Vec<Finding> {
-    let mut findings = Vec::new();
+    let mut findings = Vec::from_iter(hidden(survey, "the state of the disks"));
     for (id, disk) in
         survey.health.nodes.iter().flat_map(|node| node.disks.iter().map(move |disk| (node.node, disk)))
     {
@@ -273,7 +280,7 @@ fn free_space(survey: &Survey) -> Vec<Finding> {
         let problem = format!("{id} is over 90% full: {} left", size(left));
         (left < storage.bytes / 9).then(|| finding(Severity::Warning, &[id], problem, FIX))
     });
-    low.collect()
+    low.chain(hidden(survey, "the remaining space")).collect()
 }
 
 fn certificates(survey: &Survey) -> Vec<Finding> {
@@ -377,6 +384,7 @@ mod tests {
         let checks = run(
             &Survey {
                 https: Default::default(),
+                shows_usage: true,
                 now: UnixMillis(NOW),
                 health,
                 members: Vec::new(),
@@ -408,6 +416,7 @@ mod tests {
         let checks = run(
             &Survey {
                 https: Default::default(),
+                shows_usage: true,
                 now: UnixMillis(NOW),
                 health,
                 members: Vec::new(),
@@ -434,6 +443,7 @@ mod tests {
             let (now, health) = (UnixMillis(NOW), Health::default());
             ports(&Survey {
                 https: Default::default(),
+                shows_usage: true,
                 now,
                 health,
                 members,

@@ -15,6 +15,8 @@ use kepler_terminal::output::Output;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use crate::command::caller::reads_everything;
+
 /// How long a port may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a member may take to report. It asks all the others first.
@@ -36,6 +38,8 @@ pub struct Survey {
     pub certificates: Vec<(String, UnixMillis)>,
     /// Automatic https. It looks off to a key that is no admin.
     pub https: HttpsStatus,
+    /// Whether the key sees the disks and their usage.
+    pub shows_usage: bool,
 }
 
 /// A member, as seen from this machine.
@@ -110,7 +114,8 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
     let expiries =
         futures::stream::iter(urls).map(async |url| certificate_expiry(&url).await.map(|at| (url, at)));
     let certificates = expiries.buffered(CONCURRENCY).filter_map(std::future::ready).collect().await;
-    Ok(Survey { asked: status.id, now, health, members, certificates, https })
+    let shows_usage = reads_everything(client).await;
+    Ok(Survey { asked: status.id, now, health, members, certificates, https, shows_usage })
 }
 
 async fn report(client: &Client) -> Result<Report> {
