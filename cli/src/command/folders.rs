@@ -5,17 +5,21 @@ use std::collections::BTreeSet;
 use anyhow::{Context as _, Result};
 use futures::TryStreamExt as _;
 use indicatif::ProgressBar;
+use kepler_protocol::access::KeyId;
 use kepler_protocol::api::endpoint::{CopyFolder, CreateFolder, DeleteFolder, Lines, ListFiles, MoveFolder};
 use kepler_protocol::api::{FolderLine, FolderRequest, NewFolder};
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::name::Name;
-use kepler_requests::given::as_folder;
-use kepler_requests::{Call, Cause, Client, Condition, ErrorExt as _, Failure, LineReader};
+use kepler_requests::given::{as_folder, in_folder};
+use kepler_requests::{Call, Cause, Client, Condition, Effect, ErrorExt as _, Failure, LineReader};
 use kepler_terminal::output::{Output, count};
 
 use serde_json::json;
 
 use super::quota;
+
+/// How many names are searched for a folder. Those like `a.txt` and `a b/` sort before `a/`.
+const SIMILAR_NAMES: u16 = 100;
 
 /// Makes folders, whose files may have `quota` bytes together. With `parents` one that is there is no failure.
 ///
@@ -52,6 +56,21 @@ pub async fn make(
 pub async fn is_there(client: &Client, folder: &Name) -> Result<bool> {
     let first = ListFiles { prefix: Some(folder.to_string()), limit: Some(1), ..ListFiles::default() };
     Ok(!client.call(first).send().await?.files.is_empty())
+}
+
+/// Whether a folder without contents is shown to the key all the same, because the key was given it.
+///
+/// # Errors
+/// A request fails.
+pub async fn is_granted(client: &Client, folder: &str) -> Result<bool> {
+    let key = client.login().token.as_deref().and_then(|token| token.split_once('.'));
+    if key.is_none_or(|(id, _)| id.parse::<KeyId>().is_err()) {
+        return Ok(false);
+    }
+    // Such a folder appears only in the listing of its parent.
+    let name = folder.trim_end_matches('/');
+    let (page, _) = client.page(name, Some("/"), None, SIMILAR_NAMES).await?;
+    Ok(page.prefixes.contains(&in_folder(name)))
 }
 
 /// Copies or moves a folder, and returns how many names it had, including those that were done `before`.
@@ -107,15 +126,25 @@ async fn change<'a>(
     call: impl Fn() -> Call<'a, Lines<FolderLine>>,
 ) -> Result<u64> {
     let bar = output.counter("names");
+    // The first failure after which the folder may have changed.
     let mut broken = None;
+    let mut has_begun = false;
     for _ in 0..client.nodes.count() {
         let node = client.nodes.current();
         bar.set_position(0);
         let total = match call().open().await {
-            Ok(lines) => follow(lines, output, &bar, &mut deleted).await,
+            Ok(lines) => {
+                has_begun = true;
+                follow(lines, output, &bar, &mut deleted).await
+            }
             Err(error) => Err(error),
         };
         match total {
+            // The interrupted attempt may have done everything, or there was never such a folder.
+            Ok(Total { done: 0, failed: 0 }) if broken.is_some() && before == 0 => {
+                has_begun = false;
+                break;
+            }
             Ok(Total { done, failed }) => {
                 bar.finish_and_clear();
                 for name in &deleted {
@@ -128,14 +157,19 @@ async fn change<'a>(
                 }
                 return if failed == 0 { Ok(done) } else { Err(Failure::Told(1).into()) };
             }
-            Err(error) if error.is_outage() => broken = Some(error),
+            Err(error) if error.is_outage() && (broken.is_some() || error.effect() != Effect::NotApplied) => {
+                broken.get_or_insert(error);
+            }
             Err(error) => return Err(error),
         }
         client.nodes.pass_over(node);
         before += bar.position();
     }
     bar.finish_and_clear();
-    let error = broken.context("there is a node at least")?;
+    let error = broken.context("the client has no address")?;
+    if !has_begun {
+        return Err(error.context(format!("{folder} may or may not have been {verb}")));
+    }
     Err(error.context(format!("{folder} was only partly {verb}; once enough nodes are up, the cluster resumes by itself, and so does this command")))
 }
 
