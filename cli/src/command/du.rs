@@ -11,6 +11,7 @@ use kepler_requests::{Client, ErrorExt as _};
 use kepler_terminal::output::{Output, size};
 use serde::Serialize;
 
+use super::folders::is_granted;
 use super::history::policy;
 
 /// What a folder holds, with all folders in it.
@@ -112,6 +113,7 @@ pub async fn run(
         found = true;
         open.add(file.name.as_str(), file.size).iter().try_for_each(|usage| printer.print(usage))?;
     }
+    found = found || is_granted(client, folder).await?;
     while found && let Some(usage) = open.close() {
         printer.print(&usage)?;
     }

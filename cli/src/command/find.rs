@@ -10,6 +10,7 @@ use kepler_requests::Client;
 use kepler_requests::given::{in_folder, no_such};
 use kepler_terminal::output::Output;
 
+use super::folders::is_granted;
 use crate::args::Find;
 
 /// Prints the names in a folder that are as `find` asks.
@@ -27,7 +28,7 @@ pub async fn run(client: &Client, output: &Output, find: Find) -> Result<()> {
             output.print(&file, |file| file.name.to_string())?;
         }
     }
-    if found { Ok(()) } else { Err(no_such(folder)) }
+    if found || is_granted(client, folder).await? { Ok(()) } else { Err(no_such(folder)) }
 }
 
 fn wanted(find: &Find, file: &FileEntry) -> bool {

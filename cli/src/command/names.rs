@@ -7,13 +7,13 @@ use futures::TryStreamExt as _;
 use kepler_protocol::api::endpoint::{DeleteFile, StatFile};
 use kepler_protocol::api::{self, FileEntry};
 use kepler_protocol::name::Name;
-use kepler_requests::Client;
 use kepler_requests::given::{as_folder, in_folder, no_such, parse};
+use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_terminal::output::{Output, count, size, table};
 use serde_json::json;
 
 use super::folders;
-use super::target::{explain_folder, explain_missing};
+use super::target::{explain_folder, explain_missing, is_file, is_folder};
 use crate::args::Durability;
 
 /// Lists names.
@@ -37,7 +37,7 @@ pub async fn ls(client: &Client, output: &Output, folder: &str, recursive: bool,
     let (mut page, _) = client.page(folder, None, None, 1).await?;
     page.files.retain(|file| file.name.as_str() == folder);
     page.next = None;
-    if page.files.is_empty() {
+    if page.files.is_empty() && !folders::is_granted(client, folder).await? {
         return Err(no_such(folder));
     }
     output.print(&page, |page| if long { long_page(page) } else { short_page(page) })
@@ -79,6 +79,15 @@ pub async fn rm(
         let name = parse(given)?;
         let delete = DeleteFile { name: name.clone(), version: version.map(str::to_owned), durability };
         if let Err(mut error) = client.call(delete).send().await.with_context(|| format!("rm {name}")) {
+            // A key for the folder `a/` may not delete the file `a`, even if there is none.
+            if error.status() == Some(403) {
+                if recursive && is_file(client, &name).await.is_ok_and(|is_file| !is_file) {
+                    return Err(no_such(given));
+                }
+                if !recursive && is_folder(client, &name).await.unwrap_or(false) {
+                    return Err(Failure::NotFound(format!("{name} is a folder: add -r to delete it")).into());
+                }
+            }
             if let Some(version) = version {
                 let detail =
                     format!("{name} has no current version {version}: --purge destroys an earlier one");

@@ -16,9 +16,10 @@ use kepler_terminal::confirm::{Confirm, Policy};
 use kepler_terminal::output::Output;
 use kepler_transfer::TRANSFERS;
 
+use super::caller::reads_everything;
 use super::folders::{self, is_there};
 use super::put::{condition, describe};
-use super::target::{explain_folder, explain_no_clobber, is_folder, last_segment};
+use super::target::{explain_folder, explain_missing, explain_no_clobber, is_folder, last_segment};
 use crate::args::{Copy, Replace};
 
 /// What `kepler cp` says beside from and to.
@@ -64,6 +65,11 @@ pub async fn copy(client: &Client, output: &Output, copy: Copy, of: Of) -> Resul
     };
     match (file(client, output, &request, true, copy.replace).await, &request.from) {
         (Err(error), Some(from)) => Err(explain_folder(client, error, from, "add -r to copy it").await),
+        (Err(error), None) if error.status() == Some(404) && !reads_everything(client).await => {
+            let detail =
+                "--cid needs the permission to read everything: copy the file by its name, with --version";
+            Err(explain_missing(error, detail.to_owned()))
+        }
         (copied, _) => copied,
     }
 }
@@ -89,6 +95,10 @@ pub async fn rename(client: &Client, output: &Output, copy: Copy) -> Result<()> 
         Err(error)
             if Cause::of(&error) == Cause::NotFound && is_there(client, &as_folder(&copy.from)?).await? =>
         {
+            folder(client, output, &copy, false).await
+        }
+        // A key for the folder `a/` may not write the file `a`, and that is checked before the source is looked up.
+        Err(error) if error.status() == Some(403) && is_folder(client, &parse(&copy.from)?).await? => {
             folder(client, output, &copy, false).await
         }
         moved => moved,

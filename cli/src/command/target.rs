@@ -6,7 +6,7 @@ use kepler_protocol::name::Name;
 use kepler_requests::given::as_folder;
 use kepler_requests::{Cause, Client, ErrorExt as _};
 
-use super::folders::is_there;
+use super::folders::{is_granted, is_there};
 
 /// Whether `name` is a folder and not also a file. A key that may not list the folder is told that it is none.
 ///
@@ -14,14 +14,23 @@ use super::folders::is_there;
 /// A request fails.
 pub async fn is_folder(client: &Client, name: &Name) -> Result<bool> {
     let Ok(folder) = as_folder(name.as_str()) else { return Ok(false) };
-    match is_there(client, &folder).await {
-        Ok(true) => {}
-        Err(error) if !matches!(error.status(), Some(401 | 403 | 404)) => return Err(error),
-        _ => return Ok(false),
+    let exists =
+        async { anyhow::Ok(is_there(client, &folder).await? || is_granted(client, folder.as_str()).await?) };
+    match exists.await {
+        Ok(true) => Ok(!is_file(client, name).await?),
+        Err(error) if !matches!(error.status(), Some(401 | 403 | 404)) => Err(error),
+        _ => Ok(false),
     }
+}
+
+/// Whether `name` is a file that the key may read.
+///
+/// # Errors
+/// A request fails.
+pub async fn is_file(client: &Client, name: &Name) -> Result<bool> {
     match client.head(GetFile::new(name.clone())).await {
-        Err(error) if Cause::of(&error) == Cause::NotFound => Ok(true),
-        file => file.map(|_| false),
+        Err(error) if Cause::of(&error) == Cause::NotFound => Ok(false),
+        file => file.map(|_| true),
     }
 }
 
