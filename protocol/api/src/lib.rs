@@ -346,6 +346,8 @@ pub struct Holder {
 /// `POST /v1/links`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+// Clients that are generated from the OpenAPI document know it by this name.
+#[schemars(rename = "RawLink")]
 pub struct NewLink {
     /// The file's name.
     pub name: String,
