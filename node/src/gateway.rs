@@ -15,12 +15,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hyper::body::{Body, Incoming};
+use kepler_api::endpoint::CheckLiveness;
 use kepler_base::telemetry::Metrics;
 use kepler_dav as dav;
 use kepler_http::body::Upload;
 use kepler_http::error::Failure;
 use kepler_http::guard::{self, Endpoints};
-use kepler_http::routes::{self, Route};
+use kepler_http::routes::{self, Resource};
 use kepler_http::{Asked, Config, Shared, access, set};
 use kepler_s3 as s3;
 use kepler_service::{Guarded, Services};
@@ -89,21 +90,21 @@ async fn respond(
 async fn answer(gateway: &Gateway, ends: Endpoints, request: Request<Incoming>) -> Response {
     let shared = &gateway.shared;
     let (mut head, body) = request.into_parts();
-    let (route, rest) = Route::of(head.uri.path()).map(|(route, rest)| (route, rest.to_owned())).unzip();
+    let resource = Resource::of(head.uri.path());
     let is_s3 = shared.config.only_s3 || s3::is_for_s3(&head, gateway.s3.hosts());
     let is_drive = !is_s3 && routes::is_drive(head.uri.path());
     // A client that sent `Expect` does not send its body after a refusal, so the connection cannot be reused.
     let asks_first = head.headers.contains_key(header::EXPECT);
     // Taken before authentication, so that any later change of the tokens is noticed.
     let granted = shared.config.access.granted();
-    let checked = guard::check(&mut head, route, ends, &shared.config).inspect(|arrival| {
+    let checked = guard::check(&mut head, resource, ends, &shared.config).inspect(|arrival| {
         Span::current().record("client", field::display(arrival.client));
         head.extensions.insert(*arrival);
     });
     let checked = match checked {
         Ok(_) if shared.stop.is_cancelled() => Err(Failure::stopping()),
         Ok(arrival) if is_s3 => access::admit_s3(&head, arrival, &shared.config.access).map(|()| None),
-        Ok(arrival) => access::identify(&head, route, arrival, shared).await.map(Some),
+        Ok(arrival) => access::identify(&head, resource, arrival, shared).await.map(Some),
         Err(failure) => Err(failure),
     };
     let mut response = match checked {
@@ -117,13 +118,11 @@ async fn answer(gateway: &Gateway, ends: Endpoints, request: Request<Incoming>) 
         Ok(Some(caller)) => {
             Span::current().record("caller", field::display(&caller.id));
             let services = Arc::new(Guarded::new(Arc::clone(&shared.services), caller.clone(), granted));
-            let is_stranger = !route.is_some_and(Route::is_public)
+            let is_stranger = !resource.is_some_and(Resource::is_public)
                 && caller.id == CallerId::Anyone
                 && !caller.may_all(Right::Read, "");
             let gone = CancellationToken::new();
-            let rest = rest.unwrap_or_default();
-            let asked =
-                Asked { shared: Arc::clone(shared), caller, services, route, rest, gone: gone.clone() };
+            let asked = Asked { shared: Arc::clone(shared), caller, services, resource, gone: gone.clone() };
             // Dropped with this future, which is when the answer is there or the connection is not.
             let _guard = gone.drop_guard();
             let response = if is_drive {
@@ -140,7 +139,7 @@ async fn answer(gateway: &Gateway, ends: Endpoints, request: Request<Incoming>) 
         }
     };
     // Another member's UI probes `/healthz` when its own node is down.
-    let for_pages_of_others = route == Some(Route::Healthz) || shared.config.only_s3;
+    let for_pages_of_others = resource.is_some_and(Resource::is::<CheckLiveness>) || shared.config.only_s3;
     let resource_policy = if for_pages_of_others { "cross-origin" } else { "same-origin" };
     let refused = response.status().is_client_error() || response.status().is_server_error();
     if is_drive && response.status() == StatusCode::UNAUTHORIZED {

@@ -7,11 +7,13 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use kepler_api::endpoint::{
+    Arguments, Audience, CreateArchiveLink, Endpoint as _, GetArchive, GetFile, GetThumbnail, VerifyChunks,
+};
 use kepler_base::clock::wall_clock;
 use kepler_base::config::{Anonymous, ApiTokens, ClusterKey};
 use kepler_service::{Keys, is_same};
 use kepler_types::access::{Caller, CallerId, Grant, KeyId, KeyKind, ROOT, Right};
-use kepler_types::version::Dot;
 use parking_lot::{MappedRwLockReadGuard, RwLock, RwLockReadGuard};
 use tokio_util::sync::CancellationToken;
 use warp::http::request::Parts;
@@ -19,25 +21,9 @@ use warp::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 
 use crate::error::Failure;
 use crate::guard::Arrival;
-use crate::routes::{Route, is_drive};
+use crate::routes::{Resource, is_drive};
 use crate::ticket::{Subject, Tickets};
-use crate::url::Query;
-use crate::{Shared, url};
-
-/// The parameter that carries a ticket.
-pub const TICKET: &str = "ticket";
-
-/// What reading a file takes in its query.
-pub const FILE_PARAMETERS: [&str; 4] = ["version", "as_of", "download", TICKET];
-
-/// The same for a thumbnail.
-pub const THUMBNAIL_PARAMETERS: [&str; 4] = ["size", "cid", "version", TICKET];
-
-/// The parameter that carries the selection of an archive.
-pub const SELECTION: &str = "selection";
-
-/// What an archive takes in its query.
-pub const ARCHIVE_PARAMETERS: [&str; 2] = [SELECTION, TICKET];
+use crate::{Shared, archives, url};
 
 /// The access settings. All other permissions come from keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -147,11 +133,11 @@ enum Presented {
 /// tokens, 503 if a key cannot be checked now.
 pub async fn identify(
     head: &Parts,
-    route: Option<Route>,
+    resource: Option<Resource>,
     arrival: Arrival,
     shared: &Shared,
 ) -> Result<Caller, Failure> {
-    if route.is_some_and(Route::is_public) {
+    if resource.is_some_and(Resource::is_public) {
         return Ok(nobody());
     }
     let keys = &*shared.services.keys;
@@ -173,9 +159,9 @@ pub async fn identify(
         }
     };
     if !proved {
-        check_sender(head, route)?;
+        check_sender(head, resource)?;
     }
-    if route.is_some_and(Route::tells_of_cluster) && !caller.knows_cluster {
+    if resource.map(Resource::audience) == Some(Audience::Cluster) && !caller.knows_cluster {
         let why = format!("{} may use files but has no permission to see the cluster", caller.id);
         return Err(if caller.id == CallerId::Anyone { unauthorized(&why) } else { Failure::forbidden(why) });
     }
@@ -304,14 +290,14 @@ fn narrowed(holder: Caller, subject: &Subject) -> Option<Caller> {
 
 fn is_read(head: &Parts) -> bool {
     matches!(head.method, Method::GET | Method::HEAD)
-        || head.uri.path() == Route::Archives.pattern()
+        || head.uri.path() == CreateArchiveLink::OPERATION.path
         || is_drive(head.uri.path()) && matches!(head.method.as_str(), "OPTIONS" | "PROPFIND")
 }
 
 /// What no foreign page can send is demanded where a browser would ask for it without a word.
-fn check_sender(head: &Parts, route: Option<Route>) -> Result<(), Failure> {
+fn check_sender(head: &Parts, resource: Option<Resource>) -> Result<(), Failure> {
     // It only reads, but so much that it is guarded like what writes.
-    let guarded = head.method == Method::POST || route == Some(Route::Verify);
+    let guarded = head.method == Method::POST || resource.is_some_and(Resource::is::<VerifyChunks>);
     if guarded && !head.headers.contains_key("kepler-client") {
         return Err(Failure::new(
             StatusCode::FORBIDDEN,
@@ -325,22 +311,21 @@ fn check_sender(head: &Parts, route: Option<Route>) -> Result<(), Failure> {
 
 /// The ticket of a request, and what it would open.
 fn presented_ticket(head: &Parts) -> Option<(String, Subject)> {
-    let (route, rest) = Route::of(head.uri.path())?;
-    let parameters: &[&str] = match route {
-        Route::File => &FILE_PARAMETERS,
-        Route::Thumbnail => &THUMBNAIL_PARAMETERS,
-        Route::Archive => &ARCHIVE_PARAMETERS,
-        _ => return None,
-    };
-    let query = Query::parse(head.uri.query()?, parameters).ok()?;
-    let subject = if route == Route::Archive {
-        let selection = query.get(SELECTION).map(str::to_owned);
-        Subject::Archive { folder: url::decode_folder(rest).ok()?, selection }
-    } else {
-        Subject::File { name: url::decode(rest).ok()?, version: query.parsed::<Dot>("version", "").ok()? }
-    };
+    let query = head.uri.query()?;
+    let parse = |operation| Arguments::parse(operation, head.uri.path(), query).ok();
+    if let Some(arguments) = parse(&GetArchive::OPERATION) {
+        let GetArchive { folder, selection, ticket } = GetArchive::from_arguments(&arguments).ok()?;
+        return Some((ticket?, Subject::Archive { folder: archives::prefix(folder).ok()?, selection }));
+    }
+    // Only these parameters are read, so that a fault in another one is reported as such, and not as a bad ticket.
+    let arguments = parse(&GetFile::OPERATION).or_else(|| parse(&GetThumbnail::OPERATION))?;
+    let text = |name| arguments.get::<String>(name).ok();
     // A ticket is for one version or for the current file, not for the file's history.
-    Some((query.get(TICKET).filter(|_| query.get("as_of").is_none())?.to_owned(), subject))
+    if text("as_of").is_some() {
+        return None;
+    }
+    let version = url::version_parameter(text("version")).ok()?;
+    Some((text("ticket")?, Subject::File { name: arguments.get("name").ok()?, version }))
 }
 
 /// The ETag of the download that a request resumes. Browsers send it in `If-Range` or `If-Match`.

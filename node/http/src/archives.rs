@@ -10,20 +10,21 @@ use flate2::Compression;
 use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;
 use kepler_api as api;
+use kepler_api::endpoint::{CreateArchiveLink, GetArchive};
 use kepler_base::clock::wall_clock;
 use kepler_catalog::command::Consistency;
 use kepler_service::ArchiveError;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
-use warp::http::{Method, StatusCode, header};
+use warp::http::{StatusCode, header};
 use warp::reply::{Reply as _, Response};
 
-use crate::access::{ARCHIVE_PARAMETERS, SELECTION, TICKET, resumed_etag, unauthorized};
+use crate::access::{resumed_etag, unauthorized};
 use crate::conditions::{self, Verdict, etag};
 use crate::error::Failure;
 use crate::files::KEPLER_CONSISTENCY;
 use crate::ticket::{self, Subject, TICKET_LIFETIME};
-use crate::{Call, body, headers, json, set, url};
+use crate::{Call, body, headers, set, url};
 
 /// The most characters of a selection in an address. Proxies commonly refuse a request line over 8 KiB.
 const MAX_SELECTION_CHARS: usize = 6_000;
@@ -34,16 +35,14 @@ const MAX_SELECTED: usize = 10_000;
 /// The most bytes of a selection before it is compressed, and of its full names.
 const MAX_SELECTION_BYTES: usize = 1 << 20;
 
-/// `GET` and `HEAD /v1/archive/{folder}`
-pub(crate) async fn get(mut call: Call) -> Result<Response, Failure> {
+pub(crate) async fn get(mut call: Call, params: GetArchive) -> Result<Response, Failure> {
     // An archive has no date: deleting a file changes it too.
     call.headers.remove(header::IF_MODIFIED_SINCE);
-    let query = call.query(&ARCHIVE_PARAMETERS)?;
-    let folder = url::decode_folder(&call.rest)?;
-    let selection = query.get(SELECTION).map(|text| resolve(&folder, &unpack(text)?)).transpose()?;
+    let folder = prefix(params.folder)?;
+    let selection = params.selection.map(|text| resolve(&folder, &unpack(&text)?)).transpose()?;
     let archive = call.services.archive(&folder, selection.as_deref()).await?;
     let (length, consistency, etag) = (archive.length, archive.consistency, etag(&archive.fingerprint));
-    if query.get(TICKET).is_some_and(|ticket| ticket::has_expired(wall_clock(), ticket))
+    if params.ticket.is_some_and(|ticket| ticket::has_expired(wall_clock(), &ticket))
         && resumed_etag(&call.headers).is_some_and(|known| *known != format!("\"{}\"", archive.fingerprint))
     {
         return Err(unauthorized(
@@ -56,7 +55,7 @@ pub(crate) async fn get(mut call: Call) -> Result<Response, Failure> {
         Verdict::Failed => return Err(Failure::precondition_failed(None)),
         Verdict::NotModified => *response.status_mut() = StatusCode::NOT_MODIFIED,
         Verdict::Serve { range } => {
-            let has_body = call.method == Method::GET;
+            let has_body = !call.is_head;
             let part = if range && has_body { conditions::part(&call.headers, length)? } else { None };
             if has_body {
                 let bytes = archive.into_stream(part.clone().unwrap_or(0..length));
@@ -80,11 +79,13 @@ pub(crate) async fn get(mut call: Call) -> Result<Response, Failure> {
     Ok(response)
 }
 
-/// `POST /v1/archives`: plans the archive, so that a refusal comes before the download, and returns its address.
-pub(crate) async fn link(mut call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    let example = r#"{"folder": "photos/", "names": ["a.jpg", "may/"]}"#;
-    let api::NewArchive { folder, names } = call.json(MAX_SELECTION_BYTES, example).await?;
+/// Plans the archive, so that a refusal comes before the download, and returns its address.
+pub(crate) async fn link(
+    call: Call,
+    _: CreateArchiveLink,
+    new: api::NewArchive,
+) -> Result<api::ArchiveLink, Failure> {
+    let api::NewArchive { folder, names } = new;
     let folder = url::folder(&folder)?;
     let selection = names.as_deref().map(|names| resolve(&folder, names)).transpose()?;
     let packed = names.map(pack).transpose()?;
@@ -93,13 +94,18 @@ pub(crate) async fn link(mut call: Call) -> Result<Response, Failure> {
     let ticket = call.shared.config.access.tickets().issue(wall_clock(), &call.caller.id, &subject);
     let ticket =
         ticket.ok_or_else(|| Failure::internal(anyhow::anyhow!("cannot generate the ticket secret")))?;
-    let selection = packed.map(|packed| format!("&{SELECTION}={packed}")).unwrap_or_default();
-    json(&api::ArchiveLink {
-        url: format!("/v1/archive/{}?{TICKET}={ticket}{selection}", url::encode(&folder)),
+    let selection = packed.map(|packed| format!("&selection={packed}")).unwrap_or_default();
+    Ok(api::ArchiveLink {
+        url: format!("/v1/archive/{}?ticket={ticket}{selection}", url::encode(&folder)),
         expires_in_secs: TICKET_LIFETIME.as_secs(),
         files: archive.files() as u64,
         bytes: archive.length,
     })
+}
+
+/// The prefix of the names in an archive of `folder`, or of the whole store.
+pub(crate) fn prefix(folder: Option<Name>) -> Result<String, Failure> {
+    url::folder(folder.as_ref().map_or("", Name::as_str))
 }
 
 /// The full names of a selection in `folder`.

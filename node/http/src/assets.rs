@@ -5,13 +5,15 @@
 //! the others asked for anew. Where the UI was not built there is a plain page, which says
 //! what there is and how to build it.
 
+use kepler_api::endpoint::OPERATIONS;
 use warp::http::StatusCode;
 use warp::http::header::{self, HeaderMap};
 use warp::reply::Response;
 
 use crate::error::Failure;
 use crate::headers::nameable_host;
-use crate::routes::Route;
+use crate::openapi::summary_and_description;
+use crate::routes::methods;
 use crate::{Call, set, text};
 
 /// One embedded file.
@@ -31,10 +33,10 @@ include!(concat!(env!("OUT_DIR"), "/assets.rs"));
 const ANNOUNCER: &str = "'sha256-S8qMpvofolR8Mpjy4kQvEm7m1q8clzU4dfDH0AmvZjo='";
 
 /// `GET /` and the UI's screens.
-pub(crate) async fn index(call: Call) -> Result<Response, Failure> {
+pub(crate) fn index(call: &Call) -> Result<Response, Failure> {
     let Some(asset) = find("/index.html") else { return Ok(plain_page()) };
     let mut response = serve(asset, &call.headers);
-    set(&mut response, header::CONTENT_SECURITY_POLICY, &policy(&call.headers, &call.rest));
+    set(&mut response, header::CONTENT_SECURITY_POLICY, &policy(&call.headers, call.path.as_str()));
     Ok(response)
 }
 
@@ -44,9 +46,8 @@ fn is_for_friends(path: &str) -> bool {
 }
 
 /// `GET /_app/{path}`
-pub(crate) async fn asset(call: Call) -> Result<Response, Failure> {
-    let path = format!("/_app/{}", call.rest);
-    match find(&path) {
+pub(crate) fn asset(call: &Call) -> Result<Response, Failure> {
+    match find(call.path.as_str()) {
         Some(asset) => Ok(serve(asset, &call.headers)),
         None => {
             Err(Failure::not_found("no such UI file: the page may be from another version, so reload it"))
@@ -135,15 +136,16 @@ fn plain_page() -> Response {
 }
 
 fn html() -> String {
-    let rows: String = Route::all()
-        .filter(|route| !matches!(route, Route::Page | Route::Asset))
-        .map(|route| {
-            let pattern = route.pattern();
-            // What takes no HEAD goes on for long, or writes.
-            let is_link = !pattern.contains('{') && route.allow().starts_with("GET, HEAD");
-            let shown =
-                if is_link { format!("<a href=\"{pattern}\">{pattern}</a>") } else { pattern.to_owned() };
-            format!("<tr><td>{}<td>{shown}<td>{}\n", route.allow(), route.what())
+    let rows: String = OPERATIONS
+        .iter()
+        .map(|operation| {
+            let path = operation.path;
+            let methods = methods(operation).collect::<Vec<_>>().join(", ");
+            // An operation that takes no HEAD runs for long, or writes.
+            let is_link = !path.contains('{') && methods == "GET, HEAD";
+            let shown = if is_link { format!("<a href=\"{path}\">{path}</a>") } else { path.to_owned() };
+            let (summary, _) = summary_and_description(operation);
+            format!("<tr><td>{methods}<td>{shown}<td>{summary}\n")
         })
         .collect();
     format!(

@@ -3,25 +3,25 @@
 use std::time::Duration;
 
 use kepler_api as api;
+use kepler_api::endpoint::GetChanges;
 use kepler_service::{ChangeQuery, Changed, FeedError, FeedPage};
 use kepler_types::access::Right;
 use warp::http::{StatusCode, header};
-use warp::reply::Response;
 
+use crate::answer::WithHeaders;
 use crate::error::Failure;
-use crate::files::{KEPLER_CONSISTENCY, MAX_PAGE, file_entry, page_limit};
-use crate::{Call, json, set, slot};
+use crate::files::{MAX_PAGE, file_entry, page_limit, with_consistency};
+use crate::{Call, slot, url};
 
 /// The longest wait. Reverse proxies commonly give up after a minute.
 const MAX_WAIT_SECS: u64 = 55;
 
-pub(crate) async fn get(call: Call) -> Result<Response, Failure> {
-    let query = call.query(&["prefix", "cursor", "wait", "limit"])?;
-    let wait = query.parsed::<u64>("wait", "a number of seconds")?.unwrap_or(0).min(MAX_WAIT_SECS);
+pub(crate) async fn get(call: Call, params: GetChanges) -> Result<WithHeaders<api::Changes>, Failure> {
+    let wait = params.wait.unwrap_or(0).min(MAX_WAIT_SECS);
     let changes = ChangeQuery {
-        prefix: query.get("prefix").unwrap_or_default().to_owned(),
-        cursor: query.parsed("cursor", "the `cursor` of an earlier answer")?,
-        limit: page_limit(&query, MAX_PAGE)?,
+        prefix: params.prefix.unwrap_or_default(),
+        cursor: url::parameter("cursor", params.cursor, "the `cursor` of an earlier answer")?,
+        limit: page_limit(params.limit, MAX_PAGE)?,
     };
     let complete = call.caller.may_all(Right::Read, &changes.prefix);
     let shared = &call.shared;
@@ -43,15 +43,14 @@ pub(crate) async fn get(call: Call) -> Result<Response, Failure> {
         }
     }
     let shows_writers = call.caller.knows_cluster;
-    let mut response = json(&api::Changes {
+    let changes = api::Changes {
         changes: page.changes.into_iter().map(|change| describe(change, shows_writers)).collect(),
         cursor: page.cursor.to_string(),
         more: page.more,
         complete,
         chunk_bytes: chunk_size as u64,
-    })?;
-    set(&mut response, KEPLER_CONSISTENCY, consistency.as_str());
-    Ok(response)
+    };
+    Ok(with_consistency(changes, consistency))
 }
 
 fn describe(Changed { name, live, tombstone }: Changed, shows_writers: bool) -> api::ChangedName {

@@ -4,12 +4,12 @@
 //! wants a file asks for its name, or puts the blocks together and checks them.
 
 use ::headers::HeaderMapExt as _;
+use kepler_api::endpoint::{GetChunk, GetIpfsBlock};
 use kepler_service::OpenChunk;
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::time::UnixMillis;
-use kepler_types::version::Dot;
+use warp::http::StatusCode;
 use warp::http::header::{self, HeaderName};
-use warp::http::{Method, StatusCode};
 use warp::reply::{Reply as _, Response};
 
 use crate::conditions::{Verdict, etag};
@@ -21,17 +21,11 @@ const DAG_PB: &str = "application/vnd.ipld.dag-pb";
 /// The empty block inlined into its CID, by which clients ask whether a gateway is one.
 const PROBE: &str = "bafkqaaa";
 
-/// `GET /v1/chunks/{cid}`
-pub(crate) async fn get(call: Call) -> Result<Response, Failure> {
-    let id = parse(&call.rest)?;
-    let query = call.query(&["file", "version", "offset"])?;
-    let version = query.parsed::<Dot>("version", url::VERSION)?;
-    let offset = query.parsed::<u64>("offset", "a number of bytes")?;
-    let chunk = match query.get("file") {
-        Some(file) => {
-            let name = url::parse(file)?;
-            call.services.manifest_node(&name, version, id, offset.unwrap_or(0)).await?
-        }
+pub(crate) async fn get(call: Call, params: GetChunk) -> Result<Response, Failure> {
+    let GetChunk { cid: id, file, version, offset } = params;
+    let version = url::version_parameter(version)?;
+    let chunk = match file {
+        Some(name) => call.services.manifest_node(&name, version, id, offset.unwrap_or(0)).await?,
         None if version.is_some() || offset.is_some() => {
             return Err(Failure::bad_parameter("the parameters version and offset need the parameter file"));
         }
@@ -44,11 +38,9 @@ pub(crate) async fn get(call: Call) -> Result<Response, Failure> {
     block(&call, &id.to_string(), &id.to_string(), content_type, chunk)
 }
 
-/// `GET /ipfs/{cid}`
-pub(crate) async fn ipfs(call: Call) -> Result<Response, Failure> {
-    let query = call.query(&["format"])?;
+pub(crate) async fn ipfs(call: Call, params: GetIpfsBlock) -> Result<Response, Failure> {
     let accept = call.headers.get_all(header::ACCEPT).iter().filter_map(|v| v.to_str().ok());
-    match (query.get("format"), accepted(accept)) {
+    match (params.format.as_deref(), accepted(accept)) {
         (Some("raw"), _) | (None, Accepted::Raw) => {}
         (Some(_), _) | (None, Accepted::Other) => {
             return Err(Failure::new(
@@ -63,10 +55,10 @@ pub(crate) async fn ipfs(call: Call) -> Result<Response, Failure> {
             )));
         }
     }
-    let (cid, chunk) = if call.rest == PROBE {
+    let (cid, chunk) = if params.cid == PROBE {
         (PROBE.to_owned(), OpenChunk { size: 0, reader: Box::new(|_| Box::pin(futures::stream::empty())) })
     } else {
-        let id = parse(&call.rest)?;
+        let id = parse(&params.cid)?;
         (id.to_string(), call.services.chunk(id).await?)
     };
     let mut response = block(&call, &cid, &format!("{cid}.raw"), RAW, chunk)?;
@@ -128,7 +120,7 @@ fn block(
         Verdict::Failed => return Err(Failure::precondition_failed(None)),
         Verdict::NotModified => *response.status_mut() = StatusCode::NOT_MODIFIED,
         Verdict::Serve { range } => {
-            let reads = call.method == Method::GET;
+            let reads = !call.is_head;
             let part = if range && reads { conditions::part(&call.headers, size)? } else { None };
             if reads {
                 let bytes = (chunk.reader)(part.clone().unwrap_or(0..size));

@@ -8,25 +8,26 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use kepler_api as api;
-use kepler_api::Event;
+use kepler_api::endpoint::{
+    ChangeDisk, CheckLiveness, CheckReadiness, ControlRepair, ControlScrub, FollowEvents, ForgetNode,
+    GetCluster, GetHealth, GetMetrics, GetRecent, GetRedundancy, GetRing, GetStatus, LeaveCluster, ListDisks,
+    ListTasks, LocateFile, PlanRelease, ReleaseChunks, SetRedundancy, VerifyChunks,
+};
+use kepler_api::{Event, Lagged};
 use kepler_service::EventStream;
 use kepler_types::access::{Caller, Right};
 use kepler_types::node_id::NodeId;
-use kepler_types::shard::Redundancy;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::MissedTickBehavior;
-use warp::http::{Method, StatusCode, header};
+use warp::http::header;
 use warp::reply::{Reply, Response};
 
+use crate::answer::LineStream;
 use crate::error::Failure;
-use crate::{Call, Shared, fresh, json, slot, text, url};
-
-/// The most bytes of a verb's JSON.
-const MAX_JSON: usize = 4 << 10;
+use crate::{Call, Shared, fresh, slot, text};
 
 /// How far back the past is told, in seconds.
 const LONGEST_PAST: u64 = 3_600;
-const SECS: &str = "a number from 1 to 3600";
 
 /// The most members that are forgotten at once.
 const MOST_FORGOTTEN: usize = 64;
@@ -37,26 +38,19 @@ const KEY_CHECKED_EVERY: Duration = Duration::from_secs(1);
 /// Events on their way to one follower.
 const BACKLOG: usize = 64;
 
-/// `GET /v1/cluster`
-pub(crate) async fn cluster(call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    json(&call.services.cluster().await)
+pub(crate) async fn cluster(call: Call, _: GetCluster) -> Result<api::Cluster, Failure> {
+    Ok(call.services.cluster().await)
 }
 
-/// `GET /v1/ring`
-pub(crate) async fn ring(call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    json(&call.services.ring())
+pub(crate) async fn ring(call: Call, _: GetRing) -> Result<api::RingDump, Failure> {
+    Ok(call.services.ring())
 }
 
-/// `GET /v1/status`
-pub(crate) async fn status(call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    json(&call.services.status().await?)
+pub(crate) async fn status(call: Call, _: GetStatus) -> Result<api::NodeStatus, Failure> {
+    Ok(call.services.status().await?)
 }
 
-/// `GET /metrics`
-pub(crate) async fn metrics(call: Call) -> Result<Response, Failure> {
+pub(crate) async fn metrics(call: Call, _: GetMetrics) -> Result<Response, Failure> {
     let mut all = call.shared.metrics.encode();
     if !call.caller.may_all(Right::Read, "") {
         // The other metrics count stored data, which reveals whether bytes that the caller uploads were already stored.
@@ -67,108 +61,82 @@ pub(crate) async fn metrics(call: Call) -> Result<Response, Failure> {
     Ok(text("application/openmetrics-text; version=1.0.0; charset=utf-8", all))
 }
 
-/// `GET /healthz`: the process answers.
-pub(crate) async fn healthz(_: Call) -> Result<Response, Failure> {
+pub(crate) async fn healthz(_: Call, _: CheckLiveness) -> Result<Response, Failure> {
     Ok(text("text/plain; charset=utf-8", "alive\n"))
 }
 
-/// `GET /readyz`: the node is admitted and its catalog has caught up.
-pub(crate) async fn readyz(call: Call) -> Result<Response, Failure> {
+pub(crate) async fn readyz(call: Call, _: CheckReadiness) -> Result<Response, Failure> {
     match call.services.readiness() {
         Ok(()) => Ok(text("text/plain; charset=utf-8", "ready\n")),
         Err(why) => Err(Failure::not_ready(&why)),
     }
 }
 
-/// `GET /v1/health`
-pub(crate) async fn health(call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    json(&call.services.health().await)
+pub(crate) async fn health(call: Call, _: GetHealth) -> Result<api::Health, Failure> {
+    Ok(call.services.health().await)
 }
 
-/// `GET /v1/tasks`
-pub(crate) async fn tasks(call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    json(&call.services.tasks().await?)
+pub(crate) async fn tasks(call: Call, _: ListTasks) -> Result<api::Tasks, Failure> {
+    Ok(call.services.tasks().await?)
 }
 
-/// `GET /v1/recent`
-pub(crate) async fn recent(call: Call) -> Result<Response, Failure> {
-    let query = call.query(&["all", "secs"])?;
-    let secs = query.parsed::<u64>("secs", SECS)?.unwrap_or(LONGEST_PAST);
+pub(crate) async fn recent(call: Call, params: GetRecent) -> Result<api::Recent, Failure> {
+    let secs = params.secs.unwrap_or(LONGEST_PAST);
     if !(1..=LONGEST_PAST).contains(&secs) {
-        return Err(Failure::bad_parameter(format!("the parameter secs is not {SECS}")));
+        return Err(Failure::bad_parameter("the parameter secs is not a number from 1 to 3600"));
     }
-    let past = Duration::from_secs(secs);
-    json(&call.services.recent(query.flag("all")?, past).await)
+    Ok(call.services.recent(params.all, Duration::from_secs(secs)).await)
 }
 
-/// `GET /v1/locate/{name}`
-pub(crate) async fn locate(call: Call) -> Result<Response, Failure> {
-    let name = url::decode(&call.rest)?;
-    let query = call.query(&["if_down"])?;
-    let if_down = query.parsed("if_down", "a node id")?;
-    json(&call.services.locate(&name, if_down).await?)
+pub(crate) async fn locate(call: Call, params: LocateFile) -> Result<api::Located, Failure> {
+    Ok(call.services.locate(&params.name, params.if_down).await?)
 }
 
-/// `GET /v1/verify`: JSON, a line each.
-pub(crate) async fn verify(call: Call) -> Result<Response, Failure> {
-    let query = call.query(&["all"])?;
-    let lines = call.services.verify(query.flag("all")?).await?;
-    let lines = lines.map(|line| {
-        let mut text = serde_json::to_string(&line).expect("a line is text and numbers");
-        text.push('\n');
-        Ok::<_, Infallible>(text)
-    });
-    Ok(fresh("application/jsonl", warp::reply::stream(lines).into_response()))
+pub(crate) async fn verify(call: Call, params: VerifyChunks) -> Result<LineStream<api::VerifyLine>, Failure> {
+    Ok(call.services.verify(params.all).await?)
 }
 
-/// `POST /v1/scrub`
-pub(crate) async fn scrub(mut call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    let request = call.json(MAX_JSON, r#"{"action": "start", "all": true}"#).await?;
-    accepted(&call.services.scrub(request).await?)
+pub(crate) async fn scrub(
+    call: Call,
+    _: ControlScrub,
+    request: api::ScrubRequest,
+) -> Result<api::Accepted, Failure> {
+    Ok(call.services.scrub(request).await?)
 }
 
-/// `POST /v1/repair`
-pub(crate) async fn repair(mut call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    let example = r#"{"action": "start", "bandwidth_mbps": 100, "all": true}"#;
-    let request: api::RepairRequest = call.json(MAX_JSON, example).await?;
+pub(crate) async fn repair(
+    call: Call,
+    _: ControlRepair,
+    request: api::RepairRequest,
+) -> Result<api::Accepted, Failure> {
     if request.bandwidth_mbps.is_some_and(|mbps| !api::BANDWIDTH_MBPS.contains(&mbps)) {
         return Err(Failure::bad_parameter("bandwidth_mbps is not a number from 0.1 to 1000000"));
     }
-    accepted(&call.services.repair(request).await?)
+    Ok(call.services.repair(request).await?)
 }
 
-/// `GET /v1/disks`, `POST /v1/disks`
-pub(crate) async fn disks(mut call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    if call.method != Method::POST {
-        return json(&call.services.disks().await?);
+pub(crate) async fn disks(call: Call, _: ListDisks) -> Result<api::NodeDisks, Failure> {
+    Ok(call.services.disks().await?)
+}
+
+pub(crate) async fn change_disk(
+    call: Call,
+    _: ChangeDisk,
+    request: api::DiskRequest,
+) -> Result<api::NodeDisks, Failure> {
+    Ok(call.services.change_disk(request).await?)
+}
+
+pub(crate) async fn leave(call: Call, params: LeaveCluster) -> Result<api::Accepted, Failure> {
+    if params.cancel {
+        return Ok(call.services.stay().await?);
     }
-    let request = call.json(MAX_JSON, r#"{"action": "drain", "disk": "/mnt/disk2"}"#).await?;
-    json(&call.services.change_disk(request).await?)
+    Ok(call.services.leave(params.fewer_copies).await?)
 }
 
-/// `POST /v1/cluster/leave`; with `cancel=1` it is called off, with `fewer_copies=1` it may take copies along.
-pub(crate) async fn leave(call: Call) -> Result<Response, Failure> {
-    let query = call.query(&["cancel", "fewer_copies"])?;
-    let fewer_copies = query.flag("fewer_copies")?;
-    let cancel = query.flag("cancel")?;
-    let services = &call.services;
-    let done = if cancel { services.stay().await } else { services.leave(fewer_copies).await };
-    accepted(&done?)
-}
-
-/// `POST /v1/cluster/forget/{node}`; with `lost=1` several, separated by commas.
-pub(crate) async fn forget(call: Call) -> Result<Response, Failure> {
-    let query = call.query(&["lost"])?;
-    let lost = query.flag("lost")?;
-    let nodes = call.rest.split(',').map(|node| node.parse::<NodeId>());
-    let nodes: BTreeSet<NodeId> =
-        nodes.collect::<Result<_, _>>().map_err(|error| Failure::bad_parameter(error.to_string()))?;
-    if nodes.len() > 1 && !lost {
+pub(crate) async fn forget(call: Call, params: ForgetNode) -> Result<api::Accepted, Failure> {
+    let nodes: BTreeSet<NodeId> = params.node.into_iter().collect();
+    if nodes.len() > 1 && !params.lost {
         return Err(Failure::bad_parameter(
             "forgetting several members at once requires lost=1; otherwise forget them one at a time",
         ));
@@ -176,48 +144,34 @@ pub(crate) async fn forget(call: Call) -> Result<Response, Failure> {
     if nodes.len() > MOST_FORGOTTEN {
         return Err(Failure::bad_parameter(format!("name at most {MOST_FORGOTTEN} members")));
     }
-    accepted(&call.services.forget(nodes, lost).await?)
+    Ok(call.services.forget(nodes, params.lost).await?)
 }
 
-/// `GET` and `POST /v1/cluster/release`
-pub(crate) async fn release(call: Call) -> Result<Response, Failure> {
-    if call.method != Method::POST {
-        call.query(&[])?;
-        return json(&call.services.plan_release().await?);
-    }
-    let plan = call.query(&["plan"])?.get("plan").map(str::to_owned);
-    let missing =
-        || Failure::bad_parameter("the parameter plan is missing: take it from the answer to GET".to_owned());
-    json(&call.services.release(&plan.ok_or_else(missing)?).await?)
+pub(crate) async fn plan_release(call: Call, _: PlanRelease) -> Result<api::Release, Failure> {
+    Ok(call.services.plan_release().await?)
 }
 
-/// `GET` and `PUT /v1/cluster/redundancy`
-pub(crate) async fn redundancy(mut call: Call) -> Result<Response, Failure> {
-    if call.method == Method::PUT {
-        call.query(&[])?;
-        let request: api::NewRedundancy = call.json(MAX_JSON, r#"{"redundancy": "4+2"}"#).await?;
-        return json(&call.services.recode(request.redundancy).await?);
-    }
-    // A plus that is not percent-encoded arrives as a blank.
-    let parse = |text: &str| text.parse::<Redundancy>().or_else(|_| text.trim().replace(' ', "+").parse());
-    let to = call.query(&["to"])?.get("to").map(parse).transpose();
-    let to = to.map_err(|error| Failure::bad_parameter(format!("the parameter to is invalid: {error}")))?;
-    json(&call.services.redundancy(to).await?)
+pub(crate) async fn release(call: Call, params: ReleaseChunks) -> Result<api::Release, Failure> {
+    Ok(call.services.release(&params.plan).await?)
 }
 
-/// 202: begun, not done.
-fn accepted(accepted: &api::Accepted) -> Result<Response, Failure> {
-    let mut response = json(accepted)?;
-    *response.status_mut() = StatusCode::ACCEPTED;
-    Ok(response)
+pub(crate) async fn redundancy(call: Call, params: GetRedundancy) -> Result<api::RedundancyStatus, Failure> {
+    Ok(call.services.redundancy(params.to).await?)
 }
 
-/// `GET /v1/events`: server-sent events with a heartbeat.
+pub(crate) async fn set_redundancy(
+    call: Call,
+    _: SetRedundancy,
+    new: api::NewRedundancy,
+) -> Result<api::RedundancyStatus, Failure> {
+    Ok(call.services.recode(new.redundancy).await?)
+}
+
+/// Server-sent events with a heartbeat.
 ///
 /// Each follower has a task that turns events into text and a short channel to its connection, so that
 /// a slow one delays nobody: it loses events and is told how many.
-pub(crate) async fn events(call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
+pub(crate) async fn events(call: Call, _: FollowEvents) -> Result<Response, Failure> {
     let shared = Arc::clone(&call.shared);
     let slot = |slots| slot(slots, "this node has reached its limit of event subscribers");
     // Anonymous followers get only half of the slots. A token, if one was sent, has been checked.
@@ -287,17 +241,6 @@ fn encode(event: &Event) -> Bytes {
     // The type comes first: {"type":"ready", ...}
     let name = data.split('"').nth(3).unwrap_or_default();
     format!("event: {name}\ndata: {data}\n\n").into()
-}
-
-/// Sent in place of the events that a client read too slowly to get.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[serde(tag = "type")]
-pub(crate) enum Lagged {
-    #[serde(rename = "lagged")]
-    By {
-        /// How many events were dropped.
-        missed: u64,
-    },
 }
 
 fn lagged(missed: u64) -> Bytes {

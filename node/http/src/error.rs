@@ -5,6 +5,7 @@
 
 use bytesize::ByteSize;
 use headers::{ContentRange, HeaderMapExt as _};
+use kepler_api::endpoint::InvalidTarget;
 use kepler_api::{Problem, Quota};
 use kepler_service::{
     AdminError, BodyError, HistoryError, InviteError, OperatorError, ReadError, WriteError,
@@ -229,6 +230,16 @@ impl Failure {
 }
 
 /// Put, delete, copy, move.
+impl From<InvalidTarget> for Failure {
+    fn from(error: InvalidTarget) -> Self {
+        match error {
+            InvalidTarget::Name(detail) => Self::bad_name(detail),
+            InvalidTarget::Parameter(detail) => Self::bad_parameter(detail),
+            InvalidTarget::NotFound(detail) => Self::not_found(detail),
+        }
+    }
+}
+
 impl From<WriteError> for Failure {
     fn from(error: WriteError) -> Self {
         match error {

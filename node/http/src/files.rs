@@ -3,6 +3,9 @@
 use ::headers::{AcceptRanges, HeaderMapExt as _};
 use futures::StreamExt as _;
 use kepler_api as api;
+use kepler_api::endpoint::{
+    CreateLink, DeleteFile, GetFile, ListEarlierVersions, ListFiles, PatchFile, PutFile, StatFile,
+};
 use kepler_base::clock::wall_clock;
 use kepler_catalog::command::{Consistency, Precondition};
 use kepler_records::history::object_version::without_label;
@@ -10,22 +13,18 @@ use kepler_service::{
     Body, BodyError, Description, ListQuery, Listed, Missing, OpenFile, Page, Piece, ReadError, Receipt,
     Source, WriteRequest,
 };
-use kepler_types::name::Name;
-use kepler_types::version::Dot;
-use schemars::JsonSchema;
-use serde::Deserialize;
+use warp::http::StatusCode;
 use warp::http::header::{self, HeaderMap, HeaderName};
-use warp::http::{Method, StatusCode};
 use warp::reply::{Reply, Response};
 
-use crate::access::{FILE_PARAMETERS, TICKET};
+use crate::answer::WithHeaders;
 use crate::body::Upload;
 use crate::conditions::{Verdict, etag};
 use crate::error::Failure;
 use crate::places::{pieces, places};
 use crate::ticket::{Subject, TICKET_LIFETIME};
-use crate::url::{VERSION, version_of};
-use crate::{Call, Shared, body, conditions, headers, json, set, url};
+use crate::url::{version_of, version_parameter};
+use crate::{Call, Shared, body, conditions, headers, set, url};
 
 const KEPLER_CID: HeaderName = HeaderName::from_static("kepler-cid");
 /// The response header that says whether a majority was asked.
@@ -35,30 +34,31 @@ const KEPLER_CONFLICTS: HeaderName = HeaderName::from_static("kepler-conflicts")
 
 /// The most entries of a page.
 pub(crate) const MAX_PAGE: usize = 1000;
-/// The most bytes of a call for a link.
-const MAX_LINK_JSON: usize = 16 << 10;
 
-/// `PUT /v1/files/{name}`
-pub(crate) async fn put(call: Call) -> Result<Response, Failure> {
-    let name = url::decode(&call.rest)?;
-    let query = call.query(&["durability"])?;
-    let durability = durability(query.get("durability"))?;
+pub(crate) async fn put(call: Call, params: PutFile) -> Result<WithHeaders<api::Receipt>, Failure> {
+    let PutFile { name, durability } = params;
     let description = Some(Description {
         content_type: headers::content_type(&call.headers)?,
         attributes: headers::attributes(&call.headers)?,
     });
     refuse_partial(&call.headers)?;
-    write(call, name, description, durability).await
+    let announced = call.body.announced;
+    let body = body_of(&call.shared, call.body)?;
+    let precondition = conditions::of_write(&call.services, &call.headers, &name).await?;
+    let bytes = match announced {
+        Some(length) => Piece::Announced(length, body),
+        None => Piece::Bytes(body),
+    };
+    let pieces = vec![bytes];
+    let request = WriteRequest { name, pieces, description, precondition, durability, sums: None };
+    Ok(receipt_response(call.services.write(request).await?))
 }
 
-/// `PATCH /v1/files/{name}`: writes the body at `at`, or appends it; at several places if those have lengths.
-pub(crate) async fn patch(call: Call) -> Result<Response, Failure> {
-    let name = url::decode(&call.rest)?;
-    let query = call.query(&["at", "size", "durability"])?;
-    let durability = durability(query.get("durability"))?;
+/// Writes the body at `at`, or appends it; at several places if those have lengths.
+pub(crate) async fn patch(call: Call, params: PatchFile) -> Result<WithHeaders<api::Receipt>, Failure> {
+    let PatchFile { name, at, size, durability } = params;
     refuse_partial(&call.headers)?;
-    let size = query.parsed::<u64>("size", "a number of bytes")?;
-    let places = places(query.get("at"), size, call.body.announced)?;
+    let places = places(at.as_deref(), size, call.body.announced)?;
     let head = call.services.head(&name).await?;
     let kept = head.content.as_ref().ok_or_else(|| ReadError::NotFound(Missing::from(&name)))?;
     let attributes = match call.headers.contains_key(headers::KEPLER_ATTRIBUTES) {
@@ -87,7 +87,7 @@ pub(crate) async fn patch(call: Call) -> Result<Response, Failure> {
         ],
     };
     let request = WriteRequest { name, pieces, description, precondition, durability, sums: None };
-    receipt_response(call.services.write(request).await?)
+    Ok(receipt_response(call.services.write(request).await?))
 }
 
 /// A body that is not announced to be too large, with a slot of its own.
@@ -99,32 +99,10 @@ fn body_of(shared: &Shared, body: Upload) -> Result<Body, Failure> {
     Ok(body.into_body(Some(shared.upload_slot()?)))
 }
 
-/// Writes the body of a call.
-async fn write(
-    call: Call,
-    name: Name,
-    description: Option<Description>,
-    durability: api::Durability,
-) -> Result<Response, Failure> {
-    let announced = call.body.announced;
-    let body = body_of(&call.shared, call.body)?;
-    let precondition = conditions::of_write(&call.services, &call.headers, &name).await?;
-    let bytes = match announced {
-        Some(length) => Piece::Announced(length, body),
-        None => Piece::Bytes(body),
-    };
-    let pieces = vec![bytes];
-    let request = WriteRequest { name, pieces, description, precondition, durability, sums: None };
-    receipt_response(call.services.write(request).await?)
-}
-
-/// `GET` and `HEAD /v1/files/{name}`
-pub(crate) async fn get(call: Call) -> Result<Response, Failure> {
-    let name = url::decode(&call.rest)?;
-    let query = call.query(&FILE_PARAMETERS)?;
-    let version = query.parsed::<Dot>("version", VERSION)?;
-    let download = query.flag("download")?;
-    let (file, doubt) = match (version, query.get("as_of")) {
+pub(crate) async fn get(call: Call, params: GetFile) -> Result<Response, Failure> {
+    let GetFile { name, version, as_of, download, .. } = params;
+    let version = version_parameter(version)?;
+    let (file, doubt) = match (version, as_of.as_deref()) {
         (version, None) => (call.services.open(&name, version).await?, None),
         (None, Some(as_of)) => call.services.open_as_of(&name, as_of).await?,
         (Some(_), Some(_)) => return Err(Failure::bad_parameter("give either version or as_of, not both")),
@@ -138,14 +116,14 @@ pub(crate) async fn get(call: Call) -> Result<Response, Failure> {
     let size = content.size;
     let part = match verdict {
         Verdict::Failed => return Err(Failure::precondition_failed(Some(dot))),
-        Verdict::Serve { range: true } if call.method == Method::GET => {
+        Verdict::Serve { range: true } if !call.is_head => {
             conditions::part(&call.headers, size).map_err(|failure| failure.with_etag(dot))?
         }
         Verdict::Serve { .. } | Verdict::NotModified => None,
     };
     let range = part.clone().unwrap_or(0..size);
     let not_modified = verdict == Verdict::NotModified;
-    let mut response = if not_modified || call.method == Method::HEAD || range.is_empty() {
+    let mut response = if not_modified || call.is_head || range.is_empty() {
         Response::default()
     } else {
         let mut bytes = file.read(range);
@@ -195,50 +173,47 @@ fn describe(response: &mut Response, file: &OpenFile, public: bool) {
     }
 }
 
-/// `DELETE /v1/files/{name}`
-pub(crate) async fn delete(call: Call) -> Result<Response, Failure> {
-    let name = url::decode(&call.rest)?;
-    let query = call.query(&["version", "durability"])?;
-    let version = query.parsed::<Dot>("version", VERSION)?;
-    let durability = durability(query.get("durability"))?;
+pub(crate) async fn delete(call: Call, params: DeleteFile) -> Result<(), Failure> {
+    let DeleteFile { name, version, durability } = params;
+    let version = version_parameter(version)?;
     let precondition = conditions::of_write(&call.services, &call.headers, &name).await?;
     call.services.delete(&name, version, precondition, durability).await?;
-    let mut response = Response::default();
-    *response.status_mut() = StatusCode::NO_CONTENT;
-    Ok(response)
+    Ok(())
 }
 
-/// `GET /v1/files`
-pub(crate) async fn list(call: Call) -> Result<Response, Failure> {
-    let query = call.query(&["prefix", "delimiter", "after", "limit", "as_of"])?;
-    let Some(as_of) = query.get("as_of") else {
-        let (page, consistency) = call.services.browse(list_query(&query)?).await?;
-        return listing_response(page, Vec::new(), consistency);
+pub(crate) async fn list(call: Call, params: ListFiles) -> Result<WithHeaders<api::Listing>, Failure> {
+    let query = list_query(params.prefix, params.delimiter, params.after, params.limit)?;
+    let Some(as_of) = params.as_of else {
+        let (page, consistency) = call.services.browse(query).await?;
+        return Ok(listing_response(page, Vec::new(), consistency));
     };
-    let (page, inexact, consistency) = call.services.list_as_of(list_query(&query)?, as_of).await?;
-    listing_response(page, inexact, consistency)
+    let (page, inexact, consistency) = call.services.list_as_of(query, &as_of).await?;
+    Ok(listing_response(page, inexact, consistency))
 }
 
-/// The parameter `limit` of a listing.
-pub(crate) fn page_limit(query: &url::Query, default: usize) -> Result<usize, Failure> {
-    let limit = query.parsed::<usize>("limit", "a number from 1 to 1000")?.unwrap_or(default);
+/// Checks the parameter `limit` of a listing.
+pub(crate) fn page_limit(limit: Option<usize>, default: usize) -> Result<usize, Failure> {
+    let limit = limit.unwrap_or(default);
     if !(1..=MAX_PAGE).contains(&limit) {
         return Err(Failure::bad_parameter("the parameter limit is not a number from 1 to 1000"));
     }
     Ok(limit)
 }
 
-/// 200 with a page of names.
+/// A page of names.
 pub(crate) fn listing_response(
     page: Page,
     inexact: Vec<api::Inexact>,
     consistency: Consistency,
-) -> Result<Response, Failure> {
+) -> WithHeaders<api::Listing> {
     let files = page.files.into_iter().filter_map(file_entry);
     let listing = api::Listing { files: files.collect(), prefixes: page.prefixes, next: page.next, inexact };
-    let mut response = json(&listing)?;
-    set(&mut response, KEPLER_CONSISTENCY, consistency.as_str());
-    Ok(response)
+    with_consistency(listing, consistency)
+}
+
+/// A response that says whether a majority was asked.
+pub(crate) fn with_consistency<T>(value: T, consistency: Consistency) -> WithHeaders<T> {
+    WithHeaders::new(value, [(KEPLER_CONSISTENCY, consistency.as_str())])
 }
 
 /// A live name as a listing shows it.
@@ -256,80 +231,53 @@ pub(crate) fn file_entry(Listed { head, conflicts }: Listed) -> Option<api::File
     })
 }
 
-/// The parameters `prefix`, `delimiter`, `after` and `limit`.
-pub(crate) fn list_query(query: &url::Query) -> Result<ListQuery, Failure> {
-    let text = |key: &str| query.get(key).filter(|text| !text.is_empty()).map(str::to_owned);
+/// The parameters of a listing. An empty value counts as absent.
+pub(crate) fn list_query(
+    prefix: Option<String>,
+    delimiter: Option<String>,
+    after: Option<String>,
+    limit: Option<usize>,
+) -> Result<ListQuery, Failure> {
     Ok(ListQuery {
-        prefix: text("prefix").unwrap_or_default(),
-        delimiter: text("delimiter"),
-        after: text("after"),
-        limit: page_limit(query, MAX_PAGE)?,
+        prefix: prefix.unwrap_or_default(),
+        delimiter: delimiter.filter(|text| !text.is_empty()),
+        after: after.filter(|text| !text.is_empty()),
+        limit: page_limit(limit, MAX_PAGE)?,
     })
 }
 
-/// `GET /v1/stat/{name}`
-pub(crate) async fn stat(call: Call) -> Result<Response, Failure> {
-    let name = url::decode(&call.rest)?;
-    call.query(&[])?;
-    json(&call.services.stat(&name).await?)
+pub(crate) async fn stat(call: Call, params: StatFile) -> Result<api::Stat, Failure> {
+    Ok(call.services.stat(&params.name).await?)
 }
 
-/// `GET /v1/earlier/{name}`
-pub(crate) async fn earlier(call: Call) -> Result<Response, Failure> {
-    let name = url::decode(&call.rest)?;
-    call.query(&[])?;
-    json(&call.services.earlier(&name).await?)
+pub(crate) async fn earlier(call: Call, params: ListEarlierVersions) -> Result<api::Earlier, Failure> {
+    Ok(call.services.earlier(&params.name).await?)
 }
 
-/// The body of a call for a link before what is in it is checked.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct RawLink {
-    name: String,
-    version: Option<String>,
-    #[serde(default)]
-    download: bool,
-}
-
-/// `POST /v1/links`: an address that opens one file without a token for a while.
-pub(crate) async fn link(mut call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    let raw: RawLink = call.json(MAX_LINK_JSON, r#"{"name": "a", "download": true}"#).await?;
-    let name = url::parse(&raw.name)?;
-    let version = version_of(raw.version)?;
+pub(crate) async fn link(call: Call, _: CreateLink, new: api::NewLink) -> Result<api::Link, Failure> {
+    let name = url::parse(&new.name)?;
+    let version = version_of(new.version)?;
     let subject = Subject::File { name: name.clone(), version };
     let ticket = call.shared.config.access.tickets().issue(wall_clock(), &call.caller.id, &subject);
     let ticket =
         ticket.ok_or_else(|| Failure::internal(anyhow::anyhow!("cannot generate the ticket secret")))?;
-    let mut address = format!("{}?{TICKET}={ticket}", url::location(&name));
+    let mut address = format!("{}?ticket={ticket}", url::location(&name));
     if let Some(version) = version {
         address.push_str(&format!("&version={version}"));
     }
-    if raw.download {
+    if new.download {
         address.push_str("&download=1");
     }
-    json(&api::Link { url: address, expires_in_secs: TICKET_LIFETIME.as_secs() })
+    Ok(api::Link { url: address, expires_in_secs: TICKET_LIFETIME.as_secs() })
 }
 
-/// 200 with a receipt.
-pub(crate) fn receipt_response(receipt: Receipt) -> Result<Response, Failure> {
+/// A receipt, with the headers that repeat its version, CID and name.
+pub(crate) fn receipt_response(receipt: Receipt) -> WithHeaders<api::Receipt> {
     let receipt = api::Receipt::from(receipt);
-    let mut response = json(&receipt)?;
-    response.headers_mut().typed_insert(etag(&receipt.version));
-    set(&mut response, KEPLER_CID, &receipt.cid.to_string());
-    set(&mut response, header::LOCATION, &url::location(&receipt.name));
-    Ok(response)
-}
-
-/// Parses a durability; `quorum` where none is given.
-pub(crate) fn durability(text: Option<&str>) -> Result<api::Durability, Failure> {
-    match text {
-        None => Ok(api::Durability::default()),
-        Some("fast") => Ok(api::Durability::Fast),
-        Some("quorum") => Ok(api::Durability::Quorum),
-        Some("all") => Ok(api::Durability::All),
-        Some(_) => Err(Failure::bad_parameter("durability must be fast, quorum or all")),
-    }
+    let etag = format!("\"{}\"", receipt.version);
+    let cid = receipt.cid.to_string();
+    let location = url::location(&receipt.name);
+    WithHeaders::new(receipt, [(header::ETAG, &etag), (KEPLER_CID, &cid), (header::LOCATION, &location)])
 }
 
 /// A file is stored as it is sent and in one go.

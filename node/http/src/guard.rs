@@ -9,6 +9,7 @@
 
 use std::net::IpAddr;
 
+use kepler_api::endpoint::CheckLiveness;
 use kepler_base::config::{Authority, PublicUrl};
 use kepler_records::attempts::is_at_home;
 use warp::http::header::{self, HeaderMap, HeaderValue};
@@ -18,7 +19,7 @@ use warp::http::{Method, StatusCode, Version};
 use crate::Config;
 use crate::error::Failure;
 use crate::forwarded::Forwarded;
-use crate::routes::Route;
+use crate::routes::Resource;
 
 /// The two ends of a connection.
 #[derive(Clone, Copy, Debug)]
@@ -51,7 +52,7 @@ pub struct Arrival {
 /// The failures listed in the module's documentation.
 pub fn check(
     head: &mut Parts,
-    route: Option<Route>,
+    resource: Option<Resource>,
     ends: Endpoints,
     config: &Config,
 ) -> Result<Arrival, Failure> {
@@ -76,14 +77,14 @@ pub fn check(
         }
         None => sent,
     };
-    plain_http(head, route, host.as_ref(), (ends, arrival), config)?;
+    plain_http(head, resource, host.as_ref(), (ends, arrival), config)?;
     // On the S3 port, each bucket's CORS rules say which pages may use it.
     if !config.only_s3 {
         // No other origin can attach a token without a preflight, so it is this node's page, whatever a proxy did to `Host`.
         if !(config.access.has_tokens() && has_bearer_token(&head.headers)) {
             origin(&head.headers, host.as_ref(), is_https, &config.public_urls)?;
         }
-        browser(&head.headers, route)?;
+        browser(&head.headers, resource)?;
     }
     Ok(arrival)
 }
@@ -125,7 +126,7 @@ fn framing(head: &Parts, config: &Config) -> Result<(), Failure> {
 /// With automatic https, the home network keeps plain HTTP: the name may not resolve there, or the internet may be down.
 fn plain_http(
     head: &Parts,
-    route: Option<Route>,
+    resource: Option<Resource>,
     host: Option<&Authority>,
     (ends, arrival): (Endpoints, Arrival),
     config: &Config,
@@ -134,7 +135,7 @@ fn plain_http(
     let is_browser = matches!(head.method, Method::GET | Method::HEAD)
         && !head.headers.contains_key(header::AUTHORIZATION)
         && !config.only_s3
-        && (route == Some(Route::Page)
+        && (matches!(resource, Some(Resource::Page))
             || header(header::ACCEPT).is_some_and(|types| types.contains("text/html")));
     let (origin, detail) = match config.https.url() {
         _ if ends.is_tls => return Ok(()),
@@ -230,14 +231,14 @@ fn foreign_origin() -> Failure {
 ///
 /// A foreign page cannot read the answer, but it learns whether there was one, and so which files exist. Another member's
 /// page looks for who lives, and a person may follow a link to the UI. Where a stored file would be run, it is refused.
-fn browser(headers: &HeaderMap, route: Option<Route>) -> Result<(), Failure> {
+fn browser(headers: &HeaderMap, resource: Option<Resource>) -> Result<(), Failure> {
     let said = |name: &str| headers.get(name).map_or(&b""[..], |value| value.as_bytes());
     let wanted = said("sec-fetch-dest");
     let foreign = matches!(said("sec-fetch-site"), b"cross-site" | b"same-site");
     let followed = said("sec-fetch-mode") == b"navigate" && wanted == b"document";
-    match route {
-        Some(Route::Healthz) => {}
-        Some(Route::Page) if followed => {}
+    match resource {
+        Some(resource) if resource.is::<CheckLiveness>() => {}
+        Some(Resource::Page) if followed => {}
         _ if foreign => return Err(foreign_origin()),
         _ => {}
     }
@@ -247,7 +248,7 @@ fn browser(headers: &HeaderMap, route: Option<Route>) -> Result<(), Failure> {
         // Older browsers say this alone.
         _ => headers.contains_key("service-worker"),
     };
-    if program && route != Some(Route::Asset) {
+    if program && !matches!(resource, Some(Resource::Asset)) {
         return Err(Failure::new(
             StatusCode::FORBIDDEN,
             "not-a-program",

@@ -3,6 +3,10 @@
 use std::time::Duration;
 
 use kepler_api as api;
+use kepler_api::endpoint::{
+    CreateSnapshot, DeleteSnapshot, GetHistoryPolicy, GetHistoryUsage, ListSnapshots, ListTrash,
+    ListVersions, PurgeVersions, RemoveHistoryPolicy, RestoreFiles, SetHistoryPolicy,
+};
 use kepler_api::{NewPolicy, NewSnapshot, PurgeRequest, PurgeScope, RestoreRequest};
 use kepler_records::history::policy::Keep;
 use kepler_records::history::snapshot::{Label, Snapshot, SnapshotId};
@@ -10,38 +14,30 @@ use kepler_records::history::{Folder, purge};
 use kepler_service::{Restore, Subject};
 use kepler_types::name::InvalidName;
 use kepler_types::typed;
-use warp::http::Method;
-use warp::reply::Response;
 
+use crate::answer::{LineStream, WithHeaders};
 use crate::error::Failure;
-use crate::files::{KEPLER_CONSISTENCY, MAX_PAGE, list_query, page_limit};
-use crate::url::{Query, version_of};
-use crate::{Call, json, json_lines, no_content, set, url};
+use crate::files::{MAX_PAGE, list_query, page_limit, with_consistency};
+use crate::url::version_of;
+use crate::{Call, url};
 
-/// The most bytes of a request's JSON: three names and a few words.
-const MAX_JSON: usize = 64 << 10;
-
-/// `GET /v1/versions/{name}`
-pub(crate) async fn versions(call: Call) -> Result<Response, Failure> {
-    let name = url::decode(&call.rest)?;
-    let query = call.query(&["after", "limit", "follow"])?;
-    let after = query.parsed("after", "the `next` of an earlier page")?;
-    json(&call.services.versions(&name, after, page_limit(&query, MAX_PAGE)?, query.flag("follow")?).await?)
+pub(crate) async fn versions(call: Call, params: ListVersions) -> Result<api::Versions, Failure> {
+    let after = url::parameter("after", params.after, "the `next` of an earlier page")?;
+    let limit = page_limit(params.limit, MAX_PAGE)?;
+    Ok(call.services.versions(&params.name, after, limit, params.follow).await?)
 }
 
-/// `GET /v1/trash`
-pub(crate) async fn trash(call: Call) -> Result<Response, Failure> {
-    let query = call.query(&["prefix", "delimiter", "after", "limit"])?;
-    let (trash, consistency) = call.services.trash(list_query(&query)?).await?;
-    let mut response = json(&trash)?;
-    set(&mut response, KEPLER_CONSISTENCY, consistency.as_str());
-    Ok(response)
+pub(crate) async fn trash(call: Call, params: ListTrash) -> Result<WithHeaders<api::Trash>, Failure> {
+    let query = list_query(params.prefix, params.delimiter, params.after, params.limit)?;
+    let (trash, consistency) = call.services.trash(query).await?;
+    Ok(with_consistency(trash, consistency))
 }
 
-/// `POST /v1/restore`
-pub(crate) async fn restore(mut call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    let request = call.json(MAX_JSON, r#"{"name": "photos/", "as_of": "2h ago", "dry_run": true}"#).await?;
+pub(crate) async fn restore(
+    call: Call,
+    _: RestoreFiles,
+    request: RestoreRequest,
+) -> Result<LineStream<api::RestoreLine>, Failure> {
     let RestoreRequest { name, version, as_of, to, dry_run, after } = request;
     let version = version_of(version)?;
     let is_folder = name.ends_with('/');
@@ -61,68 +57,62 @@ pub(crate) async fn restore(mut call: Call) -> Result<Response, Failure> {
     } else {
         Subject::File(url::parse(&name)?, version)
     };
-    Ok(json_lines(call.services.restore(Restore { subject, as_of, to, dry_run }).await?))
+    Ok(call.services.restore(Restore { subject, as_of, to, dry_run }).await?)
 }
 
-/// `GET`, `PUT` and `DELETE /v1/history`
-pub(crate) async fn policy(mut call: Call) -> Result<Response, Failure> {
-    let is_read = matches!(call.method, Method::GET | Method::HEAD);
-    let query = call.query(if is_read { &["folder", "as_of"] } else { &["folder"] })?;
-    let folder = folder_in(&query)?;
-    if call.method == Method::DELETE {
-        call.services.set_history_policy(folder, None).await?;
-        return Ok(no_content());
-    }
-    if call.method == Method::PUT {
-        let NewPolicy { keep_secs, min_secs } = call.json(MAX_JSON, r#"{"keep_secs": 2592000}"#).await?;
-        let keep = Keep::new(Duration::from_secs(keep_secs), min_secs.map(Duration::from_secs));
-        let keep = keep.map_err(|error| Failure::bad_parameter(error.to_string()))?;
-        call.services.set_history_policy(folder.clone(), Some(keep)).await?;
-    }
-    json(&call.services.folder_history(&folder, query.get("as_of")).await?)
+pub(crate) async fn policy(call: Call, params: GetHistoryPolicy) -> Result<api::FolderHistory, Failure> {
+    Ok(call.services.folder_history(&folder_or_all(params.folder)?, params.as_of.as_deref()).await?)
 }
 
-/// `GET /v1/history/usage`
-pub(crate) async fn usage(call: Call) -> Result<Response, Failure> {
-    let query = call.query(&["folder", "depth"])?;
-    let depth = query.parsed("depth", "a number of levels")?.unwrap_or(0);
-    json(&api::HistoryUsages { folders: call.services.history_usage(&folder_in(&query)?, depth).await? })
+pub(crate) async fn set_policy(
+    call: Call,
+    params: SetHistoryPolicy,
+    new: NewPolicy,
+) -> Result<api::FolderHistory, Failure> {
+    let folder = folder_or_all(params.folder)?;
+    let keep = Keep::new(Duration::from_secs(new.keep_secs), new.min_secs.map(Duration::from_secs));
+    let keep = keep.map_err(|error| Failure::bad_parameter(error.to_string()))?;
+    call.services.set_history_policy(folder.clone(), Some(keep)).await?;
+    Ok(call.services.folder_history(&folder, None).await?)
 }
 
-/// `GET`, `POST` and `DELETE /v1/snapshots`
-pub(crate) async fn snapshots(mut call: Call) -> Result<Response, Failure> {
-    match call.method {
-        Method::POST => {
-            call.query(&[])?;
-            let new: NewSnapshot = call.json(MAX_JSON, r#"{"folder": "photos/", "name": "monday"}"#).await?;
-            let label = new.name.as_deref().map(new_label).transpose()?;
-            json(&snapshot_json(call.services.create_snapshot(folder(&new.folder)?, label).await?))
-        }
-        Method::DELETE => {
-            let query = call.query(&["folder", "name"])?;
-            let name =
-                query.get("name").ok_or_else(|| Failure::bad_parameter("the parameter name is missing"))?;
-            call.services
-                .delete_snapshot(&SnapshotId { folder: folder_in(&query)?, label: label(name)? })
-                .await?;
-            Ok(no_content())
-        }
-        _ => {
-            let folder = folder_in(&call.query(&["folder"])?)?;
-            let snapshots = call.services.visible_snapshots(&folder).await?;
-            let (complete, incomplete) =
-                snapshots.into_iter().partition(|(_, snapshot)| snapshot.seen.is_some());
-            let list = |snapshots: Vec<_>| snapshots.into_iter().map(snapshot_json).collect();
-            json(&api::Snapshots { snapshots: list(complete), incomplete: list(incomplete) })
-        }
-    }
+pub(crate) async fn remove_policy(call: Call, params: RemoveHistoryPolicy) -> Result<(), Failure> {
+    Ok(call.services.set_history_policy(folder_or_all(params.folder)?, None).await?)
 }
 
-/// `POST /v1/purge`
-pub(crate) async fn purge(mut call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    let PurgeRequest { name, version, scope } =
-        call.json(MAX_JSON, r#"{"name": "photos/", "scope": "trash"}"#).await?;
+pub(crate) async fn usage(call: Call, params: GetHistoryUsage) -> Result<api::HistoryUsages, Failure> {
+    let folder = folder_or_all(params.folder)?;
+    let folders = call.services.history_usage(&folder, params.depth.unwrap_or(0)).await?;
+    Ok(api::HistoryUsages { folders })
+}
+
+pub(crate) async fn snapshots(call: Call, params: ListSnapshots) -> Result<api::Snapshots, Failure> {
+    let snapshots = call.services.visible_snapshots(&folder_or_all(params.folder)?).await?;
+    let (complete, incomplete) = snapshots.into_iter().partition(|(_, snapshot)| snapshot.seen.is_some());
+    let list = |snapshots: Vec<_>| snapshots.into_iter().map(snapshot_json).collect();
+    Ok(api::Snapshots { snapshots: list(complete), incomplete: list(incomplete) })
+}
+
+pub(crate) async fn create_snapshot(
+    call: Call,
+    _: CreateSnapshot,
+    new: NewSnapshot,
+) -> Result<api::SnapshotInfo, Failure> {
+    let label = new.name.as_deref().map(new_label).transpose()?;
+    Ok(snapshot_json(call.services.create_snapshot(folder(&new.folder)?, label).await?))
+}
+
+pub(crate) async fn delete_snapshot(call: Call, params: DeleteSnapshot) -> Result<(), Failure> {
+    let id = SnapshotId { folder: folder_or_all(params.folder)?, label: label(&params.name)? };
+    Ok(call.services.delete_snapshot(&id).await?)
+}
+
+pub(crate) async fn purge(
+    call: Call,
+    _: PurgeVersions,
+    request: PurgeRequest,
+) -> Result<LineStream<api::FolderLine>, Failure> {
+    let PurgeRequest { name, version, scope } = request;
     let target = match (name.ends_with('/'), version_of(version)?) {
         (true, None) => purge::Target::Folder(folder(&name)?),
         (true, Some(_)) => return Err(Failure::bad_parameter("version applies to a single file")),
@@ -134,12 +124,12 @@ pub(crate) async fn purge(mut call: Call) -> Result<Response, Failure> {
         PurgeScope::History => purge::Scope::History,
         PurgeScope::Trash => purge::Scope::Trash,
     };
-    Ok(json_lines(call.services.purge(purge::Request { target, scope, bypass: false }).await?))
+    Ok(call.services.purge(purge::Request { target, scope, bypass: false }).await?)
 }
 
 /// The parameter `folder`; the whole store without it.
-fn folder_in(query: &Query) -> Result<Folder, Failure> {
-    folder(query.get("folder").unwrap_or_default())
+fn folder_or_all(text: Option<String>) -> Result<Folder, Failure> {
+    folder(&text.unwrap_or_default())
 }
 
 fn folder(text: &str) -> Result<Folder, Failure> {

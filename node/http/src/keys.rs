@@ -1,29 +1,25 @@
 //! Handlers that create, list and revoke keys, and report the caller's permissions.
 
-use kepler_api::{Me, NewKey};
+use kepler_api::endpoint::{CreateKey, GetMe, ListKeys, RevokeKey};
+use kepler_api::{CreatedKey, Keys, Me, NewKey};
 use kepler_base::config::Authority;
 use kepler_base::interfaces;
-use kepler_types::access::{Caller, KeyId};
-use warp::http::{Method, StatusCode, header};
-use warp::reply::Response;
+use kepler_types::access::Caller;
+use warp::http::header;
 
+use crate::Call;
 use crate::error::Failure;
-use crate::{Call, json};
-
-/// The most bytes of a new key's JSON.
-pub(crate) const MAX_JSON: usize = 64 << 10;
 
 /// The longest that a key may be made for, in seconds: a hundred years.
 const LONGEST: u64 = 100 * 366 * 86_400;
 
-/// `GET /v1/me`
-pub(crate) async fn me(call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    let (user, home_url) = (call.services.user().await?, home_url(&call));
+pub(crate) async fn me(call: Call, _: GetMe) -> Result<Me, Failure> {
+    let user = call.services.user().await?;
+    let home_url = home_url(&call);
     let public_url = call.shared.config.link_url().map(|url| url.to_string());
     let Caller { id, grants, knows_cluster } = call.caller;
     let automatic_https = call.shared.config.https.is_enabled();
-    json(&Me { id, grants, knows_cluster, public_url, home_url, automatic_https, user })
+    Ok(Me { id, grants, knows_cluster, public_url, home_url, automatic_https, user })
 }
 
 /// The address that other devices at home can use, for a client on the node's own machine.
@@ -35,17 +31,13 @@ fn home_url(call: &Call) -> Option<String> {
     Some(format!("http://{}:{}", interfaces::private(bound.ip())?, bound.port()))
 }
 
-/// `GET` and `POST /v1/keys`
-pub(crate) async fn keys(mut call: Call) -> Result<Response, Failure> {
-    if call.method != Method::POST {
-        let after = call.query(&["after"])?.parsed::<KeyId>("after", "the id of a key")?;
-        return json(&call.services.keys(after).await?);
-    }
-    call.query(&[])?;
-    let example = r#"{"name": "phone", "grants": [{"right": "read", "on": "photos/"}]}"#;
-    let new: NewKey = call.json(MAX_JSON, example).await?;
+pub(crate) async fn list(call: Call, params: ListKeys) -> Result<Keys, Failure> {
+    Ok(call.services.keys(params.after).await?)
+}
+
+pub(crate) async fn create(call: Call, _: CreateKey, new: NewKey) -> Result<CreatedKey, Failure> {
     check_lifetime(new.expires_in_secs)?;
-    json(&call.services.create_key(new).await?)
+    Ok(call.services.create_key(new).await?)
 }
 
 /// Checks the `expires_in_secs` of a new key.
@@ -56,12 +48,6 @@ pub(crate) fn check_lifetime(secs: Option<u64>) -> Result<(), Failure> {
     Ok(())
 }
 
-/// `DELETE /v1/keys/{id}`
-pub(crate) async fn revoke(call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    let id: KeyId = call.rest.parse().map_err(|error| Failure::not_found(format!("{error}")))?;
-    call.services.revoke_key(&id).await?;
-    let mut response = Response::default();
-    *response.status_mut() = StatusCode::NO_CONTENT;
-    Ok(response)
+pub(crate) async fn revoke(call: Call, params: RevokeKey) -> Result<(), Failure> {
+    Ok(call.services.revoke_key(&params.id).await?)
 }

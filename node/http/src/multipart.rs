@@ -9,35 +9,24 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
-use kepler_api::{Durability, Receipt};
+use kepler_api::endpoint::UploadForm;
+use kepler_api::{Durability, Receipt, Uploaded};
 use kepler_catalog::command::Precondition;
 use kepler_service::{Body, BodyError, Description, Guarded, Piece, WriteRequest};
 use multer::{Field, Multipart};
-use schemars::JsonSchema;
-use serde::Serialize;
 use warp::http::{StatusCode, header};
-use warp::reply::Response;
 
 use crate::body::{PIECE, in_pieces};
 use crate::error::Failure;
-use crate::{Call, files, headers, json, url};
+use crate::{Call, headers, url};
 
 /// The most parts of one form.
 const MAX_PARTS: usize = 1000;
 /// The most bytes that the parser holds before it has found a part in them.
 const MAX_UNPARSED: usize = 4 * PIECE;
 
-/// The answer: a receipt a part, in the order of the form.
-#[derive(Serialize, JsonSchema)]
-pub(crate) struct Uploaded {
-    files: Vec<Receipt>,
-}
-
-/// `POST /v1/files`
-pub(crate) async fn post(call: Call) -> Result<Response, Failure> {
-    let query = call.query(&["durability", "prefix"])?;
-    let durability = files::durability(query.get("durability"))?;
-    let prefix = query.get("prefix").unwrap_or_default().to_owned();
+pub(crate) async fn post(call: Call, params: UploadForm) -> Result<Uploaded, Failure> {
+    let prefix = params.prefix.unwrap_or_default();
     let content_type =
         call.headers.get(header::CONTENT_TYPE).and_then(|v| v.to_str().ok()).unwrap_or_default();
     let boundary = multer::parse_boundary(content_type).map_err(|_| {
@@ -61,7 +50,7 @@ pub(crate) async fn post(call: Call) -> Result<Response, Failure> {
             )));
         }
         let number = stored.len() + 1;
-        let receipt = store(&call.services, part, &prefix, durability, &unparsed)
+        let receipt = store(&call.services, part, &prefix, params.durability, &unparsed)
             .await
             .map_err(|f| f.explain(&format!("part {number} (the {} before it are stored)", number - 1)))?;
         stored.push(receipt);
@@ -69,7 +58,7 @@ pub(crate) async fn post(call: Call) -> Result<Response, Failure> {
     if stored.is_empty() {
         return Err(Failure::bad_parameter("the form has no parts: send each file as one part"));
     }
-    json(&Uploaded { files: stored })
+    Ok(Uploaded { files: stored })
 }
 
 async fn store(

@@ -1,62 +1,63 @@
 //! Handlers for backups and alerts.
 
-use kepler_api::BackupRequest;
-use warp::http::Method;
-use warp::reply::Response;
+use kepler_api as api;
+use kepler_api::endpoint::{
+    AddAlert, AddBackup, ListAlerts, ListBackups, QueueBackupTask, RemoveAlert, RemoveBackup, RestoreBackup,
+    TestAlert,
+};
 
+use crate::Call;
+use crate::answer::LineStream;
 use crate::error::Failure;
-use crate::{Call, json, json_lines, no_content};
 
-/// The most bytes of a request's JSON.
-const MAX_JSON: usize = 16 << 10;
-
-/// `GET` and `POST /v1/backups`
-pub(crate) async fn backups(mut call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    if call.method != Method::POST {
-        return json(&call.services.backups().await?);
-    }
-    let new = call
-        .json(MAX_JSON, r#"{"name": "usb", "target": "nas:/mnt/usb", "secrets": {"password": "..."}}"#)
-        .await?;
-    json(&call.services.add_backup(new).await?)
+pub(crate) async fn backups(call: Call, _: ListBackups) -> Result<api::Backups, Failure> {
+    Ok(call.services.backups().await?)
 }
 
-/// `POST` and `DELETE /v1/backups/{name}`
-pub(crate) async fn backup(mut call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    if call.method == Method::DELETE {
-        call.services.remove_backup(call.rest).await?;
-        return Ok(no_content());
-    }
-    let BackupRequest { task } = call.json(MAX_JSON, r#"{"task": "run"}"#).await?;
-    json(&call.services.request_backup(call.rest, task).await?)
+pub(crate) async fn add_backup(
+    call: Call,
+    _: AddBackup,
+    new: api::NewBackup,
+) -> Result<api::BackupInfo, Failure> {
+    Ok(call.services.add_backup(new).await?)
 }
 
-/// `POST /v1/backup-restore`
-pub(crate) async fn restore(mut call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    let request =
-        call.json(MAX_JSON, r#"{"target": "nas:/mnt/usb", "secrets": {"password": "..."}}"#).await?;
-    Ok(json_lines(call.services.restore_backup(request).await?))
+pub(crate) async fn queue_task(
+    call: Call,
+    params: QueueBackupTask,
+    request: api::BackupRequest,
+) -> Result<api::BackupInfo, Failure> {
+    Ok(call.services.request_backup(params.name, request.task).await?)
 }
 
-/// `GET` and `POST /v1/alerts`
-pub(crate) async fn alerts(mut call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    if call.method != Method::POST {
-        return json(&call.services.alerts().await?);
-    }
-    let new = call.json(MAX_JSON, r#"{"url": "https://ntfy.example.org/topic"}"#).await?;
-    json(&call.services.add_alert(new).await?)
+pub(crate) async fn remove_backup(call: Call, params: RemoveBackup) -> Result<(), Failure> {
+    Ok(call.services.remove_backup(params.name).await?)
 }
 
-/// `POST` and `DELETE /v1/alerts/{id}`
-pub(crate) async fn alert(call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    match call.method {
-        Method::DELETE => call.services.remove_alert(call.rest).await?,
-        _ => call.services.test_alert(call.rest).await?,
-    }
-    Ok(no_content())
+pub(crate) async fn restore(
+    call: Call,
+    _: RestoreBackup,
+    request: api::BackupRestore,
+) -> Result<LineStream<api::BackupRestoreLine>, Failure> {
+    Ok(call.services.restore_backup(request).await?)
+}
+
+pub(crate) async fn alerts(call: Call, _: ListAlerts) -> Result<api::Alerts, Failure> {
+    Ok(call.services.alerts().await?)
+}
+
+pub(crate) async fn add_alert(
+    call: Call,
+    _: AddAlert,
+    new: api::NewAlert,
+) -> Result<api::AlertInfo, Failure> {
+    Ok(call.services.add_alert(new).await?)
+}
+
+pub(crate) async fn test_alert(call: Call, params: TestAlert) -> Result<(), Failure> {
+    Ok(call.services.test_alert(params.id).await?)
+}
+
+pub(crate) async fn remove_alert(call: Call, params: RemoveAlert) -> Result<(), Failure> {
+    Ok(call.services.remove_alert(params.id).await?)
 }

@@ -1,25 +1,27 @@
 //! Files made from what is stored: copy, move, compose.
 
 use kepler_api as api;
+use kepler_api::Durability;
+use kepler_api::endpoint::{ComposeFile, CopyFile, MoveFile};
 use kepler_service::{Description, Piece, Source, WriteRequest};
 use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
 use serde::Deserialize;
-use warp::reply::Response;
 
+use crate::answer::WithHeaders;
 use crate::error::Failure;
-use crate::files::{durability, receipt_response};
+use crate::files::receipt_response;
+use crate::filter::BodyOf;
 use crate::url::version_of;
 use crate::{Call, body, conditions, headers, url};
 
-/// The largest JSON body, in bytes: two names and change.
-const MAX_JSON: usize = 64 << 10;
-/// The most bytes of a compose request.
-const MAX_COMPOSE_JSON: usize = 1 << 20;
-
-/// `POST /v1/copy`
-pub(crate) async fn copy(mut call: Call) -> Result<Response, Failure> {
-    let (raw, to, durability) = copy_request(&mut call).await?;
+pub(crate) async fn copy(
+    call: Call,
+    params: CopyFile,
+    raw: RawCopy,
+) -> Result<WithHeaders<api::Receipt>, Failure> {
+    let durability = raw.durability(params.durability)?;
+    let to = raw.target()?;
     let (from, description) = raw.source()?;
     if matches!(&from, Source::Name(name, None) if *name == to) {
         return Err(same_name(&to));
@@ -27,14 +29,14 @@ pub(crate) async fn copy(mut call: Call) -> Result<Response, Failure> {
     let precondition = conditions::of_write(&call.services, &call.headers, &to).await?;
     let pieces = vec![Piece::Whole(from)];
     let copy = WriteRequest { name: to, pieces, description, precondition, durability, sums: None };
-    receipt_response(call.services.write(copy).await?)
+    Ok(receipt_response(call.services.write(copy).await?))
 }
 
-/// `POST /v1/compose`
-pub(crate) async fn compose(mut call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    let example = r#"{"to": "b", "pieces": [{"from": "a", "offset": 0, "length": 10}, {"text": "end"}]}"#;
-    let request: api::ComposeRequest = call.json(MAX_COMPOSE_JSON, example).await?;
+pub(crate) async fn compose(
+    call: Call,
+    _: ComposeFile,
+    request: api::ComposeRequest,
+) -> Result<WithHeaders<api::Receipt>, Failure> {
     let api::ComposeRequest { to, pieces, content_type, attributes, durability } = request;
     if pieces.len() > api::MAX_PIECES {
         return Err(Failure::bad_parameter(format!("a file has at most {} pieces", api::MAX_PIECES)));
@@ -56,12 +58,16 @@ pub(crate) async fn compose(mut call: Call) -> Result<Response, Failure> {
     let pieces = pieces.collect::<Result<_, Failure>>()?;
     let precondition = conditions::of_write(&call.services, &call.headers, &to).await?;
     let compose = WriteRequest { name: to, pieces, description, precondition, durability, sums: None };
-    receipt_response(call.services.write(compose).await?)
+    Ok(receipt_response(call.services.write(compose).await?))
 }
 
-/// `POST /v1/move`
-pub(crate) async fn rename(mut call: Call) -> Result<Response, Failure> {
-    let (raw, to, durability) = copy_request(&mut call).await?;
+pub(crate) async fn rename(
+    call: Call,
+    params: MoveFile,
+    raw: RawCopy,
+) -> Result<WithHeaders<api::Receipt>, Failure> {
+    let durability = raw.durability(params.durability)?;
+    let to = raw.target()?;
     let (Source::Name(from, version), _) = raw.source()? else {
         return Err(Failure::bad_parameter("a move does not accept cid; use copy"));
     };
@@ -69,7 +75,7 @@ pub(crate) async fn rename(mut call: Call) -> Result<Response, Failure> {
         return Err(same_name(&to));
     }
     let precondition = conditions::of_write(&call.services, &call.headers, &to).await?;
-    receipt_response(call.services.rename(from, version, to, precondition, durability).await?)
+    Ok(receipt_response(call.services.rename(from, version, to, precondition, durability).await?))
 }
 
 fn same_name(name: &Name) -> Failure {
@@ -79,7 +85,7 @@ fn same_name(name: &Name) -> Failure {
 /// The body of a copy or move before its names are checked.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct RawCopy {
+pub(crate) struct RawCopy {
     from: Option<String>,
     version: Option<String>,
     cid: Option<String>,
@@ -90,7 +96,28 @@ struct RawCopy {
     durability: Option<String>,
 }
 
+impl BodyOf<api::CopyRequest> for RawCopy {}
+
 impl RawCopy {
+    /// The durability that the body or the query gives.
+    fn durability(&self, in_query: Option<Durability>) -> Result<Durability, Failure> {
+        let in_body = match self.durability.as_deref() {
+            None => return Ok(in_query.unwrap_or_default()),
+            Some("fast") => Durability::Fast,
+            Some("quorum") => Durability::Quorum,
+            Some("all") => Durability::All,
+            Some(_) => return Err(Failure::bad_parameter("durability must be fast, quorum or all")),
+        };
+        if in_query.is_some_and(|in_query| in_query != in_body) {
+            return Err(Failure::bad_parameter("the query and the body specify different durability levels"));
+        }
+        Ok(in_body)
+    }
+
+    fn target(&self) -> Result<Name, Failure> {
+        url::parse(&self.to).map_err(|f| f.explain("to"))
+    }
+
     /// What is copied, and what is said of it where the file does not say so itself.
     fn source(self) -> Result<(Source, Option<Description>), Failure> {
         let both = "give the source either as from, with an optional version, or as cid, with optional \
@@ -111,17 +138,4 @@ impl RawCopy {
             _ => Err(Failure::bad_parameter(both)),
         }
     }
-}
-
-async fn copy_request(call: &mut Call) -> Result<(RawCopy, Name, api::Durability), Failure> {
-    let query = call.query(&["durability"])?;
-    let raw: RawCopy = call.json(MAX_JSON, r#"{"from": "a", "to": "b", "durability": "quorum"}"#).await?;
-    let durability = match (query.get("durability"), raw.durability.as_deref()) {
-        (Some(a), Some(b)) if a != b => {
-            return Err(Failure::bad_parameter("the query and the body specify different durability levels"));
-        }
-        (a, b) => durability(a.or(b))?,
-    };
-    let to = url::parse(&raw.to).map_err(|f| f.explain("to"))?;
-    Ok((raw, to, durability))
 }

@@ -1,52 +1,40 @@
 //! Calls that exchange something else for a token: the one-time code of a sign-in link, or the password of a share link.
 
 use kepler_api as api;
+use kepler_api::endpoint::{CancelSignIn, CreateSignIn, RedeemSignIn, UnlockLink};
 use kepler_service::{PasswordError, SignInError};
-use kepler_types::access::KeyId;
-use warp::http::{StatusCode, header};
-use warp::reply::Response;
+use warp::http::header;
 
+use crate::Call;
 use crate::access::{key, unauthorized};
 use crate::error::Failure;
-use crate::keys::{MAX_JSON, check_lifetime};
-use crate::{Call, json};
+use crate::keys::check_lifetime;
 
-/// The largest body of a call without a token.
-pub(crate) const MAX_PUBLIC_JSON: usize = 4 << 10;
-
-/// `POST /v1/signins`
-pub(crate) async fn create(mut call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    let new: api::NewSignIn = call.json(MAX_JSON, r#"{"name": "phone"}"#).await?;
+pub(crate) async fn create(
+    call: Call,
+    _: CreateSignIn,
+    new: api::NewSignIn,
+) -> Result<api::CreatedSignIn, Failure> {
     check_lifetime(new.expires_in_secs)?;
-    json(&call.services.create_sign_in(new).await?)
+    Ok(call.services.create_sign_in(new).await?)
 }
 
-/// `POST /v1/signins/redeem`
-pub(crate) async fn redeem(mut call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    let api::RedeemSignIn { code } = call.json(MAX_PUBLIC_JSON, r#"{"code": "..."}"#).await?;
-    json(&api::Token { token: call.shared.services.keys.redeem_sign_in(&code).await? })
+pub(crate) async fn redeem(
+    call: Call,
+    _: RedeemSignIn,
+    request: api::RedeemSignIn,
+) -> Result<api::Token, Failure> {
+    Ok(api::Token { token: call.shared.services.keys.redeem_sign_in(&request.code).await? })
 }
 
-/// `DELETE /v1/signins/{id}`
-pub(crate) async fn cancel(call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    let id: KeyId = call.rest.parse().map_err(|error| Failure::not_found(format!("{error}")))?;
-    call.services.cancel_sign_in(&id).await?;
-    let mut response = Response::default();
-    *response.status_mut() = StatusCode::NO_CONTENT;
-    Ok(response)
+pub(crate) async fn cancel(call: Call, params: CancelSignIn) -> Result<(), Failure> {
+    Ok(call.services.cancel_sign_in(&params.id).await?)
 }
 
-/// `POST /v1/unlock`
-pub(crate) async fn unlock(mut call: Call) -> Result<Response, Failure> {
-    call.query(&[])?;
-    let example = r#"{"token": "ID.SECRET", "password": "..."}"#;
-    let api::Unlock { token, password } = call.json(MAX_PUBLIC_JSON, example).await?;
-    let (id, secret) = key(token.trim().as_bytes()).ok_or(PasswordError::UnknownLink)?;
-    let secret = call.shared.services.keys.unlock(&id, &secret, &password).await?;
-    json(&api::Token { token: format!("{id}.{secret}") })
+pub(crate) async fn unlock(call: Call, _: UnlockLink, request: api::Unlock) -> Result<api::Token, Failure> {
+    let (id, secret) = key(request.token.trim().as_bytes()).ok_or(PasswordError::UnknownLink)?;
+    let secret = call.shared.services.keys.unlock(&id, &secret, &request.password).await?;
+    Ok(api::Token { token: format!("{id}.{secret}") })
 }
 
 impl From<SignInError> for Failure {

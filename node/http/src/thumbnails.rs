@@ -1,28 +1,22 @@
 //! `GET /v1/thumbnails/{name}`
 
 use ::headers::{ContentLength, HeaderMapExt as _};
+use kepler_api::endpoint::{self, GetThumbnail};
 use kepler_service::{ThumbnailError, ThumbnailSize};
-use kepler_types::chunk::ChunkId;
-use kepler_types::version::Dot;
 use warp::http::{StatusCode, header};
 use warp::reply::Response;
 
-use crate::access::THUMBNAIL_PARAMETERS;
 use crate::conditions::{Verdict, etag};
 use crate::error::Failure;
-use crate::url::VERSION;
 use crate::{Call, conditions, set, url};
 
-pub(crate) async fn get(call: Call) -> Result<Response, Failure> {
-    let name = url::decode(&call.rest)?;
-    let query = call.query(&THUMBNAIL_PARAMETERS)?;
-    let size = match query.get("size") {
-        None | Some("small") => ThumbnailSize::Small,
-        Some("large") => ThumbnailSize::Large,
-        Some(_) => return Err(Failure::bad_parameter("size must be small or large")),
+pub(crate) async fn get(call: Call, params: GetThumbnail) -> Result<Response, Failure> {
+    let GetThumbnail { name, size, cid, version, .. } = params;
+    let size = match size {
+        endpoint::ThumbnailSize::Small => ThumbnailSize::Small,
+        endpoint::ThumbnailSize::Large => ThumbnailSize::Large,
     };
-    let cid = query.parsed::<ChunkId>("cid", "a CID")?;
-    let file = call.services.open(&name, query.parsed::<Dot>("version", VERSION)?).await?;
+    let file = call.services.open(&name, url::version_parameter(version)?).await?;
     let dot = file.version.dot;
     let mut response = Response::default();
     match conditions::of_read(&call.headers, &etag(dot), file.version.created_at, None)? {

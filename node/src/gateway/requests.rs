@@ -15,7 +15,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use kepler_base::telemetry::{HttpMetrics, RequestLabels, RouteLabels};
-use kepler_http::routes::Route;
+use kepler_http::routes::Resource;
 use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio_util::sync::CancellationToken;
@@ -124,12 +124,12 @@ impl Measured {
         // A client may send any word.
         let known = ["GET", "HEAD", "PUT", "POST", "PATCH", "DELETE", "OPTIONS"];
         let method = known.into_iter().find(|known| *known == method.as_str()).unwrap_or("OTHER");
-        let route = Route::of(path).map(|(route, _)| route);
+        let resource = Resource::of(path);
         Some(Self {
             metrics: metrics.clone(),
             method,
-            route: route.map_or("other", Route::pattern),
-            content: method == "GET" && route.is_some_and(Route::is_content),
+            route: resource.map_or("other", Resource::pattern),
+            content: method == "GET" && resource.is_some_and(Resource::serves_content),
             started: Instant::now(),
             connection: Arc::clone(connection),
         })

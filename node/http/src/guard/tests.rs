@@ -10,7 +10,7 @@ fn check_one(version: Version, pairs: &[(&'static str, &str)], local: &str) -> R
     }
     let config = Config { hosts: vec!["kepler.example".parse().unwrap()], ..Config::default() };
     let ends = Endpoints { local: local.parse().unwrap(), peer: "192.0.2.1".parse().unwrap(), is_tls: false };
-    check(&mut head, Some(Route::Ring), ends, &config)
+    check(&mut head, Resource::of("/v1/ring"), ends, &config)
 }
 
 #[test]

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use kepler_http::routes::Route;
+use kepler_api::endpoint::OPERATIONS;
+use kepler_http::routes::Resource;
 use serde_json::{Value, json};
 
 use super::accounts::grants;
@@ -241,13 +242,11 @@ async fn everything(gateway: &Gateway) -> Vec<Value> {
 
 #[test]
 fn the_table_has_every_method_of_every_route() {
-    let route = |path: &str| Some(Route::of(path.split('?').next()?)?.0.pattern());
+    let route = |path: &str| Resource::of(path.split('?').next()?).map(Resource::pattern);
     let tried: BTreeSet<_> = rows(REQUESTS).map(|[_, method, path, _]| (route(path), method)).collect();
     // The stream of events never ends, and has a test of its own.
-    for route in Route::all().filter(|route| *route != Route::Events) {
-        for method in route.allow().split(", ").filter(|method| *method != "HEAD") {
-            assert!(tried.contains(&(Some(route.pattern()), method)), "{method} {}", route.pattern());
-        }
+    for operation in OPERATIONS.iter().filter(|operation| operation.id != "FollowEvents") {
+        assert!(tried.contains(&(route(operation.path), operation.method.as_str())), "{}", operation.id);
     }
 }
 

@@ -1,10 +1,10 @@
 //! The API's description against the API.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use kepler_api::endpoint::OPERATIONS;
 use kepler_http::Config;
-use kepler_http::routes::Route;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::client::Gateway;
 
@@ -24,7 +24,7 @@ fn references<'a>(value: &'a Value, found: &mut BTreeSet<&'a str>) {
 async fn the_description_has_every_call_with_the_parameters_that_it_takes() {
     let gateway = Gateway::start(Config::default()).await;
     let description = gateway.get("/v1/openapi.json").await.json();
-    let mut methods: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
+    let mut ids = BTreeSet::new();
     for (path, calls) in description["paths"].as_object().unwrap() {
         for (method, call) in calls.as_object().unwrap() {
             let method = method.to_uppercase();
@@ -45,15 +45,10 @@ async fn the_description_has_every_call_with_the_parameters_that_it_takes() {
                 let detail = answer.json()["detail"].to_string();
                 assert!(detail.contains(&format!("this call accepts {takes}")), "{method} {path}: {detail}");
             }
-            let (route, _) = Route::of(&real).unwrap();
-            methods.entry(route.pattern()).or_default().insert(method);
+            ids.insert(call["operationId"].as_str().unwrap());
         }
     }
-    for route in Route::all().filter(|route| !matches!(route, Route::Page | Route::Asset)) {
-        let allowed: BTreeSet<String> =
-            route.allow().split(", ").filter(|method| *method != "HEAD").map(str::to_owned).collect();
-        assert_eq!(methods.get(route.pattern()), Some(&allowed), "{}", route.pattern());
-    }
+    assert_eq!(ids, OPERATIONS.iter().map(|operation| operation.id).collect());
     let mut found = BTreeSet::new();
     references(&description, &mut found);
     assert!(found.len() > 30, "{found:?}");
@@ -61,4 +56,28 @@ async fn the_description_has_every_call_with_the_parameters_that_it_takes() {
         let place = reference.strip_prefix('#').unwrap();
         assert!(description.pointer(place).is_some(), "{reference} leads nowhere");
     }
+}
+
+#[tokio::test]
+async fn the_description_has_typed_parameters_and_says_what_each_response_means() {
+    let gateway = Gateway::start(Config::default()).await;
+    let description = gateway.get("/v1/openapi.json").await.json();
+    for operation in OPERATIONS {
+        let call = &description["paths"][operation.path][operation.method.as_str().to_lowercase()];
+        let success = &call["responses"][operation.status.to_string()];
+        let parameters = call["parameters"].as_array().unwrap().iter().map(|one| &one["description"]);
+        for text in parameters.chain([&call["summary"], &success["description"]]) {
+            assert!(text.as_str().is_some_and(|text| text.ends_with('.')), "{}: {text}", operation.id);
+        }
+        assert_eq!(success["content"].is_null(), operation.status == 204, "{}", operation.id);
+        if let Some(body) = call["requestBody"]["content"].get("application/json") {
+            assert!(body["example"].is_object(), "{}", operation.id);
+        }
+    }
+    let part = &description["paths"]["/v1/uploads/{id}/{part}"]["put"]["parameters"][1];
+    assert_eq!((&part["in"], &part["schema"]["type"]), (&json!("path"), &json!("integer")));
+    let durability = &description["paths"]["/v1/files/{name}"]["put"]["parameters"][1];
+    assert_eq!(durability["schema"]["enum"], json!(["fast", "quorum", "all"]));
+    assert_eq!(durability.get("required"), None);
+    assert_eq!(description["paths"]["/v1/search"]["get"]["parameters"][0]["required"], true);
 }

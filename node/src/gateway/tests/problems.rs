@@ -1,7 +1,9 @@
 //! What goes wrong, and how it is told.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use kepler_api::endpoint::OPERATIONS;
 use kepler_http::Config;
 use kepler_service::{BodyError, Missing, ReadError, WriteError};
 use kepler_types::chunk::{ChunkId, Codec};
@@ -227,14 +229,23 @@ async fn routing_knows_paths_and_methods() {
         ("GET", "/v1/copy", "POST"),
         ("PUT", "/", "GET, HEAD"),
         ("HEAD", "/v1/events", "GET"),
+        ("HEAD", "/v1/verify", "GET"),
+        ("HEAD", "/v1/handover", "GET, POST"),
+        ("POST", "/_app/a.js", "GET, HEAD"),
+        ("GET", "/v1/users/a", "PATCH, DELETE"),
+        ("PATCH", "/v1/https", "GET, HEAD, PUT, POST, DELETE"),
     ] {
         let answer = gateway.send(&format!("{method} {path} HTTP/1.1\r\nKepler-Client: x"), "").await;
         assert_eq!((answer.status, answer.header("allow")), (405, Some(allow)), "{method} {path}");
     }
-    for route in kepler_http::routes::Route::all() {
-        let path = route.pattern().replace("{name}", "a").replace("{cid}", "a").replace("{node}", "a");
+    for pattern in OPERATIONS.iter().map(|operation| operation.path).collect::<BTreeSet<_>>() {
+        let path = pattern.replace("{name}", "a").replace("{cid}", "a").replace("{node}", "a");
+        // `complete` is also what a PUT would give as the number of a part.
+        let declared =
+            |known: &str| known == pattern || pattern.ends_with("/complete") && known.ends_with("/{part}");
         for method in ["GET", "PUT", "POST", "DELETE"] {
-            let taken = route.allow().split(", ").any(|m| m == method);
+            let taken =
+                OPERATIONS.iter().any(|known| declared(known.path) && known.method.as_str() == method);
             let head = format!("{method} {path} HTTP/1.1\r\nKepler-Client: x");
             if path == "/v1/events" && taken {
                 continue; // It never ends.
