@@ -92,9 +92,7 @@ impl Writer<'_> {
         if !is_head {
             path = labelled(&path, &format!("conflict {}", version.dot));
         }
-        let holes = if let Some(target) = FileMeta::of(&content.attributes).link()
-            && content.size == 0
-        {
+        let holes = if let Some(target) = FileMeta::of_version(version).link() {
             self.tree.begin_link(target, metadata).context("create the link")?;
             Holes::default()
         } else {
