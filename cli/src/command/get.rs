@@ -32,7 +32,8 @@ use kepler_terminal::output::{Output, size};
 use kepler_terminal::report::{Report, ends_all};
 use kepler_terminal::warnings::{Warning, Warnings};
 use kepler_transfer::compare::is_same;
-use kepler_transfer::download::{self, Download, Options, Source, stage, sweep};
+use kepler_transfer::download::{Download, Options, Source};
+use kepler_transfer::stage::{self, stage, sweep};
 use kepler_transfer::{REUSED_ABOVE, Remote, TRANSFERS, look_up};
 use serde::Serialize;
 
@@ -349,7 +350,7 @@ impl Fetcher<'_> {
         let mode = mode.or(old.as_ref().and_then(files::mode).map(|mode| mode & 0o777));
         let similar = if old.is_some() { self.earlier_version(remote, &folder, base).await } else { None };
         let options = Options { similar, ..self.options.clone() };
-        let staging = download::Target { folder: &folder, base, mode, mtime };
+        let staging = stage::Target { folder: &folder, base, mode, mtime };
         let fetched = stage(client, remote, staging, options, bar).await.map_err(damaged::advise)?;
         if !fetched.has_mode {
             warnings.add(Warning::ModeNotSet, &what);

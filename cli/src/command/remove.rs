@@ -8,7 +8,7 @@ use kepler_requests::Client;
 use kepler_requests::given::{as_folder, parse};
 use kepler_terminal::confirm::require_yes;
 use kepler_terminal::output::{Output, count, size};
-use kepler_transfer::download::look_up;
+use kepler_transfer::look_up;
 use serde_json::json;
 
 use super::target::explain_folder;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use kepler_local::boundary::Boundary;
 use kepler_local::item::{Item, Kind, Skipped};
 use kepler_local::platform::{HAS_LINKS, names};
-use kepler_transfer::download::is_partial;
+use kepler_transfer::stage::is_partial;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
 use super::focus::Focus;

@@ -26,7 +26,8 @@ use kepler_requests::Client;
 use kepler_terminal::warnings::{Warning, Warnings};
 use kepler_transfer::Remote;
 use kepler_transfer::compare::is_same;
-use kepler_transfer::download::{Options, Target, is_partial, stage, sweep};
+use kepler_transfer::download::Options;
+use kepler_transfer::stage::{Target, is_partial, stage, sweep};
 
 use super::Change;
 use super::merge::{Action, Reason};

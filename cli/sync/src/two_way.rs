@@ -43,7 +43,7 @@ use kepler_requests::login::user_folder;
 use kepler_requests::{Cause, Client, Failure};
 use kepler_terminal::output::Output;
 use kepler_terminal::report::Report;
-use kepler_transfer::download::is_partial;
+use kepler_transfer::stage::is_partial;
 
 use self::home::Home;
 use self::session::Session;

@@ -5,13 +5,10 @@
 //! | `source`, `ranges` | one verified chunk, requested by its CID or by the file's name |
 //! | `manifest` | the leaves of a file |
 //! | this file | the content of a file in order, from the cluster or from a similar local file |
-//! | `stage`, `sparse` | the partial file that a download resumes, and its final name |
 
 mod manifest;
 mod ranges;
 mod source;
-mod sparse;
-mod stage;
 
 use std::fs::File;
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write};
@@ -31,9 +28,7 @@ use tokio::task::spawn_blocking;
 
 pub use self::manifest::{Leaf, Manifest};
 pub use self::source::{NoManifest, Route, Source};
-pub use self::stage::{Staged, Target, is_partial, stage, sweep};
 use crate::remote::Remote;
-pub use crate::remote::look_up;
 
 /// How many chunks of a file are requested at the same time.
 const IN_FLIGHT: usize = 4;

@@ -11,7 +11,8 @@ use anyhow::{Context as _, Result};
 use kepler_protocol::holes::Holes;
 use kepler_protocol::name::Name;
 use kepler_terminal::output::size;
-use kepler_transfer::download::{Staged, lacks_chunk};
+use kepler_transfer::download::lacks_chunk;
+use kepler_transfer::stage::Staged;
 use serde::Serialize;
 
 /// The bytes of a file name that leave room for the suffix.

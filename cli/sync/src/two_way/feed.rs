@@ -14,7 +14,7 @@ use kepler_protocol::api::{Changes, FileEntry, Me};
 use kepler_protocol::name::Name;
 use kepler_requests::{Client, ErrorExt as _, Failure, files};
 use kepler_sync::{Content, Remote};
-use kepler_transfer::download::look_up;
+use kepler_transfer::look_up;
 
 use super::state::State;
 

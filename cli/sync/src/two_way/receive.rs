@@ -17,8 +17,9 @@ use kepler_protocol::chunk::ChunkId;
 use kepler_requests::{Cause, Client, Failure};
 use kepler_sync::{Content, Entry, Outcome, Remote};
 use kepler_transfer::compare::is_same;
-use kepler_transfer::download::{Options, Target, stage, sweep};
+use kepler_transfer::download::Options;
 use kepler_transfer::look_up;
+use kepler_transfer::stage::{Target, stage, sweep};
 
 use super::disk::{Disk, Place};
 use super::home::id_of;

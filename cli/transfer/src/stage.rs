@@ -2,6 +2,8 @@
 //!
 //! An interrupted download leaves its partial file, and the next download of the same content resumes it.
 
+mod sparse;
+
 use std::ffi::{OsStr, OsString};
 use std::fs::{File, TryLockError};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
@@ -21,9 +23,9 @@ use tokio::sync::{Mutex, MutexGuard};
 use tokio::task::spawn_blocking;
 use unicode_normalization::UnicodeNormalization as _;
 
-use super::sparse::Sparse;
-use super::{Download, Options, Source, lacks_chunk};
+use self::sparse::Sparse;
 use crate::compare::shared_prefix;
+use crate::download::{Download, Options, Source, lacks_chunk};
 use crate::remote::Remote;
 
 /// Where a download goes, and what it looks like there.
