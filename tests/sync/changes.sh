@@ -45,10 +45,11 @@ echo changed | dd of=a/docs/film bs=1 seek=2500000 conv=notrunc status=none
 transfers_under 2200000 both
 echo more >>b/docs/film
 transfers_under 600000 both
+# Only the manifest travels.
 truncate --size 3M a/docs/film
-transfers_under 1 both
+transfers_under 1000 both
 chmod 600 a/docs/film
-transfers_under 1 both
+transfers_under 1000 both
 mv a/docs a/papers
 transfers_under 5000 both
 ok 'only changed chunks travel, and a rename moves no file data'

@@ -2,8 +2,10 @@
 
 content   flips the last bit of a file's bytes
 flaky     does that to every other answer
+cut       breaks off a file's bytes after 1.2 MiB
 manifest  flips the last bit of a manifest node
 old       refuses parameters of /v1/chunks, as older nodes do
+rangeless ignores the header Range
 stall     never sends an answer of 1 MiB or more
 """
 
@@ -27,6 +29,8 @@ class Proxy(BaseHTTPRequestHandler):
         if "old" in faults and path.startswith("v1/chunks/") and "?" in path:
             path += "&unknown=1"
         node = HTTPConnection("127.0.0.1", 3001)
+        if "rangeless" in faults:
+            del self.headers["Range"]
         node.request(self.command, f"/{path}", headers=dict(self.headers))
         answer = node.getresponse()
         body = bytearray(answer.read())
@@ -40,7 +44,7 @@ class Proxy(BaseHTTPRequestHandler):
             if name.lower() != "transfer-encoding":
                 self.send_header(name, value)
         self.end_headers()
-        self.wfile.write(body)
+        self.wfile.write(body[:1_258_291] if "cut" in faults else body)
 
     def do_HEAD(self):
         self.do_GET()

@@ -48,6 +48,12 @@ for node in new old; do
 done
 refuses 'invalid response' through manifest get shared/film film
 
+refuses 'invalid response' through content get shared/film resumed
+through rangeless get shared/film resumed --json | jq --exit-status '.resumed > 0' >/dev/null
+cmp uneven resumed
+through cut cat shared/film | cmp uneven
+ok 'a download goes on behind a proxy that ignores Range, or that breaks responses off'
+
 kepler put even shared/film --quiet
 kepler rm shared/film >/dev/null
 refuses 'invalid response' through content get shared/film film --version "$uneven_version"

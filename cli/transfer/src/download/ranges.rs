@@ -35,7 +35,9 @@ impl<'a> Ranges<'a> {
         let mut failover = self.client.failover();
         loop {
             let is_run = run_end > range.end;
-            let mut body = match open.take().filter(|body| body.covers(&range)) {
+            let reused = open.take().filter(|body| body.covers(&range));
+            let is_alone = !is_run && reused.is_none();
+            let mut body = match reused {
                 Some(body) => body,
                 None => match self.request(range.start..run_end).await {
                     // The chunk that is lost may be a later one.
@@ -56,7 +58,7 @@ impl<'a> Ranges<'a> {
             let Some(failure @ Failure::Unreachable { .. }) = error.failure() else { return Err(error) };
             self.client.nodes.pass_over(body.node);
             // A node also ends a response when it gets to a lost chunk. Asked for that chunk alone, it says so.
-            if !is_run && !failover.next(failure).await {
+            if is_alone && !failover.next(failure).await {
                 return Err(error);
             }
             run_end = range.end;
