@@ -2,7 +2,7 @@
 git() { command git -c user.name=Test -c user.email=test@example.org -c safe.directory='*' -c gc.autoDetach=false "$@"; }
 
 prepare() {
-  cp -r "$project/cli/src/platform" "$disk/part"
+  cp -r "$project/cli/local/src/platform" "$disk/part"
   cd "$disk/part"
   git init -q
   git add .

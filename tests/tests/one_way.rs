@@ -146,7 +146,7 @@ fn of_parts(imports: &Imports) -> Imports {
 #[test]
 fn no_file_of_a_crate_imports_itself_by_a_detour() {
     let packages =
-        [crates_in("protocol"), crates_in("node"), vec!["cli".into(), "tests/sim".into()]].concat();
+        [crates_in("protocol"), crates_in("node"), crates_in("cli"), vec!["tests/sim".into()]].concat();
     let mut read = 0;
     for package in packages {
         let imports = imports(&modules(&package));
@@ -156,30 +156,30 @@ fn no_file_of_a_crate_imports_itself_by_a_detour() {
     assert!(read > 1_000, "only {read} imports were read");
 }
 
-/// These two are not split into crates, so Cargo does not keep their parts in order.
+/// The simulator is not split into crates, so Cargo does not keep its parts in order.
 #[test]
-fn no_part_of_the_command_line_or_the_simulator_imports_itself_by_a_detour() {
-    for package in ["cli", "tests/sim"] {
-        let parts = of_parts(&imports(&modules(package)));
-        assert!(
-            parts.values().map(BTreeSet::len).sum::<usize>() > 10,
-            "{package}: its imports were not read"
-        );
-        assert_eq!(circle(&parts), None, "{package}: parts in a circle");
-    }
+fn no_part_of_the_simulator_imports_itself_by_a_detour() {
+    let parts = of_parts(&imports(&modules("tests/sim")));
+    assert!(parts.values().map(BTreeSet::len).sum::<usize>() > 10, "its imports were not read");
+    assert_eq!(circle(&parts), None, "parts in a circle");
 }
 
 #[test]
 fn the_command_line_calls_unix_only_in_its_platform_module_and_the_mount() {
-    let mut callers = modules("cli");
-    callers.retain(|_, text| {
-        ["::unix", "os::fd", "rustix::", "libc::", "fuser::"].iter().any(|api| text.contains(api))
-    });
-    let mut callers: Vec<String> = callers.keys().map(|module| module.join("::")).collect();
-    assert!(callers.contains(&"platform::files".to_owned()), "the sources were not read: {callers:?}");
-    callers.retain(|module| {
-        !["platform", "mount", "command::mount"].iter().any(|home| module.starts_with(home))
-    });
+    let mut callers = Vec::new();
+    for package in crates_in("cli") {
+        for (module, text) in modules(&package) {
+            if ["::unix", "os::fd", "rustix::", "libc::", "fuser::"].iter().any(|api| text.contains(api)) {
+                callers.push(format!("{package}/{}", module.join("/")));
+            }
+        }
+    }
+    assert!(
+        callers.contains(&"cli/local/platform/files".to_owned()),
+        "the sources were not read: {callers:?}"
+    );
+    let homes = ["cli/local/platform", "cli/mount/", "cli/command/mount"];
+    callers.retain(|module| !homes.iter().any(|home| module.starts_with(home)));
     assert_eq!(callers, [""; 0]);
 }
 
