@@ -40,12 +40,7 @@ async fn after_an_error_of_the_proxy_success_still_means_stored() -> Result<()> 
     let anna = User { url: proxy.only(), ..user(node, folder.path()) };
     for (loss, status) in [(Loss::BadGateway, "502"), (Loss::GatewayTimeout, "504")] {
         fs::write(folder.path().join("f"), status)?;
-        let put = ["put", "f", "anna/f"];
-        let out = proxy.losing("PUT", loss, || anna.command(&put).output())??;
-        if !out.status.success() {
-            ensure!(text(&out.stderr).contains(status), "{}", text(&out.stderr));
-            anna.exits(0, &put)?;
-        }
+        proxy.losing("PUT", loss, || anna.exits(0, &["put", "f", "anna/f"]))??;
         ensure!(node.get("f").await? == status);
         let files = node.list().await?;
         ensure!(files.len() == 1 && files[0].conflicts == 0, "{files:?}");

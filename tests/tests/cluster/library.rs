@@ -1,0 +1,87 @@
+//! The library `kepler-client`, with a member's key.
+
+use std::fs;
+use std::process::Command;
+
+use anyhow::{Context as _, Result, ensure};
+use futures::TryStreamExt as _;
+use kepler_client::{Client, Effect, ErrorKind, PutOptions};
+use kepler_tests::cluster::{Node, random_bytes};
+use kepler_tests::situations::for_member;
+
+use crate::cli::text;
+
+fn client(node: &Node) -> Result<Client> {
+    Ok(Client::builder(node.url()).token(node.member_key().context("a member is signed in")?).build()?)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_example_adds_to_a_note() -> Result<()> {
+    let cluster = for_member(1).await?;
+    let node = &cluster.nodes[0];
+    let mut example = Command::new(env!("CARGO_BIN_EXE_notes-example"));
+    example
+        .arg("anna")
+        .env("KEPLER_URL", node.url())
+        .envs(node.member_key().map(|key| ("KEPLER_TOKEN", key)));
+    for size in [5, 10] {
+        let out = example.output()?;
+        let expected = format!("anna/shopping.txt has {size} bytes");
+        ensure!(text(&out.stdout).contains(&expected), "{}{}", text(&out.stdout), text(&out.stderr));
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn files_go_both_ways_in_a_spawned_task() -> Result<()> {
+    let cluster = for_member(1).await?;
+    let client = client(&cluster.nodes[0])?;
+    let work = async move {
+        let folder = tempfile::tempdir()?;
+        let film = random_bytes(1, 5 << 20);
+        fs::write(folder.path().join("film"), &film)?;
+        let stored = client.put_file("anna/film", folder.path().join("film"), PutOptions::new()).await?;
+        ensure!(client.stat("anna/film").await? == Some(stored.clone()));
+        ensure!(client.list("anna/f").try_collect::<Vec<_>>().await? == [stored.clone()]);
+
+        let mut fetched = Vec::new();
+        ensure!(client.get("anna/film", &mut fetched).await? == stored && fetched == film);
+        fs::write(folder.path().join("copy"), "older")?;
+        client.get_file("anna/film", folder.path().join("copy")).await?;
+        ensure!(fs::read(folder.path().join("copy"))? == film);
+
+        client.delete("anna/film").await?;
+        ensure!(client.stat("anna/film").await?.is_none());
+        Ok(())
+    };
+    tokio::spawn(work).await?
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_error_says_what_to_do_and_whether_anything_changed() -> Result<()> {
+    let mut cluster = for_member(1).await?;
+    let client = client(&cluster.nodes[0])?;
+    let refusal = async |name: &str, options| match client.put(name, "text", options).await {
+        Ok(_) => None,
+        Err(error) => Some((error.kind(), error.effect())),
+    };
+    let refused = |kind| Some((kind, Effect::NotApplied));
+    assert_eq!(refusal("anna/f", PutOptions::new().if_absent()).await, None);
+    assert_eq!(
+        refusal("anna/f", PutOptions::new().if_absent()).await,
+        refused(ErrorKind::PreconditionFailed)
+    );
+    assert_eq!(refusal("outside", PutOptions::new()).await, refused(ErrorKind::PermissionDenied));
+    assert_eq!(refusal("anna/../f", PutOptions::new()).await, refused(ErrorKind::InvalidInput));
+    let missing = client.get("anna/missing", &mut Vec::new()).await;
+    ensure!(missing.is_err_and(|error| error.kind() == ErrorKind::NotFound));
+    ensure!(Client::builder("").build().is_err_and(|error| error.kind() == ErrorKind::InvalidInput));
+
+    cluster.nodes[0].kill();
+    let unreachable = Client::builder(cluster.nodes[0].url()).build()?.delete("anna/f").await;
+    assert_eq!(
+        unreachable.err().map(|error| (error.kind(), error.effect())),
+        refused(ErrorKind::Unavailable)
+    );
+    Ok(())
+}
