@@ -33,7 +33,7 @@ use kepler_protocol::api::endpoint::GetMe;
 
 pub use self::call::Call;
 pub use self::failover::Failover;
-pub use self::json::read_json;
+use self::json::read_json;
 pub use self::lines::LineReader;
 pub use self::listings::{Page, files, paged};
 pub use self::members::has_open_gateway;

@@ -25,7 +25,6 @@ mod notice;
 
 pub use self::client::{
     Call, Client, Failover, LineReader, Page, SILENCE, files, has_open_gateway, paged, peer_certificate,
-    read_json,
 };
 pub use self::condition::Condition;
 pub use self::failure::{Cause, Effect, ErrorExt, Failure};

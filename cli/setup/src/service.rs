@@ -14,6 +14,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use kepler_local::platform::users::{self, User};
 use kepler_local::platform::{files, process};
 use kepler_protocol::api::LEFT_FILE;
+use kepler_protocol::api::endpoint::{CheckLiveness, Endpoint as _};
 use kepler_requests::Failure;
 use kepler_requests::login::user_folder;
 
@@ -411,7 +412,7 @@ fn answers(gateway: SocketAddr) -> bool {
     let patience = Duration::from_secs(1);
     let exchange = TcpStream::connect_timeout(&gateway, patience).and_then(|mut stream| {
         stream.set_read_timeout(Some(patience))?;
-        stream.write_all(b"HEAD /healthz HTTP/1.0\r\n\r\n")?;
+        stream.write_all(format!("HEAD {} HTTP/1.0\r\n\r\n", CheckLiveness.target()).as_bytes())?;
         stream.read(&mut [0; 512])
     });
     exchange.is_ok()

@@ -13,10 +13,10 @@ const MAX_LINE: usize = 1 << 20;
 
 /// A successful response whose lines are still to be read.
 pub struct LineReader<'a, T> {
-    pub(super) client: &'a Client,
-    pub(super) response: Response,
+    client: &'a Client,
+    response: Response,
     /// Returns `None` for a line that is skipped.
-    pub(super) parse: fn(&str) -> Result<Option<T>>,
+    parse: fn(&str) -> Result<Option<T>>,
 }
 
 impl<'a, T: DeserializeOwned> Call<'a, Lines<T>> {

@@ -121,7 +121,7 @@ impl Client {
     }
 
     /// The failure when no response arrived, or it broke off.
-    pub fn unreachable(&self, error: &reqwest::Error) -> Failure {
+    pub(super) fn unreachable(&self, error: &reqwest::Error) -> Failure {
         let mut reason = error.to_string();
         let mut source = std::error::Error::source(error);
         while let Some(cause) = source {
@@ -159,7 +159,7 @@ impl Client {
     }
 
     /// The failure when a node's report of a long operation ends without a result.
-    pub fn interrupted(&self) -> Failure {
+    pub(super) fn interrupted(&self) -> Failure {
         Failure::Interrupted(self.nodes.to_string())
     }
 }
