@@ -28,6 +28,31 @@ pub struct Entry {
     fetched: Option<Box<Base>>,
     /// Whether the user has approved its deletion.
     pub(crate) may_delete: bool,
+    /// Whether its deletion is part of a question that the user has not answered.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_held: bool,
+    /// See [`Entry::is_kept`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_kept: bool,
+    /// What it takes over from its old path, if the move of its folder has taken effect.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    heritage: Option<Box<Heritage>>,
+    /// A version that was deleted or emptied, and that the user wants back.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    wanted_back: Option<String>,
+    /// Whether the store also has a folder of this file's name. No disk can hold both.
+    #[serde(skip)]
+    pub is_in_the_way: bool,
+}
+
+/// The base of a path in a folder that is being moved.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Heritage {
+    base: Base,
+    /// What the store has at the new path once the folder is moved.
+    arrived: Option<Content>,
+    /// Whether the disk lacked the old path. Otherwise, if it lacks the new one, the local folder was not renamed.
+    was_absent: bool,
 }
 
 /// The condition of a write.
@@ -58,6 +83,15 @@ pub enum Step {
         /// The index of that entry.
         from: usize,
     },
+    /// Move another folder of the store, with everything in it, to this name.
+    MoveFolder {
+        /// The index of that folder's entry.
+        from: usize,
+    },
+    /// Give the stored file a conflict name, because a folder has the same name.
+    MoveAside,
+    /// Store the version [`Entry::wanted_back`] again, under [`Entry::expect`].
+    Revive,
     /// Delete the name under [`Entry::expect`].
     DeleteRemote,
     /// Create or replace the local file.
@@ -66,6 +100,21 @@ pub enum Step {
     SetMode,
     /// Move the local file to the trash, or remove the folder if it is empty.
     DeleteLocal,
+    /// Rename another local folder, with everything in it, to this name, which must be free.
+    RenameFolder {
+        /// The index of that folder's entry.
+        from: usize,
+    },
+}
+
+impl Step {
+    /// The index of the entry with the old name, for a step that renames.
+    pub const fn source(self) -> Option<usize> {
+        match self {
+            Self::Move { from } | Self::MoveFolder { from } | Self::RenameFolder { from } => Some(from),
+            _ => None,
+        }
+    }
 }
 
 /// The result of a step that succeeded.
@@ -93,6 +142,10 @@ pub enum Outcome {
         /// Whether a version became a conflict copy.
         has_copies: bool,
     },
+    /// A side changed, and the next scan or the feed will say how.
+    Changed,
+    /// The store no longer has the version that was wanted back.
+    Lost,
 }
 
 /// The user's answer to a pause.
@@ -118,7 +171,8 @@ impl Entry {
 
     /// Whether no tree has the path, so that the entry can be dropped.
     pub fn is_empty(&self) -> bool {
-        self.local.is_none() && self.remote.is_none() && self.base.is_none() && self.sent.is_empty()
+        let has_intent = !self.sent.is_empty() || self.heritage.is_some() || self.wanted_back.is_some();
+        self.local.is_none() && self.remote.is_none() && self.base.is_none() && !has_intent
     }
 
     /// Whether the entry needs no attention until a side changes.
@@ -126,14 +180,23 @@ impl Entry {
         self.step().is_none() && !self.clone().reconcile()
     }
 
-    /// The entry to plan for a client that may not write. It follows the head of a conflict, and none of its writes is in doubt.
+    /// The entry to plan for a client that may not write. It follows the head of a conflict, fetches again what was deleted
+    /// locally, and none of its writes is in doubt.
     #[must_use]
     pub fn for_reader(self) -> Self {
         Self {
+            base: if self.local.is_some() { self.base } else { None },
             remote: self.remote.map(|remote| Remote { has_conflicts: false, ..remote }),
             sent: Vec::new(),
+            wanted_back: None,
+            is_in_the_way: false,
             ..self
         }
+    }
+
+    /// The version that [`Step::Revive`] brings back.
+    pub fn wanted_back(&self) -> Option<&str> {
+        self.wanted_back.as_deref()
     }
 
     /// The version on which both sides last agreed.
@@ -153,8 +216,24 @@ impl Entry {
     /// The mode of an upload: the stored one, unless the user has changed it here.
     pub fn mode_to_store(&self) -> Option<u32> {
         let mode = self.local.as_ref()?.mode;
-        let Some(base) = self.base.as_ref().filter(|base| base.local_mode == mode) else { return mode };
+        let is_unchanged = |base: &&Base| mode.is_none() || base.local_mode == mode;
+        let Some(base) = self.base.as_ref().filter(is_unchanged) else { return mode };
         self.remote.as_ref().map_or(base.remote_mode, |remote| remote.mode).or(mode)
+    }
+
+    /// The mode that a download or [`Step::SetMode`] gives the local file. A change on one side wins. If both sides changed it,
+    /// or never agreed on one, the stored mode wins, but a private file stays private.
+    pub fn mode_to_apply(&self) -> Option<u32> {
+        let remote = self.remote.as_ref()?.mode?;
+        let (Some(local), Some(base)) = (self.local.as_ref().and_then(|local| local.mode), &self.base) else {
+            return Some(remote);
+        };
+        Some(match (base.local_mode == Some(local), base.remote_mode == Some(remote)) {
+            (true, _) => remote,
+            (false, true) => local,
+            (false, false) if local & 0o077 == 0 => remote & 0o700,
+            (false, false) => remote,
+        })
     }
 
     /// Takes the state from a listing after a gap in the feed.
@@ -174,18 +253,60 @@ impl Entry {
         self.finish(Outcome::Gone);
     }
 
-    /// Applies the user's answer to a pause that named this path.
+    /// Notes that the user is asked about this path's deletion. It then waits for the answer, however long that takes.
+    pub const fn hold(&mut self) {
+        self.is_held = true;
+    }
+
+    /// Whether the user is asked about this path's deletion.
+    pub const fn is_held(&self) -> bool {
+        self.is_held
+    }
+
+    /// Whether the user has answered that this path is to be kept, and it has not been copied back yet.
+    pub const fn is_kept(&self) -> bool {
+        self.is_kept
+    }
+
+    /// Applies the user's answer to a question that named this path.
     pub fn answer(&mut self, answer: Answer) {
+        self.is_held = false;
         if self.local_content() == self.remote_content() {
             return;
         }
-        match answer {
-            Answer::Keep => self.rebase(None),
-            Answer::Apply => {
+        let is_emptied = self.empties(self.step());
+        match (answer, self.base.as_mut(), &self.local, &self.remote) {
+            // The side that has the empty file counts as unchanged.
+            (Answer::Keep, Some(base), Some(local), Some(remote)) if is_emptied => {
+                if local.content.is_empty_file() {
+                    base.content = local.content.clone();
+                    base.version.clear();
+                } else {
+                    base.content = remote.content.clone();
+                    base.version.clone_from(&remote.version);
+                }
+                base.trust = Trust::Confirmed;
+            }
+            (Answer::Keep, ..) => {
+                self.rebase(None);
+                self.is_kept = true;
+            }
+            (Answer::Apply, ..) => {
                 self.finish(Outcome::Ended(true));
                 self.may_delete = true;
             }
         }
+    }
+
+    /// The user wants back a version that this sync has already deleted or emptied.
+    pub fn want_back(&mut self, version: String) {
+        self.wanted_back = Some(version);
+        self.is_kept = true;
+    }
+
+    /// The store cannot read its copy of this file, so the local one is sent again.
+    pub fn send_again(&mut self) {
+        self.begin(Step::Upload);
     }
 
     /// Advances the base as far as that takes no action, and returns whether the entry changed. Both sides must have been
@@ -198,6 +319,13 @@ impl Entry {
         {
             self.rebase(Some(Base { local_mode, ..*fetched }));
         }
+        if let Some(heritage) = self.heritage.take() {
+            self.take_over(*heritage);
+        }
+        let is_void = |content: Option<&Content>| content.is_none_or(Content::is_empty_file);
+        if !is_void(self.local_content()) || !is_void(self.remote_content()) {
+            self.wanted_back = None;
+        }
         let agree = self.local_content() == self.remote_content();
         let is_ours = self.sent.iter().any(|sent| sent.as_ref() == self.remote_content());
         let is_rewritten = self.local.is_some() && self.remote_content() == self.base_content();
@@ -205,8 +333,11 @@ impl Entry {
             self.finish(Outcome::Ended(true));
         } else if agree || is_ours || is_rewritten {
             let mut base = self.remote.as_ref().map(|remote| Base::of(remote, local_mode));
-            if let Some((base, old)) = base.as_mut().zip(self.base.as_ref()) {
-                (base.local_mode, base.remote_mode) = (old.local_mode, old.remote_mode);
+            match (&mut base, &self.base) {
+                (Some(base), Some(old)) => base.take_modes_of(old),
+                // Both sides have the file, and have never agreed on its mode.
+                (Some(base), None) if agree && base.has_two_modes() => base.forget_modes(),
+                _ => {}
             }
             self.rebase(base);
         }
@@ -220,12 +351,17 @@ impl Entry {
                 None => self.sent.clear(),
             }
         }
+        if !matches!(self.step(), Some(Step::DeleteLocal | Step::DeleteRemote | Step::CheckHistory))
+            && !self.empties(self.step())
+        {
+            self.is_held = false;
+        }
         *self != before
     }
 
     /// Notes a step before it is taken, so that its effect is recognized after a crash or a lost answer. The old name
     /// of a move begins [`Step::DeleteRemote`].
-    pub fn begin(&mut self, step: Step) {
+    pub(crate) fn begin(&mut self, step: Step) {
         match step {
             Step::Upload | Step::Move { .. } | Step::DeleteRemote if !Bug::ForgetsSent.is_planted() => {
                 let content = self.local_content().cloned();
@@ -241,12 +377,49 @@ impl Entry {
     }
 
     /// Undoes [`Entry::begin`] for a step that certainly had no effect. `planned` is the entry before it.
-    pub fn withdraw(&mut self, planned: &Self) {
+    pub(crate) fn withdraw(&mut self, planned: &Self) {
         self.sent.clone_from(&planned.sent);
     }
 
+    /// What this path passes on if its folder is moved, and the store then has `arrived` at the new path.
+    pub(crate) fn heritage(&self, arrived: Option<&Content>) -> Option<Heritage> {
+        Some(Heritage {
+            base: self.base.clone()?,
+            arrived: arrived.cloned(),
+            was_absent: self.local.is_none(),
+        })
+    }
+
+    pub(crate) fn inherit(&mut self, heritage: Heritage) {
+        self.heritage = Some(Box::new(heritage));
+    }
+
+    pub(crate) fn disinherit(&mut self) {
+        self.heritage = None;
+    }
+
+    /// Records the result of a step that was planned for the entry `planned`. The feed may have been read since.
+    pub(crate) fn conclude(&mut self, planned: &Self, outcome: Outcome) {
+        let is_current = self.remote == planned.remote;
+        if !is_current && matches!(outcome, Outcome::Ended(_)) {
+            return;
+        }
+        // A gap in the feed since the plan has marked the base that the step makes.
+        let doubt = self.fetched.as_deref().or(self.base.as_ref()).map(|base| base.trust);
+        let is_applied = matches!(outcome, Outcome::Applied(_));
+        let current = std::mem::replace(&mut self.remote, planned.remote.clone());
+        self.finish(outcome);
+        self.remote = current;
+        if let Some((base, trust)) = self.base.as_mut().zip(doubt)
+            && is_applied
+            && !is_current
+        {
+            base.trust = trust;
+        }
+    }
+
     /// Records the result of a step. The old name of a move is [`Outcome::Gone`].
-    pub fn finish(&mut self, outcome: Outcome) {
+    pub(crate) fn finish(&mut self, outcome: Outcome) {
         // A backup may be older than a write and still know the cursor.
         let trust = if Bug::TrustsReceipt.is_planted() { Trust::Confirmed } else { Trust::Unchecked };
         match outcome {
@@ -265,7 +438,11 @@ impl Entry {
                 self.rebase(from.base.map(|base| Base { version, trust, ..base }))
             }
             Outcome::Applied(local) => {
-                self.rebase(self.remote.as_ref().map(|remote| Base::of(remote, local.mode)));
+                // A merged mode counts as a local change, which is sent next.
+                let stored_mode = self.remote.as_ref().and_then(|remote| remote.mode);
+                let is_merged = local.mode.is_some() && self.mode_to_apply() != stored_mode;
+                let local_mode = if is_merged { stored_mode } else { local.mode };
+                self.rebase(self.remote.as_ref().map(|remote| Base::of(remote, local_mode)));
                 self.local = Some(local);
             }
             Outcome::SameBytes => {
@@ -277,7 +454,8 @@ impl Entry {
                 self.local = None;
                 self.rebase(None);
             }
-            Outcome::Split { .. } => {}
+            Outcome::Split { .. } | Outcome::Changed => {}
+            Outcome::Lost => self.wanted_back = None,
         }
     }
 
@@ -296,7 +474,13 @@ impl Entry {
         if self.remote.as_ref().is_some_and(|remote| remote.has_conflicts) && !self.is_folder() {
             return Some(Step::SplitConflicts);
         }
+        if self.is_in_the_way {
+            return Some(Step::MoveAside);
+        }
         if self.local_content() == self.remote_content() {
+            if self.wanted_back.is_some() {
+                return Some(Step::Revive);
+            }
             // A new version ends the doubt about an unanswered write. Another machine's could later be taken for it.
             let is_in_doubt = !self.sent.is_empty() && self.local.is_some() && !Bug::KeepsSent.is_planted();
             return self.mode_step().or(is_in_doubt.then_some(Step::Upload));
@@ -315,6 +499,16 @@ impl Entry {
         })
     }
 
+    /// Whether a step replaces a file that has bytes by an empty one.
+    pub(crate) fn empties(&self, step: Option<Step>) -> bool {
+        let (old, new) = match step {
+            Some(Step::Upload) => (self.remote_content(), self.local_content()),
+            Some(Step::Download) => (self.local_content(), self.remote_content()),
+            _ => return false,
+        };
+        matches!(old, Some(Content::File { size: 1.., .. })) && new.is_some_and(Content::is_empty_file)
+    }
+
     pub(crate) fn trust(&self) -> Trust {
         self.base.as_ref().map_or(Trust::Confirmed, |base| base.trust)
     }
@@ -324,10 +518,25 @@ impl Entry {
         if remote.mode != base.remote_mode && remote.mode.is_some() {
             return Some(Step::SetMode);
         }
-        (local.mode != base.local_mode).then_some(Step::Upload)
+        (local.mode.is_some() && local.mode != base.local_mode).then_some(Step::Upload)
     }
 
-    fn base_content(&self) -> Option<&Content> {
+    /// Takes the base of the old path, if both sides show that the folder's move has reached this one.
+    fn take_over(&mut self, Heritage { mut base, arrived, was_absent }: Heritage) {
+        if self.base.is_some()
+            || self.remote_content() != arrived.as_ref()
+            || self.local.is_none() && !was_absent
+        {
+            return;
+        }
+        if let Some(remote) = self.remote.as_ref().filter(|remote| remote.content == base.content) {
+            base.version.clone_from(&remote.version);
+            base.trust = Trust::Confirmed;
+        }
+        self.rebase(Some(base));
+    }
+
+    pub(crate) fn base_content(&self) -> Option<&Content> {
         self.base.as_ref().map(|base| &base.content)
     }
 
@@ -336,7 +545,10 @@ impl Entry {
     }
 
     fn rebase(&mut self, base: Option<Base>) {
-        (self.base, self.fetched, self.may_delete) = (base, None, false);
+        self.base = base;
+        self.fetched = None;
+        self.may_delete = false;
+        self.is_kept = false;
         self.sent.clear();
     }
 }

@@ -4,30 +4,40 @@
 //!
 //! 1. Scan the folder, and read the change feed to its end. Only the feed and listings change the remote tree.
 //! 2. [`Entry::reconcile`] each entry that is not settled, and [`plan()`] them. Leave out the paths whose local state is
-//!    unknown.
-//! 3. For each action, make [`Entry::begin`] durable, act, and record [`Entry::finish`]. An action must fail if its
-//!    side is no longer as the entry says.
+//!    unknown, and those that are [`Busy`].
+//! 3. For each task that the [`Scheduler`] starts, make [`Task::begin`] durable, act, and record [`Task::finish`]. A task must
+//!    fail if its side is no longer as its entry says. The next round may begin while tasks run, but no result is recorded
+//!    between its first and its second step.
 //!
 //! | module | owns |
 //! | --- | --- |
 //! | `trees` | what each tree holds of a path |
 //! | `entry` | the next step of one path, and its bookkeeping |
-//! | `plan` | renames, the order of steps, and when to pause |
+//! | `plan`, `folders` | the order of steps and when to ask the user; renamed folders |
+//! | `schedule`, `task` | when each step starts; the steps that have started |
+//! | `pace` | when a changed file is ready to be sent |
 //! | `save` | which concurrent versions their own writer has replaced |
 //! | `planted` | the bugs that the simulation must find |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
 mod entry;
+mod folders;
+mod pace;
 mod plan;
 mod planted;
 mod save;
+mod schedule;
+mod task;
 mod trees;
 
 #[cfg(test)]
 mod tests;
 
 pub use self::entry::{Answer, Entry, Expect, Outcome, Step};
-pub use self::plan::{Action, DELETION_WINDOW, Folder, Pause, Phase, Plan, plan};
+pub use self::pace::Pace;
+pub use self::plan::{Action, DELETION_WINDOW, Folder, Pause, Phase, Plan, Question, is_git_object, plan};
 pub use self::save::Save;
+pub use self::schedule::{Busy, Scheduler, transfer_size};
+pub use self::task::{Entries, Task};
 pub use self::trees::{Content, Local, Remote};

@@ -1,7 +1,7 @@
-//! Turns the entries that differ into ordered actions, or into a pause.
+//! Turns the entries that differ into ordered actions, and into a question if some look like an accident.
 //!
-//! A local rename becomes a move in the store. A remote rename becomes a delete and a later download, for which the
-//! client takes the file back out of its trash. That order also frees the name on a disk that ignores case.
+//! A renamed file becomes a move in the store. On a disk it becomes a delete and a later download, for which the client takes
+//! the file back out of its trash. That order also frees the name on a disk that ignores case.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -9,15 +9,16 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::entry::{Entry, Step};
+use crate::folders::{Rename, Side, renames, within};
 use crate::trees::{Content, Trust};
 
 /// The period over which deletions add up.
 pub const DELETION_WINDOW: Duration = Duration::from_secs(600);
 
-/// More deletions than this always pause.
+/// More deletions than this always need an answer.
 const MANY: u64 = 1_000;
 
-/// From this many on, deleting half of the folder pauses.
+/// From this many on, deleting half of the folder needs an answer.
 const SEVERAL: u64 = 20;
 
 /// What the planner needs to know of the whole folder.
@@ -28,15 +29,30 @@ pub struct Folder<'a> {
     pub recent_deletions: u64,
     /// Whether a settled file has this content.
     pub has_settled: &'a dyn Fn(&Content) -> bool,
+    /// Whether a file was created within [`DELETION_WINDOW`], as temporary files are.
+    pub is_young: &'a dyn Fn(&str) -> bool,
+    /// Whether the store has any name in this folder, or its marker.
+    pub is_stored: &'a dyn Fn(&str) -> bool,
+    /// Whether this folder may be moved as a whole. If that has failed, its files are moved one by one.
+    pub may_move: &'a dyn Fn(&str) -> bool,
 }
 
 /// What to do next.
-#[derive(Debug, PartialEq, Eq)]
-pub enum Plan {
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Plan {
     /// These, in the order of their phases.
-    Act(Vec<Action>),
-    /// Nothing, until the user has answered for the entries with these indexes.
-    Pause(Pause, Vec<usize>),
+    pub actions: Vec<Action>,
+    /// What has to wait for the user. It holds up no other path.
+    pub question: Option<Question>,
+}
+
+/// Changes that are not carried out until the user has answered.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Question {
+    /// Why.
+    pub pause: Pause,
+    /// The indexes of their entries. For a mass deletion, the client calls [`Entry::hold`] on them.
+    pub held: Vec<usize>,
 }
 
 /// Why the user has to decide.
@@ -45,7 +61,7 @@ pub enum Plan {
 pub enum Pause {
     /// The store lacks versions that it had, and history does not show that they ended.
     Unexplained,
-    /// Too many files would be deleted.
+    /// Too many files would be deleted or emptied.
     MassDeletion {
         /// On the disk.
         local: u64,
@@ -67,21 +83,27 @@ pub struct Action {
     pub is_deletion: bool,
 }
 
-/// A phase ends before the next begins.
+/// The order of steps. The [`Scheduler`](crate::Scheduler) has the exact rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
-    /// Conflicts, history, and new folders in the store.
+    /// Conflicts, history, and moves of whole folders.
     Prepare,
-    /// Moves and deletes of files.
+    /// Moves of files, deletes of local files, and deletes in the store that free a name.
     Remove,
-    /// Deletes of folders in the store.
+    /// Deletes of folders in the store that free a name.
     RemoveMarkers,
     /// Deletes of local folders, the innermost first.
     RemoveFolders,
     /// New local folders, the outermost first.
     MakeFolders,
+    /// New folders in the store.
+    MakeMarkers,
     /// Uploads and downloads.
     Transfer,
+    /// The other deletes of files in the store.
+    Discard,
+    /// The other deletes of folders in the store.
+    DiscardMarkers,
 }
 
 impl Phase {
@@ -95,34 +117,77 @@ impl Phase {
 pub fn plan(entries: &[Entry], folder: &Folder<'_>) -> Plan {
     debug_assert!(entries.is_sorted_by_key(|entry| &entry.path));
     let mut steps: Vec<_> = entries.iter().map(Entry::step).collect();
-    // Nothing is changed while the store may be an old copy, or another cluster.
     let (doubted, unchecked): (Vec<_>, Vec<_>) =
         having(&steps, Step::CheckHistory).partition(|at| entries[*at].trust() == Trust::Doubted);
     if !unchecked.is_empty() {
-        let check =
-            |entry| Action { entry, step: Step::CheckHistory, phase: Phase::Prepare, is_deletion: false };
-        return Plan::Act(unchecked.into_iter().map(check).collect());
+        // The checks decide what was renamed or deleted. Only an edit is certain until then.
+        for (at, (step, entry)) in steps.iter_mut().zip(entries).enumerate() {
+            let is_edit = *step == Some(Step::Upload) && entry.remote.is_some() && !entry.empties(*step);
+            if !is_edit && unchecked.binary_search(&at).is_err() {
+                *step = None;
+            }
+        }
+        return Plan { actions: order(entries, &steps, folder), question: None };
     }
-    if doubted.iter().any(|at| !entries[*at].is_folder()) {
-        return Plan::Pause(Pause::Unexplained, doubted);
-    }
-    // Only an empty folder is ever removed, which is not worth a pause.
-    doubted.into_iter().for_each(|at| steps[at] = Some(Step::DeleteLocal));
+    // Only an empty folder is ever removed, which is not worth a question.
+    let is_unexplained = doubted.iter().any(|at| !entries[*at].is_folder());
+    doubted.iter().for_each(|at| steps[*at] = (!is_unexplained).then_some(Step::DeleteLocal));
+    match_folders(entries, &mut steps, folder);
     keep_needed_folders(entries, &mut steps);
     match_renames(entries, &mut steps);
-    let actions = order(entries, &steps, folder);
-    let count =
-        |step| actions.iter().filter(|action| action.is_deletion && action.step == step).count() as u64;
-    let (local, remote) = (count(Step::DeleteLocal), count(Step::DeleteRemote));
+    let mut actions = order(entries, &steps, folder);
+    let mass_deletion = hold_mass_deletion(entries, &mut actions, folder);
+    let unexplained = is_unexplained.then_some(Question { pause: Pause::Unexplained, held: doubted });
+    Plan { actions, question: unexplained.or(mass_deletion) }
+}
+
+/// Takes the deletions out of `actions` if they are too many, or if the user has been asked about some of them.
+fn hold_mass_deletion(entries: &[Entry], actions: &mut Vec<Action>, folder: &Folder<'_>) -> Option<Question> {
+    let deletions = || actions.iter().filter(|action| action.is_deletion);
+    let local =
+        deletions().filter(|action| matches!(action.step, Step::DeleteLocal | Step::Download)).count() as u64;
+    let remote = deletions().count() as u64 - local;
+    let counted = deletions().filter(|action| !is_git_object(&entries[action.entry].path)).count() as u64;
     let approved = entries.iter().filter(|entry| entry.may_delete && !entry.is_folder()).count() as u64;
-    if is_mass_deletion(local + remote, folder.recent_deletions, folder.files.saturating_sub(approved)) {
-        let is_held = |action: &&Action| {
-            action.is_deletion || matches!(action.phase, Phase::RemoveMarkers | Phase::RemoveFolders)
-        };
-        let held = actions.iter().filter(is_held).map(|action| action.entry).collect();
-        return Plan::Pause(Pause::MassDeletion { local, remote }, held);
+    let is_open = deletions().any(|action| entries[action.entry].is_held);
+    if !is_open && !is_mass_deletion(counted, folder.recent_deletions, folder.files.saturating_sub(approved))
+    {
+        return None;
     }
-    Plan::Act(actions)
+    let is_held = |action: &mut Action| {
+        let removes_folder = entries[action.entry].is_folder()
+            && matches!(action.step, Step::DeleteLocal | Step::DeleteRemote);
+        action.is_deletion || removes_folder && !entries[action.entry].may_delete
+    };
+    let held = actions.extract_if(.., is_held).map(|action| action.entry).collect();
+    Some(Question { pause: Pause::MassDeletion { local, remote }, held })
+}
+
+/// `git gc` deletes thousands of these after it has packed them. An accident deletes other files too.
+pub fn is_git_object(path: &str) -> bool {
+    path.starts_with(".git/objects/") || path.contains("/.git/objects/")
+}
+
+/// Replaces the steps in a renamed folder by one move. What else has changed in it is planned in the next round.
+fn match_folders(entries: &[Entry], steps: &mut [Option<Step>], folder: &Folder<'_>) {
+    let sent = renames(entries, Side::Local, |from, to| (folder.may_move)(from) && !(folder.is_stored)(to));
+    // While names remain in the old folder, it was not moved as a whole, or its move is still under way.
+    let received =
+        renames(entries, Side::Remote, |from, _| (folder.may_move)(from) && !(folder.is_stored)(from));
+    let moves = sent.into_iter().map(|rename| (Step::MoveFolder { from: rename.from }, rename));
+    let renames = received.into_iter().map(|rename| (Step::RenameFolder { from: rename.from }, rename));
+    let mut is_taken = vec![false; entries.len()];
+    for (step, Rename { from, to }) in moves.chain(renames) {
+        let affected = || within(entries, from).chain(within(entries, to));
+        if affected().any(|at| is_taken[at]) {
+            continue;
+        }
+        for at in affected() {
+            is_taken[at] = true;
+            steps[at] = None;
+        }
+        steps[to] = Some(step);
+    }
 }
 
 fn having(steps: &[Option<Step>], step: Step) -> impl Iterator<Item = usize> {
@@ -165,12 +230,22 @@ fn order(entries: &[Entry], steps: &[Option<Step>], folder: &Folder<'_>) -> Vec<
         having(steps, Step::Download).filter_map(|at| entries[at].remote_content()).collect();
     // The feed may show the new name of a move a round before the end of the old one.
     let stays = |content: &Content| arriving.contains(content) || (folder.has_settled)(content);
+    let needed = NeededNames::of(entries, steps);
     let action = |(at, entry): (usize, &Entry)| {
         let step = steps[at]?;
         let removes = step == Step::DeleteRemote
-            || step == Step::DeleteLocal && !entry.local_content().is_some_and(stays);
-        let is_deletion = removes && !entry.is_folder() && !entry.may_delete;
-        Some(Action { entry: at, step, phase: phase(step, entry.is_folder()), is_deletion })
+            || step == Step::DeleteLocal && !entry.local_content().is_some_and(stays)
+            || entry.empties(Some(step));
+        let is_deletion = removes
+            && !entry.is_folder()
+            && !entry.may_delete
+            && (entry.is_held || !(folder.is_young)(&entry.path));
+        let phase = match phase(step, entry.is_folder()) {
+            Phase::Discard if needed.are_blocked_by(&entry.path) => Phase::Remove,
+            Phase::DiscardMarkers if needed.are_blocked_by(&entry.path) => Phase::RemoveMarkers,
+            phase => phase,
+        };
+        Some(Action { entry: at, step, phase, is_deletion })
     };
     let mut actions: Vec<_> = entries.iter().enumerate().filter_map(action).collect();
     actions.sort_by_key(|Action { entry, phase, .. }| {
@@ -181,14 +256,44 @@ fn order(entries: &[Entry], steps: &[Option<Step>], folder: &Folder<'_>) -> Vec<
 
 const fn phase(step: Step, is_folder: bool) -> Phase {
     match (step, is_folder) {
-        (Step::CheckHistory | Step::SplitConflicts | Step::KeepBoth, _) | (Step::Upload, true) => {
-            Phase::Prepare
-        }
-        (Step::DeleteRemote, true) => Phase::RemoveMarkers,
+        (Step::CheckHistory | Step::SplitConflicts | Step::KeepBoth | Step::MoveAside | Step::Revive, _)
+        | (Step::MoveFolder { .. } | Step::RenameFolder { .. }, _) => Phase::Prepare,
         (Step::DeleteLocal, true) => Phase::RemoveFolders,
-        (Step::Move { .. } | Step::DeleteRemote | Step::DeleteLocal, _) => Phase::Remove,
+        (Step::Move { .. } | Step::DeleteLocal, _) => Phase::Remove,
         (Step::Download, true) => Phase::MakeFolders,
+        (Step::Upload, true) => Phase::MakeMarkers,
         (Step::Upload | Step::Download | Step::SetMode, _) => Phase::Transfer,
+        (Step::DeleteRemote, false) => Phase::Discard,
+        (Step::DeleteRemote, true) => Phase::DiscardMarkers,
+    }
+}
+
+/// The new names in the store, as a disk that ignores case sees them: in lower case, and without a final slash.
+struct NeededNames(BTreeSet<String>);
+
+impl NeededNames {
+    fn of(entries: &[Entry], steps: &[Option<Step>]) -> Self {
+        if !steps.contains(&Some(Step::DeleteRemote)) {
+            return Self(BTreeSet::new());
+        }
+        let is_new = |(entry, step): &(&Entry, &Option<Step>)| {
+            matches!(step, Some(Step::Upload | Step::Move { .. })) && entry.remote.is_none()
+        };
+        Self(
+            entries
+                .iter()
+                .zip(steps)
+                .filter(is_new)
+                .map(|(entry, _)| entry.path.trim_end_matches('/').to_lowercase())
+                .collect(),
+        )
+    }
+
+    /// Whether some disk could not hold a new name beside `path`.
+    fn are_blocked_by(&self, path: &str) -> bool {
+        let path = path.to_lowercase();
+        let ends = path.match_indices('/').map(|(at, _)| at).chain([path.len()]);
+        ends.into_iter().any(|end| self.0.contains(&path[..end]))
     }
 }
 

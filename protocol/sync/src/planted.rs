@@ -23,6 +23,8 @@ pub enum Bug {
     DeleteWins,
     /// A new listing discards the base.
     ForgetsBase,
+    /// A file is read while a program is writing it.
+    SendsOpenFiles,
 }
 
 impl Bug {

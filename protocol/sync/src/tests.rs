@@ -40,9 +40,18 @@ fn entry(path: &str, [base, here, there]: [u64; 3]) -> Entry {
 }
 
 fn actions(entries: &[Entry], files: u64, recent_deletions: u64) -> Option<Vec<Action>> {
-    match plan(entries, &Folder { files, recent_deletions, has_settled: &|_| false }) {
-        Plan::Act(actions) => Some(actions),
-        Plan::Pause(..) => None,
+    let Plan { actions, question } = plan(entries, &folder(files, recent_deletions));
+    question.is_none().then_some(actions)
+}
+
+fn folder(files: u64, recent_deletions: u64) -> Folder<'static> {
+    Folder {
+        files,
+        recent_deletions,
+        has_settled: &|_| false,
+        is_young: &|_| false,
+        is_stored: &|_| false,
+        may_move: &|_| true,
     }
 }
 
@@ -98,7 +107,10 @@ fn mass_deletions_pause_until_they_are_answered_and_renames_do_not_count() {
             for answer in [Answer::Keep, Answer::Apply] {
                 let mut entries = entries.clone();
                 entries.iter_mut().for_each(|entry| entry.answer(answer));
-                let deletes = actions(&entries, files, recent).unwrap()[0].phase == Phase::Remove;
+                let deletes = matches!(
+                    actions(&entries, files, recent).unwrap()[0].step,
+                    Step::DeleteLocal | Step::DeleteRemote
+                );
                 assert_eq!(deletes, answer == Answer::Apply);
             }
             assert!(actions(&[entries, many("b", count, created)].concat(), files, recent).is_some());

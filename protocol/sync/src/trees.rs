@@ -20,6 +20,13 @@ pub enum Content {
     Folder,
 }
 
+impl Content {
+    /// Whether it is a file without bytes.
+    pub const fn is_empty_file(&self) -> bool {
+        matches!(self, Self::File { size: 0, .. })
+    }
+}
+
 /// A path on the disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Local {
@@ -63,6 +70,22 @@ impl Base {
     pub fn of(remote: &Remote, local_mode: Option<u32>) -> Self {
         let Remote { content, mode, version, .. } = remote.clone();
         Self { content, version, local_mode, remote_mode: mode, trust: Trust::Confirmed }
+    }
+
+    pub const fn take_modes_of(&mut self, other: &Self) {
+        self.local_mode = other.local_mode;
+        self.remote_mode = other.remote_mode;
+    }
+
+    /// Whether both sides have a mode, and these differ.
+    pub fn has_two_modes(&self) -> bool {
+        self.local_mode.zip(self.remote_mode).is_some_and(|(local, remote)| local != remote)
+    }
+
+    /// Makes the modes of both sides count as changed.
+    pub const fn forget_modes(&mut self) {
+        self.local_mode = None;
+        self.remote_mode = None;
     }
 }
 

@@ -6,7 +6,7 @@ use fastrand::Rng;
 
 use super::local;
 use super::store::Store;
-use crate::{Action, Answer, Content, Entry, Folder, Outcome, Plan, Step, plan};
+use crate::{Action, Answer, Content, Entry, Outcome, Plan, Step, plan};
 
 #[derive(Default)]
 pub struct Client {
@@ -53,21 +53,17 @@ impl Client {
             entry.reconcile();
             self.planned.push(entry.clone());
         }
-        let folder = Folder { files: self.state.len() as u64, recent_deletions: 0, has_settled: &|_| false };
-        match plan(&self.planned, &folder) {
-            Plan::Pause(_, held) => {
-                self.has_paused = true;
-                held.into_iter().for_each(|at| self.stored(at).answer(answer));
+        let Plan { actions, question } = plan(&self.planned, &super::folder(self.state.len() as u64, 0));
+        for action in &actions {
+            self.stored(action.entry).begin(action.step);
+            if let Step::Move { from } = action.step {
+                self.stored(from).begin(Step::DeleteRemote);
             }
-            Plan::Act(actions) => {
-                for action in &actions {
-                    self.stored(action.entry).begin(action.step);
-                    if let Step::Move { from } = action.step {
-                        self.stored(from).begin(Step::DeleteRemote);
-                    }
-                }
-                self.actions = actions.into();
-            }
+        }
+        self.actions = actions.into();
+        if let Some(question) = question {
+            self.has_paused = true;
+            question.held.into_iter().for_each(|at| self.stored(at).answer(answer));
         }
     }
 

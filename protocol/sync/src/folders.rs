@@ -1,0 +1,130 @@
+//! Recognizes a renamed folder, on either side, by the files that it still has.
+//!
+//! The other side then renames the folder as a whole. So it keeps its history policy in the store, its excluded files on a
+//! disk, and the changes that were made in it meanwhile.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use crate::entry::Entry;
+use crate::trees::{Content, Trust};
+
+/// How many files of a folder are tried to find its new name.
+const PROBES: usize = 8;
+
+/// How many equal files of one name are considered for each probe.
+const MAX_TWINS: usize = 16;
+
+/// The side on which a folder was renamed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Side {
+    Local,
+    Remote,
+}
+
+impl Side {
+    fn content(self, entry: &Entry) -> Option<&Content> {
+        match self {
+            Self::Local => entry.local_content(),
+            Self::Remote => entry.remote_content(),
+        }
+    }
+
+    const fn other(self) -> Self {
+        match self {
+            Self::Local => Self::Remote,
+            Self::Remote => Self::Local,
+        }
+    }
+
+    /// Whether only this side has the path, and has not had it before.
+    fn has_created(self, entry: &Entry) -> bool {
+        self.content(entry).is_some()
+            && self.other().content(entry).is_none()
+            && entry.base_content().is_none()
+    }
+
+    fn has_removed(self, entry: &Entry) -> bool {
+        let is_known = self == Self::Local || entry.trust() == Trust::Confirmed;
+        self.content(entry).is_none() && entry.base_content().is_some() && is_known
+    }
+}
+
+/// A folder's old and new entry, by their indexes.
+pub struct Rename {
+    pub from: usize,
+    pub to: usize,
+}
+
+/// The folders that were renamed on `side`. `is_possible` gets the old and the new path.
+pub fn renames(entries: &[Entry], side: Side, is_possible: impl Fn(&str, &str) -> bool) -> Vec<Rename> {
+    let is_gone =
+        |entry: &Entry| entry.is_folder() && side.has_removed(entry) && side.other().content(entry).is_some();
+    if !entries.iter().any(is_gone) {
+        return Vec::new();
+    }
+    let mut created = BTreeMap::<_, Vec<&str>>::new();
+    for entry in entries.iter().filter(|entry| !entry.is_folder() && side.has_created(entry)) {
+        created.entry((file_name(&entry.path), side.content(entry))).or_default().push(&entry.path);
+    }
+    let mut found: Vec<Rename> = Vec::new();
+    let mut from = 0;
+    while let Some(old) = entries.get(from) {
+        let is_free =
+            |to: &usize| found.iter().all(|other| !overlap(&entries[other.to].path, &entries[*to].path));
+        let to = is_gone(old).then(|| new_name(entries, from, side, &created)).flatten().filter(is_free);
+        match to.filter(|to| is_possible(&old.path, &entries[*to].path)) {
+            Some(to) => {
+                found.push(Rename { from, to });
+                from = within(entries, from).end;
+            }
+            None => from += 1,
+        }
+    }
+    found
+}
+
+/// The indexes of a folder's entry and of those inside it.
+pub fn within(entries: &[Entry], folder: usize) -> Range<usize> {
+    folder..folder + entries[folder..].partition_point(|entry| entry.path.starts_with(&entries[folder].path))
+}
+
+/// The new folder that has at least half of the files of the folder `from`, unchanged and under the same paths.
+fn new_name(
+    entries: &[Entry],
+    from: usize,
+    side: Side,
+    created: &BTreeMap<(&str, Option<&Content>), Vec<&str>>,
+) -> Option<usize> {
+    let find = |path: &str| entries.binary_search_by(|entry| entry.path.as_str().cmp(path)).ok();
+    let inside = &entries[within(entries, from)];
+    let files: Vec<_> = inside.iter().filter(|entry| !entry.is_folder() && side.has_removed(entry)).collect();
+    let relative = |file: &Entry| file.path[entries[from].path.len()..].to_owned();
+    let mut candidates = Vec::new();
+    for file in files.iter().step_by(files.len().div_ceil(PROBES).max(1)) {
+        let twins = created.get(&(file_name(&file.path), file.base_content())).into_iter().flatten();
+        let suffix = relative(file);
+        candidates.extend(twins.take(MAX_TWINS).filter_map(|path| find(path.strip_suffix(&suffix)?)));
+    }
+    candidates.retain(|to| entries[*to].is_folder() && side.has_created(&entries[*to]));
+    candidates.sort_unstable();
+    candidates.dedup();
+    let matches = |to: usize| {
+        let is_there = |file: &&&Entry| {
+            let new = find(&format!("{}{}", entries[to].path, relative(file)));
+            new.is_some_and(|new| side.content(&entries[new]) == file.base_content())
+        };
+        files.iter().filter(is_there).count()
+    };
+    let (count, to) =
+        candidates.into_iter().rev().map(|to| (matches(to), to)).max_by_key(|(count, _)| *count)?;
+    (2 * count >= files.len()).then_some(to)
+}
+
+fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
+
+fn overlap(one: &str, other: &str) -> bool {
+    one.starts_with(other) || other.starts_with(one)
+}

@@ -1,0 +1,267 @@
+//! Decides when each planned action starts.
+//!
+//! A client may read both sides and plan again while tasks run. Their paths are *busy* from their start until their results
+//! are recorded: a scan skips them, and no plan has them.
+//!
+//! - The phases before the transfers run one after another. Only the upload of an edited file does not wait for them.
+//! - Transfers run in lanes by size, so that a large file never holds up a small one.
+//! - A delete in the store waits for the new files that appeared with it. One of them may be the same file, edited.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use crate::entry::{Entry, Step};
+use crate::plan::{Action, Phase};
+use crate::task::Task;
+use crate::trees::Content;
+
+/// The largest file of each lane in bytes, and how many tasks the lane runs at once. Steps without a transfer use a lane
+/// of their own, which is like the first.
+const LANES: [(u64, usize); 3] = [(1 << 20, 48), (32 << 20, 12), (u64::MAX, 4)];
+
+/// The index of the lane for steps without a transfer.
+const OTHER_STEPS: usize = LANES.len();
+
+/// The queue of one client.
+#[derive(Default)]
+pub struct Scheduler {
+    entries: Vec<Entry>,
+    /// The number of the last plan.
+    round: u64,
+    /// For each pending path, the round in which it appeared.
+    since: BTreeMap<String, u64>,
+    /// The actions before the transfers, in the order of their phases.
+    first: VecDeque<Action>,
+    transfers: [VecDeque<Action>; LANES.len()],
+    /// The actions after the transfers, by the round in which they appeared.
+    last: BTreeMap<u64, VecDeque<Action>>,
+    /// For each round, how many of its new files have yet to be uploaded.
+    arriving: BTreeMap<u64, usize>,
+    /// The started tasks, by the paths of their entries.
+    started: BTreeMap<String, Started>,
+    busy: Busy,
+}
+
+struct Started {
+    phase: Phase,
+    lane: usize,
+    is_running: bool,
+    is_arrival: bool,
+}
+
+/// The paths of the tasks whose results are not recorded yet.
+#[derive(Clone, Default)]
+pub struct Busy {
+    paths: BTreeSet<String>,
+    /// Folders that are being moved, with everything in them.
+    trees: BTreeSet<String>,
+}
+
+impl Busy {
+    /// Whether a task may be changing this path.
+    pub fn covers(&self, path: &str) -> bool {
+        self.paths.contains(path) || self.trees.iter().any(|tree| path.starts_with(tree))
+    }
+
+    fn inside<'a>(&'a self, folder: &'a str) -> impl Iterator<Item = &'a String> {
+        self.paths.range(folder.to_owned()..).take_while(move |path| path.starts_with(folder))
+    }
+}
+
+impl Scheduler {
+    /// Replaces the queue by a new plan. `unready` are new local files that are not planned yet, as they are still being written.
+    ///
+    /// Returns the busy paths that are in the way of a folder's move. The caller should cancel their tasks and plan again.
+    pub fn replan(&mut self, entries: Vec<Entry>, actions: Vec<Action>, unready: &[&str]) -> Vec<String> {
+        self.round += 1;
+        let before = std::mem::take(&mut self.since);
+        let planned = actions.iter().map(|action| entries[action.entry].path.as_str());
+        let pending = planned.chain(unready.iter().copied()).chain(self.started.keys().map(String::as_str));
+        self.since =
+            pending.map(|path| (path.to_owned(), before.get(path).copied().unwrap_or(self.round))).collect();
+        self.clear_queue();
+        let still_arriving = self.started.iter().filter(|(_, task)| task.is_arrival && task.is_running);
+        for path in still_arriving.map(|(path, _)| path.as_str()).chain(unready.iter().copied()) {
+            *self.arriving.entry(self.since[path]).or_default() += 1;
+        }
+        let mut in_the_way = Vec::new();
+        for action in actions {
+            let entry = &entries[action.entry];
+            let since = self.since[&entry.path];
+            if let Step::MoveFolder { from } | Step::RenameFolder { from } = action.step {
+                let count = in_the_way.len();
+                in_the_way.extend(
+                    self.busy.inside(&entries[from].path).chain(self.busy.inside(&entry.path)).cloned(),
+                );
+                if in_the_way.len() > count {
+                    continue;
+                }
+            }
+            if is_arrival(entry, action.step) {
+                *self.arriving.entry(since).or_default() += 1;
+            }
+            match action.phase {
+                Phase::Transfer => self.transfers[lane(entry, action)].push_back(action),
+                Phase::Discard | Phase::DiscardMarkers => {
+                    self.last.entry(since).or_default().push_back(action)
+                }
+                _ => self.first.push_back(action),
+            }
+        }
+        for queue in &mut self.transfers {
+            // What the user has just saved goes before a backlog.
+            queue.make_contiguous().sort_by_cached_key(|action| {
+                let entry = &entries[action.entry];
+                (!is_edit(entry, action.step), Reverse(self.since[&entry.path]))
+            });
+        }
+        self.entries = entries;
+        in_the_way
+    }
+
+    /// The tasks to start now, in this order. Those of a [sequential](Phase::is_sequential) phase must also end in it.
+    pub fn start(&mut self) -> Vec<Task> {
+        let mut tasks = Vec::new();
+        let mut room = self.room(OTHER_STEPS);
+        while room > 0
+            && let Some(action) = self.next_other_step()
+        {
+            tasks.push(self.take(action));
+            room -= 1;
+        }
+        let is_prepared = self.first.is_empty() && !self.has_started(|phase| phase < Phase::Transfer);
+        for lane in 0..LANES.len() {
+            for _ in 0..self.room(lane) {
+                let may_start =
+                    |action: &mut Action| is_prepared || is_edit(&self.entries[action.entry], action.step);
+                let Some(action) = self.transfers[lane].pop_front_if(may_start) else { break };
+                tasks.push(self.take(action));
+            }
+        }
+        tasks
+    }
+
+    /// Notes that a task has ended, with any result. Its paths stay busy.
+    pub fn stopped(&mut self, task: &Task) {
+        let Some(started) = self.started.get_mut(&task.entry.path) else { return };
+        if std::mem::take(&mut started.is_running)
+            && started.is_arrival
+            && let Some(count) =
+                self.since.get(&task.entry.path).and_then(|since| self.arriving.get_mut(since))
+        {
+            *count = count.saturating_sub(1);
+        }
+    }
+
+    /// Notes that a task's result is recorded. Both sides must be read again before its paths are planned.
+    pub fn recorded(&mut self, task: &Task) {
+        self.stopped(task);
+        self.started.remove(&task.entry.path);
+        for path in task.paths() {
+            self.busy.paths.remove(path);
+            self.busy.trees.remove(path);
+        }
+    }
+
+    /// Whether further tasks wait only for results to be recorded.
+    pub fn awaits_records(&self) -> bool {
+        let others = || self.started.values().filter(|task| task.lane == OTHER_STEPS);
+        let is_phase_over = others().next().is_some() && others().all(|task| !task.is_running);
+        is_phase_over || self.started.values().all(|task| !task.is_running)
+    }
+
+    /// Forgets the queue and all tasks, as after a crash.
+    pub fn clear(&mut self) {
+        *self = Self::default();
+    }
+
+    /// The paths that no scan or plan may touch.
+    pub const fn busy(&self) -> &Busy {
+        &self.busy
+    }
+
+    /// The paths of the running and the queued actions.
+    pub fn pending(&self) -> impl Iterator<Item = &String> {
+        let running = self.started.iter().filter(|(_, task)| task.is_running).map(|(path, _)| path);
+        let queued =
+            self.first.iter().chain(self.transfers.iter().flatten()).chain(self.last.values().flatten());
+        running.chain(queued.map(|action| &self.entries[action.entry].path))
+    }
+
+    fn clear_queue(&mut self) {
+        self.first = VecDeque::new();
+        self.transfers = Default::default();
+        self.last.clear();
+        self.arriving.clear();
+    }
+
+    /// How many tasks a lane may start. It waits until it is half empty, so that many small tasks share one commit.
+    fn room(&self, lane: usize) -> usize {
+        let (_, most) = LANES[lane % LANES.len()];
+        let running = self.started.values().filter(|task| task.lane == lane && task.is_running).count();
+        let is_batched = lane.is_multiple_of(LANES.len());
+        if is_batched && running > most / 2 { 0 } else { most - running }
+    }
+
+    fn next_other_step(&mut self) -> Option<Action> {
+        if let Some(next) = self.first.front() {
+            return if self.has_started(|phase| phase < next.phase) { None } else { self.first.pop_front() };
+        }
+        let is_prepared = !self.has_started(|phase| phase < Phase::Transfer);
+        let are_files_gone = !self.has_started(|phase| phase == Phase::Discard);
+        let may_start =
+            |action: &mut Action| is_prepared && (action.phase == Phase::Discard || are_files_gone);
+        let mut due = self
+            .last
+            .iter_mut()
+            .filter(|(round, _)| self.arriving.get(round).is_none_or(|count| *count == 0));
+        due.find_map(|(_, queue)| queue.pop_front_if(may_start))
+    }
+
+    fn has_started(&self, is_meant: impl Fn(Phase) -> bool) -> bool {
+        self.started.values().any(|task| is_meant(task.phase))
+    }
+
+    fn take(&mut self, action: Action) -> Task {
+        let task = Task::new(&self.entries, action);
+        let started = Started {
+            phase: action.phase,
+            lane: lane(&task.entry, action),
+            is_running: true,
+            is_arrival: is_arrival(&task.entry, action.step),
+        };
+        debug_assert!(!task.paths().any(|path| self.busy.covers(path)), "{task:?} is planned twice");
+        self.started.insert(task.entry.path.clone(), started);
+        self.busy.paths.extend(task.paths().map(str::to_owned));
+        if matches!(task.step, Step::MoveFolder { .. } | Step::RenameFolder { .. }) {
+            self.busy.trees.extend(task.paths().map(str::to_owned));
+        }
+        task
+    }
+}
+
+/// The size of the file that a step transfers.
+pub fn transfer_size(entry: &Entry, step: Step) -> u64 {
+    match (step, entry.local_content(), entry.remote_content()) {
+        (Step::Upload, Some(Content::File { size, .. }), _)
+        | (Step::Download, _, Some(Content::File { size, .. })) => *size,
+        _ => 0,
+    }
+}
+
+fn lane(entry: &Entry, action: Action) -> usize {
+    if action.phase != Phase::Transfer {
+        return OTHER_STEPS;
+    }
+    let size = transfer_size(entry, action.step);
+    LANES.partition_point(|(largest, _)| *largest < size)
+}
+
+fn is_edit(entry: &Entry, step: Step) -> bool {
+    step == Step::Upload && entry.remote.is_some()
+}
+
+/// Whether a step brings a new file to the store.
+fn is_arrival(entry: &Entry, step: Step) -> bool {
+    step == Step::Upload && entry.remote.is_none() && !entry.is_folder()
+}
