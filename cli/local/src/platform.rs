@@ -15,6 +15,7 @@ pub mod names;
 pub mod open_files;
 #[cfg(target_os = "linux")]
 pub mod process;
+pub mod signals;
 #[cfg(unix)]
 pub mod terminal;
 #[cfg(target_os = "linux")]

@@ -11,12 +11,15 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep_until};
 
-/// The lowest limit, in bytes per second: each of two uploads must stay above the 1 KiB/s that a node demands.
+/// The lowest limit, in bytes per second: each of three uploads must stay above the 1 KiB/s that a node demands.
 const MIN_RATE: u64 = 4 << 10;
 
 /// The lowest rate at which a chunk is read, in bytes per second. Below it, socket buffers drain so slowly that the node
 /// takes the connection for stalled.
 const MIN_READ_RATE: u64 = 128 << 10;
+
+/// The largest request that may pass others, in bytes.
+const EXPRESS_BYTES: u64 = 1 << 20;
 
 /// How much unused time a transfer may make up for.
 const BURST: Duration = Duration::from_millis(100);
@@ -61,6 +64,8 @@ pub struct Limiter {
     paid_until: Mutex<Instant>,
     /// One permit for each byte of the requests in flight.
     window: Semaphore,
+    /// One more small request may run, so that it need not wait for large ones to end.
+    express: Semaphore,
     /// The most permits that one request takes: half of the window.
     share: u32,
 }
@@ -71,13 +76,24 @@ impl Limiter {
         let bytes_per_second = rate?;
         let share = bytes_per_second.min(128 << 20) as u32;
         let window = Semaphore::new(2 * share as usize);
-        Some(Self { bytes_per_second, paid_until: Mutex::new(Instant::now()), window, share })
+        Some(Self {
+            bytes_per_second,
+            paid_until: Mutex::new(Instant::now()),
+            window,
+            express: Semaphore::new(1),
+            share,
+        })
     }
 
     /// Waits until a request of `bytes` may start; `None` is an unknown length. Hold the permit until the request ends.
     pub async fn admit(&self, bytes: Option<u64>) -> SemaphorePermit<'_> {
         let permits = bytes.map_or(self.share, |bytes| bytes.min(self.share.into()) as u32);
-        self.window.acquire_many(permits).await.expect("the semaphore is never closed")
+        let admitted = tokio::select! {
+            biased;
+            permit = self.window.acquire_many(permits) => permit,
+            permit = self.express.acquire(), if bytes.is_some_and(|bytes| bytes <= EXPRESS_BYTES) => permit,
+        };
+        admitted.expect("the semaphores are never closed")
     }
 
     /// How many bytes to send at once for an even flow.
@@ -143,7 +159,7 @@ mod tests {
     #[test]
     fn two_large_requests_or_many_small_ones_run_at_a_time() {
         let limiter = Limiter::new(Rate(Some(10_000))).expect("a limit");
-        for (bytes, admitted) in [(None, 2), (Some(1 << 40), 2), (Some(1_000), 20)] {
+        for (bytes, admitted) in [(None, 2), (Some(1 << 40), 2), (Some(1_000), 21)] {
             let permits: Vec<_> = (0..100).filter_map(|_| limiter.admit(bytes).now_or_never()).collect();
             assert_eq!(permits.len(), admitted, "{bytes:?}");
         }

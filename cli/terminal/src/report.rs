@@ -143,6 +143,12 @@ impl<'a> Report<'a> {
         }
     }
 
+    /// Says what failed, without a total.
+    pub fn end_quietly(self) {
+        self.bar.finish_and_clear();
+        self.failures.iter().for_each(|failure| self.output.note(failure));
+    }
+
     /// Says what failed, and the total.
     ///
     /// # Errors
