@@ -2,36 +2,50 @@
 //!
 //! | module | owns |
 //! | --- | --- |
-//! | `session`, `batch`, `failures` | rounds of reading and planning; taking the planned steps; those that failed |
-//! | `watch`, `hints` | when to run; the paths that may have changed |
-//! | `scan`, `stamp`, `feed` | reading the local and the remote tree |
+//! | `once`, `watch`, `signals` | when rounds run, and when the sync stops |
+//! | `session`, `reader`, `work`, `lines` | a round; reading both sides; running the planned tasks; printing them |
+//! | `question`, `approvals`, `young` | changes that look like an accident; answers from other machines; temporary files |
+//! | `failures`, `heal` | the steps that failed; files that the cluster has lost |
+//! | `scan`, `hints`, `waiting`, `stamp` | the local tree; the paths that may have changed; those that are put off |
+//! | `feed`, `history` | the remote tree; whether a version has ended |
 //! | `send`, `receive` | the steps that change the store; those that change the folder |
 //! | `disk`, `trash`, `unflushed` | local changes: checking them, undoing them, making them durable |
-//! | `home`, `state`, `members` | `DIR/.kepler/` and its database; the nodes to fail over to |
+//! | `folder`, `home`, `state`, `members` | the locked folder, `DIR/.kepler/` and its database; the nodes to fail over to |
 //! | `status`, `install` | `--status` and `--resume`; `--install` and `--uninstall` |
 
-mod batch;
+mod approvals;
 mod disk;
 mod failures;
 mod feed;
+mod folder;
+mod heal;
 mod hints;
+mod history;
 mod home;
 mod install;
+mod lines;
 mod members;
+mod once;
+mod question;
+mod reader;
 mod receive;
 mod scan;
 mod send;
 mod session;
+mod signals;
 mod stamp;
 mod state;
 mod status;
 mod trash;
 mod unflushed;
+mod waiting;
 mod watch;
+mod work;
+mod young;
 
 use std::path::Path;
 
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 use kepler_local::paths::{conflict_path, split};
 use kepler_local::platform::names;
 use kepler_protocol::api::Durability;
@@ -40,15 +54,12 @@ use kepler_protocol::time::UnixMillis;
 use kepler_requests::bandwidth::Rate;
 use kepler_requests::given::parse;
 use kepler_requests::login::user_folder;
-use kepler_requests::{Cause, Client, Failure};
+use kepler_requests::{Client, Failure};
 use kepler_terminal::output::Output;
 use kepler_terminal::report::Report;
 use kepler_transfer::stage::is_partial;
 
 use self::home::Home;
-use self::session::Session;
-use self::status::Condition;
-use super::Change;
 use super::focus::lineage;
 use crate::exclude::Filter;
 use crate::flags::Sync;
@@ -122,7 +133,7 @@ pub async fn run(
     } else if sync.watch {
         watch::run(client, output, local, &config).await
     } else {
-        once(Session::open(client, local, &config)?, config.report(output)).await
+        once::run(client, output, local, &config).await
     }
 }
 
@@ -157,25 +168,4 @@ pub fn control(output: &Output, sync: &Sync) -> Result<()> {
         None if sync.uninstall => install::uninstall(output, local),
         None => status::show(output, local),
     }
-}
-
-async fn once(mut session: Session<'_>, mut report: Report<'_>) -> Result<()> {
-    let mut passed = session.pass(&mut report).await;
-    for _ in 1..session.client.nodes.count() {
-        if passed.as_ref().is_err_and(|error| Cause::of(error) == Cause::Unavailable) {
-            passed = session.pass(&mut report).await;
-        }
-    }
-    for (name, reason) in session.skipped() {
-        let change = Change::LeftOut { name: name.clone(), reason: reason.clone() };
-        report.line(&change, |_| format!("left out {name}: {reason}"))?;
-    }
-    session.failures().for_each(|(name, why)| report.failed(&anyhow!("{name}: {why}")));
-    let error = match passed {
-        Ok(Condition::Idle) => return report.finish(),
-        Ok(Condition::Paused(why)) => anyhow!("paused: {why}"),
-        Ok(_) => anyhow!("files are still changing: run the sync again"),
-        Err(error) => error,
-    };
-    Err(report.stop(error))
 }

@@ -1,12 +1,12 @@
 //! The steps that have failed. One is not tried again until its entry changes, or until all are cleared.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 use std::time::{Duration, Instant};
 
 use kepler_local::platform::names::NameTaken;
 use kepler_requests::Cause;
-use kepler_sync::{Action, Entry, Step};
+use kepler_sync::{Action, Busy, Entry, Step, Task};
 
 /// How long a deleted file may still seem to exist under another spelling. FUSE caches names for a second.
 const NAME_CACHED_FOR: Duration = Duration::from_millis(1_500);
@@ -15,6 +15,8 @@ const NAME_CACHED_FOR: Duration = Duration::from_millis(1_500);
 #[derive(Default)]
 pub struct Failures {
     by_path: BTreeMap<String, Failed>,
+    /// The folders that could not be moved as a whole.
+    refused_moves: BTreeSet<String>,
     /// When the last local file or folder was deleted.
     deleted_at: Option<Instant>,
 }
@@ -37,14 +39,25 @@ impl Failures {
         self.by_path.clear();
     }
 
+    /// The paths whose names were taken on the disk.
+    pub fn taken_names(&self) -> impl Iterator<Item = &str> {
+        self.by_path.iter().filter(|(_, failed)| failed.is_name_taken).map(|(path, _)| path.as_str())
+    }
+
+    pub fn has_refused_move(&self, folder: &str) -> bool {
+        self.refused_moves.contains(folder)
+    }
+
     /// Removes the actions that have failed before, and forgets the failures that are no longer planned.
-    pub fn filter(&mut self, entries: &[Entry], actions: &mut Vec<Action>) {
+    pub fn filter(&mut self, entries: &[Entry], actions: &mut Vec<Action>, busy: &Busy) {
+        self.refused_moves.retain(|folder| entries.binary_search_by(|entry| entry.path.cmp(folder)).is_ok());
         let mut before = std::mem::take(&mut self.by_path);
+        self.by_path.extend(before.extract_if(.., |path, _| busy.covers(path)));
         actions.retain(|action| {
             let entry = &entries[action.entry];
             let same = before
                 .remove_entry(&entry.path)
-                .filter(|(_, failed)| failed.attempt == attempt(entry, action));
+                .filter(|(_, failed)| failed.attempt == attempt(entry, action.step));
             let is_due = same.as_ref().is_none_or(|(_, failed)| failed.is_due);
             self.by_path.extend(same);
             is_due
@@ -60,32 +73,37 @@ impl Failures {
         }
     }
 
-    pub fn record(&mut self, entries: &[Entry], results: Vec<(Action, anyhow::Result<()>)>) {
-        if results.iter().any(|(action, result)| action.step == Step::DeleteLocal && result.is_ok()) {
-            self.by_path.retain(|_, failed| !failed.is_name_taken);
-            self.deleted_at = Some(Instant::now());
+    /// Notes how a task has ended.
+    pub fn record(&mut self, task: &Task, error: Option<&anyhow::Error>) {
+        let is_first = self.by_path.remove(&task.entry.path).is_none();
+        let Some(error) = error else {
+            if matches!(task.step, Step::DeleteLocal | Step::RenameFolder { .. }) {
+                self.by_path.retain(|_, failed| !failed.is_name_taken);
+                self.deleted_at = Some(Instant::now());
+            }
+            return;
+        };
+        if let Some(folder) = task.from.as_ref().filter(|from| from.is_folder()) {
+            // Its files are moved one by one instead, and report their own failures.
+            self.refused_moves.insert(folder.path.clone());
+            return;
         }
-        for (action, result) in results {
-            let entry = &entries[action.entry];
-            let is_first = self.by_path.remove(&entry.path).is_none();
-            let Err(error) = result else { continue };
-            let is_name_taken = error.is::<NameTaken>();
-            let may_pass = is_name_taken && self.deleted_at.is_some()
-                || matches!(Cause::of(&error), Cause::Unavailable | Cause::PreconditionFailed);
-            let failed = Failed {
-                attempt: attempt(entry, &action),
-                message: format!("{error:#}"),
-                is_name_taken,
-                is_due: is_first && may_pass,
-            };
-            self.by_path.insert(entry.path.clone(), failed);
-        }
+        let is_name_taken = error.is::<NameTaken>();
+        let may_pass = is_name_taken && self.deleted_at.is_some()
+            || matches!(Cause::of(error), Cause::Unavailable | Cause::PreconditionFailed);
+        let failed = Failed {
+            attempt: attempt(&task.entry, task.step),
+            message: format!("{error:#}"),
+            is_name_taken,
+            is_due: is_first && may_pass,
+        };
+        self.by_path.insert(task.entry.path.clone(), failed);
     }
 }
 
 /// Equal for two attempts at the same step on the same state.
-fn attempt(entry: &Entry, action: &Action) -> String {
+fn attempt(entry: &Entry, step: Step) -> String {
     let (stamp, version) =
         (entry.local.as_ref().map(|it| &it.stamp), entry.remote.as_ref().map(|it| &it.version));
-    format!("{:?} {stamp:?} {version:?}", discriminant(&action.step))
+    format!("{:?} {stamp:?} {version:?}", discriminant(&step))
 }

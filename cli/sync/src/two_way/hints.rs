@@ -43,13 +43,17 @@ impl Hints {
         }
     }
 
-    /// What to scan, once events have paused.
-    pub async fn take(&self) -> Focus {
+    /// Waits until events have paused.
+    pub async fn quiet(&self) {
         let latest = Instant::now() + MAX_DELAY;
         let quiet_at = || self.last_event.lock().map(|at| latest.min(at + QUIET));
         while let Some(at) = quiet_at().filter(|at| *at > Instant::now()) {
             tokio::time::sleep_until(at).await;
         }
+    }
+
+    /// What to scan.
+    pub fn take(&self) -> Focus {
         std::mem::take(&mut *self.focus.lock())
     }
 

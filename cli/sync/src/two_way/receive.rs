@@ -44,7 +44,7 @@ impl Receiver<'_> {
             let place = self.disk.place(&entry.path)?;
             self.disk.make(&place.folder, &entry.path)?;
             self.disk.note_metadata_change(&entry.path)?;
-            return apply_mode(&place, remote);
+            return apply_mode(&place, entry, remote);
         }
         self.disk.unchanged(entry)?;
         if entry.local.is_some() {
@@ -61,7 +61,19 @@ impl Receiver<'_> {
 
     pub fn set_mode(&self, entry: &Entry) -> Result<Outcome> {
         self.disk.note_metadata_change(&entry.path)?;
-        apply_mode(&self.disk.unchanged(entry)?, entry.remote.as_ref().context("it has no stored version")?)
+        apply_mode(
+            &self.disk.unchanged(entry)?,
+            entry,
+            entry.remote.as_ref().context("it has no stored version")?,
+        )
+    }
+
+    /// Renames a folder with everything in it, including the excluded files.
+    pub fn rename_folder(&self, from: &Entry, to: &Entry) -> Result<Outcome> {
+        let old = self.disk.place(&from.path)?;
+        ensure!(old.metadata()?.is_dir(), "it is no longer a folder");
+        old.move_to(&self.disk.place(&to.path)?)?;
+        Ok(Outcome::Changed)
     }
 
     /// `None` for a folder that is not empty.
@@ -116,7 +128,7 @@ impl Receiver<'_> {
         }
         let stored = self.stored_file(entry)?.context("a folder has no content")?;
         // Without a stored mode, a private file that is replaced stays private.
-        let mode = remote.mode.or(entry.local.as_ref().and_then(|local| local.mode));
+        let mode = entry.mode_to_apply().or(entry.local.as_ref().and_then(|local| local.mode));
         let mtime = remote.mtime.as_deref().and_then(Time::parse);
         if let Some(trashed) = self.trash.find(stored.root)? {
             restore(&trashed.folder.read(&trashed.name)?, mode, mtime)?;
@@ -165,11 +177,11 @@ impl Receiver<'_> {
     }
 }
 
-fn apply_mode(place: &Place, remote: &Remote) -> Result<Outcome> {
+fn apply_mode(place: &Place, entry: &Entry, remote: &Remote) -> Result<Outcome> {
     let before = stamp::of(&place.metadata()?);
     // The sync has to go on writing into a folder.
     let owner = if remote.content == Content::Folder { 0o700 } else { 0 };
-    restore(&place.folder.read(&place.name)?, remote.mode.map(|mode| mode | owner), None)?;
+    restore(&place.folder.read(&place.name)?, entry.mode_to_apply().map(|mode| mode | owner), None)?;
     applied(place, remote, &before)
 }
 

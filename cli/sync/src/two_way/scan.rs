@@ -10,18 +10,22 @@ use std::collections::{BTreeMap, HashSet};
 use std::fs::Metadata;
 use std::hash::{BuildHasher as _, RandomState};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use kepler_local::boundary::Boundary;
 use kepler_local::item::{Item, Kind, Skipped};
 use kepler_local::paths::split;
 use kepler_local::platform::{files, names};
-use kepler_sync::{Content, Entry, Local};
+use kepler_protocol::chunk::SMALL_BYTES;
+use kepler_sync::{Busy, Content, Entry, Local};
 use kepler_transfer::compare::root_of;
+use tokio::task::spawn_blocking;
 
 use super::state::State;
 use super::unflushed::Unflushed;
+use super::waiting::Waiting;
 use super::{Config, stamp};
 use crate::focus::{Focus, lineage};
 use crate::local::walk_within;
@@ -51,6 +55,9 @@ pub struct Scan<'a> {
     pub config: &'a Config,
     pub state: &'a State,
     pub unknown: &'a mut Unknown,
+    pub waiting: &'a mut Waiting,
+    /// Left alone, since their results would overwrite what the scan has found.
+    pub busy: &'a Busy,
     pub chunk_bytes: u64,
 }
 
@@ -60,6 +67,7 @@ impl Scan<'_> {
         let Self { root, config, state, .. } = *self;
         self.unknown.skipped.retain(|path, _| !focus.visits(path));
         self.unknown.unreadable.retain(|path, _| !focus.visits(path));
+        self.waiting.begin_scan(focus);
         let mut items =
             walk_within(root.to_owned(), config.filter.clone(), Boundary::new(root, true), focus.clone());
         // Hashes take less memory than paths. A collision delays a deletion until the next scan.
@@ -69,7 +77,7 @@ impl Scan<'_> {
         while let Some(item) = items.recv().await {
             if item.kind != Kind::Skipped(Skipped::Excluded) {
                 seen.insert(hasher.hash_one(item.path.as_slice()));
-                self.visit(&item, &mut unflushed)?;
+                self.visit(&item, &mut unflushed).await?;
             }
             if began.elapsed() > COMMIT_EVERY || unflushed.is_full() {
                 unflushed.flush()?;
@@ -80,7 +88,9 @@ impl Scan<'_> {
         let mut has_losses = false;
         for top in focus.paths() {
             for path in state.scanned(top, |path| !seen.contains(&hasher.hash_one(path.as_bytes())))? {
-                if config.excludes(&path) {
+                if self.busy.covers(&path) {
+                    self.waiting.pass_over(&path);
+                } else if config.excludes(&path) {
                     state.update(&path, Entry::exclude)?;
                 } else if !self.unknown.covers(&path) && state.stamp(&path)?.is_some() {
                     state.update(&path, |entry| entry.local = None)?;
@@ -100,20 +110,24 @@ impl Scan<'_> {
         Ok(has_losses)
     }
 
-    fn visit(&mut self, item: &Item, unflushed: &mut Unflushed) -> Result<()> {
+    async fn visit(&mut self, item: &Item, unflushed: &mut Unflushed) -> Result<()> {
         let path = item.name();
         let (list, why) = match (&item.kind, item.text().and_then(|path| self.config.name(path))) {
             (Kind::Unreadable(why), _) if item.path.is_empty() => {
                 bail!("read {}: {why}", self.root.display())
             }
             _ if item.path.is_empty() || self.unknown.covers(&path) => return Ok(()),
+            _ if self.busy.covers(&path) => {
+                self.waiting.pass_over(&path);
+                return Ok(());
+            }
             (Kind::Unreadable(why), _) => (&mut self.unknown.unreadable, why.clone()),
             (Kind::Skipped(Skipped::Mount(stop)), _) => (&mut self.unknown.skipped, stop.to_string()),
             (Kind::Special, _) => (&mut self.unknown.skipped, "neither a file nor a folder".to_owned()),
             (_, Err(error)) => {
                 (&mut self.unknown.skipped, format!("its name cannot be stored: {}", error.root_cause()))
             }
-            (_, Ok(_)) => match self.read(&path) {
+            (_, Ok(_)) => match self.read(&path).await {
                 Ok(None) => return Ok(()),
                 Ok(local) => {
                     unflushed.add(&names::below(self.root, path.as_bytes())?);
@@ -126,8 +140,8 @@ impl Scan<'_> {
         Ok(())
     }
 
-    /// `None` if the path is unchanged.
-    fn read(&self, path: &str) -> Result<Option<Local>> {
+    /// `None` if the path is unchanged, or put off.
+    async fn read(&mut self, path: &str) -> Result<Option<Local>> {
         let place = names::below(self.root, path.as_bytes())?;
         let found = place.symlink_metadata()?;
         let stamp = stamp::of(&found);
@@ -142,18 +156,37 @@ impl Scan<'_> {
             Content::Link(place.read_link()?.into_os_string().into_encoded_bytes())
         } else if let Some(local) = self.before_rename(path, &found, &stamp)? {
             return Ok(Some(local));
+        } else if self.state.stamp(path)?.as_ref() != Some(&stamp)
+            && self.waiting.puts_off(self.root, path, &place, &found)
+        {
+            return Ok(None);
         } else {
-            return self.read_file(path, &place, &found).map(Some);
+            return self.read_file(path, &place, &found).await.map(Some);
         };
         Ok(Some(stamp::local(content, &found)))
     }
 
-    fn read_file(&self, path: &str, place: &Path, found: &Metadata) -> Result<Local> {
-        // Nothing else runs during a scan, so it may block.
-        std::thread::sleep(stamp::uncertain_for(found));
-        let (file, stamp, is_recent) =
-            (files::open_without_blocking(place)?, stamp::of(found), stamp::is_recent(found));
-        let cid = root_of(&file, self.chunk_bytes, || stamp::check(&file.metadata()?, &stamp))?;
+    async fn read_file(&self, path: &str, place: &Path, found: &Metadata) -> Result<Local> {
+        let uncertain_for = stamp::uncertain_for(found);
+        if !uncertain_for.is_zero() {
+            tokio::time::sleep(uncertain_for).await;
+        }
+        let file = files::open_without_blocking(place)?;
+        let stamp = stamp::of(found);
+        let is_recent = stamp::is_recent(found);
+        let chunk_bytes = self.chunk_bytes;
+        // The reading stops if the scan is dropped, so that a signal need not wait for a large file.
+        let wanted = Arc::new(());
+        let is_wanted = Arc::downgrade(&wanted);
+        let hash = move || {
+            let check = || {
+                ensure!(is_wanted.strong_count() > 0, "the scan was stopped");
+                stamp::check(&file.metadata()?, &stamp)
+            };
+            root_of(&file, chunk_bytes, check)
+        };
+        // Transfers go on meanwhile.
+        let cid = if found.len() > SMALL_BYTES as u64 { spawn_blocking(hash).await?? } else { hash()? };
         // The store may have cut the same bytes into other chunks, and its CID then stays.
         let known = self.state.entry(path)?.local.filter(|known| known.recent_cid == Some(cid));
         let content = known.map_or(Content::File { cid, size: found.len() }, |known| known.content);

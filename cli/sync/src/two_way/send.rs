@@ -5,23 +5,20 @@ use std::time::SystemTime;
 use anyhow::{Context as _, Result, ensure};
 use indicatif::ProgressBar;
 use kepler_local::item::Item;
-use kepler_protocol::api::endpoint::{
-    CopyFile, DeleteFile, ListEarlierVersions, ListVersions, MoveFile, StatFile,
-};
-use kepler_protocol::api::{CopyRequest, Receipt, VersionInfo};
+use kepler_local::platform::host_name;
+use kepler_protocol::api::endpoint::{CopyFile, DeleteFile, MoveFile, MoveFolder, StatFile};
+use kepler_protocol::api::{CopyRequest, FolderLine, FolderRequest, Receipt, VersionInfo};
 use kepler_protocol::file_meta::FileMeta;
 use kepler_protocol::name::Name;
-use kepler_requests::{Cause, Client, ErrorExt as _, Failure};
+use kepler_requests::{Cause, Client, Failure};
 use kepler_sync::{Content, Entry, Expect, Outcome, Remote, Save};
 use kepler_transfer::look_up;
 use kepler_transfer::upload::{Condition, LARGE, Reuse, Source, Upload, store_described};
 
 use super::disk::Disk;
-use super::{Config, stamp};
+use super::{Config, history, stamp};
 
-/// The most pages of a name's history that are searched.
-const MAX_HISTORY_PAGES: usize = 20;
-
+#[derive(Clone, Copy)]
 pub struct Sender<'a> {
     pub client: &'a Client,
     pub config: &'a Config,
@@ -77,6 +74,47 @@ impl Sender<'_> {
         Ok(Outcome::Moved { version: receipt.version, from: Box::new(from.clone()) })
     }
 
+    /// Moves a folder with everything that the store has in it, including its history policy.
+    pub async fn move_folder(&self, from: &Entry, to: &Entry) -> Result<Outcome> {
+        self.disk.check_absent(&from.path)?;
+        let request = FolderRequest {
+            from: self.config.name(&from.path)?,
+            to: self.config.name(&to.path)?,
+            overwrite: false,
+        };
+        let failed = |line| match line {
+            FolderLine::Total { failed, .. } => Ok(Some(failed)),
+            _ => Ok(None),
+        };
+        let left_behind =
+            self.client.call_with(MoveFolder, &request).open().await?.until_total(failed).await?;
+        ensure!(left_behind == 0, "it was only partly moved");
+        Ok(Outcome::Changed)
+    }
+
+    /// Gives a stored file a conflict name.
+    pub async fn move_aside(&self, entry: &Entry) -> Result<Outcome> {
+        let remote = entry.remote.as_ref().context("it has no stored version")?;
+        let copy = self.config.conflict_path(&entry.path, &host_name(), SystemTime::now().into());
+        let request = self.relocation(&entry.path, &remote.version, &copy)?;
+        match self.client.call_with(MoveFile::default(), &request).condition(&Condition::Absent).send().await
+        {
+            // Another machine was first.
+            Err(error) if Cause::of(&error) == Cause::NotFound => Ok(Outcome::Split { has_copies: false }),
+            moved => moved.map(|_| Outcome::Changed),
+        }
+    }
+
+    /// Stores a version again that this sync has deleted or emptied.
+    pub async fn revive(&self, entry: &Entry) -> Result<Outcome> {
+        let version = entry.wanted_back().context("no version is wanted back")?;
+        let request = self.relocation(&entry.path, version, &entry.path)?;
+        match self.client.call_with(CopyFile::default(), &request).condition(&condition(entry)).send().await {
+            Err(error) if Cause::of(&error) == Cause::NotFound => Ok(Outcome::Lost),
+            copied => copied.map(|_| Outcome::Changed),
+        }
+    }
+
     pub async fn delete(&self, entry: &Entry) -> Result<Outcome> {
         self.disk.check_absent(&entry.path)?;
         // With the version, a concurrent one that has just surfaced survives.
@@ -105,26 +143,7 @@ impl Sender<'_> {
 
     pub async fn check_history(&self, entry: &Entry) -> Result<Outcome> {
         let base = entry.base_version().context("it has no stored version")?;
-        let name = self.config.name(&entry.path)?;
-        let mut after = None;
-        for _ in 0..MAX_HISTORY_PAGES {
-            let request = ListVersions { name: name.clone(), after, limit: None, follow: false };
-            let page = match self.client.call(request).send().await {
-                Err(error) if matches!(error.status(), Some(403 | 404 | 409)) => break,
-                page => page?,
-            };
-            if let Some(found) = page.versions.iter().find(|found| found.version == base) {
-                ensure!(found.ended.is_some(), "it changed in the store during the sync");
-                return Ok(Outcome::Ended(true));
-            }
-            after = page.next;
-            if after.is_none() {
-                break;
-            }
-        }
-        // Nodes remember the latest replaced versions even without history.
-        let earlier = self.client.call(ListEarlierVersions { name }).send().await?;
-        Ok(Outcome::Ended(earlier.versions.iter().any(|found| found.version == base)))
+        history::has_ended(self.client, &self.config.name(&entry.path)?, base).await.map(Outcome::Ended)
     }
 
     /// A write's condition names only the head, and would replace a concurrent version that has surfaced since the feed was read.

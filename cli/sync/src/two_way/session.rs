@@ -1,96 +1,90 @@
-//! One locked folder, and its rounds: read both sides, plan, act.
+//! The rounds of one folder: read both sides, plan, and work. Tasks go on from one round to the next.
 
-use std::collections::BTreeMap;
-use std::path::Path;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::collections::BTreeSet;
+use std::pin::pin;
+use std::time::Duration;
 
-use anyhow::{Result, ensure};
-use kepler_local::paths::LONGEST_PART;
-use kepler_local::platform::{HAS_LINKS, host_name, names};
+use anyhow::Result;
 use kepler_requests::{Cause, Client};
-use kepler_sync::{Action, Content, Entry, Folder, Phase, Plan, Step, plan};
+use kepler_sync::{Action, Content, Entry, Pause, Plan, Step, Task, is_git_object, plan};
 use kepler_terminal::report::Report;
+use tokio::time::{Instant, sleep_until};
 
-use super::batch::{self, Batch};
 use super::disk::Disk;
 use super::failures::Failures;
-use super::feed::{Feed, check_access, check_is_no_file};
-use super::hints::Hints;
-use super::home::{Home, id_of};
+use super::folder::Folder;
+use super::heal::Healer;
+use super::reader::Reader;
 use super::receive::INCOMING;
-use super::scan::{Scan, Unknown};
-use super::state::State;
 use super::status::{self, Condition, Sample, Status};
 use super::trash::Trash;
-use super::{Config, members};
+use super::work::{Ended, Ending, Work};
+use super::young::Young;
+use super::{Config, approvals, lines, question};
 
-/// The most rounds of a pass. A conflict after a new listing takes five.
-const MAX_ROUNDS: usize = 12;
+/// While there is a backlog, it gets at least this many times as long as the reading and planning before it took.
+const WORK_FACTOR: u32 = 3;
 
-/// The most scans of a round.
-const MAX_SCANS: usize = 5;
+/// The longest time for which a backlog keeps new changes unread.
+const MAX_UNREAD: Duration = Duration::from_secs(30);
 
-/// After transfers of this length, a watching sync looks for newer changes.
-const REPLAN_AFTER: Duration = Duration::from_secs(30);
+/// How long a running sync waits for the rest of a folder's move, once the feed has shown a part of it, and how often.
+const MOVE_PAUSE: Duration = Duration::from_millis(500);
+const MAX_MOVE_PAUSES: usize = 600;
 
 pub struct Session<'a> {
-    given: Client,
-    /// `given` with its other members.
-    pub client: Client,
-    /// The same nodes, probed while they keep a request waiting. `None` until one has answered.
-    worker: Option<Client>,
-    is_read_only: bool,
+    folder: &'a Folder,
     config: &'a Config,
-    writer: String,
-    state: State,
-    /// After `state`, so that the lock outlasts the database.
-    pub home: Home,
-    pub hints: Arc<Hints>,
-    unknown: Unknown,
-    /// Stored names that this system cannot hold, with the reasons.
-    unfit: BTreeMap<String, String>,
+    reader: Reader<'a>,
+    work: Work<'a>,
     failed: Failures,
+    healer: Healer,
+    is_healing: bool,
+    /// `None` until the first pass has ended, since the files that it finds may be of any age.
+    young: Option<Young>,
+    /// The text of the open question.
+    question: Option<String>,
+    moving: Moving,
+}
+
+/// The renames that the feed has shown so far.
+#[derive(Default)]
+struct Moving {
+    files: usize,
+    pauses: usize,
+    /// When to look for more.
+    until: Option<Instant>,
 }
 
 impl<'a> Session<'a> {
-    pub fn open(client: &Client, local: &Path, config: &'a Config) -> Result<Self> {
-        let home = Home::lock(local)?;
-        let state = State::open(&home.database())?;
-        status::check_folder(&state, &home, &config.prefix)?;
-        // Without the note, a folder that has lost its state is merged again, which deletes nothing.
-        let _ = home.remember();
-        let hints = Arc::new(Hints::default());
-        hints.add("");
-        let (unknown, unfit, failed) = Default::default();
+    pub fn new(client: &Client, config: &'a Config, folder: &'a Folder, disk: &'a Disk<'a>) -> Result<Self> {
         let session = Self {
-            given: client.clone(),
-            client: members::recall(client).warning_on(client.listener.clone()),
-            worker: None,
-            is_read_only: false,
+            folder,
             config,
-            // A copy of the folder has the same random id, but another path or host.
-            writer: id_of(&home.root.join(format!("{} {}", host_name(), state.random_id()?))),
-            state,
-            home,
-            hints,
-            unknown,
-            unfit,
-            failed,
+            reader: Reader::new(client, config, folder),
+            work: Work::new(disk, config, &folder.writer),
+            failed: Failures::default(),
+            healer: Healer::default(),
+            is_healing: false,
+            young: None,
+            question: None,
+            moving: Moving::default(),
         };
         session.publish(Condition::Working)?;
         Ok(session)
     }
 
-    /// Runs rounds until there is nothing more to do, and records the result for `--status`.
-    pub async fn pass(&mut self, report: &mut Report<'_>) -> Result<Condition> {
-        let mut result = Ok(Condition::Working);
-        for _ in 0..MAX_ROUNDS {
-            if matches!(result, Ok(Condition::Working)) {
-                result = Box::pin(self.round(report)).await;
-            }
-        }
-        self.home.check()?;
+    /// Reads both sides, plans, and works until nothing is left or `news` ends. Records the result for `--status`.
+    ///
+    /// [`Condition::Working`] means that another round is due at once. After any other result, one is due at
+    /// [`Session::next_look`].
+    pub async fn round(
+        &mut self,
+        report: &mut Report<'_>,
+        news: impl Future<Output = ()>,
+    ) -> Result<Condition> {
+        let result = Box::pin(self.read_and_work(report, news)).await;
+        self.folder.home.check()?;
         let published = self.publish(match &result {
             Ok(condition) => condition.clone(),
             Err(error) if Cause::of(error) == Cause::Unavailable => Condition::Offline(format!("{error:#}")),
@@ -99,205 +93,338 @@ impl<'a> Session<'a> {
         result.and_then(|condition| published.map(|()| condition))
     }
 
+    /// Lets the tasks that are under way go on while `other` runs.
+    pub async fn beside<T>(&mut self, other: impl Future<Output = T>) -> T {
+        self.work.beside(other).await
+    }
+
+    /// Cancels the tasks that are under way, and records those that are complete.
+    pub async fn stop(&mut self, report: &mut Report<'_>) -> Result<()> {
+        self.work.halt().await;
+        self.record(report).map(drop)
+    }
+
     /// Waits until the store has changes.
-    pub async fn wait_for_store(&self) -> Result<()> {
-        self.feed(&self.client).wait().await
+    pub fn store_changed(&self) -> impl Future<Output = Result<()>> + use<'a> {
+        self.reader.store_changed()
+    }
+
+    /// When a path that was put off has to be looked at again.
+    pub fn next_look(&self) -> Option<Instant> {
+        self.reader.waiting.next_look().into_iter().chain(self.moving.until).min()
+    }
+
+    /// Whether tasks are running or queued.
+    pub fn has_work(&self) -> bool {
+        self.work.scheduler.pending().next().is_some()
+    }
+
+    pub fn node_count(&self) -> usize {
+        self.reader.client.nodes.count()
+    }
+
+    /// Whether the last round only checked files for damage.
+    pub const fn is_healing(&self) -> bool {
+        self.is_healing
     }
 
     /// The files that were too new at their last scan for their stamps to be trusted.
     pub fn recent_files(&self) -> Result<Vec<String>> {
-        Ok(self.state.recent()?.into_iter().filter(|path| !self.unknown.covers(path)).collect())
+        Ok(self.folder.state.recent()?.into_iter().filter(|path| !self.reader.unknown.covers(path)).collect())
     }
 
-    /// Has the next pass try again what has failed.
+    /// Has the next round try again what has failed.
     pub fn retry(&mut self) {
-        self.failures().for_each(|(path, _)| self.hints.add(path));
+        self.failures().for_each(|(path, _)| self.folder.hints.add(path));
         self.failed.clear();
     }
 
     pub fn failures(&self) -> impl Iterator<Item = (&String, &String)> {
-        self.failed.iter().chain(&self.unknown.unreadable)
+        self.failed.iter().chain(&self.reader.unknown.unreadable)
     }
 
     pub fn skipped(&self) -> impl Iterator<Item = (&String, &String)> {
-        self.unknown.skipped.iter().chain(&self.unfit)
+        self.reader.unknown.skipped.iter().chain(&self.reader.unfit)
     }
 
-    async fn round(&mut self, report: &mut Report<'_>) -> Result<Condition> {
-        // A long scan or a silent node must not look like "up to date".
-        let wakes = !self.hints.is_empty() && status::is_idle(&self.state)?;
-        if wakes {
-            self.publish(Condition::Working)?;
-        }
-        self.failed.await_freed_names().await;
-        self.scan().await.inspect_err(|_| self.hints.add(""))?;
-        if wakes {
-            self.publish(Condition::Working)?;
-        }
-        let client = self.connect().await?;
-        self.feed(&client).catch_up().await?;
-        status::apply_answer(&self.state, &self.home)?;
-        let entries = self.reconcile()?;
-        let mut actions = match self.plan(&entries)? {
-            Plan::Act(actions) => actions,
-            Plan::Pause(pause, held) => {
-                let held: Vec<_> = held.into_iter().map(|at| entries[at].path.as_str()).collect();
-                return status::pause(&self.state, &self.home, pause, &held);
+    /// The text of the open question.
+    pub fn question(&self) -> Option<&str> {
+        self.question.as_deref()
+    }
+
+    async fn read_and_work(
+        &mut self,
+        report: &mut Report<'_>,
+        news: impl Future<Output = ()>,
+    ) -> Result<Condition> {
+        let had_results = self.record(report)?;
+        let began = Instant::now();
+        let client = self.read().await?;
+        let (entries, actions) = self.plan(&client).await?;
+        let unready: Vec<&str> = self.reader.waiting.files().map(String::as_str).collect();
+        let in_the_way = self.work.scheduler.replan(entries, actions, &unready);
+        self.work.cancel(&in_the_way);
+        let earliest = Instant::now() + (began.elapsed() * WORK_FACTOR).min(MAX_UNREAD);
+        let next_look = self.next_look();
+        let until = async {
+            sleep_until(earliest).await;
+            tokio::select! {
+                () = news => {}
+                () = sleep_until(next_look.unwrap_or(earliest)), if next_look.is_some() => {}
             }
         };
-        // A folder that the store only implies is made here, and then looks new.
-        let is_marker = |action: &Action| action.step == Step::Upload && entries[action.entry].is_folder();
-        actions.retain(|action| !(self.is_read_only && is_marker(action)));
-        batch::prioritize(&entries, &mut actions);
-        self.failed.filter(&entries, &mut actions);
-        if self.act(&client, &entries, &actions, report).await? {
+        let worked = self.work_until(&client, report, until).await;
+        if worked.is_err() {
+            self.stop(report).await?;
+        }
+        self.is_healing = false;
+        if worked? || had_results {
             return Ok(Condition::Working);
         }
-        if self.failures().next().is_none() {
-            // No download is left to resume. What cannot be removed is tried again after the next pass.
-            let _ = std::fs::remove_dir_all(self.home.path(INCOMING));
+        if !self.reader.is_read_only && self.healer.step(&client, self.config, &self.folder.state).await? {
+            self.is_healing = true;
+            return Ok(Condition::Working);
         }
-        Trash::new(&self.home, &self.state).expire()?;
-        Ok(Condition::Idle)
+        self.tidy()?;
+        Ok(self.question.clone().map_or(Condition::Idle, Condition::Paused))
     }
 
-    /// Scans again while files are disappearing, to see both ends of a rename and the extent of an `rm -rf`.
-    async fn scan(&mut self) -> Result<()> {
-        let chunk_bytes = self.feed(&self.client).chunk_bytes().await?;
-        let Self { home, config, state, unknown, hints, .. } = self;
-        let mut scan = Scan { root: &home.root, config, state, unknown, chunk_bytes };
-        for _ in 0..MAX_SCANS {
-            let focus = hints.take().await;
-            home.check()?;
-            if focus.is_empty() || !scan.run(&focus).await? {
-                break;
+    async fn read(&mut self) -> Result<Client> {
+        // A long scan or a silent node must not look like "up to date".
+        let wakes = !self.folder.hints.is_empty() && status::is_idle(&self.folder.state)?;
+        if wakes {
+            self.publish(Condition::Working)?;
+        }
+        let busy = self.work.scheduler.busy().clone();
+        self.work.beside(self.failed.await_freed_names()).await;
+        self.work.beside(self.reader.scan(&busy)).await?;
+        if wakes {
+            self.publish(Condition::Working)?;
+        }
+        self.work.beside(self.reader.catch_up()).await
+    }
+
+    /// Takes the answers to questions, and returns the entries that differ with their actions.
+    async fn plan(&mut self, client: &Client) -> Result<(Vec<Entry>, Vec<Action>)> {
+        let Folder { state, home, .. } = self.folder;
+        let prefix = &self.config.prefix;
+        let approved = question::apply_answer(state, home)?;
+        if !approved.is_empty() && !self.reader.is_read_only {
+            // If this fails, the other machines ask for themselves.
+            let _ = self.work.beside(approvals::announce(client, prefix, &approved)).await;
+        }
+        let (mut entries, mut planned) = self.plan_entries()?;
+        if let Some(question) = &planned.question
+            && matches!(question.pause, Pause::MassDeletion { local: 1.., .. })
+        {
+            let versions = question::incoming_deletions(&entries, question);
+            // If this fails, the user is asked.
+            let approved =
+                self.work.beside(approvals::approved(client, prefix, &versions)).await.unwrap_or_default();
+            if !approved.is_empty() {
+                question::accept(state, &entries, question, &approved)?;
+                (entries, planned) = self.plan_entries()?;
             }
         }
-        home.check()
+        let Plan { mut actions, question } = planned;
+        self.question = question::ask(state, home, &entries, question.as_ref())?;
+        // A folder that the store only implies is made here, and then looks new.
+        let is_marker = |action: &Action| action.step == Step::Upload && entries[action.entry].is_folder();
+        actions.retain(|action| !(self.reader.is_read_only && is_marker(action)));
+        self.await_whole_move(&entries, &mut actions);
+        self.failed.filter(&entries, &mut actions, self.work.scheduler.busy());
+        Ok((entries, actions))
     }
 
-    async fn connect(&mut self) -> Result<Client> {
-        if let Some(worker) = &self.worker {
-            // A user's permissions can change.
-            self.is_read_only = self.is_read_only && !check_access(worker, &self.config.prefix).await?;
-            return Ok(worker.clone());
-        }
-        self.is_read_only = !check_access(&self.client, &self.config.prefix).await?;
-        if self.state.get::<String>(status::FOLDER)?.is_none() {
-            check_is_no_file(&self.client, &self.config.prefix).await?;
-        }
-        self.state.set(status::FOLDER, &self.config.prefix)?;
-        if self.client.nodes.address() == self.given.nodes.address() {
-            self.client = members::discover(&self.given).await;
-        }
-        Ok(self.worker.insert(self.client.watchful()?.limited(self.config.bwlimit)).clone())
-    }
-
-    /// The entries to plan.
-    fn reconcile(&mut self) -> Result<Vec<Entry>> {
-        self.unfit.clear();
-        let (transaction, mut entries) = (self.state.begin()?, Vec::new());
-        for path in self.unsettled()? {
-            let mut entry = self.state.entry(&path)?;
-            if entry.reconcile() {
-                self.state.put(&entry)?;
-            }
-            let entry = if self.is_read_only { entry.for_reader() } else { entry };
-            match check_fit(&entry) {
-                Err(why) => self.unfit.extend([(path, why.to_string())]),
-                Ok(()) => entries.extend((!entry.is_settled()).then_some(entry)),
+    fn plan_entries(&mut self) -> Result<(Vec<Entry>, Plan)> {
+        let state = &self.folder.state;
+        let busy = self.work.scheduler.busy();
+        let mut entries = self.reader.reconcile(busy)?;
+        if !self.reader.is_read_only {
+            for path in self.files_in_the_way()?.into_iter().filter(|path| !busy.covers(path)) {
+                let at = entries.binary_search_by(|entry| entry.path.cmp(&path));
+                if let Err(at) = at {
+                    entries.insert(at, state.entry(&path)?);
+                }
+                entries[at.unwrap_or_else(|at| at)].is_in_the_way = true;
             }
         }
-        transaction.commit()?;
-        Ok(entries)
-    }
-
-    fn plan(&self, entries: &[Entry]) -> Result<Plan> {
         // Counting reads the whole table, and only deletions need it.
+        let is_void = |content: Option<&Content>| content.is_none_or(Content::is_empty_file);
         let may_delete = |entry: &Entry| {
             !entry.is_folder()
                 && entry.base_version().is_some()
-                && (entry.local.is_none() || entry.remote.is_none())
+                && (is_void(entry.local_content()) || is_void(entry.remote_content()))
         };
-        let files = if entries.iter().any(may_delete) { self.state.files_with_base()? } else { 0 };
-        let has_settled = &|content: &Content| match content {
-            Content::File { cid, .. } => matches!(self.state.settled_file_with(*cid), Ok(Some(_))),
-            _ => false,
+        let folder = kepler_sync::Folder {
+            files: if entries.iter().any(may_delete) { state.files_with_base()? } else { 0 },
+            recent_deletions: state.recent_deletions()?,
+            has_settled: &|content| match content {
+                Content::File { cid, .. } => matches!(state.settled_file_with(*cid), Ok(Some(_))),
+                _ => false,
+            },
+            is_young: &|path| self.young.as_ref().is_some_and(|young| young.contains(path)),
+            is_stored: &|folder| state.is_stored(folder).unwrap_or(true),
+            may_move: &|folder| !self.failed.has_refused_move(folder),
         };
-        Ok(plan(entries, &Folder { files, recent_deletions: self.state.recent_deletions()?, has_settled }))
+        let planned = plan(&entries, &folder);
+        Ok((entries, planned))
     }
 
-    /// Returns whether any step had an effect or failed.
-    async fn act(
+    /// The stored files that have the name of a stored folder, as far as a download has run into that.
+    fn files_in_the_way(&self) -> Result<BTreeSet<String>> {
+        let state = &self.folder.state;
+        let mut files = BTreeSet::new();
+        for path in self.failed.taken_names() {
+            for file in crate::focus::lineage(path).map(|part| part.trim_end_matches('/')) {
+                if state.entry(file)?.remote.is_some() && state.is_stored(&format!("{file}/"))? {
+                    files.insert(file.to_owned());
+                }
+            }
+        }
+        Ok(files)
+    }
+
+    /// The store moves a folder name by name. While the feed shows more and more renamed files, they are left alone, so that
+    /// the folder can be renamed here as a whole.
+    fn await_whole_move(&mut self, entries: &[Entry], actions: &mut Vec<Action>) {
+        let is_renamed = |action: &&Action| {
+            let entry = &entries[action.entry];
+            action.step == Step::DeleteLocal
+                && !action.is_deletion
+                && !entry.is_folder()
+                && entry.path.contains('/')
+        };
+        let files = actions.iter().filter(is_renamed).count();
+        let is_growing = files > self.moving.files && self.moving.pauses < MAX_MOVE_PAUSES;
+        if is_growing && self.config.watches {
+            self.moving =
+                Moving { files, pauses: self.moving.pauses + 1, until: Some(Instant::now() + MOVE_PAUSE) };
+        } else if files == 0 {
+            self.moving = Moving::default();
+        } else {
+            self.moving.until.take_if(|until| *until <= Instant::now());
+        }
+        if self.moving.until.is_some() {
+            let is_new =
+                |action: &Action| action.step == Step::Download && entries[action.entry].local.is_none();
+            actions.retain(|action| action.step != Step::DeleteLocal && !is_new(action));
+        }
+    }
+
+    /// Runs tasks until none is left, or `until` ends. Returns whether there is reason for another round at once.
+    async fn work_until(
         &mut self,
         client: &Client,
-        entries: &[Entry],
-        actions: &[Action],
         report: &mut Report<'_>,
+        until: impl Future<Output = ()>,
     ) -> Result<bool> {
-        let (mut has_acted, mut left, began) = (false, actions, Instant::now());
-        while let Some(next) = left.first() {
-            if self.config.watches
-                && has_acted
-                && next.phase == Phase::Transfer
-                && began.elapsed() > REPLAN_AFTER
-            {
-                break;
-            }
-            let actions = &left[..batch::length(entries, left)];
-            self.publish_with(Condition::Working, left.iter().map(|action| &entries[action.entry].path))?;
-            left = &left[actions.len()..];
-            let disk = Disk::new(&self.home, &self.state, &self.hints);
-            let taken = Batch { client, config: self.config, disk, writer: &self.writer, entries }
-                .run(actions, report)
-                .await;
-            // Steps may have changed the disk without being recorded.
-            let rescan = |action: &Action| self.hints.add(&entries[action.entry].path);
-            let taken = taken.inspect_err(|_| actions.iter().for_each(rescan))?;
-            has_acted |= !taken.is_empty();
-            self.failed.record(entries, taken);
+        let state = &self.folder.state;
+        let mut until = pin!(until);
+        let mut has_acted = false;
+        if self.has_work() {
+            self.publish(Condition::Working)?;
         }
-        Ok(has_acted)
+        // It keeps the notes of the trash from costing a commit each.
+        let _transaction = state.begin_lasting()?;
+        loop {
+            self.work.start(client, &report.bar).await?;
+            if !self.work.is_busy() {
+                return Ok(has_acted);
+            }
+            tokio::select! {
+                biased;
+                () = &mut until => return Ok(true),
+                () = self.work.progress() => {}
+            }
+            if self.work.is_record_due() {
+                has_acted |= self.record(report)?;
+            }
+        }
     }
 
-    fn unsettled(&self) -> Result<Vec<String>> {
-        self.state.unsettled(|path| {
-            !(self.config.excludes(path) || self.unknown.covers(path) || self.unfit.contains_key(path))
-        })
+    /// Commits and prints the results of the tasks that have ended. Returns whether any had an effect or failed.
+    fn record(&mut self, report: &mut Report<'_>) -> Result<bool> {
+        let state = &self.folder.state;
+        if !self.work.has_results() {
+            return Ok(false);
+        }
+        let _transaction = state.begin_lasting()?;
+        let mut halt = None;
+        let mut has_acted = false;
+        let mut done = Vec::new();
+        for Ended { task, ending } in self.work.record()? {
+            has_acted |= !matches!(ending, Ending::Skipped);
+            match ending {
+                Ending::Done(outcome) => {
+                    self.note(&task)?;
+                    self.failed.record(&task, None);
+                    done.push((task, outcome));
+                }
+                Ending::Failed(error) => self.failed.record(&task, Some(&error)),
+                Ending::Halted(error) => halt = halt.or(Some(error)),
+                Ending::Skipped | Ending::Cancelled => {}
+            }
+        }
+        self.publish(Condition::Working)?;
+        state.commit_so_far()?;
+        done.iter().try_for_each(|(task, outcome)| lines::print(task, outcome, report))?;
+        halt.map_or(Ok(has_acted), Err)
+    }
+
+    /// Notes what a completed task means for later questions.
+    fn note(&mut self, task: &Task) -> Result<()> {
+        let entry = &task.entry;
+        if let Some(version) = entry.base_version()
+            && task.is_deletion
+            && !is_git_object(&entry.path)
+        {
+            self.folder.state.note_deletion(&entry.path, version)?;
+        }
+        if let Some(young) = &mut self.young
+            && matches!(task.step, Step::Upload | Step::Download)
+            && entry.base_version().is_none()
+            && !entry.is_kept()
+        {
+            young.add(&entry.path);
+        }
+        Ok(())
+    }
+
+    /// What is done once there is no work.
+    fn tidy(&mut self) -> Result<()> {
+        let Folder { home, state, .. } = self.folder;
+        if self.failures().next().is_none() {
+            // No download is left to resume. What cannot be removed is tried again after the next pass.
+            let _ = std::fs::remove_dir_all(home.path(INCOMING));
+        }
+        if self.config.watches {
+            self.young.get_or_insert_default().expire();
+        }
+        Trash::new(home, state).expire()
     }
 
     fn publish(&self, condition: Condition) -> Result<()> {
-        let is_done = |path: &str| {
-            self.is_read_only && self.state.entry(path).is_ok_and(|entry| entry.for_reader().is_settled())
+        let state = &self.folder.state;
+        let is_file = |path: &&String| !path.ends_with('/');
+        let unsettled;
+        let waiting = self.reader.waiting.files();
+        let pending = if self.has_work() {
+            Sample::of(self.work.scheduler.pending().chain(waiting).filter(is_file))
+        } else {
+            let is_done = |path: &str| {
+                self.reader.is_read_only && state.entry(path).is_ok_and(|it| it.for_reader().is_settled())
+            };
+            unsettled = self.reader.unsettled()?;
+            Sample::of(unsettled.iter().filter(|path| !is_done(path)).chain(waiting).filter(is_file))
         };
-        self.publish_with(condition, self.unsettled()?.iter().filter(|path| !is_done(path)))
+        let condition = match (condition, &self.question) {
+            (Condition::Working | Condition::Idle, Some(question)) => Condition::Paused(question.clone()),
+            (Condition::Idle, None) if self.next_look().is_some() => Condition::Working,
+            (condition, _) => condition,
+        };
+        let failed = Sample::with_reasons(self.failures());
+        let skipped = Sample::with_reasons(self.skipped());
+        Status { condition, pending, failed, skipped }.save(state)
     }
-
-    fn publish_with<'p>(
-        &self,
-        condition: Condition,
-        pending: impl Iterator<Item = &'p String>,
-    ) -> Result<()> {
-        let pending = Sample::of(pending.filter(|path| !path.ends_with('/')));
-        let (failed, skipped) = (Sample::with_reasons(self.failures()), Sample::with_reasons(self.skipped()));
-        Status { condition, pending, failed, skipped }.save(&self.state)
-    }
-
-    fn feed<'s>(&'s self, client: &'s Client) -> Feed<'s> {
-        Feed { client, prefix: &self.config.prefix, state: &self.state }
-    }
-}
-
-/// Fails if this system cannot hold what the store has at a path.
-fn check_fit(entry: &Entry) -> Result<()> {
-    let is_link = matches!(entry.remote_content(), Some(Content::Link(_)));
-    ensure!(HAS_LINKS || !is_link, "symbolic links are not created on this system");
-    let length =
-        |part: &str| if cfg!(target_os = "linux") { part.len() } else { part.encode_utf16().count() };
-    let is_short = entry.path.split('/').all(|part| length(part) <= LONGEST_PART);
-    ensure!(
-        is_short || entry.local.is_some() || entry.base_version().is_some(),
-        "its name is too long for this system"
-    );
-    Ok(names::below(Path::new(""), entry.path.as_bytes()).map(drop)?)
 }

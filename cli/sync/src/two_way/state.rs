@@ -4,10 +4,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use kepler_protocol::chunk::{ChunkId, SMALL_BYTES};
-use kepler_sync::{Content, DELETION_WINDOW, Entry};
+use kepler_protocol::chunk::{ChunkId, Codec, SMALL_BYTES};
+use kepler_sync::{Content, DELETION_WINDOW, Entries, Entry};
 use rusqlite::types::FromSql;
-use rusqlite::{Connection, OptionalExtension as _, Params, Transaction, ffi, params};
+use rusqlite::{Connection, DropBehavior, OptionalExtension as _, Params, Transaction, ffi, params};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -31,7 +31,19 @@ const SCHEMA: &str = "
     PRAGMA user_version = 1;
     COMMIT;";
 
+/// Tables that states of earlier releases lack. Those releases ignore them.
+const ADDITIONS: &str =
+    "CREATE TABLE IF NOT EXISTS deleted_versions (path TEXT PRIMARY KEY, version TEXT NOT NULL);";
+
 pub struct State(Connection);
+
+impl Entries for &State {
+    type Error = anyhow::Error;
+
+    fn update(&mut self, path: &str, change: impl FnOnce(&mut Entry)) -> Result<()> {
+        State::update(self, path, change)
+    }
+}
 
 impl State {
     pub fn open(path: &Path) -> Result<Self> {
@@ -46,6 +58,7 @@ impl State {
                 0 => db.execute_batch(SCHEMA)?,
                 version => ensure!(version == 1, "a newer kepler wrote it: upgrade this one"),
             }
+            db.execute_batch(ADDITIONS)?;
             Ok(Self(db))
         };
         open().map_err(|error| {
@@ -63,6 +76,16 @@ impl State {
     /// Starts a transaction, which all other methods then take part in.
     pub fn begin(&self) -> Result<Transaction<'_>> {
         Ok(self.0.unchecked_transaction()?)
+    }
+
+    /// Starts a transaction that is committed when it is dropped, unless one is open.
+    pub fn begin_lasting(&self) -> Result<Option<Transaction<'_>>> {
+        if !self.0.is_autocommit() {
+            return Ok(None);
+        }
+        let mut transaction = self.begin()?;
+        transaction.set_drop_behavior(DropBehavior::Commit);
+        Ok(Some(transaction))
     }
 
     /// Makes the open transaction's changes durable, and keeps one open.
@@ -179,14 +202,48 @@ impl State {
         self.count("SELECT count(*) FROM entries WHERE has_base AND path NOT LIKE '%/'")
     }
 
-    pub fn note_deletion(&self, path: &str) -> Result<()> {
-        self.execute("REPLACE INTO deletions VALUES (?1, unixepoch())", [path])
+    /// Whether the store has this folder's marker, or any name in it.
+    pub fn is_stored(&self, folder: &str) -> Result<bool> {
+        let sql = "SELECT 1 FROM entries WHERE path >= ?1 || '/' AND path < ?1 || '0' AND record ->> 'remote' IS NOT NULL";
+        Ok(self.one(sql, [folder.trim_end_matches('/')])?.unwrap_or(false))
     }
 
+    /// The first files behind the path `after` on which both sides agree.
+    pub fn settled_files(&self, after: &str, limit: usize) -> Result<Vec<String>> {
+        let sql = "SELECT path FROM entries WHERE path > ?1 AND is_settled AND cid IS NOT NULL ORDER BY path LIMIT ?2";
+        self.paths(sql, params![after, limit as i64], |_| true)
+    }
+
+    /// Notes that the sync has deleted or emptied this version of a file.
+    pub fn note_deletion(&self, path: &str, version: &str) -> Result<()> {
+        self.execute("REPLACE INTO deletions VALUES (?1, unixepoch())", [path])?;
+        self.execute("REPLACE INTO deleted_versions VALUES (?1, ?2)", [path, version])
+    }
+
+    /// How many files were deleted or emptied within the window, and have not come back.
     pub fn recent_deletions(&self) -> Result<u64> {
-        let window = DELETION_WINDOW.as_secs().cast_signed();
-        self.execute("DELETE FROM deletions WHERE abs(unixepoch() - at) > ?1", [window])?;
-        self.count("SELECT count(*) FROM deletions LEFT JOIN entries USING (path) WHERE has_base IS NOT 1")
+        let sql = "SELECT count(*) FROM deletions LEFT JOIN entries USING (path)
+            WHERE abs(unixepoch() - at) <= ?1 AND (has_base IS NOT 1 OR cid = ?2)";
+        let count = self.one(sql, params![DELETION_WINDOW.as_secs().cast_signed(), empty_cid()])?;
+        Ok(count.map_or(0, i64::unsigned_abs))
+    }
+
+    /// The paths and versions of the noted deletions that have not come back.
+    pub fn deletions(&self) -> Result<Vec<(String, String)>> {
+        let sql = "SELECT path, version FROM deletions JOIN deleted_versions USING (path) LEFT JOIN entries USING (path)
+            WHERE has_base IS NOT 1 OR cid = ?1";
+        let mut statement = self.0.prepare_cached(sql)?;
+        let rows = statement.query_map([empty_cid()], |row| row.try_into())?;
+        Ok(rows.collect::<Result<_, _>>()?)
+    }
+
+    /// Forgets the deletions from before the window.
+    pub fn forget_old_deletions(&self) -> Result<()> {
+        self.execute(
+            "DELETE FROM deletions WHERE abs(unixepoch() - at) > ?1",
+            [DELETION_WINDOW.as_secs().cast_signed()],
+        )?;
+        self.execute("DELETE FROM deleted_versions WHERE path NOT IN (SELECT path FROM deletions)", [])
     }
 
     pub fn forget_deletions(&self) -> Result<()> {
@@ -239,6 +296,10 @@ impl State {
         let paths = statement.query_map(params, |row| row.get::<_, String>(0))?;
         Ok(paths.filter(|path| path.as_deref().map_or(true, &keep)).collect::<Result<_, _>>()?)
     }
+}
+
+fn empty_cid() -> String {
+    ChunkId::of(Codec::Raw, b"").to_string()
 }
 
 #[cfg(test)]

@@ -1,29 +1,23 @@
 //! What a sync tells `--status`, and how `--resume` answers a pause. Both work whether or not the sync is running.
 
-use std::fs;
-use std::io::ErrorKind;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use kepler_local::replace::{Readers, replace};
 use kepler_requests::Failure;
-use kepler_sync::{Answer, Pause};
-use kepler_terminal::output::{Output, count};
+use kepler_sync::Answer;
+use kepler_terminal::output::Output;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::home::{Home, Missing};
+use super::question::{ANSWER, HELD};
 use super::state::State;
 use crate::flags::Resume;
 
 /// The key of the folder in the store.
 pub const FOLDER: &str = "folder";
 const STATUS: &str = "status";
-/// The key of the paths that the last pause was about.
-const HELD: &str = "held";
-
-/// The file with an answer and its paths. Only the sync itself writes to the database.
-pub const ANSWER: &str = "answer";
 
 /// The most names of one kind that are listed.
 const MAX_LISTED: usize = 100;
@@ -111,47 +105,6 @@ pub fn check_folder(state: &State, home: &Home, prefix: &str) -> Result<()> {
 /// Whether the last pass did what it could.
 pub fn is_idle(state: &State) -> Result<bool> {
     Ok(state.get::<Status>(STATUS)?.is_some_and(|status| status.condition == Condition::Idle))
-}
-
-/// Records a pause, and says how to end it.
-pub fn pause(state: &State, home: &Home, pause: Pause, held: &[&str]) -> Result<Condition> {
-    state.set(HELD, &held)?;
-    let (what, keep, apply) = match pause {
-        Pause::Unexplained => (
-            format!(
-                "the store no longer has the synchronized version of {}, and its history does not say why: it may \
-                 have been restored from a backup, or this machine was away for long",
-                count(held.iter().filter(|path| !path.ends_with('/')).count() as u64, "file")
-            ),
-            "upload them again",
-            "accept the store's state",
-        ),
-        Pause::MassDeletion { local, remote } => (
-            format!("{} would be deleted here and {remote} in the store", count(local, "file")),
-            "bring them back",
-            "delete them",
-        ),
-    };
-    let root = home.root.display();
-    Ok(Condition::Paused(format!(
-        "{what}; run `kepler sync --resume keep \"{root}\"` to {keep}, or `--resume apply` to {apply}"
-    )))
-}
-
-/// Applies the answer that `--resume` has left, if there is one.
-pub fn apply_answer(state: &State, home: &Home) -> Result<()> {
-    let json = match fs::read(home.path(ANSWER)) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-        json => json?,
-    };
-    // After a crash the user is asked again, which is safer than applying an answer twice.
-    fs::remove_file(home.path(ANSWER))?;
-    let (answer, held): (Answer, Vec<String>) =
-        serde_json::from_slice(&json).context("read the answer to the pause")?;
-    let transaction = state.begin()?;
-    held.iter().try_for_each(|path| state.update(path, |entry| entry.answer(answer)))?;
-    state.forget_deletions()?;
-    Ok(transaction.commit()?)
 }
 
 /// `--resume`

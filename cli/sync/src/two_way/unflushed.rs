@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use kepler_local::platform::flush;
 
 /// Up to this many paths are flushed one by one, so that a save does not wait for other programs' writes.
@@ -18,13 +18,11 @@ const MAX_PATHS: usize = 16_384;
 pub struct Unflushed {
     root: PathBuf,
     paths: BTreeSet<PathBuf>,
-    /// The system reports a lost write only once, so a later flush proves nothing.
-    has_failed: bool,
 }
 
 impl Unflushed {
     pub fn new(root: &Path) -> Self {
-        Self { root: root.to_owned(), paths: BTreeSet::new(), has_failed: false }
+        Self { root: root.to_owned(), paths: BTreeSet::new() }
     }
 
     /// Notes that the content or mode of a file or folder has changed, and perhaps its name.
@@ -44,10 +42,11 @@ impl Unflushed {
     }
 
     /// Makes the noted changes durable. Without any, it leaves the disk asleep.
+    ///
+    /// The system reports a lost write only once. So after an error, a later flush proves nothing of these changes, and the
+    /// caller must not record them.
     pub fn flush(&mut self) -> Result<()> {
-        ensure!(!self.has_failed, "flush {}: the disk failed to write", self.root.display());
         let flushed = self.flush_paths();
-        self.has_failed = flushed.is_err();
         self.paths.clear();
         flushed
     }

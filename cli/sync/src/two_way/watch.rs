@@ -1,4 +1,4 @@
-//! `--watch`: runs a pass whenever a side may have changed, and outlasts outages.
+//! `--watch`: runs a round whenever a side may have changed, and outlasts outages.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -14,9 +14,12 @@ use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Config;
+use super::folder::Folder;
 use super::home::Missing;
+use super::question::ANSWER;
 use super::session::Session;
-use super::status::{ANSWER, Condition};
+use super::signals::Signals;
+use super::status::Condition;
 
 /// Between full scans, which find what events missed.
 const RESCAN: Duration = Duration::from_secs(3_600);
@@ -30,103 +33,101 @@ const REREAD: Duration = Duration::from_secs(RECENT_SECS + 1);
 /// Between looks at `DIR/.kepler/`, and the first pause after a failure.
 const TICK: Duration = Duration::from_secs(1);
 
-/// The longest pause after a pass has failed.
-const MAX_PASS_DELAY: Duration = Duration::from_secs(30);
+/// The longest pause after a round has failed.
+const MAX_ROUND_DELAY: Duration = Duration::from_secs(30);
 
 /// The longest pause before files that failed are tried again.
 const MAX_FILE_DELAY: Duration = Duration::from_secs(300);
 
 /// Runs until the key is refused or the program is stopped.
 pub async fn run(client: &Client, output: &Output, local: &Path, config: &Config) -> Result<()> {
+    let mut signals = Signals::new()?;
     let mut watch = Watch { output, config, warnings: BTreeSet::new(), was_unauthorized: false };
     loop {
-        let Err(error) = async { watch.follow(Session::open(client, local, config)?).await }.await;
+        let Err(error) = watch.open_and_follow(client, local, &mut signals).await;
         if !error.is::<Missing>() {
             return Err(error);
         }
         watch.warn([error.to_string()].into());
-        sleep(TICK).await;
+        signals.unless_stopped(sleep(TICK)).await?;
     }
 }
 
 struct Watch<'a> {
     output: &'a Output,
     config: &'a Config,
-    /// Those of the last pass, which are not repeated.
+    /// Those of the last round, which are not repeated.
     warnings: BTreeSet<String>,
-    /// Whether the last pass was refused with 401.
+    /// Whether the last round was refused with 401.
     was_unauthorized: bool,
 }
 
 impl Watch<'_> {
-    async fn follow(&mut self, mut session: Session<'_>) -> Result<Infallible> {
-        let events = session.hints.clone().follow(&session.home.root, self.config.clone());
+    async fn open_and_follow(
+        &mut self,
+        client: &Client,
+        local: &Path,
+        signals: &mut Signals,
+    ) -> Result<Infallible> {
+        let folder = Folder::open(local, self.config)?;
+        let disk = folder.disk();
+        let mut session = Session::new(client, self.config, &folder, &disk)?;
+        match signals.unless_stopped(self.follow(&folder, &mut session)).await {
+            Ok(ended) => ended,
+            Err(stopped) => session.stop(&mut self.config.report(self.output)).await.and(Err(stopped)),
+        }
+    }
+
+    async fn follow(&mut self, folder: &Folder, session: &mut Session<'_>) -> Result<Infallible> {
+        let events = folder.hints.clone().follow(&folder.home.root, self.config.clone());
         if let Err(error) = &events {
             self.warn(
                 [format!("the folder cannot be watched, so it is scanned every minute: {error}")].into(),
             );
         }
-        let rescan = if events.is_ok() { RESCAN } else { RESCAN_WITHOUT_EVENTS };
-        let (mut rescan_at, mut retry_at) = (Instant::now() + rescan, None);
-        let (mut pass_delay, mut file_delay) = (TICK, TICK);
-        let mut reread: Option<(Instant, Vec<String>)> = None;
+        let mut timers = Timers::new(if events.is_ok() { RESCAN } else { RESCAN_WITHOUT_EVENTS });
+        let mut round_delay = TICK;
+        let mut report = None;
         loop {
-            let now = Instant::now();
-            if now >= rescan_at {
-                session.hints.add("");
-                rescan_at = now + rescan;
+            timers.fire(folder, session);
+            let news = news(folder, session.store_changed(), timers.next());
+            let ended =
+                session.round(report.get_or_insert_with(|| self.config.report(self.output)), news).await;
+            if !matches!(ended, Ok(Condition::Working))
+                && let Some(report) = report.take()
+            {
+                report.end_quietly();
             }
-            if retry_at.take_if(|at| now >= *at).is_some() {
-                session.retry();
-                file_delay = MAX_FILE_DELAY.min(2 * file_delay);
-            }
-            if let Some((_, paths)) = reread.take_if(|(at, _)| now >= *at) {
-                paths.iter().for_each(|path| session.hints.add(path));
-            }
-            let Some(condition) = self.pass(&mut session).await? else {
-                sleep(pass_delay).await;
-                pass_delay = MAX_PASS_DELAY.min(2 * pass_delay);
+            let Some(condition) = self.judge(session, ended)? else {
+                session.beside(sleep(round_delay)).await;
+                round_delay = MAX_ROUND_DELAY.min(2 * round_delay);
                 continue;
             };
-            pass_delay = TICK;
-            if session.failures().next().is_none() {
-                (retry_at, file_delay) = (None, TICK);
-            } else {
-                retry_at.get_or_insert_with(|| Instant::now() + file_delay);
+            round_delay = TICK;
+            timers.set(session)?;
+            if condition != Condition::Working {
+                let until = session.next_look().map_or(timers.next(), |look| look.min(timers.next()));
+                self::news(folder, session.store_changed(), until).await;
             }
-            if reread.is_none() {
-                reread = Some((Instant::now() + REREAD, session.recent_files()?))
-                    .filter(|(_, paths)| !paths.is_empty());
-            }
-            let reread_at = reread.as_ref().map(|(at, _)| *at);
-            let again_at = (condition == Condition::Working).then(|| Instant::now() + TICK);
-            wait(
-                &session,
-                [retry_at, reread_at, again_at].into_iter().flatten().fold(rescan_at, Instant::min),
-            )
-            .await;
         }
     }
 
-    /// `None` if the pass failed, and a later one may succeed.
-    async fn pass(&mut self, session: &mut Session<'_>) -> Result<Option<Condition>> {
-        let mut report = self.config.report(self.output);
-        let passed = session.pass(&mut report).await;
-        report.bar.finish_and_clear();
+    /// Warns of new problems. Returns `None` if the round failed, and a later one may succeed.
+    fn judge(&mut self, session: &Session<'_>, ended: Result<Condition>) -> Result<Option<Condition>> {
         let problems = session.failures().chain(session.skipped());
         let mut warnings: BTreeSet<_> = problems.map(|(path, why)| format!("{path}: {why}")).collect();
+        warnings.extend(session.question().map(|why| format!("paused: {why}")));
         // A valid key also gets 401 if its permissions change during a request, so only a second one ends the sync.
-        let is_unauthorized = passed.as_ref().is_err_and(|error| error.status() == Some(401));
+        let is_unauthorized = ended.as_ref().is_err_and(|error| error.status() == Some(401));
         let was_unauthorized = std::mem::replace(&mut self.was_unauthorized, is_unauthorized);
         let may_recover = is_unauthorized && !was_unauthorized;
-        warnings.extend(match &passed {
-            Err(error) if is_final(error) && !may_recover => return passed.map(Some),
-            Err(error) => Some(format!("{error:#}; retrying")),
-            Ok(Condition::Paused(why)) => Some(format!("paused: {why}")),
-            Ok(_) => None,
-        });
+        match &ended {
+            Err(error) if is_final(error) && !may_recover => return ended.map(Some),
+            Err(error) => drop(warnings.insert(format!("{error:#}; retrying"))),
+            Ok(_) => {}
+        }
         self.warn(warnings);
-        Ok(passed.ok())
+        Ok(ended.ok())
     }
 
     fn warn(&mut self, warnings: BTreeSet<String>) {
@@ -137,26 +138,86 @@ impl Watch<'_> {
     }
 }
 
+/// The rounds that are due by time.
+struct Timers {
+    rescan_every: Duration,
+    rescan_at: Instant,
+    /// When the files that failed are tried again.
+    retry_at: Option<Instant>,
+    retry_delay: Duration,
+    /// The files that were new at their scan, and when they are read again.
+    reread: Option<(Instant, Vec<String>)>,
+}
+
+impl Timers {
+    fn new(rescan_every: Duration) -> Self {
+        Self {
+            rescan_every,
+            rescan_at: Instant::now() + rescan_every,
+            retry_at: None,
+            retry_delay: TICK,
+            reread: None,
+        }
+    }
+
+    /// Adds what is due to the next round.
+    fn fire(&mut self, folder: &Folder, session: &mut Session<'_>) {
+        let now = Instant::now();
+        if now >= self.rescan_at {
+            folder.hints.add("");
+            self.rescan_at = now + self.rescan_every;
+        }
+        if self.retry_at.take_if(|at| now >= *at).is_some() {
+            session.retry();
+            self.retry_delay = MAX_FILE_DELAY.min(2 * self.retry_delay);
+        }
+        if let Some((_, paths)) = self.reread.take_if(|(at, _)| now >= *at) {
+            paths.iter().for_each(|path| folder.hints.add(path));
+        }
+    }
+
+    /// Sets the timers after a round.
+    fn set(&mut self, session: &Session<'_>) -> Result<()> {
+        if session.failures().next().is_some() {
+            self.retry_at.get_or_insert_with(|| Instant::now() + self.retry_delay);
+        } else if !session.has_work() {
+            self.retry_at = None;
+            self.retry_delay = TICK;
+        }
+        if self.reread.is_none() {
+            let paths = session.recent_files()?;
+            self.reread = (!paths.is_empty()).then(|| (Instant::now() + REREAD, paths));
+        }
+        Ok(())
+    }
+
+    fn next(&self) -> Instant {
+        let reread_at = self.reread.as_ref().map(|(at, _)| *at);
+        self.retry_at.into_iter().chain(reread_at).fold(self.rescan_at, Instant::min)
+    }
+}
+
 /// Waits until there may be something to do.
-async fn wait(session: &Session<'_>, until: Instant) {
+async fn news(folder: &Folder, store_changed: impl Future<Output = Result<()>>, until: Instant) {
     let store = async {
-        // The next pass reports what is wrong.
-        if let Err(error) = session.wait_for_store().await {
-            sleep(if error.status() == Some(429) { MAX_PASS_DELAY } else { TICK }).await;
+        // The next round reports what is wrong.
+        if let Err(error) = store_changed.await {
+            sleep(if error.status() == Some(429) { MAX_ROUND_DELAY } else { TICK }).await;
         }
     };
     let home = async {
-        while session.home.check().is_ok() && !session.home.path(ANSWER).exists() {
+        while folder.home.check().is_ok() && !folder.home.path(ANSWER).exists() {
             sleep(TICK).await;
         }
     };
     tokio::select! {
         biased;
-        () = session.hints.wait() => {}
+        () = folder.hints.wait() => {}
         () = home => {}
         () = sleep_until(until) => {}
         () = store => {}
     }
+    folder.hints.quiet().await;
 }
 
 fn is_final(error: &anyhow::Error) -> bool {

@@ -1,0 +1,32 @@
+//! Asks the store whether a version has ended. If it cannot show that, it may have been restored from a backup.
+
+use anyhow::{Result, ensure};
+use kepler_protocol::api::endpoint::{ListEarlierVersions, ListVersions};
+use kepler_protocol::name::Name;
+use kepler_requests::{Client, ErrorExt as _};
+
+/// The most pages of a name's history that are searched.
+const MAX_PAGES: usize = 20;
+
+/// Whether `version` of `name` was replaced, moved or deleted.
+pub async fn has_ended(client: &Client, name: &Name, version: &str) -> Result<bool> {
+    let mut after = None;
+    for _ in 0..MAX_PAGES {
+        let request = ListVersions { name: name.clone(), after, limit: None, follow: false };
+        let page = match client.call(request).send().await {
+            Err(error) if matches!(error.status(), Some(403 | 404 | 409)) => break,
+            page => page?,
+        };
+        if let Some(found) = page.versions.iter().find(|found| found.version == version) {
+            ensure!(found.ended.is_some(), "it changed in the store during the sync");
+            return Ok(true);
+        }
+        after = page.next;
+        if after.is_none() {
+            break;
+        }
+    }
+    // Nodes remember the latest replaced versions even without history.
+    let earlier = client.call(ListEarlierVersions { name: name.clone() }).send().await?;
+    Ok(earlier.versions.iter().any(|found| found.version == version))
+}

@@ -1,0 +1,48 @@
+//! The line that a sync prints for a step that it has taken.
+
+use anyhow::{Result, anyhow};
+use kepler_sync::{Outcome, Step, Task, transfer_size};
+use kepler_terminal::report::Report;
+use serde_json::json;
+
+pub fn print(task: &Task, outcome: &Outcome, report: &mut Report<'_>) -> Result<()> {
+    let name = &task.entry.path;
+    let (side, verb, place) = match task.step {
+        Step::Upload | Step::DeleteRemote => ("remote", "sent", "in the store"),
+        Step::Revive => ("remote", "brought back", "in the store"),
+        _ => ("local", "fetched", "here"),
+    };
+    match task.step {
+        Step::Revive if matches!(outcome, Outcome::Lost) => {
+            report.failed(&anyhow!(
+                "{name}: the store no longer has it: look in .kepler/trash on each machine"
+            ));
+            Ok(())
+        }
+        Step::Upload | Step::Download | Step::SetMode | Step::Revive => {
+            let size = transfer_size(&task.entry, task.step);
+            let line = json!({ "type": "written", "side": side, "name": name, "size": size });
+            report.done(size, &line, |_| format!("{verb} {name}"))
+        }
+        Step::DeleteRemote | Step::DeleteLocal => {
+            let line = json!({ "type": "deleted", "side": side, "name": name });
+            report.deleted(&line, |_| format!("deleted {name} {place}"))
+        }
+        Step::Move { .. } | Step::MoveFolder { .. } | Step::RenameFolder { .. } => {
+            let from = task.from.as_ref().map_or("", |from| &from.path);
+            let line = json!({ "type": "moved", "from": from, "name": name });
+            report.done(0, &line, |_| format!("moved {from} to {name}"))
+        }
+        _ if is_conflict(task, outcome) => {
+            let line = json!({ "type": "conflict", "name": name });
+            report.line(&line, |_| format!("conflict in {name}: both versions are kept"))
+        }
+        Step::KeepBoth | Step::SplitConflicts | Step::MoveAside | Step::CheckHistory => Ok(()),
+    }
+}
+
+/// Whether the step has made a conflict copy.
+pub fn is_conflict(task: &Task, outcome: &Outcome) -> bool {
+    matches!(task.step, Step::KeepBoth | Step::SplitConflicts | Step::MoveAside)
+        && !matches!(outcome, Outcome::SameBytes | Outcome::Split { has_copies: false })
+}

@@ -1,0 +1,127 @@
+//! A question to the user about changes that look like an accident, and its answer. It holds only its own paths.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::ErrorKind;
+
+use anyhow::{Context as _, Result};
+use kepler_sync::{Answer, Entry, Pause, Question};
+use kepler_terminal::output::count;
+
+use super::home::Home;
+use super::state::State;
+
+/// The key of the paths that the open question is about.
+pub const HELD: &str = "held";
+
+/// The file with an answer and its paths. Only the sync itself writes to the database.
+pub const ANSWER: &str = "answer";
+
+/// Records the open question, if there is one, and returns its text.
+pub fn ask(
+    state: &State,
+    home: &Home,
+    entries: &[Entry],
+    question: Option<&Question>,
+) -> Result<Option<String>> {
+    let held = question.iter().flat_map(|question| &question.held);
+    let held: Vec<&str> = held.map(|at| entries[*at].path.as_str()).collect();
+    let transaction = state.begin()?;
+    state.set(HELD, &held)?;
+    match question.map(|question| question.pause) {
+        Some(Pause::MassDeletion { .. }) => {
+            held.iter().try_for_each(|path| state.update(path, Entry::hold))?
+        }
+        Some(Pause::Unexplained) => {}
+        // While a question is open, its answer may still want these back.
+        None => state.forget_old_deletions()?,
+    }
+    transaction.commit()?;
+    let Some(question) = question else { return Ok(None) };
+    Ok(Some(describe(question.pause, &held, state.deletions()?.len(), home)))
+}
+
+/// Applies the answer that `--resume` has left, if there is one. Returns the stored versions whose deletion it approves.
+pub fn apply_answer(state: &State, home: &Home) -> Result<Vec<String>> {
+    let json = match fs::read(home.path(ANSWER)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        json => json?,
+    };
+    // After a crash the user is asked again, which is safer than applying an answer twice.
+    fs::remove_file(home.path(ANSWER))?;
+    let (answer, held): (Answer, Vec<String>) =
+        serde_json::from_slice(&json).context("read the answer to the question")?;
+    let transaction = state.begin()?;
+    let mut approved = Vec::new();
+    let mut is_deletion = false;
+    for path in &held {
+        state.update(path, |entry| {
+            is_deletion |= entry.is_held();
+            if answer == Answer::Apply && entry.is_held() && !entry.is_folder() {
+                approved.extend(entry.base_version().map(str::to_owned));
+            }
+            entry.answer(answer);
+        })?;
+    }
+    if is_deletion {
+        // The accident began before the question was asked.
+        for (path, version) in state.deletions()? {
+            match answer {
+                Answer::Keep => state.update(&path, |entry| entry.want_back(version))?,
+                Answer::Apply => approved.push(version),
+            }
+        }
+    }
+    state.forget_deletions()?;
+    transaction.commit()?;
+    Ok(approved)
+}
+
+/// The versions that a question would delete or empty on this disk, because another machine has done so in the store.
+pub fn incoming_deletions(entries: &[Entry], question: &Question) -> Vec<String> {
+    let held = question.held.iter().map(|at| &entries[*at]).filter(|entry| is_incoming(entry));
+    held.filter_map(|entry| entry.base_version().map(str::to_owned)).collect()
+}
+
+/// Answers for the versions that the user has approved on another machine.
+pub fn accept(
+    state: &State,
+    entries: &[Entry],
+    question: &Question,
+    approved: &BTreeSet<String>,
+) -> Result<()> {
+    let transaction = state.begin()?;
+    for entry in question.held.iter().map(|at| &entries[*at]) {
+        if is_incoming(entry) && entry.base_version().is_some_and(|version| approved.contains(version)) {
+            state.update(&entry.path, |entry| entry.answer(Answer::Apply))?;
+        }
+    }
+    Ok(transaction.commit()?)
+}
+
+fn is_incoming(entry: &Entry) -> bool {
+    !entry.is_folder() && entry.remote_content().is_none_or(kepler_sync::Content::is_empty_file)
+}
+
+/// `done` is the number of deletions that were carried out before the question.
+fn describe(pause: Pause, held: &[&str], done: usize, home: &Home) -> String {
+    let (what, keep, apply) = match pause {
+        Pause::Unexplained => (
+            format!(
+                "the store no longer has the synchronized version of {}, and its history does not say why: it may \
+                 have been restored from a backup, or this machine was away for long",
+                count(held.iter().filter(|path| !path.ends_with('/')).count() as u64, "file")
+            ),
+            "upload them again",
+            "accept the store's state",
+        ),
+        Pause::MassDeletion { local, remote } => {
+            let earlier = if done > 0 { format!(", after {done} just before") } else { String::new() };
+            let what =
+                format!("{} would be deleted here and {remote} in the store{earlier}", count(local, "file"));
+            (what, "bring them back", "delete them")
+        }
+    };
+    let root = home.root.display();
+    format!("{what}; run `kepler sync --resume keep \"{root}\"` to {keep}, or `--resume apply` to {apply}")
+}

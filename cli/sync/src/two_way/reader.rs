@@ -1,0 +1,145 @@
+//! The first half of a round: reads both sides, and finds the entries that differ.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use anyhow::{Result, ensure};
+use kepler_local::paths::LONGEST_PART;
+use kepler_local::platform::{HAS_LINKS, names};
+use kepler_requests::Client;
+use kepler_sync::{Busy, Content, Entry};
+
+use super::feed::{Feed, check_access};
+use super::folder::Folder;
+use super::scan::{Scan, Unknown};
+use super::waiting::Waiting;
+use super::{Config, members};
+
+/// The most scans of a round.
+const MAX_SCANS: usize = 5;
+
+pub struct Reader<'a> {
+    folder: &'a Folder,
+    config: &'a Config,
+    given: Client,
+    /// `given` with its other members.
+    pub client: Client,
+    /// The same nodes, probed while they keep a request waiting. `None` until one has answered.
+    pub worker: Option<Client>,
+    pub is_read_only: bool,
+    pub unknown: Unknown,
+    pub waiting: Waiting,
+    /// Stored names that this system cannot hold, with the reasons.
+    pub unfit: BTreeMap<String, String>,
+}
+
+impl<'a> Reader<'a> {
+    pub fn new(client: &Client, config: &'a Config, folder: &'a Folder) -> Self {
+        Self {
+            folder,
+            config,
+            given: client.clone(),
+            client: members::recall(client).warning_on(client.listener.clone()),
+            worker: None,
+            is_read_only: false,
+            unknown: Unknown::default(),
+            waiting: Waiting::new(config.watches),
+            unfit: BTreeMap::new(),
+        }
+    }
+
+    /// Scans the paths that may have changed. It scans again while files are disappearing, to see both ends of a rename and
+    /// the extent of an `rm -rf`.
+    pub async fn scan(&mut self, busy: &Busy) -> Result<()> {
+        let Folder { home, state, hints, .. } = self.folder;
+        let chunk_bytes = self.feed(&self.client).chunk_bytes().await?;
+        self.waiting.due(busy).iter().for_each(|path| hints.add(path));
+        let Self { config, unknown, waiting, .. } = self;
+        let mut scan = Scan { root: &home.root, config, state, unknown, waiting, busy, chunk_bytes };
+        for _ in 0..MAX_SCANS {
+            let focus = hints.take();
+            home.check()?;
+            if focus.is_empty() || !scan.run(&focus).await.inspect_err(|_| hints.add(""))? {
+                break;
+            }
+            hints.quiet().await;
+        }
+        home.check()
+    }
+
+    /// Reads the feed to its end, and returns the client for the round's tasks.
+    pub async fn catch_up(&mut self) -> Result<Client> {
+        let client = self.connect().await?;
+        self.feed(&client).catch_up().await?;
+        Ok(client)
+    }
+
+    /// Waits until the store has changes.
+    pub fn store_changed(&self) -> impl Future<Output = Result<()>> + use<'a> {
+        let client = self.client.clone();
+        let Self { folder, config, .. } = *self;
+        async move { Feed { client: &client, prefix: &config.prefix, state: &folder.state }.wait().await }
+    }
+
+    /// The entries to plan.
+    pub fn reconcile(&mut self, busy: &Busy) -> Result<Vec<Entry>> {
+        let state = &self.folder.state;
+        self.unfit.clear();
+        let transaction = state.begin()?;
+        let mut entries = Vec::new();
+        for path in self.unsettled()?.into_iter().filter(|path| !busy.covers(path)) {
+            let mut entry = state.entry(&path)?;
+            if entry.reconcile() {
+                state.put(&entry)?;
+            }
+            let entry = if self.is_read_only { entry.for_reader() } else { entry };
+            match check_fit(&entry) {
+                Err(why) => self.unfit.extend([(path, why.to_string())]),
+                Ok(()) => entries.extend((!entry.is_settled()).then_some(entry)),
+            }
+        }
+        transaction.commit()?;
+        Ok(entries)
+    }
+
+    /// The paths that need attention, and whose state is known on both sides.
+    pub fn unsettled(&self) -> Result<Vec<String>> {
+        let is_unknown = |path: &str| self.unknown.covers(path) || self.waiting.covers(path);
+        self.folder.state.unsettled(|path| {
+            !(self.config.excludes(path) || is_unknown(path) || self.unfit.contains_key(path))
+        })
+    }
+
+    async fn connect(&mut self) -> Result<Client> {
+        let prefix = &self.config.prefix;
+        if let Some(worker) = &self.worker {
+            // A user's permissions can change.
+            self.is_read_only = self.is_read_only && !check_access(worker, prefix).await?;
+            return Ok(worker.clone());
+        }
+        self.is_read_only = !check_access(&self.client, prefix).await?;
+        self.folder.pair(&self.client, self.config).await?;
+        if self.client.nodes.address() == self.given.nodes.address() {
+            self.client = members::discover(&self.given).await;
+        }
+        Ok(self.worker.insert(self.client.watchful()?.limited(self.config.bwlimit)).clone())
+    }
+
+    fn feed<'s>(&'s self, client: &'s Client) -> Feed<'s> {
+        Feed { client, prefix: &self.config.prefix, state: &self.folder.state }
+    }
+}
+
+/// Fails if this system cannot hold what the store has at a path.
+fn check_fit(entry: &Entry) -> Result<()> {
+    let is_link = matches!(entry.remote_content(), Some(Content::Link(_)));
+    ensure!(HAS_LINKS || !is_link, "symbolic links are not created on this system");
+    let length =
+        |part: &str| if cfg!(target_os = "linux") { part.len() } else { part.encode_utf16().count() };
+    let is_short = entry.path.split('/').all(|part| length(part) <= LONGEST_PART);
+    ensure!(
+        is_short || entry.local.is_some() || entry.base_version().is_some(),
+        "its name is too long for this system"
+    );
+    Ok(names::below(Path::new(""), entry.path.as_bytes()).map(drop)?)
+}
