@@ -67,6 +67,61 @@ pub fn has_extended_attributes(file: &File) -> bool {
     }
 }
 
+/// Gives `to` the extended attributes of `from`, which include access lists, and returns whether there were any. The mode of
+/// `to` stays. Attributes that this user may not set are left out, and so are those that vouch for the old content.
+///
+/// # Errors
+/// The disk fails or is full.
+pub fn copy_extended_attributes(from: &File, to: &File) -> io::Result<bool> {
+    const OF_CONTENT: [&[u8]; 3] = [b"security.capability", b"security.ima", b"security.evm"];
+    if !has_extended_attributes(from) {
+        return Ok(false);
+    }
+    let keys = read_sized(|buffer| rustix::fs::flistxattr(from, buffer))?;
+    let mode = to.metadata()?.mode() & 0o7777;
+    for key in keys.split(|byte| *byte == 0).filter(|key| !key.is_empty() && !OF_CONTENT.contains(key)) {
+        // Setting an attribute needs write permission, which an access list may just have taken away.
+        unless_refused(set_mode(to, mode | 0o200))?;
+        let copied = read_sized(|buffer| rustix::fs::fgetxattr(from, key, buffer))
+            .and_then(|value| rustix::fs::fsetxattr(to, key, &value, rustix::fs::XattrFlags::empty()));
+        unless_refused(copied.map_err(Into::into))?;
+    }
+    unless_refused(set_mode(to, mode)).map(|_| true)
+}
+
+/// Gives a file the group of `other`, if this user is in that group. Returns whether the file has changed.
+///
+/// # Errors
+/// The disk fails, or the group's quota is used up.
+pub fn take_group(file: &File, other: &Metadata) -> io::Result<bool> {
+    if file.metadata()?.gid() == other.gid() {
+        return Ok(false);
+    }
+    unless_refused(std::os::unix::fs::fchown(file, None, Some(other.gid())))
+}
+
+/// Whether files that are created in this folder get its group.
+pub fn passes_on_group(folder: &Metadata) -> bool {
+    cfg!(target_os = "macos") || folder.mode() & 0o2000 != 0
+}
+
+/// Runs a call that returns the length of its result when it gets an empty buffer.
+fn read_sized(read: impl Fn(&mut [u8]) -> rustix::io::Result<usize>) -> rustix::io::Result<Vec<u8>> {
+    let mut buffer = vec![0; read(&mut [])?];
+    let length = read(&mut buffer)?;
+    buffer.truncate(length);
+    Ok(buffer)
+}
+
+/// `false` if this user or this file system cannot make the change.
+fn unless_refused(changed: io::Result<()>) -> io::Result<bool> {
+    use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
+    match changed {
+        Err(error) if matches!(error.kind(), PermissionDenied | Unsupported | InvalidInput) => Ok(false),
+        changed => changed.map(|()| true),
+    }
+}
+
 /// Opens a file for reading without waiting, even if a pipe has taken its place.
 ///
 /// # Errors

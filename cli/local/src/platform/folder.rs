@@ -149,6 +149,18 @@ impl Folder {
         }
     }
 
+    /// Exchanges two names in one step. Returns `false`, and changes nothing, if the file system cannot do that.
+    ///
+    /// # Errors
+    /// One of the names is not there, or the disk fails.
+    pub fn exchange(&self, name: &OsStr, folder: &Self, other: &OsStr) -> io::Result<bool> {
+        use rustix::io::Errno;
+        match rustix::fs::renameat_with(&self.0, name, &folder.0, other, RenameFlags::EXCHANGE) {
+            Err(Errno::INVAL | Errno::NOTSUP | Errno::NOSYS) => Ok(false),
+            exchanged => Ok(exchanged.map(|()| true)?),
+        }
+    }
+
     /// Removes what is no folder.
     ///
     /// # Errors

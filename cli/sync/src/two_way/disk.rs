@@ -6,7 +6,7 @@
 use std::cell::RefCell;
 use std::collections::HashSet;
 use std::ffi::{OsStr, OsString};
-use std::fs::Metadata;
+use std::fs::{File, Metadata};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -54,6 +54,15 @@ impl Place {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => Err(NameTaken.into()),
             moved => Ok(moved?),
         }
+    }
+
+    /// Exchanges the two files in one step. Returns `false` if the disk cannot do that.
+    pub fn exchange(&self, other: &Self) -> io::Result<bool> {
+        self.folder.exchange(&self.name, &other.folder, &other.name)
+    }
+
+    pub fn open(&self) -> io::Result<File> {
+        self.folder.read(&self.name)
     }
 }
 

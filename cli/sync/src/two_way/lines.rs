@@ -33,12 +33,14 @@ pub fn print(task: &Task, outcome: &Outcome, report: &mut Report<'_>) -> Result<
             let line = json!({ "type": "moved", "from": from, "name": name });
             report.done(0, &line, |_| format!("moved {from} to {name}"))
         }
-        _ if is_conflict(task, outcome) => {
-            let line = json!({ "type": "conflict", "name": name });
-            report.line(&line, |_| format!("conflict in {name}: both versions are kept"))
-        }
+        _ if is_conflict(task, outcome) => conflict(name, report),
         Step::KeepBoth | Step::SplitConflicts | Step::MoveAside | Step::CheckHistory => Ok(()),
     }
+}
+
+pub fn conflict(name: &str, report: &mut Report<'_>) -> Result<()> {
+    let line = json!({ "type": "conflict", "name": name });
+    report.line(&line, |_| format!("conflict in {name}: both versions are kept"))
 }
 
 /// Whether the step has made a conflict copy.

@@ -3,7 +3,7 @@
 //! A local file gives way only after a majority has confirmed the store's state, and then goes to the trash. New content is
 //! complete and durable in `DIR/.kepler/` before it gets its name.
 
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -53,9 +53,13 @@ impl Receiver<'_> {
         let staged = self.stage(entry, remote).await?;
         let staged_stamp = stamp::of(&staged.metadata()?);
         let place = self.disk.unchanged(entry)?;
-        let old = entry.local.as_ref().map(|local| self.trash.put(&entry.path, local, &place)).transpose()?;
-        // If the old file cannot return either, it stays in the trash and the next round downloads again.
-        staged.move_to(&place).inspect_err(|_| drop(old.map(|old| old.move_to(&place))))?;
+        if inherit(&staged, &place).context("keep its group and extended attributes")? {
+            self.disk.note_metadata_change(&entry.path)?;
+        }
+        match entry.local {
+            Some(_) => self.trash.replace(entry, &place, &staged)?,
+            None => staged.move_to(&place)?,
+        }
         applied(&place, remote, &staged_stamp)
     }
 
@@ -86,8 +90,7 @@ impl Receiver<'_> {
             };
         }
         self.confirm(entry).await?;
-        let local = entry.local.as_ref().context("it has no local file")?;
-        self.trash.put(&entry.path, local, &self.disk.unchanged(entry)?)?;
+        self.trash.put(entry, &self.disk.unchanged(entry)?)?;
         Ok(Some(Outcome::Gone))
     }
 
@@ -131,7 +134,7 @@ impl Receiver<'_> {
         let mode = entry.mode_to_apply().or(entry.local.as_ref().and_then(|local| local.mode));
         let mtime = remote.mtime.as_deref().and_then(Time::parse);
         if let Some(trashed) = self.trash.find(stored.root)? {
-            restore(&trashed.folder.read(&trashed.name)?, mode, mtime)?;
+            restore(&trashed.open()?, mode, mtime)?;
             self.disk.note_metadata_change(&entry.path)?;
             return Ok(trashed);
         }
@@ -177,12 +180,27 @@ impl Receiver<'_> {
     }
 }
 
+/// Gives a staged file what it would have if it had been written at `place`: the group and the extended attributes of the
+/// file there, or the group that the folder passes on. Returns whether it has changed.
+fn inherit(staged: &Place, place: &Place) -> io::Result<bool> {
+    if !staged.metadata()?.is_file() {
+        return Ok(false);
+    }
+    if let Some(old) = place.metadata().ok().filter(Metadata::is_file) {
+        let new = staged.open()?;
+        let has_new_group = files::take_group(&new, &old)?;
+        return Ok(files::copy_extended_attributes(&place.open()?, &new)? || has_new_group);
+    }
+    let folder = place.path.with_file_name("").metadata()?;
+    Ok(files::passes_on_group(&folder) && files::take_group(&staged.open()?, &folder)?)
+}
+
 fn apply_mode(place: &Place, entry: &Entry, remote: &Remote) -> Result<Outcome> {
-    let before = stamp::of(&place.metadata()?);
-    // The sync has to go on writing into a folder.
-    let owner = if remote.content == Content::Folder { 0o700 } else { 0 };
-    restore(&place.folder.read(&place.name)?, entry.mode_to_apply().map(|mode| mode | owner), None)?;
-    applied(place, remote, &before)
+    let found = place.metadata()?;
+    // The sync has to go on writing into a folder. Its setgid and sticky bits are not stored, and stay.
+    let kept = if found.is_dir() { 0o700 | files::mode(&found).unwrap_or_default() & 0o3000 } else { 0 };
+    restore(&place.open()?, entry.mode_to_apply().map(|mode| mode | kept), None)?;
+    applied(place, remote, &stamp::of(&found))
 }
 
 /// A file that was written since it had the stamp `before` gets none, so that the next scan reads it.

@@ -18,7 +18,7 @@ use kepler_local::boundary::Boundary;
 use kepler_local::item::{Item, Kind, Skipped};
 use kepler_local::paths::split;
 use kepler_local::platform::{files, names};
-use kepler_protocol::chunk::SMALL_BYTES;
+use kepler_protocol::chunk::{ChunkId, SMALL_BYTES};
 use kepler_sync::{Busy, Content, Entry, Local};
 use kepler_transfer::compare::root_of;
 use tokio::task::spawn_blocking;
@@ -171,22 +171,8 @@ impl Scan<'_> {
         if !uncertain_for.is_zero() {
             tokio::time::sleep(uncertain_for).await;
         }
-        let file = files::open_without_blocking(place)?;
-        let stamp = stamp::of(found);
         let is_recent = stamp::is_recent(found);
-        let chunk_bytes = self.chunk_bytes;
-        // The reading stops if the scan is dropped, so that a signal need not wait for a large file.
-        let wanted = Arc::new(());
-        let is_wanted = Arc::downgrade(&wanted);
-        let hash = move || {
-            let check = || {
-                ensure!(is_wanted.strong_count() > 0, "the scan was stopped");
-                stamp::check(&file.metadata()?, &stamp)
-            };
-            root_of(&file, chunk_bytes, check)
-        };
-        // Transfers go on meanwhile.
-        let cid = if found.len() > SMALL_BYTES as u64 { spawn_blocking(hash).await?? } else { hash()? };
+        let cid = hash(place, found, self.chunk_bytes).await?;
         // The store may have cut the same bytes into other chunks, and its CID then stays.
         let known = self.state.entry(path)?.local.filter(|known| known.recent_cid == Some(cid));
         let content = known.map_or(Content::File { cid, size: found.len() }, |known| known.content);
@@ -201,4 +187,22 @@ impl Scan<'_> {
             && !names::below(self.root, old.as_bytes())?.exists();
         Ok(self.state.entry(&old)?.local.filter(|_| has_moved))
     }
+}
+
+/// The CID of a file in chunks of `chunk_bytes`. It fails unless the file stays as it was `found`.
+pub async fn hash(place: &Path, found: &Metadata, chunk_bytes: u64) -> Result<ChunkId> {
+    let file = files::open_without_blocking(place)?;
+    let stamp = stamp::of(found);
+    // The reading stops if this future is dropped, so that a signal need not wait for a large file.
+    let wanted = Arc::new(());
+    let is_wanted = Arc::downgrade(&wanted);
+    let read = move || {
+        let check = || {
+            ensure!(is_wanted.strong_count() > 0, "the scan was stopped");
+            stamp::check(&file.metadata()?, &stamp)
+        };
+        root_of(&file, chunk_bytes, check)
+    };
+    // Transfers go on meanwhile.
+    if found.len() > SMALL_BYTES as u64 { spawn_blocking(read).await? } else { read() }
 }

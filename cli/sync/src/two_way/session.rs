@@ -18,6 +18,7 @@ use super::reader::Reader;
 use super::receive::INCOMING;
 use super::status::{self, Condition, Sample, Status};
 use super::trash::Trash;
+use super::trash::late::LateWrites;
 use super::work::{Ended, Ending, Work};
 use super::young::Young;
 use super::{Config, approvals, lines, question};
@@ -38,6 +39,7 @@ pub struct Session<'a> {
     reader: Reader<'a>,
     work: Work<'a>,
     failed: Failures,
+    late_writes: LateWrites<'a>,
     healer: Healer,
     is_healing: bool,
     /// `None` until the first pass has ended, since the files that it finds may be of any age.
@@ -64,6 +66,7 @@ impl<'a> Session<'a> {
             reader: Reader::new(client, config, folder),
             work: Work::new(disk, config, &folder.writer),
             failed: Failures::default(),
+            late_writes: LateWrites::new(disk, config),
             healer: Healer::default(),
             is_healing: false,
             young: None,
@@ -90,6 +93,10 @@ impl<'a> Session<'a> {
             Err(error) if Cause::of(error) == Cause::Unavailable => Condition::Offline(format!("{error:#}")),
             Err(error) => Condition::Failed(format!("{error:#}")),
         });
+        if self.config.watches && result.as_ref().is_err_and(|error| Cause::of(error) != Cause::Unavailable) {
+            // If this fails, the report goes with the next request.
+            let _ = self.work.beside(self.reader.report()).await;
+        }
         result.and_then(|condition| published.map(|()| condition))
     }
 
@@ -107,6 +114,11 @@ impl<'a> Session<'a> {
     /// Waits until the store has changes.
     pub fn store_changed(&self) -> impl Future<Output = Result<()>> + use<'a> {
         self.reader.store_changed()
+    }
+
+    /// Waits until a program has written to a file in the trash.
+    pub fn trash_changed(&self) -> impl Future<Output = ()> + use<'a> {
+        self.late_writes.wait()
     }
 
     /// When a path that was put off has to be looked at again.
@@ -140,7 +152,7 @@ impl<'a> Session<'a> {
     }
 
     pub fn failures(&self) -> impl Iterator<Item = (&String, &String)> {
-        self.failed.iter().chain(&self.reader.unknown.unreadable)
+        self.failed.iter().chain(&self.reader.unknown.unreadable).chain(&self.late_writes.failed)
     }
 
     pub fn skipped(&self) -> impl Iterator<Item = (&String, &String)> {
@@ -158,6 +170,9 @@ impl<'a> Session<'a> {
         news: impl Future<Output = ()>,
     ) -> Result<Condition> {
         let had_results = self.record(report)?;
+        for path in self.work.beside(self.late_writes.bring_back(&self.reader.client)).await? {
+            lines::conflict(&path, report)?;
+        }
         let began = Instant::now();
         let client = self.read().await?;
         let (entries, actions) = self.plan(&client).await?;
@@ -208,8 +223,9 @@ impl<'a> Session<'a> {
     async fn plan(&mut self, client: &Client) -> Result<(Vec<Entry>, Vec<Action>)> {
         let Folder { state, home, .. } = self.folder;
         let prefix = &self.config.prefix;
-        let approved = question::apply_answer(state, home)?;
-        if !approved.is_empty() && !self.reader.is_read_only {
+        let mut approved = question::apply_answer(state, home)?;
+        approved.retain(|(path, _)| self.reader.may_write(path));
+        if !approved.is_empty() {
             // If this fails, the other machines ask for themselves.
             let _ = self.work.beside(approvals::announce(client, prefix, &approved)).await;
         }
@@ -230,7 +246,7 @@ impl<'a> Session<'a> {
         self.question = question::ask(state, home, &entries, question.as_ref())?;
         // A folder that the store only implies is made here, and then looks new.
         let is_marker = |action: &Action| action.step == Step::Upload && entries[action.entry].is_folder();
-        actions.retain(|action| !(self.reader.is_read_only && is_marker(action)));
+        actions.retain(|action| !is_marker(action) || self.reader.may_write(&entries[action.entry].path));
         self.await_whole_move(&entries, &mut actions);
         self.failed.filter(&entries, &mut actions, self.work.scheduler.busy());
         Ok((entries, actions))
@@ -413,11 +429,12 @@ impl<'a> Session<'a> {
             Sample::of(self.work.scheduler.pending().chain(waiting).filter(is_file))
         } else {
             let is_done = |path: &str| {
-                self.reader.is_read_only && state.entry(path).is_ok_and(|it| it.for_reader().is_settled())
+                !self.reader.may_write(path) && state.entry(path).is_ok_and(|it| it.for_reader().is_settled())
             };
             unsettled = self.reader.unsettled()?;
             Sample::of(unsettled.iter().filter(|path| !is_done(path)).chain(waiting).filter(is_file))
         };
+        self.reader.device.report(&condition, self.question(), self.failures().next());
         let condition = match (condition, &self.question) {
             (Condition::Working | Condition::Idle, Some(question)) => Condition::Paused(question.clone()),
             (Condition::Idle, None) if self.next_look().is_some() => Condition::Working,

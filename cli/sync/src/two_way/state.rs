@@ -1,5 +1,7 @@
 //! The database of one folder. A round reads only the entries that are not settled.
 
+pub mod trash;
+
 use std::path::Path;
 use std::time::Duration;
 
@@ -59,6 +61,7 @@ impl State {
                 version => ensure!(version == 1, "a newer kepler wrote it: upgrade this one"),
             }
             db.execute_batch(ADDITIONS)?;
+            db.execute_batch(trash::ADDITIONS)?;
             Ok(Self(db))
         };
         open().map_err(|error| {
@@ -248,35 +251,6 @@ impl State {
 
     pub fn forget_deletions(&self) -> Result<()> {
         self.execute("DELETE FROM deletions", [])
-    }
-
-    pub fn note_trashed(&self, path: &str, origin: &str, cid: ChunkId, size: u64, stamp: &str) -> Result<()> {
-        let row = params![path, cid.to_string(), stamp, origin, size.cast_signed()];
-        self.execute("REPLACE INTO trash VALUES (?1, ?2, ?3, ?4, ?5)", row)
-    }
-
-    /// Removes the rows of the trashed versions of `origin` that have over `kept_bytes` of later ones, except the first.
-    /// Returns their paths and stamps.
-    pub fn take_surplus(&self, origin: &str, kept_bytes: u64) -> Result<Vec<(String, String)>> {
-        let sql = "DELETE FROM trash WHERE rowid IN (
-                SELECT id FROM (SELECT rowid AS id, min(rowid) OVER () AS oldest,
-                    sum(size) OVER (ORDER BY rowid DESC) - size AS later FROM trash WHERE origin = ?1)
-                WHERE id > oldest AND later > ?2
-            ) RETURNING path, stamp";
-        let mut statement = self.0.prepare_cached(sql)?;
-        let rows = statement.query_map(params![origin, kept_bytes.cast_signed()], |row| row.try_into())?;
-        Ok(rows.collect::<Result<_, _>>()?)
-    }
-
-    /// Removes the row of a trashed file with this content, and returns its path and stamp.
-    pub fn take_trashed(&self, cid: ChunkId) -> Result<Option<(String, String)>> {
-        let sql = "DELETE FROM trash WHERE rowid = (SELECT max(rowid) FROM trash WHERE cid = ?1) RETURNING path, stamp";
-        let mut statement = self.0.prepare_cached(sql)?;
-        Ok(statement.query_row([cid.to_string()], |row| Ok((row.get(0)?, row.get(1)?))).optional()?)
-    }
-
-    pub fn forget_trashed_before(&self, path: &str) -> Result<()> {
-        self.execute("DELETE FROM trash WHERE path < ?1", [path])
     }
 
     fn execute(&self, sql: &str, params: impl Params) -> Result<()> {

@@ -90,7 +90,7 @@ impl Watch<'_> {
         let mut report = None;
         loop {
             timers.fire(folder, session);
-            let news = news(folder, session.store_changed(), timers.next());
+            let news = news(folder, session.store_changed(), session.trash_changed(), timers.next());
             let ended =
                 session.round(report.get_or_insert_with(|| self.config.report(self.output)), news).await;
             if !matches!(ended, Ok(Condition::Working))
@@ -107,7 +107,7 @@ impl Watch<'_> {
             timers.set(session)?;
             if condition != Condition::Working {
                 let until = session.next_look().map_or(timers.next(), |look| look.min(timers.next()));
-                self::news(folder, session.store_changed(), until).await;
+                self::news(folder, session.store_changed(), session.trash_changed(), until).await;
             }
         }
     }
@@ -198,7 +198,12 @@ impl Timers {
 }
 
 /// Waits until there may be something to do.
-async fn news(folder: &Folder, store_changed: impl Future<Output = Result<()>>, until: Instant) {
+async fn news(
+    folder: &Folder,
+    store_changed: impl Future<Output = Result<()>>,
+    trash_changed: impl Future<Output = ()>,
+    until: Instant,
+) {
     let store = async {
         // The next round reports what is wrong.
         if let Err(error) = store_changed.await {
@@ -214,6 +219,7 @@ async fn news(folder: &Folder, store_changed: impl Future<Output = Result<()>>, 
         biased;
         () = folder.hints.wait() => {}
         () = home => {}
+        () = trash_changed => {}
         () = sleep_until(until) => {}
         () = store => {}
     }

@@ -48,6 +48,18 @@ pub const fn has_extended_attributes(_: &File) -> bool {
     false
 }
 
+pub const fn copy_extended_attributes(_: &File, _: &File) -> io::Result<bool> {
+    Ok(false)
+}
+
+pub const fn take_group(_: &File, _: &Metadata) -> io::Result<bool> {
+    Ok(false)
+}
+
+pub const fn passes_on_group(_: &Metadata) -> bool {
+    false
+}
+
 pub fn open_without_blocking(path: &Path) -> io::Result<File> {
     File::open(path)
 }

@@ -68,6 +68,10 @@ impl Folder {
         retry_in_use(|| if replace { fs::rename(&from, &to) } else { atomicwrites::move_atomic(&from, &to) })
     }
 
+    pub const fn exchange(&self, _: &OsStr, _: &Self, _: &OsStr) -> io::Result<bool> {
+        Ok(false)
+    }
+
     pub fn remove(&self, name: &OsStr) -> io::Result<()> {
         let path = self.entry(name)?;
         let is_junction = path.symlink_metadata()?.file_type().is_symlink_dir();

@@ -1,0 +1,106 @@
+//! Brings back files that changed in the trash, because a program had them open when they were replaced or deleted.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant, SystemTime};
+
+use anyhow::Result;
+use kepler_local::platform::host_name;
+use kepler_requests::Client;
+
+use super::Trash;
+use crate::two_way::disk::{Disk, Place};
+use crate::two_way::feed::Feed;
+use crate::two_way::state::trash::Trashed;
+use crate::two_way::unflushed::Unflushed;
+use crate::two_way::{Config, scan, stamp};
+
+/// How many of the last trashed files are checked in each round and between rounds.
+const RECENT_FILES: u32 = 256;
+
+/// The first and the longest pause between such checks.
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const MAX_PAUSE: Duration = Duration::from_secs(60);
+
+/// How often the whole trash is checked.
+const ALL_EVERY: Duration = Duration::from_secs(3_600);
+
+pub struct LateWrites<'a> {
+    disk: &'a Disk<'a>,
+    config: &'a Config,
+    checked_all_at: Option<Instant>,
+    /// The original paths of the files that could not be brought back, with the reasons.
+    pub failed: BTreeMap<String, String>,
+}
+
+impl<'a> LateWrites<'a> {
+    pub const fn new(disk: &'a Disk<'a>, config: &'a Config) -> Self {
+        Self { disk, config, checked_all_at: None, failed: BTreeMap::new() }
+    }
+
+    /// Waits until a recently trashed file has changed.
+    pub fn wait(&self) -> impl Future<Output = ()> + use<'a> {
+        let trash = Trash::new(self.disk.home, self.disk.state);
+        let failed: BTreeSet<String> = self.failed.keys().cloned().collect();
+        async move {
+            let is_new = |file: &Trashed| !failed.contains(&file.origin) && trash.has_changed(file);
+            let mut pause = FIRST_PAUSE;
+            loop {
+                tokio::time::sleep(pause).await;
+                // The next round reports an error of the database.
+                if !trash.state.last_trashed(RECENT_FILES, is_new).is_ok_and(|files| files.is_empty()) {
+                    return;
+                }
+                pause = MAX_PAUSE.min(2 * pause);
+            }
+        }
+    }
+
+    /// Gives each changed file a conflict name in the folder. Returns their original paths.
+    pub async fn bring_back(&mut self, client: &Client) -> Result<Vec<String>> {
+        let trash = Trash::new(self.disk.home, self.disk.state);
+        let checks_all =
+            !self.failed.is_empty() || self.checked_all_at.is_none_or(|at| at.elapsed() >= ALL_EVERY);
+        let limit = if checks_all { u32::MAX } else { RECENT_FILES };
+        let changed = trash.state.last_trashed(limit, |file| trash.has_changed(file))?;
+        let _transaction = trash.state.begin_lasting()?;
+        self.failed.clear();
+        let mut returned = Vec::new();
+        for file in changed {
+            let origin = file.origin.clone();
+            match self.bring_back_one(client, &trash, file).await {
+                Ok(true) => returned.push(origin),
+                Ok(false) => {}
+                Err(error) => {
+                    let why =
+                        format!("it was written to in .kepler/trash, and cannot be brought back: {error:#}");
+                    self.failed.insert(origin, why);
+                }
+            }
+        }
+        if checks_all {
+            self.checked_all_at = Some(Instant::now());
+        }
+        Ok(returned)
+    }
+
+    /// Returns `false` if only the file's time has changed, as after a copy of the whole folder.
+    async fn bring_back_one(&self, client: &Client, trash: &Trash<'_>, file: Trashed) -> Result<bool> {
+        let Disk { home, state, hints, .. } = self.disk;
+        let trashed = Place::private(trash.path(&file.inside)?)?;
+        let found = trashed.metadata()?;
+        if found.len() == file.size {
+            let chunk_bytes = Feed { client, prefix: &self.config.prefix, state }.chunk_bytes().await?;
+            if scan::hash(&trashed.path, &found, chunk_bytes).await.is_ok_and(|cid| cid == file.cid) {
+                return state.note_trashed(&Trashed { stamp: stamp::of(&found), ..file }).map(|()| false);
+            }
+        }
+        let copy = self.config.conflict_path(&file.origin, &host_name(), SystemTime::now().into());
+        let place = self.disk.place(&copy)?;
+        trashed.move_to(&place)?;
+        hints.add(&copy);
+        let mut unflushed = Unflushed::new(&home.root);
+        unflushed.add_name(&place.path);
+        unflushed.flush()?;
+        state.forget_trashed(&file.inside).map(|()| true)
+    }
+}
