@@ -28,16 +28,23 @@ pub async fn run(client: &Client, output: &Output, append: Append) -> Result<()>
     let upload = Upload { durability: append.durability.into(), ..Upload::new(source, name.clone()) };
     let mut attempts = 1;
     let mut refusals = 0;
+    let mut was_absent = false;
     let receipt = loop {
         let base = head_of(client, &name).await?;
         if name.is_folder() || (base.is_none() && is_folder(client, &name).await?) {
             return Err(Failure::Usage(format!("{name} is a folder: name a file to append to")).into());
         }
+        let is_still_absent = std::mem::replace(&mut was_absent, base.is_none()) && base.is_none();
         let bar = output.progress(name.as_str(), None);
         let stored = upload::append(client, &upload, base.as_ref(), &bar).await;
         bar.finish_and_clear();
         match stored {
             Err(error) if !can_repeat => return Err(error),
+            Err(error) if Cause::of(&error) == Cause::PreconditionFailed && is_still_absent => {
+                return Err(
+                    error.context(format!("{name} exists, and appending to it needs read permission"))
+                );
+            }
             Err(error) if Cause::of(&error) == Cause::PreconditionFailed && attempts < MAX_ATTEMPTS => {
                 attempts += 1
             }

@@ -65,9 +65,14 @@ pub trait Channel {
     /// The live versions of the name.
     fn versions(&self) -> impl Future<Output = Result<Vec<VersionInfo>>>;
 
-    /// Whether a version has the bytes that are being written. This is asked only for an unmarked write.
-    fn has_our_bytes(&self, _version: &Remote) -> impl Future<Output = Result<bool>> {
-        async { Ok(false) }
+    /// The name's last version, if that was deleted or moved and history still has it.
+    fn last_removed(&self) -> impl Future<Output = Option<Remote>> {
+        async { None }
+    }
+
+    /// Whether a version has the bytes that are being written. A channel that cannot compare them trusts the mark.
+    fn has_our_bytes(&self, write: &Write, _version: &Remote) -> impl Future<Output = Result<bool>> {
+        async { Ok(write.marked_size.is_some()) }
     }
 
     /// What became of the attempt that failed with `error`.
@@ -138,6 +143,9 @@ impl Attempts {
             if write.condition() == Condition::None && !self.are_refused() {
                 write.base = Base::Condition(self.condition_for_retry(write, channel, began).await?);
             }
+            if write.condition() == Condition::Absent && !self.are_refused() {
+                self.check_not_removed(write, channel, began).await?;
+            }
         }
     }
 
@@ -179,7 +187,8 @@ impl Attempts {
             return Ok(false);
         }
         let Some(head) = channel.head().await? else {
-            return Ok(write.condition() == Condition::Absent);
+            // A key that may write but not read finds no head, however often it looks.
+            return Ok(matches!(write.base, Base::Content(None)));
         };
         if self.wrote(write, channel, &head).await? {
             // A concurrent version beside ours may be one whose writer was told that it has won.
@@ -208,19 +217,30 @@ impl Attempts {
         began: Instant,
     ) -> Result<Condition> {
         let Some(head) = channel.head().await? else { return Ok(Condition::Absent) };
-        let was_there_before = head.age.is_some_and(|age| age > began.elapsed() + AGE_MARGIN);
-        if !was_there_before && !self.wrote(write, channel, &head).await? {
+        if !is_older(&head, began) && !self.wrote(write, channel, &head).await? {
             bail!("another client has written {} meanwhile", head.name);
         }
         Ok(condition_of(Some(&head)))
     }
 
+    /// Fails if an attempt was stored, and another client has removed it since. The next attempt would bring it back.
+    async fn check_not_removed(&self, write: &Write, channel: &impl Channel, began: Instant) -> Result<()> {
+        if let Some(removed) = channel.last_removed().await
+            && !is_older(&removed, began)
+            && self.wrote(write, channel, &removed).await?
+        {
+            bail!("another client has removed {} meanwhile", removed.name);
+        }
+        Ok(())
+    }
+
     /// Whether a version is one of the unanswered attempts.
     async fn wrote(&self, write: &Write, channel: &impl Channel, version: &Remote) -> Result<bool> {
-        match write.marked_size {
-            Some(_) => Ok(self.has_mark(&version.attributes, version.size)),
-            None => Ok(!self.are_refused() && channel.has_our_bytes(version).await?),
-        }
+        let may_be_ours = match write.marked_size {
+            Some(_) => self.has_mark(&version.attributes, version.size),
+            None => !self.are_refused(),
+        };
+        Ok(may_be_ours && channel.has_our_bytes(write, version).await?)
     }
 
     fn has_mark(&self, attributes: &Attributes, size: u64) -> bool {
@@ -263,6 +283,11 @@ pub fn is_outdated(error: &Error) -> bool {
 /// 16 random hex digits.
 pub fn random_id() -> String {
     format!("{:016x}", RandomState::new().hash_one(Instant::now()))
+}
+
+/// Whether a version was certainly written before `moment`.
+fn is_older(version: &Remote, moment: Instant) -> bool {
+    version.age.is_some_and(|age| age > moment.elapsed() + AGE_MARGIN)
 }
 
 /// The condition that a name's head is still this one. No head matches a version that the node did not name.

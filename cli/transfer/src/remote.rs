@@ -129,9 +129,11 @@ pub async fn head_of(client: &Client, name: &Name) -> Result<Option<Remote>> {
     }
 }
 
-/// The version that an ETag names. A proxy that compresses responses marks the tag as weak.
+/// The version that an ETag names. A proxy that compresses responses marks the tag as weak, or adds the encoding to it.
 fn version_of(etag: &str) -> String {
-    etag.strip_prefix("W/").unwrap_or(etag).trim_matches('"').to_owned()
+    let tag = etag.strip_prefix("W/").unwrap_or(etag).trim_matches('"');
+    let plain = ["-gzip", "-br", "-zstd"].iter().find_map(|encoding| tag.strip_suffix(encoding));
+    plain.unwrap_or(tag).to_owned()
 }
 
 /// Parses the header `Kepler-Attributes`, which is encoded like a query string.
@@ -152,4 +154,16 @@ fn suggest_listing(mut error: anyhow::Error) -> anyhow::Error {
         problem.detail.push_str(": `kepler ls` lists the files");
     }
     error
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_version_is_read_from_the_etag_of_a_compressing_proxy() {
+        for etag in [r#""pi.1.7""#, r#"W/"pi.1.7""#, r#""pi.1.7-gzip""#, r#"W/"pi.1.7-zstd""#] {
+            assert_eq!(version_of(etag), "pi.1.7");
+        }
+    }
 }

@@ -5,7 +5,7 @@
 //! | this file | which way a source is sent |
 //! | `source`, [`snapshot`] | where the bytes come from, and whether they changed meanwhile |
 //! | `request`, `body` | one attempt, and the progress of its body |
-//! | `retry` | the attempts of a command, which fails once no node is left to try |
+//! | `retry`, `unanswered` | the attempts of a command, which fails once no node is left to try; those that may still surface |
 //! | `patch` | the ranges in which a file differs from its stored version |
 //! | `parts` | multipart uploads, which resume |
 
@@ -16,6 +16,7 @@ mod request;
 mod retry;
 pub mod snapshot;
 mod source;
+mod unanswered;
 
 use std::fs::Metadata;
 use std::time::Duration;
@@ -33,6 +34,7 @@ pub use self::patch::Reuse;
 pub use self::request::{Change, Request};
 use self::snapshot::Changed;
 pub use self::source::Source;
+pub use self::unanswered::Unanswered;
 use crate::remote::Remote;
 
 /// The pauses before a file that changed while it was read is sent again.
@@ -55,6 +57,8 @@ pub struct Upload {
     pub attributes: Attributes,
     /// Whether the chunks of the stored version are reused.
     pub reuse: Reuse,
+    /// Where the attempts that got no answer are noted. With it, each attempt is marked.
+    pub unanswered: Option<Unanswered>,
 }
 
 impl Upload {
@@ -68,6 +72,7 @@ impl Upload {
             condition: Condition::None,
             attributes: Attributes::default(),
             reuse: Reuse::Nothing,
+            unanswered: None,
         }
     }
 
@@ -154,10 +159,14 @@ pub fn content_type(name: &Name) -> Option<String> {
 
 /// Sends the changed ranges if that is worthwhile and the node takes them, and otherwise everything.
 async fn replace(whole: Request<'_>) -> Result<Receipt> {
+    let marked_size = match whole.upload.unanswered {
+        Some(_) => Some(whole.length()?.unwrap_or(0)),
+        None => None,
+    };
     if let Some(patch) = patch::plan(whole).await? {
         let upload = Upload { condition: patch.condition, ..whole.upload.clone() };
         whole.bar.inc(patch.reused_bytes);
-        match retry::send(Request { upload: &upload, change: &patch.change, ..whole }, None).await {
+        match retry::send(Request { upload: &upload, change: &patch.change, ..whole }, marked_size).await {
             Ok(receipt) => return Ok(receipt),
             Err(error) => {
                 whole.bar.dec(patch.reused_bytes);
@@ -167,7 +176,7 @@ async fn replace(whole: Request<'_>) -> Result<Receipt> {
             }
         }
     }
-    retry::send(whole, None).await
+    retry::send(whole, marked_size).await
 }
 
 /// Waits for a file to stop changing.

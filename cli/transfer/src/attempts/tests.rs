@@ -20,12 +20,16 @@ enum Fate {
     Overtaken(&'static str),
     /// It never arrives, and another client stores this text.
     Beaten(&'static str),
+    /// As `Unanswered`, and then another client deletes the file.
+    Removed,
 }
 
 /// A cluster with one name. Attempts beyond `fates` are answered.
 #[derive(Default)]
 struct Cluster {
     head: RefCell<Option<Remote>>,
+    /// The last head, if it was deleted.
+    removed: RefCell<Option<Remote>>,
     /// The text of each version so far.
     history: RefCell<Vec<&'static str>>,
     fates: RefCell<VecDeque<Fate>>,
@@ -71,6 +75,9 @@ impl Channel for Cluster {
         if let Some(Fate::Overtaken(text) | Fate::Beaten(text)) = fate {
             self.store(text, Attributes::default());
         }
+        if let Some(Fate::Removed) = fate {
+            self.removed.replace(self.head.take());
+        }
         if fate.is_some() {
             bail!(Failure::Interrupted("the node".to_owned()));
         }
@@ -88,6 +95,10 @@ impl Channel for Cluster {
         Ok(self.head.borrow().clone())
     }
 
+    async fn last_removed(&self) -> Option<Remote> {
+        self.removed.borrow().clone()
+    }
+
     /// The head, and beside it a version of another client.
     async fn versions(&self) -> Result<Vec<VersionInfo>> {
         let version = |text| {
@@ -99,7 +110,7 @@ impl Channel for Cluster {
         Ok(serde_json::from_value(json!([version("ours"), version("hers")]))?)
     }
 
-    async fn has_our_bytes(&self, version: &Remote) -> Result<bool> {
+    async fn has_our_bytes(&self, _: &Write, version: &Remote) -> Result<bool> {
         Ok(version.root == root("ours"))
     }
 }
@@ -144,6 +155,13 @@ fn a_retry_never_replaces_what_another_client_wrote_meanwhile() {
                 assert!(!is_stored && history.last() == Some(&"hers"), "{base:?}: {history:?}");
             }
         }
+    }
+}
+
+#[test]
+fn a_retry_does_not_bring_back_what_another_client_has_removed() {
+    for (base, is_marked) in writes(None) {
+        assert_eq!(Cluster::new(None, &[Fate::Removed]).write(base, is_marked), (false, vec!["ours"]));
     }
 }
 

@@ -238,10 +238,12 @@ impl Multipart<'_> {
         self.refuse_foreign_parts(sent).await?;
         let body = CompleteRequest { parts: u32::try_from(sent.len())? };
         let deadline = Instant::now() + SILENCE;
+        let unanswered = upload.unanswered.clone().unwrap_or_default();
         loop {
             let complete = CompleteUpload { id: self.upload.id.clone(), durability: upload.durability };
             let node = client.nodes.current();
-            match client.call_with(complete, &body).condition(&upload.condition).send().await {
+            let call = client.call_with(complete, &body).condition(&upload.condition);
+            match unanswered.watch(None, call.send()).await {
                 Ok(receipt) => return Ok(receipt),
                 Err(error) => pause(client, node, error, deadline).await?,
             }

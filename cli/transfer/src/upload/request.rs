@@ -161,6 +161,10 @@ fn describe_ranges(ranges: &[Range<u64>]) -> String {
 
 /// The header `Kepler-Attributes`, which is encoded like a query string.
 fn as_query(attributes: &Attributes) -> String {
+    if attributes.is_empty() {
+        // Some proxies drop an empty header, and a patch without the header keeps the stored attributes.
+        return "&".to_owned();
+    }
     let pairs = attributes.iter().map(|(key, value)| {
         format!("{}={}", percent_encode(key.as_bytes(), ESCAPED), percent_encode(value, ESCAPED))
     });

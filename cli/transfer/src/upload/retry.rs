@@ -3,14 +3,14 @@
 use std::fs::File;
 
 use anyhow::{Context as _, Error, Result};
-use kepler_protocol::api::endpoint::{CheckReadiness, StatFile};
+use kepler_protocol::api::endpoint::{CheckReadiness, ListVersions, StatFile};
 use kepler_protocol::api::{Receipt, VersionInfo};
 use kepler_requests::{Effect, ErrorExt as _, Failover};
 
 use super::{Change, Request, Source, Upload};
-use crate::attempts::{Attempts, Base, Channel, Write};
+use crate::attempts::{ATTEMPT, Attempts, Base, Channel, Write};
 use crate::compare::is_same;
-use crate::remote::{Remote, head_of};
+use crate::remote::{Remote, head_of, look_up};
 
 /// Sends a request until it has an answer. `marked_size` is as in [`Write`].
 pub async fn send(request: Request<'_>, marked_size: Option<u64>) -> Result<Receipt> {
@@ -44,12 +44,21 @@ struct Command<'a> {
 
 impl Channel for Command<'_> {
     async fn send(&self, write: &Write) -> Result<Receipt> {
-        let upload = Upload {
+        let mut upload = Upload {
             condition: write.condition(),
             attributes: write.attributes.clone(),
             ..self.request.upload.clone()
         };
-        Request { upload: &upload, ..self.request }.send().await
+        let mut request = self.request;
+        let at_end = Change::Append { offset: write.marked_size.unwrap_or(0) };
+        if matches!(request.change, Change::Append { .. }) && upload.condition != request.upload.condition {
+            // An earlier attempt has added the bytes, and another client may have changed them. Only the receipt is missing.
+            upload.source = Source::NOTHING;
+            request = Request { change: &at_end, snapshot: None, ..request };
+        }
+        let mark = write.attributes.get(ATTEMPT).map(|mark| String::from_utf8_lossy(mark).into_owned());
+        let unanswered = upload.unanswered.clone().unwrap_or_default();
+        unanswered.watch(mark, Request { upload: &upload, ..request }.send()).await
     }
 
     async fn wait(&mut self, error: Error) -> Result<()> {
@@ -75,10 +84,19 @@ impl Channel for Command<'_> {
         Ok(self.request.client.call(StatFile { name }).send().await?.versions)
     }
 
-    async fn has_our_bytes(&self, version: &Remote) -> Result<bool> {
+    async fn last_removed(&self) -> Option<Remote> {
+        let Request { client, upload, .. } = self.request;
+        let newest = ListVersions { name: upload.name.clone(), after: None, limit: Some(1), follow: false };
+        // The key may not read history, or the node may keep none.
+        let last = client.call(newest).send().await.ok()?.versions.into_iter().next()?;
+        last.ended?;
+        look_up(client, &upload.name, Some(&last.version)).await.ok()
+    }
+
+    async fn has_our_bytes(&self, write: &Write, version: &Remote) -> Result<bool> {
         let client = self.request.client;
         if let Change::Append { .. } = self.request.change {
-            return Ok(false);
+            return Ok(write.marked_size.is_some());
         }
         match &self.request.upload.source {
             Source::Bytes(bytes) => is_same(client, version, bytes.len() as u64, &bytes[..]).await,

@@ -1,0 +1,40 @@
+//! Tells the caller of an upload which attempts got no answer. Each of them may surface as a version, even days later.
+
+use std::sync::Arc;
+
+use anyhow::Result;
+use kepler_requests::{Effect, ErrorExt as _};
+use parking_lot::Mutex;
+
+/// The attempts of one upload that got no answer. It is complete even if the upload's future was dropped.
+#[derive(Clone, Default)]
+pub struct Unanswered(Arc<Mutex<Vec<Option<String>>>>);
+
+impl Unanswered {
+    /// Their values of the attribute [`ATTEMPT`](crate::attempts::ATTEMPT).
+    pub fn marks(&self) -> Vec<String> {
+        self.0.lock().iter().flatten().cloned().collect()
+    }
+
+    /// Whether one of them has no mark, as the completion of a multipart upload.
+    pub fn has_unmarked(&self) -> bool {
+        self.0.lock().contains(&None)
+    }
+
+    /// Runs one attempt, and keeps its mark unless its effect is known.
+    ///
+    /// # Errors
+    /// That of the attempt.
+    pub async fn watch<T>(
+        &self,
+        mark: Option<String>,
+        attempt: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        self.0.lock().push(mark);
+        let result = attempt.await;
+        if result.as_ref().err().is_none_or(|error| error.effect() == Effect::NotApplied) {
+            self.0.lock().pop();
+        }
+        result
+    }
+}
