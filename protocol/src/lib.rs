@@ -1,6 +1,6 @@
 //! The types that a Rust client of KeplerFS needs: the JSON of the HTTP API, names, chunks and manifests.
 //!
-//! The paths here stay the same from release to release. The crates behind them are internal.
+//! The paths here stay the same from release to release. The crates behind them are internal, and so is `api::endpoint`.
 //!
 //! | module | offers |
 //! | --- | --- |

@@ -22,7 +22,6 @@ mod nodes;
 mod past;
 mod sending;
 mod tls;
-mod untyped;
 mod watchdog;
 
 use std::sync::Arc;
@@ -32,6 +31,7 @@ use anyhow::{Context as _, Result};
 use kepler_protocol::api::endpoint::GetMe;
 
 pub use self::call::Call;
+pub use self::changes::Scoped;
 pub use self::failover::Failover;
 use self::json::read_json;
 pub use self::lines::LineReader;

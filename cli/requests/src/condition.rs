@@ -14,7 +14,7 @@ pub enum Condition {
 
 impl Condition {
     /// Adds the header that says so.
-    pub fn put_on(&self, request: reqwest::RequestBuilder) -> reqwest::RequestBuilder {
+    pub(crate) fn put_on(&self, request: reqwest::RequestBuilder) -> reqwest::RequestBuilder {
         match self {
             Self::None => request,
             Self::Absent => request.header("If-None-Match", "*"),

@@ -152,7 +152,7 @@ async fn file(
 /// The call that copies or moves one file. The durability is in its body, where every release reads it.
 fn call<'a>(client: &'a Client, request: &CopyRequest, copies: bool) -> Call<'a, Json<Receipt>> {
     match copies {
-        true => client.call_with(CopyFile::default(), request),
+        true => client.call_with(CopyFile::default(), &request.clone().into()),
         false => client.call_with(MoveFile::default(), request),
     }
 }

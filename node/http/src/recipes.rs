@@ -97,6 +97,7 @@ pub(crate) struct RawCopy {
 }
 
 impl BodyOf<api::CopyRequest> for RawCopy {}
+impl BodyOf<api::endpoint::CopyBody> for RawCopy {}
 
 impl RawCopy {
     /// The durability that the body or the query gives.

@@ -21,6 +21,7 @@ mod files;
 mod history;
 mod offsite;
 mod operation;
+mod sync;
 mod target;
 #[cfg(test)]
 mod tests;
@@ -34,7 +35,9 @@ pub use self::files::*;
 pub use self::history::*;
 pub use self::offsite::*;
 pub use self::operation::{Audience, Header, Method, Operation, Parameter, ValueKind};
-pub use self::target::{Arguments, InvalidTarget};
+pub use self::sync::*;
+pub use self::target::Arguments;
+pub use self::value::InvalidTarget;
 pub use self::writing::*;
 
 /// An operation of the HTTP API, with the values of its parameters.
@@ -155,6 +158,8 @@ operations! {
 
     ListVersions, ListTrash, RestoreFiles, GetHistoryPolicy, SetHistoryPolicy, RemoveHistoryPolicy,
     GetHistoryUsage, ListSnapshots, CreateSnapshot, DeleteSnapshot, PurgeVersions,
+
+    GetFate, AddApprovals, FindApprovals, ListSyncs,
 
     GetMe, ListKeys, CreateKey, RevokeKey, UnlockLink, ListAuthors, CreateSignIn, RedeemSignIn, CancelSignIn,
     GetHandover, RedeemHandover, ListUsers, AddUser, ChangeUser, RemoveUser, CreateWelcome, CreateSession,

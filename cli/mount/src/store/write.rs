@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use anyhow::{Error, Result, anyhow};
 use indicatif::ProgressBar;
-use kepler_protocol::api::endpoint::CreateFolder;
-use kepler_protocol::api::{FileEntry, NewFolder, Receipt, VersionInfo};
+use kepler_protocol::api::endpoint::{CopyBody, CopyFile, CreateFolder};
+use kepler_protocol::api::{CopyRequest, Durability, FileEntry, NewFolder, Receipt, VersionInfo};
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::name::Name;
@@ -157,9 +157,16 @@ impl Writer<'_> {
 
     async fn copy(&self, write: &Write, root: ChunkId) -> Result<Receipt> {
         let client = &self.store.client;
-        let copy = serde_json::json!({ "cid": root, "to": self.draft.name, "attributes": write.attributes });
-        let post = write.condition().put_on(client.request(reqwest::Method::POST, "/v1/copy").json(&copy));
-        match async { client.parse(client.send(post).await?).await }.await {
+        let request = CopyRequest {
+            from: None,
+            version: None,
+            cid: Some(root),
+            content_type: None,
+            to: self.draft.name.clone(),
+            durability: Durability::default(),
+        };
+        let copy = CopyBody { request, attributes: write.attributes.clone() };
+        match client.call_with(CopyFile::default(), &copy).condition(&write.condition()).send().await {
             // Not retried: the chunks may have been collected.
             Err(error) if error.is_problem("chunk-unavailable") => Err(anyhow!("{error:#}")),
             receipt => receipt,

@@ -32,7 +32,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure::Problem`] with what the node said, [`Failure::Unreachable`] if it said nothing.
-    pub async fn send(&self, request: RequestBuilder) -> Result<Response> {
+    pub(super) async fn send(&self, request: RequestBuilder) -> Result<Response> {
         let (http, request) = request.build_split();
         let request = request.map_err(|error| self.unreachable(&error))?;
         let mut failover = self.failover();

@@ -4,9 +4,9 @@
 
 use std::borrow::Cow;
 
-use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
-use super::value::Value;
+use super::value::{InvalidTarget, Value, percent_decode};
 use super::{Operation, Parameter};
 
 /// The characters that are percent-encoded in a segment of a path.
@@ -33,20 +33,6 @@ const SEGMENTS: &AsciiSet = &SEGMENT.remove(b'/');
 
 /// The characters that are percent-encoded in a value of a query.
 const QUERY: &AsciiSet = &SEGMENTS.add(b'&').add(b'\'').add(b'+').add(b';').add(b'=');
-
-/// Why the path and query of a request do not fit its operation. The text says what to send instead.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum InvalidTarget {
-    /// No file can have this name.
-    #[error("{0}")]
-    Name(String),
-    /// A parameter is unknown, repeated, missing or malformed.
-    #[error("{0}")]
-    Parameter(String),
-    /// The path cannot refer to anything.
-    #[error("{0}")]
-    NotFound(String),
-}
 
 /// The parameters of a request as text. Each is known to the operation and given at most once.
 #[derive(Debug)]
@@ -133,15 +119,6 @@ fn unknown_parameter(key: &str, known: &[&str]) -> InvalidTarget {
     let shown: String = key.chars().take(40).collect();
     let takes = if known.is_empty() { "no parameters".to_owned() } else { known.join(", ") };
     InvalidTarget::Parameter(format!("unknown parameter {shown:?}: this call accepts {takes}"))
-}
-
-/// Decodes strictly: every `%` begins two hex digits, and the result is UTF-8.
-pub(super) fn percent_decode(text: &str) -> Option<Cow<'_, str>> {
-    let whole = text
-        .split('%')
-        .skip(1)
-        .all(|after| after.as_bytes().get(..2).is_some_and(|pair| pair.iter().all(u8::is_ascii_hexdigit)));
-    if whole { percent_decode_str(text).decode_utf8().ok() } else { None }
 }
 
 /// The path and query of an operation whose parameters have these values.

@@ -2,6 +2,7 @@
 //!
 //! Only names are percent-decoded in a path, and `%2F` is refused there, so that a name or an id has no second spelling.
 
+use std::borrow::Cow;
 use std::fmt::Display;
 
 use kepler_types::access::{KeyId, UserName};
@@ -9,10 +10,24 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::Redundancy;
+use percent_encoding::percent_decode_str;
 
-use super::target::percent_decode;
-use super::{InvalidTarget, ThumbnailSize, ValueKind};
+use super::{ThumbnailSize, ValueKind};
 use crate::Durability;
+
+/// Why the path and query of a request do not fit its operation. The text says what to send instead.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidTarget {
+    /// No file can have this name.
+    #[error("{0}")]
+    Name(String),
+    /// A parameter is unknown, repeated, missing or malformed.
+    #[error("{0}")]
+    Parameter(String),
+    /// The path cannot refer to anything.
+    #[error("{0}")]
+    NotFound(String),
+}
 
 /// The type of a parameter.
 pub trait Value: Sized {
@@ -37,6 +52,15 @@ pub trait Value: Sized {
     fn absent() -> Option<Self> {
         None
     }
+}
+
+/// Decodes strictly: every `%` begins two hex digits, and the result is UTF-8.
+pub(super) fn percent_decode(text: &str) -> Option<Cow<'_, str>> {
+    let whole = text
+        .split('%')
+        .skip(1)
+        .all(|after| after.as_bytes().get(..2).is_some_and(|pair| pair.iter().all(u8::is_ascii_hexdigit)));
+    if whole { percent_decode_str(text).decode_utf8().ok() } else { None }
 }
 
 fn invalid(error: impl Display) -> InvalidTarget {

@@ -1,10 +1,30 @@
 //! Operations that copy, move and compose files, change folders, and upload in parts.
 
+use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use super::operation::{IF_ABSENT, IF_MATCH};
 use super::{Json, Lines, Nothing, Raw, endpoint};
 use crate::{self as api, Durability};
+
+/// What to copy, and where to.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct CopyBody {
+    /// The source and the target.
+    #[serde(flatten)]
+    pub request: api::CopyRequest,
+    /// With `cid`: the attributes of the copy.
+    #[serde(skip_serializing_if = "Attributes::is_empty", default)]
+    pub attributes: Attributes,
+}
+
+impl From<api::CopyRequest> for CopyBody {
+    fn from(request: api::CopyRequest) -> Self {
+        Self { request, attributes: Attributes::default() }
+    }
+}
 
 endpoint! {
     /// Copies a file without transferring data.
@@ -15,7 +35,7 @@ endpoint! {
         /// The durability level of the write. If the body gives one too, they must be equal.
         pub durability: Option<Durability>,
     }
-    Post "/v1/copy": Json<api::CopyRequest> => Json<api::Receipt>,
+    Post "/v1/copy": Json<CopyBody> => Json<api::Receipt>,
     headers: &[IF_MATCH, IF_ABSENT],
     example: r#"{"from": "a", "to": "b", "durability": "quorum"}"#,
     success: "The copy is stored at the requested durability.",
