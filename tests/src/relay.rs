@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use parking_lot::Mutex;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 use crate::cluster::Node;
 
 /// What becomes of a request whose client does not get the node's answer.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
     /// It is done at once, and the connection breaks.
     Answer,
@@ -32,6 +32,8 @@ struct State {
     /// What the next request that is lost begins with.
     losing: Option<(&'static str, Loss)>,
     delayed: Vec<u8>,
+    /// The end of the next answer that is damaged.
+    damaging: Option<&'static str>,
 }
 
 /// One that serves until it is dropped.
@@ -85,6 +87,14 @@ impl Relay {
         Ok(done)
     }
 
+    /// Runs `work`, and flips the last bit of the first answer that ends with `text`.
+    pub fn damaging<T>(&self, text: &'static str, work: impl FnOnce() -> T) -> Result<T> {
+        self.state.lock().damaging = Some(text);
+        let done = work();
+        ensure!(self.state.lock().damaging.is_none(), "no answer ended with {text}");
+        Ok(done)
+    }
+
     /// Has the request done that was delayed; the answer.
     pub async fn deliver(&self) -> Result<String> {
         let (node, request) = {
@@ -134,7 +144,10 @@ async fn serve(client: TcpStream, state: Arc<Mutex<State>>) -> Result<()> {
     if loss == Some(Loss::BadGateway) {
         return Ok(client.write_all(&error_page("502 Bad Gateway")).await?);
     }
-    let answer = ask(&node, &request).await?;
+    let mut answer = ask(&node, &request).await?;
+    if state.lock().damaging.take_if(|text| answer.ends_with(text.as_bytes())).is_some() {
+        *answer.last_mut().context("the answer is empty")? ^= 1;
+    }
     if loss == Some(Loss::GatewayTimeout) {
         return Ok(client.write_all(&error_page("504 Gateway Time-out")).await?);
     }

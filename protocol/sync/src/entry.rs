@@ -459,6 +459,11 @@ impl Entry {
         }
     }
 
+    /// The contents that were sent over the base, and may have been stored.
+    pub fn unanswered(&self) -> impl Iterator<Item = &Content> {
+        self.sent.iter().flatten()
+    }
+
     /// What the disk holds.
     pub fn local_content(&self) -> Option<&Content> {
         self.local.as_ref().map(|local| &local.content)

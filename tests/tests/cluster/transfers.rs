@@ -4,7 +4,7 @@ use std::fs;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::chunk::{ChunkId, Codec};
-use kepler_tests::cluster::{Cluster, SECRETS, random_bytes};
+use kepler_tests::cluster::{API_TOKEN, Cluster, SECRETS, random_bytes};
 use kepler_tests::relay::{Loss, Relay};
 use kepler_tests::situations::{for_member, sign_in};
 
@@ -91,31 +91,96 @@ async fn a_member_salvages_a_damaged_file_and_put_repairs_it() -> Result<()> {
     Ok(())
 }
 
+/// Each command that stores `source/f`: the request that it does so with, and the name that it writes.
+const WRITES: [(&str, &str, &str); 6] = [
+    ("PUT", "put source/f PLACE/put", "put"),
+    ("PUT", "put --no-clobber source/f PLACE/new", "new"),
+    ("PUT", "append source/f PLACE/log", "log"),
+    ("PATCH", "append source/f PLACE/empty", "empty"),
+    ("PUT", "sync source kepler:PLACE/one-way", "one-way/f"),
+    ("PUT", "sync --two-way source kepler:PLACE/two-way", "two-way/f"),
+];
+
+/// Each command that fetches a file, and where it puts it. `cat` has no such place.
+const READS: [(&str, &str); 4] = [
+    ("cat PLACE/put", "nowhere"),
+    ("get PLACE/put got", "got"),
+    ("sync kepler:PLACE/one-way mirror", "mirror/f"),
+    ("sync --two-way second kepler:PLACE/two-way", "second/f"),
+];
+
+const TEXT: &str = "a line of text";
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn behind_one_proxy_address_each_write_happens_once() -> Result<()> {
+async fn every_command_survives_every_fault_with_every_key() -> Result<()> {
     let cluster = for_member(1).await?;
     let node = &cluster.nodes[0];
     let proxy = Relay::start(&cluster.nodes).await?;
-    for (loss, place) in [(Loss::BadGateway, "502"), (Loss::GatewayTimeout, "504")] {
-        let folder = tempfile::tempdir()?;
-        let anna = User { url: proxy.url.clone(), ..user(node, folder.path()) };
-        fs::create_dir(folder.path().join("source"))?;
-        fs::write(folder.path().join("source/f"), "line\n")?;
-        let run = |method, args: &str| {
-            let args = args.replace("PLACE", &format!("anna/{place}"));
-            proxy.losing(method, loss, || succeeds(&anna, &args))?
-        };
-        run("PUT", "put source/f PLACE/put")?;
-        run("PUT", "put --no-clobber source/f PLACE/new")?;
-        run("PUT", "append source/f PLACE/log")?;
-        run("PATCH", "append source/f PLACE/log")?;
-        run("PUT", "sync source kepler:PLACE/one-way")?;
-        run("PUT", "sync --two-way source kepler:PLACE/two-way")?;
-        ensure!(run("GET", "cat PLACE/log")? == b"line\nline\n");
-        for name in ["put", "new", "one-way/f", "two-way/f"] {
-            ensure!(node.get(&format!("{place}/{name}")).await? == "line\n", "{name} after {place}");
+    let keys = [("token", Some(API_TOKEN)), ("member", node.member_key())];
+    for (who, key) in keys {
+        for loss in [Loss::Answer, Loss::BadGateway, Loss::GatewayTimeout, Loss::Delayed] {
+            let place = format!("{who}-{loss:?}");
+            let at_place = |args: &str| args.replace("PLACE", &format!("anna/{place}"));
+            let is_proxy_error = matches!(loss, Loss::BadGateway | Loss::GatewayTimeout);
+            let url = if is_proxy_error { proxy.url.clone() } else { proxy.only() };
+            let folder = tempfile::tempdir()?;
+            let user = User { url, key: key.map(str::to_owned), folder: folder.path() };
+            fs::create_dir(folder.path().join("source"))?;
+            fs::create_dir(folder.path().join("second"))?;
+            fs::write(folder.path().join("source/f"), TEXT)?;
+            node.put(&format!("{place}/empty"), "").await?;
+
+            for (request, args, name) in WRITES {
+                proxy.losing(request, loss, || succeeds(&user, &at_place(args)))??;
+                if loss == Loss::Delayed {
+                    proxy.deliver().await?;
+                }
+                ensure!(node.get(&format!("{place}/{name}")).await? == TEXT, "{place}: {args}");
+            }
+            for (args, copy) in READS {
+                let args = at_place(args);
+                let copy = folder.path().join(copy);
+                let mut command = user.command(&args.split(' ').collect::<Vec<_>>());
+                let damaged = proxy.damaging(TEXT, || command.output())??;
+                let delivered = fs::read(&copy).unwrap_or(damaged.stdout);
+                ensure!(
+                    !text(&delivered).contains("a line") || delivered == TEXT.as_bytes(),
+                    "{place}: {args}"
+                );
+                ensure!(!damaged.status.success() || delivered == TEXT.as_bytes(), "{place}: {args}");
+
+                let printed = proxy.losing("GET", loss, || succeeds(&user, &args))??;
+                ensure!(fs::read(&copy).unwrap_or(printed) == TEXT.as_bytes(), "{place}: {args}");
+            }
         }
     }
     ensure!(node.list().await?.iter().all(|file| file.conflicts == 0));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_late_upload_of_a_two_way_sync_does_not_bring_a_deleted_file_back() -> Result<()> {
+    let cluster = for_member(1).await?;
+    let node = &cluster.nodes[0];
+    let proxy = Relay::start(&cluster.nodes).await?;
+    let folder = tempfile::tempdir()?;
+    let anna = User { url: proxy.only(), ..user(node, folder.path()) };
+    let sync = || succeeds(&anna, "sync --two-way docs kepler:anna/docs");
+    let draft = folder.path().join("docs/draft");
+    fs::create_dir(folder.path().join("docs"))?;
+    fs::write(folder.path().join("docs/other"), "other")?;
+    sync()?;
+    fs::write(&draft, TEXT)?;
+    proxy.losing("PUT", Loss::Delayed, sync)??;
+    fs::remove_file(&draft)?;
+    sync()?;
+
+    ensure!(proxy.deliver().await?.starts_with("HTTP/1.1 200"), "the store did not take the late upload");
+    sync()?;
+    ensure!(!draft.exists() && node.try_get("docs/draft").await?.status() == 404);
+
+    succeeds(&anna, "restore anna/docs/draft")?;
+    sync()?;
+    ensure!(fs::read_to_string(&draft)? == TEXT, "a file that the user restores stays");
     Ok(())
 }

@@ -19,6 +19,12 @@ pub fn print(task: &Task, outcome: &Outcome, report: &mut Report<'_>) -> Result<
             ));
             Ok(())
         }
+        Step::Download if matches!(outcome, Outcome::Changed) => {
+            let line = json!({ "type": "deleted", "side": "remote", "name": name });
+            report.deleted(&line, |_| {
+                format!("deleted {name} in the store again: a late write had brought it back")
+            })
+        }
         Step::Upload | Step::Download | Step::SetMode | Step::Revive => {
             let size = transfer_size(&task.entry, task.step);
             let line = json!({ "type": "written", "side": side, "name": name, "size": size });

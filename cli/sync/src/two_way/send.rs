@@ -6,16 +6,17 @@ use anyhow::{Context as _, Result, ensure};
 use indicatif::ProgressBar;
 use kepler_local::item::Item;
 use kepler_local::platform::host_name;
-use kepler_protocol::api::endpoint::{CopyFile, DeleteFile, MoveFile, MoveFolder, StatFile};
+use kepler_protocol::api::endpoint::{CopyFile, DeleteFile, ListVersions, MoveFile, MoveFolder, StatFile};
 use kepler_protocol::api::{CopyRequest, FolderLine, FolderRequest, Receipt, VersionInfo};
 use kepler_protocol::file_meta::FileMeta;
 use kepler_protocol::name::Name;
-use kepler_requests::{Cause, Client, Failure};
+use kepler_requests::{Cause, Client, ErrorExt as _, Failure};
 use kepler_sync::{Content, Entry, Expect, Outcome, Remote, Save};
 use kepler_transfer::look_up;
-use kepler_transfer::upload::{Condition, LARGE, Reuse, Source, Upload, store_described};
+use kepler_transfer::upload::{Condition, LARGE, Reuse, Source, Unanswered, Upload, store_described};
 
 use super::disk::Disk;
+use super::strays::Sign;
 use super::{Config, history, stamp};
 
 #[derive(Clone, Copy)]
@@ -26,11 +27,13 @@ pub struct Sender<'a> {
     /// See [`Save::writer`].
     pub writer: &'a str,
     pub bar: &'a ProgressBar,
+    /// Where the task notes the attempts that got no answer.
+    pub unanswered: &'a Unanswered,
 }
 
 impl Sender<'_> {
     pub async fn upload(&self, entry: &Entry) -> Result<Outcome> {
-        let Self { client, config, disk, writer, bar } = *self;
+        let Self { client, config, disk, writer, bar, unanswered } = *self;
         let (local, path) = (entry.local.as_ref().context("it has no local file")?, disk.path(&entry.path)?);
         let found = path.symlink_metadata()?;
         let check = |found: &_| stamp::check(found, &local.stamp);
@@ -46,6 +49,7 @@ impl Sender<'_> {
             condition: condition(entry),
             attributes: Item { mode, ..Item::local(Vec::new(), &found, target) }.attributes()?,
             reuse: Reuse::Unchanged,
+            unanswered: Some(unanswered.clone()),
             ..Upload::new(source, config.name(&entry.path)?)
         };
         // A multipart upload resumes only with the same attributes, so it gets no mark.
@@ -59,7 +63,10 @@ impl Sender<'_> {
         let describe = |now: &_| check(now).map(|()| upload.attributes.clone());
         let Receipt { cid, size, version, .. } = store_described(client, &upload, describe, bar).await?;
         let content = match &local.content {
-            Content::File { .. } => Content::File { cid, size },
+            Content::File { cid: local, .. } => {
+                disk.state.note_alias(*local, cid)?;
+                Content::File { cid, size }
+            }
             other => other.clone(),
         };
         Ok(Outcome::Stored(Remote { content, mode, mtime: None, version, has_conflicts: false }))
@@ -109,7 +116,13 @@ impl Sender<'_> {
     pub async fn revive(&self, entry: &Entry) -> Result<Outcome> {
         let version = entry.wanted_back().context("no version is wanted back")?;
         let request = self.relocation(&entry.path, version, &entry.path)?;
-        match self.client.call_with(CopyFile::default(), &request).condition(&condition(entry)).send().await {
+        match self
+            .client
+            .call_with(CopyFile::default(), &request.into())
+            .condition(&condition(entry))
+            .send()
+            .await
+        {
             Err(error) if Cause::of(&error) == Cause::NotFound => Ok(Outcome::Lost),
             copied => copied.map(|_| Outcome::Changed),
         }
@@ -122,6 +135,26 @@ impl Sender<'_> {
         let deletion = self.deletion(&self.config.name(&entry.path)?, version);
         self.client.call(deletion).condition(&condition(entry)).send().await?;
         Ok(Outcome::Gone)
+    }
+
+    /// Deletes the stored file if it has one of the signs of a stray. Returns whether it had.
+    pub async fn delete_stray(&self, entry: &Entry, signs: &[Sign]) -> Result<bool> {
+        let remote = entry.remote.as_ref().context("it has no stored version")?;
+        let name = self.config.name(&entry.path)?;
+        let history = ListVersions { name: name.clone(), after: None, limit: None, follow: false };
+        let versions = match self.client.call(history).send().await {
+            // The key may not read history.
+            Err(error) if matches!(error.status(), Some(403 | 404)) => return Ok(false),
+            page => page?.versions,
+        };
+        let (head, earlier): (Vec<_>, Vec<_>) =
+            versions.into_iter().partition(|it| it.version == remote.version);
+        if !head.iter().any(|head| signs.iter().any(|sign| sign.is_on(head, &earlier))) {
+            return Ok(false);
+        }
+        let version = (!entry.is_folder()).then_some(remote.version.as_str());
+        self.client.call(self.deletion(&name, version)).condition(&condition(entry)).send().await?;
+        Ok(true)
     }
 
     /// Deletes each concurrent version. One that is not redundant is first copied to a name that every client derives alike.
@@ -158,7 +191,12 @@ impl Sender<'_> {
         let [sequence, _, node] = parts[..] else { anyhow::bail!("invalid version {}", other.version) };
         let copy = self.config.conflict_path(path, &format!("{node}-{sequence}"), other.created_at);
         let request = self.relocation(path, &other.version, &copy)?;
-        match self.client.call_with(CopyFile::default(), &request).condition(&Condition::Absent).send().await
+        match self
+            .client
+            .call_with(CopyFile::default(), &request.into())
+            .condition(&Condition::Absent)
+            .send()
+            .await
         {
             Err(error) if Cause::of(&error) == Cause::PreconditionFailed => {
                 let found = look_up(self.client, &self.config.name(&copy)?, None).await?;

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::pin::pin;
+use std::rc::Rc;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -14,6 +15,7 @@ use futures::{FutureExt as _, StreamExt as _};
 use indicatif::ProgressBar;
 use kepler_requests::{Cause, Client, ErrorExt as _};
 use kepler_sync::{Outcome, Scheduler, Step, Task};
+use kepler_transfer::upload::Unanswered;
 use tokio::time::{Instant, sleep_until};
 
 use super::Config;
@@ -21,6 +23,7 @@ use super::disk::Disk;
 use super::home::Missing;
 use super::receive::Receiver;
 use super::send::Sender;
+use super::strays::{Sign, Strays};
 use super::trash::Trash;
 
 /// How long a result may wait for its commit. After a crash, an edit of a download that was not recorded is a conflict.
@@ -33,6 +36,7 @@ pub struct Work<'a> {
     /// See [`kepler_sync::Save::writer`].
     writer: &'a str,
     pub scheduler: Scheduler,
+    strays: Rc<Strays>,
     running: FuturesUnordered<LocalBoxFuture<'a, Ended>>,
     cancellers: BTreeMap<String, AbortHandle>,
     /// The results that are not recorded yet.
@@ -45,6 +49,7 @@ pub struct Work<'a> {
 pub struct Ended {
     pub task: Task,
     pub ending: Ending,
+    unanswered: Unanswered,
 }
 
 pub enum Ending {
@@ -58,17 +63,18 @@ pub enum Ending {
 }
 
 impl<'a> Work<'a> {
-    pub fn new(disk: &'a Disk<'a>, config: &'a Config, writer: &'a str) -> Self {
-        Self {
+    pub fn new(disk: &'a Disk<'a>, config: &'a Config, writer: &'a str) -> Result<Self> {
+        Ok(Self {
             disk,
             config,
             writer,
             scheduler: Scheduler::default(),
+            strays: Rc::new(Strays::load(disk.state)?),
             running: FuturesUnordered::new(),
             cancellers: BTreeMap::new(),
             ended: Vec::new(),
             record_at: None,
-        }
+        })
     }
 
     /// Whether any task runs, or has a result that is not recorded.
@@ -94,13 +100,17 @@ impl<'a> Work<'a> {
             let client = client.clone();
             let bar = bar.clone();
             let planned = task.clone();
+            let strays = Rc::clone(&self.strays);
+            let unanswered = Unanswered::default();
+            let noted = unanswered.clone();
             let (attempt, canceller) = abortable(Box::pin(async move {
-                let sender = Sender { client: &client, config, disk, writer, bar: &bar };
-                attempt(&sender, &planned).await
+                let sender = Sender { client: &client, config, disk, writer, bar: &bar, unanswered: &noted };
+                attempt(&sender, &strays, &planned).await
             }));
             self.cancellers.insert(task.entry.path.clone(), canceller);
             let is_sequential = task.phase.is_sequential();
-            let ended = attempt.map(|ending| Ended { task, ending: ending.unwrap_or(Ending::Cancelled) });
+            let ended =
+                attempt.map(|ending| Ended { task, ending: ending.unwrap_or(Ending::Cancelled), unanswered });
             self.running.push(if is_sequential {
                 ready(ended.await).boxed_local()
             } else {
@@ -164,6 +174,7 @@ impl<'a> Work<'a> {
         let recorded =
             self.disk.sync().and_then(|()| all.iter().try_for_each(|ended| self.record_one(ended)));
         recorded.inspect_err(|_| self.disk.hints.add(""))?;
+        self.strays.save(self.disk.state)?;
         Ok(all)
     }
 
@@ -174,7 +185,33 @@ impl<'a> Work<'a> {
         self.ended.push(ended);
     }
 
-    fn record_one(&self, Ended { task, ending }: &Ended) -> Result<()> {
+    /// Remembers the writes of a task that got no answer.
+    fn note_strays(&self, Ended { task, ending, unanswered }: &Ended) -> Result<()> {
+        let path = &task.entry.path;
+        let content = match ending {
+            Ending::Done(Outcome::Stored(stored)) => Some(&stored.content),
+            _ => task.entry.local_content(),
+        };
+        let Some(content) = content else { return Ok(()) };
+        unanswered.marks().into_iter().for_each(|mark| self.strays.add(path, content, Sign::Mark(mark)));
+        if !unanswered.has_unmarked() {
+            return Ok(());
+        }
+        if !matches!(task.step, Step::MoveFolder { .. }) {
+            self.strays.add(path, content, Sign::until_now());
+            return Ok(());
+        }
+        for path in self.disk.state.scanned(path.trim_end_matches('/'), |_| true)? {
+            if let Some(content) = self.disk.state.entry(&path)?.local_content() {
+                self.strays.add(&path, content, Sign::until_now());
+            }
+        }
+        Ok(())
+    }
+
+    fn record_one(&self, ended: &Ended) -> Result<()> {
+        self.note_strays(ended)?;
+        let Ended { task, ending, .. } = ended;
         let mut state = self.disk.state;
         if !matches!(ending, Ending::Done(_) | Ending::Skipped)
             || task.from.as_ref().is_some_and(|from| from.is_folder())
@@ -191,8 +228,8 @@ impl<'a> Work<'a> {
     }
 }
 
-async fn attempt(sender: &Sender<'_>, task: &Task) -> Ending {
-    match perform(sender, task).await {
+async fn attempt(sender: &Sender<'_>, strays: &Strays, task: &Task) -> Ending {
+    match perform(sender, strays, task).await {
         Ok(Some(outcome)) => Ending::Done(outcome),
         Ok(None) => Ending::Skipped,
         Err(error) if is_shared(sender, &error).await => Ending::Halted(error),
@@ -200,17 +237,21 @@ async fn attempt(sender: &Sender<'_>, task: &Task) -> Ending {
     }
 }
 
-async fn perform(sender: &Sender<'_>, task: &Task) -> Result<Option<Outcome>> {
+async fn perform(sender: &Sender<'_>, strays: &Strays, task: &Task) -> Result<Option<Outcome>> {
     let Sender { client, config, disk, bar, .. } = *sender;
     let receiver = Receiver { client, config, disk, trash: Trash::new(disk.home, disk.state), bar };
     let entry = &task.entry;
     let from = task.from.as_ref().unwrap_or(entry);
+    let signs = strays.suspects(entry);
+    if task.step == Step::Download && !signs.is_empty() && sender.delete_stray(entry, &signs).await? {
+        return Ok(Some(Outcome::Changed));
+    }
     Ok(Some(match task.step {
         Step::CheckHistory => sender.check_history(entry).await?,
         Step::SplitConflicts => sender.split_conflicts(entry).await?,
         Step::Upload => sender.upload(entry).await?,
-        Step::Move { .. } => sender.rename(from, entry).await?,
-        Step::MoveFolder { .. } => sender.move_folder(from, entry).await?,
+        Step::Move { .. } => sender.unanswered.watch(None, sender.rename(from, entry)).await?,
+        Step::MoveFolder { .. } => sender.unanswered.watch(None, sender.move_folder(from, entry)).await?,
         Step::MoveAside => sender.move_aside(entry).await?,
         Step::Revive => sender.revive(entry).await?,
         Step::DeleteRemote => sender.delete(entry).await?,
