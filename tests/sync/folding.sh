@@ -13,6 +13,21 @@ member_cluster 1
 mkdir -p a/docs && echo one >a/docs/file && echo two >a/note && chmod 640 a/note
 once a usb/b
 
+mkdir a/keys && echo secret >a/keys/id && echo bill >'a/keys/12:30' && ln -s id a/keys/link && chmod 700 a/keys && chmod 600 a/keys/id
+once a c
+before=$(modes a)
+cp -r c usb/c 2>/dev/null || true
+once usb/c a
+says usb/c 'cannot hold symbolic links'
+[ "$(modes a)" = "$before" ]
+cp -a usb/c d
+once d a
+[ "$(modes a)" = "$before" ]
+[ "$(modes d)" = "$before" ]
+rm -r a/keys
+once a
+ok 'a folder that is copied to this disk and back changes no mode and deletes nothing'
+
 mv a/docs a/Docs
 mv usb/b/note usb/b/via && mv usb/b/via usb/b/NOTE
 once a usb/b a

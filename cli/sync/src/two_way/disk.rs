@@ -3,6 +3,8 @@
 //! No link is followed, and nothing is created over an existing name. So a disk that ignores case or Unicode form reports
 //! a twin as [`NameTaken`], and never merges two names.
 
+pub mod abilities;
+
 use std::cell::RefCell;
 use std::collections::HashSet;
 use std::ffi::{OsStr, OsString};

@@ -21,6 +21,7 @@ use kepler_transfer::download::Options;
 use kepler_transfer::look_up;
 use kepler_transfer::stage::{Target, stage, sweep};
 
+use super::disk::abilities::Abilities;
 use super::disk::{Disk, Place};
 use super::home::id_of;
 use super::trash::Trash;
@@ -44,7 +45,7 @@ impl Receiver<'_> {
             let place = self.disk.place(&entry.path)?;
             self.disk.make(&place.folder, &entry.path)?;
             self.disk.note_metadata_change(&entry.path)?;
-            return apply_mode(&place, entry, remote);
+            return self.apply_mode(&place, entry, remote);
         }
         self.disk.unchanged(entry)?;
         if entry.local.is_some() {
@@ -60,12 +61,12 @@ impl Receiver<'_> {
             Some(_) => self.trash.replace(entry, &place, &staged)?,
             None => staged.move_to(&place)?,
         }
-        applied(&place, remote, &staged_stamp)
+        self.applied(&place, remote, &staged_stamp)
     }
 
     pub fn set_mode(&self, entry: &Entry) -> Result<Outcome> {
         self.disk.note_metadata_change(&entry.path)?;
-        apply_mode(
+        self.apply_mode(
             &self.disk.unchanged(entry)?,
             entry,
             entry.remote.as_ref().context("it has no stored version")?,
@@ -107,6 +108,24 @@ impl Receiver<'_> {
         self.disk.unchanged(entry)?.move_to(&self.disk.place(&copy)?)?;
         self.disk.hints.add(&copy);
         Ok(Outcome::Gone)
+    }
+
+    fn apply_mode(&self, place: &Place, entry: &Entry, remote: &Remote) -> Result<Outcome> {
+        let found = place.metadata()?;
+        // The sync has to go on writing into a folder. Its setgid and sticky bits are not stored, and stay.
+        let kept = if found.is_dir() { 0o700 | files::mode(&found).unwrap_or_default() & 0o3000 } else { 0 };
+        restore(&place.open()?, entry.mode_to_apply().map(|mode| mode | kept), None)?;
+        self.applied(place, remote, &stamp::of(&found))
+    }
+
+    /// A file that was written since it had the stamp `before` gets none, so that the next scan reads it.
+    fn applied(&self, place: &Place, remote: &Remote, before: &str) -> Result<Outcome> {
+        let found = place.metadata()?;
+        let mut local = Abilities::of(self.disk.state)?.mask(stamp::local(remote.content.clone(), &found));
+        if !stamp::survived_rename(&found, before) {
+            local.stamp.clear();
+        }
+        Ok(Outcome::Applied(local))
     }
 
     /// Fails unless a majority has the state that the feed showed.
@@ -193,22 +212,4 @@ fn inherit(staged: &Place, place: &Place) -> io::Result<bool> {
     }
     let folder = place.path.with_file_name("").metadata()?;
     Ok(files::passes_on_group(&folder) && files::take_group(&staged.open()?, &folder)?)
-}
-
-fn apply_mode(place: &Place, entry: &Entry, remote: &Remote) -> Result<Outcome> {
-    let found = place.metadata()?;
-    // The sync has to go on writing into a folder. Its setgid and sticky bits are not stored, and stay.
-    let kept = if found.is_dir() { 0o700 | files::mode(&found).unwrap_or_default() & 0o3000 } else { 0 };
-    restore(&place.open()?, entry.mode_to_apply().map(|mode| mode | kept), None)?;
-    applied(place, remote, &stamp::of(&found))
-}
-
-/// A file that was written since it had the stamp `before` gets none, so that the next scan reads it.
-fn applied(place: &Place, remote: &Remote, before: &str) -> Result<Outcome> {
-    let found = place.metadata()?;
-    let mut local = stamp::local(remote.content.clone(), &found);
-    if !stamp::survived_rename(&found, before) {
-        local.stamp.clear();
-    }
-    Ok(Outcome::Applied(local))
 }

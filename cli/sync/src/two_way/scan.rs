@@ -23,6 +23,7 @@ use kepler_sync::{Busy, Content, Entry, Local};
 use kepler_transfer::compare::root_of;
 use tokio::task::spawn_blocking;
 
+use super::disk::abilities::Abilities;
 use super::state::State;
 use super::unflushed::Unflushed;
 use super::waiting::Waiting;
@@ -129,9 +130,10 @@ impl Scan<'_> {
             }
             (_, Ok(_)) => match self.read(&path).await {
                 Ok(None) => return Ok(()),
-                Ok(local) => {
+                Ok(Some(local)) => {
+                    let local = Abilities::of(self.state)?.mask(local);
                     unflushed.add(&names::below(self.root, path.as_bytes())?);
-                    return self.state.update(&path, |entry| entry.local = local);
+                    return self.state.update(&path, |entry| entry.local = Some(local));
                 }
                 Err(error) => (&mut self.unknown.unreadable, format!("{error:#}")),
             },

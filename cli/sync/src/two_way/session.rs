@@ -11,6 +11,7 @@ use kepler_terminal::report::Report;
 use tokio::time::{Instant, sleep_until};
 
 use super::disk::Disk;
+use super::disk::abilities::Abilities;
 use super::failures::Failures;
 use super::folder::Folder;
 use super::heal::Healer;
@@ -60,6 +61,7 @@ struct Moving {
 
 impl<'a> Session<'a> {
     pub fn new(client: &Client, config: &'a Config, folder: &'a Folder, disk: &'a Disk<'a>) -> Result<Self> {
+        Abilities::refresh(&folder.home, &folder.state)?;
         let session = Self {
             folder,
             config,
@@ -256,6 +258,7 @@ impl<'a> Session<'a> {
         let state = &self.folder.state;
         let busy = self.work.scheduler.busy();
         let mut entries = self.reader.reconcile(busy)?;
+        self.reader.unfit.extend(Abilities::of(state)?.leave_out(state, &mut entries)?);
         if !self.reader.is_read_only {
             for path in self.files_in_the_way()?.into_iter().filter(|path| !busy.covers(path)) {
                 let at = entries.binary_search_by(|entry| entry.path.cmp(&path));
