@@ -13,7 +13,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use kepler_local::boundary::Boundary;
 use kepler_local::item::{Item, Kind, Skipped};
 use kepler_local::paths::split;
@@ -189,6 +189,11 @@ impl Scan<'_> {
             && !names::below(self.root, old.as_bytes())?.exists();
         Ok(self.state.entry(&old)?.local.filter(|_| has_moved))
     }
+}
+
+/// The chunk size for local CIDs, which the feed stores with its first page.
+pub fn chunk_bytes(state: &State) -> Result<u64> {
+    state.get("chunk_bytes")?.context("the store's chunk size is not known yet")
 }
 
 /// The CID of a file in chunks of `chunk_bytes`. It fails unless the file stays as it was `found`.

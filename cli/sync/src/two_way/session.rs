@@ -172,7 +172,7 @@ impl<'a> Session<'a> {
         news: impl Future<Output = ()>,
     ) -> Result<Condition> {
         let had_results = self.record(report)?;
-        for path in self.work.beside(self.late_writes.bring_back(&self.reader.client)).await? {
+        for path in self.work.beside(self.late_writes.bring_back()).await? {
             lines::conflict(&path, report)?;
         }
         let began = Instant::now();

@@ -5,11 +5,9 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Result;
 use kepler_local::platform::host_name;
-use kepler_requests::Client;
 
 use super::Trash;
 use crate::two_way::disk::{Disk, Place};
-use crate::two_way::feed::Feed;
 use crate::two_way::state::trash::Trashed;
 use crate::two_way::unflushed::Unflushed;
 use crate::two_way::{Config, scan, stamp};
@@ -56,7 +54,7 @@ impl<'a> LateWrites<'a> {
     }
 
     /// Gives each changed file a conflict name in the folder. Returns their original paths.
-    pub async fn bring_back(&mut self, client: &Client) -> Result<Vec<String>> {
+    pub async fn bring_back(&mut self) -> Result<Vec<String>> {
         let trash = Trash::new(self.disk.home, self.disk.state);
         let checks_all =
             !self.failed.is_empty() || self.checked_all_at.is_none_or(|at| at.elapsed() >= ALL_EVERY);
@@ -67,7 +65,7 @@ impl<'a> LateWrites<'a> {
         let mut returned = Vec::new();
         for file in changed {
             let origin = file.origin.clone();
-            match self.bring_back_one(client, &trash, file).await {
+            match self.bring_back_one(&trash, file).await {
                 Ok(true) => returned.push(origin),
                 Ok(false) => {}
                 Err(error) => {
@@ -84,12 +82,12 @@ impl<'a> LateWrites<'a> {
     }
 
     /// Returns `false` if only the file's time has changed, as after a copy of the whole folder.
-    async fn bring_back_one(&self, client: &Client, trash: &Trash<'_>, file: Trashed) -> Result<bool> {
+    async fn bring_back_one(&self, trash: &Trash<'_>, file: Trashed) -> Result<bool> {
         let Disk { home, state, hints, .. } = self.disk;
         let trashed = Place::private(trash.path(&file.inside)?)?;
         let found = trashed.metadata()?;
         if found.len() == file.size {
-            let chunk_bytes = Feed { client, prefix: &self.config.prefix, state }.chunk_bytes().await?;
+            let chunk_bytes = scan::chunk_bytes(state)?;
             if scan::hash(&trashed.path, &found, chunk_bytes).await.is_ok_and(|cid| cid == file.cid) {
                 return state.note_trashed(&Trashed { stamp: stamp::of(&found), ..file }).map(|()| false);
             }
