@@ -1,15 +1,19 @@
 //! The paths that may have changed since the last scan. File system events only say where to look.
 
+pub mod watches;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_local::platform::names;
-use notify::{Event, EventKindMask, RecommendedWatcher, RecursiveMode, Watcher as _};
+use notify::event::ModifyKind;
+use notify::{Event, EventKind, EventKindMask, RecommendedWatcher, Watcher as _};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use self::watches::Watches;
 use super::Config;
 use crate::focus::Focus;
 
@@ -24,6 +28,16 @@ pub struct Hints {
     focus: Mutex<Focus>,
     last_event: Mutex<Option<Instant>>,
     event: Notify,
+    pub watches: Watches,
+}
+
+/// Ends the watches when it is dropped.
+pub struct Following(Arc<Hints>);
+
+impl Drop for Following {
+    fn drop(&mut self) {
+        self.0.watches.stop();
+    }
 }
 
 impl Hints {
@@ -57,25 +71,36 @@ impl Hints {
         std::mem::take(&mut *self.focus.lock())
     }
 
-    /// Collects the events below `root` until the result is dropped.
-    pub fn follow(self: Arc<Self>, root: &Path, config: Config) -> notify::Result<RecommendedWatcher> {
+    /// Has the next scan look at the folders that cannot be watched.
+    pub fn poll(&self, root: &Path) {
+        self.watches.to_poll(root).iter().for_each(|path| self.add(path));
+    }
+
+    /// Collects the events in `root`, and in the folders that scans add, until the result is dropped.
+    pub fn follow(self: Arc<Self>, root: &Path, config: Config) -> Following {
+        let following = Following(self.clone());
         let top = root.to_owned();
         let handle = move |event: notify::Result<Event>| match event {
             Ok(event) if !event.need_rescan() => {
                 for path in &event.paths {
                     let path = path.strip_prefix(&top).ok().and_then(names::stored_path).unwrap_or_default();
+                    if matches!(event.kind, EventKind::Remove(_) | EventKind::Modify(ModifyKind::Name(_))) {
+                        self.watches.forget_below(&format!("{path}/"));
+                    }
                     if !(config.excludes(&path) && config.excludes(&format!("{path}/"))) {
                         self.add_event(&path);
                     }
                 }
             }
-            _ => self.add_event(""),
+            _ => {
+                self.watches.forget_below("");
+                self.add_event("");
+            }
         };
         let options =
             notify::Config::default().with_follow_symlinks(false).with_event_kinds(EventKindMask::CORE);
-        let mut watcher = RecommendedWatcher::new(handle, options)?;
-        watcher.watch(root, RecursiveMode::Recursive)?;
-        Ok(watcher)
+        following.0.watches.start(RecommendedWatcher::new(handle, options), root);
+        following
     }
 
     fn add_event(&self, path: &str) {

@@ -11,11 +11,11 @@ use std::fs::Metadata;
 use std::hash::{BuildHasher as _, RandomState};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use kepler_local::boundary::Boundary;
-use kepler_local::item::{Item, Kind, Skipped};
+use kepler_local::item::{Item, Kind, Skipped, Time};
 use kepler_local::paths::split;
 use kepler_local::platform::{files, names};
 use kepler_protocol::chunk::{ChunkId, SMALL_BYTES};
@@ -24,6 +24,8 @@ use kepler_transfer::compare::root_of;
 use tokio::task::spawn_blocking;
 
 use super::disk::abilities::Abilities;
+use super::hints::Hints;
+use super::hints::watches::Gap;
 use super::state::State;
 use super::unflushed::Unflushed;
 use super::waiting::Waiting;
@@ -41,6 +43,8 @@ pub struct Unknown {
     pub skipped: BTreeMap<String, String>,
     /// Those that are tried again.
     pub unreadable: BTreeMap<String, String>,
+    /// Keeps the folders that a scan enters from becoming unknown, by watching them.
+    pub hints: Arc<Hints>,
 }
 
 impl Unknown {
@@ -69,6 +73,7 @@ impl Scan<'_> {
         self.unknown.skipped.retain(|path, _| !focus.visits(path));
         self.unknown.unreadable.retain(|path, _| !focus.visits(path));
         self.waiting.begin_scan(focus);
+        let listed_after = SystemTime::now();
         let mut items =
             walk_within(root.to_owned(), config.filter.clone(), Boundary::new(root, true), focus.clone());
         // Hashes take less memory than paths. A collision delays a deletion until the next scan.
@@ -76,6 +81,9 @@ impl Scan<'_> {
         let (transaction, mut began) = (state.begin()?, Instant::now());
         let mut unflushed = Unflushed::new(root);
         while let Some(item) = items.recv().await {
+            if item.kind == Kind::Folder && config.watches {
+                self.watch(&item, listed_after);
+            }
             if item.kind != Kind::Skipped(Skipped::Excluded) {
                 seen.insert(hasher.hash_one(item.path.as_slice()));
                 self.visit(&item, &mut unflushed).await?;
@@ -93,8 +101,10 @@ impl Scan<'_> {
                     self.waiting.pass_over(&path);
                 } else if config.excludes(&path) {
                     state.update(&path, Entry::exclude)?;
+                    self.unwatch(&path);
                 } else if !self.unknown.covers(&path) && state.stamp(&path)?.is_some() {
                     state.update(&path, |entry| entry.local = None)?;
+                    self.unwatch(&path);
                     has_losses = true;
                     // The state may come from a system that allows other names.
                     if let Ok(place) = names::below(root, path.as_bytes()) {
@@ -109,6 +119,31 @@ impl Scan<'_> {
         unflushed.flush()?;
         transaction.commit()?;
         Ok(has_losses)
+    }
+
+    /// Watches a folder. The walk runs ahead, so it may have listed the folder before the watch began.
+    fn watch(&self, folder: &Item, listed_after: SystemTime) {
+        let hints = &self.unknown.hints;
+        let (Ok(path), Ok(place)) = (str::from_utf8(&folder.path), names::below(self.root, &folder.path))
+        else {
+            return;
+        };
+        let has_changed = |found| {
+            folder.mtime != Some(Time::of(&found)) || stamp::may_have_changed_since(&found, listed_after)
+        };
+        match hints.watches.add(path, &place) {
+            Gap::Names if place.metadata().is_ok_and(has_changed) => hints.add(path),
+            Gap::All => hints.add(path),
+            Gap::Names | Gap::None => {}
+        }
+    }
+
+    fn unwatch(&self, path: &str) {
+        if path.ends_with('/')
+            && let Ok(place) = names::below(self.root, path.as_bytes())
+        {
+            self.unknown.hints.watches.remove(path, &place);
+        }
     }
 
     async fn visit(&mut self, item: &Item, unflushed: &mut Unflushed) -> Result<()> {

@@ -62,7 +62,7 @@ struct Moving {
 impl<'a> Session<'a> {
     pub fn new(client: &Client, config: &'a Config, folder: &'a Folder, disk: &'a Disk<'a>) -> Result<Self> {
         Abilities::refresh(&folder.home, &folder.state)?;
-        let session = Self {
+        let mut session = Self {
             folder,
             config,
             reader: Reader::new(client, config, folder),
@@ -75,6 +75,7 @@ impl<'a> Session<'a> {
             question: None,
             moving: Moving::default(),
         };
+        session.reader.unknown.hints = folder.hints.clone();
         session.publish(Condition::Working)?;
         Ok(session)
     }
@@ -159,6 +160,11 @@ impl<'a> Session<'a> {
 
     pub fn skipped(&self) -> impl Iterator<Item = (&String, &String)> {
         self.reader.unknown.skipped.iter().chain(&self.reader.unfit)
+    }
+
+    /// Why some folders cannot be watched.
+    pub fn unwatched(&self) -> Option<String> {
+        self.folder.hints.watches.unwatched().values().next().cloned()
     }
 
     /// The text of the open question.
@@ -445,6 +451,7 @@ impl<'a> Session<'a> {
         };
         let failed = Sample::with_reasons(self.failures());
         let skipped = Sample::with_reasons(self.skipped());
-        Status { condition, pending, failed, skipped }.save(state)
+        let unwatched = Sample::with_reasons(self.folder.hints.watches.unwatched().iter());
+        Status { condition, pending, failed, skipped, unwatched }.save(state)
     }
 }

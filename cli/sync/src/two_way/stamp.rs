@@ -40,15 +40,25 @@ pub fn is_recent(found: &Metadata) -> bool {
     now.abs_diff(files::changed_at(found)) <= RECENT_SECS
 }
 
-/// For how long another write could still leave the stamp as it is. FAT keeps times in steps of two seconds.
+/// For how long another write could still leave the stamp as it is.
 pub fn uncertain_for(found: &Metadata) -> Duration {
     let Ok(modified) = found.modified() else { return Duration::ZERO };
-    let is_coarse =
-        modified.duration_since(SystemTime::UNIX_EPOCH).is_ok_and(|since| since.subsec_nanos() == 0);
-    let tick = Duration::from_millis(if is_coarse { 2_000 } else { 20 });
+    let tick = tick(modified);
     match modified.elapsed() {
         Ok(age) => tick.saturating_sub(age),
         Err(ahead) if ahead.duration() < tick => tick,
         Err(_) => Duration::ZERO,
     }
+}
+
+/// Whether the modification time leaves it open that there was a change after `time`.
+pub fn may_have_changed_since(found: &Metadata, time: SystemTime) -> bool {
+    found.modified().map_or(true, |modified| modified >= time - tick(modified))
+}
+
+/// The step of the clock that gave a file this time. FAT keeps times in steps of two seconds.
+fn tick(modified: SystemTime) -> Duration {
+    let is_coarse =
+        modified.duration_since(SystemTime::UNIX_EPOCH).is_ok_and(|since| since.subsec_nanos() == 0);
+    Duration::from_millis(if is_coarse { 2_000 } else { 20 })
 }

@@ -42,6 +42,9 @@ pub struct Status {
     pub pending: Sample,
     pub failed: Sample,
     pub skipped: Sample,
+    /// The folders that are scanned every minute, because they cannot be watched.
+    #[serde(default)]
+    pub unwatched: Sample,
 }
 
 impl Status {
@@ -163,7 +166,7 @@ fn read(state: &State) -> Result<(Status, Vec<String>)> {
 }
 
 fn describe(Summary { folder, running, status, held, conflicts }: &Summary) -> String {
-    let Status { condition, pending, failed, skipped } = status;
+    let Status { condition, pending, failed, skipped, unwatched } = status;
     let process = if *running { "running" } else { "not running; this is the state of its last run" };
     let mut lines =
         Vec::from_iter(folder.as_ref().map(|folder| format!("sync with kepler:{folder}: {process}")));
@@ -177,9 +180,13 @@ fn describe(Summary { folder, running, status, held, conflicts }: &Summary) -> S
         Condition::Failed(why) => format!("failed: {why}"),
     });
     let waiting = if held.count > 0 { ("waiting for an answer", held) } else { ("pending", pending) };
-    for (title, Sample { count, first }) in
-        [waiting, ("failed", failed), ("conflicts", conflicts), ("skipped", skipped)]
-    {
+    for (title, Sample { count, first }) in [
+        waiting,
+        ("failed", failed),
+        ("conflicts", conflicts),
+        ("skipped", skipped),
+        ("not watched, so scanned every minute", unwatched),
+    ] {
         lines.extend((*count > 0).then(|| format!("{title}: {count}")));
         lines.extend(first.iter().map(|Listed { name, reason }| match reason {
             Some(reason) => format!("  {name}: {reason}"),

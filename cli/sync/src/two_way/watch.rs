@@ -24,8 +24,8 @@ use super::status::Condition;
 /// Between full scans, which find what events missed.
 const RESCAN: Duration = Duration::from_secs(3_600);
 
-/// The same for a folder that sends no events.
-const RESCAN_WITHOUT_EVENTS: Duration = Duration::from_secs(60);
+/// Between scans of the folders that cannot be watched.
+const POLL: Duration = Duration::from_secs(60);
 
 /// Until a file that was new at its scan is read again.
 const REREAD: Duration = Duration::from_secs(RECENT_SECS + 1);
@@ -79,13 +79,8 @@ impl Watch<'_> {
     }
 
     async fn follow(&mut self, folder: &Folder, session: &mut Session<'_>) -> Result<Infallible> {
-        let events = folder.hints.clone().follow(&folder.home.root, self.config.clone());
-        if let Err(error) = &events {
-            self.warn(
-                [format!("the folder cannot be watched, so it is scanned every minute: {error}")].into(),
-            );
-        }
-        let mut timers = Timers::new(if events.is_ok() { RESCAN } else { RESCAN_WITHOUT_EVENTS });
+        let _following = folder.hints.clone().follow(&folder.home.root, self.config.clone());
+        let mut timers = Timers::new();
         let mut round_delay = TICK;
         let mut report = None;
         loop {
@@ -117,6 +112,11 @@ impl Watch<'_> {
         let problems = session.failures().chain(session.skipped());
         let mut warnings: BTreeSet<_> = problems.map(|(path, why)| format!("{path}: {why}")).collect();
         warnings.extend(session.question().map(|why| format!("paused: {why}")));
+        warnings.extend(
+            session
+                .unwatched()
+                .map(|why| format!("some folders are not watched, so they are scanned every minute: {why}")),
+        );
         // A valid key also gets 401 if its permissions change during a request, so only a second one ends the sync.
         let is_unauthorized = ended.as_ref().is_err_and(|error| error.status() == Some(401));
         let was_unauthorized = std::mem::replace(&mut self.was_unauthorized, is_unauthorized);
@@ -140,8 +140,8 @@ impl Watch<'_> {
 
 /// The rounds that are due by time.
 struct Timers {
-    rescan_every: Duration,
     rescan_at: Instant,
+    poll_at: Option<Instant>,
     /// When the files that failed are tried again.
     retry_at: Option<Instant>,
     retry_delay: Duration,
@@ -150,10 +150,10 @@ struct Timers {
 }
 
 impl Timers {
-    fn new(rescan_every: Duration) -> Self {
+    fn new() -> Self {
         Self {
-            rescan_every,
-            rescan_at: Instant::now() + rescan_every,
+            rescan_at: Instant::now() + RESCAN,
+            poll_at: None,
             retry_at: None,
             retry_delay: TICK,
             reread: None,
@@ -165,7 +165,10 @@ impl Timers {
         let now = Instant::now();
         if now >= self.rescan_at {
             folder.hints.add("");
-            self.rescan_at = now + self.rescan_every;
+            self.rescan_at = now + RESCAN;
+        }
+        if self.poll_at.take_if(|at| now >= *at).is_some() {
+            folder.hints.poll(&folder.home.root);
         }
         if self.retry_at.take_if(|at| now >= *at).is_some() {
             session.retry();
@@ -184,6 +187,9 @@ impl Timers {
             self.retry_at = None;
             self.retry_delay = TICK;
         }
+        if session.unwatched().is_some() {
+            self.poll_at.get_or_insert_with(|| Instant::now() + POLL);
+        }
         if self.reread.is_none() {
             let paths = session.recent_files()?;
             self.reread = (!paths.is_empty()).then(|| (Instant::now() + REREAD, paths));
@@ -193,7 +199,7 @@ impl Timers {
 
     fn next(&self) -> Instant {
         let reread_at = self.reread.as_ref().map(|(at, _)| *at);
-        self.retry_at.into_iter().chain(reread_at).fold(self.rescan_at, Instant::min)
+        self.retry_at.into_iter().chain(reread_at).chain(self.poll_at).fold(self.rescan_at, Instant::min)
     }
 }
 
