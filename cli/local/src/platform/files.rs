@@ -26,6 +26,18 @@ pub fn device(found: &Metadata) -> u64 {
     found.dev()
 }
 
+/// The size of the file system that holds `path`, if it tells.
+pub fn disk_bytes(path: &Path) -> Option<u64> {
+    let disk = rustix::fs::statvfs(path).ok().filter(|disk| disk.f_blocks > 0)?;
+    Some(disk.f_blocks.saturating_mul(disk.f_frsize))
+}
+
+/// How many bytes an ordinary user can still write to the file system that holds `path`, if it tells.
+pub fn free_bytes(path: &Path) -> Option<u64> {
+    let disk = rustix::fs::statvfs(path).ok().filter(|disk| disk.f_blocks > 0)?;
+    Some(disk.f_bavail.saturating_mul(disk.f_frsize))
+}
+
 /// Whether the file has more than one hard link.
 pub fn has_other_links(found: &Metadata) -> bool {
     found.nlink() > 1

@@ -15,7 +15,7 @@ use kepler_local::platform::{files, flush, host_name};
 use kepler_local::restore::restore;
 use kepler_protocol::chunk::ChunkId;
 use kepler_requests::{Cause, Client, Failure};
-use kepler_sync::{Content, Entry, Outcome, Remote};
+use kepler_sync::{Content, Entry, Outcome, Remote, Step, transfer_size};
 use kepler_transfer::compare::is_same;
 use kepler_transfer::download::Options;
 use kepler_transfer::look_up;
@@ -51,7 +51,19 @@ impl Receiver<'_> {
         if entry.local.is_some() {
             self.confirm(entry).await?;
         }
-        let staged = self.stage(entry, remote).await?;
+        let staged = match self.stage(entry, remote).await {
+            // A quota does not show in the free space, and other downloads may have taken it.
+            Err(error)
+                if is_full(&error)
+                    && self
+                        .trash
+                        .free(self.client, self.config, transfer_size(entry, Step::Download))
+                        .await? =>
+            {
+                self.stage(entry, remote).await?
+            }
+            staged => staged?,
+        };
         let staged_stamp = stamp::of(&staged.metadata()?);
         let place = self.disk.unchanged(entry)?;
         if inherit(&staged, &place).context("keep its group and extended attributes")? {
@@ -157,6 +169,7 @@ impl Receiver<'_> {
             self.disk.note_metadata_change(&entry.path)?;
             return Ok(trashed);
         }
+        self.trash.make_way(self.client, self.config, stored.size).await?;
         let target = Target { folder: &staged.folder, base: &staged.name, mode, mtime };
         let options =
             Options { similar: self.similar_file(entry, stored.root)?.map(Arc::new), ..Options::default() };
@@ -212,4 +225,9 @@ fn inherit(staged: &Place, place: &Place) -> io::Result<bool> {
     }
     let folder = place.path.with_file_name("").metadata()?;
     Ok(files::passes_on_group(&folder) && files::take_group(&staged.open()?, &folder)?)
+}
+
+fn is_full(error: &anyhow::Error) -> bool {
+    let kind = error.downcast_ref().map(io::Error::kind);
+    matches!(kind, Some(ErrorKind::StorageFull | ErrorKind::QuotaExceeded))
 }

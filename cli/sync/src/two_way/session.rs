@@ -209,6 +209,7 @@ impl<'a> Session<'a> {
             return Ok(Condition::Working);
         }
         self.tidy()?;
+        Trash::new(&self.folder.home, &self.folder.state).shrink(&client, self.config).await?;
         Ok(self.question.clone().map_or(Condition::Idle, Condition::Paused))
     }
 

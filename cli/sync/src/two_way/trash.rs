@@ -3,6 +3,7 @@
 //! Invariant: a file that a program has written to since it came here is never removed. [`late`] brings it back.
 
 pub mod late;
+mod room;
 
 use std::collections::HashSet;
 use std::io::{self, ErrorKind};

@@ -19,6 +19,14 @@ pub const fn device(_: &Metadata) -> u64 {
     0
 }
 
+pub const fn disk_bytes(_: &Path) -> Option<u64> {
+    None
+}
+
+pub const fn free_bytes(_: &Path) -> Option<u64> {
+    None
+}
+
 pub const fn has_other_links(_: &Metadata) -> bool {
     false
 }

@@ -32,7 +32,7 @@ impl State {
             Some(version) => {
                 self.execute("REPLACE INTO trash_versions VALUES (?1, ?2)", [&file.inside, version])
             }
-            None => self.execute("DELETE FROM trash_versions WHERE path = ?1", [&file.inside]),
+            None => self.forget_trashed_version(&file.inside),
         }
     }
 
@@ -67,6 +67,24 @@ impl State {
                 sum(size) OVER (ORDER BY path DESC) - size AS later FROM trash WHERE origin = ?1)
             WHERE path > oldest AND later > ?2)";
         self.trashed(rows, params![origin, kept_bytes.cast_signed()], |_| true)
+    }
+
+    /// The largest trashed files that the store may have too.
+    pub fn largest_trashed(&self, limit: u32) -> Result<Vec<Trashed>> {
+        self.trashed(
+            "WHERE version IS NOT NULL AND size > 0 ORDER BY size DESC, path LIMIT ?1",
+            [limit],
+            |_| true,
+        )
+    }
+
+    /// Notes that a trashed file may be the last copy of its content.
+    pub fn forget_trashed_version(&self, inside: &str) -> Result<()> {
+        self.execute("DELETE FROM trash_versions WHERE path = ?1", [inside])
+    }
+
+    pub fn trashed_bytes(&self) -> Result<u64> {
+        self.count("SELECT coalesce(sum(size), 0) FROM trash")
     }
 
     fn trashed(
