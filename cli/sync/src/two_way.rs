@@ -92,7 +92,16 @@ impl Config {
         let device: String =
             device.chars().filter(|c| c.is_ascii_alphanumeric() || "-_.".contains(*c)).take(80).collect();
         let time = time.to_seconds_string().replace('T', " ").replace([':', 'Z'], "");
-        conflict_path(path, &format!("{device} {time}"), MAX_NAME_BYTES - self.prefix.len())
+        let label = format!("{device} {time}");
+        let copy = conflict_path(path, &label, MAX_NAME_BYTES - self.prefix.len());
+        if !copy.split('/').any(|part| part == ".git") {
+            return copy;
+        }
+        // Git fails on a ref whose name has a space, or two dots in a row.
+        copy.replace(
+            &format!(" (conflict {label})"),
+            &format!("-conflict-{}", label.replace([' ', '.'], "-")),
+        )
     }
 
     fn report<'a>(&self, output: &'a Output) -> Report<'a> {

@@ -189,7 +189,8 @@ impl State {
 
     pub fn conflict_copies(&self) -> Result<Vec<String>> {
         let sql =
-            "SELECT path FROM entries WHERE path GLOB '* (conflict *)*' AND stamp IS NOT NULL ORDER BY path";
+            "SELECT path FROM entries WHERE (path GLOB '* (conflict *)*' OR '/' || path GLOB '*/.git/*-conflict-*-[0-9][0-9][0-9][0-9][0-9][0-9]*')
+            AND stamp IS NOT NULL ORDER BY path";
         self.paths(sql, [], |_| true)
     }
 
