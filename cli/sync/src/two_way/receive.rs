@@ -17,7 +17,7 @@ use kepler_protocol::chunk::ChunkId;
 use kepler_requests::{Cause, Client, Failure};
 use kepler_sync::{Content, Entry, Outcome, Remote, Step, transfer_size};
 use kepler_transfer::compare::is_same;
-use kepler_transfer::download::Options;
+use kepler_transfer::download::{Manifest, Options, Source};
 use kepler_transfer::look_up;
 use kepler_transfer::stage::{Target, stage, sweep};
 
@@ -25,7 +25,7 @@ use super::disk::abilities::Abilities;
 use super::disk::{Disk, Place};
 use super::home::id_of;
 use super::trash::Trash;
-use super::{Config, stamp};
+use super::{Config, scan, stamp};
 
 /// The folder of unfinished downloads, in `DIR/.kepler/`.
 pub const INCOMING: &str = "incoming";
@@ -110,11 +110,13 @@ impl Receiver<'_> {
     /// Gives the local file a conflict name, unless only its chunking differs from the stored one.
     pub async fn keep_both(&self, entry: &Entry) -> Result<Outcome> {
         self.confirm(entry).await?;
-        if let Some(Content::File { size, .. }) = entry.local_content()
+        if let Some(Content::File { cid, size }) = entry.local_content()
             && let Some(stored) = self.stored_file(entry)?
             && is_same(self.client, &stored, *size, self.open(&entry.path)?).await?
         {
-            return self.disk.unchanged(entry).map(|_| Outcome::SameBytes);
+            self.disk.unchanged(entry)?;
+            self.disk.state.note_alias(*cid, stored.root)?;
+            return Ok(Outcome::SameBytes);
         }
         let copy = self.config.conflict_path(&entry.path, &host_name(), SystemTime::now().into());
         self.disk.unchanged(entry)?.move_to(&self.disk.place(&copy)?)?;
@@ -182,7 +184,19 @@ impl Receiver<'_> {
             }
         }
         flush::drive_cache(&self.disk.home.path(INCOMING))?;
+        self.note_alias(&stored, &staged).await?;
         Ok(staged)
+    }
+
+    /// Hashes a download that the store has cut otherwise than a scan would, so that a later scan recognizes it.
+    async fn note_alias(&self, stored: &kepler_transfer::Remote, staged: &Place) -> Result<()> {
+        let state = self.disk.state;
+        let chunk_bytes = scan::chunk_bytes(state)?;
+        // Without the manifest, the hash tells as well.
+        if has_even_chunks(self.client, stored, chunk_bytes).await.unwrap_or(false) {
+            return Ok(());
+        }
+        state.note_alias(scan::hash(&staged.path, &staged.metadata()?, chunk_bytes).await?, stored.root)
     }
 
     /// The stored version of an entry, if it is a regular file.
@@ -230,4 +244,19 @@ fn inherit(staged: &Place, place: &Place) -> io::Result<bool> {
 fn is_full(error: &anyhow::Error) -> bool {
     let kind = error.downcast_ref().map(io::Error::kind);
     matches!(kind, Some(ErrorKind::StorageFull | ErrorKind::QuotaExceeded))
+}
+
+/// Whether all chunks of a stored file but the last have `chunk_bytes`, and the last has no more.
+async fn has_even_chunks(
+    client: &Client,
+    stored: &kepler_transfer::Remote,
+    chunk_bytes: u64,
+) -> Result<bool> {
+    let mut manifest = Manifest::new(&Source::new(client, stored), 0)?;
+    while let Some(leaf) = manifest.next_leaf().await? {
+        if leaf.length() != chunk_bytes.min(stored.size - leaf.range.start) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }

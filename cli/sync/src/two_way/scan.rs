@@ -211,8 +211,19 @@ impl Scan<'_> {
         let is_recent = stamp::is_recent(found);
         let cid = hash(place, found, self.chunk_bytes).await?;
         // The store may have cut the same bytes into other chunks, and its CID then stays.
-        let known = self.state.entry(path)?.local.filter(|known| known.recent_cid == Some(cid));
-        let content = known.map_or(Content::File { cid, size: found.len() }, |known| known.content);
+        let stored = match self.state.entry(path)?.local {
+            // A state of an earlier release has no aliases.
+            Some(Local { content: Content::File { cid: known, .. }, recent_cid, .. })
+                if recent_cid == Some(cid) =>
+            {
+                known
+            }
+            Some(Local { content: Content::File { cid: known, .. }, .. }) => {
+                self.state.alias(cid, Some(known))?
+            }
+            _ => self.state.alias(cid, None)?,
+        };
+        let content = Content::File { cid: stored, size: found.len() };
         Ok(Local { recent_cid: is_recent.then_some(cid), ..stamp::local(content, found) })
     }
 

@@ -427,6 +427,7 @@ impl<'a> Session<'a> {
         if self.config.watches {
             self.young.get_or_insert_default().expire();
         }
+        state.forget_unused_aliases()?;
         Trash::new(home, state).expire()
     }
 

@@ -1,5 +1,6 @@
 //! The database of one folder. A round reads only the entries that are not settled.
 
+mod aliases;
 pub mod trash;
 
 use std::path::Path;
@@ -61,6 +62,7 @@ impl State {
                 version => ensure!(version == 1, "a newer kepler wrote it: upgrade this one"),
             }
             db.execute_batch(ADDITIONS)?;
+            db.execute_batch(aliases::ADDITIONS)?;
             db.execute_batch(trash::ADDITIONS)?;
             Ok(Self(db))
         };

@@ -88,7 +88,9 @@ impl<'a> LateWrites<'a> {
         let found = trashed.metadata()?;
         if found.len() == file.size {
             let chunk_bytes = scan::chunk_bytes(state)?;
-            if scan::hash(&trashed.path, &found, chunk_bytes).await.is_ok_and(|cid| cid == file.cid) {
+            if let Ok(own) = scan::hash(&trashed.path, &found, chunk_bytes).await
+                && state.alias(own, Some(file.cid))? == file.cid
+            {
                 return state.note_trashed(&Trashed { stamp: stamp::of(&found), ..file }).map(|()| false);
             }
         }
