@@ -1,6 +1,7 @@
 //! The shapes of the change feed.
 
-use kepler_types::access::CallerId;
+use kepler_types::access::{Caller, CallerId, Right};
+use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use schemars::JsonSchema;
@@ -8,12 +9,24 @@ use serde::{Deserialize, Serialize};
 
 use crate::FileEntry;
 
+/// The response header with [`scope_digest`].
+pub const SCOPE_HEADER: &str = "kepler-scope";
+
+/// Identifies the names with `prefix` that a caller may list; `None` if it may list all of them. Pages with the same digest
+/// cover the same names, although a user's permissions can change between two requests.
+pub fn scope_digest(caller: &Caller, prefix: &str) -> Option<String> {
+    if caller.may_all(Right::Read, prefix) {
+        return None;
+    }
+    Some(ChunkId::of(Codec::Raw, caller.reads_below(prefix).join("\n").as_bytes()).to_string())
+}
+
 /// One page of `GET /v1/changes`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Changes {
     /// The names that changed after the request's cursor, each once, in the order of their last change.
     pub changes: Vec<ChangedName>,
-    /// Pass as `cursor` to the same node to continue.
+    /// Pass as `cursor` to continue.
     pub cursor: String,
     /// Whether further changes may be waiting.
     pub more: bool,

@@ -8,7 +8,7 @@
 //! | [`endpoint`] | each operation: its method, path, parameters, body and response |
 //! | `writing`, `archive` | recipes, multipart uploads, folder jobs and archives |
 //! | `history` | versions, the trash, restores, policies, snapshots and purges |
-//! | `changes` | the change feed |
+//! | `changes`, `sync` | the change feed; what two-way sync asks and reports |
 //! | `access`, `users`, `invitation` | keys, users, quotas and invitations |
 //! | `cluster`, `redundancy` | members, health and erasure coding |
 //! | `problems`, `tasks` | the problems that make up health; each node's background tasks |
@@ -41,6 +41,7 @@ mod operations;
 mod problems;
 mod recovery;
 mod redundancy;
+mod sync;
 mod tasks;
 mod users;
 mod writing;
@@ -71,6 +72,7 @@ pub use recovery::*;
 pub use redundancy::*;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+pub use sync::*;
 pub use tasks::*;
 pub use users::*;
 pub use writing::*;

@@ -89,9 +89,9 @@ impl HealthProblem {
         self.severity > HealthStatus::Ok
     }
 
-    /// Whether the owner is told of it: it is a fault, or corruption that repair has made up for.
+    /// Whether the owner is told of it: it is a fault, corruption that repair has made up for, or a stuck sync.
     pub fn needs_attention(&self) -> bool {
-        self.is_fault() || self.kind == ProblemKind::CORRUPTION
+        self.is_fault() || self.kind == ProblemKind::CORRUPTION || self.kind == ProblemKind::SYNC_STUCK
     }
 
     /// The text and the remedy in one line. A remedy that begins with a capital letter is a sentence of its own.
@@ -255,6 +255,8 @@ kinds! {
     CERTIFICATE = "certificate";
     /// The receiver of an alert keeps refusing messages, or cannot be reached.
     ALERT_FAILING = "alert-failing";
+    /// A device's two-way sync has been stuck for a day.
+    SYNC_STUCK = "sync-stuck";
 }
 
 #[cfg(test)]

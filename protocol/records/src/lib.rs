@@ -10,10 +10,12 @@
 //! | [`folder`] | jobs that move, copy or delete a folder, and their takeover |
 //! | [`multipart`] | how a multipart upload ends exactly once |
 //! | [`lock`] | WebDAV locks |
+//! | [`approvals`], [`syncs`] | deletions that a user has approved; the state of each device's two-way sync |
 //! | [`history`] | which past versions are kept, how they are read and restored, and what may be destroyed |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
+pub mod approvals;
 pub mod attempts;
 pub mod folder;
 pub mod history;
@@ -25,3 +27,4 @@ pub mod multipart;
 pub mod procedure;
 pub mod records;
 pub mod rename;
+pub mod syncs;
