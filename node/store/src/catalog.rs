@@ -6,6 +6,7 @@
 mod changes;
 mod history;
 mod queries;
+mod superseded;
 mod unseen;
 
 use std::cell::RefCell;
@@ -216,6 +217,7 @@ impl Storage for SqlStorage<'_> {
     }
 
     fn remove_stub(&mut self, dot: &Dot) -> Result<()> {
+        self.remember_superseded(dot, superseded::KEPT_ROWS)?;
         let (node, generation, sequence) = dot_params(dot);
         self.write(
             "DELETE FROM stubs WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3",

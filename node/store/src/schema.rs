@@ -263,6 +263,12 @@ const MIGRATIONS: &[&str] = &["
         INSERT INTO changes SELECT NULL, random(), unixepoch(), old.name, NULL WHERE old.name >= ' ';
         INSERT INTO changes SELECT NULL, random(), unixepoch(), new.name, NULL WHERE new.name >= ' ';
     END;
+", "
+    -- What stays of the stubs of users' names once they are collected. `name_key` is a hash of the name.
+    CREATE TABLE superseded (
+        number INTEGER PRIMARY KEY, generation TEXT NOT NULL, sequence NOT NULL, name_key INTEGER NOT NULL
+    );
+    CREATE INDEX superseded_by_dot ON superseded (generation, sequence);
 "];
 
 /// The newest schema this version knows.
