@@ -33,6 +33,14 @@ impl<T> WithHeaders<T> {
         let parse = |(name, text)| Some((name, HeaderValue::from_str(text).ok()?));
         Self { value, headers: headers.into_iter().filter_map(parse).collect() }
     }
+
+    /// Adds one more header in the same way, if it has a value.
+    pub fn and(mut self, name: HeaderName, text: Option<String>) -> Self {
+        if let Some(value) = text.and_then(|text| HeaderValue::from_str(&text).ok()) {
+            self.headers.insert(name, value);
+        }
+        self
+    }
 }
 
 impl Answer<Nothing> for () {

@@ -4,37 +4,48 @@ use std::time::Duration;
 
 use kepler_api as api;
 use kepler_api::endpoint::GetChanges;
-use kepler_service::{ChangeQuery, Changed, FeedError, FeedPage};
-use kepler_types::access::Right;
+use kepler_api::wire::FeedChange;
+use kepler_service::{ChangeQuery, FeedError, FeedPage, Guarded, Listed};
+use kepler_types::access::Caller;
+use tokio::sync::OwnedSemaphorePermit;
 use warp::http::{StatusCode, header};
 
 use crate::answer::WithHeaders;
 use crate::error::Failure;
-use crate::files::{MAX_PAGE, file_entry, page_limit, with_consistency};
-use crate::{Call, slot, url};
+use crate::files::{KEPLER_SCOPE, MAX_PAGE, file_entry, page_limit, with_consistency};
+use crate::{Call, Shared, pollers, slot, url};
 
 /// The longest wait. Reverse proxies commonly give up after a minute.
 const MAX_WAIT_SECS: u64 = 55;
 
 pub(crate) async fn get(call: Call, params: GetChanges) -> Result<WithHeaders<api::Changes>, Failure> {
     let wait = params.wait.unwrap_or(0).min(MAX_WAIT_SECS);
-    let changes = ChangeQuery {
+    let query = ChangeQuery {
         prefix: params.prefix.unwrap_or_default(),
         cursor: url::parameter("cursor", params.cursor, "the `cursor` of an earlier answer")?,
         limit: page_limit(params.limit, MAX_PAGE)?,
     };
-    let complete = call.caller.may_all(Right::Read, &changes.prefix);
+    let scope = api::scope_digest(&call.caller, &query.prefix);
+    if let Some(header) = call.headers.get(api::SyncReport::HEADER) {
+        let report = String::from_utf8_lossy(header.as_bytes()).parse::<api::SyncReport>();
+        call.services.report_sync(report.map_err(|error| Failure::bad_parameter(error.to_string()))?).await?;
+    }
     let shared = &call.shared;
     let is_known = !shared.config.access.has_tokens() || call.headers.contains_key(header::AUTHORIZATION);
-    let slots = if is_known { &shared.pollers } else { &shared.anonymous_followers };
-    let busy = "this node has reached its limit of requests that wait for changes";
-    let _slot = (wait > 0).then(|| slot(slots, busy)).transpose()?;
+    let _slot = if wait == 0 {
+        Vec::new()
+    } else if is_known {
+        take_slot(shared, &call.services, &call.caller).await?
+    } else {
+        vec![slot(&shared.anonymous_followers, pollers::BUSY)?]
+    };
     let timeout = async {
         if wait > 0 {
             shared.stop.run_until_cancelled(tokio::time::sleep(Duration::from_secs(wait))).await;
         }
     };
-    let FeedPage { page, consistency, chunk_size } = call.services.changes(changes, timeout).await?;
+    let FeedPage { changes, cursor, more, consistency, chunk_size } =
+        call.services.changes(query, timeout).await?;
     // A public folder may have been closed during the wait.
     if !is_known && shared.config.access.anyone().is_none() {
         let public = shared.services.keys.public().await?;
@@ -44,23 +55,41 @@ pub(crate) async fn get(call: Call, params: GetChanges) -> Result<WithHeaders<ap
     }
     let shows_writers = call.caller.knows_cluster;
     let changes = api::Changes {
-        changes: page.changes.into_iter().map(|change| describe(change, shows_writers)).collect(),
-        cursor: page.cursor.to_string(),
-        more: page.more,
-        complete,
+        changes: changes.into_iter().map(|change| describe(change, shows_writers)).collect(),
+        cursor: cursor.to_string(),
+        more,
+        complete: scope.is_none(),
         chunk_bytes: chunk_size as u64,
     };
-    Ok(with_consistency(changes, consistency))
+    Ok(with_consistency(changes, consistency).and(KEPLER_SCOPE, scope))
 }
 
-fn describe(Changed { name, live, tombstone }: Changed, shows_writers: bool) -> api::ChangedName {
-    let version = live.as_ref().map(|live| &live.head).or(tombstone.as_ref());
+async fn take_slot(
+    shared: &Shared,
+    services: &Guarded,
+    caller: &Caller,
+) -> Result<Vec<OwnedSemaphorePermit>, Failure> {
+    // A node without tokens cannot tell its clients apart.
+    if !shared.config.access.has_tokens() {
+        return shared.pollers.take(None);
+    }
+    let account = services.account().await?;
+    // Links have a share of their own, so that their holders cannot keep the user's devices waiting.
+    let holder = if caller.knows_cluster { account.to_string() } else { format!("links of {account}") };
+    shared.pollers.take(Some(holder))
+}
+
+fn describe(
+    FeedChange { name, head, conflicts, tombstone }: FeedChange,
+    shows_writers: bool,
+) -> api::ChangedName {
+    let version = head.as_ref().or(tombstone.as_ref());
     api::ChangedName {
         name,
         version: version.map(|version| version.dot.to_string()),
         created_at: version.map(|version| version.created_at),
         by: version.and_then(|version| version.by.clone()).filter(|_| shows_writers),
-        file: live.and_then(file_entry),
+        file: head.and_then(|head| file_entry(Listed { head, conflicts })),
     }
 }
 

@@ -29,6 +29,9 @@ use crate::{Call, Shared, body, conditions, headers, set, url};
 const KEPLER_CID: HeaderName = HeaderName::from_static("kepler-cid");
 /// The response header that says whether a majority was asked.
 pub const KEPLER_CONSISTENCY: HeaderName = HeaderName::from_static("kepler-consistency");
+
+/// Identifies the names that a page covers; see [`api::scope_digest`].
+pub(crate) const KEPLER_SCOPE: HeaderName = HeaderName::from_static(api::SCOPE_HEADER);
 const KEPLER_INEXACT: HeaderName = HeaderName::from_static("kepler-inexact");
 const KEPLER_CONFLICTS: HeaderName = HeaderName::from_static("kepler-conflicts");
 
@@ -184,8 +187,9 @@ pub(crate) async fn delete(call: Call, params: DeleteFile) -> Result<(), Failure
 pub(crate) async fn list(call: Call, params: ListFiles) -> Result<WithHeaders<api::Listing>, Failure> {
     let query = list_query(params.prefix, params.delimiter, params.after, params.limit)?;
     let Some(as_of) = params.as_of else {
+        let scope = api::scope_digest(&call.caller, &query.prefix);
         let (page, consistency) = call.services.browse(query).await?;
-        return Ok(listing_response(page, Vec::new(), consistency));
+        return Ok(listing_response(page, Vec::new(), consistency).and(KEPLER_SCOPE, scope));
     };
     let (page, inexact, consistency) = call.services.list_as_of(query, &as_of).await?;
     Ok(listing_response(page, inexact, consistency))

@@ -11,7 +11,8 @@
 //! | [`access`], `ticket`, `handover` | authentication: tokens, keys and tickets |
 //! | [`routes`], `router` | the operation of a request; the handler of each operation |
 //! | `filter`, `answer`, [`url`] | an operation's warp filter; the results of handlers; names and versions as text |
-//! | [`files`], `recipes`, `folders`, `uploads`, `multipart`, `history`, `changes`, `chunks` | the handlers for files |
+//! | [`files`], `recipes`, `folders`, `uploads`, `multipart`, `history`, `chunks` | the handlers for files |
+//! | `changes`, `pollers`, `sync` | the change feed; the slots of its waiting requests; the handlers for two-way sync |
 //! | `cluster`, `keys`, `users`, `invitations`, `quotas`, `offsite`, `records` | the handlers for operators |
 //! | `archives`, `search`, `thumbnails`, `signins` | the handlers for people in a browser |
 //! | `openapi`, `assets` | the OpenAPI document; the web UI, or a plain page where it was not built |
@@ -46,6 +47,7 @@ mod multipart;
 mod offsite;
 mod openapi;
 pub mod places;
+mod pollers;
 mod quotas;
 mod recipes;
 mod records;
@@ -54,6 +56,7 @@ pub mod routes;
 mod search;
 mod settings;
 mod signins;
+mod sync;
 mod thumbnails;
 pub mod ticket;
 pub mod tls;
@@ -76,6 +79,7 @@ pub use self::access::{Access, AccessControl};
 use self::body::Upload;
 use self::error::Failure;
 use self::guard::Arrival;
+use self::pollers::Pollers;
 pub use self::router::respond;
 use self::routes::Resource;
 pub use self::settings::{Config, Limits};
@@ -92,7 +96,7 @@ pub struct Shared {
     /// Cancelled when the node shuts down.
     pub stop: CancellationToken,
     uploads: Arc<Semaphore>,
-    pollers: Arc<Semaphore>,
+    pollers: Pollers,
     followers: Arc<Semaphore>,
     /// The followers without a token, on a node that has tokens.
     anonymous_followers: Arc<Semaphore>,
@@ -108,7 +112,7 @@ impl Shared {
     ) -> Self {
         Self {
             uploads: Arc::new(Semaphore::new(config.limits.max_uploads)),
-            pollers: Arc::new(Semaphore::new(config.limits.max_pollers)),
+            pollers: Pollers::new(&config.limits),
             followers: Arc::new(Semaphore::new(config.limits.max_followers)),
             anonymous_followers: Arc::new(Semaphore::new(config.limits.max_followers.div_ceil(2))),
             config,

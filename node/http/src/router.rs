@@ -19,7 +19,8 @@ use crate::filter::{Handler, handle, handle_json, page};
 use crate::routes::Resource;
 use crate::{
     Asked, archives, assets, changes, chunks, cluster, files, folders, handover, history, https, invitations,
-    keys, multipart, offsite, openapi, quotas, recipes, records, search, signins, thumbnails, uploads, users,
+    keys, multipart, offsite, openapi, quotas, recipes, records, search, signins, sync, thumbnails, uploads,
+    users,
 };
 
 /// The handler of each operation. The type of a handler's second argument says which operation it serves.
@@ -65,6 +66,10 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle_json(history::create_snapshot),
         handle(history::delete_snapshot),
         handle_json(history::purge),
+        handle(sync::fate),
+        handle_json(sync::approve),
+        handle_json(sync::approved),
+        handle(sync::list),
         handle(keys::me),
         handle(keys::list),
         handle_json(keys::create),

@@ -88,6 +88,8 @@ pub struct Limits {
     pub max_followers: usize,
     /// Requests that wait in `/v1/changes` at once; more are answered 429.
     pub max_pollers: usize,
+    /// The same for one user, for all share links of a user, and for a key without a user.
+    pub max_pollers_of_a_user: usize,
     /// Time for a request's head in all, and for which a connection may be idle.
     pub head_deadline: Duration,
     /// Bytes of all headers of a request.
@@ -117,6 +119,7 @@ impl Default for Limits {
             max_uploads: 256,
             max_followers: 64,
             max_pollers: 256,
+            max_pollers_of_a_user: 64,
             head_deadline: Duration::from_secs(20),
             max_head_bytes: 32 << 10,
             body_idle: Duration::from_secs(30),

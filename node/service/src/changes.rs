@@ -1,17 +1,75 @@
-//! The change feed: the names that changed on this node after a cursor.
+//! The change feed: the names that changed after a cursor.
+//!
+//! Each node has a log of its own, and a cursor is a position in one of them. A node that gets another member's cursor, as
+//! happens behind a load balancer, reads that member's log. It waits by itself, so that no call between members is held open.
 
+use std::fmt;
+use std::num::ParseIntError;
 use std::pin::pin;
+use std::str::FromStr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use kepler_api::Event;
+use kepler_api::wire::{Answer, FeedChange, FeedChanges, FeedPosition, FeedQuery, Question};
 use kepler_catalog::command::Consistency;
 use kepler_replication::Handles;
-use kepler_store::{ChangeCursor, ChangePage, Store};
+use kepler_store::Store;
+use kepler_types::access::{Caller, Grant};
+use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::name::Name;
+use kepler_types::node_id::NodeId;
+use kepler_types::wire::{MAX_CALL_BYTES, Message as _};
 use tokio::sync::broadcast;
 
 use crate::ReadError;
+use crate::members::Members;
 use crate::names::Names;
+
+/// How long another member has to catch up and read a page.
+const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+
+/// A write can reach this node before the member whose log is read. That member is asked again after this time, and then
+/// after pauses that grow by [`RECHECK_GROWTH`].
+const FIRST_RECHECK: Duration = Duration::from_millis(250);
+const RECHECK_GROWTH: u32 = 4;
+
+/// The bits of a cursor's first number that hold the row's number. Those above hold the hint.
+const ROW_BITS: u32 = 40;
+
+/// The hints are the numbers from 1 to this.
+const MAX_HINT: u64 = (1 << (63 - ROW_BITS)) - 1;
+
+/// A position in one member's log.
+///
+/// As text it has the form of earlier releases, whose nodes therefore refuse it as expired and not as malformed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ChangeCursor {
+    /// A hash of the member's id. It is 0 in a cursor of an earlier release, which only its own node accepts.
+    hint: u64,
+    position: FeedPosition,
+}
+
+impl fmt::Display for ChangeCursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let number = (self.hint << ROW_BITS) | self.position.number.cast_unsigned();
+        write!(f, "{number}.{:016x}", self.position.tag)
+    }
+}
+
+impl FromStr for ChangeCursor {
+    type Err = ParseIntError;
+
+    fn from_str(text: &str) -> Result<Self, ParseIntError> {
+        let (number, tag) = text.split_once('.').unwrap_or_default();
+        let number: u64 = number.parse()?;
+        let position = FeedPosition {
+            number: (number % (1 << ROW_BITS)).cast_signed(),
+            tag: u64::from_str_radix(tag, 16)?.cast_signed(),
+        };
+        Ok(Self { hint: number >> ROW_BITS, position })
+    }
+}
 
 /// What to read of the feed.
 #[derive(Debug)]
@@ -27,9 +85,13 @@ pub struct ChangeQuery {
 /// An answer of the feed.
 #[derive(Debug)]
 pub struct FeedPage {
-    /// The changes.
-    pub page: ChangePage,
-    /// Whether this node had every write that was acknowledged before the request.
+    /// Each name once, in the order of their last change.
+    pub changes: Vec<FeedChange>,
+    /// Where the next page begins.
+    pub cursor: ChangeCursor,
+    /// Whether further changes may be waiting.
+    pub more: bool,
+    /// Whether the log had every write that was acknowledged before the request.
     pub consistency: Consistency,
     /// `CHUNK_SIZE_MB`, in bytes.
     pub chunk_size: usize,
@@ -39,7 +101,9 @@ pub struct FeedPage {
 #[derive(Debug, thiserror::Error)]
 pub enum FeedError {
     /// The client has to list again.
-    #[error("the cursor has expired, or is from another node or database: get a new one, then list again")]
+    #[error(
+        "the cursor has expired, or is from another database or a node that is down: get a new one, then list again"
+    )]
     CursorGone,
     /// The caller lost its access while it waited.
     #[error("the key was revoked, expired or lost a permission during the request")]
@@ -49,50 +113,118 @@ pub enum FeedError {
     Read(#[from] ReadError),
 }
 
+/// This node's own log.
+#[derive(Clone)]
+pub(crate) struct ChangeLog {
+    pub store: Store,
+    pub names: Arc<Names>,
+}
+
+impl ChangeLog {
+    /// Answers another member with a page that fits into a call.
+    pub async fn answer(&self, mut query: FeedQuery) -> Result<Answer, ReadError> {
+        loop {
+            let answer = Answer::Changes(self.read(&query).await?);
+            if query.limit <= 1 || answer.to_bytes().len() <= MAX_CALL_BYTES {
+                return Ok(answer);
+            }
+            query.limit /= 2;
+        }
+    }
+
+    /// `None` if the cursor is not valid.
+    async fn read(&self, query: &FeedQuery) -> Result<Option<FeedChanges>, ReadError> {
+        let has_caught_up = query.catches_up && self.names.catch_up().await? == Consistency::Majority;
+        let page = self.store.catalog().changes(query.cursor, query.limit, filter(query)).await?;
+        Ok(page.map(|page| FeedChanges { has_caught_up, ..page }))
+    }
+}
+
 /// Reads and trims the feed.
 pub struct Feed {
-    store: Store,
-    names: Arc<Names>,
+    me: NodeId,
+    log: ChangeLog,
+    members: Arc<Members>,
     events: broadcast::Sender<Event>,
     chunk_size: usize,
 }
 
 impl Feed {
-    pub fn new(handles: &Handles, names: Arc<Names>, chunk_size: usize) -> Self {
-        Self { store: handles.store.clone(), names, events: handles.events.clone(), chunk_size }
+    pub(crate) fn new(handles: &Handles, log: ChangeLog, members: Arc<Members>, chunk_size: usize) -> Self {
+        Self { me: handles.me, log, members, events: handles.events.clone(), chunk_size }
     }
 
-    /// The next page of the names that `may_list` accepts. While there are none, it waits until `timeout` ends.
+    /// The next page of the names that `grants` allow to list. While there are none, it waits until `timeout` ends.
     pub async fn read(
         &self,
-        ChangeQuery { prefix, mut cursor, limit }: ChangeQuery,
-        may_list: impl Fn(&Name) -> bool + Clone + Send + Sync + 'static,
+        ChangeQuery { prefix, cursor, limit }: ChangeQuery,
+        grants: Vec<Grant>,
         timeout: impl Future<Output = ()>,
     ) -> Result<FeedPage, FeedError> {
-        let is_wanted = move |name: &Name| name.as_str().starts_with(&prefix) && may_list(name);
-        let consistency = self.names.catch_up().await?;
-        let (mut timeout, mut may_wait) = (pin!(timeout), cursor.is_some());
+        let node = self.node_of(cursor)?;
+        let mut may_wait = cursor.is_some();
+        let cursor = cursor.map(|cursor| cursor.position);
+        let mut query = FeedQuery { prefix, grants, cursor, limit, catches_up: true };
+        let mut timeout = pin!(timeout);
+        let mut consistency = Consistency::Local;
+        let mut recheck = FIRST_RECHECK;
         loop {
             // Before the read, so that no write falls between the two.
             let events = self.events.subscribe();
-            let page = self.store.catalog().changes(cursor, limit, is_wanted.clone()).await;
-            let page = page.map_err(ReadError::from)?.ok_or(FeedError::CursorGone)?;
-            if !may_wait || page.more || !page.changes.is_empty() {
-                return Ok(FeedPage { page, consistency, chunk_size: self.chunk_size });
+            let FeedChanges { changes, cursor, more, has_caught_up } = self.read_log(node, &query).await?;
+            if has_caught_up {
+                consistency = Consistency::Majority;
             }
-            cursor = Some(page.cursor);
+            if !may_wait || more || !changes.is_empty() {
+                let cursor = ChangeCursor { hint: hint_of(node), position: cursor };
+                return Ok(FeedPage { changes, cursor, more, consistency, chunk_size: self.chunk_size });
+            }
+            query.cursor = Some(cursor);
+            query.catches_up = false;
             tokio::select! {
                 biased;
                 () = &mut timeout => may_wait = false,
-                () = next_write(events, is_wanted.clone()) => {}
+                () = next_write(events, filter(&query)) => recheck = FIRST_RECHECK,
+                () = tokio::time::sleep(recheck), if node != self.me => recheck *= RECHECK_GROWTH,
             }
         }
     }
 
     /// Forgets old changes.
     pub async fn sweep(&self) -> Result<(), ReadError> {
-        Ok(self.store.catalog().trim_changes().await?)
+        Ok(self.log.store.catalog().trim_changes().await?)
     }
+
+    /// The member whose log a cursor is in. If two members share a hint, the cursor's tag refuses the wrong one.
+    fn node_of(&self, cursor: Option<ChangeCursor>) -> Result<NodeId, FeedError> {
+        let hint = cursor.map_or(0, |cursor| cursor.hint);
+        if hint == 0 || hint == hint_of(self.me) {
+            return Ok(self.me);
+        }
+        self.log.names.check_caught_up()?;
+        self.members.reachable().into_iter().find(|node| hint_of(*node) == hint).ok_or(FeedError::CursorGone)
+    }
+
+    async fn read_log(&self, node: NodeId, query: &FeedQuery) -> Result<FeedChanges, FeedError> {
+        if node == self.me {
+            return self.log.read(query).await?.ok_or(FeedError::CursorGone);
+        }
+        match self.members.ask_one(node, &Question::Changes(query.clone()), ANSWER_WITHIN).await {
+            Some(Answer::Changes(Some(page))) => Ok(page),
+            _ => Err(FeedError::CursorGone),
+        }
+    }
+}
+
+fn hint_of(node: NodeId) -> u64 {
+    1 + ChunkId::of(Codec::Raw, node.as_str().as_bytes()).key() % MAX_HINT
+}
+
+/// Tells whether a query wants a name.
+fn filter(query: &FeedQuery) -> impl Fn(&Name) -> bool + Send + use<> {
+    let prefix = query.prefix.clone();
+    let caller = Caller { grants: query.grants.clone(), ..Caller::root() };
+    move |name: &Name| name.as_str().starts_with(&prefix) && caller.may_list(name)
 }
 
 /// Ends when a wanted name is written, or events were dropped.
@@ -101,5 +233,20 @@ async fn next_write(mut events: broadcast::Receiver<Event>, is_wanted: impl Fn(&
         if matches!(&event, Event::Written { name, .. } if is_wanted(name)) {
             return;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cursors_of_this_and_of_earlier_releases_are_read_by_both() {
+        let position = FeedPosition { number: 12, tag: -1 };
+        assert_eq!("12.ffffffffffffffff".parse(), Ok(ChangeCursor { hint: 0, position }));
+        let cursor = ChangeCursor { hint: MAX_HINT, position };
+        let text = cursor.to_string();
+        assert_eq!(text.parse(), Ok(cursor));
+        assert!(text.split('.').next().unwrap().parse::<i64>().is_ok(), "{text}");
     }
 }

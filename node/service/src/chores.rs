@@ -42,6 +42,7 @@ pub(crate) fn spawn(services: &Arc<Services>, handles: &Handles) {
     tidy("link-binding", "binds share links of earlier releases", |s| s.keys.bind_old_links().boxed());
     tidy("key-use", "records when keys were last used", |s| s.keys.record_uses().boxed());
     tidy("master-secret", "re-encrypts the master secret for a new CLUSTER_KEY", |s| s.keys.reseal().boxed());
+    tidy("sync-reports", "records the state of two-way syncs", |s| s.syncs.store_reports().boxed());
     tidy("quotas", "applies quotas set through other nodes", |s| s.quotas.refresh().err_into().boxed());
 
     let sweep =
@@ -51,6 +52,8 @@ pub(crate) fn spawn(services: &Arc<Services>, handles: &Handles) {
     sweep("thumbnail-sweep", "deletes unused thumbnails", |s| s.thumbnails.sweep().err_into().boxed());
     sweep("invitation-sweep", "deletes expired invitations", |s| s.invitations.sweep().boxed());
     sweep("change-sweep", "trims the change feed", |s| s.feed.sweep().err_into().boxed());
+    sweep("approval-sweep", "deletes expired approvals of deletions", |s| s.approvals.sweep().boxed());
+    sweep("sync-sweep", "forgets two-way syncs that have ended", |s| s.syncs.sweep().boxed());
     sweep("lock-sweep", "deletes expired WebDAV locks", |s| s.locks.sweep().boxed());
     sweep("move-sweep", "forgets partial moves that were never retried", |s| s.folders.sweep().boxed());
 }

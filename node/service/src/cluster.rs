@@ -27,12 +27,13 @@ use kepler_types::wire::Load;
 use parking_lot::Mutex;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::Instant;
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 
 use crate::keys::Keys;
 use crate::members::Members;
 use crate::records::Records;
 use crate::responder::Responder;
+use crate::syncs::Syncs;
 use crate::{EventStream, OperatorError, ReadError, backups, https};
 
 /// How long a health check waits for members that are still comparing their inventories.
@@ -76,6 +77,8 @@ pub(crate) struct HealthSources {
     pub keys: Arc<Keys>,
     /// Knows the undecodable records.
     pub records: Records,
+    /// Knows the devices that are stuck.
+    pub syncs: Arc<Syncs>,
 }
 
 /// The cluster as this node sees it.
@@ -87,6 +90,7 @@ pub struct Cluster {
     responder: Arc<Responder>,
     keys: Arc<Keys>,
     records: Records,
+    syncs: Arc<Syncs>,
     /// `FORGET_AFTER_SECS`.
     forget_after: Duration,
     started: time::Instant,
@@ -104,7 +108,7 @@ impl Cluster {
         sources: HealthSources,
         forget_after: Duration,
     ) -> Self {
-        let HealthSources { members, responder, keys, records } = sources;
+        let HealthSources { members, responder, keys, records, syncs } = sources;
         let (handles, started, heard) = (handles.clone(), handles.store.now(), Mutex::default());
         Self {
             handles,
@@ -114,6 +118,7 @@ impl Cluster {
             responder,
             keys,
             records,
+            syncs,
             forget_after,
             started,
             heard,
@@ -429,6 +434,11 @@ impl Cluster {
         health.add_problems(certificate.map(|text| {
             api::HealthProblem::new(api::ProblemKind::CERTIFICATE, api::HealthStatus::Degraded, text)
         }));
+        match Box::pin(self.syncs.problems()).await {
+            Ok(problems) => health.add_problems(problems),
+            // Health names the cause: an unreadable catalog or record, or a missing majority.
+            Err(error) => debug!(%error, "health lacks the stuck syncs"),
+        }
         self.onsets.lock().date(&mut health.problems, wall_clock());
         health
     }

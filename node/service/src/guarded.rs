@@ -11,6 +11,7 @@ mod listing;
 mod object_versions;
 mod offsite;
 mod retention;
+mod sync;
 mod users;
 
 use std::collections::BTreeSet;

@@ -7,7 +7,7 @@
 //! | --- | --- |
 //! | `guarded`, `scope` | the services behind one caller's permissions; the names that the caller may list |
 //! | `files`, `folders`, `multipart` | files, operations on whole folders, multipart uploads |
-//! | `changes` | the change feed |
+//! | `changes`, `approvals`, `syncs` | the change feed; approved deletions; the state of each device's two-way sync |
 //! | `history` | past versions, the trash, snapshots, restores, S3 versions, and the sweep |
 //! | `archives`, `search`, `thumbnails` | folders as ZIP files, search by name, small versions of images |
 //! | `keys`, `quotas`, `locks`, `invitations` | access keys and users, quota settings, WebDAV locks, invitations for new machines |
@@ -25,6 +25,7 @@
 
 mod admission;
 mod alerts;
+mod approvals;
 mod archives;
 mod backups;
 mod changes;
@@ -56,6 +57,7 @@ mod requests;
 mod responder;
 mod scope;
 mod search;
+mod syncs;
 mod thumbnails;
 mod writer;
 
@@ -67,16 +69,17 @@ pub use kepler_records::multipart::{ChosenPart, UploadId};
 use kepler_replication::catalog::CatalogHandle;
 use kepler_replication::chunks::Chunks;
 use kepler_replication::{Handles, replicator};
-pub use kepler_store::{Changed, HistoryPage, Listed, NameHistory, Page, PastUsage, Select};
+pub use kepler_store::{HistoryPage, Listed, NameHistory, Page, PastUsage, Select};
 use tokio::sync::{Mutex, Notify, Semaphore};
 
 use self::admission::Admission;
 pub use self::alerts::Alerts;
+use self::approvals::Approvals;
 use self::archives::Archives;
 pub use self::archives::{Archive, ArchiveError};
 pub use self::backups::{BackupRestoreStream, Backups};
-use self::changes::Feed;
-pub use self::changes::{ChangeQuery, FeedError, FeedPage};
+pub use self::changes::{ChangeCursor, ChangeQuery, FeedError, FeedPage};
+use self::changes::{ChangeLog, Feed};
 pub use self::cluster::Cluster;
 use self::cluster::HealthSources;
 pub use self::error::{AdminError, BodyError, Missing, OperatorError, ReadError, WriteError};
@@ -113,6 +116,7 @@ pub use self::requests::{
 pub use self::responder::Responder;
 use self::search::Search;
 pub use self::search::{Matcher, SearchQuery};
+pub use self::syncs::Syncs;
 use self::thumbnails::Thumbnails;
 pub use self::thumbnails::{NoThumbnail, ThumbnailError, ThumbnailSize};
 use self::writer::Writer;
@@ -165,6 +169,9 @@ pub struct Services {
     pub alerts: Arc<Alerts>,
     /// Automatic https.
     pub https: Arc<Https>,
+    /// The state of each device's two-way sync.
+    pub syncs: Arc<Syncs>,
+    approvals: Approvals,
     backups: Arc<Backups>,
     sweeper: Arc<Sweeper>,
     recent: Arc<RecentActivity>,
@@ -203,7 +210,10 @@ impl Services {
         let admission = Arc::new(Admission::new(handles.store.clone()));
         let recent = Arc::new(RecentActivity::new(handles, replicator.clone()));
         let leases = Arc::new(Leases::new(names.clone()));
-        let responder = Arc::new(Responder::new(handles, replicator.clone(), recent.clone(), leases.clone()));
+        let change_log = ChangeLog { store: handles.store.clone(), names: names.clone() };
+        let responder =
+            Responder::new(handles, replicator.clone(), recent.clone(), leases.clone(), change_log.clone());
+        let responder = Arc::new(responder);
         let members = Arc::new(Members::new(handles, responder.clone()));
         let writer = Arc::new(Writer::new(
             handles,
@@ -243,7 +253,9 @@ impl Services {
             keys.clone(),
             config.chunk_size,
         );
+        let syncs = Arc::new(Syncs::new(names.clone(), records.clone(), keys.clone(), config.limits));
         let sources = HealthSources {
+            syncs: syncs.clone(),
             members: members.clone(),
             responder: responder.clone(),
             keys: keys.clone(),
@@ -325,7 +337,9 @@ impl Services {
                 keys: keys.clone(),
                 challenges: Mutex::default(),
             }),
-            feed: Feed::new(handles, names.clone(), config.chunk_size),
+            feed: Feed::new(handles, change_log, members.clone(), config.chunk_size),
+            approvals: Approvals::new(names.clone(), records.clone(), config.limits),
+            syncs,
             files: Files::new(
                 handles,
                 chunks.clone(),

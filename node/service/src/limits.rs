@@ -1,5 +1,7 @@
 //! The caps of the services that no setting changes. They are parameters so that tests can exceed them.
 
+use std::time::Duration;
+
 use kepler_base::tasks::Patience;
 
 /// Caps on the memory and time that one request takes, and on how long background work may fail unreported.
@@ -26,6 +28,16 @@ pub struct Limits {
     pub devices_of_a_user: usize,
     /// The most app keys and links of a user.
     pub keys_of_a_user: usize,
+    /// The most approvals of deletions, each of up to 500 files.
+    pub approvals: usize,
+    /// The same for one user, or for one key without a user.
+    pub approvals_of_a_user: usize,
+    /// The most two-way syncs whose state is kept.
+    pub syncs: usize,
+    /// The same for one user, or for one key without a user; at least 1.
+    pub syncs_of_a_user: usize,
+    /// A sync that has been stuck for this long is a problem.
+    pub sync_stuck_for: Duration,
     /// How soon background tasks are retried and reported.
     pub patience: Patience,
 }
@@ -43,6 +55,11 @@ impl Default for Limits {
             chunks_remembered: 100_000,
             devices_of_a_user: 100,
             keys_of_a_user: 1_000,
+            approvals: 2_000,
+            approvals_of_a_user: 400,
+            syncs: 2_000,
+            syncs_of_a_user: 64,
+            sync_stuck_for: Duration::from_secs(86_400),
             patience: Patience::USUAL,
         }
     }

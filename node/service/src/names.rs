@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use kepler_api::Fate;
 use kepler_catalog::command::{Command, Consistency, Outcome, Refusal};
 use kepler_catalog::roster::DefaultHistory;
 use kepler_catalog::seen::{Seen, SeenSet};
@@ -128,6 +129,20 @@ impl Names {
             _ if !is_sure && matches!(error, ReadError::NotFound(_)) => Err(self.no_quorum()),
             _ => Err(error),
         }
+    }
+
+    /// What became of the version `dot` of a name.
+    pub async fn fate(&self, name: &Name, dot: Dot) -> Result<Fate, ReadError> {
+        if self.survivors(name).await?.iter().any(|version| version.dot == dot) {
+            return Ok(Fate::Current);
+        }
+        if self.store.catalog().is_superseded(name, dot).await? {
+            return Ok(Fate::Superseded);
+        }
+        // Reading the name did not bring the versions in between.
+        self.catch_up().await?;
+        let is_superseded = self.store.catalog().is_superseded(name, dot).await?;
+        Ok(if is_superseded { Fate::Superseded } else { Fate::Unknown })
     }
 
     /// Whether superseded versions leave past versions.

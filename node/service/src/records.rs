@@ -101,6 +101,13 @@ impl Records {
         }
     }
 
+    /// How many records in this node's catalog have a key that begins with `key_prefix`. The type must have no suffix.
+    pub(crate) async fn count<R: Record>(&self, key_prefix: &str) -> Result<usize, ReadError> {
+        debug_assert!(R::SUFFIX.is_empty());
+        let count = self.store.catalog().count(&(record::prefix_of::<R>() + key_prefix)).await?;
+        Ok(usize::try_from(count).unwrap_or(usize::MAX))
+    }
+
     /// A page of the records whose keys follow `after`, and the `after` of the next page.
     pub async fn scan_page<R: Record>(
         &self,

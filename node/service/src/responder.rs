@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 use tracing::warn;
 
+use crate::changes::ChangeLog;
 use crate::history::leases::Leases;
 use crate::recent::RecentActivity;
 
@@ -42,6 +43,7 @@ pub struct Responder {
     replicator: replicator::Handle,
     recent: Arc<RecentActivity>,
     leases: Arc<Leases>,
+    change_log: ChangeLog,
     hashing: Semaphore,
     token_fingerprints: Mutex<Vec<u32>>,
     tasks: Tasks,
@@ -55,6 +57,7 @@ impl Responder {
         replicator: replicator::Handle,
         recent: Arc<RecentActivity>,
         leases: Arc<Leases>,
+        change_log: ChangeLog,
     ) -> Self {
         let Handles { me, store, swarm, view, roster_status, tasks, .. } = handles.clone();
         let hashing = Semaphore::new(PAGES_AT_ONCE);
@@ -67,6 +70,7 @@ impl Responder {
             replicator,
             recent,
             leases,
+            change_log,
             hashing,
             token_fingerprints: Mutex::default(),
             tasks,
@@ -121,6 +125,9 @@ impl Responder {
                 true => Answer::Accepted,
                 false => refused("too few members are reachable to catch up"),
             }),
+            Question::Changes(query) => {
+                Some(self.change_log.answer(query).await.unwrap_or_else(|error| refused(&error.to_string())))
+            }
             Question::Forms => {
                 let load = self.store.space().load().await.ok()?;
                 Some(Answer::Forms(self.store.holdings().forms(load).await.ok()?))

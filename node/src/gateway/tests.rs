@@ -27,6 +27,7 @@ mod s3_versions;
 mod search;
 mod security;
 mod signins;
+mod sync;
 mod tasks;
 mod thumbnails;
 mod tls;

@@ -11,7 +11,6 @@ mod unseen;
 
 use std::cell::RefCell;
 
-pub use changes::{ChangeCursor, ChangePage, Changed};
 pub(crate) use history::by_dot as past_by_dot;
 pub use history::{HistoryPage, NameHistory, PastUsage, Select};
 use kepler_catalog::history::{PastVersion, Why};

@@ -81,10 +81,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
 pub use self::activity::Activity;
-pub use self::catalog::{
-    CatalogTables, ChangeCursor, ChangePage, Changed, HistoryPage, Listed, NameHistory, Page, PastUsage,
-    Select,
-};
+pub use self::catalog::{CatalogTables, HistoryPage, Listed, NameHistory, Page, PastUsage, Select};
 pub use self::chunks::{AwaitsDisk, Held, Incoming, StoredChunks};
 pub use self::cluster::ClusterState;
 pub use self::database::Database;

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use kepler_types::access::Grant;
 use kepler_types::chunk::ChunkId;
 use kepler_types::name::Name;
 use kepler_types::shard::Redundancy;
@@ -68,6 +69,10 @@ pub enum Question {
     /// To catch up and drop its cached settings of buckets; from [`level::BUCKET_LEASES`](kepler_types::level::BUCKET_LEASES) on.
     #[n(21)]
     RevokeBuckets,
+    /// A page of its change feed, for a client that has brought its cursor to another member. Only members that know this
+    /// question give cursors that name them.
+    #[n(22)]
+    Changes(#[n(0)] FeedQuery),
 }
 
 /// What is answered.
@@ -106,6 +111,9 @@ pub enum Answer {
     /// To [`Question::Forms`].
     #[n(20)]
     Forms(#[n(0)] Forms),
+    /// To [`Question::Changes`]; `None` if the cursor is not valid.
+    #[n(22)]
+    Changes(#[n(0)] Option<FeedChanges>),
 }
 
 impl Message for Question {
@@ -118,6 +126,75 @@ impl Message for Answer {
     fn checked(self) -> Result<Self, &'static str> {
         Ok(self)
     }
+}
+
+/// What to read of a member's change feed.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct FeedQuery {
+    /// Only names with this prefix.
+    #[n(0)]
+    pub prefix: String,
+    /// Only names that these permissions allow to list.
+    #[n(1)]
+    pub grants: Vec<Grant>,
+    /// Without one, the answer has only the current cursor.
+    #[n(2)]
+    pub cursor: Option<FeedPosition>,
+    /// The most names.
+    #[n(3)]
+    pub limit: usize,
+    /// Whether the member first catches up with the others.
+    #[n(4)]
+    pub catches_up: bool,
+}
+
+/// A row of one member's log of changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct FeedPosition {
+    /// The row's number.
+    #[n(0)]
+    pub number: i64,
+    /// Its random tag.
+    #[n(1)]
+    pub tag: i64,
+}
+
+/// A page of a member's log of changes.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct FeedChanges {
+    /// Each name once, in the order of their last change.
+    #[n(0)]
+    pub changes: Vec<FeedChange>,
+    /// The last row that was examined.
+    #[n(1)]
+    pub cursor: FeedPosition,
+    /// Whether rows follow.
+    #[n(2)]
+    pub more: bool,
+    /// Whether the member first caught up with a majority.
+    #[n(3)]
+    pub has_caught_up: bool,
+}
+
+/// The current state of a name that changed.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct FeedChange {
+    /// The name.
+    #[n(0)]
+    pub name: Name,
+    /// `None` if it is deleted.
+    #[n(1)]
+    pub head: Option<Version>,
+    /// The live versions beside the head.
+    #[n(2)]
+    pub conflicts: usize,
+    /// Its last tombstone in this page.
+    #[n(3)]
+    pub tombstone: Option<Version>,
 }
 
 /// The bytes on a node that a change of the redundancy concerns. The rest of its load is small chunks and manifests.
@@ -278,6 +355,7 @@ pub enum CopyState {
 mod tests {
     use kepler_testkit::vectors::MESSAGES;
     use kepler_testkit::{fuzz, vectors};
+    use kepler_types::access::Right;
     use kepler_types::chunk::Codec;
     use kepler_types::shard::Scheme;
     use kepler_types::wire::MAX_CALL_BYTES;
@@ -287,6 +365,11 @@ mod tests {
 
     fn examples() -> (Vec<Question>, Vec<Answer>) {
         let id = ChunkId::of(Codec::Raw, b"a");
+        let cursor = FeedPosition { number: 7, tag: -2 };
+        let grants = vec![Grant { right: Right::Read, on: "a/".to_owned() }];
+        let feed =
+            FeedQuery { prefix: String::new(), grants, cursor: Some(cursor), limit: 9, catches_up: true };
+        let deleted = FeedChange { name: "a/b".parse().unwrap(), head: None, conflicts: 0, tombstone: None };
         let questions = vec![
             Question::Health,
             Question::Scrub(Action::Pause),
@@ -300,6 +383,7 @@ mod tests {
             Question::RevokeBuckets,
             Question::CurrentAfter(id, UnixMillis(9)),
             Question::Seen,
+            Question::Changes(feed),
         ];
         let mut health = NodeHealth::idle("a".parse().unwrap());
         health.scrub.progress = 0.5;
@@ -329,6 +413,12 @@ mod tests {
             Answer::Clock(UnixMillis(9)),
             Answer::CurrentAfter(true),
             Answer::Seen(vec![0xa0]),
+            Answer::Changes(Some(FeedChanges {
+                changes: vec![deleted],
+                cursor,
+                more: false,
+                has_caught_up: true,
+            })),
         ];
         (questions, answers)
     }
@@ -461,7 +551,6 @@ mod tests {
 
     #[test]
     fn fields_of_later_versions_are_ignored() {
-        // No question has a struct in it.
         fuzz::ignores_later_fields(&encoded(&examples().1), answer);
     }
 

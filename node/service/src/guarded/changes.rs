@@ -1,7 +1,5 @@
 //! The change feed, limited to what the caller may list.
 
-use kepler_types::name::Name;
-
 use super::Guarded;
 use crate::{ChangeQuery, FeedError, FeedPage};
 
@@ -12,8 +10,7 @@ impl Guarded {
         query: ChangeQuery,
         timeout: impl Future<Output = ()>,
     ) -> Result<FeedPage, FeedError> {
-        let caller = self.caller.clone();
-        let page = self.services.feed.read(query, move |name: &Name| caller.may_list(name), timeout).await?;
+        let page = self.services.feed.read(query, self.caller.grants.clone(), timeout).await?;
         self.check_not_revoked().await.map_err(|_| FeedError::Revoked)?;
         self.confirm_link(None).await?;
         Ok(page)

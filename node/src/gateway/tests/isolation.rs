@@ -63,6 +63,10 @@ does HEAD /v1/files/anna/a
 does GET /v1/stat/anna/a
 does GET /v1/earlier/anna/a
 does GET /v1/versions/anna/a
+does GET /v1/fate/anna/a?version=$VERSION
+does POST /v1/approvals {"versions": [{"name": "anna/a", "version": "$VERSION"}]}
+sees POST /v1/approvals/find {"versions": [{"name": "anna/s3cr3t.txt", "version": "$VERSION"}]}
+sees GET /v1/syncs
 does GET /v1/locate/anna/a
 does GET /v1/thumbnails/anna/a
 sees POST /v1/links {"name": "anna/a"}
@@ -212,6 +216,9 @@ async fn move_in(gateway: &Gateway) -> String {
     gateway.by(&device, &format!("DELETE /v1/files/anna/{SECRET}/gone"), "").await;
     done(OWNER, &format!("PUT /v1/quotas/anna/{SECRET}/"), json!({ "bytes": 99 })).await;
     done(&device, "POST /v1/keys", json!({ "name": SECRET, "grants": [] })).await;
+    let approved = json!({ "name": format!("anna/{SECRET}.txt"), "version": first["version"] });
+    done(&device, "POST /v1/approvals", json!({ "versions": [approved] })).await;
+    gateway.report_sync(&device, "a", &format!("stuck&reason={SECRET}")).await;
     let upload =
         done(&device, "POST /v1/uploads", json!({ "name": format!("anna/{SECRET}.bin") })).await.json();
     let code = done(&device, "POST /v1/signins", json!({})).await.json();

@@ -30,6 +30,11 @@ const LIMITS: Limits = Limits {
     chunks_remembered: 4,
     devices_of_a_user: 3,
     keys_of_a_user: 5,
+    approvals: 3,
+    approvals_of_a_user: 2,
+    syncs: 3,
+    syncs_of_a_user: 2,
+    sync_stuck_for: Duration::ZERO,
     patience: Patience::USUAL,
 };
 

@@ -4,15 +4,14 @@
 //! cursor that has expired, is another node's, was guessed, or is newer than a restored database. The log is never empty.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::str::FromStr;
 
+use kepler_api::wire::{FeedChange, FeedChanges, FeedPosition};
 use kepler_catalog::storage::Survivor;
 use kepler_types::name::Name;
 use kepler_types::version::Version;
 use rusqlite::{Connection, Row, params};
 
-use super::queries::{CatalogTables, Listed, listed};
+use super::queries::{CatalogTables, listed};
 use super::survivors;
 use crate::columns::{damaged, decode, name_at, one};
 use crate::error::DatabaseError;
@@ -27,50 +26,6 @@ const KEPT_ROWS: i64 = 2_000_000;
 /// The most rows that one page examines, or one transaction deletes.
 const ROWS_AT_ONCE: i64 = 10_000;
 
-/// A position in one database's log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ChangeCursor {
-    number: i64,
-    tag: i64,
-}
-
-impl fmt::Display for ChangeCursor {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{:016x}", self.number, self.tag)
-    }
-}
-
-impl FromStr for ChangeCursor {
-    type Err = std::num::ParseIntError;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (number, tag) = text.split_once('.').unwrap_or_default();
-        Ok(Self { number: number.parse()?, tag: u64::from_str_radix(tag, 16)?.cast_signed() })
-    }
-}
-
-/// The current state of a name that changed.
-#[derive(Debug)]
-pub struct Changed {
-    /// The name.
-    pub name: Name,
-    /// `None` if it is deleted.
-    pub live: Option<Listed>,
-    /// Its last tombstone in this page.
-    pub tombstone: Option<Version>,
-}
-
-/// A page of the log.
-#[derive(Debug)]
-pub struct ChangePage {
-    /// Each name once, in the order of their last change.
-    pub changes: Vec<Changed>,
-    /// The last row that was examined.
-    pub cursor: ChangeCursor,
-    /// Whether rows follow.
-    pub more: bool,
-}
-
 impl CatalogTables {
     /// Up to `limit` wanted names that changed after a cursor, or `None` if that is not valid. Without a cursor, an empty
     /// page at the end of the log.
@@ -79,10 +34,10 @@ impl CatalogTables {
     /// The database failed.
     pub async fn changes(
         &self,
-        after: Option<ChangeCursor>,
+        after: Option<FeedPosition>,
         limit: usize,
         is_wanted: impl Fn(&Name) -> bool + Send + 'static,
-    ) -> Result<Option<ChangePage>, DatabaseError> {
+    ) -> Result<Option<FeedChanges>, DatabaseError> {
         self.db.query(move |db| in_snapshot(db, |db| page(db, after, limit, &is_wanted))).await
     }
 
@@ -98,10 +53,10 @@ impl CatalogTables {
 
 fn page(
     db: &Connection,
-    after: Option<ChangeCursor>,
+    after: Option<FeedPosition>,
     limit: usize,
     is_wanted: &dyn Fn(&Name) -> bool,
-) -> Result<Option<ChangePage>, DatabaseError> {
+) -> Result<Option<FeedChanges>, DatabaseError> {
     let end = one(db, "SELECT number, tag, at FROM changes ORDER BY number DESC LIMIT 1", [], cursor_of)?;
     let end = end.ok_or_else(|| damaged("the log of changes"))?;
     let mut cursor = after.unwrap_or(end);
@@ -132,14 +87,20 @@ fn page(
     for (name, (number, tombstone)) in found {
         let versions = survivors(db, &name)?.into_iter().map(|survivor| survivor.version);
         let live = listed(&mut versions.filter(|version| !version.is_tombstone()).collect());
-        changes.insert(number, Changed { name, live, tombstone });
+        let conflicts = live.as_ref().map_or(0, |live| live.conflicts);
+        changes.insert(number, FeedChange { name, head: live.map(|live| live.head), conflicts, tombstone });
     }
-    Ok(Some(ChangePage { changes: changes.into_values().collect(), cursor, more: cursor != end }))
+    Ok(Some(FeedChanges {
+        changes: changes.into_values().collect(),
+        cursor,
+        more: cursor != end,
+        has_caught_up: false,
+    }))
 }
 
 /// The time is mixed in because a virtual machine that is restored with its memory repeats its random numbers.
-fn cursor_of(row: &Row<'_>) -> Result<ChangeCursor, DatabaseError> {
-    Ok(ChangeCursor { number: row.get(0)?, tag: row.get::<_, i64>(1)? ^ row.get::<_, i64>(2)? })
+fn cursor_of(row: &Row<'_>) -> Result<FeedPosition, DatabaseError> {
+    Ok(FeedPosition { number: row.get(0)?, tag: row.get::<_, i64>(1)? ^ row.get::<_, i64>(2)? })
 }
 
 /// Deletes from the start of the log. The newest expired row stays, since a client at that row has missed nothing.
@@ -164,15 +125,15 @@ mod tests {
         db
     }
 
-    fn read(db: &Connection, after: Option<ChangeCursor>) -> Option<ChangePage> {
+    fn read(db: &Connection, after: Option<FeedPosition>) -> Option<FeedChanges> {
         page(db, after, 2, &|_| true).unwrap()
     }
 
-    fn append(db: &Connection, rows: i64) -> ChangeCursor {
+    fn append(db: &Connection, rows: i64) -> FeedPosition {
         for _ in 0..rows {
             db.execute("INSERT INTO changes VALUES (NULL, random(), unixepoch(), 'a', NULL)", []).unwrap();
         }
-        read(db, None).unwrap().cursor.to_string().parse().unwrap()
+        read(db, None).unwrap().cursor
     }
 
     #[test]
@@ -184,7 +145,9 @@ mod tests {
             conformance::check(&mut SqlStorage::new(&db, &mut journal), &mut rng, 100);
             while cursor.is_some() {
                 let page = read(&db, cursor).unwrap();
-                names.extend(page.changes.into_iter().map(|change| (change.name, change.live)));
+                for FeedChange { name, head, conflicts, .. } in page.changes {
+                    names.insert(name, head.map(|head| queries::Listed { head, conflicts }));
+                }
                 cursor = page.more.then_some(page.cursor);
             }
             let listing = queries::list(&db, "", None, None, 1000).unwrap().files;

@@ -3,7 +3,7 @@
 use kepler_types::chunk::ChunkId;
 use kepler_types::name::Name;
 
-use super::operation::{ATTRIBUTES, CONTENT_TYPE, IF_ABSENT, IF_CHANGED, IF_MATCH, RANGE};
+use super::operation::{ATTRIBUTES, CONTENT_TYPE, IF_ABSENT, IF_CHANGED, IF_MATCH, RANGE, SYNC_REPORT};
 use super::{Form, Json, Nothing, Raw, endpoint};
 use crate::{self as api, Durability};
 
@@ -154,13 +154,13 @@ endpoint! {
 endpoint! {
     /// Lists the names that changed after a cursor.
     ///
-    /// To follow a folder, get a cursor, list the folder, and apply the changes after that cursor. A cursor that the node
-    /// does not know gets 410.
+    /// To follow a folder, get a cursor, list the folder, and apply the changes after that cursor. A cursor that has
+    /// expired, or whose node is down, gets 410.
     #[derive(Default)]
     pub struct GetChanges {
         /// Includes only the names that start with this.
         pub prefix: Option<String>,
-        /// The `cursor` of the previous response from the same node.
+        /// The `cursor` of the previous response.
         pub cursor: Option<String>,
         /// Waits this many seconds for a change, and at most 55.
         #[error = "the parameter wait is not a number of seconds"]
@@ -170,6 +170,7 @@ endpoint! {
         pub limit: Option<usize>,
     }
     Get "/v1/changes": Nothing => Json<api::Changes>,
+    headers: &[SYNC_REPORT],
     success: "The current state of the changed names, and the next cursor.",
 }
 

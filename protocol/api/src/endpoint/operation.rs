@@ -163,3 +163,8 @@ pub(super) const IF_CHANGED: Header = Header {
 
 pub(super) const RANGE: Header =
     Header { name: "Range", doc: "`bytes=FIRST-LAST`: send only this range, with status 206." };
+
+pub(super) const SYNC_REPORT: Header = Header {
+    name: crate::SyncReport::HEADER,
+    doc: "The `id`, `device`, `folder`, `state` and `reason` of a two-way sync, encoded like a query string.",
+};

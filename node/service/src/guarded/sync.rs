@@ -1,0 +1,73 @@
+//! Permissions for what two-way sync asks and reports.
+
+use kepler_api as api;
+use kepler_records::approvals::{Approval, digest};
+use kepler_records::syncs::SyncKey;
+use kepler_types::access::{CallerId, Right};
+use kepler_types::name::Name;
+use kepler_types::version::Dot;
+
+use super::Guarded;
+use crate::{ReadError, WriteError};
+
+impl Guarded {
+    /// What the caller's caps are counted under: the user whom its key belongs to, or else the caller itself.
+    pub async fn account(&self) -> Result<CallerId, ReadError> {
+        let Some(id) = self.caller.id.key() else { return Ok(self.caller.id.clone()) };
+        let owner = self.services.keys.key(id).await?.and_then(|key| key.owner);
+        Ok(CallerId::Key(owner.map_or_else(|| id.clone(), |owner| owner.id)))
+    }
+
+    /// What became of a version of a name. A version of any other name is unknown.
+    pub async fn fate(&self, name: &Name, version: Dot) -> Result<api::Fate, ReadError> {
+        self.check_read(name)?;
+        if !self.caller.sees_history() {
+            return Ok(api::Fate::Unknown);
+        }
+        self.services.names.fate(name, version).await
+    }
+
+    /// Records that a user has approved deleting or emptying these versions.
+    pub async fn approve_deletions(&self, versions: &[(Name, Dot)]) -> Result<(), WriteError> {
+        self.check_not_revoked().await?;
+        if !self.caller.knows_cluster {
+            let why = format!("{} may not approve deletions: that needs an access key", self.caller.id);
+            return Err(WriteError::Denied(why));
+        }
+        versions.iter().try_for_each(|(name, _)| self.check_write(name))?;
+        if versions.is_empty() {
+            return Ok(());
+        }
+        let approval = Approval(versions.iter().map(|(name, version)| digest(name, *version)).collect());
+        self.services.approvals.add(&self.account().await?, approval).await
+    }
+
+    /// Those of `versions` whose deletion a user has approved, and that the caller may read.
+    pub async fn approved_deletions(
+        &self,
+        mut versions: Vec<(Name, Dot)>,
+    ) -> Result<Vec<(Name, Dot)>, ReadError> {
+        versions.retain(|(name, _)| self.caller.may(Right::Read, name));
+        let wanted = versions.iter().map(|(name, version)| digest(name, *version)).collect();
+        let approved = self.services.approvals.find(&wanted).await?;
+        versions.retain(|(name, version)| approved.contains(&digest(name, *version)));
+        Ok(versions)
+    }
+
+    /// Notes the state of a sync. Those of share links and anonymous clients are not kept.
+    pub async fn report_sync(&self, report: api::SyncReport) -> Result<(), ReadError> {
+        if self.caller.sees_history() {
+            self.services.syncs.note(self.account().await?, self.caller.id.clone(), report);
+        }
+        Ok(())
+    }
+
+    /// The syncs that the caller may see. Their reasons may name any file of their keys.
+    pub async fn syncs(&self) -> Result<api::Syncs, ReadError> {
+        let is_admin = self.caller.may_all(Right::Admin, "");
+        let user = self.device_owner().await?.map(|owner| CallerId::Key(owner.id));
+        let is_shown =
+            |key: &SyncKey| is_admin || key.caller == self.caller.id || Some(&key.account) == user.as_ref();
+        Ok(api::Syncs { syncs: self.services.syncs.list(is_shown).await? })
+    }
+}
