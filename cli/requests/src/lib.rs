@@ -24,7 +24,8 @@ pub mod login;
 mod notice;
 
 pub use self::client::{
-    Call, Client, Failover, LineReader, Page, SILENCE, files, has_open_gateway, paged, peer_certificate,
+    Call, Client, Failover, LineReader, Page, SILENCE, Scoped, files, has_open_gateway, paged,
+    peer_certificate,
 };
 pub use self::condition::Condition;
 pub use self::failure::{Cause, Effect, ErrorExt, Failure};

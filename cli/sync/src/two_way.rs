@@ -7,13 +7,16 @@
 //! | `question`, `approvals`, `young` | changes that look like an accident; answers from other machines; temporary files |
 //! | `failures`, `heal` | the steps that failed; files that the cluster has lost |
 //! | `scan`, `hints`, `waiting`, `stamp` | the local tree; the paths that may have changed; those that are put off |
-//! | `feed`, `history` | the remote tree; whether a version has ended |
+//! | `feed`, `access`, `history` | the remote tree; the part of it that the key may list; whether a version has ended |
+//! | `devices` | what a running sync tells the cluster about itself |
 //! | `send`, `receive` | the steps that change the store; those that change the folder |
 //! | `disk`, `trash`, `unflushed` | local changes: checking them, undoing them, making them durable |
 //! | `folder`, `home`, `state`, `members` | the locked folder, `DIR/.kepler/` and its database; the nodes to fail over to |
 //! | `status`, `install` | `--status` and `--resume`; `--install` and `--uninstall` |
 
+mod access;
 mod approvals;
+mod devices;
 mod disk;
 mod failures;
 mod feed;

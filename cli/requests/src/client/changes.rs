@@ -1,10 +1,11 @@
-//! Reading the change feed.
+//! Reading the change feed, and the listing that it continues.
 
 use std::time::Duration;
 
 use anyhow::Result;
-use kepler_protocol::api::Changes;
-use kepler_protocol::api::endpoint::GetChanges;
+use kepler_protocol::api::endpoint::{GetChanges, ListFiles};
+use kepler_protocol::api::{Changes, Listing, SCOPE_HEADER, SyncReport};
+use reqwest::header::HeaderMap;
 
 use super::Client;
 use super::listings::has_majority;
@@ -13,26 +14,73 @@ use crate::failure::ErrorExt as _;
 /// How long a node may hold a request while nothing changes.
 const WAIT: Duration = Duration::from_secs(35);
 
+/// A page, and what the node says about the names that it covers.
+pub struct Scoped<T> {
+    /// The page.
+    pub page: T,
+    /// Whether a majority confirms that no name is missing.
+    pub has_majority: bool,
+    /// See [`scope_digest`](kepler_protocol::api::scope_digest). Nodes of earlier releases never send one.
+    pub scope: Option<String>,
+}
+
+impl<T> Scoped<T> {
+    fn new(headers: &HeaderMap, page: T) -> Self {
+        let scope =
+            headers.get(SCOPE_HEADER).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
+        Self { page, has_majority: has_majority(headers), scope }
+    }
+}
+
 impl Client {
     /// The names with `prefix` that changed after `cursor`, and whether a majority confirms that none is missing. Without
     /// a cursor, only the current one.
     ///
     /// # Errors
-    /// The request fails. Its status is 410 if the node that answers does not know the cursor.
+    /// The request fails. Its status is 410 if the cursor is no longer valid.
     pub async fn changes(&self, prefix: &str, cursor: Option<&str>, wait: bool) -> Result<(Changes, bool)> {
-        let request = GetChanges {
-            prefix: Some(prefix.to_owned()),
-            cursor: cursor.map(str::to_owned),
-            ..GetChanges::default()
-        };
-        let waiting = GetChanges { wait: wait.then_some(WAIT.as_secs()), ..request.clone() };
-        let (headers, changes) = match self.call(waiting).send_for_headers().await {
-            // A change of permissions or tokens ends a wait, although the key may still be valid.
-            Err(error) if wait && error.status() == Some(401) => {
-                self.call(request).send_for_headers().await?
+        let Scoped { page, has_majority, .. } = self.sync_changes(prefix, cursor, wait, None).await?;
+        Ok((page, has_majority))
+    }
+
+    /// The same for a two-way sync, which may report its state.
+    ///
+    /// # Errors
+    /// As [`Client::changes`].
+    pub async fn sync_changes(
+        &self,
+        prefix: &str,
+        cursor: Option<&str>,
+        wait: bool,
+        report: Option<&SyncReport>,
+    ) -> Result<Scoped<Changes>> {
+        let send = |wait: bool| {
+            let mut call = self.call(GetChanges {
+                prefix: Some(prefix.to_owned()),
+                cursor: cursor.map(str::to_owned),
+                wait: wait.then_some(WAIT.as_secs()),
+                limit: None,
+            });
+            if let Some(report) = report {
+                call = call.header(SyncReport::HEADER, report);
             }
+            call.send_for_headers()
+        };
+        let (headers, changes) = match send(wait).await {
+            // A change of permissions or tokens ends a wait, although the key may still be valid.
+            Err(error) if wait && error.status() == Some(401) => send(false).await?,
             answer => answer?,
         };
-        Ok((changes, has_majority(&headers)))
+        Ok(Scoped::new(&headers, changes))
+    }
+
+    /// A page of the present files with `prefix`.
+    ///
+    /// # Errors
+    /// The request fails.
+    pub async fn scoped_listing(&self, prefix: &str, after: Option<String>) -> Result<Scoped<Listing>> {
+        let list = ListFiles { prefix: Some(prefix.to_owned()), after, ..ListFiles::default() };
+        let (headers, listing) = self.call(list).send_for_headers().await?;
+        Ok(Scoped::new(&headers, listing))
     }
 }

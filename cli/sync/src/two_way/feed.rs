@@ -1,6 +1,7 @@
 //! Brings the remote tree up to date, from the change feed or a listing.
 //!
-//! Invariant: the tree is committed only at the end of the feed, so it holds nothing that is newer than its cursor.
+//! Invariant: the tree is committed only at the end of the feed, so it holds nothing that is newer than its cursor. Every
+//! page since the last listing has covered the [stored scope](stored_scope), and paths outside it are left as they were.
 
 use std::collections::HashSet;
 use std::pin::pin;
@@ -8,20 +9,21 @@ use std::pin::pin;
 use anyhow::{Context as _, Result, ensure};
 use futures::TryStreamExt as _;
 use kepler_local::item::{Item, Kind};
-use kepler_protocol::access::{Caller, Right};
-use kepler_protocol::api::endpoint::GetMe;
-use kepler_protocol::api::{Changes, FileEntry, Me};
+use kepler_protocol::api::{Changes, FileEntry, Listing};
 use kepler_protocol::name::Name;
-use kepler_requests::{Client, ErrorExt as _, Failure, files};
+use kepler_requests::{Client, ErrorExt as _, Failure, Scoped, files, paged};
 use kepler_sync::{Content, Remote};
 use kepler_transfer::look_up;
 
+use super::access::{Access, Scope, not_listable};
+use super::devices::Device;
 use super::state::State;
 
 const CURSOR: &str = "cursor";
+const SCOPE: &str = "scope";
 const CHUNK_BYTES: &str = "chunk_bytes";
 
-/// How many listings in a row may be followed by a refused cursor.
+/// How many listings in a row may be followed by a refused cursor, or by a change of permissions.
 const MAX_LISTINGS: usize = 3;
 
 /// How often a node without a majority is asked. It may only be busy, and another node costs a whole listing.
@@ -31,17 +33,22 @@ pub struct Feed<'a> {
     pub client: &'a Client,
     pub prefix: &'a str,
     pub state: &'a State,
+    pub device: &'a Device,
 }
 
-/// Fails unless the key may list the whole folder, and returns whether it may also write anywhere in it.
-pub async fn check_access(client: &Client, prefix: &str) -> Result<bool> {
-    let Me { grants, .. } = client.call(GetMe).send().await?;
-    let writes_below = grants
-        .iter()
-        .any(|grant| matches!(grant.right, Right::Write | Right::Admin) && grant.on.starts_with(prefix));
-    let caller = Caller { grants, ..Caller::root() };
-    ensure!(caller.may_all(Right::Read, prefix), not_listable(prefix));
-    Ok(writes_below || caller.may_all(Right::Write, prefix))
+/// A page covers other paths than expected.
+#[derive(Debug, thiserror::Error)]
+#[error("the key's permissions have changed")]
+struct ScopeChanged;
+
+/// Fails if the key may list nothing in the folder.
+pub async fn check_access(client: &Client, prefix: &str) -> Result<()> {
+    Access::of(client, prefix).await.map(drop)
+}
+
+/// The paths that the remote tree is up to date for.
+pub fn stored_scope(state: &State) -> Result<Scope> {
+    Ok(state.get(SCOPE)?.unwrap_or_default())
 }
 
 /// Fails if the folder's name is that of a file. No disk could hold both.
@@ -52,52 +59,65 @@ pub async fn check_is_no_file(client: &Client, prefix: &str) -> Result<()> {
     Ok(())
 }
 
-fn not_listable(prefix: &str) -> Failure {
-    Failure::Usage(format!("this key may not list kepler:{prefix}: log in with a key for that folder"))
-}
-
 impl Feed<'_> {
     /// The chunk size for local CIDs. Only the first call needs a node.
     pub async fn chunk_bytes(&self) -> Result<u64> {
         match self.state.get(CHUNK_BYTES)? {
             Some(bytes) => Ok(bytes),
-            None => Ok(self.page(None).await?.chunk_bytes),
+            None => Ok(self.page(None).await?.page.chunk_bytes),
         }
     }
 
-    /// Reads every write that was acknowledged before this call.
-    pub async fn catch_up(&self) -> Result<()> {
-        let mut cursor = self.state.get(CURSOR)?;
+    /// Reads every write that was acknowledged before this call. It updates `access` if the key's permissions have changed.
+    pub async fn catch_up(&self, access: &mut Access) -> Result<()> {
+        let mut cursor: Option<String> = self.state.get(CURSOR)?;
+        let mut why = "";
         for _ in 0..=MAX_LISTINGS {
-            match self.read_from(cursor.take()).await {
-                Err(error) if error.status() == Some(410) => {}
+            let is_same_scope = stored_scope(self.state)? == access.scope;
+            let from = if is_same_scope { cursor.clone() } else { None };
+            match self.read_from(from, &access.scope).await {
+                Err(error) if error.status() == Some(410) => {
+                    cursor = None;
+                    why = "each request reaches another node, which refuses the last one's cursor: upgrade the nodes, \
+                           or give their own addresses and not a load balancer's";
+                }
+                Err(error) if error.is::<ScopeChanged>() => {
+                    *access = Access::of(self.client, self.prefix).await?;
+                    why = "the nodes do not agree on this key's permissions yet";
+                }
                 read => return read,
             }
         }
-        let why = "each request reaches another node: give the nodes' own addresses, not a load balancer's";
         Err(Failure::Unavailable(why.to_owned()).into())
     }
 
-    /// Waits until the store has changes, the node is cut off, or the key has lost the folder.
+    /// Waits until the store has changes, the node is cut off, or the key's permissions have changed.
     pub async fn wait(&self) -> Result<()> {
         let mut cursor: Option<String> = self.state.get(CURSOR)?;
+        let expected = stored_scope(self.state)?.digest;
         loop {
-            let (page, has_majority) = self.client.changes(self.prefix, cursor.as_deref(), true).await?;
-            if !page.changes.is_empty() || !has_majority || !page.complete {
+            let Scoped { page, has_majority, scope } = self.request(cursor.as_deref(), true).await?;
+            let is_same_scope = scope == expected && page.complete == expected.is_none();
+            if !page.changes.is_empty() || !has_majority || !is_same_scope {
                 return Ok(());
             }
             cursor = Some(page.cursor);
         }
     }
 
-    async fn read_from(&self, cursor: Option<String>) -> Result<()> {
+    /// Sends the device's report by itself.
+    pub async fn report(&self) -> Result<()> {
+        self.request(None, false).await.map(drop)
+    }
+
+    async fn read_from(&self, cursor: Option<String>, scope: &Scope) -> Result<()> {
         let transaction = self.state.begin()?;
         let mut cursor = match cursor {
             Some(cursor) => cursor,
-            None => self.list().await?,
+            None => self.list(scope).await?,
         };
         loop {
-            let page = self.page(Some(&cursor)).await?;
+            let page = self.page_in(scope, Some(&cursor)).await?;
             for change in &page.changes {
                 let Some(path) = self.path(&change.name)? else { continue };
                 self.state.update(path, |entry| {
@@ -114,41 +134,71 @@ impl Feed<'_> {
         }
     }
 
-    /// Replaces the remote tree, and returns a cursor from before the listing.
-    async fn list(&self) -> Result<String> {
-        let cursor = self.page(None).await?.cursor;
-        let (mut listing, mut listed) =
-            (pin!(files(self.client.pages(self.prefix, None, true))), HashSet::new());
+    /// Replaces the remote tree within `scope`, and returns a cursor from before the listing.
+    async fn list(&self, scope: &Scope) -> Result<String> {
+        let cursor = self.page_in(scope, None).await?.cursor;
+        self.enter(scope)?;
+        let mut listing = pin!(files(paged(|after| self.listing_in(scope, after))));
+        let mut listed = HashSet::new();
         while let Some(file) = listing.try_next().await? {
             let Some(path) = self.path(&file.name)? else { continue };
             self.state.update(path, |entry| entry.relist(Some(remote(path, &file))))?;
             listed.insert(Box::<str>::from(path));
         }
-        for path in self.state.all(|path| !listed.contains(path))? {
+        for path in self.state.all(|path| scope.contains(path) && !listed.contains(path))? {
             self.state.update(&path, |entry| entry.relist(None))?;
         }
         Ok(cursor)
     }
 
-    async fn page(&self, cursor: Option<&str>) -> Result<Changes> {
-        let mut answer = self.client.changes(self.prefix, cursor, false).await;
-        for _ in 1..MAX_ATTEMPTS {
-            if matches!(answer, Ok((_, false))) {
-                answer = self.client.changes(self.prefix, cursor, false).await;
+    /// Stores a scope. Removing the outdated copy of a folder that the key had lost must not delete it for everyone once it
+    /// is back, so such files are fetched again.
+    fn enter(&self, scope: &Scope) -> Result<()> {
+        let before = stored_scope(self.state)?;
+        if before == *scope {
+            return Ok(());
+        }
+        for path in self.state.all(|path| scope.contains(path) && !before.contains(path))? {
+            self.state.update(&path, |entry| {
+                if entry.local.is_none() {
+                    entry.exclude();
+                }
+            })?;
+        }
+        self.state.set(SCOPE, scope)
+    }
+
+    async fn listing_in(&self, scope: &Scope, after: Option<String>) -> Result<Listing> {
+        let answer = self.client.scoped_listing(self.prefix, after).await?;
+        ensure!(answer.has_majority, Failure::Partial);
+        ensure!(answer.scope == scope.digest, ScopeChanged);
+        Ok(answer.page)
+    }
+
+    async fn page_in(&self, scope: &Scope, cursor: Option<&str>) -> Result<Changes> {
+        let answer = self.page(cursor).await?;
+        // A node of an earlier release does not say which part of the folder a page covers.
+        ensure!(answer.page.complete || answer.scope.is_some(), not_listable(self.prefix));
+        ensure!(answer.scope == scope.digest, ScopeChanged);
+        Ok(answer.page)
+    }
+
+    async fn page(&self, cursor: Option<&str>) -> Result<Scoped<Changes>> {
+        for _ in 0..MAX_ATTEMPTS {
+            match self.request(cursor, false).await {
+                Ok(answer) if !answer.has_majority => {}
+                Err(error) if error.status() == Some(404) => {
+                    return Err(error).context("the node has no change feed: upgrade it");
+                }
+                answer => return answer,
             }
         }
-        match answer {
-            Ok((page, _)) if !page.complete => Err(not_listable(self.prefix).into()),
-            Ok((page, true)) => Ok(page),
-            Ok((_, false)) => {
-                self.client.nodes.pass_over(self.client.nodes.current());
-                Err(Failure::Partial.into())
-            }
-            Err(error) if error.status() == Some(404) => {
-                Err(error).context("the node has no change feed: upgrade it")
-            }
-            Err(error) => Err(error),
-        }
+        self.client.nodes.pass_over(self.client.nodes.current());
+        Err(Failure::Partial.into())
+    }
+
+    async fn request(&self, cursor: Option<&str>, wait: bool) -> Result<Scoped<Changes>> {
+        self.client.sync_changes(self.prefix, cursor, wait, self.device.next_report().as_ref()).await
     }
 
     /// `None` for the folder's own marker.

@@ -1,15 +1,32 @@
 //! Asks the store whether a version has ended. If it cannot show that, it may have been restored from a backup.
 
-use anyhow::{Result, ensure};
-use kepler_protocol::api::endpoint::{ListEarlierVersions, ListVersions};
+use anyhow::{Result, bail, ensure};
+use kepler_protocol::api::Fate;
+use kepler_protocol::api::endpoint::{GetFate, ListEarlierVersions, ListVersions};
 use kepler_protocol::name::Name;
 use kepler_requests::{Client, ErrorExt as _};
 
 /// The most pages of a name's history that are searched.
 const MAX_PAGES: usize = 20;
 
+const STILL_CURRENT: &str = "it changed in the store during the sync";
+
 /// Whether `version` of `name` was replaced, moved or deleted.
 pub async fn has_ended(client: &Client, name: &Name, version: &str) -> Result<bool> {
+    let fate = match client.call(GetFate { name: name.clone(), version: version.to_owned() }).send().await {
+        // The node is of an earlier release.
+        Err(error) if error.status() == Some(404) => Fate::Unknown,
+        answer => answer?.fate,
+    };
+    match fate {
+        Fate::Superseded => Ok(true),
+        Fate::Current => bail!(STILL_CURRENT),
+        Fate::Unknown => history_shows_end(client, name, version).await,
+    }
+}
+
+/// History is thinned, but may reach back to before the node became a member.
+async fn history_shows_end(client: &Client, name: &Name, version: &str) -> Result<bool> {
     let mut after = None;
     for _ in 0..MAX_PAGES {
         let request = ListVersions { name: name.clone(), after, limit: None, follow: false };
@@ -18,7 +35,7 @@ pub async fn has_ended(client: &Client, name: &Name, version: &str) -> Result<bo
             page => page?,
         };
         if let Some(found) = page.versions.iter().find(|found| found.version == version) {
-            ensure!(found.ended.is_some(), "it changed in the store during the sync");
+            ensure!(found.ended.is_some(), STILL_CURRENT);
             return Ok(true);
         }
         after = page.next;

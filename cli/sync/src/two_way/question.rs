@@ -41,8 +41,9 @@ pub fn ask(
     Ok(Some(describe(question.pause, &held, state.deletions()?.len(), home)))
 }
 
-/// Applies the answer that `--resume` has left, if there is one. Returns the stored versions whose deletion it approves.
-pub fn apply_answer(state: &State, home: &Home) -> Result<Vec<String>> {
+/// Applies the answer that `--resume` has left, if there is one. Returns the paths and stored versions whose deletion it
+/// approves.
+pub fn apply_answer(state: &State, home: &Home) -> Result<Vec<(String, String)>> {
     let json = match fs::read(home.path(ANSWER)) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         json => json?,
@@ -58,7 +59,7 @@ pub fn apply_answer(state: &State, home: &Home) -> Result<Vec<String>> {
         state.update(path, |entry| {
             is_deletion |= entry.is_held();
             if answer == Answer::Apply && entry.is_held() && !entry.is_folder() {
-                approved.extend(entry.base_version().map(str::to_owned));
+                approved.extend(with_version(entry));
             }
             entry.answer(answer);
         })?;
@@ -68,7 +69,7 @@ pub fn apply_answer(state: &State, home: &Home) -> Result<Vec<String>> {
         for (path, version) in state.deletions()? {
             match answer {
                 Answer::Keep => state.update(&path, |entry| entry.want_back(version))?,
-                Answer::Apply => approved.push(version),
+                Answer::Apply => approved.push((path, version)),
             }
         }
     }
@@ -77,13 +78,13 @@ pub fn apply_answer(state: &State, home: &Home) -> Result<Vec<String>> {
     Ok(approved)
 }
 
-/// The versions that a question would delete or empty on this disk, because another machine has done so in the store.
-pub fn incoming_deletions(entries: &[Entry], question: &Question) -> Vec<String> {
+/// The paths and versions that a question would delete or empty on this disk, because another machine has done so in the store.
+pub fn incoming_deletions(entries: &[Entry], question: &Question) -> Vec<(String, String)> {
     let held = question.held.iter().map(|at| &entries[*at]).filter(|entry| is_incoming(entry));
-    held.filter_map(|entry| entry.base_version().map(str::to_owned)).collect()
+    held.filter_map(with_version).collect()
 }
 
-/// Answers for the versions that the user has approved on another machine.
+/// Answers for the paths whose deletion the user has approved on another machine.
 pub fn accept(
     state: &State,
     entries: &[Entry],
@@ -92,11 +93,15 @@ pub fn accept(
 ) -> Result<()> {
     let transaction = state.begin()?;
     for entry in question.held.iter().map(|at| &entries[*at]) {
-        if is_incoming(entry) && entry.base_version().is_some_and(|version| approved.contains(version)) {
+        if is_incoming(entry) && approved.contains(&entry.path) {
             state.update(&entry.path, |entry| entry.answer(Answer::Apply))?;
         }
     }
     Ok(transaction.commit()?)
+}
+
+fn with_version(entry: &Entry) -> Option<(String, String)> {
+    Some((entry.path.clone(), entry.base_version()?.to_owned()))
 }
 
 fn is_incoming(entry: &Entry) -> bool {

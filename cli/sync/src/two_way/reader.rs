@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 
 use anyhow::{Result, ensure};
 use kepler_local::paths::LONGEST_PART;
@@ -9,7 +10,9 @@ use kepler_local::platform::{HAS_LINKS, names};
 use kepler_requests::Client;
 use kepler_sync::{Busy, Content, Entry};
 
-use super::feed::{Feed, check_access};
+use super::access::Access;
+use super::devices::Device;
+use super::feed::{Feed, stored_scope};
 use super::folder::Folder;
 use super::scan::{Scan, Unknown};
 use super::waiting::Waiting;
@@ -26,10 +29,14 @@ pub struct Reader<'a> {
     pub client: Client,
     /// The same nodes, probed while they keep a request waiting. `None` until one has answered.
     pub worker: Option<Client>,
+    /// `None` until a node has answered.
+    access: Option<Access>,
+    /// Whether the key may write nowhere in the folder.
     pub is_read_only: bool,
+    pub device: Arc<Device>,
     pub unknown: Unknown,
     pub waiting: Waiting,
-    /// Stored names that this system cannot hold, with the reasons.
+    /// Stored names that this system cannot hold, and local files that the key has no access to, with the reasons.
     pub unfit: BTreeMap<String, String>,
 }
 
@@ -41,7 +48,9 @@ impl<'a> Reader<'a> {
             given: client.clone(),
             client: members::recall(client).warning_on(client.listener.clone()),
             worker: None,
+            access: None,
             is_read_only: false,
+            device: Arc::new(Device::new(&folder.writer, config)),
             unknown: Unknown::default(),
             waiting: Waiting::new(config.watches),
             unfit: BTreeMap::new(),
@@ -69,16 +78,38 @@ impl<'a> Reader<'a> {
 
     /// Reads the feed to its end, and returns the client for the round's tasks.
     pub async fn catch_up(&mut self) -> Result<Client> {
+        let mut access = match &self.access {
+            Some(access) if access.is_full() => access.clone(),
+            // A user can be given further permissions.
+            _ => Access::of(self.worker.as_ref().unwrap_or(&self.client), &self.config.prefix).await?,
+        };
         let client = self.connect().await?;
-        self.feed(&client).catch_up().await?;
+        self.feed(&client).catch_up(&mut access).await?;
+        self.is_read_only = !access.writes_anywhere();
+        self.access = Some(access);
         Ok(client)
+    }
+
+    /// Whether the key may write this path, as far as that is known.
+    pub fn may_write(&self, path: &str) -> bool {
+        self.access.as_ref().is_none_or(|access| access.may_write(path))
+    }
+
+    /// Tells the cluster the device's state, after a round that may have failed before its first request.
+    pub async fn report(&self) -> Result<()> {
+        self.feed(&self.client).report().await
     }
 
     /// Waits until the store has changes.
     pub fn store_changed(&self) -> impl Future<Output = Result<()>> + use<'a> {
         let client = self.client.clone();
         let Self { folder, config, .. } = *self;
-        async move { Feed { client: &client, prefix: &config.prefix, state: &folder.state }.wait().await }
+        let device = self.device.clone();
+        async move {
+            Feed { client: &client, prefix: &config.prefix, state: &folder.state, device: &device }
+                .wait()
+                .await
+        }
     }
 
     /// The entries to plan.
@@ -92,32 +123,45 @@ impl<'a> Reader<'a> {
             if entry.reconcile() {
                 state.put(&entry)?;
             }
-            let entry = if self.is_read_only { entry.for_reader() } else { entry };
+            let entry = if self.may_write(&path) { entry } else { entry.for_reader() };
             match check_fit(&entry) {
                 Err(why) => self.unfit.extend([(path, why.to_string())]),
                 Ok(()) => entries.extend((!entry.is_settled()).then_some(entry)),
             }
         }
         transaction.commit()?;
+        self.note_inaccessible()?;
         Ok(entries)
+    }
+
+    /// Notes the local files that are new or have changed where the key may not list.
+    fn note_inaccessible(&mut self) -> Result<()> {
+        let state = &self.folder.state;
+        let scope = stored_scope(state)?;
+        let is_outside =
+            |path: &str| !(scope.contains(path) || path.ends_with('/') || self.config.excludes(path));
+        for path in state.unsettled(is_outside)? {
+            if state.stamp(&path)?.is_some() {
+                self.unfit.insert(path, "this key has no access to that name in the store".to_owned());
+            }
+        }
+        Ok(())
     }
 
     /// The paths that need attention, and whose state is known on both sides.
     pub fn unsettled(&self) -> Result<Vec<String>> {
-        let is_unknown = |path: &str| self.unknown.covers(path) || self.waiting.covers(path);
+        let scope = stored_scope(&self.folder.state)?;
+        let is_unknown =
+            |path: &str| !scope.contains(path) || self.unknown.covers(path) || self.waiting.covers(path);
         self.folder.state.unsettled(|path| {
             !(self.config.excludes(path) || is_unknown(path) || self.unfit.contains_key(path))
         })
     }
 
     async fn connect(&mut self) -> Result<Client> {
-        let prefix = &self.config.prefix;
         if let Some(worker) = &self.worker {
-            // A user's permissions can change.
-            self.is_read_only = self.is_read_only && !check_access(worker, prefix).await?;
             return Ok(worker.clone());
         }
-        self.is_read_only = !check_access(&self.client, prefix).await?;
         self.folder.pair(&self.client, self.config).await?;
         if self.client.nodes.address() == self.given.nodes.address() {
             self.client = members::discover(&self.given).await;
@@ -126,7 +170,7 @@ impl<'a> Reader<'a> {
     }
 
     fn feed<'s>(&'s self, client: &'s Client) -> Feed<'s> {
-        Feed { client, prefix: &self.config.prefix, state: &self.folder.state }
+        Feed { client, prefix: &self.config.prefix, state: &self.folder.state, device: &self.device }
     }
 }
 
