@@ -4,12 +4,14 @@
 //! `process` and `users` exist only there. The mount is FUSE throughout, and makes its own calls.
 
 pub mod autostart;
+pub mod desktop;
 #[cfg(unix)]
 pub mod files;
 #[cfg(unix)]
 pub mod flush;
 #[cfg(unix)]
 pub mod folder;
+pub mod identity;
 pub mod mounts;
 pub mod names;
 pub mod open_files;
